@@ -7,15 +7,18 @@ use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read;
 use std::path::Path;
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use kepler_local::glob::Glob;
 use kepler_protocol::typed;
 use kepler_requests::Failure;
 use kepler_terminal::output::{complain, visible};
+use serde::{Deserialize, Serialize};
 use unicode_normalization::UnicodeNormalization as _;
 
 use crate::flags::RuleArg;
+use crate::ignore_files::IgnoreFiles;
 
 /// The most rules of one sync.
 const MAX_RULES: usize = 10_000;
@@ -25,15 +28,27 @@ const MAX_FILE: u64 = 1 << 20;
 
 const WILDCARDS: [char; 3] = ['*', '?', '['];
 
-/// Rules in the order in which they were given.
+/// Decides which paths are left out.
 #[derive(Clone, Debug, Default)]
-pub struct Filter(Vec<Rule>);
+pub struct Filter {
+    /// In the order in which they were given.
+    rules: Vec<Rule>,
+    /// For the paths that no rule matches. Only a two-way sync has them.
+    pub ignore_files: Option<Arc<IgnoreFiles>>,
+}
+
+/// A rule as a folder remembers it.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Pattern {
+    pub pattern: String,
+    pub include: bool,
+}
 
 #[derive(Clone, Debug)]
 struct Rule {
     glob: Glob,
     folders_only: bool,
-    include: bool,
+    source: Pattern,
 }
 
 impl Filter {
@@ -59,6 +74,22 @@ impl Filter {
         Ok(filter)
     }
 
+    /// Compiles what [`Filter::patterns`] has returned.
+    ///
+    /// # Errors
+    /// A pattern is malformed.
+    pub fn of(patterns: &[Pattern]) -> Result<Self, Failure> {
+        let mut filter = Self::default();
+        for Pattern { pattern, include } in patterns {
+            filter.add(&format!("{} {pattern}", if *include { '+' } else { '-' }), *include)?;
+        }
+        Ok(filter)
+    }
+
+    pub fn patterns(&self) -> Vec<Pattern> {
+        self.rules.iter().map(|rule| rule.source.clone()).collect()
+    }
+
     /// Excludes `pattern`, whatever the other rules say.
     ///
     /// # Errors
@@ -66,19 +97,23 @@ impl Filter {
     pub fn always_excluding(self, pattern: &str) -> Result<Self> {
         let mut filter = Self::default();
         filter.add(pattern, false)?;
-        filter.0.extend(self.0);
-        Ok(filter)
+        filter.rules.extend(self.rules);
+        Ok(Self { rules: filter.rules, ..self })
     }
 
     /// Whether `path` is excluded, given that its parent is not. A folder's path ends in a slash; the top's is empty.
     pub fn excludes(&self, path: &[u8]) -> bool {
-        if self.0.is_empty() || path.is_empty() {
+        if path.is_empty() {
             return false;
         }
         let is_folder = path.ends_with(b"/");
         let path = String::from_utf8_lossy(path.strip_suffix(b"/").unwrap_or(path));
-        let first = self.0.iter().find(|rule| (is_folder || !rule.folders_only) && rule.glob.matches(&path));
-        first.is_some_and(|rule| !rule.include)
+        let first =
+            self.rules.iter().find(|rule| (is_folder || !rule.folders_only) && rule.glob.matches(&path));
+        match first {
+            Some(rule) => !rule.source.include,
+            None => self.ignore_files.as_ref().is_some_and(|files| files.ignores(&path, is_folder)),
+        }
     }
 
     /// Adds a line of a file. Blanks or quotes around it, and a comment after it, may be part of a name as they are for rsync.
@@ -108,7 +143,7 @@ impl Filter {
             Some(("+ ", pattern)) => (pattern, true),
             Some(("- ", pattern)) => (pattern, false),
             _ if text == "!" => {
-                self.0.clear();
+                self.rules.clear();
                 return Ok(());
             }
             _ => (text, include),
@@ -119,9 +154,9 @@ impl Filter {
         };
         for pattern in patterns {
             let rule = Rule::parse(&pattern, include);
-            self.0.push(rule.map_err(|why| Failure::Usage(format!("invalid pattern {text:?}: {why}")))?);
+            self.rules.push(rule.map_err(|why| Failure::Usage(format!("invalid pattern {text:?}: {why}")))?);
         }
-        if self.0.len() > MAX_RULES {
+        if self.rules.len() > MAX_RULES {
             return Err(Failure::Usage(format!("more than {MAX_RULES} include and exclude rules")));
         }
         Ok(())
@@ -143,7 +178,11 @@ impl Rule {
             Some(_) => pattern.parse()?,
             None => Glob::at_any_depth(pattern.strip_prefix("**/").unwrap_or(&pattern))?,
         };
-        Ok(Self { glob, folders_only: path.len() < text.len(), include })
+        Ok(Self {
+            glob,
+            folders_only: path.len() < text.len(),
+            source: Pattern { pattern: text.to_owned(), include },
+        })
     }
 }
 
@@ -240,7 +279,8 @@ mod tests {
     fn too_many_rules_are_refused() {
         let error = from_file("#".repeat(MAX_FILE as usize + 1)).expect_err("too large");
         assert!(format!("{error:#}").contains("1 MiB"), "{error:#}");
-        let mut full = Filter(vec![Rule::parse("a", false).expect("a rule"); MAX_RULES]);
+        let mut full =
+            Filter { rules: vec![Rule::parse("a", false).expect("a rule"); MAX_RULES], ignore_files: None };
         assert!(full.add("b", false).is_err());
     }
 }

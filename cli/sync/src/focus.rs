@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
+use crate::ignore_files::{self, is_ignore_file};
+
 /// With more paths than this, everything is scanned.
 const MAX_PATHS: usize = 10_000;
 
@@ -15,7 +17,9 @@ impl Focus {
         Self([String::new()].into())
     }
 
+    /// A file with rules stands for its whole folder.
     pub fn add(&mut self, path: &str) {
+        let path = if is_ignore_file(path) { path.trim_end_matches(ignore_files::NAME) } else { path };
         if path.is_empty() || self.0.len() >= MAX_PATHS {
             *self = Self::everything();
         } else if !self.covers(path) {

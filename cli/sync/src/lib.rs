@@ -10,6 +10,7 @@ mod exclude;
 pub mod flags;
 mod focus;
 mod guards;
+mod ignore_files;
 mod local;
 mod merge;
 mod pairing;

@@ -58,6 +58,13 @@ impl Walk {
             Ok(entries) => entries,
             Err(error) => return self.unreadable(path.to_vec(), &error),
         };
+        if let Some(files) = &self.filter.ignore_files {
+            let has =
+                |name: &str| entries.binary_search_by(|(it, _)| it.as_slice().cmp(name.as_bytes())).is_ok();
+            if let Err(error) = files.enter(&String::from_utf8_lossy(path), folder, has) {
+                return self.unreadable(path.to_vec(), &error);
+            }
+        }
         for (name, own) in entries {
             let is_folder = name.ends_with(b"/");
             if !is_folder && is_partial(&own) {

@@ -1,0 +1,204 @@
+//! `.keplerignore` files, in gitignore syntax, and the clutter that a newly set-up folder skips.
+//!
+//! The walk reads a folder's file before it looks at the folder's names, so a scan never uses outdated rules.
+
+use std::collections::BTreeMap;
+use std::io::{self, Read as _};
+use std::path::Path;
+
+use ignore::gitignore::{Gitignore, GitignoreBuilder};
+use kepler_local::platform::files;
+use kepler_protocol::typed;
+use parking_lot::RwLock;
+
+/// The name of a file with rules.
+pub const NAME: &str = ".keplerignore";
+
+/// How much of one file is read, and of all files together.
+const MAX_FILE_BYTES: usize = 64 << 10;
+const MAX_TOTAL_BYTES: usize = 1 << 20;
+
+/// The most files that are used.
+const MAX_FILES: usize = 1_000;
+
+/// Lock files of editors and Git, and what desktops and file systems keep for themselves.
+const CLUTTER: &str = "\
+.DS_Store
+._*
+.Spotlight-V100/
+.fseventsd/
+.TemporaryItems/
+.Trashes/
+.Trash-*/
+[Tt]humbs.db
+[Dd]esktop.ini
+$RECYCLE.BIN/
+System Volume Information/
+/lost+found/
+.fuse_hidden*
+.nfs[0-9a-f][0-9a-f][0-9a-f][0-9a-f]*
+~$*
+.~lock.*#
+.#*
+.*.sw[op]
+**/.git/**/*.lock
+";
+
+/// The rules that the scans have found so far.
+#[derive(Debug)]
+pub struct IgnoreFiles {
+    /// By their folders, each with its slash. The top's is empty.
+    by_folder: RwLock<BTreeMap<String, IgnoreFile>>,
+    clutter: Gitignore,
+}
+
+#[derive(Debug)]
+struct IgnoreFile {
+    bytes: Vec<u8>,
+    rules: Gitignore,
+    /// Why some of it is not used.
+    problem: Option<String>,
+}
+
+/// Whether `path` is that of a file with rules.
+pub fn is_ignore_file(path: &str) -> bool {
+    path.strip_suffix(NAME).is_some_and(|folder| folder.is_empty() || folder.ends_with('/'))
+}
+
+impl IgnoreFiles {
+    pub fn new(skips_clutter: bool) -> Self {
+        let clutter = if skips_clutter { CLUTTER } else { "" };
+        Self { by_folder: RwLock::default(), clutter: IgnoreFile::parse(clutter.into()).rules }
+    }
+
+    /// Whether `path` is ignored, given that its folder is not. The innermost file with a matching rule decides. The files
+    /// themselves always travel.
+    pub fn ignores(&self, path: &str, is_folder: bool) -> bool {
+        if is_ignore_file(path) {
+            return false;
+        }
+        let by_folder = self.by_folder.read();
+        for start in path.rmatch_indices('/').map(|(at, _)| at + 1).chain([0]) {
+            let Some(file) = by_folder.get(&path[..start]) else { continue };
+            let found = file.rules.matched(&path[start..], is_folder);
+            if !found.is_none() {
+                return found.is_ignore();
+            }
+        }
+        self.clutter.matched(path, is_folder).is_ignore()
+    }
+
+    /// Takes the rules of `folder`, which is at `place`. `has` tells whether it holds a name; a subfolder's ends in a slash.
+    pub fn enter(&self, folder: &str, place: &Path, has: impl Fn(&str) -> bool) -> io::Result<()> {
+        let bytes = if has(NAME) { read(&place.join(NAME))? } else { None };
+        let mut by_folder = self.by_folder.write();
+        let below = by_folder.range(folder.to_owned()..).map_while(|(path, _)| path.strip_prefix(folder));
+        let is_gone = |rest: &&str| rest.split_inclusive('/').next().is_some_and(|name| !has(name));
+        let gone: Vec<String> = below.filter(is_gone).map(|rest| format!("{folder}{rest}")).collect();
+        for path in gone {
+            by_folder.remove(&path);
+        }
+        let known = by_folder.remove(folder);
+        let Some(bytes) = bytes else { return Ok(()) };
+        let total: usize = by_folder.values().map(|file| file.bytes.len()).sum();
+        if by_folder.len() >= MAX_FILES || total + bytes.len() > MAX_TOTAL_BYTES {
+            return Err(io::Error::other(format!(
+                "there are more than {MAX_FILES} {NAME} files, or they have more than 1 MiB together"
+            )));
+        }
+        let file = known.filter(|known| known.bytes == bytes).unwrap_or_else(|| IgnoreFile::parse(bytes));
+        by_folder.insert(folder.to_owned(), file);
+        Ok(())
+    }
+
+    /// The rules that cannot be used: where they are, and why.
+    pub fn problems(&self) -> BTreeMap<String, String> {
+        let by_folder = self.by_folder.read();
+        let problem = |(folder, file): (&String, &IgnoreFile)| {
+            Some((format!("rules of {folder}{NAME}"), file.problem.clone()?))
+        };
+        by_folder.iter().filter_map(problem).collect()
+    }
+}
+
+impl IgnoreFile {
+    /// A bad line is left out, as Git does. Failing instead would also keep its correction from arriving.
+    fn parse(bytes: Vec<u8>) -> Self {
+        let mut problem = None;
+        let mut text = typed::decode(&bytes);
+        if bytes.len() > MAX_FILE_BYTES {
+            text.truncate(text.rfind('\n').unwrap_or(0));
+            problem = Some("only its first 64 KiB are used".to_owned());
+        }
+        let mut builder = GitignoreBuilder::new(".");
+        for (number, line) in (1..).zip(text.lines()) {
+            if builder.add_line(None, line).is_err() {
+                problem.get_or_insert_with(|| format!("line {number} is not a valid pattern"));
+            }
+        }
+        let rules = builder.build().unwrap_or_else(|_| {
+            problem = Some("its patterns are too complex, and none is used".to_owned());
+            Gitignore::empty()
+        });
+        Self { bytes, rules, problem }
+    }
+}
+
+/// `None` unless it is a regular file.
+fn read(path: &Path) -> io::Result<Option<Vec<u8>>> {
+    let read = || -> io::Result<_> {
+        if !path.symlink_metadata()?.is_file() {
+            return Ok(None);
+        }
+        let mut bytes = Vec::new();
+        files::open_without_blocking(path)?.take(MAX_FILE_BYTES as u64 + 1).read_to_end(&mut bytes)?;
+        Ok(Some(bytes))
+    };
+    read().map_err(|error| io::Error::new(error.kind(), format!("read its {NAME}: {error}")))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn enter(files: &IgnoreFiles, folder: &str, text: &str) -> io::Result<()> {
+        let place = tempfile::tempdir()?;
+        std::fs::write(place.path().join(NAME), text)?;
+        files.enter(folder, place.path(), |_| true)
+    }
+
+    #[test]
+    fn the_innermost_rule_decides_and_clutter_comes_last() -> io::Result<()> {
+        let files = IgnoreFiles::new(true);
+        enter(&files, "", "\u{feff}*.log\r\n/build/\r\n!Thumbs.db\r\n.k*\r\n")?;
+        enter(&files, "a/", "!keep.log\n/top\n")?;
+        for path in ["x.log", "a/x.log", "keep.log", "a/top", "a/.DS_Store", "~$a.docx", "a/.git/index.lock"]
+        {
+            assert!(files.ignores(path, false), "{path}");
+        }
+        for path in ["a/b/keep.log", "top", "a/b/top", "build", "Thumbs.db", "Cargo.lock", "a/.keplerignore"]
+        {
+            assert!(!files.ignores(path, false), "{path}");
+        }
+        assert!(files.ignores("build", true) && !files.ignores("a/build", true));
+        assert!(files.problems().is_empty());
+        assert_eq!(IgnoreFile::parse(CLUTTER.into()).problem, None);
+        files.enter("", Path::new(""), |_| false)?;
+        assert!(!files.ignores("x.log", false) && !files.ignores("a/top", false));
+        Ok(())
+    }
+
+    #[test]
+    fn bad_lines_and_too_many_rules_are_reported() -> io::Result<()> {
+        let files = IgnoreFiles::new(false);
+        enter(&files, "a/", "[z-a]\nx\n")?;
+        let long = format!("x\n{}\ny\n", "#".repeat(MAX_FILE_BYTES));
+        enter(&files, "b/", &long)?;
+        assert!(files.ignores("a/x", false) && files.ignores("b/x", false) && !files.ignores("b/y", false));
+        let problems: Vec<String> = files.problems().into_values().collect();
+        assert_eq!(problems, ["line 1 is not a valid pattern", "only its first 64 KiB are used"]);
+        assert!((0..MAX_FILES).any(|number| enter(&files, &format!("{number}/"), &long).is_err()));
+        assert!((0..MAX_FILES).any(|number| enter(&files, &format!("e{number}/"), "").is_err()));
+        Ok(())
+    }
+}
