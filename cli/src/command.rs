@@ -88,7 +88,7 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Completions { shell } => return completions(shell),
         Command::Manual { folder } => return manual(&folder),
         Command::Login { address, user } => return login::login(output, address, user, given).await,
-        Command::Sync(sync) if sync.target.is_none() => return kepler_folder_sync::control(output, &sync),
+        Command::Sync(sync) if sync.is_control() => return kepler_folder_sync::control(output, &sync).await,
         Command::Logout => return login::logout(output),
         Command::Version => return cluster::version(client.await.ok().as_ref(), output).await,
         _ => {}

@@ -66,6 +66,7 @@ kepler sync --two-way a $store --exclude three --exclude '*.log' --bwlimit 1M
 says a 'skipped: 3'
 refuses 'debug.log' kepler stat shared/debug.log
 rm a/pipe a/line* && kepler rm "shared/$name"
+kepler sync --two-way a --exclude '!'
 both
 holds a/three edited
 ok 'skipped names are reported, and changing the rules deletes nothing'

@@ -39,7 +39,7 @@ follow b
 eventually says b ': running'
 refuses 'another kepler process' kepler sync --two-way b $store --watch --quiet
 refuses 'is synchronized with kepler:shared/' kepler sync --two-way a kepler:anna
-refuses 'cannot be used' kepler sync --two-way a $store --dry-run
+refuses 'cannot be used' kepler sync --two-way a $store --delete
 umount --lazy b
 eventually grep 'may not be mounted' b.log
 refuses 'may not be mounted' kepler sync --status b
@@ -128,6 +128,9 @@ holds c/since newer
 grep -q newer c/keyed*
 crash 1
 member_cluster 1
-refuses paused once a
+refuses --new-cluster once a
 agree a c
+kepler sync --two-way a --new-cluster --quiet
+once a fresh
+agree c fresh
 ok 'neither a restored nor a new cluster removes a local file'

@@ -9,9 +9,10 @@ use kepler_terminal::flags::{Durability, Transfer};
 #[derive(Args, Debug)]
 pub struct Sync {
     /// The folder to copy from.
-    pub source: String,
-    /// The folder to update.
-    #[arg(required_unless_present = "control", conflicts_with = "control")]
+    #[arg(required_unless_present = "list", conflicts_with = "list")]
+    pub source: Option<String>,
+    /// The folder to update. A two-way sync remembers it.
+    #[arg(required_unless_present_any = ["control", "two_way"], conflicts_with = "control")]
     pub target: Option<String>,
     /// Also compare the contents of files with the same size and time.
     #[arg(short, long)]
@@ -28,11 +29,11 @@ pub struct Sync {
     /// Do not ask before deleting most of the target.
     #[arg(short, long)]
     pub force: bool,
-    /// Allow --delete although this folder was last synchronized with a different cluster.
-    #[arg(long)]
+    /// Allow --delete or --two-way although this folder was last synchronized with a different cluster.
+    #[arg(long, conflicts_with = "control")]
     pub new_cluster: bool,
     /// Show what would be done, without changing anything.
-    #[arg(short = 'n', long)]
+    #[arg(short = 'n', long, conflicts_with_all = ["control", "watch", "install"])]
     pub dry_run: bool,
     /// What is left out.
     #[command(flatten)]
@@ -52,7 +53,7 @@ pub struct Sync {
     /// Keep running, and synchronize each change.
     #[arg(long, help_heading = TWO_WAY, requires = "two_way", conflicts_with_all = ONE_WAY)]
     pub watch: bool,
-    /// Run with --watch in the background, now and at each login.
+    /// Run with --watch in the background, now and at each login, and wait for its first pass.
     #[arg(long, help_heading = TWO_WAY, requires = "two_way", conflicts_with_all = ONE_WAY)]
     pub install: bool,
     /// Undo --install for the local folder SOURCE.
@@ -64,12 +65,28 @@ pub struct Sync {
     /// Answer a pause of the local folder SOURCE.
     #[arg(long, help_heading = TWO_WAY, group = "control", conflicts_with_all = ONE_WAY, value_name = "ANSWER")]
     pub resume: Option<Resume>,
+    /// Stop synchronizing the local folder SOURCE until --unpause.
+    #[arg(long, help_heading = TWO_WAY, group = "control", conflicts_with_all = ONE_WAY)]
+    pub pause: bool,
+    /// Undo --pause for the local folder SOURCE.
+    #[arg(long, help_heading = TWO_WAY, group = "control", conflicts_with_all = ONE_WAY)]
+    pub unpause: bool,
+    /// List your synchronized folders on this machine.
+    #[arg(long, help_heading = TWO_WAY, group = "control", conflicts_with_all = ONE_WAY)]
+    pub list: bool,
+}
+
+impl Sync {
+    /// Whether it only inspects or steers a two-way sync, which needs no node.
+    pub const fn is_control(&self) -> bool {
+        self.uninstall || self.status || self.resume.is_some() || self.pause || self.unpause || self.list
+    }
 }
 
 const TWO_WAY: &str = "Two-way sync";
 
 /// The flags that only a one-way sync has.
-const ONE_WAY: [&str; 7] = ["checksum", "update", "delete", "max_delete", "force", "new_cluster", "dry_run"];
+const ONE_WAY: [&str; 5] = ["checksum", "update", "delete", "max_delete", "force"];
 
 /// The answer to a pause.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]

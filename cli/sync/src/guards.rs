@@ -42,9 +42,9 @@ pub async fn check(
         let deletions = count(survey.deletions, "deletion");
         return Ok(Some(anyhow!("--delete was skipped: {deletions} would exceed --max-delete {most}")));
     }
-    if let Some(question) =
-        question(&survey, &sync.source, sync.target.as_deref().unwrap_or_default()).filter(|_| asks)
-    {
+    let source = sync.source.as_deref().unwrap_or_default();
+    let target = sync.target.as_deref().unwrap_or_default();
+    if asks && let Some(question) = question(&survey, source, target) {
         require_yes(&question).await?;
     }
     Ok(None)

@@ -69,20 +69,24 @@ enum Change {
 /// # Errors
 /// Some files could not be synchronized and all others were, or the sync could not go on.
 pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
+    let source = sync.source.as_deref().unwrap_or_default();
     let target = sync.target.as_deref().unwrap_or_default();
-    let (local, folder, push) = match (in_store(&sync.source), in_store(target)) {
-        (Some(folder), None) => (Path::new(target), folder, false),
-        (None, Some(folder)) => (Path::new(&sync.source), folder, true),
+    if sync.target.is_none() && in_store(source).is_none() {
+        return Box::pin(two_way::run(client, output, &sync, Path::new(source), None)).await;
+    }
+    let (local, folder, push) = match (in_store(source), in_store(target)) {
+        (Some(folder), None) if sync.target.is_some() => (Path::new(target), folder, false),
+        (None, Some(folder)) => (Path::new(source), folder, true),
         _ => {
             let message = "one of SOURCE and TARGET must be kepler:FOLDER, the other a local folder";
             return Err(Failure::Usage(message.to_owned()).into());
         }
     };
-    let filter = Filter::new(&sync.rules.0)?;
     let prefix = in_folder(folder);
     if sync.two_way {
-        return Box::pin(two_way::run(client, output, &sync, local, prefix, filter)).await;
+        return Box::pin(two_way::run(client, output, &sync, local, Some(&prefix))).await;
     }
+    let filter = Filter::new(&sync.rules.0)?;
     if push {
         let found = std::fs::metadata(local).with_context(|| format!("read {}", local.display()))?;
         anyhow::ensure!(found.is_dir(), "{} is not a folder", local.display());

@@ -110,7 +110,8 @@ impl<'a> Pairing<'a> {
     }
 }
 
-async fn cluster_id(client: &Client) -> Result<Option<String>> {
+/// `None` if the node is too old to tell, or the key may not ask.
+pub async fn cluster_id(client: &Client) -> Result<Option<String>> {
     match client.call(GetCluster).send().await {
         Err(error) if matches!(error.status(), Some(401 | 403 | 404)) => Ok(None),
         cluster => Ok(cluster?.roster.and_then(|roster| roster.cluster_id).map(|id| id.to_string())),

@@ -5,19 +5,23 @@
 //! | `once`, `watch`, `signals` | when rounds run, and when the sync stops |
 //! | `session`, `reader`, `work`, `lines` | a round; reading both sides; running the planned tasks; printing them |
 //! | `question`, `approvals`, `young` | changes that look like an accident; answers from other machines; temporary files |
-//! | `failures`, `heal` | the steps that failed; files that the cluster has lost |
+//! | `failures`, `strays`, `heal` | the steps that failed; writes that may still surface; files that the cluster has lost |
 //! | `scan`, `hints`, `waiting`, `stamp` | the local tree; the paths that may have changed; those that are put off |
 //! | `feed`, `access`, `history` | the remote tree; the part of it that the key may list; whether a version has ended |
 //! | `devices` | what a running sync tells the cluster about itself |
 //! | `send`, `receive` | the steps that change the store; those that change the folder |
 //! | `disk`, `trash`, `unflushed` | local changes: checking them, undoing them, making them durable |
 //! | `folder`, `home`, `state`, `members` | the locked folder, `DIR/.kepler/` and its database; the nodes to fail over to |
-//! | `status`, `install` | `--status` and `--resume`; `--install` and `--uninstall` |
+//! | `settings`, `counterpart`, `origin` | what a folder remembers; its folder in the store; whether its state was made here |
+//! | `status`, `progress`, `notices` | `--status`, `--list` and `--resume`; how far it has come; desktop notifications |
+//! | `install`, `log`, `pause`, `dry_run` | `--install` and `--uninstall`; that sync's log; `--pause`; `--dry-run` |
 
 mod access;
 mod approvals;
+mod counterpart;
 mod devices;
 mod disk;
+mod dry_run;
 mod failures;
 mod feed;
 mod folder;
@@ -27,18 +31,25 @@ mod history;
 mod home;
 mod install;
 mod lines;
+mod log;
 mod members;
+mod notices;
 mod once;
+mod origin;
+mod pause;
+mod progress;
 mod question;
 mod reader;
 mod receive;
 mod scan;
 mod send;
 mod session;
+mod settings;
 mod signals;
 mod stamp;
 mod state;
 mod status;
+mod strays;
 mod trash;
 mod unflushed;
 mod waiting;
@@ -47,10 +58,11 @@ mod work;
 mod young;
 
 use std::path::Path;
+use std::sync::Arc;
 
 use anyhow::Result;
 use kepler_local::paths::{conflict_path, split};
-use kepler_local::platform::names;
+use kepler_local::platform::{desktop, names};
 use kepler_protocol::api::Durability;
 use kepler_protocol::name::{MAX_NAME_BYTES, Name};
 use kepler_protocol::time::UnixMillis;
@@ -63,16 +75,27 @@ use kepler_terminal::report::Report;
 use kepler_transfer::stage::is_partial;
 
 use self::home::Home;
+use self::settings::Settings;
+use self::state::State;
 use super::focus::lineage;
-use crate::exclude::Filter;
+use crate::exclude::{Filter, Pattern};
 use crate::flags::Sync;
+use crate::ignore_files::IgnoreFiles;
+use crate::pairing::cluster_id;
 
 /// What a folder is synchronized with, and how.
 #[derive(Clone)]
 struct Config {
     /// What the names in the store start with.
     prefix: String,
+    /// The prefix as it was given, if it stands for one in the user's home.
+    given_prefix: Option<String>,
+    /// The rules of the command line, if it has any. They replace those that the folder remembers.
+    rules: Option<Vec<Pattern>>,
+    /// Empty until [`Config::for_folder`].
     filter: Filter,
+    /// With `--new-cluster`, the id of that cluster.
+    new_cluster: Option<String>,
     durability: Durability,
     bwlimit: Option<Rate>,
     quiet: bool,
@@ -81,6 +104,16 @@ struct Config {
 }
 
 impl Config {
+    /// Adds the folder's rules. Fails while its disk is not mounted, since they are on that disk.
+    fn for_folder(&self, local: &Path) -> Result<Self> {
+        let home = Home::of(local)?;
+        home.has_state()?;
+        let settings = Settings::load(&home)?;
+        let mut filter = Filter::of(self.rules.as_ref().unwrap_or(&settings.rules))?;
+        filter.ignore_files = Some(Arc::new(IgnoreFiles::new(settings.skips_clutter)));
+        Ok(Self { filter: without_own_files(filter, &home.root)?, ..self.clone() })
+    }
+
     fn name(&self, path: &str) -> Result<Name> {
         Ok(format!("{}{path}", self.prefix).parse()?)
     }
@@ -112,7 +145,7 @@ impl Config {
     }
 }
 
-/// Synchronizes `local` with the names below `prefix`.
+/// Synchronizes `local` with the names below the `given` prefix, or below the one that it remembers.
 ///
 /// # Errors
 /// Some files were not synchronized, the sync has paused, or it could not go on.
@@ -121,41 +154,65 @@ pub async fn run(
     output: &Output,
     sync: &Sync,
     local: &Path,
-    prefix: String,
-    filter: Filter,
+    given: Option<&str>,
 ) -> Result<()> {
     let durability = sync.durability.into();
     if durability == Durability::Fast {
         return Err(Failure::Usage("--two-way needs --durability quorum or all".to_owned()).into());
     }
-    if !prefix.is_empty() {
-        parse(&prefix)?;
+    if let Some(prefix) = given.filter(|prefix| !prefix.is_empty()) {
+        parse(prefix)?;
     }
-    let filter = without_own_files(filter, local)?;
+    let rules = if sync.rules.0.is_empty() { None } else { Some(Filter::new(&sync.rules.0)?.patterns()) };
+    let home = Home::of(local)?;
+    let prefix = counterpart::choose(client, output, &home, given).await?;
     let config = Config {
+        given_prefix: given.filter(|given| *given != prefix).map(str::to_owned),
         prefix,
-        filter,
+        rules,
+        filter: Filter::default(),
+        new_cluster: if sync.new_cluster { cluster_id(client).await? } else { None },
         durability,
         bwlimit: sync.transfer.bwlimit,
         quiet: sync.quiet,
         watches: sync.watch,
     };
-    if sync.install {
-        install::install(client, output, sync, local, &config).await
-    } else if sync.watch {
-        watch::run(client, output, local, &config).await
-    } else {
-        once::run(client, output, local, &config).await
+    if sync.dry_run {
+        return dry_run::run(client, output, local, &config.for_folder(local)?).await;
+    }
+    if sync.watch
+        && !sync.install
+        && let Ok(path) = log::path(&home)
+    {
+        tokio::spawn(log::keep(path));
+    }
+    let attempt = || async {
+        if sync.install {
+            install::install(client, output, sync, local, &config.for_folder(local)?).await
+        } else if sync.watch {
+            watch::run(client, output, local, &config).await
+        } else {
+            once::run(client, output, local, &config.for_folder(local)?).await
+        }
+    };
+    match Box::pin(attempt()).await {
+        Err(error) if State::is_damage(&error) => {
+            drop(origin::start_over(&Home::lock(local)?, "is damaged", output)?);
+            Box::pin(attempt()).await
+        }
+        ended => ended,
     }
 }
 
-/// Excludes the sync's state, and the saved login if it is below `local`. Others could otherwise read or replace it.
-fn without_own_files(filter: Filter, local: &Path) -> Result<Filter> {
-    let (mut filter, root) = (filter.always_excluding(home::FOLDER)?, Home::of(local)?.root);
-    let own = [user_folder("XDG_CONFIG_HOME", ".config"), user_folder("XDG_STATE_HOME", ".local/state")];
-    for folder in own.into_iter().flatten() {
-        if let Some(path) = Home::of(&folder)?.root.strip_prefix(&root).ok().and_then(names::stored_path) {
-            filter = filter.always_excluding(&format!("/{}/", globset::escape(&path)))?;
+/// Excludes the sync's state, the saved login, and the file that takes this program's output. Others could otherwise read
+/// or replace the login, and each upload of the output would add a line to it.
+fn without_own_files(filter: Filter, root: &Path) -> Result<Filter> {
+    let mut filter = filter.always_excluding(home::FOLDER)?;
+    let folders = [user_folder("XDG_CONFIG_HOME", ".config"), user_folder("XDG_STATE_HOME", ".local/state")];
+    for own in folders.into_iter().flatten().chain(desktop::output_files()) {
+        let path = Home::of(&own)?.root.strip_prefix(root).ok().and_then(names::stored_path);
+        if let Some(path) = path.filter(|path| !path.is_empty()) {
+            filter = filter.always_excluding(&format!("/{}", globset::escape(&path)))?;
         }
     }
     Ok(filter)
@@ -169,15 +226,17 @@ pub fn sparing_state(filter: Filter, local: &Path) -> Result<Filter> {
     if Home::of(local)?.database().exists() { filter.always_excluding(home::FOLDER) } else { Ok(filter) }
 }
 
-/// `--status`, `--resume` and `--uninstall`, which need no node.
+/// The flags that need no node: see [`Sync::is_control`].
 ///
 /// # Errors
 /// The folder is not synchronized, or not in the state that the flag needs.
-pub fn control(output: &Output, sync: &Sync) -> Result<()> {
-    let local = Path::new(&sync.source);
+pub async fn control(output: &Output, sync: &Sync) -> Result<()> {
+    let Some(local) = sync.source.as_deref().map(Path::new) else { return status::list(output) };
     match sync.resume {
         Some(answer) => status::resume(output, local, answer),
         None if sync.uninstall => install::uninstall(output, local),
+        None if sync.pause => pause::begin(output, local).await,
+        None if sync.unpause => pause::end(output, local),
         None => status::show(output, local),
     }
 }

@@ -1,22 +1,31 @@
 //! `--install` and `--uninstall`. The installed command has no secret: it uses the saved login.
 
 use std::path::Path;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_local::links::make_folder;
-use kepler_local::platform::autostart;
+use kepler_local::platform::{autostart, desktop, files};
 use kepler_protocol::api::Durability;
+use kepler_protocol::time::UnixMillis;
 use kepler_requests::login::{self, Given, Login};
 use kepler_requests::{Client, Failure};
 use kepler_terminal::output::Output;
 use serde_json::json;
+use tokio::time::{Instant, sleep};
 
-use super::Config;
 use super::feed::check_access;
+use super::folder::Folder;
 use super::home::Home;
-use super::state::State;
-use super::status::check_folder;
+use super::settings::Settings;
+use super::status::{Condition, Summary};
+use super::{Config, log};
 use crate::flags::{RuleArg, Sync};
+
+/// How long the installed sync may take to open the folder.
+const MAX_START: Duration = Duration::from_secs(60);
+
+/// Between looks at its status.
+const TICK: Duration = Duration::from_millis(500);
 
 pub async fn install(
     client: &Client,
@@ -33,12 +42,15 @@ pub async fn install(
         Failure::Usage(why.to_owned())
     );
     check_access(&Client::new(&saved)?, &config.prefix).await?;
-    let has_state = Home::of(local)?.has_state()?;
-    make_folder(local)?;
-    let home = Home::of(local)?;
-    if has_state {
-        check_folder(&State::open(&home.database())?, &home, &config.prefix)?;
+    if Home::of(local)?.is_running() {
+        let home = Home::of(local)?;
+        Settings::load(&home)?.check_folder(&home, &config.prefix)?;
+    } else {
+        // What would stop the sync is reported here, where the user sees it.
+        Folder::open(local, config, output)?.pair(client, config).await?;
     }
+    let home = Home::of(local)?;
+    let earlier_start = Summary::of(&home)?.status.started_at;
     let mut command = vec![absolute(&std::env::current_exe()?)?];
     command.extend(["sync", "--two-way", "--watch"].map(str::to_owned));
     command.extend([absolute(&home.root)?, format!("kepler:{}", config.prefix)]);
@@ -48,15 +60,36 @@ pub async fn install(
     for rule in &sync.rules.0 {
         command.push(argument(rule)?);
     }
-    let file = autostart::install(&name(&home), &command)
+    let log = log::path(&home)?;
+    files::create_private_folder(&log.with_file_name(""))
+        .with_context(|| format!("create {}", log.display()))?;
+    let log = absolute(&log)?;
+    let file = autostart::install(&name(&home), &command, &log)
         .context("the sync cannot start at login, so run it with --watch instead")?;
-    output.print(&json!({ "installed": file.to_string_lossy() }), |_| {
-        format!(
-            "installed {}; `kepler sync --status \"{}\"` shows its progress",
-            file.display(),
-            local.display()
-        )
-    })
+    output.print(&json!({ "installed": file.to_string_lossy(), "log": log }), |_| {
+        format!("installed {}; its log is {log}", file.display())
+    })?;
+    if !desktop::is_graphical() && autostart::ends_at_logout() {
+        output.note(
+            "warning: the sync runs only while you are logged in; to start it at boot and keep it running, run \
+             `sudo loginctl enable-linger $USER`",
+        );
+    }
+    output.note("waiting for the first pass; after Ctrl-C the sync continues in the background");
+    let summary =
+        await_first_pass(output, &home, earlier_start).await.with_context(|| format!("see {log}"))?;
+    ensure!(
+        summary.is_healthy(),
+        "the sync is installed, but its first pass is incomplete ({}): see `kepler sync --status \"{}\"`",
+        summary.activity(),
+        local.display()
+    );
+    output.note(&summary.activity());
+    Ok(())
+}
+
+pub fn is_installed(home: &Home) -> bool {
+    autostart::is_installed(&name(home))
 }
 
 pub fn uninstall(output: &Output, local: &Path) -> Result<()> {
@@ -68,6 +101,31 @@ pub fn uninstall(output: &Output, local: &Path) -> Result<()> {
         let rest = if running { "; a sync is still running: close its window to stop it" } else { "" };
         format!("removed {}{rest}", file.display())
     })
+}
+
+/// Waits until a sync has started after `earlier_start`, and has stopped working or exited.
+async fn await_first_pass(
+    output: &Output,
+    home: &Home,
+    earlier_start: Option<UnixMillis>,
+) -> Result<Summary> {
+    let deadline = Instant::now() + MAX_START;
+    let bar = output.progress("synchronized", None);
+    let ended = loop {
+        sleep(TICK).await;
+        let summary = Summary::of(home)?;
+        if summary.status.started_at == earlier_start {
+            ensure!(
+                Instant::now() < deadline,
+                "the installed sync has not started, or another one holds the folder"
+            );
+        } else if summary.status.condition != Condition::Working || summary.has_exited() {
+            break summary;
+        }
+        bar.set_position(summary.status.progress.bytes_done);
+    };
+    bar.finish_and_clear();
+    Ok(ended)
 }
 
 fn name(home: &Home) -> String {

@@ -10,6 +10,7 @@ use kepler_terminal::report::Report;
 
 use super::Config;
 use super::folder::Folder;
+use super::pause::unless_paused;
 use super::session::Session;
 use super::signals::Signals;
 use super::status::Condition;
@@ -20,19 +21,16 @@ const MAX_ROUNDS: usize = 16;
 
 pub async fn run(client: &Client, output: &Output, local: &Path, config: &Config) -> Result<()> {
     let mut signals = Signals::new()?;
-    let folder = Folder::open(local, config)?;
+    let folder = Folder::open(local, config, output)?;
     let disk = folder.disk();
     let mut session = Session::new(client, config, &folder, &disk)?;
     let mut report = config.report(output);
-    let passed = match signals.unless_stopped(passes(&mut session, &mut report)).await {
+    let passes = unless_paused(&folder.home, Box::pin(passes(&mut session, &mut report)));
+    let passed = match signals.unless_stopped(passes).await.and_then(|passed| passed) {
         Ok(passed) => passed,
         Err(stopped) => return session.stop(&mut report).await.and(Err(stopped)),
     };
-    for (name, reason) in session.skipped() {
-        let change = Change::LeftOut { name: name.clone(), reason: reason.clone() };
-        report.line(&change, |_| format!("left out {name}: {reason}"))?;
-    }
-    session.failures().for_each(|(name, why)| report.failed(&anyhow!("{name}: {why}")));
+    report_problems(&session, &mut report)?;
     let error = match passed {
         Ok(Condition::Idle) => return report.finish(),
         Ok(Condition::Paused(why)) => anyhow!("paused: {why}"),
@@ -40,6 +38,16 @@ pub async fn run(client: &Client, output: &Output, local: &Path, config: &Config
         Err(error) => error,
     };
     Err(report.stop(error))
+}
+
+/// Reports the paths that were skipped or have failed.
+pub fn report_problems(session: &Session<'_>, report: &mut Report<'_>) -> Result<()> {
+    for (name, reason) in session.skipped() {
+        let change = Change::LeftOut { name: name.clone(), reason: reason.clone() };
+        report.line(&change, |_| format!("left out {name}: {reason}"))?;
+    }
+    session.failures().for_each(|(name, why)| report.failed(&anyhow!("{name}: {why}")));
+    Ok(())
 }
 
 /// Runs rounds until nothing is left to do. An outage gets one attempt at each node.

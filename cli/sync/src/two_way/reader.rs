@@ -3,10 +3,12 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use anyhow::{Result, ensure};
 use kepler_local::paths::LONGEST_PART;
 use kepler_local::platform::{HAS_LINKS, names};
+use kepler_protocol::time::UnixMillis;
 use kepler_requests::Client;
 use kepler_sync::{Busy, Content, Entry};
 
@@ -16,7 +18,7 @@ use super::feed::{Feed, stored_scope};
 use super::folder::Folder;
 use super::scan::{Scan, Unknown};
 use super::waiting::Waiting;
-use super::{Config, members};
+use super::{Config, members, status};
 
 /// The most scans of a round.
 const MAX_SCANS: usize = 5;
@@ -38,6 +40,12 @@ pub struct Reader<'a> {
     pub waiting: Waiting,
     /// Stored names that this system cannot hold, and local files that the key has no access to, with the reasons.
     pub unfit: BTreeMap<String, String>,
+    /// The rules in ignore files that cannot be used, with the reasons.
+    pub bad_rules: BTreeMap<String, String>,
+    /// When the feed was last read to its end.
+    pub last_contact: Option<UnixMillis>,
+    /// Whether the last attempt at that succeeded. After an outage, another cluster may be answering.
+    is_in_contact: bool,
 }
 
 impl<'a> Reader<'a> {
@@ -54,6 +62,9 @@ impl<'a> Reader<'a> {
             unknown: Unknown::default(),
             waiting: Waiting::new(config.watches),
             unfit: BTreeMap::new(),
+            bad_rules: BTreeMap::new(),
+            last_contact: status::last_contact(&folder.state),
+            is_in_contact: false,
         }
     }
 
@@ -73,18 +84,25 @@ impl<'a> Reader<'a> {
             }
             hints.quiet().await;
         }
+        self.bad_rules = self.config.filter.ignore_files.iter().flat_map(|files| files.problems()).collect();
         home.check()
     }
 
     /// Reads the feed to its end, and returns the client for the round's tasks.
     pub async fn catch_up(&mut self) -> Result<Client> {
+        let was_in_contact = std::mem::take(&mut self.is_in_contact);
         let mut access = match &self.access {
             Some(access) if access.is_full() => access.clone(),
             // A user can be given further permissions.
             _ => Access::of(self.worker.as_ref().unwrap_or(&self.client), &self.config.prefix).await?,
         };
         let client = self.connect().await?;
+        if !was_in_contact {
+            self.folder.pair(&client, self.config).await?;
+        }
         self.feed(&client).catch_up(&mut access).await?;
+        self.is_in_contact = true;
+        self.last_contact = Some(SystemTime::now().into());
         self.is_read_only = !access.writes_anywhere();
         self.access = Some(access);
         Ok(client)
@@ -162,7 +180,6 @@ impl<'a> Reader<'a> {
         if let Some(worker) = &self.worker {
             return Ok(worker.clone());
         }
-        self.folder.pair(&self.client, self.config).await?;
         if self.client.nodes.address() == self.given.nodes.address() {
             self.client = members::discover(&self.given).await;
         }

@@ -26,6 +26,7 @@ use tokio::task::spawn_blocking;
 use super::disk::abilities::Abilities;
 use super::hints::Hints;
 use super::hints::watches::Gap;
+use super::home::is_synchronized;
 use super::state::State;
 use super::unflushed::Unflushed;
 use super::waiting::Waiting;
@@ -159,6 +160,9 @@ impl Scan<'_> {
             }
             (Kind::Unreadable(why), _) => (&mut self.unknown.unreadable, why.clone()),
             (Kind::Skipped(Skipped::Mount(stop)), _) => (&mut self.unknown.skipped, stop.to_string()),
+            (Kind::Folder, Ok(_)) if is_synchronized(&names::below(self.root, path.as_bytes())?) => {
+                (&mut self.unknown.skipped, "it has a two-way sync of its own".to_owned())
+            }
             (Kind::Special, _) => (&mut self.unknown.skipped, "neither a file nor a folder".to_owned()),
             (_, Err(error)) => {
                 (&mut self.unknown.skipped, format!("its name cannot be stored: {}", error.root_cause()))

@@ -2,19 +2,22 @@
 
 use std::collections::BTreeSet;
 use std::pin::pin;
-use std::time::Duration;
+use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
+use kepler_protocol::time::UnixMillis;
 use kepler_requests::{Cause, Client};
 use kepler_sync::{Action, Content, Entry, Pause, Plan, Step, Task, is_git_object, plan};
 use kepler_terminal::report::Report;
-use tokio::time::{Instant, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 
 use super::disk::Disk;
 use super::disk::abilities::Abilities;
 use super::failures::Failures;
 use super::folder::Folder;
 use super::heal::Healer;
+use super::notices::Conflicts;
+use super::progress::Progress;
 use super::reader::Reader;
 use super::receive::INCOMING;
 use super::status::{self, Condition, Sample, Status};
@@ -23,6 +26,7 @@ use super::trash::late::LateWrites;
 use super::work::{Ended, Ending, Work};
 use super::young::Young;
 use super::{Config, approvals, lines, question};
+use crate::ignore_files::{self, is_ignore_file};
 
 /// While there is a backlog, it gets at least this many times as long as the reading and planning before it took.
 const WORK_FACTOR: u32 = 3;
@@ -33,6 +37,9 @@ const MAX_UNREAD: Duration = Duration::from_secs(30);
 /// How long a running sync waits for the rest of a folder's move, once the feed has shown a part of it, and how often.
 const MOVE_PAUSE: Duration = Duration::from_millis(500);
 const MAX_MOVE_PAUSES: usize = 600;
+
+/// How often the progress of long transfers is recorded.
+const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 
 pub struct Session<'a> {
     folder: &'a Folder,
@@ -48,6 +55,9 @@ pub struct Session<'a> {
     /// The text of the open question.
     question: Option<String>,
     moving: Moving,
+    started_at: UnixMillis,
+    progress: Progress,
+    pub new_conflicts: Conflicts,
 }
 
 /// The renames that the feed has shown so far.
@@ -66,7 +76,7 @@ impl<'a> Session<'a> {
             folder,
             config,
             reader: Reader::new(client, config, folder),
-            work: Work::new(disk, config, &folder.writer),
+            work: Work::new(disk, config, &folder.writer)?,
             failed: Failures::default(),
             late_writes: LateWrites::new(disk, config),
             healer: Healer::default(),
@@ -74,6 +84,9 @@ impl<'a> Session<'a> {
             young: None,
             question: None,
             moving: Moving::default(),
+            started_at: SystemTime::now().into(),
+            progress: Progress::default(),
+            new_conflicts: Conflicts::default(),
         };
         session.reader.unknown.hints = folder.hints.clone();
         session.publish(Condition::Working)?;
@@ -101,6 +114,12 @@ impl<'a> Session<'a> {
             let _ = self.work.beside(self.reader.report()).await;
         }
         result.and_then(|condition| published.map(|()| condition))
+    }
+
+    /// Reads both sides and plans, without taking any step.
+    pub async fn preview(&mut self) -> Result<(Vec<Entry>, Vec<Action>)> {
+        let client = self.read().await?;
+        self.plan(&client).await
     }
 
     /// Lets the tasks that are under way go on while `other` runs.
@@ -159,7 +178,7 @@ impl<'a> Session<'a> {
     }
 
     pub fn skipped(&self) -> impl Iterator<Item = (&String, &String)> {
-        self.reader.unknown.skipped.iter().chain(&self.reader.unfit)
+        self.reader.unknown.skipped.iter().chain(&self.reader.unfit).chain(&self.reader.bad_rules)
     }
 
     /// Why some folders cannot be watched.
@@ -183,7 +202,10 @@ impl<'a> Session<'a> {
         }
         let began = Instant::now();
         let client = self.read().await?;
-        let (entries, actions) = self.plan(&client).await?;
+        let (entries, mut actions) = self.plan(&client).await?;
+        let running = self.running_entries()?;
+        self.progress.plan(&entries, &actions, &running);
+        await_ignore_files(&entries, &mut actions, &running);
         let unready: Vec<&str> = self.reader.waiting.files().map(String::as_str).collect();
         let in_the_way = self.work.scheduler.replan(entries, actions, &unready);
         self.work.cancel(&in_the_way);
@@ -297,6 +319,13 @@ impl<'a> Session<'a> {
         Ok((entries, planned))
     }
 
+    /// The entries of the tasks that are under way.
+    fn running_entries(&self) -> Result<Vec<Entry>> {
+        let scheduler = &self.work.scheduler;
+        let running = scheduler.pending().take_while(|path| scheduler.busy().covers(path));
+        running.map(|path| self.folder.state.entry(path)).collect()
+    }
+
     /// The stored files that have the name of a stored folder, as far as a download has run into that.
     fn files_in_the_way(&self) -> Result<BTreeSet<String>> {
         let state = &self.folder.state;
@@ -362,6 +391,11 @@ impl<'a> Session<'a> {
                 biased;
                 () = &mut until => return Ok(true),
                 () = self.work.progress() => {}
+                () = sleep(PROGRESS_EVERY) => {
+                    self.progress.observe(report.bar.position());
+                    self.publish(Condition::Working)?;
+                    state.commit_so_far()?;
+                }
             }
             if self.work.is_record_due() {
                 has_acted |= self.record(report)?;
@@ -379,11 +413,19 @@ impl<'a> Session<'a> {
         let mut halt = None;
         let mut has_acted = false;
         let mut done = Vec::new();
-        for Ended { task, ending } in self.work.record()? {
+        for Ended { task, ending, .. } in self.work.record()? {
             has_acted |= !matches!(ending, Ending::Skipped);
             match ending {
                 Ending::Done(outcome) => {
                     self.note(&task)?;
+                    self.progress.complete(&task);
+                    self.progress.observe(report.bar.position());
+                    if lines::is_conflict(&task, &outcome) {
+                        self.new_conflicts.add(&task.entry.path);
+                    }
+                    task.paths()
+                        .filter(|path| is_ignore_file(path))
+                        .for_each(|path| self.folder.hints.add(path));
                     self.failed.record(&task, None);
                     done.push((task, outcome));
                 }
@@ -419,6 +461,7 @@ impl<'a> Session<'a> {
 
     /// What is done once there is no work.
     fn tidy(&mut self) -> Result<()> {
+        self.progress = Progress::default();
         let Folder { home, state, .. } = self.folder;
         if self.failures().next().is_none() {
             // No download is left to resume. What cannot be removed is tried again after the next pass.
@@ -454,6 +497,34 @@ impl<'a> Session<'a> {
         let failed = Sample::with_reasons(self.failures());
         let skipped = Sample::with_reasons(self.skipped());
         let unwatched = Sample::with_reasons(self.folder.hints.watches.unwatched().iter());
-        Status { condition, pending, failed, skipped, unwatched }.save(state)
+        let status = Status {
+            condition,
+            pending,
+            failed,
+            skipped,
+            unwatched,
+            started_at: Some(self.started_at),
+            last_contact: self.reader.last_contact,
+            progress: self.progress,
+        };
+        status.save(state)
     }
+}
+
+/// Holds back the steps in a folder whose ignore file is about to arrive, since its rules may exclude them.
+fn await_ignore_files(entries: &[Entry], actions: &mut Vec<Action>, running: &[Entry]) {
+    let arrives =
+        |action: &&Action| matches!(action.step, Step::Download | Step::KeepBoth | Step::CheckHistory);
+    let arriving = actions.iter().filter(arrives).map(|action| &entries[action.entry]).chain(running);
+    let files = arriving.map(|entry| entry.path.as_str()).filter(|path| is_ignore_file(path));
+    let folders: BTreeSet<&str> = files.map(|path| path.trim_end_matches(ignore_files::NAME)).collect();
+    if folders.is_empty() {
+        return;
+    }
+    actions.retain(|action| {
+        let path = &entries[action.entry].path;
+        let mut above = crate::focus::lineage(path).filter(|part| part != path).chain([""]);
+        let own = is_ignore_file(path).then(|| path.trim_end_matches(ignore_files::NAME));
+        !above.any(|folder| folders.contains(folder) && own != Some(folder))
+    });
 }

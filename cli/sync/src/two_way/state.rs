@@ -40,6 +40,10 @@ const ADDITIONS: &str =
 
 pub struct State(Connection);
 
+#[derive(Debug, thiserror::Error)]
+#[error("the state of the sync is damaged")]
+struct Damaged;
+
 impl Entries for &State {
     type Error = anyhow::Error;
 
@@ -78,6 +82,27 @@ impl State {
         })
     }
 
+    /// Fails if the database's structure is damaged. It reads every page.
+    pub fn check_integrity(&self) -> Result<()> {
+        let verdict: Option<String> = self.one("PRAGMA quick_check(1)", [])?;
+        ensure!(verdict.as_deref() == Some("ok"), Damaged);
+        Ok(())
+    }
+
+    /// Whether `error` means that a state is damaged.
+    pub fn is_damage(error: &anyhow::Error) -> bool {
+        let mut causes = error.chain().filter_map(|cause| cause.downcast_ref::<rusqlite::Error>());
+        let codes = [ffi::ErrorCode::DatabaseCorrupt, ffi::ErrorCode::NotADatabase];
+        error.is::<Damaged>()
+            || causes.any(|cause| cause.sqlite_error_code().is_some_and(|it| codes.contains(&it)))
+    }
+
+    /// Writes a consistent copy to a new file.
+    pub fn copy_to(&self, path: &Path) -> Result<()> {
+        let target = path.to_str().with_context(|| format!("{} is not UTF-8", path.display()))?;
+        self.0.execute("VACUUM INTO ?1", [target]).map(drop).context("copy the state of the sync")
+    }
+
     /// Starts a transaction, which all other methods then take part in.
     pub fn begin(&self) -> Result<Transaction<'_>> {
         Ok(self.0.unchecked_transaction()?)
@@ -100,7 +125,7 @@ impl State {
 
     pub fn get<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>> {
         let json: Option<String> = self.one("SELECT value FROM meta WHERE key = ?1", [key])?;
-        Ok(json.map(|json| serde_json::from_str(&json)).transpose()?)
+        json.map(|json| serde_json::from_str(&json)).transpose().context(Damaged)
     }
 
     /// Writes nothing if the value is unchanged, so that an idle disk can sleep.
@@ -116,7 +141,8 @@ impl State {
 
     pub fn entry(&self, path: &str) -> Result<Entry> {
         let json: Option<String> = self.one("SELECT record FROM entries WHERE path = ?1", [path])?;
-        let mut entry: Entry = json.map(|json| serde_json::from_str(&json)).transpose()?.unwrap_or_default();
+        let entry = json.map(|json| serde_json::from_str(&json)).transpose().context(Damaged)?;
+        let mut entry: Entry = entry.unwrap_or_default();
         path.clone_into(&mut entry.path);
         Ok(entry)
     }

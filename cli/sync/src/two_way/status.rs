@@ -1,18 +1,21 @@
 //! What a sync tells `--status`, and how `--resume` answers a pause. Both work whether or not the sync is running.
 
-use std::path::Path;
+use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use kepler_local::replace::{Readers, replace};
+use kepler_protocol::time::UnixMillis;
 use kepler_requests::Failure;
 use kepler_sync::Answer;
-use kepler_terminal::output::Output;
+use kepler_terminal::output::{Output, count, size};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::home::{Home, Missing};
+use super::progress::Progress;
 use super::question::{ANSWER, HELD};
 use super::state::State;
+use super::{install, log, pause};
 use crate::flags::Resume;
 
 /// The key of the folder in the store.
@@ -45,6 +48,12 @@ pub struct Status {
     /// The folders that are scanned every minute, because they cannot be watched.
     #[serde(default)]
     pub unwatched: Sample,
+    /// When the sync opened the folder.
+    pub started_at: Option<UnixMillis>,
+    /// When it last read the store's changes to their end.
+    pub last_contact: Option<UnixMillis>,
+    #[serde(default)]
+    pub progress: Progress,
 }
 
 impl Status {
@@ -85,24 +94,106 @@ impl Sample {
 }
 
 #[derive(Default, Serialize)]
-struct Summary {
+pub struct Summary {
+    path: String,
     folder: Option<String>,
-    running: bool,
+    pub running: bool,
+    installed: bool,
+    /// The log of an installed sync.
+    log: Option<String>,
     #[serde(flatten)]
-    status: Status,
+    pub status: Status,
     held: Sample,
     conflicts: Sample,
+    /// Whether a sync would wait without locking the folder.
+    #[serde(skip)]
+    is_suspended: bool,
 }
 
-/// Fails if the state belongs to another folder of the store.
-pub fn check_folder(state: &State, home: &Home, prefix: &str) -> Result<()> {
-    let Some(known) = state.get::<String>(FOLDER)?.filter(|known| known != prefix) else { return Ok(()) };
-    let (root, database) = (home.root.display(), home.database());
-    bail!(Failure::Usage(format!(
-        "{root} is synchronized with kepler:{known}; to merge it with another folder, remove {} and run \
-         `kepler sync --resume keep \"{root}\"`",
-        database.display()
-    )))
+impl Summary {
+    pub fn of(home: &Home) -> Result<Self> {
+        let installed = install::is_installed(home);
+        let mut summary = Self {
+            path: home.root.display().to_string(),
+            installed,
+            log: if installed { Some(log::path(home)?.display().to_string()) } else { None },
+            ..Self::default()
+        };
+        match summary.read_state(home).and_then(|()| pause::check(home)) {
+            Err(error) if error.is::<Missing>() || error.is::<pause::Paused>() => {
+                summary.status.condition = Condition::Paused(error.to_string().replacen("paused: ", "", 1));
+                summary.is_suspended = true;
+            }
+            Err(error) if State::is_damage(&error) => {
+                let why = "its state is damaged; the next sync sets it aside, and merges both sides";
+                summary.status.condition = Condition::Failed(why.to_owned());
+            }
+            read => read?,
+        }
+        summary.running = home.is_running();
+        Ok(summary)
+    }
+
+    /// Whether the sync can go on, and no file has failed.
+    pub const fn is_healthy(&self) -> bool {
+        let can_go_on = matches!(self.status.condition, Condition::Idle | Condition::Working);
+        can_go_on && self.status.failed.count == 0 && !self.has_exited()
+    }
+
+    /// Whether it is installed, and should be running but is not.
+    pub const fn has_exited(&self) -> bool {
+        self.installed && !self.running && !self.is_suspended
+    }
+
+    fn read_state(&mut self, home: &Home) -> Result<()> {
+        let state = open(home)?;
+        let (mut status, mut held) = read(&state)?;
+        held.retain(|path| !path.ends_with('/'));
+        if matches!(status.condition, Condition::Paused(_)) && home.path(ANSWER).exists() {
+            status.condition = Condition::Working;
+            held.clear();
+        }
+        self.folder = state.get(FOLDER)?;
+        self.status = status;
+        self.held = Sample::of(held.iter());
+        self.conflicts = Sample::of(state.conflict_copies()?.iter());
+        Ok(())
+    }
+
+    /// What the sync is doing, or did last, in one line.
+    pub fn activity(&self) -> String {
+        let Status { condition, pending, failed, progress, .. } = &self.status;
+        match condition {
+            Condition::Working if self.running && progress.bytes_total > 0 => format!(
+                "synchronizing: {} of {}, {} done",
+                size(progress.bytes_done),
+                size(progress.bytes_total),
+                count(progress.files_done, "file")
+            ),
+            Condition::Working if self.running => "synchronizing".to_owned(),
+            Condition::Working => "unfinished".to_owned(),
+            Condition::Idle if pending.count + failed.count == 0 => "up to date".to_owned(),
+            Condition::Idle => "some files are not synchronized".to_owned(),
+            Condition::Paused(why) => format!("paused: {why}"),
+            Condition::Offline(why) => format!("offline: {why}"),
+            Condition::Failed(why) => format!("failed: {why}"),
+        }
+    }
+
+    const fn process(&self) -> &'static str {
+        if self.running {
+            "running"
+        } else if self.has_exited() {
+            "installed, but not running"
+        } else {
+            "not running"
+        }
+    }
+}
+
+/// When the last run last read the store's changes.
+pub fn last_contact(state: &State) -> Option<UnixMillis> {
+    state.get::<Status>(STATUS).ok()??.last_contact
 }
 
 /// Whether the last pass did what it could.
@@ -118,6 +209,9 @@ pub fn resume(output: &Output, local: &Path, resume: Resume) -> Result<()> {
         Err(error) if error.is::<Missing>() && answer == Answer::Keep => home.forget()?,
         state => {
             let (_, held) = read(&state?)?;
+            if held.is_empty() {
+                pause::check(&home)?;
+            }
             ensure!(!held.is_empty(), "the sync of {} is not paused", local.display());
             let json = serde_json::to_vec(&(answer, held))?;
             replace(&home.path(ANSWER), &home.path("answer.tmp"), Readers::Umask, &json)
@@ -128,33 +222,37 @@ pub fn resume(output: &Output, local: &Path, resume: Resume) -> Result<()> {
     output.print(&json!({ "answer": answer }), |_| text.to_owned())
 }
 
-/// `--status`. It exits with 1 if the sync cannot go on, or files have failed.
+/// `--status`. It exits with 1 if the sync cannot go on, files have failed, or an installed sync is not running.
 pub fn show(output: &Output, local: &Path) -> Result<()> {
-    let home = Home::of(local)?;
-    let mut summary = Summary { running: home.is_running(), ..Summary::default() };
-    match open(&home) {
-        Err(error) if error.is::<Missing>() => {
-            summary.status.condition = Condition::Paused(error.to_string().replacen("paused: ", "", 1));
-        }
-        state => {
-            let state = state?;
-            let (mut status, mut held) = read(&state)?;
-            held.retain(|path| !path.ends_with('/'));
-            if matches!(status.condition, Condition::Paused(_)) && home.path(ANSWER).exists() {
-                (status.condition, held) = (Condition::Working, Vec::new());
-            }
-            let (held, conflicts) = (Sample::of(held.iter()), Sample::of(state.conflict_copies()?.iter()));
-            summary = Summary { folder: state.get(FOLDER)?, status, held, conflicts, ..summary };
-        }
-    }
+    let summary = Summary::of(&Home::of(local)?)?;
     output.print(&summary, describe)?;
-    let Status { condition, failed, .. } = summary.status;
-    ensure!(matches!(condition, Condition::Idle | Condition::Working) && failed.count == 0, Failure::Told(1));
+    ensure!(summary.is_healthy(), Failure::Told(1));
     Ok(())
 }
 
+/// `--list`
+pub fn list(output: &Output) -> Result<()> {
+    let summary = |root: PathBuf| {
+        Home::of(&root).and_then(|home| Summary::of(&home)).unwrap_or_else(|error| Summary {
+            path: root.display().to_string(),
+            status: Status { condition: Condition::Failed(format!("{error:#}")), ..Status::default() },
+            ..Summary::default()
+        })
+    };
+    let folders: Vec<Summary> = Home::all()?.into_iter().map(summary).collect();
+    let line = |summary: &Summary| {
+        let folder =
+            summary.folder.as_ref().map(|folder| format!(" with kepler:{folder}")).unwrap_or_default();
+        format!("{}{folder} ({}): {}", summary.path, summary.process(), summary.activity())
+    };
+    output.print(&json!({ "folders": folders }), |_| match folders.as_slice() {
+        [] => "no folder has a two-way sync".to_owned(),
+        folders => folders.iter().map(line).collect::<Vec<_>>().join("\n"),
+    })
+}
+
 fn open(home: &Home) -> Result<State> {
-    ensure!(home.has_state()?, Failure::NotFound(format!("{} has no two-way sync", home.root.display())));
+    home.require_state()?;
     State::open(&home.database())
 }
 
@@ -165,20 +263,17 @@ fn read(state: &State) -> Result<(Status, Vec<String>)> {
     Ok((status, held.unwrap_or_default()))
 }
 
-fn describe(Summary { folder, running, status, held, conflicts }: &Summary) -> String {
-    let Status { condition, pending, failed, skipped, unwatched } = status;
-    let process = if *running { "running" } else { "not running; this is the state of its last run" };
-    let mut lines =
-        Vec::from_iter(folder.as_ref().map(|folder| format!("sync with kepler:{folder}: {process}")));
-    lines.push(match condition {
-        Condition::Working if *running => "synchronizing".to_owned(),
-        Condition::Working => "unfinished".to_owned(),
-        Condition::Idle if pending.count + failed.count == 0 => "up to date".to_owned(),
-        Condition::Idle => "some files are not synchronized".to_owned(),
-        Condition::Paused(why) => format!("paused: {why}"),
-        Condition::Offline(why) => format!("offline: {why}"),
-        Condition::Failed(why) => format!("failed: {why}"),
-    });
+fn describe(summary: &Summary) -> String {
+    let Summary { folder, running, log, status, held, conflicts, .. } = summary;
+    let Status { pending, failed, skipped, unwatched, last_contact, .. } = status;
+    let mut lines = Vec::new();
+    if let Some(folder) = folder {
+        let age = if *running || summary.is_suspended { "" } else { "; this is the state of its last run" };
+        lines.push(format!("sync with kepler:{folder}: {}{age}", summary.process()));
+    }
+    lines.push(summary.activity());
+    lines.extend(last_contact.map(|time| format!("last contact: {}", time.to_seconds_string())));
+    lines.extend(log.as_ref().map(|log| format!("log: {log}")));
     let waiting = if held.count > 0 { ("waiting for an answer", held) } else { ("pending", pending) };
     for (title, Sample { count, first }) in [
         waiting,

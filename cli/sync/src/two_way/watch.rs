@@ -16,9 +16,12 @@ use tokio::time::{Instant, sleep, sleep_until};
 use super::Config;
 use super::folder::Folder;
 use super::home::Missing;
+use super::notices::Notices;
+use super::pause::{Paused, unless_paused};
 use super::question::ANSWER;
 use super::session::Session;
 use super::signals::Signals;
+use super::state::State;
 use super::status::Condition;
 
 /// Between full scans, which find what events missed.
@@ -45,7 +48,7 @@ pub async fn run(client: &Client, output: &Output, local: &Path, config: &Config
     let mut watch = Watch { output, config, warnings: BTreeSet::new(), was_unauthorized: false };
     loop {
         let Err(error) = watch.open_and_follow(client, local, &mut signals).await;
-        if !error.is::<Missing>() {
+        if !error.is::<Missing>() && !error.is::<Paused>() {
             return Err(error);
         }
         watch.warn([error.to_string()].into());
@@ -69,17 +72,30 @@ impl Watch<'_> {
         local: &Path,
         signals: &mut Signals,
     ) -> Result<Infallible> {
-        let folder = Folder::open(local, self.config)?;
+        let config = self.config.for_folder(local)?;
+        let folder = Folder::open(local, &config, self.output)?;
         let disk = folder.disk();
-        let mut session = Session::new(client, self.config, &folder, &disk)?;
-        match signals.unless_stopped(self.follow(&folder, &mut session)).await {
-            Ok(ended) => ended,
+        let mut session = Session::new(client, &config, &folder, &disk)?;
+        let mut notices = Notices::new(&folder, self.output);
+        let following =
+            unless_paused(&folder.home, Box::pin(self.follow(&folder, &config, &mut session, &mut notices)));
+        match signals.unless_stopped(following).await.and_then(|ended| ended) {
+            Ok(Err(error)) => {
+                notices.finish(&error).await;
+                Err(error)
+            }
             Err(stopped) => session.stop(&mut self.config.report(self.output)).await.and(Err(stopped)),
         }
     }
 
-    async fn follow(&mut self, folder: &Folder, session: &mut Session<'_>) -> Result<Infallible> {
-        let _following = folder.hints.clone().follow(&folder.home.root, self.config.clone());
+    async fn follow(
+        &mut self,
+        folder: &Folder,
+        config: &Config,
+        session: &mut Session<'_>,
+        notices: &mut Notices<'_>,
+    ) -> Result<Infallible> {
+        let _following = folder.hints.clone().follow(&folder.home.root, config.clone());
         let mut timers = Timers::new();
         let mut round_delay = TICK;
         let mut report = None;
@@ -100,6 +116,8 @@ impl Watch<'_> {
             };
             round_delay = TICK;
             timers.set(session)?;
+            let question = session.question().map(str::to_owned);
+            notices.after_round(question.as_deref(), &mut session.new_conflicts);
             if condition != Condition::Working {
                 let until = session.next_look().map_or(timers.next(), |look| look.min(timers.next()));
                 self::news(folder, session.store_changed(), session.trash_changed(), until).await;
@@ -234,6 +252,7 @@ async fn news(
 
 fn is_final(error: &anyhow::Error) -> bool {
     error.is::<Missing>()
+        || State::is_damage(error)
         || error.status() == Some(401)
         || Cause::of(error) == Cause::Usage
         || exit::reader_left(error)

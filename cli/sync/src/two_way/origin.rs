@@ -1,0 +1,76 @@
+//! Whether a state describes this folder. One that was copied or restored may list files that never arrived here, and their
+//! absence is no deletion. Such a state is set aside, and both sides are merged as in a first sync.
+
+use std::fs;
+use std::io::{self, ErrorKind};
+use std::path::Path;
+
+use anyhow::{Context as _, Result};
+use kepler_local::platform::identity::{file_mark, machine_id};
+use kepler_terminal::output::Output;
+use serde::{Deserialize, Serialize};
+use serde_json::json;
+
+use super::home::{Home, id_of};
+use super::question::ANSWER;
+use super::state::State;
+
+const ORIGIN: &str = "origin";
+
+/// Where a state was made.
+#[derive(Serialize, Deserialize)]
+struct Origin {
+    /// A hash, since a machine's id is confidential.
+    machine: String,
+    /// Tells the database from its copies. On a file system that cannot, it stands for the folder's path.
+    file: String,
+}
+
+impl Origin {
+    fn of(home: &Home) -> Result<Self> {
+        let database = home.database();
+        let mark = file_mark(&database).with_context(|| format!("read {}", database.display()))?;
+        Ok(Self { machine: id_of(Path::new(&machine_id())), file: mark.unwrap_or_else(|| home.id()) })
+    }
+}
+
+/// Why the state was not made in this folder, if it was not. States of earlier releases do not say, and are trusted.
+pub fn mismatch(state: &State, home: &Home) -> Result<Option<&'static str>> {
+    let Some(made) = state.get::<Origin>(ORIGIN)? else { return Ok(None) };
+    let here = Origin::of(home)?;
+    Ok(if made.machine != here.machine {
+        Some("comes from another machine")
+    } else if made.file != here.file {
+        Some("was copied or restored")
+    } else {
+        None
+    })
+}
+
+/// Notes that the state belongs to this folder.
+pub fn record(state: &State, home: &Home) -> Result<()> {
+    state.set(ORIGIN, &Origin::of(home)?)
+}
+
+/// Replaces the closed state of a locked folder by an empty one. `why` follows "the state".
+pub fn start_over(home: &Home, why: &str, output: &Output) -> Result<State> {
+    let old = home.path("state.old");
+    let set_aside = || -> io::Result<()> {
+        for name in [ANSWER, "state.db-wal", "state.db-shm"] {
+            match fs::remove_file(home.path(name)) {
+                Err(error) if error.kind() != ErrorKind::NotFound => return Err(error),
+                _ => {}
+            }
+        }
+        fs::rename(home.database(), &old)
+    };
+    set_aside().with_context(|| format!("set {} aside", home.database().display()))?;
+    let text = format!(
+        "the sync state of {} {why}, and was set aside as {}; both sides are merged as in a first sync, and \
+         nothing is deleted",
+        home.root.display(),
+        old.display()
+    );
+    output.warn(&json!({ "type": "problem", "message": text }), &text);
+    State::open(&home.database())
+}
