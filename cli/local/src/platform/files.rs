@@ -117,12 +117,22 @@ pub fn passes_on_group(folder: &Metadata) -> bool {
     cfg!(target_os = "macos") || folder.mode() & 0o2000 != 0
 }
 
-/// Runs a call that returns the length of its result when it gets an empty buffer.
+/// Repeats a call with a larger buffer until its result fits. A resource fork on macOS can have 16 MiB.
 fn read_sized(read: impl Fn(&mut [u8]) -> rustix::io::Result<usize>) -> rustix::io::Result<Vec<u8>> {
-    let mut buffer = vec![0; read(&mut [])?];
-    let length = read(&mut buffer)?;
-    buffer.truncate(length);
-    Ok(buffer)
+    const MAX_BYTES: usize = 16 << 20;
+    let mut buffer = vec![0; 256];
+    loop {
+        match read(&mut buffer) {
+            Err(rustix::io::Errno::RANGE) if buffer.len() < MAX_BYTES => {}
+            // macOS cuts a resource fork short without an error.
+            Ok(length) if length == buffer.len() && length < MAX_BYTES => {}
+            length => {
+                buffer.truncate(length?);
+                return Ok(buffer);
+            }
+        }
+        buffer.resize(16 * buffer.len(), 0);
+    }
 }
 
 /// `false` if this user or this file system cannot make the change.
@@ -130,6 +140,8 @@ fn unless_refused(changed: io::Result<()>) -> io::Result<bool> {
     use io::ErrorKind::{InvalidInput, PermissionDenied, Unsupported};
     match changed {
         Err(error) if matches!(error.kind(), PermissionDenied | Unsupported | InvalidInput) => Ok(false),
+        // macOS has two such errors, and the standard library knows only the other.
+        Err(error) if error.raw_os_error() == Some(rustix::io::Errno::NOTSUP.raw_os_error()) => Ok(false),
         changed => changed.map(|()| true),
     }
 }
