@@ -239,3 +239,17 @@ test('signing out asks before it discards unsaved work', async () => {
 	assert.equal(await page.getByTestId('uploads').count(), 0);
 	await close(page);
 });
+
+test('a member sees that their laptop is stuck, and why', async () => {
+	const page = await member('sara');
+	const report = 'id=1&device=laptop&folder=sara%2F&state=stuck&reason=%3Cb%3Ediary%3C%2Fb%3E%20cannot%20be%20read';
+	const headers = { Authorization: `Bearer ${await tokenOf(page)}`, 'Kepler-Sync': report };
+	await eventually('the report is stored', async () => {
+		await node.fetch('/v1/changes', { headers });
+		return (await (await node.fetch('/v1/syncs')).json()).syncs.length;
+	});
+	await page.goto(`${node.url}/account`);
+	const sync = page.getByTestId('syncs').getByRole('listitem').first();
+	assert.match(await sync.innerText(), /laptop\s+stuck\s+sara\/\s+No complete sync yet\.\s+Got stuck .*: <b>diary<\/b> cannot be read/);
+	await close(page);
+});

@@ -4,6 +4,7 @@
 	import KeyManager from '$lib/components/KeyManager.svelte';
 	import NewKeyDialog from '$lib/components/NewKeyDialog.svelte';
 	import PhoneDialog from '$lib/components/PhoneDialog.svelte';
+	import SyncList from '$lib/components/SyncList.svelte';
 	import { KeyList } from '$lib/state/keys.svelte';
 	import { session } from '$lib/state/session.svelte';
 
@@ -21,6 +22,8 @@
 		{#if session.managesKeys}<button class="button primary" onclick={() => (making = true)}><Icon name="plus" />New key</button>{/if}
 	</header>
 	<p class="muted intro">Keys give devices and <a href="/connect">programs</a> access. {#if session.shares}To create a link, use <strong>Share…</strong> on a file or folder.{:else}Your key may not create share links or other keys; an administrator can give you one that may.{/if} Each has only the permissions listed here.</p>
+
+	<SyncList />
 
 	<section class="card">
 		<KeyManager {list}>

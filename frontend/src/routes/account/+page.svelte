@@ -10,6 +10,7 @@
 	import PhoneDialog from '$lib/components/PhoneDialog.svelte';
 	import QuotaMeter from '$lib/components/QuotaMeter.svelte';
 	import SignOutButton from '$lib/components/signin/SignOutButton.svelte';
+	import SyncList from '$lib/components/SyncList.svelte';
 	import { describe } from '$lib/format/grants';
 	import { KeyList } from '$lib/state/keys.svelte';
 	import { quotas } from '$lib/state/quotas.svelte';
@@ -55,6 +56,8 @@
 			<button class="button" onclick={() => (dialog = 'app')}><Icon name="key" />Connect an app</button>
 		</div>
 	</section>
+
+	<SyncList user={name} />
 
 	<section class="card">
 		<header><h2>This browser</h2></header>
