@@ -17,13 +17,17 @@ while api "/v1/changes?prefix=shared/&limit=2&cursor=$cursor" >page; do
   [ "$(jq .more page)" = true ] || break
 done
 diff <(jq --slurp '[INDEX(.name)[].file | values] | sort_by(.name)' known) <(api '/v1/files?prefix=shared/' | jq .files)
-KEPLER_URL=http://127.0.0.1:3002 refuses 410 api "/v1/changes?cursor=$cursor"
+diff <(api "/v1/changes?cursor=$first") <(KEPLER_URL=http://127.0.0.1:3002 api "/v1/changes?cursor=$first")
+KEPLER_URL=http://127.0.0.1:3002 refuses 410 api "/v1/changes?cursor=${cursor%.*}.0"
 refuses 410 api '/v1/changes?cursor=1.0'
 refuses 400 api '/v1/changes?cursor=x'
-ok 'a listing plus the feed equals a later listing'
+ok 'a listing plus the feed equals a later listing, through any node'
 
 key=$(new_member ben --read shared)
-KEPLER_TOKEN=$key api "/v1/changes?cursor=$first" | jq -e '[.changes[].name | split("/")[0]] | unique == ["ben", "shared"]'
+for node in 1 2; do
+  KEPLER_TOKEN=$key KEPLER_URL=http://127.0.0.1:300$node api "/v1/changes?cursor=$first" |
+    jq -e '[.changes[].name | split("/")[0]] | unique == ["ben", "shared"]'
+done
 KEPLER_TOKEN=$key refuses 401 api "/v1/changes?cursor=$(now)&wait=55" &
 eventually in_flight 1
 admin kepler key revoke "${key%%.*}"
@@ -31,14 +35,22 @@ put shared/later
 wait $!
 ok 'a key sees only its names, and none once it is revoked'
 
-cursor=$(now)
-api "/v1/changes?cursor=$cursor&wait=55&limit=[1-257]" --parallel --parallel-immediate --parallel-max 257 --no-progress-meter \
-  >polls 2>refusals &
-eventually grep 429 refusals
+# Each of anna's two keys asks 33 times, with the cursor of another node.
+cursor=$(KEPLER_URL=http://127.0.0.1:3002 now)
+app=$(api /v1/keys --json '{"grants": []}' | jq -r '.id + "." + .secret')
+polls=()
+for token in "$KEPLER_TOKEN" "$app"; do
+  KEPLER_TOKEN=$token api "/v1/changes?cursor=$cursor&wait=55&limit=[1-33]" --parallel --parallel-immediate --no-progress-meter \
+    >"polls.${#polls[@]}" 2>>refusals &
+  polls+=($!)
+done
+has_two_refusals() { [ "$(grep -c 429 refusals)" = 2 ]; }
+eventually has_two_refusals
+admin api "/v1/changes?cursor=$first&wait=55" >/dev/null
 put shared/wake
-if wait $!; then fail 'no poll was refused'; fi
-[ "$(grep -o '"changes":\[{"name":"shared/wake"' polls | wc -l)" = 256 ]
-ok 'a write wakes all long polls, which have a cap'
+wait "${polls[@]}" || true
+[ "$(grep -o '"changes":\[{"name":"shared/wake"' polls.* | wc -l)" = 64 ]
+ok 'a write wakes all long polls, and a user who has reached their cap holds up no other'
 
 kepler watch shared --cursor now >begun &
 eventually grep watching begun
