@@ -26,7 +26,10 @@ refuses 'run it with --watch instead' install
 if grep enable calls; then fail 'a unit that did not start was enabled'; fi
 rm broken
 touch 'my files/a.log' 'my files/b'
-DISPLAY='' WAYLAND_DISPLAY='' USER=no-such-user kepler sync --two-way 'my files' --install 2>said
+# The first pass does not wait for a file that is still being written.
+exec 5>'my files/open' && echo half >&5
+DISPLAY='' WAYLAND_DISPLAY='' USER=no-such-user kepler sync --two-way 'my files' --install 2>said 5>&-
+exec 5>&-
 grep -q enable-linger said
 kepler stat shared/b
 refuses a.log kepler stat shared/a.log

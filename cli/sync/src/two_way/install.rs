@@ -103,7 +103,7 @@ pub fn uninstall(output: &Output, local: &Path) -> Result<()> {
     })
 }
 
-/// Waits until a sync has started after `earlier_start`, and has stopped working or exited.
+/// Waits until a sync has started after `earlier_start`, and has ended its first pass or cannot go on.
 async fn await_first_pass(
     output: &Output,
     home: &Home,
@@ -119,7 +119,10 @@ async fn await_first_pass(
                 Instant::now() < deadline,
                 "the installed sync has not started, or another one holds the folder"
             );
-        } else if summary.status.condition != Condition::Working || summary.has_exited() {
+        } else if summary.status.first_pass_done
+            || summary.status.condition != Condition::Working
+            || summary.has_exited()
+        {
             break summary;
         }
         bar.set_position(summary.status.progress.bytes_done);

@@ -506,6 +506,7 @@ impl<'a> Session<'a> {
             started_at: Some(self.started_at),
             last_contact: self.reader.last_contact,
             progress: self.progress,
+            first_pass_done: self.young.is_some(),
         };
         status.save(state)
     }

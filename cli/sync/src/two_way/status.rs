@@ -54,6 +54,9 @@ pub struct Status {
     pub last_contact: Option<UnixMillis>,
     #[serde(default)]
     pub progress: Progress,
+    /// Whether a watching sync has done all it could at least once. It may still wait for files that are being written.
+    #[serde(default)]
+    pub first_pass_done: bool,
 }
 
 impl Status {
