@@ -4,7 +4,7 @@
 member_cluster 1
 stored() { api "/v1/files?prefix=$1/" | jq --raw-output '.files[].name | select(endswith("/") | not)' | xargs; }
 
-mkdir -p docs && echo milk >docs/list && echo diary >docs/diary && touch docs/.DS_Store 'docs/~$list'
+mkdir -p docs && echo milk >docs/list && echo diary >docs/diary && touch docs/.DS_Store "docs/~\$list"
 refuses 'give kepler:FOLDER' kepler sync --two-way docs
 kepler sync --two-way docs kepler:documents --exclude diary --dry-run >said
 grep -q 'would send list' said
@@ -55,8 +55,8 @@ eventually grep 'Sync conflict .*&lt;note&gt;' notified
 ok 'a paused sync waits, and a conflict is announced'
 
 seq 40 | split --lines 1 - a/x && once a
-eventually says b 'up to date'
-eventually holds b/xbn 40
+has_all() { cat b/x* | cmp - <(seq 40); }
+eventually has_all
 kepler sync --pause b
 rm b/x*
 kepler sync --unpause b
