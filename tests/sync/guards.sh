@@ -57,11 +57,9 @@ kill -STOP "$(cat b.pid)"
 kepler sync --resume apply a && once a
 kill -CONT "$(cat b.pid)"
 stored 0
-eventually says b '30 files would be deleted here'
-kepler sync --resume apply b
 eventually agree a b
 unfollow b
-ok 'an intended mass deletion goes on, also in a running sync'
+ok 'an intended mass deletion goes on, and a running sync does not ask again'
 
 mkdir a/sub && echo text >a/sub/file && once a b
 mount -t tmpfs tmpfs a/sub
