@@ -231,6 +231,17 @@ fn a_problem_whose_end_is_not_due_yet_is_not_listed_as_present() {
 }
 
 #[test]
+fn a_stuck_sync_is_announced_although_it_is_only_a_note() {
+    let mut rig = Rig::new(false);
+    rig.run(
+        20,
+        &[HealthProblem::new(ProblemKind::SYNC_STUCK, HealthStatus::Ok, "a sync is stuck").about("1")],
+    );
+    assert!(rig.text(0).starts_with("KeplerFS needs attention"), "{}", rig.text(0));
+    assert!(rig.text(0).contains("\n- a sync is stuck"), "{}", rig.text(0));
+}
+
+#[test]
 fn corruption_is_announced_at_once_and_ends_with_a_clean_scrub() {
     let mut rig = Rig::new(false);
     rig.run(1, &[HealthProblem::new(ProblemKind::CORRUPTION, HealthStatus::Ok, "corrupt").on(node("b"))]);
