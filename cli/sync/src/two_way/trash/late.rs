@@ -1,12 +1,15 @@
 //! Brings back files that changed in the trash, because a program had them open when they were replaced or deleted.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::fs::Metadata;
+use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Result;
-use kepler_local::platform::host_name;
+use kepler_local::platform::{files, host_name, names};
+use kepler_protocol::chunk::ChunkId;
 
-use super::Trash;
+use super::{Trash, folder_for};
 use crate::two_way::disk::{Disk, Place};
 use crate::two_way::state::trash::Trashed;
 use crate::two_way::unflushed::Unflushed;
@@ -58,6 +61,9 @@ impl<'a> LateWrites<'a> {
         let trash = Trash::new(self.disk.home, self.disk.state);
         let checks_all =
             !self.failed.is_empty() || self.checked_all_at.is_none_or(|at| at.elapsed() >= ALL_EVERY);
+        if checks_all {
+            trash.note_orphans()?;
+        }
         let limit = if checks_all { u32::MAX } else { RECENT_FILES };
         let changed = trash.state.last_trashed(limit, |file| trash.has_changed(file))?;
         let _transaction = trash.state.begin_lasting()?;
@@ -103,4 +109,55 @@ impl<'a> LateWrites<'a> {
         unflushed.flush()?;
         state.forget_trashed(&file.inside).map(|()| true)
     }
+}
+
+impl Trash<'_> {
+    /// Notes the files that were written to here although the state does not list them, as after a crash during a replace.
+    fn note_orphans(&self) -> Result<()> {
+        let top = self.home.path("trash");
+        let mut folders = vec![top.clone()];
+        while let Some(folder) = folders.pop() {
+            for entry in folder.read_dir().into_iter().flatten().flatten() {
+                match entry.metadata() {
+                    Ok(found) if found.is_dir() => folders.push(entry.path()),
+                    Ok(found) if found.is_file() => {
+                        self.note_orphan(entry.path().strip_prefix(&top)?, &found)?
+                    }
+                    _ => {}
+                }
+            }
+        }
+        Ok(())
+    }
+
+    fn note_orphan(&self, relative: &Path, found: &Metadata) -> Result<()> {
+        let Some(inside) = names::stored_path(relative) else { return Ok(()) };
+        let Some((folder, origin)) = inside.split_once('/') else { return Ok(()) };
+        if !was_written_after(found, folder)
+            || !self.state.trashed_in(folder, |file| file.inside == inside)?.is_empty()
+        {
+            return Ok(());
+        }
+        // No file has this stamp or this CID, so it counts as changed.
+        let origin = origin.to_owned();
+        self.state.note_trashed(&Trashed {
+            inside,
+            origin,
+            cid: ChunkId::LEAST,
+            size: 0,
+            stamp: String::new(),
+            version: None,
+        })
+    }
+}
+
+/// Whether a file existed at the time that `folder` is named for, and was written later. A copy of the trash is younger than
+/// its folders, and a date that a program has set differs from the change time.
+fn was_written_after(found: &Metadata, folder: &str) -> bool {
+    let (Ok(created), Ok(modified)) = (found.created(), found.modified()) else { return false };
+    let Ok(since_epoch) = modified.duration_since(SystemTime::UNIX_EPOCH) else { return false };
+    since_epoch.as_secs().abs_diff(files::changed_at(found)) <= 1
+        && modified <= SystemTime::now()
+        && *folder_for(created) <= *folder
+        && *folder < *folder_for(modified)
 }
