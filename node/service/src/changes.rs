@@ -14,17 +14,15 @@ use kepler_api::Event;
 use kepler_api::wire::{Answer, FeedChange, FeedChanges, FeedPosition, FeedQuery, Question};
 use kepler_catalog::command::Consistency;
 use kepler_replication::Handles;
-use kepler_store::Store;
-use kepler_types::access::{Caller, Grant};
+use kepler_types::access::Grant;
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
-use kepler_types::wire::{MAX_CALL_BYTES, Message as _};
 use tokio::sync::broadcast;
 
 use crate::ReadError;
+use crate::change_log::{ChangeLog, filter};
 use crate::members::Members;
-use crate::names::Names;
 
 /// How long another member has to catch up and read a page.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
@@ -113,33 +111,6 @@ pub enum FeedError {
     Read(#[from] ReadError),
 }
 
-/// This node's own log.
-#[derive(Clone)]
-pub(crate) struct ChangeLog {
-    pub store: Store,
-    pub names: Arc<Names>,
-}
-
-impl ChangeLog {
-    /// Answers another member with a page that fits into a call.
-    pub async fn answer(&self, mut query: FeedQuery) -> Result<Answer, ReadError> {
-        loop {
-            let answer = Answer::Changes(self.read(&query).await?);
-            if query.limit <= 1 || answer.to_bytes().len() <= MAX_CALL_BYTES {
-                return Ok(answer);
-            }
-            query.limit /= 2;
-        }
-    }
-
-    /// `None` if the cursor is not valid.
-    async fn read(&self, query: &FeedQuery) -> Result<Option<FeedChanges>, ReadError> {
-        let has_caught_up = query.catches_up && self.names.catch_up().await? == Consistency::Majority;
-        let page = self.store.catalog().changes(query.cursor, query.limit, filter(query)).await?;
-        Ok(page.map(|page| FeedChanges { has_caught_up, ..page }))
-    }
-}
-
 /// Reads and trims the feed.
 pub struct Feed {
     me: NodeId,
@@ -218,13 +189,6 @@ impl Feed {
 
 fn hint_of(node: NodeId) -> u64 {
     1 + ChunkId::of(Codec::Raw, node.as_str().as_bytes()).key() % MAX_HINT
-}
-
-/// Tells whether a query wants a name.
-fn filter(query: &FeedQuery) -> impl Fn(&Name) -> bool + Send + use<> {
-    let prefix = query.prefix.clone();
-    let caller = Caller { grants: query.grants.clone(), ..Caller::root() };
-    move |name: &Name| name.as_str().starts_with(&prefix) && caller.may_list(name)
 }
 
 /// Ends when a wanted name is written, or events were dropped.

@@ -7,7 +7,8 @@
 //! | --- | --- |
 //! | `guarded`, `scope` | the services behind one caller's permissions; the names that the caller may list |
 //! | `files`, `folders`, `multipart` | files, operations on whole folders, multipart uploads |
-//! | `changes`, `approvals`, `syncs` | the change feed; approved deletions; the state of each device's two-way sync |
+//! | `changes`, `change_log` | the change feed; this node's own part of it |
+//! | `approvals`, `syncs` | approved deletions; the state of each device's two-way sync |
 //! | `history` | past versions, the trash, snapshots, restores, S3 versions, and the sweep |
 //! | `archives`, `search`, `thumbnails` | folders as ZIP files, search by name, small versions of images |
 //! | `keys`, `quotas`, `locks`, `invitations` | access keys and users, quota settings, WebDAV locks, invitations for new machines |
@@ -28,6 +29,7 @@ mod alerts;
 mod approvals;
 mod archives;
 mod backups;
+mod change_log;
 mod changes;
 mod chores;
 mod cluster;
@@ -78,8 +80,9 @@ use self::approvals::Approvals;
 use self::archives::Archives;
 pub use self::archives::{Archive, ArchiveError};
 pub use self::backups::{BackupRestoreStream, Backups};
+use self::change_log::ChangeLog;
+use self::changes::Feed;
 pub use self::changes::{ChangeCursor, ChangeQuery, FeedError, FeedPage};
-use self::changes::{ChangeLog, Feed};
 pub use self::cluster::Cluster;
 use self::cluster::HealthSources;
 pub use self::error::{AdminError, BodyError, Missing, OperatorError, ReadError, WriteError};

@@ -20,7 +20,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, watch};
 use tracing::warn;
 
-use crate::changes::ChangeLog;
+use crate::change_log::ChangeLog;
 use crate::history::leases::Leases;
 use crate::recent::RecentActivity;
 
