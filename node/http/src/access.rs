@@ -23,7 +23,7 @@ use crate::error::Failure;
 use crate::guard::Arrival;
 use crate::routes::{Resource, is_drive};
 use crate::ticket::{Subject, Tickets};
-use crate::{Shared, archives, url};
+use crate::{Shared, url};
 
 /// The access settings. All other permissions come from keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -315,7 +315,7 @@ fn presented_ticket(head: &Parts) -> Option<(String, Subject)> {
     let parse = |operation| Arguments::parse(operation, head.uri.path(), query).ok();
     if let Some(arguments) = parse(&GetArchive::OPERATION) {
         let GetArchive { folder, selection, ticket } = GetArchive::from_arguments(&arguments).ok()?;
-        return Some((ticket?, Subject::Archive { folder: archives::prefix(folder).ok()?, selection }));
+        return Some((ticket?, Subject::Archive { folder: url::prefix(folder).ok()?, selection }));
     }
     // Only these parameters are read, so that a fault in another one is reported as such, and not as a bad ticket.
     let arguments = parse(&GetFile::OPERATION).or_else(|| parse(&GetThumbnail::OPERATION))?;

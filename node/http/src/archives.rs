@@ -38,7 +38,7 @@ const MAX_SELECTION_BYTES: usize = 1 << 20;
 pub(crate) async fn get(mut call: Call, params: GetArchive) -> Result<Response, Failure> {
     // An archive has no date: deleting a file changes it too.
     call.headers.remove(header::IF_MODIFIED_SINCE);
-    let folder = prefix(params.folder)?;
+    let folder = url::prefix(params.folder)?;
     let selection = params.selection.map(|text| resolve(&folder, &unpack(&text)?)).transpose()?;
     let archive = call.services.archive(&folder, selection.as_deref()).await?;
     let (length, consistency, etag) = (archive.length, archive.consistency, etag(&archive.fingerprint));
@@ -101,11 +101,6 @@ pub(crate) async fn link(
         files: archive.files() as u64,
         bytes: archive.length,
     })
-}
-
-/// The prefix of the names in an archive of `folder`, or of the whole store.
-pub(crate) fn prefix(folder: Option<Name>) -> Result<String, Failure> {
-    url::folder(folder.as_ref().map_or("", Name::as_str))
 }
 
 /// The full names of a selection in `folder`.

@@ -51,6 +51,11 @@ pub fn folder(text: &str) -> Result<String, Failure> {
     }
 }
 
+/// The prefix of the names in a folder, or in the whole store.
+pub(crate) fn prefix(name: Option<Name>) -> Result<String, Failure> {
+    folder(name.as_ref().map_or("", Name::as_str))
+}
+
 /// Parses the parameter `name`, which is only text to a client.
 ///
 /// # Errors
