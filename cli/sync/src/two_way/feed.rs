@@ -41,11 +41,6 @@ pub struct Feed<'a> {
 #[error("the key's permissions have changed")]
 struct ScopeChanged;
 
-/// Fails if the key may list nothing in the folder.
-pub async fn check_access(client: &Client, prefix: &str) -> Result<()> {
-    Access::of(client, prefix).await.map(drop)
-}
-
 /// The paths that the remote tree is up to date for.
 pub fn stored_scope(state: &State) -> Result<Scope> {
     Ok(state.get(SCOPE)?.unwrap_or_default())

@@ -13,7 +13,7 @@ use kepler_terminal::output::Output;
 use serde_json::json;
 use tokio::time::{Instant, sleep};
 
-use super::feed::check_access;
+use super::access::Access;
 use super::folder::Folder;
 use super::home::Home;
 use super::settings::Settings;
@@ -41,7 +41,7 @@ pub async fn install(
         saved.is_for(&client.login().url) && saved.token == client.login().token,
         Failure::Usage(why.to_owned())
     );
-    check_access(&Client::new(&saved)?, &config.prefix).await?;
+    Access::of(&Client::new(&saved)?, &config.prefix).await?;
     if Home::of(local)?.is_running() {
         let home = Home::of(local)?;
         Settings::load(&home)?.check_folder(&home, &config.prefix)?;
