@@ -1,20 +1,13 @@
 //! `GET /v1/openapi.json`: the declarations of the operations, as an OpenAPI 3.1 document.
 
 use kepler_api as api;
-use kepler_api::endpoint::{GetOpenApi, Method, Operation, Parameter, ValueKind};
+use kepler_api::endpoint::{Method, Operation, Parameter, ValueKind};
 use schemars::SchemaGenerator;
 use schemars::generate::SchemaSettings;
 use serde_json::{Map, Value, json};
-use warp::reply::Response;
 
-use crate::error::{Failure, PROBLEM_JSON};
+use crate::error::PROBLEM_JSON;
 use crate::filter::Handler;
-use crate::router::HANDLERS;
-use crate::{Call, answer};
-
-pub(crate) async fn get(_: Call, _: GetOpenApi) -> Result<Response, Failure> {
-    answer::json(&document())
-}
 
 /// The first paragraph of an operation's documentation, and the rest.
 pub(crate) fn summary_and_description(operation: &Operation) -> (String, String) {
@@ -26,7 +19,7 @@ fn one_line(doc: &str) -> String {
     doc.split_whitespace().collect::<Vec<_>>().join(" ")
 }
 
-fn document() -> Value {
+pub(crate) fn document(handlers: &[Handler]) -> Value {
     let settings = SchemaSettings::draft2020_12()
         .with(|settings| settings.definitions_path = "/components/schemas".into());
     let mut schemas = settings.into_generator();
@@ -35,7 +28,7 @@ fn document() -> Value {
         "content": { PROBLEM_JSON: { "schema": schemas.subschema_for::<api::Problem>() } },
     });
     let mut paths = Map::new();
-    for handler in HANDLERS.iter() {
+    for handler in handlers {
         let path = paths.entry(handler.operation.path).or_insert_with(|| json!({}));
         path[handler.operation.method.as_str().to_lowercase()] = describe(handler, &mut schemas);
     }

@@ -9,6 +9,7 @@ use futures::future::BoxFuture;
 use hyper::body::Incoming;
 use hyper::service::Service as _;
 use hyper_util::service::TowerToHyperService;
+use kepler_api::endpoint::GetOpenApi;
 use warp::filters::BoxedFilter;
 use warp::http::request::Parts;
 use warp::http::{Method, Request};
@@ -18,9 +19,9 @@ use crate::error::Failure;
 use crate::filter::{Handler, handle, handle_json, page};
 use crate::routes::Resource;
 use crate::{
-    Asked, archives, assets, changes, chunks, cluster, files, folders, handover, history, https, invitations,
-    keys, multipart, offsite, openapi, quotas, recipes, records, search, signins, sync, thumbnails, uploads,
-    users,
+    Asked, Call, answer, archives, assets, changes, chunks, cluster, files, folders, handover, history,
+    https, invitations, keys, multipart, offsite, openapi, quotas, recipes, records, search, signins, sync,
+    thumbnails, uploads, users,
 };
 
 /// The handler of each operation. The type of a handler's second argument says which operation it serves.
@@ -94,7 +95,7 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle(cluster::healthz),
         handle(cluster::readyz),
         handle(cluster::metrics),
-        handle(openapi::get),
+        handle(describe_api),
         handle(cluster::cluster),
         handle(cluster::ring),
         handle(cluster::status),
@@ -151,6 +152,10 @@ pub fn respond(asked: Asked, mut head: Parts, body: Incoming) -> BoxFuture<'stat
     head.extensions.insert(asked);
     let answer = TowerToHyperService::new(warp::service(filter)).call(Request::from_parts(head, body));
     async move { answer.await.unwrap_or_else(|never| match never {}) }.boxed()
+}
+
+async fn describe_api(_: Call, _: GetOpenApi) -> Result<Response, Failure> {
+    answer::json(&openapi::document(&HANDLERS))
 }
 
 fn select(resource: Option<Resource>, head: &Parts) -> Result<&'static Filter, Failure> {
