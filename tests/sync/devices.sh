@@ -43,6 +43,8 @@ follow all
 eventually says all ': running'
 admin kepler user set anna --revoke shared --write trips/2026
 echo changed | admin kepler put --quiet - shared/yaa
+# A write that she may see ends the wait of the feed.
+echo wake | kepler put --quiet - anna/wake
 eventually holds all/trips/2026/two trips/2026/two
 rm all/shared/yab
 echo later >all/anna/later
