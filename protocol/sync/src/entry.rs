@@ -26,6 +26,9 @@ pub struct Entry {
     sent: Vec<Option<Content>>,
     /// A download that may have been put in place.
     fetched: Option<Box<Base>>,
+    /// Whether this sync may have moved the local file away. Its absence is then not the user's doing.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    may_be_removed: bool,
     /// Whether the user has approved its deletion.
     pub(crate) may_delete: bool,
     /// Whether its deletion is part of a question that the user has not answered.
@@ -49,10 +52,19 @@ pub struct Entry {
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct Heritage {
     base: Base,
-    /// What the store has at the new path once the folder is moved.
-    arrived: Option<Content>,
-    /// Whether the disk lacked the old path. Otherwise, if it lacks the new one, the local folder was not renamed.
-    was_absent: bool,
+    proof: Proof,
+}
+
+/// What shows that a folder's move has reached a new path.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+enum Proof {
+    /// The store has this there.
+    Stored(Option<Content>),
+    /// The disk has the path.
+    OnDisk,
+    /// None is needed: the local folder is known to be renamed, or it lacked this file.
+    Given,
 }
 
 /// The condition of a write.
@@ -171,7 +183,10 @@ impl Entry {
 
     /// Whether no tree has the path, so that the entry can be dropped.
     pub fn is_empty(&self) -> bool {
-        let has_intent = !self.sent.is_empty() || self.heritage.is_some() || self.wanted_back.is_some();
+        let has_intent = !self.sent.is_empty()
+            || self.fetched.is_some()
+            || self.heritage.is_some()
+            || self.wanted_back.is_some();
         self.local.is_none() && self.remote.is_none() && self.base.is_none() && !has_intent
     }
 
@@ -239,7 +254,8 @@ impl Entry {
     /// Takes the state from a listing after a gap in the feed.
     pub fn relist(&mut self, remote: Option<Remote>) {
         self.base.take_if(|_| Bug::ForgetsBase.is_planted());
-        for base in self.base.iter_mut().chain(self.fetched.as_deref_mut()) {
+        let inherited = self.heritage.as_mut().map(|heritage| &mut heritage.base);
+        for base in self.base.iter_mut().chain(self.fetched.as_deref_mut()).chain(inherited) {
             let is_listed = remote.as_ref().is_some_and(|remote| remote.version == base.version);
             if !is_listed && !Bug::AbsenceIsDeletion.is_planted() {
                 base.trust = Trust::Unchecked;
@@ -369,6 +385,7 @@ impl Entry {
                 self.sent.push(content);
                 self.sent.drain(..self.sent.len().saturating_sub(MAX_SENT));
             }
+            Step::DeleteLocal => self.may_be_removed = true,
             Step::Download if !Bug::ForgetsFetched.is_planted() => {
                 self.fetched = self.remote.as_ref().map(|remote| Box::new(Base::of(remote, None)));
             }
@@ -379,15 +396,24 @@ impl Entry {
     /// Undoes [`Entry::begin`] for a step that certainly had no effect. `planned` is the entry before it.
     pub(crate) fn withdraw(&mut self, planned: &Self) {
         self.sent.clone_from(&planned.sent);
+        self.may_be_removed = planned.may_be_removed;
     }
 
-    /// What this path passes on if its folder is moved, and the store then has `arrived` at the new path.
-    pub(crate) fn heritage(&self, arrived: Option<&Content>) -> Option<Heritage> {
-        Some(Heritage {
-            base: self.base.clone()?,
-            arrived: arrived.cloned(),
-            was_absent: self.local.is_none(),
-        })
+    /// What this path passes on if `step` moves its folder.
+    pub(crate) fn heritage(&self, step: Step) -> Option<Heritage> {
+        let proof = match step {
+            Step::MoveFolder { .. } => Proof::Stored(self.remote_content().cloned()),
+            _ if self.local.is_some() => Proof::OnDisk,
+            _ => Proof::Given,
+        };
+        Some(Heritage { base: self.base.clone()?, proof })
+    }
+
+    /// Notes that the local folder was renamed, whatever the user has done to this path since.
+    pub(crate) fn confirm_heritage(&mut self) {
+        if let Some(heritage) = self.heritage.as_mut().filter(|heritage| heritage.proof == Proof::OnDisk) {
+            heritage.proof = Proof::Given;
+        }
     }
 
     pub(crate) fn inherit(&mut self, heritage: Heritage) {
@@ -526,12 +552,14 @@ impl Entry {
         (local.mode.is_some() && local.mode != base.local_mode).then_some(Step::Upload)
     }
 
-    /// Takes the base of the old path, if both sides show that the folder's move has reached this one.
-    fn take_over(&mut self, Heritage { mut base, arrived, was_absent }: Heritage) {
-        if self.base.is_some()
-            || self.remote_content() != arrived.as_ref()
-            || self.local.is_none() && !was_absent
-        {
+    /// Takes the base of the old path, if the folder's move has reached this one.
+    fn take_over(&mut self, Heritage { mut base, proof }: Heritage) {
+        let has_arrived = match proof {
+            Proof::Stored(content) => self.remote_content() == content.as_ref(),
+            Proof::OnDisk => self.local.is_some(),
+            Proof::Given => true,
+        };
+        if self.base.is_some() || !has_arrived {
             return;
         }
         if let Some(remote) = self.remote.as_ref().filter(|remote| remote.content == base.content) {
@@ -539,6 +567,11 @@ impl Entry {
             base.trust = Trust::Confirmed;
         }
         self.rebase(Some(base));
+    }
+
+    /// Whether the user has removed a synchronized path from the disk, and this sync has not acted on that yet.
+    pub(crate) fn is_deleted_by_user(&self) -> bool {
+        self.local.is_none() && self.base.is_some() && !self.may_be_removed && self.sent.is_empty()
     }
 
     pub(crate) fn base_content(&self) -> Option<&Content> {
@@ -552,6 +585,7 @@ impl Entry {
     fn rebase(&mut self, base: Option<Base>) {
         self.base = base;
         self.fetched = None;
+        self.may_be_removed = false;
         self.may_delete = false;
         self.is_kept = false;
         self.sent.clear();

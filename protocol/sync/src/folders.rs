@@ -3,7 +3,7 @@
 //! The other side then renames the folder as a whole. So it keeps its history policy in the store, its excluded files on a
 //! disk, and the changes that were made in it meanwhile.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use crate::entry::Entry;
@@ -54,6 +54,25 @@ impl Side {
 pub struct Rename {
     pub from: usize,
     pub to: usize,
+}
+
+/// [Reconciles](Entry::reconcile) entries, and returns the indexes of those that changed.
+///
+/// The user may have deleted a file while another machine renamed its folder. Both sides then lack the old name. Its base is
+/// kept while the store has an equal new file, so that the delete can follow the folder.
+pub fn reconcile(entries: &mut [Entry]) -> Vec<usize> {
+    let is_gone = |entry: &Entry| entry.is_deleted_by_user() && entry.remote.is_none();
+    let (gone, others): (Vec<_>, Vec<_>) = (0..entries.len()).partition(|at| is_gone(&entries[*at]));
+    let mut changed: Vec<_> = others.into_iter().filter(|at| entries[*at].reconcile()).collect();
+    if gone.is_empty() {
+        return changed;
+    }
+    let files = entries.iter().filter(|entry| !entry.is_folder() && Side::Remote.has_created(entry));
+    let created: BTreeSet<_> = files.map(|entry| (file_name(&entry.path), entry.remote_content())).collect();
+    let has_twin = |entry: &Entry| created.contains(&(file_name(&entry.path), entry.base_content()));
+    let ended: Vec<_> = gone.into_iter().filter(|at| !has_twin(&entries[*at])).collect();
+    changed.extend(ended.into_iter().filter(|at| entries[*at].reconcile()));
+    changed
 }
 
 /// The folders that were renamed on `side`. `is_possible` gets the old and the new path.

@@ -35,6 +35,7 @@ mod trees;
 mod tests;
 
 pub use self::entry::{Answer, Entry, Expect, Outcome, Step};
+pub use self::folders::reconcile;
 pub use self::pace::Pace;
 pub use self::plan::{Action, DELETION_WINDOW, Folder, Pause, Phase, Plan, Question, is_git_object, plan};
 pub use self::save::Save;

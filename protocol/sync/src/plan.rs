@@ -134,7 +134,7 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>) -> Plan {
     doubted.iter().for_each(|at| steps[*at] = (!is_unexplained).then_some(Step::DeleteLocal));
     match_folders(entries, &mut steps, folder);
     keep_needed_folders(entries, &mut steps);
-    match_renames(entries, &mut steps);
+    match_renames(entries, &mut steps, folder);
     let mut actions = order(entries, &steps, folder);
     let mass_deletion = hold_mass_deletion(entries, &mut actions, folder);
     let unexplained = is_unexplained.then_some(Question { pause: Pause::Unexplained, held: doubted });
@@ -170,7 +170,8 @@ pub fn is_git_object(path: &str) -> bool {
 
 /// Replaces the steps in a renamed folder by one move. What else has changed in it is planned in the next round.
 fn match_folders(entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<'_>) {
-    let sent = renames(entries, Side::Local, |from, to| (folder.may_move)(from) && !(folder.is_stored)(to));
+    let is_free = |to: &str| !(folder.is_stored)(to) && !is_below_stored_file(entries, to);
+    let sent = renames(entries, Side::Local, |from, to| (folder.may_move)(from) && is_free(to));
     // While names remain in the old folder, it was not moved as a whole, or its move is still under way.
     let received =
         renames(entries, Side::Remote, |from, _| (folder.may_move)(from) && !(folder.is_stored)(from));
@@ -188,6 +189,12 @@ fn match_folders(entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<
         }
         steps[to] = Some(step);
     }
+}
+
+/// Whether the store has a file with the name of a folder in `path`. That file has to go first, since no disk can hold both.
+fn is_below_stored_file(entries: &[Entry], path: &str) -> bool {
+    let find = |file: &str| entries.binary_search_by(|entry| entry.path.as_str().cmp(file)).ok();
+    path.match_indices('/').filter_map(|(end, _)| find(&path[..end])).any(|at| entries[at].remote.is_some())
 }
 
 fn having(steps: &[Option<Step>], step: Step) -> impl Iterator<Item = usize> {
@@ -210,7 +217,7 @@ fn keep_needed_folders(entries: &[Entry], steps: &mut [Option<Step>]) {
 }
 
 /// Pairs deleted and new files of equal content in the order of their paths, which a renamed folder keeps.
-fn match_renames(entries: &[Entry], steps: &mut [Option<Step>]) {
+fn match_renames(entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<'_>) {
     let mut deleted = BTreeMap::<_, VecDeque<usize>>::new();
     for at in having(steps, Step::DeleteRemote).filter(|at| !entries[*at].is_folder()) {
         deleted.entry(entries[at].remote_content()).or_default().push_back(at);
@@ -218,7 +225,10 @@ fn match_renames(entries: &[Entry], steps: &mut [Option<Step>]) {
     for (at, entry) in entries.iter().enumerate() {
         if steps[at] == Some(Step::Upload)
             && entry.remote.is_none()
-            && let Some(from) = deleted.get_mut(&entry.local_content()).and_then(VecDeque::pop_front)
+            && let Some(twins) = deleted.get_mut(&entry.local_content())
+            && !is_below_stored_file(entries, &entry.path)
+            && !(folder.is_stored)(&format!("{}/", entry.path))
+            && let Some(from) = twins.pop_front()
         {
             (steps[at], steps[from]) = (Some(Step::Move { from }), None);
         }

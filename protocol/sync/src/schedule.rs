@@ -63,6 +63,12 @@ impl Busy {
         self.paths.contains(path) || self.trees.iter().any(|tree| path.starts_with(tree))
     }
 
+    /// Whether a busy file has the name of a folder in `path`, or a busy folder has the name of that file.
+    fn clashes_with(&self, path: &str) -> bool {
+        path.match_indices('/').any(|(end, _)| self.paths.contains(&path[..end]))
+            || self.inside(&format!("{path}/")).next().is_some()
+    }
+
     fn inside<'a>(&'a self, folder: &'a str) -> impl Iterator<Item = &'a String> {
         self.paths.range(folder.to_owned()..).take_while(move |path| path.starts_with(folder))
     }
@@ -87,6 +93,10 @@ impl Scheduler {
         let mut in_the_way = Vec::new();
         for action in actions {
             let entry = &entries[action.entry];
+            if self.busy.clashes_with(&entry.path) {
+                // The next plan will know both.
+                continue;
+            }
             let since = self.since[&entry.path];
             if let Step::MoveFolder { from } | Step::RenameFolder { from } = action.step {
                 let count = in_the_way.len();

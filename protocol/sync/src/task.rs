@@ -31,30 +31,30 @@ pub struct Task {
     pub is_deletion: bool,
     /// For a folder's move: the new paths, and what each takes over from its old one.
     heirs: Vec<(String, Heritage)>,
+    /// The entries whose names a move ends. The user may undo the move at once, and they must not then look deleted.
+    vacated: Vec<Entry>,
 }
 
 impl Task {
     pub(crate) fn new(entries: &[Entry], action: Action) -> Self {
         let entry = entries[action.entry].clone();
+        let from = action.step.source().map(|from| entries[from].clone());
         let mut heirs = Vec::new();
+        let mut vacated = Vec::from_iter(from.clone());
         if let Step::MoveFolder { from } | Step::RenameFolder { from } = action.step {
-            let new = &entries[within(entries, action.entry)];
-            for old in &entries[within(entries, from)] {
+            vacated = entries[within(entries, from)].to_vec();
+            for old in &vacated {
                 let path = format!("{}{}", entry.path, &old.path[entries[from].path.len()..]);
-                let arrived = match action.step {
-                    Step::MoveFolder { .. } => old,
-                    _ => new.binary_search_by(|it| it.path.cmp(&path)).map_or(old, |at| &new[at]),
-                };
-                heirs.extend(old.heritage(arrived.remote_content()).map(|heritage| (path, heritage)));
+                heirs.extend(old.heritage(action.step).map(|heritage| (path, heritage)));
             }
         }
-        let from = action.step.source().map(|from| entries[from].clone());
-        Self { step: action.step, entry, from, phase: action.phase, is_deletion: action.is_deletion, heirs }
+        let Action { step, phase, is_deletion, .. } = action;
+        Self { step, entry, from, phase, is_deletion, heirs, vacated }
     }
 
     /// The paths that it changes. A folder's move also changes everything inside them.
     pub fn paths(&self) -> impl Iterator<Item = &str> {
-        self.planned().map(|entry| entry.path.as_str())
+        [&self.entry].into_iter().chain(&self.from).map(|entry| entry.path.as_str())
     }
 
     /// Notes the step. This must be durable before the step is taken.
@@ -63,8 +63,10 @@ impl Task {
     /// The storage fails.
     pub fn begin<E: Entries>(&self, entries: &mut E) -> Result<(), E::Error> {
         entries.update(&self.entry.path, |entry| entry.begin(self.step))?;
-        if let Some(from) = self.moved_file() {
-            entries.update(&from.path, |entry| entry.begin(Step::DeleteRemote))?;
+        let ending =
+            if let Step::RenameFolder { .. } = self.step { Step::DeleteLocal } else { Step::DeleteRemote };
+        for old in &self.vacated {
+            entries.update(&old.path, |entry| entry.begin(ending))?;
         }
         self.heirs
             .iter()
@@ -77,8 +79,8 @@ impl Task {
     /// The storage fails.
     pub fn finish<E: Entries>(&self, entries: &mut E, outcome: Outcome) -> Result<(), E::Error> {
         entries.update(&self.entry.path, |entry| entry.conclude(&self.entry, outcome))?;
-        self.moved_file()
-            .map_or(Ok(()), |from| entries.update(&from.path, |entry| entry.finish(Outcome::Gone)))
+        self.heirs.iter().try_for_each(|(path, _)| entries.update(path, Entry::confirm_heritage))?;
+        self.vacated.iter().try_for_each(|old| entries.update(&old.path, |entry| entry.finish(Outcome::Gone)))
     }
 
     /// Undoes [`Task::begin`] for a step that certainly had no effect.
@@ -86,16 +88,9 @@ impl Task {
     /// # Errors
     /// The storage fails.
     pub fn withdraw<E: Entries>(&self, entries: &mut E) -> Result<(), E::Error> {
-        self.planned()
-            .try_for_each(|planned| entries.update(&planned.path, |entry| entry.withdraw(planned)))?;
+        for planned in [&self.entry].into_iter().chain(&self.vacated) {
+            entries.update(&planned.path, |entry| entry.withdraw(planned))?;
+        }
         self.heirs.iter().try_for_each(|(path, _)| entries.update(path, Entry::disinherit))
-    }
-
-    fn planned(&self) -> impl Iterator<Item = &Entry> {
-        [&self.entry].into_iter().chain(&self.from)
-    }
-
-    fn moved_file(&self) -> Option<&Entry> {
-        self.from.as_ref().filter(|from| !from.is_folder())
     }
 }

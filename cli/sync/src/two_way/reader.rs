@@ -135,12 +135,14 @@ impl<'a> Reader<'a> {
         let state = &self.folder.state;
         self.unfit.clear();
         let transaction = state.begin()?;
+        let paths = self.unsettled()?.into_iter().filter(|path| !busy.covers(path));
+        let mut found = paths.map(|path| state.entry(&path)).collect::<Result<Vec<_>>>()?;
+        for at in kepler_sync::reconcile(&mut found) {
+            state.put(&found[at])?;
+        }
         let mut entries = Vec::new();
-        for path in self.unsettled()?.into_iter().filter(|path| !busy.covers(path)) {
-            let mut entry = state.entry(&path)?;
-            if entry.reconcile() {
-                state.put(&entry)?;
-            }
+        for entry in found {
+            let path = entry.path.clone();
             let entry = if self.may_write(&path) { entry } else { entry.for_reader() };
             match check_fit(&entry) {
                 Err(why) => self.unfit.extend([(path, why.to_string())]),
