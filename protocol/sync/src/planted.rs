@@ -25,6 +25,12 @@ pub enum Bug {
     ForgetsBase,
     /// A file is read while a program is writing it.
     SendsOpenFiles,
+    /// A file's bytes are recorded while they are only in the page cache.
+    #[cfg(test)]
+    SkipsFlush,
+    /// A state is trusted on another machine, where files may be missing.
+    #[cfg(test)]
+    TrustsCopiedState,
 }
 
 impl Bug {

@@ -1,8 +1,12 @@
 //! The planner's rules by example, and the simulation.
 
 mod client;
+mod disk;
 mod store;
+mod user;
 mod world;
+
+use std::collections::BTreeMap;
 
 use kepler_types::chunk::ChunkId;
 
@@ -70,7 +74,7 @@ fn the_invariants_hold_in_the_simulation() {
 
 #[test]
 fn the_simulation_finds_each_planted_bug() {
-    use world::Violation::{Conflict, Lost, RemovedByRestore, Resurrected};
+    use world::Violation::{Conflict, HalfWritten, Lost, RemovedByRestore, Resurrected};
     for (bug, violation) in [
         (Bug::Unconditional, Lost),
         (Bug::DeleteWins, Lost),
@@ -80,6 +84,9 @@ fn the_simulation_finds_each_planted_bug() {
         (Bug::ForgetsFetched, Conflict),
         (Bug::KeepsSent, Resurrected),
         (Bug::ForgetsBase, Resurrected),
+        (Bug::SendsOpenFiles, HalfWritten),
+        (Bug::SkipsFlush, Lost),
+        (Bug::TrustsCopiedState, RemovedByRestore),
     ] {
         PLANTED.set(Some(bug));
         let seed = (0..5_000).find(|seed| world::run(*seed) == Err(violation));
@@ -128,9 +135,40 @@ fn approved_deletions_do_not_make_further_ones_look_few() {
 #[test]
 fn a_folder_is_emptied_and_removed_before_its_name_is_reused() {
     let entries =
-        [("A/", [9, 9, 0]), ("A/b/", [9, 9, 0]), ("A/b/c", [1, 1, 0]), ("a/", [0, 0, 9]), ("a/c", [0, 0, 1])];
+        [("A/", [9, 9, 0]), ("A/b/", [9, 9, 0]), ("A/b/c", [1, 1, 0]), ("a/", [0, 0, 9]), ("a/d", [0, 0, 1])];
     let actions = actions(&entries.map(|(path, sides)| entry(path, sides)), 1, 0).unwrap();
     assert_eq!(actions.iter().map(|action| action.entry).collect::<Vec<_>>(), [2, 1, 0, 3, 4]);
+}
+
+#[test]
+fn a_folder_that_is_renamed_back_at_once_loses_nothing() {
+    let entries = [("new/", [0, 9, 0]), ("new/f", [0, 1, 0]), ("old/", [9, 0, 9]), ("old/f", [1, 0, 1])];
+    let entries = entries.map(|(path, sides)| entry(path, sides));
+    let [action] = actions(&entries, 1, 0).unwrap()[..] else { panic!("the folder is not moved as a whole") };
+    let task = Task::new(&entries, action);
+    for is_recorded in [false, true] {
+        let mut state = BTreeMap::from(entries.clone().map(|entry| (entry.path.clone(), entry)));
+        let Ok(()) = task.begin(&mut state);
+        if is_recorded {
+            let Ok(()) = task.finish(&mut state, Outcome::Changed);
+        }
+        let old = state.get_mut("old/f").unwrap();
+        old.local = Some(local(&file(1)));
+        old.remote = None;
+        old.reconcile();
+        assert_eq!(old.step(), Some(Step::Upload));
+    }
+}
+
+#[test]
+fn a_download_is_remembered_while_its_file_is_deleted_in_the_store() {
+    let mut entry = entry("a", [0, 0, 1]);
+    entry.begin(Step::Download);
+    entry.remote = None;
+    assert!(!entry.is_empty());
+    entry.local = Some(local(&file(1)));
+    entry.reconcile();
+    assert_eq!(entry.step(), Some(Step::DeleteLocal));
 }
 
 #[test]

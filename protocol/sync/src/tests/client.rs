@@ -1,134 +1,290 @@
-//! A model of a client and its disk, around the real planner.
+//! A model of a client, around the real planner, scheduler and pace.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet};
+use std::convert::Infallible;
+use std::time::Duration;
 
 use fastrand::Rng;
 
+use super::disk::{Disk, parents};
 use super::local;
 use super::store::Store;
-use crate::{Action, Answer, Content, Entry, Outcome, Plan, Step, plan};
+use crate::planted::Bug;
+use crate::{
+    Answer, Content, Entries, Entry, Folder, Outcome, Pace, Plan, Scheduler, Step, Task, plan, reconcile,
+};
+
+type State = BTreeMap<String, Entry>;
+
+impl Entries for State {
+    type Error = Infallible;
+
+    fn update(&mut self, path: &str, change: impl FnOnce(&mut Entry)) -> Result<(), Infallible> {
+        change(self.entry(path.to_owned()).or_insert_with(|| Entry::new(path.to_owned())));
+        Ok(())
+    }
+}
+
+/// How a task ended.
+enum Ending {
+    Done(Outcome),
+    /// It certainly had no effect.
+    Refused,
+    /// It was cancelled, or stopped halfway.
+    Unknown,
+}
 
 #[derive(Default)]
 pub struct Client {
-    pub disk: BTreeMap<String, Content>,
-    pub folds_case: bool,
+    pub disk: Disk,
     pub is_offline: bool,
     pub has_paused: bool,
-    /// The paths for which an event arrived.
-    pub hints: Vec<String>,
+    /// The paths for which an event arrived. A folder stands for everything in it.
+    pub hints: BTreeSet<String>,
     pub cursor: Option<u64>,
-    pub state: BTreeMap<String, Entry>,
-    pub actions: VecDeque<Action>,
-    planned: Vec<Entry>,
+    pub state: State,
+    scheduler: Scheduler,
+    pace: Pace,
+    running: Vec<Task>,
+    /// The results that are not recorded yet.
+    ended: Vec<(Task, Ending)>,
+    /// The folders whose move has failed.
+    unmovable: BTreeSet<String>,
 }
 
 impl Client {
-    /// Whether the disk has the name in another spelling.
-    pub fn has_twin(&self, path: &str) -> bool {
-        self.folds_case && self.disk.keys().any(|other| other != path && other.eq_ignore_ascii_case(path))
-    }
-
     /// Loses what is not durable. The next round scans everything.
     pub fn restart(&mut self) {
-        self.actions.clear();
-        self.hints = self.disk.keys().chain(self.state.keys()).cloned().collect();
+        self.scheduler.clear();
+        self.pace = Pace::default();
+        self.running.clear();
+        self.ended.clear();
+        self.unmovable.clear();
+        self.hints.insert(String::new());
     }
 
-    /// Reads both sides and plans. A pause gets `answer`.
-    pub fn begin_round(&mut self, store: &Store, answer: Answer) {
-        for path in std::mem::take(&mut self.hints) {
-            self.entry(&path).local = self.disk.get(&path).map(local);
+    /// The folder and its state are now a copy on another machine.
+    pub fn become_copy(&mut self) {
+        self.restart();
+        if !Bug::TrustsCopiedState.is_planted() {
+            self.state.clear();
+            self.cursor = None;
         }
+    }
+
+    /// An outage ends every task.
+    pub fn halt(&mut self) {
+        self.ended.extend(self.running.drain(..).map(|task| (task, Ending::Unknown)));
+        self.record();
+        self.scheduler.clear();
+    }
+
+    pub fn has_work(&self) -> bool {
+        !self.ended.is_empty() || self.scheduler.pending().next().is_some()
+    }
+
+    /// Reads both sides and plans, while earlier tasks go on. A question gets `answer`.
+    pub fn begin_round(&mut self, store: &Store, now: Duration, answer: Answer) {
+        let waiting = self.scan(now);
+        self.read_feed(store);
+        let is_stored = |folder: &str| store.has_folder(folder);
+        let is_ready =
+            |entry: &&Entry| !self.scheduler.busy().covers(&entry.path) && !waiting.contains(&entry.path);
+        let mut entries: Vec<_> = self.state.values().filter(is_ready).cloned().collect();
+        for at in reconcile(&mut entries) {
+            self.state.insert(entries[at].path.clone(), entries[at].clone());
+        }
+        entries.retain_mut(|entry| {
+            entry.is_in_the_way = entry.remote.is_some() && is_stored(&format!("{}/", entry.path));
+            !entry.is_settled()
+        });
+        let folder = Folder {
+            is_stored: &is_stored,
+            may_move: &|folder| !self.unmovable.contains(folder),
+            ..super::folder(self.state.len() as u64, 0)
+        };
+        let Plan { actions, question } = plan(&entries, &folder);
+        for at in question.into_iter().flat_map(|question| question.held) {
+            self.has_paused = true;
+            let Ok(()) = self.state.update(&entries[at].path, |entry| entry.answer(answer));
+        }
+        let unready: Vec<&str> = waiting.iter().map(String::as_str).collect();
+        let in_the_way = self.scheduler.replan(entries, actions, &unready);
+        for task in self.running.extract_if(.., |task| in_the_way.contains(&task.entry.path)) {
+            self.scheduler.stopped(&task);
+            self.ended.push((task, Ending::Unknown));
+        }
+    }
+
+    /// Starts the tasks that are due, and then ends one or records the results. Returns false if there was nothing to do.
+    pub fn work(&mut self, store: &mut Store, rng: &mut Rng) -> bool {
+        for task in self.scheduler.start() {
+            let Ok(()) = task.begin(&mut self.state);
+            self.running.push(task);
+        }
+        if !self.ended.is_empty() && (self.running.is_empty() || rng.u32(..3) == 0) {
+            self.record();
+            return true;
+        }
+        if self.running.is_empty() {
+            return false;
+        }
+        let sequential = self.running.iter().position(|task| task.phase.is_sequential());
+        let task = self.running.remove(sequential.unwrap_or_else(|| rng.usize(..self.running.len())));
+        let ending = match task.step {
+            Step::MoveFolder { .. } => self.move_folder(&task, store, rng),
+            _ => self.perform(&task, store, rng).map_or(Ending::Refused, Ending::Done),
+        };
+        self.scheduler.stopped(&task);
+        self.ended.push((task, ending));
+        true
+    }
+
+    /// Reads the hinted paths that are not busy. Returns those that have to wait.
+    fn scan(&mut self, now: Duration) -> BTreeSet<String> {
+        let hints = std::mem::take(&mut self.hints);
+        let is_hinted = |path: &&String| {
+            let is_parent = |folder: &str| {
+                folder == *path && self.disk.get(folder).is_some() || folder.trim_end_matches('/') == *path
+            };
+            hints
+                .iter()
+                .any(|hint| path.starts_with(hint.trim_end_matches('/')) || parents(hint).any(is_parent))
+        };
+        let paths: BTreeSet<_> =
+            self.disk.names.keys().chain(self.state.keys()).filter(is_hinted).cloned().collect();
+        let mut waiting = BTreeSet::new();
+        for path in paths {
+            let found = self.disk.get(&path).cloned();
+            let is_changed = self.state.get(&path).and_then(Entry::local_content) != found.as_ref();
+            let saved_at = found.as_ref().and_then(|content| self.disk.saved_at.get(content));
+            let mut must_wait = |at: &Duration| {
+                is_changed && self.pace.delay(&path, now, now - *at, || self.disk.is_open(&path)).is_some()
+            };
+            if self.scheduler.busy().covers(&path) {
+                self.hints.insert(path);
+            } else if saved_at.is_some_and(&mut must_wait) {
+                self.hints.insert(path.clone());
+                waiting.insert(path);
+            } else {
+                self.flush(found.as_ref());
+                let Ok(()) = self.state.update(&path, |entry| entry.local = found.as_ref().map(local));
+            }
+        }
+        waiting
+    }
+
+    fn flush(&mut self, content: Option<&Content>) {
+        if !Bug::SkipsFlush.is_planted() {
+            self.disk.unflushed.retain(|unflushed| Some(unflushed) != content);
+        }
+    }
+
+    fn read_feed(&mut self, store: &Store) {
         let changed = store.changes(self.cursor).unwrap_or_else(|| {
             self.state.values_mut().for_each(|entry| entry.relist(store.head(&entry.path)));
             store.names.keys().cloned().collect()
         });
         for path in changed {
-            self.entry(&path).remote = store.head(&path);
+            let Ok(()) = self.state.update(&path, |entry| entry.remote = store.head(&path));
         }
         self.cursor = store.cursor();
         self.state.retain(|_, entry| !entry.is_empty());
-        self.planned.clear();
-        for entry in self.state.values_mut().filter(|entry| !entry.is_settled()) {
-            entry.reconcile();
-            self.planned.push(entry.clone());
-        }
-        let Plan { actions, question } = plan(&self.planned, &super::folder(self.state.len() as u64, 0));
-        for action in &actions {
-            self.stored(action.entry).begin(action.step);
-            if let Step::Move { from } = action.step {
-                self.stored(from).begin(Step::DeleteRemote);
+    }
+
+    fn record(&mut self) {
+        for (task, ending) in std::mem::take(&mut self.ended) {
+            self.scheduler.recorded(&task);
+            let moved_folder = task.from.as_ref().filter(|from| from.is_folder());
+            if moved_folder.is_some() || !matches!(ending, Ending::Done(_)) {
+                self.hints.extend(task.paths().map(str::to_owned));
             }
-        }
-        self.actions = actions.into();
-        if let Some(question) = question {
-            self.has_paused = true;
-            question.held.into_iter().for_each(|at| self.stored(at).answer(answer));
+            if !matches!(ending, Ending::Done(_)) {
+                self.unmovable.extend(moved_folder.map(|from| from.path.clone()));
+            }
+            let Ok(()) = match ending {
+                Ending::Done(outcome) => task.finish(&mut self.state, outcome),
+                Ending::Refused => task.withdraw(&mut self.state),
+                Ending::Unknown => Ok(()),
+            };
         }
     }
 
-    /// Takes the next action. If the client `crashes`, the effect is not recorded.
-    pub fn act(&mut self, store: &mut Store, crashes: bool, rng: &mut Rng) {
-        let Some(Action { entry: at, step, .. }) = self.actions.pop_front() else { return };
-        let entry = self.planned[at].clone();
-        match self.perform(&entry, step, store, rng) {
-            _ if crashes => self.restart(),
-            None => {
-                self.stored(at).withdraw(&entry);
-                self.hints.push(entry.path);
-            }
-            Some(outcome) => {
-                self.stored(at).finish(outcome);
-                if let Step::Move { from } = step {
-                    self.stored(from).finish(Outcome::Gone);
-                }
-            }
+    /// The store moves a folder name by name, and may stop halfway.
+    fn move_folder(&self, task: &Task, store: &mut Store, rng: &mut Rng) -> Ending {
+        let from = &task.from.as_ref().unwrap().path;
+        if self.disk.get(from).is_some() {
+            return Ending::Refused;
         }
+        let inside: Vec<_> = store.names.keys().filter(|path| path.starts_with(from)).cloned().collect();
+        for path in inside.iter().rev() {
+            if rng.u32(..20) == 0 {
+                return Ending::Unknown;
+            }
+            store.rename(path, &format!("{}{}", task.entry.path, &path[from.len()..]), rng);
+        }
+        if store.has_folder(from) { Ending::Unknown } else { Ending::Done(Outcome::Changed) }
     }
 
-    fn perform(&mut self, entry: &Entry, step: Step, store: &mut Store, rng: &mut Rng) -> Option<Outcome> {
+    fn perform(&mut self, task: &Task, store: &mut Store, rng: &mut Rng) -> Option<Outcome> {
+        let entry = &task.entry;
         let path = entry.path.as_str();
         let is_current = store.head(path) == entry.remote;
-        match step {
+        let from = task.from.as_ref().unwrap_or(entry);
+        if matches!(task.step, Step::Download | Step::RenameFolder { .. }) {
+            // Missing folders are made, and then look new.
+            self.hints
+                .extend(parents(path).filter(|folder| self.disk.get(folder).is_none()).map(str::to_owned));
+        }
+        match task.step {
             Step::CheckHistory => Some(Outcome::Ended(store.ended.contains(entry.base_version()?))),
             Step::SplitConflicts => {
                 store.split(path, rng);
                 Some(Outcome::Split { has_copies: true })
+            }
+            Step::MoveAside if is_current => {
+                store.rename(path, &format!("conflict {}", rng.u64(..)), rng).map(|_| Outcome::Changed)
+            }
+            Step::RenameFolder { .. } => self.disk.rename_folder(&from.path, path).map(|()| Outcome::Changed),
+            Step::Download if entry.is_folder() && !self.disk.is_blocked(path) => {
+                self.disk.put(path, Content::Folder);
+                Some(Outcome::Applied(local(&Content::Folder)))
             }
             _ if self.disk.get(path) != entry.local_content() => None,
             Step::Upload if store.head(path).is_some_and(|head| head.has_conflicts) => None,
             Step::Upload | Step::DeleteRemote if store.meets(path, &entry.expect()) => {
                 Some(store.write(path, entry.local_content(), rng).map_or(Outcome::Gone, Outcome::Stored))
             }
-            Step::Move { from } if store.meets(path, &entry.expect()) => {
-                let from = Box::new(self.planned[from].clone());
-                if store.head(&from.path) != from.remote || self.disk.contains_key(&from.path) {
-                    self.hints.push(from.path);
-                    return None;
-                }
-                store.write(&from.path, None, rng);
-                Some(Outcome::Moved { version: store.write(path, from.remote_content(), rng)?.version, from })
+            Step::Move { .. }
+                if store.head(&from.path) == from.remote && self.disk.get(&from.path).is_none() =>
+            {
+                let version = store.rename(&from.path, path, rng)?.version;
+                Some(Outcome::Moved { version, from: Box::new(from.clone()) })
             }
             Step::KeepBoth if is_current => {
-                let (copy, content) = (format!("conflict {}", rng.u64(..)), self.disk.remove(path)?);
-                self.disk.insert(copy.clone(), content);
-                self.hints.push(copy);
+                let copy = format!("conflict {}", rng.u64(..));
+                let content = self.disk.names.remove(path)?;
+                self.disk.put(&copy, content);
+                self.hints.insert(copy);
                 Some(Outcome::Gone)
             }
-            Step::Download if (is_current || entry.local.is_none()) && !self.has_twin(path) => {
-                self.disk.insert(path.to_owned(), entry.remote_content()?.clone());
-                Some(Outcome::Applied(local(entry.remote_content()?)))
+            Step::Download if self.disk.has_twin(path) || self.disk.is_blocked(path) => None,
+            Step::Download if is_current || entry.local.is_none() => {
+                let content = entry.remote_content()?;
+                self.disk.put(path, content.clone());
+                self.disk.unflushed.insert(content.clone());
+                self.flush(Some(content));
+                Some(Outcome::Applied(local(content)))
             }
-            Step::DeleteLocal if is_current => self.disk.remove(path).map(|_| Outcome::Gone),
+            Step::DeleteLocal
+                if self.disk.names.keys().any(|name| parents(name).any(|folder| folder == path)) =>
+            {
+                None
+            }
+            Step::DeleteLocal if is_current || entry.is_folder() => {
+                self.disk.names.remove(path).map(|_| Outcome::Gone)
+            }
             _ => None,
         }
-    }
-
-    fn entry(&mut self, path: &str) -> &mut Entry {
-        self.state.entry(path.to_owned()).or_insert_with(|| Entry::new(path.to_owned()))
-    }
-
-    fn stored(&mut self, planned: usize) -> &mut Entry {
-        self.entry(&self.planned[planned].path.clone())
     }
 }

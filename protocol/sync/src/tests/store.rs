@@ -15,12 +15,36 @@ pub struct Store {
     pub ended: BTreeSet<String>,
     /// Changed names with their cursors.
     pub log: Vec<(u64, String)>,
+    /// Every content that was ever stored. Only the test's judge knows this.
+    held: BTreeSet<Content>,
 }
 
 impl Store {
     pub fn head(&self, path: &str) -> Option<Remote> {
         let versions = self.names.get(path)?;
         Some(Remote { has_conflicts: versions.len() > 1, ..versions[0].clone() })
+    }
+
+    pub fn has_folder(&self, folder: &str) -> bool {
+        self.names.keys().any(|path| path.starts_with(folder))
+    }
+
+    pub fn has_held(&self, content: &Content) -> bool {
+        self.held.contains(content)
+    }
+
+    pub fn restore(&mut self, backup: &Self) {
+        *self = Self { held: std::mem::take(&mut self.held), ..backup.clone() };
+    }
+
+    /// Moves a name that has no conflicts to one that is free.
+    pub fn rename(&mut self, from: &str, to: &str, rng: &mut Rng) -> Option<Remote> {
+        let head = self.head(from)?;
+        if head.has_conflicts || self.names.contains_key(to) {
+            return None;
+        }
+        self.write(from, None, rng);
+        self.write(to, Some(&head.content), rng)
     }
 
     pub fn meets(&self, path: &str, expect: &Expect) -> bool {
@@ -71,6 +95,7 @@ impl Store {
     }
 
     fn set(&mut self, path: &str, versions: Vec<Remote>, rng: &mut Rng) {
+        self.held.extend(versions.iter().map(|version| version.content.clone()));
         if !versions.is_empty() {
             self.names.insert(path.to_owned(), versions);
         }

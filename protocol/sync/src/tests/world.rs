@@ -1,30 +1,39 @@
-//! Three clients and their users under crashes, partitions, lost events, failovers, expiry and restores.
+//! Three clients and their users under crashes, power cuts, partitions, lost events, failovers, expiry and restores.
 //!
-//! The folder is flat, and the local trash does not count as a place where content survives.
+//! The local trash does not count as a place where content survives.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use fastrand::Rng;
 
 use super::client::Client;
+use super::disk::Disk;
 use super::file;
 use super::store::Store;
+use super::user::{Expected, NAMES, User};
 use crate::{Answer, Content};
 
-const NAMES: [&str; 5] = ["a", "A", "b", "c", "d"];
+/// The time of one step. No run is so long that an open file is sent because its wait has ended.
+const STEP: Duration = Duration::from_millis(10);
+
+/// After this long, no file waits any more.
+const REST: Duration = Duration::from_secs(600);
 
 /// The invariant that a run broke.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Violation {
     /// Saved content is gone, although no user replaced or deleted it.
     Lost,
+    /// The store got a file that a program was still writing.
+    HalfWritten,
     /// Once quiet, the folders differ or another round writes.
     Diverged,
     /// A single writer got a conflict.
     Conflict,
     /// A deleted file came back.
     Resurrected,
-    /// After a restore of the store, content is gone that was on a disk.
+    /// After a restore of the store or of a client, content is gone that the other side had.
     RemovedByRestore,
     /// A listing plus the feed differs from a later listing.
     FeedDiffers,
@@ -37,42 +46,40 @@ enum Scenario {
     /// The role passes to another client only when all agree.
     OneWriter,
     ManyWriters,
-    Restores,
+    RestoredStore,
+    RestoredClients,
 }
 
 struct World {
     rng: Rng,
+    now: Duration,
     scenario: Scenario,
     store: Store,
     backup: Store,
     clients: [Client; 3],
-    /// Saved, and neither replaced nor deleted by a user.
-    needed: BTreeSet<Content>,
+    expected: Expected,
     writer: usize,
-    /// What the last edit replaced or deleted.
-    removed: Option<(&'static str, Content)>,
     has_expired: bool,
 }
 
 pub fn run(seed: u64) -> Result<(), Violation> {
-    let scenario = [Scenario::OneWriter, Scenario::ManyWriters, Scenario::Restores][seed as usize % 3];
-    let (store, backup, clients, needed, writer, removed, has_expired) = Default::default();
+    use Scenario::{ManyWriters, OneWriter, RestoredClients, RestoredStore};
     let mut world = World {
         rng: Rng::with_seed(seed),
-        scenario,
-        store,
-        backup,
-        clients,
-        needed,
-        writer,
-        removed,
-        has_expired,
+        now: Duration::ZERO,
+        scenario: [OneWriter, ManyWriters, RestoredStore, RestoredClients][seed as usize % 4],
+        store: Store::default(),
+        backup: Store::default(),
+        clients: Default::default(),
+        expected: Expected::default(),
+        writer: 0,
+        has_expired: false,
     };
     // A real log is never empty.
     world.store.expire(&mut world.rng);
     world.backup = world.store.clone();
-    world.clients[world.rng.usize(..3)].folds_case = true;
-    for _ in 0..world.rng.usize(20..400) {
+    world.clients[world.rng.usize(..3)].disk.folds_case = true;
+    for _ in 0..world.rng.usize(20..600) {
         world.step()?;
     }
     world.settle(3, world.answer())?;
@@ -87,123 +94,119 @@ fn ensure(holds: bool, violation: Violation) -> Result<(), Violation> {
 impl World {
     /// The user knows whether the cluster was restored.
     fn answer(&self) -> Answer {
-        if self.scenario == Scenario::Restores { Answer::Keep } else { Answer::Apply }
+        if self.scenario == Scenario::RestoredStore { Answer::Keep } else { Answer::Apply }
     }
 
     fn step(&mut self) -> Result<(), Violation> {
-        let (at, answer) = (self.rng.usize(..3), self.answer());
-        let (client, rng) = (&mut self.clients[at], &mut self.rng);
-        match (rng.u32(..100), self.scenario) {
-            (0..5, Scenario::OneWriter) => self.undo(),
-            (5..20, Scenario::OneWriter) => self.edit(self.writer),
-            (0..20, _) => self.edit(at),
-            (20..22, _) => client.restart(),
-            (22..26, _) => client.is_offline = rng.u32(..3) == 0,
-            (26, _) => client.cursor = None,
-            (27, _) => {
-                self.store.expire(rng);
+        self.now += STEP;
+        let answer = self.answer();
+        let event = self.rng.u32(..100);
+        let is_writer = event < 14 && self.scenario == Scenario::OneWriter;
+        let at = if is_writer { self.writer } else { self.rng.usize(..3) };
+        let Self { rng, store, expected, now, .. } = self;
+        let mut user = User { client: &mut self.clients[at], expected, rng, now: *now };
+        match (event, self.scenario) {
+            (0..3, Scenario::OneWriter) => user.undo(),
+            (0..14, _) => user.edit(),
+            (14..16, _) => user.close(),
+            (16, _) => user.cut_power(store),
+            (17..21, _) => user.client.restart(),
+            (21..24, _) => user.client.is_offline = user.rng.u32(..3) == 0,
+            (24, _) => user.client.cursor = None,
+            (25, _) => {
+                store.expire(rng);
                 self.has_expired = true;
             }
             // A disk that folds case may lack one of two twins.
-            (28..30, Scenario::OneWriter) if !client.folds_case => {
+            (26, Scenario::OneWriter) if !user.client.disk.folds_case => {
                 self.settle(3, answer)?;
                 self.check_contents()?;
-                (self.writer, self.removed) = (at, None);
+                self.writer = at;
+                self.expected.removed = None;
             }
-            (28, Scenario::ManyWriters) => {
+            (26, Scenario::ManyWriters) => {
                 let content = file(rng.u64(..));
-                self.store.write_concurrently(NAMES[rng.usize(..NAMES.len())], &content, rng);
-                self.needed.insert(content);
+                store.write_concurrently(NAMES[rng.usize(..NAMES.len())], &content, rng);
+                expected.needed.insert(content);
             }
-            (28..33, Scenario::Restores) => self.backup = self.store.clone(),
-            (33..35, Scenario::Restores) => {
-                self.store = self.backup.clone();
-                // The outage ends every round.
-                self.clients.iter_mut().for_each(|client| client.actions.clear());
+            (26, Scenario::RestoredClients) => user.restore_partly(store),
+            (26..30, Scenario::RestoredStore) => self.backup = store.clone(),
+            (30, Scenario::RestoredStore) => {
+                store.restore(&self.backup);
+                self.clients.iter_mut().for_each(Client::halt);
+                // A file that was only in the store is lost by the restore itself.
+                let on_disks: BTreeSet<_> =
+                    self.clients.iter().flat_map(|it| it.disk.names.values()).collect();
+                expected.needed.retain(|content| on_disks.contains(content));
             }
-            _ if client.is_offline => client.actions.clear(),
-            _ if client.actions.is_empty() => {
-                client.begin_round(&self.store, answer);
-                let known = client.state.values().filter_map(|entry| entry.remote.clone());
-                let listed = self.store.names.keys().filter_map(|path| self.store.head(path));
+            _ if user.client.is_offline => user.client.halt(),
+            _ if !event.is_multiple_of(6) && user.client.work(store, user.rng) => {}
+            _ => {
+                user.client.begin_round(store, *now, answer);
+                let known = user.client.state.values().filter_map(|entry| entry.remote.clone());
+                let listed = store.names.keys().filter_map(|path| store.head(path));
                 ensure(known.eq(listed), Violation::FeedDiffers)?;
             }
-            _ => client.act(&mut self.store, rng.u32(..8) == 0, rng),
         }
         Ok(())
     }
 
-    /// A user saves, deletes or renames a file.
-    fn edit(&mut self, at: usize) {
-        let (client, rng) = (&mut self.clients[at], &mut self.rng);
-        let [path, other] = [(); 2].map(|()| NAMES[rng.usize(..NAMES.len())]);
-        let kind = rng.u32(..4);
-        if client.has_twin(path) && !(kind == 0 && other != path && other.eq_ignore_ascii_case(path)) {
-            return;
-        }
-        let new = match kind {
-            0 => client.disk.remove(other),
-            1 => None,
-            _ => Some(file(rng.u64(..))).inspect(|saved| self.needed.extend([saved.clone()])),
-        };
-        if let Some(old) = client.disk.remove(path) {
-            self.needed.remove(&old);
-            self.removed = Some((path, old));
-        }
-        client.disk.extend(new.map(|content| (path.to_owned(), content)));
-        client.hints.extend([path, other].into_iter().filter(|_| rng.u32(..5) > 0).map(str::to_owned));
-    }
-
-    /// The writer brings back what the last edit removed.
-    fn undo(&mut self) {
-        let client = &mut self.clients[self.writer];
-        let Some((path, content)) = self.removed.take().filter(|(path, _)| !client.has_twin(path)) else {
-            return;
-        };
-        if let Some(old) = client.disk.insert(path.to_owned(), content.clone()) {
-            self.needed.remove(&old);
-        }
-        self.needed.insert(content);
-        client.hints.push(path.to_owned());
-    }
-
     /// Runs the first `count` clients without faults, and checks that they agree and come to rest.
     fn settle(&mut self, count: usize, answer: Answer) -> Result<(), Violation> {
+        let Self { rng, store, expected, .. } = self;
         let clients = &mut self.clients[..count];
-        clients.iter_mut().for_each(Client::restart);
-        let mut before = None;
-        for _ in 0..12 {
-            before = self.store.cursor();
+        for client in &mut *clients {
+            User { client, expected, rng, now: self.now }.close();
+            client.restart();
+        }
+        self.now += REST;
+        let mut quiet_rounds = 0;
+        for _ in 0..30 {
+            let before = (store.cursor(), clients.iter().map(|it| it.state.clone()).collect::<Vec<_>>());
             for client in &mut *clients {
-                client.begin_round(&self.store, answer);
-                while !client.actions.is_empty() {
-                    client.act(&mut self.store, false, &mut self.rng);
-                }
+                client.begin_round(store, self.now, answer);
+                while client.work(store, rng) {}
+                ensure(!client.has_work(), Violation::Diverged)?;
+            }
+            let is_quiet = before.0 == store.cursor() && clients.iter().map(|it| &it.state).eq(&before.1);
+            quiet_rounds = if is_quiet { quiet_rounds + 1 } else { 0 };
+            if quiet_rounds == 2 {
+                break;
             }
         }
         let agrees = |client: &Client| {
-            let stored = self.store.names.iter().filter(|(path, _)| !client.has_twin(path));
-            stored.flat_map(|(path, all)| all.iter().map(move |one| (path, &one.content))).eq(&client.disk)
+            let mut stored = Disk::default();
+            for (path, versions) in store.names.iter().filter(|(path, _)| !client.disk.has_twin(path)) {
+                stored.put(path, versions[0].content.clone());
+            }
+            stored.names == client.disk.names && store.names.values().all(|versions| versions.len() == 1)
         };
-        ensure(before == self.store.cursor() && clients.iter().all(agrees), Violation::Diverged)
+        ensure(quiet_rounds == 2 && clients.iter().all(agrees), Violation::Diverged)
     }
 
     fn check_contents(&self) -> Result<(), Violation> {
-        let stored: BTreeSet<_> = self.store.names.values().map(|all| all[0].content.clone()).collect();
-        let loss =
-            if self.scenario == Scenario::Restores { Violation::RemovedByRestore } else { Violation::Lost };
-        ensure(self.needed.is_subset(&stored), loss)?;
-        let may_pause = self.has_expired || self.scenario == Scenario::Restores;
+        let Expected { needed, unfinished, .. } = &self.expected;
+        ensure(!unfinished.iter().any(|content| self.store.has_held(content)), Violation::HalfWritten)?;
+        let heads = self.store.names.values().map(|all| all[0].content.clone());
+        let files: Vec<_> = heads.filter(|content| *content != Content::Folder).collect();
+        let loss = match self.scenario {
+            Scenario::RestoredStore | Scenario::RestoredClients => Violation::RemovedByRestore,
+            Scenario::OneWriter | Scenario::ManyWriters => Violation::Lost,
+        };
+        ensure(needed.is_subset(&files.iter().cloned().collect::<BTreeSet<_>>()), loss)?;
+        let may_pause = self.has_expired || self.scenario == Scenario::RestoredStore;
         ensure(may_pause || self.clients.iter().all(|client| !client.has_paused), Violation::NeedlessPause)?;
         if self.scenario == Scenario::OneWriter {
-            ensure(self.store.names.keys().all(|path| NAMES.contains(&path.as_str())), Violation::Conflict)?;
-            ensure(self.store.names.len() == self.needed.len(), Violation::Resurrected)?;
+            ensure(!self.store.names.keys().any(|path| path.starts_with("conflict")), Violation::Conflict)?;
+            ensure(files.len() == needed.len(), Violation::Resurrected)?;
         }
         Ok(())
     }
 
     fn delete_during_long_absence(&mut self) -> Result<(), Violation> {
-        let Some((path, _)) = self.clients[0].disk.pop_first() else { return Ok(()) };
+        let names = &mut self.clients[0].disk.names;
+        let Some(path) = names.keys().find(|path| !path.ends_with('/')).cloned() else { return Ok(()) };
+        names.remove(&path);
         self.settle(2, Answer::Apply)?;
         self.store.expire(&mut self.rng);
         self.settle(3, Answer::Apply)?;
