@@ -54,11 +54,12 @@ mv a/docs a/papers
 transfers_under 5000 both
 ok 'only changed chunks travel, and a rename moves no file data'
 
-mv a/papers a/notes && echo edited >b/papers/deep/note
+mv a/papers a/notes && echo edited >b/papers/deep/note && rm b/papers/film
 both
-holds a/papers/deep/note edited
-holds a/notes/deep/note docs/deep/note
-ok 'an edit in a folder that the other side renamed survives'
+[ ! -e a/notes/film ]
+holds a/notes/deep/note edited
+[ ! -e a/papers ]
+ok 'an edit and a delete follow a folder that the other side renamed'
 
 rm a/three && echo private >a/debug.log && mkfifo a/pipe && touch a/$'line\nbreak'
 for name in .kepler/state.db "$(printf %0300d 0)"; do echo text | kepler put --quiet - "shared/$name"; done
@@ -73,10 +74,11 @@ ok 'skipped names are reported, and changing the rules deletes nothing'
 
 mkdir outside && ln -s ../outside a/door
 echo text | kepler put --quiet - shared/door/file
-refuses 'has taken this name' once a
-rmdir outside && rm a/door
 both
-ok 'no link is followed'
+rmdir outside
+holds a/door/file text
+[ "$(readlink b/door\ \(conflict*)" = ../outside ]
+ok 'no link is followed, and one that has the name of a folder makes way'
 
 # The first write reads the name before the second, and ends after it.
 has_upload() { [ "$(metric requests_in_flight)" -gt 1 ]; }
