@@ -106,6 +106,11 @@ impl Home {
         id_of(&self.root)
     }
 
+    /// The name under which its sync is installed.
+    pub fn service_name(&self) -> String {
+        format!("kepler-sync-{}", self.id())
+    }
+
     pub fn is_running(&self) -> bool {
         File::open(self.path("lock"))
             .is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))

@@ -64,7 +64,7 @@ pub async fn install(
     files::create_private_folder(&log.with_file_name(""))
         .with_context(|| format!("create {}", log.display()))?;
     let log = absolute(&log)?;
-    let file = autostart::install(&name(&home), &command, &log)
+    let file = autostart::install(&home.service_name(), &command, &log)
         .context("the sync cannot start at login, so run it with --watch instead")?;
     output.print(&json!({ "installed": file.to_string_lossy(), "log": log }), |_| {
         format!("installed {}; its log is {log}", file.display())
@@ -88,14 +88,10 @@ pub async fn install(
     Ok(())
 }
 
-pub fn is_installed(home: &Home) -> bool {
-    autostart::is_installed(&name(home))
-}
-
 pub fn uninstall(output: &Output, local: &Path) -> Result<()> {
     let home = Home::of(local)?;
     let absent = || Failure::NotFound(format!("no sync is installed for {}", local.display()));
-    let file = autostart::uninstall(&name(&home))?.ok_or_else(absent)?;
+    let file = autostart::uninstall(&home.service_name())?.ok_or_else(absent)?;
     let running = home.is_running();
     output.print(&json!({ "uninstalled": file.to_string_lossy(), "running": running }), |_| {
         let rest = if running { "; a sync is still running: close its window to stop it" } else { "" };
@@ -129,10 +125,6 @@ async fn await_first_pass(
     };
     bar.finish_and_clear();
     Ok(ended)
-}
-
-fn name(home: &Home) -> String {
-    format!("kepler-sync-{}", home.id())
 }
 
 fn argument(RuleArg { value, include, is_file }: &RuleArg) -> Result<String> {

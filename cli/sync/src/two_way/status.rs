@@ -3,6 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
+use kepler_local::platform::autostart;
 use kepler_local::replace::{Readers, replace};
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::Failure;
@@ -15,7 +16,7 @@ use super::home::{Home, Missing};
 use super::progress::Progress;
 use super::question::{ANSWER, HELD};
 use super::state::State;
-use super::{install, log, pause};
+use super::{log, pause};
 use crate::flags::Resume;
 
 /// The key of the folder in the store.
@@ -115,7 +116,7 @@ pub struct Summary {
 
 impl Summary {
     pub fn of(home: &Home) -> Result<Self> {
-        let installed = install::is_installed(home);
+        let installed = autostart::is_installed(&home.service_name());
         let mut summary = Self {
             path: home.root.display().to_string(),
             installed,
