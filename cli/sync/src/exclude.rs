@@ -116,6 +116,12 @@ impl Filter {
         }
     }
 
+    /// The folder whose ignore file has a rule that leaves `path` out.
+    pub fn ignoring_folder<'p>(&self, path: &'p str) -> Option<&'p str> {
+        let decision = self.ignore_files.as_ref()?.decide(path.trim_end_matches('/'), path.ends_with('/'));
+        decision.and_then(|(folder, is_ignored)| is_ignored.then_some(folder))
+    }
+
     /// Adds a line of a file. Blanks or quotes around it, and a comment after it, may be part of a name as they are for rsync.
     /// Mostly they are not, so the line counts with and without them. It also counts with accents composed and decomposed,
     /// and with Windows' backslashes as slashes.

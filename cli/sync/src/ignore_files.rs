@@ -77,15 +77,20 @@ impl IgnoreFiles {
         if is_ignore_file(path) {
             return false;
         }
-        let by_folder = self.by_folder.read();
-        for start in path.rmatch_indices('/').map(|(at, _)| at + 1).chain([0]) {
-            let Some(file) = by_folder.get(&path[..start]) else { continue };
-            let found = file.rules.matched(&path[start..], is_folder);
-            if !found.is_none() {
-                return found.is_ignore();
-            }
+        match self.decide(path, is_folder) {
+            Some((_, is_ignored)) => is_ignored,
+            None => self.clutter.matched(path, is_folder).is_ignore(),
         }
-        self.clutter.matched(path, is_folder).is_ignore()
+    }
+
+    /// The folder of the innermost file with a rule for `path`, and whether that rule ignores it.
+    pub fn decide<'p>(&self, path: &'p str, is_folder: bool) -> Option<(&'p str, bool)> {
+        let by_folder = self.by_folder.read();
+        path.rmatch_indices('/').map(|(at, _)| at + 1).chain([0]).find_map(|start| {
+            let (folder, inside) = path.split_at(start);
+            let found = by_folder.get(folder)?.rules.matched(inside, is_folder);
+            (!found.is_none()).then(|| (folder, found.is_ignore()))
+        })
     }
 
     /// Takes the rules of `folder`, which is at `place`. `has` tells whether it holds a name; a subfolder's ends in a slash.

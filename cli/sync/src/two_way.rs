@@ -8,6 +8,7 @@
 //! | `failures`, `strays`, `heal` | the steps that failed; writes that may still surface; files that the cluster has lost |
 //! | `scan`, `hints`, `waiting`, `stamp` | the local tree; the paths that may have changed; those that are put off |
 //! | `feed`, `access`, `history` | the remote tree; the part of it that the key may list; whether a version has ended |
+//! | `exposure` | the excluded files that a rename or a delete would let through |
 //! | `devices` | what a running sync tells the cluster about itself |
 //! | `send`, `receive` | the steps that change the store; those that change the folder |
 //! | `disk`, `trash`, `unflushed` | local changes: checking them, undoing them, making them durable |
@@ -22,6 +23,7 @@ mod counterpart;
 mod devices;
 mod disk;
 mod dry_run;
+mod exposure;
 mod failures;
 mod feed;
 mod folder;

@@ -18,7 +18,8 @@ use super::feed::{Feed, stored_scope};
 use super::folder::Folder;
 use super::scan::{Scan, Unknown};
 use super::waiting::Waiting;
-use super::{Config, members, status};
+use super::{Config, exposure, members, status};
+use crate::ignore_files::is_ignore_file;
 
 /// The most scans of a round.
 const MAX_SCANS: usize = 5;
@@ -144,7 +145,7 @@ impl<'a> Reader<'a> {
         for entry in found {
             let path = entry.path.clone();
             let entry = if self.may_write(&path) { entry } else { entry.for_reader() };
-            match check_fit(&entry) {
+            match check_fit(&entry).and_then(|()| self.check_hides_nothing(&entry)) {
                 Err(why) => self.unfit.extend([(path, why.to_string())]),
                 Ok(()) => entries.extend((!entry.is_settled()).then_some(entry)),
             }
@@ -152,6 +153,18 @@ impl<'a> Reader<'a> {
         transaction.commit()?;
         self.note_inaccessible()?;
         Ok(entries)
+    }
+
+    /// Fails for an ignore file that was deleted in the store, if it still hides files here.
+    fn check_hides_nothing(&self, entry: &Entry) -> Result<()> {
+        let is_deleted = entry.remote.is_none() && entry.local.is_some() && entry.base_version().is_some();
+        if is_deleted && is_ignore_file(&entry.path) {
+            ensure!(
+                !exposure::by_deleting(&self.folder.home.root, self.config, &entry.path)?,
+                "it was deleted in the store, but still hides files here: delete it to synchronize them"
+            );
+        }
+        Ok(())
     }
 
     /// Notes the local files that are new or have changed where the key may not list.

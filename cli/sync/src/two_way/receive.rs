@@ -25,7 +25,7 @@ use super::disk::abilities::Abilities;
 use super::disk::{Disk, Place};
 use super::home::id_of;
 use super::trash::Trash;
-use super::{Config, scan, stamp};
+use super::{Config, exposure, scan, stamp};
 
 /// The folder of unfinished downloads, in `DIR/.kepler/`.
 pub const INCOMING: &str = "incoming";
@@ -89,6 +89,8 @@ impl Receiver<'_> {
     pub fn rename_folder(&self, from: &Entry, to: &Entry) -> Result<Outcome> {
         let old = self.disk.place(&from.path)?;
         ensure!(old.metadata()?.is_dir(), "it is no longer a folder");
+        let exposes = exposure::by_rename(&self.disk.home.root, self.config, &from.path, &to.path)?;
+        ensure!(!exposes, "an excluded file in it would no longer be excluded");
         old.move_to(&self.disk.place(&to.path)?)?;
         Ok(Outcome::Changed)
     }
