@@ -32,7 +32,7 @@ admin kepler user set anna --read films
 once all
 holds all/anna/mine anna/mine
 holds all/films/old/one films/old/one
-[ "$(ls all | xargs)" = 'anna films shared' ]
+[ "$(cd all && echo *)" = 'anna films shared' ]
 echo new >all/anna/new && echo stray >all/stray
 once all
 kepler stat anna/new

@@ -6,7 +6,8 @@ stored() { [ "$(api '/v1/files?prefix=shared/many/x' | jq '[.files[] | select(.s
 mkdir -p a/many && seq 40 | split --lines 1 - a/many/x
 once a b
 
-rm a/many/xa[a-j] && once a
+mkdir -p a/.git/objects && echo object >a/.git/objects/pack && once a
+rm a/.git/objects/pack a/many/xa[a-j] && once a
 stored 30
 truncate --size 0 a/many/xa[k-z]
 echo text >a/unrelated
@@ -16,6 +17,7 @@ stored 30
 kepler sync --resume keep a
 once a b
 stored 40
+holds b/.git/objects/pack object
 agree a b
 [ "$(cat a/many/* | wc --lines)" = 40 ]
 ok 'emptied files count as deleted, a question holds no other file, and keep undoes the earlier deletes too'
@@ -30,6 +32,18 @@ holds b/renamed/.DS_Store private
 rm b/renamed/.DS_Store
 agree a b
 ok 'a renamed folder is moved as a whole, with its excluded files'
+
+mkdir a/app a/site && echo key >a/app/.keplerignore && echo page >a/site/index
+once a b
+echo secret | tee b/app/key >b/site/key
+rm -r a/app && mv a/site a/www && once a
+kepler sync --two-way b --exclude /site/key --quiet
+once b a
+holds b/www/index page
+[ -z "$(find a -name key)" ]
+says b 'still hides files here'
+rm -r b/app b/site
+ok "another machine's delete or rename lets no excluded file through"
 
 head -c 40M /dev/urandom >a/large
 follow a --bwlimit 100K

@@ -61,6 +61,8 @@ pub(crate) struct Heritage {
 enum Proof {
     /// The store has this there.
     Stored(Option<Content>),
+    /// The store's folder is known to be moved, and has the path. Another machine may have changed it just before.
+    InStore,
     /// The disk has the path.
     OnDisk,
     /// None is needed: the local folder is known to be renamed, or it lacked this file.
@@ -409,10 +411,13 @@ impl Entry {
         Some(Heritage { base: self.base.clone()?, proof })
     }
 
-    /// Notes that the local folder was renamed, whatever the user has done to this path since.
+    /// Notes that the folder was moved, whatever has happened to this path since.
     pub(crate) fn confirm_heritage(&mut self) {
-        if let Some(heritage) = self.heritage.as_mut().filter(|heritage| heritage.proof == Proof::OnDisk) {
-            heritage.proof = Proof::Given;
+        let Some(Heritage { proof, .. }) = self.heritage.as_deref_mut() else { return };
+        match proof {
+            Proof::OnDisk => *proof = Proof::Given,
+            Proof::Stored(Some(_)) => *proof = Proof::InStore,
+            _ => {}
         }
     }
 
@@ -556,6 +561,7 @@ impl Entry {
     fn take_over(&mut self, Heritage { mut base, proof }: Heritage) {
         let has_arrived = match proof {
             Proof::Stored(content) => self.remote_content() == content.as_ref(),
+            Proof::InStore => self.remote.is_some(),
             Proof::OnDisk => self.local.is_some(),
             Proof::Given => true,
         };

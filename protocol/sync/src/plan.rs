@@ -79,7 +79,9 @@ pub struct Action {
     pub step: Step,
     /// When.
     pub phase: Phase,
-    /// Whether it counts towards [`Folder::recent_deletions`].
+    /// Whether it deletes or empties a file without the user's approval. A rename does not.
+    pub is_loss: bool,
+    /// Whether that loss counts towards [`Folder::recent_deletions`].
     pub is_deletion: bool,
 }
 
@@ -246,16 +248,14 @@ fn order(entries: &[Entry], steps: &[Option<Step>], folder: &Folder<'_>) -> Vec<
         let removes = step == Step::DeleteRemote
             || step == Step::DeleteLocal && !entry.local_content().is_some_and(stays)
             || entry.empties(Some(step));
-        let is_deletion = removes
-            && !entry.is_folder()
-            && !entry.may_delete
-            && (entry.is_held || !(folder.is_young)(&entry.path));
+        let is_loss = removes && !entry.is_folder() && !entry.may_delete;
+        let is_deletion = is_loss && (entry.is_held || !(folder.is_young)(&entry.path));
         let phase = match phase(step, entry.is_folder()) {
             Phase::Discard if needed.are_blocked_by(&entry.path) => Phase::Remove,
             Phase::DiscardMarkers if needed.are_blocked_by(&entry.path) => Phase::RemoveMarkers,
             phase => phase,
         };
-        Some(Action { entry: at, step, phase, is_deletion })
+        Some(Action { entry: at, step, phase, is_loss, is_deletion })
     };
     let mut actions: Vec<_> = entries.iter().enumerate().filter_map(action).collect();
     actions.sort_by_key(|Action { entry, phase, .. }| {

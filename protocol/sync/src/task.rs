@@ -27,6 +27,8 @@ pub struct Task {
     pub from: Option<Entry>,
     /// When it runs.
     pub phase: Phase,
+    /// As [`Action::is_loss`].
+    pub is_loss: bool,
     /// As [`Action::is_deletion`].
     pub is_deletion: bool,
     /// For a folder's move: the new paths, and what each takes over from its old one.
@@ -48,8 +50,8 @@ impl Task {
                 heirs.extend(old.heritage(action.step).map(|heritage| (path, heritage)));
             }
         }
-        let Action { step, phase, is_deletion, .. } = action;
-        Self { step, entry, from, phase, is_deletion, heirs, vacated }
+        let Action { step, phase, is_loss, is_deletion, .. } = action;
+        Self { step, entry, from, phase, is_loss, is_deletion, heirs, vacated }
     }
 
     /// The paths that it changes. A folder's move also changes everything inside them.

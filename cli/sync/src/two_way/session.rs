@@ -5,6 +5,7 @@ use std::pin::pin;
 use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
+use kepler_local::paths::split;
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::{Cause, Client};
 use kepler_sync::{Action, Content, Entry, Pause, Plan, Step, Task, is_git_object, plan};
@@ -346,7 +347,7 @@ impl<'a> Session<'a> {
         let is_renamed = |action: &&Action| {
             let entry = &entries[action.entry];
             action.step == Step::DeleteLocal
-                && !action.is_deletion
+                && !action.is_loss
                 && !entry.is_folder()
                 && entry.path.contains('/')
         };
@@ -361,9 +362,21 @@ impl<'a> Session<'a> {
             self.moving.until.take_if(|until| *until <= Instant::now());
         }
         if self.moving.until.is_some() {
-            let is_new =
-                |action: &Action| action.step == Step::Download && entries[action.entry].local.is_none();
-            actions.retain(|action| action.step != Step::DeleteLocal && !is_new(action));
+            let folders: BTreeSet<&str> = actions
+                .iter()
+                .filter(is_renamed)
+                .map(|action| split(&entries[action.entry].path).0)
+                .collect();
+            actions.retain(|action| {
+                let entry = &entries[action.entry];
+                match action.step {
+                    Step::DeleteLocal => false,
+                    Step::Download => entry.local.is_some(),
+                    // An upload would leave a name in the old folder.
+                    Step::Upload => !folders.contains(split(entry.path.trim_end_matches('/')).0),
+                    _ => true,
+                }
+            });
         }
     }
 
@@ -444,10 +457,12 @@ impl<'a> Session<'a> {
     fn note(&mut self, task: &Task) -> Result<()> {
         let entry = &task.entry;
         if let Some(version) = entry.base_version()
-            && task.is_deletion
-            && !is_git_object(&entry.path)
+            && task.is_loss
         {
             self.folder.state.note_deletion(&entry.path, version)?;
+        }
+        if task.is_deletion && !is_git_object(&entry.path) {
+            self.folder.state.count_deletion(&entry.path)?;
         }
         if let Some(young) = &mut self.young
             && matches!(task.step, Step::Upload | Step::Download)

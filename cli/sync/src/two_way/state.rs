@@ -35,8 +35,7 @@ const SCHEMA: &str = "
     COMMIT;";
 
 /// Tables that states of earlier releases lack. Those releases ignore them.
-const ADDITIONS: &str =
-    "CREATE TABLE IF NOT EXISTS deleted_versions (path TEXT PRIMARY KEY, version TEXT NOT NULL);";
+const ADDITIONS: &str = "CREATE TABLE IF NOT EXISTS deleted_versions (path TEXT PRIMARY KEY, version TEXT NOT NULL, at INTEGER NOT NULL);";
 
 pub struct State(Connection);
 
@@ -246,10 +245,14 @@ impl State {
         self.paths(sql, params![after, limit as i64], |_| true)
     }
 
-    /// Notes that the sync has deleted or emptied this version of a file.
+    /// Notes that the sync has deleted or emptied this version of a file, so that it can be brought back.
     pub fn note_deletion(&self, path: &str, version: &str) -> Result<()> {
-        self.execute("REPLACE INTO deletions VALUES (?1, unixepoch())", [path])?;
-        self.execute("REPLACE INTO deleted_versions VALUES (?1, ?2)", [path, version])
+        self.execute("REPLACE INTO deleted_versions VALUES (?1, ?2, unixepoch())", [path, version])
+    }
+
+    /// Lets a deletion count towards a question.
+    pub fn count_deletion(&self, path: &str) -> Result<()> {
+        self.execute("REPLACE INTO deletions VALUES (?1, unixepoch())", [path])
     }
 
     /// How many files were deleted or emptied within the window, and have not come back.
@@ -262,7 +265,7 @@ impl State {
 
     /// The paths and versions of the noted deletions that have not come back.
     pub fn deletions(&self) -> Result<Vec<(String, String)>> {
-        let sql = "SELECT path, version FROM deletions JOIN deleted_versions USING (path) LEFT JOIN entries USING (path)
+        let sql = "SELECT path, version FROM deleted_versions LEFT JOIN entries USING (path)
             WHERE has_base IS NOT 1 OR cid = ?1";
         let mut statement = self.0.prepare_cached(sql)?;
         let rows = statement.query_map([empty_cid()], |row| row.try_into())?;
@@ -271,15 +274,14 @@ impl State {
 
     /// Forgets the deletions from before the window.
     pub fn forget_old_deletions(&self) -> Result<()> {
-        self.execute(
-            "DELETE FROM deletions WHERE abs(unixepoch() - at) > ?1",
-            [DELETION_WINDOW.as_secs().cast_signed()],
-        )?;
-        self.execute("DELETE FROM deleted_versions WHERE path NOT IN (SELECT path FROM deletions)", [])
+        let window = [DELETION_WINDOW.as_secs().cast_signed()];
+        self.execute("DELETE FROM deletions WHERE abs(unixepoch() - at) > ?1", window)?;
+        self.execute("DELETE FROM deleted_versions WHERE abs(unixepoch() - at) > ?1", window)
     }
 
     pub fn forget_deletions(&self) -> Result<()> {
-        self.execute("DELETE FROM deletions", [])
+        self.execute("DELETE FROM deletions", [])?;
+        self.execute("DELETE FROM deleted_versions", [])
     }
 
     fn execute(&self, sql: &str, params: impl Params) -> Result<()> {
