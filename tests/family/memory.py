@@ -305,6 +305,18 @@ def reads(number):
 
 
 @scenario
+def syncs(_):
+    name = "anna/synced"
+    version = member("PUT /v1/files/{name}", b"text", name=name)["version"]
+    member("GET /v1/fate/{name}?version={version}", name=name, version=version)
+    versions = {"versions": [{"name": name, "version": version}]}
+    member("POST /v1/approvals", versions)
+    member("POST /v1/approvals/find", versions)
+    member("GET /v1/changes", headers={"Kepler-Sync": "id=1&device=laptop&folder=anna%2F&state=synced"})
+    member("GET /v1/syncs")
+
+
+@scenario
 def writes(_):
     form = b'--b\r\nContent-Disposition: form-data; name="file"; filename="form"\r\n\r\ntext\r\n--b--\r\n'
     member("POST /v1/files?prefix=anna/", form, headers={"Content-Type": "multipart/form-data; boundary=b"})
