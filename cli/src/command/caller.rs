@@ -2,12 +2,10 @@
 //!
 //! A node answers a key as if the names that it may not read did not exist, and reports zero for the usage of the cluster.
 
-use kepler_protocol::access::{Caller, Right};
+use kepler_protocol::access::{Caller, Grant, Right};
 use kepler_protocol::api::Me;
 use kepler_protocol::api::endpoint::GetMe;
 use kepler_requests::{Client, ErrorExt as _};
-
-use super::keys::rights;
 
 /// The caller, for explanations only. If the node does not tell, as one without keys, it has every permission.
 pub async fn of(client: &Client) -> Caller {
@@ -33,4 +31,30 @@ pub async fn explain_denial(client: &Client, mut error: anyhow::Error) -> anyhow
         problem.detail += &format!("; this key{owner} may only {}", rights(&me.grants));
     }
     error
+}
+
+/// Grants in words.
+pub fn rights(grants: &[Grant]) -> String {
+    if grants.is_empty() {
+        return "act as its user".to_owned();
+    }
+    grants.iter().map(spoken).collect::<Vec<_>>().join(", ")
+}
+
+/// A grant in words. It says "the file", so that a user notices a folder's missing slash.
+pub fn spoken(grant: &Grant) -> String {
+    let on = match grant.on.as_str() {
+        "" => "everything".to_owned(),
+        folder if folder.ends_with('/') => folder.to_owned(),
+        file => format!("the file {file}"),
+    };
+    match grant.right {
+        Right::Read => format!("read {on}"),
+        Right::Get => format!("read {on} without listing"),
+        Right::Write => format!("write {on}"),
+        Right::Add if grant.on.is_empty() => "add files anywhere".to_owned(),
+        Right::Add => format!("add files to {on}"),
+        Right::Share => format!("share {on}"),
+        Right::Admin => format!("administer {on}"),
+    }
 }

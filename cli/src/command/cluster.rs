@@ -5,7 +5,7 @@ use kepler_protocol::api::endpoint::{GetCluster, GetStatus};
 use kepler_protocol::api::{Cluster, LinkPath, MemberInfo};
 use kepler_protocol::node_id::NodeId;
 use kepler_requests::Client;
-use kepler_terminal::output::{Output, count, list, size, table};
+use kepler_terminal::output::{Output, count, list, size, table, word};
 use serde_json::json;
 
 use super::caller::reads_everything;
@@ -69,11 +69,6 @@ fn path(member: &MemberInfo) -> String {
         None => "-",
     }
     .to_owned()
-}
-
-/// How a state is written.
-pub fn word(status: &impl serde::Serialize) -> String {
-    serde_json::to_value(status).ok().and_then(|v| v.as_str().map(str::to_owned)).unwrap_or_default()
 }
 
 /// Every member with its addresses and load.

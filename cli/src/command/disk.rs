@@ -6,9 +6,8 @@ use anyhow::{Context as _, Result, bail};
 use kepler_protocol::api::endpoint::{ChangeDisk, ListDisks};
 use kepler_protocol::api::{DiskAction, DiskRequest, DiskState, DiskStatus, NodeDisks, describe_disk};
 use kepler_requests::{Client, Failure};
-use kepler_terminal::output::{Output, size, table};
+use kepler_terminal::output::{Output, size, table, word};
 
-use super::cluster::word;
 use crate::args::Disk;
 
 /// How often the progress of a drain is fetched.

@@ -16,7 +16,7 @@ use anyhow::Result;
 use kepler_protocol::api::HealthStatus;
 use kepler_requests::login::Given;
 use kepler_requests::{Client, ErrorExt as _, Failure};
-use kepler_terminal::output::Output;
+use kepler_terminal::output::{Output, word};
 use serde::Serialize;
 
 use self::findings::{Check, Finding, Severity};
@@ -97,7 +97,7 @@ fn text(report: &Report) -> String {
         None => "nothing to fix\n".to_owned(),
     }];
     for check in &report.checks {
-        lines.push(format!("{:8} {}", super::cluster::word(&check.status), check.name));
+        lines.push(format!("{:8} {}", word(&check.status), check.name));
         for finding in &check.findings {
             lines.push(format!("           {}\n           fix: {}", finding.problem, finding.fix));
         }

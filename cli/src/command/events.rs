@@ -5,10 +5,8 @@ use kepler_protocol::access::CallerId;
 use kepler_protocol::api::Event;
 use kepler_protocol::api::endpoint::FollowEvents;
 use kepler_requests::{Client, Failure};
-use kepler_terminal::output::{Output, count, list, size};
+use kepler_terminal::output::{Output, count, list, size, word};
 use serde_json::Value;
-
-use super::cluster::word;
 
 /// Every type there is, for whoever misspells one.
 const TYPES: [&str; 16] = [

@@ -12,11 +12,11 @@ use kepler_protocol::api::{CreatedKey, KeyInfo, NewKey};
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::given::{as_folder, no_such, parse};
 use kepler_requests::{Cause, Client, paged};
-use kepler_terminal::output::{Output, table, visible};
+use kepler_terminal::output::{Output, table, visible, word};
 use serde::Serialize;
 use serde_json::json;
 
-use super::cluster::word;
+use super::caller::rights;
 use super::folders;
 use super::web_links::Base;
 use crate::args::{Create, Share};
@@ -153,32 +153,6 @@ async fn find(client: &Client, given: &str) -> Result<String> {
     }
     let folder = as_folder(given)?;
     if folders::is_there(client, &folder).await? { Ok(folder.to_string()) } else { Err(no_such(given)) }
-}
-
-/// Grants in words.
-pub fn rights(grants: &[Grant]) -> String {
-    if grants.is_empty() {
-        return "act as its user".to_owned();
-    }
-    grants.iter().map(spoken).collect::<Vec<_>>().join(", ")
-}
-
-/// A grant in words. It says "the file", so that a user notices a folder's missing slash.
-pub fn spoken(grant: &Grant) -> String {
-    let on = match grant.on.as_str() {
-        "" => "everything".to_owned(),
-        folder if folder.ends_with('/') => folder.to_owned(),
-        file => format!("the file {file}"),
-    };
-    match grant.right {
-        Right::Read => format!("read {on}"),
-        Right::Get => format!("read {on} without listing"),
-        Right::Write => format!("write {on}"),
-        Right::Add if grant.on.is_empty() => "add files anywhere".to_owned(),
-        Right::Add => format!("add files to {on}"),
-        Right::Share => format!("share {on}"),
-        Right::Admin => format!("administer {on}"),
-    }
 }
 
 #[cfg(test)]

@@ -13,7 +13,8 @@ use kepler_requests::{Client, address};
 use kepler_terminal::output::{Output, visible};
 use serde_json::json;
 
-use super::keys::{ask_password, rights};
+use super::caller::rights;
+use super::keys::ask_password;
 
 /// The longest key that is read, in bytes.
 const MAX_KEY: u64 = 4096;

@@ -5,9 +5,7 @@ use kepler_protocol::api::endpoint::ListTasks;
 use kepler_protocol::api::{TaskState, TaskStatus, Tasks};
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::{Client, Failure};
-use kepler_terminal::output::{Output, table, visible};
-
-use super::cluster::word;
+use kepler_terminal::output::{Output, table, visible, word};
 
 /// Lists the tasks.
 ///

@@ -13,7 +13,7 @@ use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use serde_json::json;
 
-use super::keys::rights;
+use super::caller::rights;
 use super::quota;
 use super::web_links::{Base, show_qr_code};
 use crate::args::{Most, Permissions, User};

@@ -160,6 +160,11 @@ pub fn table<const N: usize>(header: [&str; N], rows: impl IntoIterator<Item = [
     text.lines().map(|line| line.strip_prefix(' ').unwrap_or(line).trim_end()).collect::<Vec<_>>().join("\n")
 }
 
+/// A state as its JSON spells it, such as `alive`.
+pub fn word(status: &impl serde::Serialize) -> String {
+    serde_json::to_value(status).ok().and_then(|v| v.as_str().map(str::to_owned)).unwrap_or_default()
+}
+
 /// Bytes for people.
 pub fn size(bytes: u64) -> String {
     bytesize::ByteSize(bytes).to_string()

@@ -26,8 +26,8 @@ use kepler_protocol::name::Name;
 use kepler_requests::{ErrorExt as _, Failure};
 use tokio::task::spawn_blocking;
 
-pub use self::manifest::{Leaf, Manifest};
-pub use self::source::{NoManifest, Route, Source};
+pub use self::manifest::Manifest;
+pub use self::source::{Leaf, NoManifest, Route, Source};
 use crate::remote::Remote;
 
 /// How many chunks of a file are requested at the same time.

@@ -4,9 +4,7 @@ use anyhow::Result;
 use kepler_protocol::api::endpoint::ListBackups;
 use kepler_protocol::api::{BackupInfo, BackupProgress, BackupSnapshot, Backups};
 use kepler_requests::{Client, Failure};
-use kepler_terminal::output::{Output, count, period, size};
-
-use crate::command::cluster::word;
+use kepler_terminal::output::{Output, count, period, size, word};
 
 pub async fn run(client: &Client, output: &Output, name: Option<&str>) -> Result<()> {
     let found = Backups { backups: find(client, name).await? };

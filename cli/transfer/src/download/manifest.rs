@@ -6,27 +6,11 @@ use anyhow::{Result, ensure};
 use kepler_protocol::chunk::{ChunkId, Codec, MAX_CHUNK_BYTES};
 use kepler_protocol::manifest::{Builder, Node, Walk};
 
-use super::source::{NoManifest, Source};
+use super::source::{Leaf, NoManifest, Source};
 use super::untrusted;
 
 /// The default of `CHUNK_SIZE_MB`, in bytes.
 const DEFAULT_CHUNK_BYTES: u64 = 4 << 20;
-
-/// A chunk of a file's content.
-#[derive(Clone, Debug)]
-pub struct Leaf {
-    /// Its CID.
-    pub id: ChunkId,
-    /// Its place in the file.
-    pub range: Range<u64>,
-}
-
-impl Leaf {
-    /// Its size in bytes.
-    pub const fn length(&self) -> u64 {
-        self.range.end - self.range.start
-    }
-}
 
 /// Walks a file's manifest, and fetches its nodes as they are needed.
 pub struct Manifest<'a> {

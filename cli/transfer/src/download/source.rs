@@ -14,13 +14,28 @@ use kepler_protocol::manifest::Builder;
 use kepler_requests::{Client, ErrorExt as _, Notice};
 use tokio::task::spawn_blocking;
 
-use super::manifest::Leaf;
 use super::ranges::Ranges;
 use super::{Replaced, untrusted};
 use crate::remote::Remote;
 
 /// A chunk up to this size, in bytes, is hashed on the runtime's own thread.
 const HASHED_IN_PLACE: usize = 256 << 10;
+
+/// A chunk of a file's content.
+#[derive(Clone, Debug)]
+pub struct Leaf {
+    /// Its CID.
+    pub id: ChunkId,
+    /// Its place in the file.
+    pub range: Range<u64>,
+}
+
+impl Leaf {
+    /// Its size in bytes.
+    pub const fn length(&self) -> u64 {
+        self.range.end - self.range.start
+    }
+}
 
 /// An older node gives a key for one folder only the chunks of a head, and only up to a limit.
 #[derive(Debug, thiserror::Error)]
