@@ -58,3 +58,17 @@ pub fn spoken(grant: &Grant) -> String {
         Right::Admin => format!("administer {on}"),
     }
 }
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_grant_says_whether_it_is_on_a_folder_or_a_file() {
+        let said = |right, on: &str| spoken(&Grant { right, on: on.to_owned() });
+        assert_eq!(said(Right::Read, "photos/"), "read photos/");
+        assert_eq!(said(Right::Read, "photos"), "read the file photos");
+        assert_eq!(said(Right::Admin, ""), "administer everything");
+        assert_eq!(said(Right::Add, ""), "add files anywhere");
+    }
+}

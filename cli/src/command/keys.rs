@@ -160,15 +160,6 @@ mod tests {
     use super::*;
 
     #[test]
-    fn a_grant_says_whether_it_is_on_a_folder_or_a_file() {
-        let said = |right, on: &str| spoken(&Grant { right, on: on.to_owned() });
-        assert_eq!(said(Right::Read, "photos/"), "read photos/");
-        assert_eq!(said(Right::Read, "photos"), "read the file photos");
-        assert_eq!(said(Right::Admin, ""), "administer everything");
-        assert_eq!(said(Right::Add, ""), "add files anywhere");
-    }
-
-    #[test]
     fn a_new_key_is_told_with_its_secret_and_a_public_one_without() {
         let id = "KPAAAAAAAAAAAAAAAAAA".parse().expect("an id");
         let grants = vec![Grant { right: Right::Read, on: "a/".to_owned() }];
