@@ -7,9 +7,8 @@ use std::path::PathBuf;
 use std::time::SystemTime;
 
 use kepler_protocol::chunk::{Chunk, ChunkId};
+use kepler_transfer::attempts::random_id;
 use parking_lot::Mutex;
-
-use super::state::random_id;
 
 /// What a file takes of a disk is a multiple of so many bytes.
 const PAGE: u64 = 4096;

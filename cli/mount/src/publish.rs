@@ -11,6 +11,7 @@ use fuser::Errno;
 use kepler_local::paths::conflict_path;
 use kepler_protocol::name::Name;
 use kepler_requests::ErrorExt as _;
+use kepler_transfer::attempts::random_id;
 
 use super::deadline;
 use super::drive::Drive;
@@ -18,7 +19,6 @@ use super::inode::Stat;
 use super::reader::Pattern;
 use super::retry::{errno, is_outdated};
 use super::spool::Spool;
-use super::state::random_id;
 use super::store::{Content, Draft, Entry, Found};
 
 /// Places that a node writes in one request.

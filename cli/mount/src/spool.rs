@@ -15,6 +15,7 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use kepler_protocol::api::FileEntry;
+use kepler_transfer::attempts::random_id;
 use serde::{Deserialize, Serialize};
 
 use super::ranges::Ranges;
@@ -63,7 +64,7 @@ impl Spool {
     /// # Errors
     /// Whatever the disk says; so it is with all that follows.
     pub fn new(folder: &Path, size: u64) -> io::Result<Self> {
-        let path = folder.join(state::random_id());
+        let path = folder.join(random_id());
         let file = File::create_new(&path)?;
         let spool = Self {
             path,

@@ -87,9 +87,3 @@ pub fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
         }
     }
 }
-
-/// 16 hex digits that nobody else draws.
-pub fn random_id() -> String {
-    use std::hash::{BuildHasher as _, RandomState};
-    format!("{:016x}", RandomState::new().hash_one(Instant::now()))
-}

@@ -5,10 +5,10 @@
 use std::path::{Path, PathBuf};
 use std::{fs, io};
 
+use kepler_transfer::attempts::random_id;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 
 use super::spool::Spool;
-use super::state::random_id;
 use super::status::Waiting;
 
 /// Within a mount's state folder, where only spools have no extension.

@@ -21,7 +21,7 @@ use super::state::State;
 
 const CURSOR: &str = "cursor";
 const SCOPE: &str = "scope";
-const CHUNK_BYTES: &str = "chunk_bytes";
+pub const CHUNK_BYTES: &str = "chunk_bytes";
 
 /// How many listings in a row may be followed by a refused cursor, or by a change of permissions.
 const MAX_LISTINGS: usize = 3;

@@ -24,6 +24,7 @@ use kepler_transfer::compare::root_of;
 use tokio::task::spawn_blocking;
 
 use super::disk::abilities::Abilities;
+use super::feed::CHUNK_BYTES;
 use super::hints::Hints;
 use super::hints::watches::Gap;
 use super::home::is_synchronized;
@@ -243,7 +244,7 @@ impl Scan<'_> {
 
 /// The chunk size for local CIDs, which the feed stores with its first page.
 pub fn chunk_bytes(state: &State) -> Result<u64> {
-    state.get("chunk_bytes")?.context("the store's chunk size is not known yet")
+    state.get(CHUNK_BYTES)?.context("the store's chunk size is not known yet")
 }
 
 /// The CID of a file in chunks of `chunk_bytes`. It fails unless the file stays as it was `found`.
