@@ -1,6 +1,6 @@
 //! Removes files from the trash early, when it is over its cap or a download needs the space.
 //!
-//! Invariant: a file goes only if the store has just shown that it still has that version.
+//! Invariant: a file goes only if the store has just shown that it still has that version, and reports no damage.
 
 use anyhow::{Context as _, Result};
 use kepler_local::platform::files;
@@ -8,6 +8,7 @@ use kepler_requests::{Client, ErrorExt as _};
 use kepler_transfer::look_up;
 
 use super::Trash;
+use crate::damage::is_suspected;
 use crate::two_way::Config;
 use crate::two_way::state::trash::Trashed;
 
@@ -48,9 +49,14 @@ impl Trash<'_> {
         if bytes == 0 {
             return Ok(false);
         }
+        let files = self.state.largest_trashed(MAX_FILES)?;
+        // A lookup finds a version even if its chunks are lost.
+        if files.is_empty() || is_suspected(client).await.context("make room in the local trash")? {
+            return Ok(false);
+        }
         let mut freed = 0;
         let mut open = None;
-        for file in self.state.largest_trashed(MAX_FILES)? {
+        for file in files {
             if freed >= bytes {
                 break;
             }
