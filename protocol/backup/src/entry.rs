@@ -10,10 +10,14 @@ use kepler_types::time::UnixMillis;
 use kepler_types::version::{Content, Dot};
 use serde::{Deserialize, Serialize};
 
-use crate::format::documents::{ExtendedAttribute, Node};
+use crate::format::tree::{ExtendedAttribute, Node};
 use crate::format::{Base64, Id, to_json};
 
 const ATTRIBUTE: &str = "user.kepler";
+
+/// Takes its place where a file system would refuse it. Linux has no such namespace, and restic skips an attribute that is
+/// not supported.
+const UNSUPPORTED_ATTRIBUTE: &str = "kepler.details";
 
 /// ext4 has one block for all extended attributes of a file.
 const MAX_ATTRIBUTE: usize = 3_000;
@@ -61,26 +65,25 @@ pub(crate) struct Details {
     /// In `/extra`, its real name and its role.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub origin: Option<(Name, Role)>,
+    /// Its size. `restic repair snapshots` cuts lost blobs out of a file, and lowers the node's size to match.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub size: Option<u64>,
 }
 
 impl Details {
     /// `None` for a node that stands for no version, such as a folder without a marker.
     pub fn of(node: &Node) -> Option<Self> {
-        let attribute = node.extended_attributes.iter().find(|attribute| attribute.name == ATTRIBUTE);
+        let mut attributes = node.extended_attributes.iter();
+        let attribute = attributes.find(|it| it.name == ATTRIBUTE || it.name == UNSUPPORTED_ATTRIBUTE);
         serde_json::from_slice(&attribute.map(|attribute| &attribute.value).or(node.kepler.as_ref())?.0).ok()
     }
 
     pub fn attach(&self, node: Node) -> Node {
         let value = Base64(to_json(self));
         // Linux allows no attributes of users on a link.
-        if node.linktarget.is_some() || value.0.len() > MAX_ATTRIBUTE {
-            return Node { kepler: Some(value), extended_attributes: Vec::new(), ..node };
-        }
-        Node {
-            kepler: None,
-            extended_attributes: vec![ExtendedAttribute { name: ATTRIBUTE.to_owned(), value }],
-            ..node
-        }
+        let is_refused = node.link().is_some() || value.0.len() > MAX_ATTRIBUTE;
+        let name = if is_refused { UNSUPPORTED_ATTRIBUTE } else { ATTRIBUTE };
+        Node { extended_attributes: vec![ExtendedAttribute { name: name.to_owned(), value }], ..node }
     }
 }
 
@@ -93,24 +96,17 @@ impl Entry {
         let usual = if self.name.is_folder() { 0o755 } else { 0o644 };
         let mut node = file(meta.mode.unwrap_or(usual), mtime, size, leaves);
         if let Some(to) = meta.link().filter(|to| (1..4096).contains(&to.len()) && !to.contains(&0)) {
-            node.linktarget = Some(String::from_utf8_lossy(to).into_owned());
-            node.linktarget_raw = str::from_utf8(to).is_err().then(|| Base64(to.to_vec()));
-            (node.kind, node.mode, node.content) = ("symlink".to_owned(), MODE_LINK | 0o777, None);
+            node.kind = "symlink".to_owned();
+            node.mode = MODE_LINK | 0o777;
+            node.linktarget_raw = Some(Base64(to.to_vec()));
+            node.content = None;
         }
-        Details { content_type, attributes, origin: None }.attach(node)
+        Details { content_type, attributes, origin: None, size: Some(size) }.attach(node)
     }
 }
 
 pub(crate) fn file(mode: u32, mtime: String, size: u64, content: Vec<Id>) -> Node {
-    Node {
-        kind: "file".to_owned(),
-        mode,
-        atime: mtime.clone(),
-        mtime,
-        size,
-        content: Some(content),
-        ..Node::default()
-    }
+    Node { kind: "file".to_owned(), mode, mtime, size, content: Some(content), ..Node::default() }
 }
 
 /// A folder with the time, the mode and the attributes of `node`.
@@ -129,11 +125,11 @@ mod tests {
     use super::*;
 
     #[test]
-    fn details_that_are_too_large_for_an_extended_attribute_are_kept_beside_it() {
-        for (length, attributes) in [(MAX_ATTRIBUTE - 100, 1), (MAX_ATTRIBUTE, 0)] {
+    fn details_that_are_too_large_for_a_file_system_get_an_attribute_that_restic_skips() {
+        for (length, name) in [(MAX_ATTRIBUTE - 100, ATTRIBUTE), (MAX_ATTRIBUTE, UNSUPPORTED_ATTRIBUTE)] {
             let details = Details { content_type: Some("a".repeat(length)), ..Details::default() };
-            let node: Node = serde_json::from_slice(&to_json(&details.attach(Node::default()))).unwrap();
-            assert_eq!(node.extended_attributes.len(), attributes);
+            let node: Node = serde_json::from_slice(&details.attach(Node::default()).encode()).unwrap();
+            assert_eq!(node.extended_attributes[0].name, name);
             assert_eq!(Details::of(&node).unwrap().content_type, details.content_type);
         }
     }

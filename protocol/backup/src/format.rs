@@ -2,7 +2,10 @@
 
 pub(crate) mod cipher;
 pub(crate) mod documents;
+mod go;
 pub(crate) mod pack;
+mod printable;
+pub(crate) mod tree;
 
 use std::fmt;
 use std::str::FromStr;

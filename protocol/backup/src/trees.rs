@@ -9,13 +9,16 @@ use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 
 use crate::entry::{Details, Role, file, into_folder};
-use crate::format::documents::{Node, quote};
+use crate::format::Id;
 use crate::format::pack::Kind;
-use crate::format::{Id, to_json};
+use crate::format::tree::{Node, quote};
 
 pub const FILES: &str = "files";
 pub const EXTRA: &str = "extra";
 pub const CLUSTER: &str = "cluster";
+
+/// The file in each folder of `/extra` that has the real names.
+pub const NAMES: &str = "NAMES.txt";
 
 /// The longest name that file systems accept.
 const MAX_SEGMENT: usize = 255;
@@ -35,7 +38,7 @@ struct Open {
 impl Open {
     fn insert(&mut self, name: &str, node: Node) {
         self.mtime = self.mtime.take().max(Some(node.mtime.clone()));
-        let json = to_json(&Node { name: quote(name), ..node });
+        let json = Node { name: quote(name), ..node }.encode();
         self.bytes += json.len();
         self.nodes.insert(name.to_owned(), json.into());
     }
@@ -118,7 +121,7 @@ impl Trees {
     fn close_batch(&mut self) {
         let (mut batch, names) = std::mem::take(&mut self.batch);
         if let Some(mtime) = batch.mtime.clone() {
-            batch.insert("NAMES.txt", self.own_file(0o644, mtime, names.into()));
+            batch.insert(NAMES, self.own_file(0o644, mtime, names.into()));
             let node = self.close(batch);
             self.extra.insert(&format!("{:04}", self.extra.nodes.len() + 1), node);
         }
@@ -157,4 +160,13 @@ impl Trees {
         self.blobs.push((kind, id, bytes));
         id
     }
+}
+
+/// The name and role that the text of a [`NAMES`] file gives a node of its folder.
+pub fn listed_origin(names: &str, node: &str) -> Option<(Name, Role)> {
+    let (number, _) = node.split_once('-')?;
+    let line = names.lines().find_map(|line| line.strip_prefix(number)?.strip_prefix('\t'))?;
+    let (role, name) = line.split_once('\t')?;
+    let role = [Role::Head, Role::Conflict, Role::Locked].into_iter().find(|it| format!("{it:?}") == role)?;
+    Some((name.parse().ok()?, role))
 }
