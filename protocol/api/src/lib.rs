@@ -12,7 +12,7 @@
 //! | `access`, `users`, `invitation` | keys, users, quotas and invitations |
 //! | `cluster`, `redundancy` | members, health and erasure coding |
 //! | `problems`, `tasks` | the problems that make up health; each node's background tasks |
-//! | `backup`, `https` | off-site backups and alerts; automatic https |
+//! | `backup`, `backup_restore`, `https` | off-site backups and alerts; restoring a backup; automatic https |
 //! | `recovery` | chunks that no file names, and where a node stands in the roster |
 //! | `host`, `disks`, `link` | a node's machine, its disks, and its links to other nodes |
 //! | `operations`, `events` | an operator's commands and verifications; events and samples |
@@ -28,6 +28,7 @@ pub mod wire;
 mod access;
 mod archive;
 mod backup;
+mod backup_restore;
 mod changes;
 mod cluster;
 mod disks;
@@ -49,6 +50,7 @@ mod writing;
 pub use access::*;
 pub use archive::*;
 pub use backup::*;
+pub use backup_restore::*;
 pub use changes::*;
 pub use cluster::*;
 pub use disks::*;
