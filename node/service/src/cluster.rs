@@ -15,7 +15,7 @@ use kepler_api::{recent, wire};
 use kepler_base::clock::wall_clock;
 use kepler_chunks::health::{Facts, Onsets};
 use kepler_chunks::{health, space};
-use kepler_members::replica::{Operator, OperatorRefused};
+use kepler_members::replica::Operator;
 use kepler_net::swarm::Service;
 use kepler_replication::catalog::{CatalogHandle, CommandError};
 use kepler_replication::{Handles, RosterStatus, replicator};
@@ -31,6 +31,7 @@ use tracing::{debug, info, warn};
 
 use crate::keys::Keys;
 use crate::members::Members;
+use crate::recoder::not_followed;
 use crate::records::Records;
 use crate::responder::Responder;
 use crate::syncs::Syncs;
@@ -431,6 +432,7 @@ impl Cluster {
             health.add_problems([health::unreadable_catalog(self.handles.me, &error)]);
         }
         health.add_problems(backup_problems);
+        health.add_problems(Box::pin(backups::repair_notes(&self.records)).await);
         health.add_problems(certificate.map(|text| {
             api::HealthProblem::new(api::ProblemKind::CERTIFICATE, api::HealthStatus::Degraded, text)
         }));
@@ -467,25 +469,6 @@ impl Cluster {
     /// The answer to a command that this node has accepted.
     fn accepted(&self) -> api::Accepted {
         api::Accepted { nodes: vec![api::Answered { node: self.handles.me, accepted: true, detail: None }] }
-    }
-}
-
-/// Why the council refused an operator's command; `None` if the catalog has stopped.
-fn not_followed(refused: Option<OperatorRefused>) -> OperatorError {
-    match refused {
-        None => OperatorError::Stopping,
-        Some(OperatorRefused::NotYet(reason) | OperatorRefused::NotReady(reason)) => {
-            OperatorError::NotReady(reason)
-        }
-        Some(OperatorRefused::NotAMember(node)) => OperatorError::NotAMember(node),
-        Some(alive @ OperatorRefused::Alive(_)) => {
-            OperatorError::Conflict(format!("{alive}; decommission a live member with: kepler cluster leave"))
-        }
-        Some(
-            refused @ (OperatorRefused::MajorityLeft { .. }
-            | OperatorRefused::OthersDown(_)
-            | OperatorRefused::Unfit(_)),
-        ) => OperatorError::Conflict(refused.to_string()),
     }
 }
 
