@@ -18,6 +18,7 @@ use kepler_types::file_meta::FileMeta;
 use kepler_types::manifest::Builder;
 use kepler_types::version::{Content, Version};
 
+use super::sharers::Returned;
 use super::{Backups, failed};
 use crate::{ReadError, WriteError};
 
@@ -43,9 +44,18 @@ struct Leaf {
     range: Range<u64>,
 }
 
+/// Checks and repairs stored files.
+#[derive(Clone, Copy)]
+pub(super) struct Repairer<'a> {
+    pub backups: &'a Backups,
+    /// Only find out what a repair would do.
+    pub dry_run: bool,
+}
+
 /// One stored file beside its backup.
 struct Repair<'a, 'r> {
-    backups: &'a Backups,
+    repairer: Repairer<'a>,
+    returned: &'a mut Returned,
     version: &'a Version,
     content: &'a Content,
     reading: &'a mut Reading<'r>,
@@ -55,13 +65,15 @@ struct Repair<'a, 'r> {
     last_read: Option<(ChunkId, Bytes)>,
 }
 
-impl Backups {
+impl Repairer<'_> {
     /// Makes `version` readable if it has the content of `file`. [`Error::Damaged`] concerns only this file.
-    pub(super) async fn repair(
-        &self,
+    pub async fn repair(
+        self,
         reading: &mut Reading<'_>,
         version: &Version,
         file: &File,
+        only_blob: Option<Bytes>,
+        returned: &mut Returned,
     ) -> Result<Outcome> {
         let Some(content) = &version.content else { return Ok(Outcome::Different) };
         if content.size != file.size
@@ -70,10 +82,47 @@ impl Backups {
             return Ok(Outcome::Different);
         }
         // Empty if the manifest is lost.
-        let stored = self.reader.chunks_of(version, content.chunks).await.unwrap_or_default();
+        let stored = self.backups.reader.chunks_of(version, content.chunks).await.unwrap_or_default();
         let blobs = blobs_of(reading, file, &stored)?;
-        let repair = Repair { backups: self, version, content, reading, blobs, last_read: None };
+        let last_read = only_blob.map(|bytes| (blobs[0].id, bytes));
+        let repair = Repair { repairer: self, returned, version, content, reading, blobs, last_read };
         repair.run(leaves_of(stored)).await
+    }
+
+    /// Whether a chunk is readable. If so, it gets this version's reference: it may have come back with another file, and
+    /// would be collected with that one.
+    pub async fn keep_if_readable(self, version: &Version, id: ChunkId, size: u64) -> Result<bool> {
+        let chunks = &self.backups.chunks;
+        let dot = version.dot;
+        let Ok(chunk) = chunks.fetch_sized(id, Some(size), Some(dot)).await else { return Ok(false) };
+        if !self.dry_run
+            && chunks.refer(&[(id, size as usize)], dot, Durability::Quorum).await.contains(&None)
+        {
+            self.place(version, chunk).await?;
+        }
+        Ok(true)
+    }
+
+    /// Stores a chunk as an upload of this version would.
+    pub async fn place(self, version: &Version, chunk: Chunk) -> Result<()> {
+        let chunks = &self.backups.chunks;
+        let dot = version.dot;
+        let id = chunk.id();
+        let size = chunk.bytes().len();
+        let source = Source::Chunk(chunk);
+        let _share = chunks.upload_share(size, Durability::Quorum).await;
+        let placed = match id.codec() {
+            Codec::Raw => chunks.place_leaf(source, size, dot, Durability::Quorum, PLACEMENT_DEADLINE).await,
+            Codec::DagPb => chunks.place(source, dot, Durability::Quorum, PLACEMENT_DEADLINE).await,
+        };
+        let placed = placed.map_err(|error| {
+            failed(anyhow::Error::new(WriteError::from(error)).context(format!("repair {}", version.name)))
+        })?;
+        let owed: Vec<Owed> = placed.owed.into_iter().map(|target| Owed { chunk: id, target, dot }).collect();
+        if !owed.is_empty() {
+            self.backups.handles.store.queue().enqueue(owed).await.map_err(failed)?;
+        }
+        Ok(())
     }
 }
 
@@ -113,7 +162,8 @@ impl Repair<'_, '_> {
     /// Whether the bytes of the stored file hash to the backup's blobs.
     async fn hashes_to_blobs(&self) -> std::result::Result<bool, ReadError> {
         for blob in &self.blobs {
-            let pieces = self.backups.reader.read_range(self.content, self.version.dot, blob.range.clone());
+            let pieces =
+                self.repairer.backups.reader.read_range(self.content, self.version.dot, blob.range.clone());
             let bytes: Vec<u8> = pieces.map_ok(Vec::from).try_concat().await?;
             if !blob.id.matches(&bytes) {
                 return Ok(false);
@@ -142,62 +192,33 @@ impl Repair<'_, '_> {
     /// Reads each chunk of the stored file, and replaces those that are unavailable.
     async fn put_back(&mut self, leaves: Vec<Leaf>, nodes: Vec<Chunk>) -> Result<Outcome> {
         let mut replaced = Vec::new();
-        for Leaf { id, range } in leaves {
-            if !self.keep_if_readable(id, range.end - range.start).await? {
-                let chunk = self.read_backup(&range).await?;
-                self.place(chunk).await?;
-                replaced.push(id);
+        let repairer = self.repairer;
+        let leaves = leaves.into_iter().map(|leaf| (leaf, None));
+        let nodes = nodes
+            .into_iter()
+            .map(|node| (Leaf { id: node.id(), range: 0..node.bytes().len() as u64 }, Some(node)));
+        for (Leaf { id, range }, node) in leaves.chain(nodes) {
+            if repairer.keep_if_readable(self.version, id, range.end - range.start).await? {
+                continue;
             }
-        }
-        for node in nodes {
-            if !self.keep_if_readable(node.id(), node.bytes().len() as u64).await? {
-                replaced.push(node.id());
-                self.place(node).await?;
+            if repairer.dry_run {
+                return Ok(Outcome::Repaired);
             }
+            let chunk = match node {
+                Some(node) => node,
+                None => self.read_backup(&range).await?,
+            };
+            self.returned.insert(id.digest());
+            repairer.place(self.version, chunk).await?;
+            replaced.push(id);
         }
         // A write reuses the shards whose checksums are valid, and those can still be wrong.
         for id in &replaced {
-            if let Err(unavailable) = self.backups.chunks.fetch(*id, None).await {
+            if let Err(unavailable) = self.repairer.backups.chunks.fetch(*id, None).await {
                 return Ok(Outcome::Unreadable(unavailable.into()));
             }
         }
         Ok(if replaced.is_empty() { Outcome::Intact } else { Outcome::Repaired })
-    }
-
-    /// Whether a chunk is readable. If so, it gets this version's reference: it may have come back with another file, and
-    /// would be collected with that one.
-    async fn keep_if_readable(&self, id: ChunkId, size: u64) -> Result<bool> {
-        let chunks = &self.backups.chunks;
-        let dot = self.version.dot;
-        let Ok(chunk) = chunks.fetch_sized(id, Some(size), Some(dot)).await else { return Ok(false) };
-        if chunks.refer(&[(id, size as usize)], dot, Durability::Quorum).await.contains(&None) {
-            self.place(chunk).await?;
-        }
-        Ok(true)
-    }
-
-    /// Stores a chunk as an upload of this version would.
-    async fn place(&self, chunk: Chunk) -> Result<()> {
-        let chunks = &self.backups.chunks;
-        let dot = self.version.dot;
-        let id = chunk.id();
-        let size = chunk.bytes().len();
-        let source = Source::Chunk(chunk);
-        let _share = chunks.upload_share(size, Durability::Quorum).await;
-        let placed = match id.codec() {
-            Codec::Raw => chunks.place_leaf(source, size, dot, Durability::Quorum, PLACEMENT_DEADLINE).await,
-            Codec::DagPb => chunks.place(source, dot, Durability::Quorum, PLACEMENT_DEADLINE).await,
-        };
-        let placed = placed.map_err(|error| {
-            failed(
-                anyhow::Error::new(WriteError::from(error)).context(format!("repair {}", self.version.name)),
-            )
-        })?;
-        let owed: Vec<Owed> = placed.owed.into_iter().map(|target| Owed { chunk: id, target, dot }).collect();
-        if !owed.is_empty() {
-            self.backups.handles.store.queue().enqueue(owed).await.map_err(failed)?;
-        }
-        Ok(())
     }
 
     /// A range of the backup's content, as a leaf.
@@ -216,6 +237,12 @@ impl Repair<'_, '_> {
         }
         Ok(Chunk::new(Codec::Raw, bytes.into()))
     }
+}
+
+/// Whether a stored file consists of the backup's blobs. It reads nothing.
+pub(super) fn has_same_root(reading: &Reading<'_>, version: &Version, file: &File) -> bool {
+    let Some(content) = &version.content else { return false };
+    blobs_of(reading, file, &[]).is_ok_and(|blobs| manifest_of(&blobs, content.root).is_some())
 }
 
 /// The leaves of a file in the backup, at least one. The `stored` chunks give the lengths that a damaged index lacks.
@@ -251,14 +278,22 @@ fn leaves_of(chunks: Vec<(ChunkId, u64)>) -> Vec<Leaf> {
 
 /// The manifest nodes above these leaves, if they make up the file with this root.
 fn manifest_of(leaves: &[Leaf], root: ChunkId) -> Option<Vec<Chunk>> {
+    let (built, nodes) = build_manifest(leaves.iter().map(|it| (it.id, it.range.end - it.range.start)))?;
+    (built == root).then_some(nodes)
+}
+
+/// The root and the manifest nodes of a file whose leaves have these ids and sizes.
+pub(super) fn build_manifest(
+    leaves: impl IntoIterator<Item = (ChunkId, u64)>,
+) -> Option<(ChunkId, Vec<Chunk>)> {
     let mut builder = Builder::default();
     let mut nodes = Vec::new();
-    for Leaf { id, range } in leaves {
-        nodes.extend(builder.push(*id, (range.end - range.start) as usize).ok()?);
+    for (id, size) in leaves {
+        nodes.extend(builder.push(id, size as usize).ok()?);
     }
     let finished = builder.finish();
     nodes.extend(finished.nodes);
-    (finished.root == root).then_some(nodes)
+    Some((finished.root, nodes))
 }
 
 /// The chunk sizes that give a file its number of leaves.

@@ -1,9 +1,12 @@
-//! The records that a backup holds beside the files. Links are left out, because they are bound to versions of this cluster.
+//! The records that a backup holds beside the files. `coverage` says which those are.
+
+mod coverage;
 
 use std::collections::BTreeMap;
 
 use anyhow::{Result, anyhow};
-use kepler_api::Durability;
+use kepler_api::{DAY, Durability};
+use kepler_records::history::Folder;
 use kepler_records::history::bucket::Bucket;
 use kepler_records::history::lifecycle::Lifecycle;
 use kepler_records::history::policy::{Keep, Policy};
@@ -12,6 +15,7 @@ use kepler_types::key_records::Revocation;
 use kepler_types::name::Name;
 use kepler_types::quota::QuotaLimit;
 use kepler_types::record::{Record, to_cbor};
+use kepler_types::shard::Redundancy;
 use minicbor::{Decode, Encode};
 
 use super::Backups;
@@ -36,12 +40,28 @@ pub(super) struct Settings {
     lifecycles: BTreeMap<Name, Lifecycle>,
     #[n(6)]
     users: BTreeMap<String, User>,
+    #[n(7)]
+    pub redundancy: Option<Redundancy>,
+    /// The founder's `HISTORY_DAYS`, unless a policy on the top folder has replaced it.
+    #[n(8)]
+    history_days: Option<u16>,
 }
 
 impl Settings {
-    /// Leaves out the rules that can expire files or history. A cluster that has removed one must not get it back with its files.
-    pub fn without_expiry(self) -> Self {
-        Self { quotas: BTreeMap::new(), policies: BTreeMap::new(), lifecycles: BTreeMap::new(), ..self }
+    /// Leaves out the redundancy, and the rules that can expire files or history. A cluster that has changed one must not get
+    /// it back with its files.
+    pub fn without_rules(self) -> Self {
+        let Self { secrets, keys, buckets, users, .. } = self;
+        Self { secrets, keys, buckets, users, ..Self::default() }
+    }
+
+    /// The buckets with object lock.
+    pub fn locked_buckets(&self) -> Vec<Name> {
+        self.buckets
+            .iter()
+            .filter(|(_, bucket)| bucket.lock.is_some())
+            .map(|(name, _)| name.clone())
+            .collect()
     }
 }
 
@@ -54,18 +74,22 @@ impl Backups {
                 keys.push(key);
             }
         }
-        let policies = self
+        let policies: BTreeMap<String, Keep> = self
             .all::<Policy>()
             .await?
-            .filter_map(|(folder, policy)| Some((folder.0.as_str().to_owned(), policy.keep?)));
+            .filter_map(|(folder, policy)| Some((folder.0.as_str().to_owned(), policy.keep?)))
+            .collect();
+        let has_default = !policies.contains_key(Folder::ROOT.as_str());
         Ok(to_cbor(&Settings {
             secrets,
             keys,
             quotas: self.all::<QuotaLimit>().await?.map(|(folder, limit)| (folder, limit.0)).collect(),
-            policies: policies.collect(),
+            policies,
             buckets: self.all().await?.collect(),
             lifecycles: self.all().await?.collect(),
             users: self.all::<User>().await?.filter(|(_, user)| !user.is_removed).collect(),
+            redundancy: Some(self.recoder.roster()?.redundancy()),
+            history_days: has_default.then(|| self.history_days()),
         }))
     }
 
@@ -80,34 +104,55 @@ impl Backups {
         Ok(taken)
     }
 
-    /// Writes the settings that this cluster lacks, and returns their number. Keys come last, so that no device meets a store
-    /// without its rules.
-    pub(super) async fn import_settings(&self, settings: Settings) -> Result<u64> {
-        let Settings { secrets, keys, quotas, policies, buckets, lifecycles, users } = settings;
-        let mut written = 0;
+    /// Writes the users and rules that this cluster lacks, and returns their number.
+    pub(super) async fn import_before_files(&self, settings: &Settings) -> Result<u64> {
+        let mut written = self.put_missing(settings.users.clone()).await?;
+        let mut policies = settings.policies.clone();
+        // A shorter default would expire history that this cluster has already.
+        if let Some(days) = settings.history_days.filter(|days| *days > self.history_days()) {
+            policies.insert(Folder::ROOT.as_str().to_owned(), Keep::new(DAY * u32::from(days), None)?);
+        }
         for (folder, keep) in policies {
             if self.records.get::<Policy>(&folder.parse()?).await?.is_none() {
                 Box::pin(self.history.policies.set(folder.parse()?, Some(keep))).await?;
                 written += 1;
             }
         }
-        if !buckets.is_empty() || !lifecycles.is_empty() {
+        if !settings.buckets.is_empty() || !settings.lifecycles.is_empty() {
             self.past.enable().await?;
         }
-        written += self.put_missing(buckets).await? + self.put_missing(lifecycles).await?;
-        written +=
-            self.put_missing(quotas.into_iter().map(|(folder, bytes)| (folder, QuotaLimit(bytes)))).await?;
-        written += self.put_missing(users).await?;
-        for key in keys {
-            if self.is_withdrawn(&key).await? {
+        written += self.put_missing(settings.buckets.clone()).await?;
+        let quotas = settings.quotas.iter().map(|(folder, bytes)| (folder.clone(), QuotaLimit(*bytes)));
+        Ok(written + self.put_missing(quotas).await?)
+    }
+
+    /// Writes what would harm a restore under way, and returns its number. A lifecycle rule deletes files. A key lets an
+    /// unattended program take the files that are still missing for deleted.
+    pub(super) async fn import_after_files(&self, settings: &Settings) -> Result<u64> {
+        let mut written = self.put_missing(settings.lifecycles.clone()).await?;
+        for key in &settings.keys {
+            if self.is_withdrawn(key).await? {
                 continue;
             }
-            if let Some(secret) = secrets.get(&key.id) {
+            if let Some(secret) = settings.secrets.get(&key.id) {
                 self.keys.restore_secret(&key.id, secret).await?;
             }
-            written += self.put_missing([(key.id.clone(), key)]).await?;
+            written += self.put_missing([(key.id.clone(), key.clone())]).await?;
         }
         Ok(written)
+    }
+
+    /// What an admin has to do once this cluster has taken the place of a lost one.
+    pub(super) fn left_to_do(&self, settings: &Settings) -> Vec<String> {
+        let mut steps: Vec<String> = coverage::manual_steps().map(str::to_owned).collect();
+        if let Some(days) = settings.history_days.filter(|days| *days < self.history_days()) {
+            steps.push(format!("to keep as little history as before, run `kepler history / --keep {days}d`"));
+        }
+        steps
+    }
+
+    fn history_days(&self) -> u16 {
+        self.names.default_history().map_or(0, |default| default.days)
     }
 
     /// Whether this cluster has revoked the key, or lacks its user.
