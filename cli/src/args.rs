@@ -2,6 +2,7 @@
 
 mod access;
 mod backup;
+mod backup_restore;
 mod cluster;
 mod disk;
 mod files;
@@ -27,6 +28,7 @@ pub use kepler_terminal::flags::{Durability, Replace};
 
 pub use self::access::{Create, Key, Share};
 pub use self::backup::{AddBackup, Alert, Backup};
+pub use self::backup_restore::{BackupRepository, BackupSnapshots, RestoreBackup};
 pub use self::cluster::{Cluster, Dev, Recode, Steer};
 pub use self::disk::Disk;
 pub use self::files::{Append, Copy, Find, Get, Most, Put};

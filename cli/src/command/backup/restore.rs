@@ -1,34 +1,129 @@
 //! `kepler backup restore`
 
 use anyhow::{Context as _, Result, anyhow, bail};
-use kepler_protocol::api::endpoint::RestoreBackup;
-use kepler_protocol::api::{BackupRestore, BackupRestoreLine, BackupRestored};
-use kepler_requests::{Client, Failure};
-use kepler_terminal::output::{Output, count};
+use indicatif::{ProgressBar, ProgressFinish};
+use kepler_protocol::api::{
+    BackupRestore, BackupRestoreEvent, BackupRestorePlan, BackupRestored, BackupSnapshotRestore,
+    BackupSource, endpoint,
+};
+use kepler_requests::{Client, ErrorExt as _, Failure, given};
+use kepler_terminal::output::{Output, count, size, word};
+use serde_json::json;
 
-pub async fn run(client: &Client, output: &Output, request: &BackupRestore) -> Result<()> {
-    let lines = client.call_with(RestoreBackup, request).open().await?;
-    let bar = output.progress("restoring", Some(0));
-    let total = lines.until_total(|line| {
-        match line {
-            BackupRestoreLine::Progress { done, total } => {
-                bar.set_length(total);
-                bar.set_position(done);
-            }
-            BackupRestoreLine::Failed(file) => {
-                bar.suspend(|| output.error(&anyhow!("{}: {}", file.name, file.problem)))
-            }
-            BackupRestoreLine::Stopped { problem } => bail!(problem),
-            BackupRestoreLine::Total(total) => return Ok(Some(total)),
+use super::snapshots;
+use crate::args::RestoreBackup;
+
+pub async fn run(client: &Client, output: &Output, flags: RestoreBackup) -> Result<()> {
+    let RestoreBackup { from, path, snapshot, mut to, replace, dry_run } = flags;
+    let path = match path.as_deref() {
+        None => None,
+        // All files, but no settings.
+        Some("/") => {
+            to = to.or(path);
+            None
         }
-        Ok(None)
-    });
-    let total = total.await;
-    bar.finish_and_clear();
-    let total = total.context("the restore stopped, and can be repeated")?;
-    output.print(&total, |BackupRestored { snapshot, time, restored, unchanged, settings, failed }| {
-        let (time, files, settings) = (time.to_seconds_string(), count(*restored, "file"), count(*settings, "setting"));
-        format!("snapshot {snapshot} of {time}: {files} and {settings} restored, {unchanged} already there, {failed} failed")
-    })?;
+        Some(path) => Some(given::parse(path.trim_start_matches('/'))?),
+    };
+    let from = snapshots::source(client, from).await?;
+    let total =
+        follow(client, output, BackupSnapshotRestore { from, snapshot, path, to, replace, dry_run }).await?;
+    output.print(&total, |total| describe_total(total, dry_run))?;
     if total.failed == 0 { Ok(()) } else { Err(Failure::Told(1).into()) }
+}
+
+async fn follow(client: &Client, output: &Output, request: BackupSnapshotRestore) -> Result<BackupRestored> {
+    let bar = output.progress("restoring", Some(0)).with_finish(ProgressFinish::AndClear);
+    let dry_run = request.dry_run;
+    let handle = |event| show(output, &bar, event, dry_run);
+    let total = match client.call_with(endpoint::RestoreBackupSnapshot, &request).open().await {
+        Err(error) if error.status() == Some(404) => {
+            let lines = client.call_with(endpoint::RestoreBackup, &for_older_node(request)?).open().await?;
+            lines.until_total(|line| handle(line.into())).await
+        }
+        lines => lines?.until_total(handle).await,
+    };
+    total.context("the restore stopped, and can be repeated")
+}
+
+fn for_older_node(request: BackupSnapshotRestore) -> Result<BackupRestore> {
+    let BackupSnapshotRestore { from, snapshot, path: None, to: None, replace: false, dry_run: false } =
+        request
+    else {
+        bail!("this node's release has no path, --to, --replace or --dry-run: upgrade it");
+    };
+    let BackupSource { backup: target, secrets: Some(secrets) } = from else {
+        bail!("this node's release needs the backup's target in place of its name");
+    };
+    Ok(BackupRestore { target, secrets, snapshot })
+}
+
+/// Prints a line, or returns it if it is the total.
+fn show(
+    output: &Output,
+    bar: &ProgressBar,
+    event: BackupRestoreEvent,
+    dry_run: bool,
+) -> Result<Option<BackupRestored>> {
+    match &event {
+        BackupRestoreEvent::Progress { done, total } => {
+            bar.set_length(*total);
+            bar.set_position(*done);
+        }
+        // Scripts read the total as the only result of a real restore.
+        BackupRestoreEvent::Plan(plan) if dry_run || !output.is_json() => {
+            bar.suspend(|| output.print(&event, |_| describe_plan(plan)))?;
+        }
+        BackupRestoreEvent::Change { name, action } => {
+            bar.suspend(|| output.print(&event, |_| format!("would {} {name}", word(action))))?;
+        }
+        BackupRestoreEvent::Warning { text } => bar.suspend(|| output.warn(&json!(event), text)),
+        BackupRestoreEvent::Failed(file) => {
+            bar.suspend(|| output.error(&anyhow!("{}: {}", file.name, file.problem)))
+        }
+        BackupRestoreEvent::Stopped { problem } => bail!("{problem}"),
+        BackupRestoreEvent::Total(total) => return Ok(Some(total.clone())),
+        _ => {}
+    }
+    Ok(None)
+}
+
+fn describe_plan(plan: &BackupRestorePlan) -> String {
+    let snapshot = &plan.snapshot;
+    let cluster = if snapshot.own { "this cluster" } else { &snapshot.cluster };
+    let free = plan.free_bytes.map(|free| format!(", {} free", size(free))).unwrap_or_default();
+    let redundancy = match plan.redundancy.scheme() {
+        Some(scheme) if plan.sets_redundancy => format!("changes to {scheme}, as in the old cluster"),
+        Some(scheme) => scheme.to_string(),
+        None => count(plan.copies as u64, "copy"),
+    };
+    let mut lines = vec![
+        format!("snapshot    {} of {}, taken by {cluster}", snapshot.id, snapshot.time.to_seconds_string()),
+        format!("selected    {}, {}", count(plan.files, "file"), size(plan.bytes)),
+        format!("space       {} needed{free}", size(plan.needed_bytes)),
+        format!("redundancy  {redundancy}"),
+    ];
+    if plan.with_settings {
+        lines.push("order       users and settings, files, then devices and access keys".to_owned());
+    }
+    lines.join("\n")
+}
+
+fn describe_total(total: &BackupRestored, dry_run: bool) -> String {
+    let BackupRestored { snapshot, unchanged, failed, replaced, .. } = total;
+    let mut files = count(total.restored, "file");
+    if *replaced > 0 {
+        files += &format!(" ({replaced} replaced)");
+    }
+    if dry_run {
+        return format!("dry run: {files} would be restored, {unchanged} already there, {failed} would fail");
+    }
+    let time = total.time.to_seconds_string();
+    let settings = count(total.settings, "setting");
+    let mut text = format!(
+        "snapshot {snapshot} of {time}: {files} and {settings} restored, {unchanged} already there, {failed} failed"
+    );
+    if !total.to_do.is_empty() {
+        text += &format!("\nleft to do:\n  - {}", total.to_do.join("\n  - "));
+    }
+    text
 }

@@ -6,9 +6,10 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use kepler_local::platform::terminal::without_echo;
-use kepler_protocol::api::S3Credentials;
+use kepler_protocol::api::endpoint::CheckBackupTarget;
+use kepler_protocol::api::{BackupTarget, S3Credentials};
 use kepler_protocol::typed;
-use kepler_requests::Failure;
+use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::confirm::ask;
 use kepler_terminal::output::{Output, complain};
 use serde_json::json;
@@ -20,14 +21,20 @@ const MAX_PASSWORD_FILE: u64 = 1_024;
 
 const ATTEMPTS: usize = 3;
 
+/// Refuses a malformed target before a person types or copies a password for it.
+pub async fn check_target(client: &Client, target: &str) -> Result<()> {
+    match client.call_with(CheckBackupTarget, &BackupTarget { target: target.to_owned() }).send().await {
+        // An older node checks it only together with the password.
+        Err(error) if error.status() == Some(404) => Ok(()),
+        checked => checked,
+    }
+}
+
 /// The credentials in this program's environment, if the target is a bucket.
 pub fn credentials(target: &str) -> Result<Option<S3Credentials>, Failure> {
-    if target.trim().strip_prefix("s3:").is_none_or(|rest| rest.starts_with('/')) {
+    if !matches!(target.trim().split_once(':'), Some(("s3" | "s3+vhost", rest)) if !rest.starts_with('/')) {
         return Ok(None);
     }
-    let variable = |name| {
-        std::env::var(name).ok().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
-    };
     let missing = || {
         Failure::Usage(
             "an S3 target needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY in the environment".to_owned(),
@@ -35,8 +42,15 @@ pub fn credentials(target: &str) -> Result<Option<S3Credentials>, Failure> {
     };
     let (key_id, secret) =
         variable("AWS_ACCESS_KEY_ID").zip(variable("AWS_SECRET_ACCESS_KEY")).ok_or_else(missing)?;
-    let region = variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"));
-    Ok(Some(S3Credentials { key_id, secret, token: variable("AWS_SESSION_TOKEN"), region }))
+    Ok(Some(S3Credentials { key_id, secret, token: variable("AWS_SESSION_TOKEN"), region: region() }))
+}
+
+fn region() -> Option<String> {
+    variable("AWS_REGION").or_else(|| variable("AWS_DEFAULT_REGION"))
+}
+
+fn variable(name: &str) -> Option<String> {
+    std::env::var(name).ok().map(|value| value.trim().to_owned()).filter(|value| !value.is_empty())
 }
 
 /// Reads a password file as restic does: without its byte order mark, and without blanks around the text.
@@ -89,14 +103,22 @@ pub async fn new_password(output: &Output, target: &str) -> Result<String> {
 
 /// All that a restore needs, but the credentials.
 pub fn sheet(target: &str, password: &str) -> String {
-    let path = target.split_once(':').map(|(_, rest)| rest).filter(|rest| rest.starts_with('/'));
-    let first = match path {
-        Some(_) => "First mount the disk, and adjust the node's name and the path.",
-        None => {
-            "First set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to credentials that may read the bucket."
+    let (kind, place) = target.split_once(':').unwrap_or_default();
+    let mut ours = format!("kepler backup restore {}", quoted(target));
+    let mut repository = quoted(place);
+    let mut first = "First mount the disk, add its folder to the node's BACKUP_DIRS, and adjust the node's name and the path.";
+    if !place.starts_with('/') {
+        first =
+            "First set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to credentials that may read the bucket.";
+        repository = quoted(&format!("s3:{place}"));
+        if kind == "s3+vhost" {
+            repository += " -o s3.bucket-lookup=dns";
         }
-    };
-    let [ours, restic] = [target, path.unwrap_or(target)].map(|text| text.replace('\'', r"'\''"));
+        if let Some(region) = region() {
+            ours = format!("AWS_REGION={} {ours}", quoted(&region));
+            repository += &format!(" -o s3.region={}", quoted(&region));
+        }
+    }
     format!(
         "KeplerFS recovery sheet. Keep a copy away from the cluster: without the password, the backup cannot be read.
 
@@ -104,12 +126,17 @@ pub fn sheet(target: &str, password: &str) -> String {
   password  {password}
 
 {first}
-To get files, keys and settings back into a new cluster:
-  kepler backup restore '{ours}'
+To get files, users and settings back into a new cluster:
+  {ours}
 To get the files into restored/files without KeplerFS, with restic 0.14 or later:
-  restic -r '{restic}' restore latest --tag keplerfs --target restored
+  restic -r {repository} restore latest --no-lock --tag keplerfs --target restored
 "
     )
+}
+
+/// A text as one word of a shell.
+fn quoted(text: &str) -> String {
+    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 #[cfg(test)]

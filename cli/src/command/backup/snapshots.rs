@@ -1,0 +1,57 @@
+//! `kepler backup snapshots`, and the repository that it or a restore reads.
+
+use anyhow::{Result, anyhow, bail};
+use kepler_protocol::api::endpoint::ListBackupSnapshots;
+use kepler_protocol::api::{BackupSecrets, BackupSource, ListedBackupSnapshot};
+use kepler_requests::{Client, ErrorExt as _, Failure};
+use kepler_terminal::output::{Output, size, table};
+
+use super::{secrets, status};
+use crate::args::{BackupRepository, BackupSnapshots};
+
+pub async fn run(client: &Client, output: &Output, flags: BackupSnapshots) -> Result<()> {
+    let source = source(client, flags.from).await?;
+    let listing = match client.call_with(ListBackupSnapshots, &source).send().await {
+        Err(error) if error.status() == Some(404) => {
+            bail!("this node's release cannot list snapshots: upgrade it, or run `restic snapshots`")
+        }
+        listing => listing?,
+    };
+    output.print(&listing, |listing| {
+        table(["SNAPSHOT", "TIME", "FILES", "SIZE", "CLUSTER", "STATE"], listing.snapshots.iter().map(row))
+    })?;
+    for id in &listing.damaged {
+        output.error(&anyhow!("the snapshot {id} is damaged"));
+    }
+    if listing.damaged.is_empty() { Ok(()) } else { Err(Failure::Told(1).into()) }
+}
+
+/// Checks a backup's name, or gathers the secrets of a target.
+pub async fn source(client: &Client, flags: BackupRepository) -> Result<BackupSource> {
+    let backup = flags.backup.trim().to_owned();
+    if !backup.contains([':', '/']) {
+        status::find(client, Some(&backup)).await?;
+        if flags.password_file.is_some() {
+            bail!(Failure::Usage(format!(
+                "the cluster has the password of {backup}: leave out --password-file"
+            )));
+        }
+        return Ok(BackupSource { backup, secrets: None });
+    }
+    let s3 = secrets::credentials(&backup)?;
+    secrets::check_target(client, &backup).await?;
+    let password =
+        flags.password_file.map_or_else(secrets::ask_password, |file| secrets::read_password(&file))?;
+    Ok(BackupSource { backup, secrets: Some(BackupSecrets { password, s3 }) })
+}
+
+fn row(snapshot: &ListedBackupSnapshot) -> [String; 6] {
+    [
+        snapshot.id.clone(),
+        snapshot.time.to_seconds_string(),
+        snapshot.files.to_string(),
+        size(snapshot.bytes),
+        if snapshot.own { "this one" } else { &snapshot.cluster }.to_owned(),
+        if snapshot.complete { "complete" } else { "incomplete" }.to_owned(),
+    ]
+}
