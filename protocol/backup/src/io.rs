@@ -22,6 +22,9 @@ pub enum Error {
     /// This part of the repository is missing or fails its checks.
     #[error("the repository is damaged: {0}; `restic check` says how to repair it")]
     Damaged(String),
+    /// The file is in cold storage, which is no damage.
+    #[error("{0}")]
+    Archived(String),
     /// The procedure must not go on. The text says what to do.
     #[error("{0}")]
     Refused(String),

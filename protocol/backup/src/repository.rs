@@ -1,19 +1,29 @@
 //! A repository whose key is known, and its documents.
 
+mod headers;
 pub(crate) mod index;
 pub(crate) mod lock;
+pub(crate) mod snapshots;
 pub(crate) mod writer;
 
+use std::cell::Cell;
+use std::ops::Range;
+
+use bytes::Bytes;
+use futures::{Stream, StreamExt as _, stream};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 use crate::format::cipher::{Key, KeyFile};
-use crate::format::documents::{self, Config, Snapshot};
+use crate::format::documents::{self, Config};
 use crate::format::{Id, to_json};
-use crate::io::{CONFIG, Error, Folder, Io, Result};
+use crate::io::{CONFIG, Error, Folder, Io, Listed, Result};
 
 /// An irreducible polynomial of degree 53. restic requires one, although KeplerFS's chunks are not cut by it.
 const POLYNOMIAL: &str = "25b468838dcb75";
+
+/// The most documents, or headers of packs, that are read at once.
+const AT_ONCE: usize = 8;
 
 /// The sizes at which work is divided. Tests lower them.
 #[derive(Clone, Copy, Debug)]
@@ -22,7 +32,7 @@ pub struct Limits {
     pub pack_bytes: usize,
     /// A pack or an index file is written once it has this many blobs.
     pub blobs: usize,
-    /// An index file is written once it has this many packs. An interrupted run sends at most those again.
+    /// An index file is written once it has this many packs. A resumed run reads the headers of at most those.
     pub index_packs: usize,
     /// The most JSON of the folders that are open at once. Further files in them go to `/extra`.
     pub tree_bytes: usize,
@@ -54,6 +64,8 @@ pub struct Repository<'a> {
     pub(crate) key: Key,
     /// Tells it from another one at the same place.
     pub id: Id,
+    /// Whether a pack was stored since it was opened.
+    pub(crate) has_grown: Cell<bool>,
 }
 
 impl<'a> Repository<'a> {
@@ -72,7 +84,7 @@ impl<'a> Repository<'a> {
             Config { id, .. } if expected.is_some_and(|expected| expected != id) => Err(refused(
                 "the target has another repository than before: mount the right disk, or add the backup again",
             )),
-            Config { version: 2, id, .. } => Ok(Self { io, client, key, id }),
+            Config { version: 2, id, .. } => Ok(Self { io, client, key, id, has_grown: Cell::new(false) }),
             _ => Err(refused("the repository is not of version 2: run `restic migrate upgrade_repo_v2`")),
         }
     }
@@ -109,17 +121,37 @@ impl<'a> Repository<'a> {
         };
         let config = Config { version: 2, id: Id(random(io)), chunker_polynomial: POLYNOMIAL.to_owned() };
         io.put(CONFIG.to_owned(), key.seal(random(io), &to_json(&config)).into()).await?;
-        Ok(Self { io, client, key, id: config.id })
+        Ok(Self { io, client, key, id: config.id, has_grown: Cell::new(false) })
     }
 
-    /// All snapshots, the newest first. Read them before the index, which is written before them.
-    pub(crate) async fn snapshots(&self) -> Result<Vec<(Id, Snapshot)>> {
-        let mut snapshots = Vec::new();
-        for file in self.io.list(Folder::Snapshots).await? {
-            snapshots.push((file.id, self.load::<Snapshot>(Folder::Snapshots, file.id).await?));
+    /// A file or a range of it; `None` if it is missing.
+    ///
+    /// A file that fails twice, while the target answers other requests, is [`Error::Damaged`]. It may have a bad sector.
+    pub(crate) async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Option<Bytes>> {
+        let mut has_failed = false;
+        loop {
+            let why = match self.io.get(path, range.clone()).await {
+                Err(Error::Io(why)) => why,
+                other => return other,
+            };
+            if !matches!(self.io.get(CONFIG, None).await, Ok(Some(_))) {
+                return Err(Error::Io(why));
+            }
+            if has_failed {
+                return Err(Error::Damaged(format!("{path} cannot be read: {why}")));
+            }
+            has_failed = true;
         }
-        snapshots.sort_by_key(|(id, snapshot)| std::cmp::Reverse((snapshot.time, *id)));
-        Ok(snapshots)
+    }
+
+    /// The documents of a listing, in its order.
+    pub(crate) fn load_each<T: DeserializeOwned>(
+        &self,
+        folder: Folder,
+        files: Vec<Listed>,
+    ) -> impl Stream<Item = (Id, Result<T>)> {
+        let load = move |file: Listed| async move { (file.id, self.load(folder, file.id).await) };
+        stream::iter(files).map(load).buffered(AT_ONCE)
     }
 
     /// A document that was just listed.
@@ -129,7 +161,7 @@ impl<'a> Repository<'a> {
     }
 
     pub(crate) async fn try_load<T: DeserializeOwned>(&self, folder: Folder, id: Id) -> Result<Option<T>> {
-        let Some(sealed) = self.io.get(&folder.path(id), None).await? else { return Ok(None) };
+        let Some(sealed) = self.get(&folder.path(id), None).await? else { return Ok(None) };
         let document = self.key.open(&sealed).and_then(|plain| documents::decode(&plain));
         document.map(Some).ok_or_else(|| Error::Damaged(format!("{} cannot be decoded", folder.path(id))))
     }

@@ -1,11 +1,13 @@
 //! The JSON documents of a repository. Fields that KeplerFS does not use are ignored.
 
+use std::collections::BTreeMap;
+
 use kepler_types::time::UnixMillis;
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 
 use super::pack::Blob;
-use super::{Base64, Id, MAX_BYTES, compress, decompress, to_json};
+use super::{Id, MAX_BYTES, compress, decompress, to_json};
 
 /// The first byte of a compressed document.
 const COMPRESSED: u8 = 2;
@@ -37,6 +39,9 @@ pub struct Config {
 #[derive(Default, Serialize, Deserialize)]
 pub struct IndexFile {
     pub packs: Vec<IndexedPack>,
+    /// The packs that a prune has taken out of the index, each with the time of that. restic ignores this field.
+    #[serde(rename = "keplerfs_retired", default, skip_serializing_if = "BTreeMap::is_empty")]
+    pub retired: BTreeMap<Id, UnixMillis>,
 }
 
 #[derive(Serialize, Deserialize)]
@@ -48,11 +53,20 @@ pub struct IndexedPack {
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub struct Snapshot {
     pub time: UnixMillis,
+    /// The snapshot that was the newest when its run began.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub parent: Option<Id>,
+    /// Its id before restic changed it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub original: Option<Id>,
     pub tree: Id,
     pub paths: Vec<String>,
     /// In KeplerFS's snapshots, the cluster.
     #[serde(default)]
     pub hostname: String,
+    /// The folders of the store that it leaves out.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub excludes: Vec<String>,
     #[serde(default)]
     pub tags: Vec<String>,
     #[serde(default)]
@@ -83,52 +97,4 @@ pub struct Lock {
     /// Whether its holder is a node, which notices if the lock is removed. restic ignores this field.
     #[serde(default)]
     pub keplerfs: bool,
-}
-
-#[derive(Deserialize)]
-pub struct Tree<N> {
-    pub nodes: Option<Vec<N>>,
-}
-
-/// A file, folder or link in a tree.
-#[derive(Clone, Debug, Default, Serialize, Deserialize)]
-#[serde(default)]
-pub struct Node {
-    /// See [`quote`].
-    pub name: String,
-    #[serde(rename = "type")]
-    pub kind: String,
-    /// Go's `fs.FileMode`.
-    pub mode: u32,
-    pub mtime: String,
-    pub atime: String,
-    pub size: u64,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub linktarget: Option<String>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub linktarget_raw: Option<Base64>,
-    #[serde(skip_serializing_if = "Vec::is_empty")]
-    pub extended_attributes: Vec<ExtendedAttribute>,
-    /// Takes the place of an extended attribute that no file system would accept. restic ignores it.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub kepler: Option<Base64>,
-    pub content: Option<Vec<Id>>,
-    #[serde(skip_serializing_if = "Option::is_none")]
-    pub subtree: Option<Id>,
-}
-
-#[derive(Clone, Debug, Serialize, Deserialize)]
-pub struct ExtendedAttribute {
-    pub name: String,
-    pub value: Base64,
-}
-
-/// A name as the inside of a Go string literal. The store's names have no control characters.
-pub fn quote(name: &str) -> String {
-    name.replace('\\', r"\\").replace('"', "\\\"")
-}
-
-/// Undoes [`quote`], and the `\u` escapes that restic adds when it rewrites a tree.
-pub fn unquote(quoted: &str) -> Option<String> {
-    serde_json::from_str(&format!("\"{quoted}\"")).ok()
 }
