@@ -39,6 +39,36 @@ pub fn open(key: &Key, id: Id, is_compressed: bool, sealed: &[u8]) -> Option<Vec
     (Id::of(&plain) == id).then_some(plain)
 }
 
+/// The length of a pack's header with the number that follows it, read from the pack's last bytes.
+pub fn trailer_length(tail: &[u8]) -> Option<u64> {
+    tail.last_chunk().map(|length| u64::from(u32::from_le_bytes(*length)) + 4)
+}
+
+/// The blobs of a pack of `size` bytes that ends with `tail`. `None` unless the header is intact and fits that size.
+pub fn blobs_in(key: &Key, tail: &[u8], size: u64) -> Option<Vec<Blob>> {
+    fn take<const N: usize>(bytes: &mut &[u8]) -> Option<[u8; N]> {
+        bytes.split_off(..N)?.try_into().ok()
+    }
+    let trailer = trailer_length(tail)?;
+    let start = tail.len().checked_sub(trailer.try_into().ok()?)?;
+    let header = key.open(&tail[start..tail.len() - 4])?;
+    let mut rest = &header[..];
+    let mut blobs = Vec::new();
+    let mut offset = 0;
+    while let Some([flags]) = take(&mut rest) {
+        let kind = if flags & 1 == 0 { Kind::Data } else { Kind::Tree };
+        let length = u32::from_le_bytes(take(&mut rest)?);
+        let uncompressed_length = match flags >> 1 {
+            0 => None,
+            1 => Some(u32::from_le_bytes(take(&mut rest)?)),
+            _ => return None,
+        };
+        blobs.push(Blob { id: Id(take(&mut rest)?), kind, offset, length, uncompressed_length });
+        offset = offset.checked_add(length)?;
+    }
+    (u64::from(offset) + trailer == size).then_some(blobs)
+}
+
 /// A pack that is being filled.
 #[derive(Default)]
 pub struct Packer {
@@ -73,4 +103,25 @@ impl Packer {
 
 fn length(bytes: &[u8]) -> u32 {
     bytes.len().try_into().expect("chunks, trees and packs are far below 4 GiB")
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::format::to_json;
+
+    #[test]
+    fn a_header_lists_the_blobs_of_a_whole_pack_only() {
+        let key = Key([3; 64]);
+        let mut packer = Packer::default();
+        for plain in [&b"short"[..], &[7; 1000]] {
+            packer.add(&key, [1; 16], Kind::Tree, Id::of(plain), plain);
+        }
+        let (bytes, blobs) = packer.finish(&key, [2; 16]);
+        let read = |file: &[u8]| blobs_in(&key, file, file.len() as u64);
+        assert_eq!(to_json(&read(&bytes)), to_json(&blobs));
+        for cut in 1..bytes.len() {
+            assert!(read(&bytes[..cut]).is_none() && read(&bytes[cut..]).is_none());
+        }
+    }
 }

@@ -1,17 +1,21 @@
 //! Finds and reads blobs. It takes about 90 bytes of memory for each blob of the repository.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
+use std::pin::pin;
 
 use bytes::Bytes;
+use futures::StreamExt as _;
+use kepler_types::time::UnixMillis;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::Repository;
 use super::lock::Held;
 use crate::format::Id;
-use crate::format::documents::{IndexFile, IndexedPack, Tree};
+use crate::format::documents::{IndexFile, IndexedPack};
 use crate::format::pack::{self, Kind};
-use crate::io::{CONFIG, Error, Folder, Listed, Result};
+use crate::format::tree::Tree;
+use crate::io::{Error, Folder, Listed, Result};
 
 /// Small blobs are read in blocks of this size, because their neighbours are usually wanted next.
 const BLOCK: u64 = 1 << 20;
@@ -32,12 +36,25 @@ struct Place {
     is_used: bool,
 }
 
+/// Where a blob is stored.
+#[derive(Clone, Copy, Debug)]
+pub struct Location {
+    pub pack: Id,
+    pub offset: u32,
+    pub length: u32,
+    pub is_compressed: bool,
+}
+
 /// The blobs that the index files list.
 pub struct Index<'a> {
     repository: &'a Repository<'a>,
-    /// The index files.
+    /// The index files that were read.
     pub files: Vec<Id>,
-    /// The packs that they list. One may come twice.
+    /// Those that cannot be read.
+    pub damaged_files: Vec<Id>,
+    /// The packs that a prune has taken out of the index, and when. One that is in `packs` too is still in use.
+    pub retired: BTreeMap<Id, UnixMillis>,
+    /// The packs that the files list. One may come twice.
     pub packs: Vec<Id>,
     /// Those of them that are missing, too short or known to be damaged.
     pub unsound: BTreeSet<Id>,
@@ -52,21 +69,59 @@ pub struct Index<'a> {
 impl<'a> Index<'a> {
     pub async fn load(repository: &'a Repository<'a>, damaged: &BTreeSet<Id>) -> Result<Self> {
         // In this order, because another runner writes a pack before its index.
-        let files: Vec<Id> = repository.io.list(Folder::Index).await?.iter().map(|file| file.id).collect();
-        let stored =
-            repository.io.list(Folder::Data).await?.into_iter().map(|file| (file.id, file)).collect();
-        let (packs, unsound, places, spares, blocks) = Default::default();
-        let mut index =
-            Self { repository, files: files.clone(), stored, packs, unsound, places, spares, blocks };
-        for file in files {
-            for pack in repository.load::<IndexFile>(Folder::Index, file).await?.packs {
-                index.add(&pack, damaged.contains(&pack.id));
+        let files = repository.io.list(Folder::Index).await?;
+        let stored = repository.io.list(Folder::Data).await?;
+        let mut index = Self {
+            repository,
+            files: Vec::new(),
+            damaged_files: Vec::new(),
+            retired: BTreeMap::new(),
+            packs: Vec::new(),
+            unsound: BTreeSet::new(),
+            stored: stored.into_iter().map(|file| (file.id, file)).collect(),
+            places: BTreeMap::new(),
+            spares: BTreeMap::new(),
+            blocks: VecDeque::new(),
+        };
+        let mut loading = pin!(repository.load_each::<IndexFile>(Folder::Index, files));
+        while let Some((id, loaded)) = loading.next().await {
+            match loaded {
+                Err(Error::Damaged(_)) => index.damaged_files.push(id),
+                file => index.add_file(id, file?, damaged),
             }
         }
         Ok(index)
     }
 
-    fn add(&mut self, IndexedPack { id, blobs }: &IndexedPack, is_damaged: bool) {
+    fn add_file(&mut self, id: Id, file: IndexFile, damaged: &BTreeSet<Id>) {
+        self.files.push(id);
+        for pack in file.packs {
+            self.add(&pack, damaged.contains(&pack.id));
+        }
+        for (pack, time) in file.retired {
+            let latest = self.retired.entry(pack).or_default();
+            *latest = time.max(*latest);
+        }
+    }
+
+    /// The stored packs that are not in the index.
+    pub fn unindexed(&self) -> Vec<Listed> {
+        let indexed: BTreeSet<&Id> = self.packs.iter().collect();
+        self.stored.values().filter(|file| !indexed.contains(&file.id)).copied().collect()
+    }
+
+    /// Makes the blobs of all unindexed packs readable. It writes nothing.
+    pub async fn adopt_unindexed(&mut self) -> Result<()> {
+        let repository = self.repository;
+        for batch in self.unindexed().chunks(repository.client.limits.index_packs) {
+            for pack in repository.headers(batch).await? {
+                self.add(&pack, false);
+            }
+        }
+        Ok(())
+    }
+
+    pub fn add(&mut self, IndexedPack { id, blobs }: &IndexedPack, is_damaged: bool) {
         let bytes: u64 = blobs.iter().map(|blob| u64::from(blob.length)).sum();
         let is_sound = !is_damaged && self.stored.get(id).is_some_and(|file| file.size > bytes);
         let pack = self.packs.len() as u32;
@@ -96,6 +151,12 @@ impl<'a> Index<'a> {
         self.places.get(&(kind, id)).is_some_and(|place| place.is_sound)
     }
 
+    /// The copy of a blob that is read first.
+    pub fn locate(&self, kind: Kind, id: Id) -> Option<Location> {
+        let Place { pack, offset, length, is_compressed, .. } = *self.places.get(&(kind, id))?;
+        Some(Location { pack: self.packs[pack as usize], offset, length, is_compressed })
+    }
+
     /// The length of a blob's plaintext.
     pub fn length(&self, kind: Kind, id: Id) -> Option<u64> {
         self.places.get(&(kind, id)).map(|place| place.plain_length.into())
@@ -104,6 +165,13 @@ impl<'a> Index<'a> {
     /// Whether [`Index::mark`] has reached it.
     pub fn is_used(&self, kind: Kind, id: Id) -> bool {
         self.places.get(&(kind, id)).is_some_and(|place| place.is_used)
+    }
+
+    /// Marks a leaf as used, if the index has it.
+    pub fn mark_leaf(&mut self, id: Id) {
+        if let Some(place) = self.places.get_mut(&(Kind::Data, id)) {
+            place.is_used = true;
+        }
     }
 
     /// Marks every blob below a tree as used. Fails if one is not in the index.
@@ -140,20 +208,27 @@ impl<'a> Index<'a> {
     /// The verified plaintext of a blob, from any place that has it.
     pub async fn read(&mut self, kind: Kind, id: Id) -> Result<Vec<u8>> {
         let first = *self.place(kind, id)?;
-        for place in [first].into_iter().chain(self.spares.get(&(kind, id)).cloned().unwrap_or_default()) {
-            let sealed = match self.fetch(place).await {
-                // The target still answers, so the fault is this file's, such as a bad sector.
-                Err(_) if matches!(self.repository.io.get(CONFIG, None).await, Ok(Some(_))) => continue,
-                sealed => sealed?,
-            };
-            if let Some(plain) = pack::open(&self.repository.key, id, place.is_compressed, &sealed) {
-                return Ok(plain);
+        let mut result = self.read_at(first, id).await;
+        for spare in self.spares.get(&(kind, id)).cloned().unwrap_or_default() {
+            if matches!(result, Err(Error::Damaged(_) | Error::Archived(_))) {
+                result = self.read_at(spare, id).await;
             }
         }
-        Err(Error::Damaged(format!(
-            "the pack {} is unreadable, corrupt or missing",
-            self.packs[first.pack as usize].short()
-        )))
+        result
+    }
+
+    /// The verified plaintext of the copy that [`Index::locate`] names.
+    pub async fn read_first(&mut self, kind: Kind, id: Id) -> Result<Vec<u8>> {
+        let first = *self.place(kind, id)?;
+        self.read_at(first, id).await
+    }
+
+    async fn read_at(&mut self, place: Place, id: Id) -> Result<Vec<u8>> {
+        let sealed = self.fetch(place).await?;
+        pack::open(&self.repository.key, id, place.is_compressed, &sealed).ok_or_else(|| {
+            let pack = self.packs[place.pack as usize].short();
+            Error::Damaged(format!("the pack {pack} is unreadable, corrupt or missing"))
+        })
     }
 
     fn place(&mut self, kind: Kind, id: Id) -> Result<&mut Place> {
@@ -164,8 +239,11 @@ impl<'a> Index<'a> {
 
     /// As many of a blob's bytes as its pack has.
     async fn fetch(&mut self, place: Place) -> Result<Bytes> {
-        let (io, pack) = (self.repository.io, self.packs[place.pack as usize]);
-        let get = async |range| Ok(io.get(&Folder::Data.path(pack), Some(range)).await?.unwrap_or_default());
+        let repository = self.repository;
+        let pack = self.packs[place.pack as usize];
+        let get = async |range| {
+            Ok(repository.get(&Folder::Data.path(pack), Some(range)).await?.unwrap_or_default())
+        };
         let (offset, length) = (u64::from(place.offset), u64::from(place.length));
         let start = offset - offset % BLOCK;
         if offset + length > start + BLOCK || length > BLOCK / 8 {

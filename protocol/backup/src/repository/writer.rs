@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 
 use futures::future::LocalBoxFuture;
 use kepler_types::planted::Bug;
+use kepler_types::time::UnixMillis;
 
 use super::lock::Held;
 use super::{Repository, random};
@@ -17,6 +18,8 @@ pub struct Writer<'a> {
     lock: &'a Held<'a>,
     /// One for each [`Kind`].
     packers: [Packer; 2],
+    /// The size at which the next pack is sent.
+    pack_bytes: usize,
     upload: Option<LocalBoxFuture<'static, Result<()>>>,
     unindexed: IndexFile,
     added: BTreeSet<(Kind, Id)>,
@@ -28,8 +31,21 @@ pub struct Writer<'a> {
 
 impl<'a> Writer<'a> {
     pub fn new(lock: &'a Held<'a>) -> Self {
-        let (packers, unindexed, added, packs) = Default::default();
-        Self { lock, packers, upload: None, unindexed, added, packs, bytes: 0 }
+        Self {
+            lock,
+            packers: Default::default(),
+            pack_bytes: lock.repository.client.limits.pack_bytes,
+            upload: None,
+            unindexed: IndexFile::default(),
+            added: BTreeSet::new(),
+            packs: Vec::new(),
+            bytes: 0,
+        }
+    }
+
+    /// Begins with a small pack and doubles the size from there, for a line that may not last for a whole pack.
+    pub fn start_small(&mut self) {
+        self.pack_bytes /= 16;
     }
 
     pub fn has(&self, kind: Kind, id: Id) -> bool {
@@ -45,7 +61,8 @@ impl<'a> Writer<'a> {
             (self.lock.repository, &mut self.packers[kind as usize]);
         packer.add(key, random(*io), kind, id, plain.as_ref());
         drop(plain);
-        if packer.bytes.len() >= client.limits.pack_bytes || packer.blobs.len() >= client.limits.blobs {
+        if packer.bytes.len() >= self.pack_bytes || packer.blobs.len() >= client.limits.blobs {
+            self.pack_bytes = client.limits.pack_bytes.min(self.pack_bytes * 2);
             self.send(kind).await?;
         }
         Ok(())
@@ -57,6 +74,15 @@ impl<'a> Writer<'a> {
         packs.push(pack);
         let blobs: usize = packs.iter().map(|pack| pack.blobs.len()).sum();
         if packs.len() >= limits.index_packs || blobs >= limits.blobs {
+            self.write_index().await?;
+        }
+        Ok(())
+    }
+
+    /// Records in the next index file when a pack has left the index.
+    pub async fn retire(&mut self, pack: Id, time: UnixMillis) -> Result<()> {
+        self.unindexed.retired.insert(pack, time);
+        if self.unindexed.retired.len() >= self.lock.repository.client.limits.blobs {
             self.write_index().await?;
         }
         Ok(())
@@ -87,7 +113,7 @@ impl<'a> Writer<'a> {
     }
 
     async fn write_index(&mut self) -> Result<()> {
-        if self.unindexed.packs.is_empty() {
+        if self.unindexed.packs.is_empty() && self.unindexed.retired.is_empty() {
             return Ok(());
         }
         if !Bug::IndexBeforePack.is_planted() {
@@ -96,7 +122,7 @@ impl<'a> Writer<'a> {
         self.lock.confirm().await?;
         let repository = self.lock.repository;
         let id = repository.save(Folder::Index, &std::mem::take(&mut self.unindexed)).await?;
-        // One bad index file makes every snapshot unreadable.
+        // With one bad index file, restic reads no snapshot.
         let path = Folder::Index.path(id);
         if repository.io.get(&path, None).await?.is_some_and(|stored| Id::of(&stored) == id) {
             return Ok(());
@@ -106,6 +132,10 @@ impl<'a> Writer<'a> {
     }
 
     async fn await_upload(&mut self) -> Result<()> {
-        if let Some(upload) = self.upload.take() { upload.await } else { Ok(()) }
+        if let Some(upload) = self.upload.take() {
+            upload.await?;
+            self.lock.repository.has_grown.set(true);
+        }
+        Ok(())
     }
 }
