@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use kepler_types::time::UnixMillis;
 use minicbor::{Decode, Encode};
 
 use crate::format::documents::{IndexFile, IndexedPack};
@@ -10,11 +11,12 @@ use crate::io::{Error, Folder, Result};
 use crate::repository::Repository;
 use crate::repository::index::Index;
 use crate::repository::lock::{Held, with_lock};
+use crate::repository::snapshots::Snapshots;
 
 /// The most corrupt packs that are remembered. With more, the repository [is broken](Damage::is_broken).
 pub const MAX_CORRUPT: usize = 64;
 
-/// What is known to be wrong with a repository's packs.
+/// What is known to be wrong with a repository, and how far it was read back.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Damage {
@@ -30,10 +32,28 @@ pub struct Damage {
     /// Whether there is damage beyond the `corrupt` packs, such as a lost index file. Only a clean check ends that.
     #[n(3)]
     pub is_broken: bool,
+    /// The sample that all attempts at the current run share.
+    #[n(4)]
+    pub sample: Option<Sample>,
+    /// The first snapshot or index file that cannot be read, with the way to repair it.
+    #[n(5)]
+    pub bad_file: Option<String>,
+}
+
+/// The packs that one run reads back.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct Sample {
+    /// How many are still to be read.
+    #[n(0)]
+    pub left: usize,
+    /// The time of the run's first attempt.
+    #[n(1)]
+    pub began_at: UnixMillis,
 }
 
 impl Damage {
-    fn note(&mut self, pack: Id, is_intact: bool) {
+    pub(crate) fn note(&mut self, pack: Id, is_intact: bool) {
         if is_intact {
             self.corrupt.remove(&pack);
         } else if self.corrupt.len() < MAX_CORRUPT {
@@ -48,9 +68,27 @@ impl Damage {
         self.is_broken |= matches!(error, Error::Damaged(_));
     }
 
-    /// Forgets the packs that are no longer `indexed`, and counts the others.
-    pub(crate) fn count(&mut self, indexed: &BTreeSet<Id>, unsound: &BTreeSet<Id>) {
-        self.corrupt.retain(|pack| indexed.contains(pack));
+    /// Notes whether a snapshot or index file cannot be read.
+    pub(crate) fn note_files(&mut self, snapshots: &Snapshots, index: &Index<'_>) {
+        let snapshot = snapshots.damaged.first().map(|id| {
+            format!("{} cannot be read: move that file out of the repository", Folder::Snapshots.path(*id))
+        });
+        let index = index
+            .damaged_files
+            .first()
+            .map(|id| format!("{} cannot be read: run `restic repair index`", Folder::Index.path(*id)));
+        self.bad_file = index.or(snapshot);
+    }
+
+    /// Fails if [`Damage::note_files`] has found a file.
+    pub(crate) fn require_files(&self) -> Result<()> {
+        self.bad_file.clone().map_or(Ok(()), |problem| Err(Error::Refused(problem)))
+    }
+
+    /// Counts the `indexed` packs that are damaged. Any other is remembered while it is stored, because `restic repair index`
+    /// would list it again.
+    pub(crate) fn count(&mut self, indexed: &BTreeSet<Id>, unsound: &BTreeSet<Id>, index: &Index<'_>) {
+        self.corrupt.retain(|pack| indexed.contains(pack) || index.stored.contains_key(pack));
         self.packs = self.corrupt.union(unsound).filter(|pack| indexed.contains(pack)).count() as u64;
     }
 }
@@ -63,17 +101,23 @@ pub async fn check(repository: &Repository<'_>, newest: Option<&str>, damage: &m
     with_lock(repository, false, async |lock| {
         let snapshots = repository.snapshots().await?;
         let mut index = Index::load(repository, &BTreeSet::new()).await?;
-        let (mut checked, mut failed) = (BTreeSet::new(), BTreeSet::new());
+        damage.note_files(&snapshots, &index);
+        let mut checked = BTreeSet::new();
+        let mut failed = BTreeSet::new();
+        let mut archived = None;
         for file in &index.files {
             for pack in repository.load::<IndexFile>(Folder::Index, *file).await?.packs {
-                let is_intact = is_intact(lock, &pack).await?;
-                damage.note(pack.id, is_intact);
+                match verify(lock, &pack, damage).await {
+                    Ok(true) => {}
+                    Ok(false) => failed.extend([pack.id]),
+                    Err(Error::Archived(why)) => archived = Some(why),
+                    Err(error) => return Err(error),
+                }
                 checked.insert(pack.id);
-                failed.extend((!is_intact).then_some(pack.id));
                 repository.io.report(checked.len() as u64, index.packs.len() as u64);
             }
         }
-        damage.count(&checked, &failed);
+        damage.count(&checked, &failed, &index);
         if !failed.is_empty() {
             return Err(Error::Refused(format!(
                 "{} of {} packs are unreadable, corrupt or missing: check the target's disk. The next run sends their chunks again, \
@@ -82,11 +126,15 @@ pub async fn check(repository: &Repository<'_>, newest: Option<&str>, damage: &m
                 checked.len()
             )));
         }
-        for (_, snapshot) in &snapshots {
+        damage.require_files()?;
+        for (_, snapshot) in &snapshots.list {
             index.mark(lock, snapshot.tree).await?;
         }
-        if let Some(id) = newest.filter(|newest| snapshots.iter().all(|(id, _)| id.short() != *newest)) {
+        if let Some(id) = newest.filter(|newest| !has_snapshot(&snapshots, newest)) {
             return Err(Error::Damaged(format!("the newest snapshot, {id}, is missing")));
+        }
+        if let Some(why) = archived {
+            return Err(Error::Archived(format!("no damage was found, but some packs could not be checked: {why}")));
         }
         damage.is_broken = false;
         Ok(())
@@ -95,30 +143,56 @@ pub async fn check(repository: &Repository<'_>, newest: Option<&str>, damage: &m
     .inspect_err(|error| damage.note_error(error))
 }
 
-/// Verifies the next hundredth of `packs` by their SHA-256, and returns whether those are intact.
+/// Whether a snapshot with this short id exists, perhaps as restic has changed it.
+fn has_snapshot(snapshots: &Snapshots, short: &str) -> bool {
+    let ids = snapshots.list.iter().flat_map(|(id, snapshot)| [Some(*id), snapshot.original]);
+    ids.flatten().any(|id| id.short() == short)
+}
+
+/// Verifies the next hundredth of `packs`, or what earlier attempts have left of it. Returns whether those are intact.
 pub(crate) async fn sample(lock: &Held<'_>, packs: &[Id], damage: &mut Damage) -> Result<bool> {
-    let (packs, after, mut are_intact) = (BTreeSet::from_iter(packs.iter().copied()), damage.sampled, true);
-    for &id in packs.iter().filter(|pack| Some(**pack) > after).chain(&packs).take(packs.len().div_ceil(100))
-    {
-        let is_intact = read_back(lock, id, damage).await?;
-        (damage.sampled, are_intact) = (Some(id), are_intact && is_intact);
+    let packs: BTreeSet<Id> = packs.iter().copied().collect();
+    let whole = Sample { left: packs.len().div_ceil(100), began_at: lock.repository.io.now() };
+    let mut sample = *damage.sample.get_or_insert(whole);
+    let after = damage.sampled;
+    let mut are_intact = true;
+    for &id in packs.iter().filter(|pack| Some(**pack) > after).chain(&packs).take(sample.left) {
+        // A read that fails counts too. A line that never lasts for a whole pack would otherwise stop every run here.
+        sample.left -= 1;
+        damage.sample = Some(sample);
+        are_intact &= !is_found_damaged(lock, id, damage).await?;
+        damage.sampled = Some(id);
     }
     Ok(are_intact)
 }
 
+/// Like [`read_back`], but it passes over an archived pack.
+pub(crate) async fn is_found_damaged(lock: &Held<'_>, id: Id, damage: &mut Damage) -> Result<bool> {
+    match read_back(lock, id, damage).await {
+        Err(Error::Archived(_)) => Ok(false),
+        is_intact => Ok(!is_intact?),
+    }
+}
+
 /// Verifies a pack by its SHA-256, and returns whether it is intact.
 pub(crate) async fn read_back(lock: &Held<'_>, id: Id, damage: &mut Damage) -> Result<bool> {
-    let is_intact = is_intact(lock, &IndexedPack { id, blobs: Vec::new() }).await?;
-    damage.note(id, is_intact);
+    verify(lock, &IndexedPack { id, blobs: Vec::new() }, damage).await
+}
+
+async fn verify(lock: &Held<'_>, pack: &IndexedPack, damage: &mut Damage) -> Result<bool> {
+    let is_intact = is_intact(lock, pack).await?;
+    damage.note(pack.id, is_intact);
     Ok(is_intact)
 }
 
 async fn is_intact(lock: &Held<'_>, IndexedPack { id, blobs }: &IndexedPack) -> Result<bool> {
-    let Repository { io, key, .. } = lock.repository;
+    let key = &lock.repository.key;
     lock.renew().await?;
-    let Ok(Some(bytes)) = io.get(&Folder::Data.path(*id), None).await else {
-        // If the lock can still be read, the fault is this file's, such as a bad sector. Its blobs are then stored again.
-        return lock.confirm().await.map(|()| false);
+    let bytes = match lock.repository.get(&Folder::Data.path(*id), None).await {
+        Ok(Some(bytes)) => bytes,
+        // On a disk that was unplugged, the lock is missing too.
+        Ok(None) | Err(Error::Damaged(_)) => return lock.confirm().await.map(|()| false),
+        Err(error) => return Err(error),
     };
     let open = |blob: &pack::Blob| {
         let sealed = bytes.get(blob.offset as usize..)?.get(..blob.length as usize)?;

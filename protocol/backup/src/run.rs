@@ -1,15 +1,19 @@
 //! One backup: packs first, then their index files, and the snapshot last.
+//!
+//! A run that was interrupted is resumed by the next one, which finds its packs at the target.
 
 use std::collections::{BTreeSet, VecDeque};
 
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
-use kepler_api::{BackupSnapshot, SkippedFile};
+use kepler_api::{BackupSnapshot, DAY, SkippedFile};
 use kepler_types::chunk::ChunkId;
+use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
 
-use crate::check::{Damage, sample};
+use crate::age;
+use crate::check::{Damage, is_found_damaged, sample};
 use crate::entry::Entry;
 use crate::format::Id;
 use crate::format::documents::{INCOMPLETE, Snapshot, Summary, TAG};
@@ -18,6 +22,7 @@ use crate::io::{Error, Folder, Result};
 use crate::repository::Repository;
 use crate::repository::index::Index;
 use crate::repository::lock::{Held, with_lock};
+use crate::repository::snapshots::Snapshots;
 use crate::repository::writer::Writer;
 use crate::trees::Trees;
 
@@ -50,6 +55,42 @@ pub trait Source {
     async fn finish(&self) -> Result<Vec<u8>>;
 }
 
+/// The particulars of one run.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Plan<'a> {
+    /// The time of the snapshot.
+    pub time: UnixMillis,
+    /// The folders to leave out, each with a final slash.
+    pub excludes: &'a [String],
+    /// Whether the snapshot may follow another cluster's.
+    pub may_take_over: bool,
+    /// Whether the attempt before this one has failed.
+    pub is_retry: bool,
+    /// Whether a member of an earlier release may have to restore the snapshot.
+    pub has_old_readers: bool,
+}
+
+impl Plan<'_> {
+    pub(crate) fn includes(&self, entry: &Entry) -> bool {
+        !self.excludes.iter().any(|folder| entry.name.as_str().starts_with(folder))
+    }
+
+    /// Fails if a snapshot of `cluster` would hide those of a cluster that it has not restored.
+    pub(crate) fn check_succession(&self, snapshots: &Snapshots, cluster: &str) -> Result<()> {
+        match snapshots.newest() {
+            Some((id, foreign)) if !self.may_take_over && snapshots.of(cluster).next().is_none() => {
+                Err(Error::Refused(format!(
+                    "the repository has the backup of another cluster (snapshot {} of {}), which a run would hide: run \
+                     `kepler backup restore` first, choose another target, or add the backup with --take-over",
+                    id.short(),
+                    foreign.time.to_seconds_string()
+                )))
+            }
+            _ => Ok(()),
+        }
+    }
+}
+
 /// Backs up `source`, and reads back a hundredth of the packs. Chunks of damaged or missing packs are sent again.
 ///
 /// # Errors
@@ -57,25 +98,44 @@ pub trait Source {
 pub async fn run(
     repository: &Repository<'_>,
     source: &mut dyn Source,
+    plan: Plan<'_>,
     damage: &mut Damage,
 ) -> Result<BackupSnapshot> {
-    let report = BackupSnapshot { time: repository.io.now(), ..BackupSnapshot::default() };
+    let report = BackupSnapshot { time: plan.time, ..BackupSnapshot::default() };
     with_lock(repository, false, async |lock| {
+        let snapshots = repository.snapshots().await?;
+        plan.check_succession(&snapshots, &repository.client.cluster)?;
         let mut index = Index::load(repository, &damage.corrupt).await?;
         // This comes first, so that the snapshot relies on no pack that the sample finds corrupt.
         if !sample(lock, &index.packs, damage).await? {
             drop(index);
             index = Index::load(repository, &damage.corrupt).await?;
         }
-        let (writer, trees) = (Writer::new(lock), Trees::new(repository.client.limits.tree_bytes));
+        damage.note_files(&snapshots, &index);
+        let mut writer = Writer::new(lock);
+        if plan.is_retry {
+            writer.start_small();
+        }
+        let mut trees = Trees::new(repository.client.limits.tree_bytes);
+        trees.has_old_readers = plan.has_old_readers;
         let mut run =
             Run { lock, index, writer, trees, steps: VecDeque::new(), problem: None, done: 0, report };
+        run.adopt_unindexed(damage).await?;
         while let Some(entries) = source.next().await? {
             for entry in entries {
-                run.add(source, entry).await?;
+                if plan.includes(&entry) {
+                    run.add(source, entry).await?;
+                } else {
+                    run.done += 1;
+                }
             }
+            lock.renew().await?;
         }
-        run.finish(source, damage).await
+        let tree = run.store_rest(source, damage).await?;
+        let report = run.save_snapshot(tree, plan, &snapshots).await?;
+        // An incomplete run is repeated soon, and those repeats share a sample for a day.
+        damage.sample.take_if(|it| report.skipped == 0 || age(it.began_at, repository.io.now()) >= DAY);
+        Ok(report)
     })
     .await
 }
@@ -99,6 +159,28 @@ enum Step {
 }
 
 impl Run<'_> {
+    /// Indexes the packs that an interrupted run has sent, or whose index file was lost.
+    async fn adopt_unindexed(&mut self, damage: &mut Damage) -> Result<()> {
+        let repository = self.lock.repository;
+        let mut packs = self.index.unindexed();
+        packs.retain(|it| !self.index.retired.contains_key(&it.id) && !damage.corrupt.contains(&it.id));
+        for batch in packs.chunks(repository.client.limits.index_packs) {
+            self.lock.renew().await?;
+            for pack in repository.headers(batch).await? {
+                let known = pack.blobs.iter().filter(|blob| self.index.has(blob.kind, blob.id)).count();
+                // A pack that shares blobs with the index may have been replaced because it is corrupt.
+                if known == pack.blobs.len()
+                    || known > 0 && is_found_damaged(self.lock, pack.id, damage).await?
+                {
+                    continue;
+                }
+                self.index.add(&pack, false);
+                self.writer.list(pack).await?;
+            }
+        }
+        Ok(())
+    }
+
     async fn add(&mut self, source: &dyn Source, entry: Entry) -> Result<()> {
         let leaves = if entry.content.size == 0 { Ok(Vec::new()) } else { source.leaves(&entry).await };
         for &(leaf, size) in leaves.iter().flatten() {
@@ -162,37 +244,39 @@ impl Run<'_> {
         Ok(())
     }
 
-    async fn finish(mut self, source: &dyn Source, damage: &mut Damage) -> Result<BackupSnapshot> {
+    /// Stores all that the snapshot needs, and returns its tree.
+    async fn store_rest(&mut self, source: &dyn Source, damage: &mut Damage) -> Result<Id> {
         self.settle(0).await?;
-        let (repository, BackupSnapshot { time, files, bytes, skipped, .. }) =
-            (self.lock.repository, self.report.clone());
-        // `restic restore latest` would then give nothing.
-        let is_foreign = |(_, newest): &(Id, Snapshot)| {
-            newest.has_tag(TAG) && newest.hostname != repository.client.cluster
-        };
-        if files == 0 && repository.snapshots().await?.first().is_some_and(is_foreign) {
-            let why = "this cluster has no files, and the repository has another cluster's: run `kepler backup restore` first";
-            return Err(Error::Refused(why.to_owned()));
-        }
-        let tree = self.trees.finish(source.finish().await?, time);
+        let tree = self.trees.finish(source.finish().await?, self.report.time);
         self.store_trees().await?;
         self.writer.flush().await?;
-        let packs: BTreeSet<Id> = self.index.packs.iter().chain(&self.writer.packs).copied().collect();
-        let rotation = damage.sampled;
-        let are_intact = sample(self.lock, &self.writer.packs, damage).await;
-        damage.sampled = rotation;
-        damage.count(&packs, &self.index.unsound);
-        if !are_intact? {
-            return Err(Error::Io("a new pack cannot be read back: check the target's disk".to_owned()));
+        let mut is_garbled = false;
+        for pack in self.writer.packs.iter().step_by(100) {
+            is_garbled |= is_found_damaged(self.lock, *pack, damage).await?;
         }
-        let snapshot = Snapshot {
+        let packs: BTreeSet<Id> = self.index.packs.iter().chain(&self.writer.packs).copied().collect();
+        damage.count(&packs, &self.index.unsound, &self.index);
+        if is_garbled {
+            return Err(Error::Refused("a new pack cannot be read back: check the target's disk".to_owned()));
+        }
+        Ok(tree)
+    }
+
+    async fn save_snapshot(self, tree: Id, plan: Plan<'_>, earlier: &Snapshots) -> Result<BackupSnapshot> {
+        let repository = self.lock.repository;
+        let BackupSnapshot { time, files, bytes, skipped, .. } = self.report;
+        let mut snapshot = Snapshot {
             time,
+            parent: None,
+            original: None,
             tree,
             paths: vec!["/".to_owned()],
             hostname: repository.client.cluster.clone(),
+            excludes: plan.excludes.to_vec(),
             tags: [TAG].into_iter().chain((skipped > 0).then_some(INCOMPLETE)).map(str::to_owned).collect(),
             summary: Summary { total_files_processed: files, total_bytes_processed: bytes },
         };
+        earlier.chain(&mut snapshot);
         self.lock.confirm().await?;
         let id = repository.save(Folder::Snapshots, &snapshot).await?.short();
         Ok(BackupSnapshot { id, added_bytes: self.writer.bytes, ..self.report })
