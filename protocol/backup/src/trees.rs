@@ -8,7 +8,7 @@ use std::collections::BTreeMap;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 
-use crate::entry::{Details, Role, file, into_folder};
+use crate::entry::{Details, Role, file, for_earlier_releases, into_folder};
 use crate::format::Id;
 use crate::format::pack::Kind;
 use crate::format::tree::{Node, quote};
@@ -48,6 +48,8 @@ impl Open {
 #[derive(Default)]
 pub struct Trees {
     max_bytes: usize,
+    /// Whether a member of an earlier release may have to restore them.
+    pub has_old_readers: bool,
     files: Open,
     /// The open folders below `/files`.
     below: Vec<Open>,
@@ -83,6 +85,7 @@ impl Trees {
             }
             self.below.push(Open { name: (*folder).to_owned(), ..Open::default() });
         }
+        let node = if self.has_old_readers { for_earlier_releases(node) } else { node };
         if name.is_folder() {
             self.innermost().marker = Some(node)
         } else {
@@ -111,7 +114,9 @@ impl Trees {
         let number = batch.nodes.len() + 1;
         let details =
             Details { origin: Some((name.clone(), role)), ..Details::of(&node).unwrap_or_default() };
-        batch.insert(&format!("{number:05}-{end}"), details.attach(node));
+        let node = details.attach(node);
+        let node = if self.has_old_readers { for_earlier_releases(node) } else { node };
+        batch.insert(&format!("{number:05}-{end}"), node);
         *names += &format!("{number:05}\t{role:?}\t{name}\n");
         if batch.bytes > self.max_bytes / 8 {
             self.close_batch();
@@ -169,4 +174,24 @@ pub fn listed_origin(names: &str, node: &str) -> Option<(Name, Role)> {
     let (role, name) = line.split_once('\t')?;
     let role = [Role::Head, Role::Conflict, Role::Locked].into_iter().find(|it| format!("{it:?}") == role)?;
     Some((name.parse().ok()?, role))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn links_have_the_field_of_earlier_releases_only_during_an_upgrade() {
+        for (has_old_readers, expected) in [(true, 2), (false, 0)] {
+            let mut trees = Trees { has_old_readers, ..Trees::new(usize::MAX) };
+            let link =
+                Details::default().attach(Node { linktarget: Some("to".to_owned()), ..Node::default() });
+            for role in [Role::Head, Role::Conflict] {
+                trees.add(&"link".parse().unwrap(), role, link.clone());
+            }
+            trees.finish(Vec::new(), UnixMillis(0));
+            let texts = trees.blobs.iter().map(|(.., json)| String::from_utf8_lossy(json));
+            assert_eq!(texts.filter(|json| json.contains(r#""kepler":"#)).count(), expected);
+        }
+    }
 }
