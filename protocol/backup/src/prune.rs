@@ -1,132 +1,258 @@
-//! Deletes this cluster's expired snapshots, and frees the blobs that no snapshot needs.
+//! Deletes this cluster's expired snapshots, and frees the blobs that nothing needs.
 //!
-//! Nothing is deleted unless every kept snapshot has all its blobs in the index. One prune only takes a pack out of the
-//! index. A prune that comes at least a day later deletes it.
+//! Nothing is deleted unless every kept snapshot has all its blobs in the index. One prune only *retires* a pack: it takes the
+//! pack out of the index, and records the time. A prune that comes at least a day later deletes it.
 
 use std::collections::BTreeSet;
 
-use kepler_api::DAY;
+use kepler_api::{BackupRetention, DAY};
 use kepler_types::time::UnixMillis;
 
 use crate::check::{Damage, read_back};
 use crate::format::Id;
-use crate::format::documents::{INCOMPLETE, IndexFile, IndexedPack, TAG};
+use crate::format::documents::{INCOMPLETE, IndexFile, IndexedPack};
+use crate::format::pack::{Blob, Kind};
 use crate::io::{Error, Folder, Listed, Result};
 use crate::repository::Repository;
 use crate::repository::index::Index;
 use crate::repository::lock::{Held, with_lock};
+use crate::repository::snapshots::Snapshots;
 use crate::repository::writer::Writer;
+use crate::run::{Plan, Source};
 use crate::{age, retention};
 
-/// Prunes a repository. `pruned_at` is when an earlier prune last ran.
+/// Prunes a repository at the time of `plan`. While a run is `unfinished`, the blobs that it would send again stay.
 ///
 /// # Errors
 /// The repository is in use or damaged, or the target failed.
-pub async fn prune(repository: &Repository<'_>, pruned_at: UnixMillis, damage: &mut Damage) -> Result<()> {
+pub async fn prune(
+    repository: &Repository<'_>,
+    unfinished: Option<&mut dyn Source>,
+    plan: Plan<'_>,
+    keep: BackupRetention,
+    damage: &mut Damage,
+) -> Result<()> {
     with_lock(repository, true, async |lock| {
-        let (snapshots, now) = (repository.snapshots().await?, repository.io.now());
-        let own =
-            snapshots.iter().filter(|(_, it)| it.has_tag(TAG) && it.hostname == repository.client.cluster);
-        let kept = retention::kept(own.clone().map(|(_, it)| (it.time, !it.has_tag(INCOMPLETE))), now);
-        let expired: BTreeSet<Id> =
-            own.zip(kept).filter(|(_, is_kept)| !is_kept).map(|((id, _), _)| *id).collect();
+        let snapshots = repository.snapshots().await?;
+        let mut index = Index::load(repository, &damage.corrupt).await?;
+        damage.note_files(&snapshots, &index);
+        damage.require_files()?;
         // An empty listing is no proof that nothing is needed.
-        if snapshots.is_empty() {
+        if snapshots.list.is_empty() {
             return Ok(());
         }
-        let mut index = Index::load(repository, &damage.corrupt).await?;
-        for (_, snapshot) in snapshots.iter().filter(|(id, _)| !expired.contains(id)) {
+        let expired = expired(&snapshots, &repository.client.cluster, keep, plan.time);
+        for (_, snapshot) in snapshots.list.iter().filter(|(id, _)| !expired.contains(id)) {
             index.mark(lock, snapshot.tree).await?;
+        }
+        let is_run_unfinished = unfinished.is_some();
+        if let Some(source) = unfinished {
+            mark_leaves(lock, &mut index, source, plan).await?;
         }
         delete(lock, Folder::Snapshots, expired).await?;
 
-        let indexed: BTreeSet<Id> = index.packs.iter().copied().collect();
-        let is_old = |written_at: UnixMillis| age(written_at.max(pruned_at), now) >= DAY;
-        let unindexed =
-            index.stored.values().filter(|it| !indexed.contains(&it.id) && it.written_at.is_some_and(is_old));
-        delete(lock, Folder::Data, unindexed.map(|file| file.id).collect()).await?;
-
+        let writer = Writer::new(lock);
+        let mut prune = Prune { lock, index, writer, damage, now: plan.time, is_run_unfinished };
+        prune.delete_retired().await?;
         // Unused packs go first, because a full target has no room for copies.
-        rewrite_index(lock, &mut index, false, damage).await?;
-        let staying = rewrite_index(lock, &mut index, true, damage).await?;
-        damage.count(&staying, &index.unsound);
+        prune.rewrite_index(false).await?;
+        let staying = prune.rewrite_index(true).await?;
+        prune.damage.count(&staying, &prune.index.unsound, &prune.index);
         Ok(())
     })
     .await
     .inspect_err(|error| damage.note_error(error))
 }
 
-/// Takes the packs that are emptied out of the index. Returns those that stay.
-async fn rewrite_index(
+fn expired(snapshots: &Snapshots, cluster: &str, keep: BackupRetention, now: UnixMillis) -> BTreeSet<Id> {
+    let times = snapshots.of(cluster).map(|(_, snapshot)| (snapshot.time, !snapshot.has_tag(INCOMPLETE)));
+    let kept = retention::kept(times, keep, now);
+    snapshots.of(cluster).zip(kept).filter(|(_, is_kept)| !is_kept).map(|((id, _), _)| *id).collect()
+}
+
+/// Marks the leaves that a run would back up now.
+async fn mark_leaves(
     lock: &Held<'_>,
     index: &mut Index<'_>,
-    may_copy: bool,
-    damage: &mut Damage,
-) -> Result<BTreeSet<Id>> {
-    let (repository, mut writer) = (lock.repository, Writer::new(lock));
-    let (mut staying, mut replaced, mut done) = (BTreeSet::new(), BTreeSet::new(), 0);
-    for Listed { id: file, .. } in repository.io.list(Folder::Index).await? {
-        let mut kept = Vec::new();
-        for pack in repository.load::<IndexFile>(Folder::Index, file).await?.packs {
+    source: &mut dyn Source,
+    plan: Plan<'_>,
+) -> Result<()> {
+    while let Some(entries) = source.next().await? {
+        for entry in entries.iter().filter(|entry| plan.includes(entry) && entry.content.size > 0) {
             lock.renew().await?;
-            if !staying.contains(&pack.id) && !empty(index, &mut writer, &pack, may_copy).await? {
+            // A run leaves an unreadable file out, and reports it.
+            for (leaf, _) in source.leaves(entry).await.unwrap_or_default() {
+                index.mark_leaf(Id(*leaf.digest()));
+            }
+        }
+    }
+    Ok(())
+}
+
+/// A prune whose index has every needed blob marked.
+struct Prune<'a> {
+    lock: &'a Held<'a>,
+    index: Index<'a>,
+    writer: Writer<'a>,
+    damage: &'a mut Damage,
+    now: UnixMillis,
+    is_run_unfinished: bool,
+}
+
+impl Prune<'_> {
+    /// Deletes the packs that were retired a day ago, and retires those that no index file knows.
+    async fn delete_retired(&mut self) -> Result<()> {
+        let mut unknown = Vec::new();
+        for Listed { id, .. } in self.index.unindexed() {
+            match self.index.retired.get(&id) {
+                Some(time) if age(*time, self.now) >= DAY => {
+                    delete(self.lock, Folder::Data, [id]).await?;
+                    self.index.stored.remove(&id);
+                }
+                None if !self.is_run_unfinished => unknown.push(id),
+                _ => {}
+            }
+        }
+        for id in unknown {
+            self.writer.retire(id, self.now).await?;
+        }
+        Ok(())
+    }
+
+    /// Retires the packs that can be emptied. Returns those that stay.
+    async fn rewrite_index(&mut self, may_copy: bool) -> Result<BTreeSet<Id>> {
+        let repository = self.lock.repository;
+        let mut staying = BTreeSet::new();
+        let mut replaced = Vec::new();
+        let files = repository.io.list(Folder::Index).await?;
+        for (number, Listed { id, .. }) in files.iter().enumerate() {
+            let file = repository.load(Folder::Index, *id).await?;
+            if self.rewrite_file(file, may_copy, &mut staying).await? {
+                replaced.push(*id);
+            }
+            // Copies take long, so an interrupted prune keeps those that it has made.
+            if !self.writer.packs.is_empty() {
+                self.commit(std::mem::take(&mut replaced)).await?;
+            }
+            repository.io.report(number as u64 + 1, files.len() as u64);
+        }
+        self.commit(replaced).await?;
+        Ok(staying)
+    }
+
+    /// If an index file is outdated, gives what remains of it to the writer and returns `true`.
+    async fn rewrite_file(
+        &mut self,
+        file: IndexFile,
+        may_copy: bool,
+        staying: &mut BTreeSet<Id>,
+    ) -> Result<bool> {
+        let listed = file.packs.len();
+        let mut retired = file.retired.clone();
+        let mut kept = Vec::new();
+        for pack in file.packs {
+            self.lock.renew().await?;
+            if staying.contains(&pack.id) {
+                continue;
+            }
+            if self.empty(&pack, may_copy).await? {
+                retired.insert(pack.id, self.now);
+            } else {
                 staying.insert(pack.id);
                 kept.push(pack);
-            } else {
-                replaced.insert(file);
             }
-            done += 1;
-            repository.io.report(done, done.max(index.packs.len() as u64));
         }
-        for pack in kept.into_iter().filter(|_| replaced.contains(&file)) {
-            writer.list(pack).await?;
+        retired.retain(|pack, _| self.index.stored.contains_key(pack));
+        // A time in the future is that of a wrong clock.
+        retired.values_mut().for_each(|time| *time = self.now.min(*time));
+        if kept.len() == listed && retired == file.retired {
+            return Ok(false);
         }
+        for pack in kept {
+            self.writer.list(pack).await?;
+        }
+        for (pack, time) in retired {
+            self.writer.retire(pack, time).await?;
+        }
+        Ok(true)
     }
-    writer.flush().await?;
-    // Blobs that only old snapshots have cannot be sent again, so the copies are verified before their sources go.
-    let mut failed = 0;
-    for pack in &writer.packs {
-        failed += u64::from(!read_back(lock, *pack, damage).await?);
+
+    /// Stores what the writer has, and deletes the index files that this replaces.
+    async fn commit(&mut self, replaced: Vec<Id>) -> Result<()> {
+        self.writer.flush().await?;
+        // Blobs that only old snapshots have cannot be sent again, so the copies are verified before their sources go.
+        let mut failed = 0;
+        for pack in std::mem::take(&mut self.writer.packs) {
+            failed += u64::from(!read_back(self.lock, pack, self.damage).await?);
+        }
+        if failed > 0 {
+            self.damage.packs += failed;
+            let why =
+                "the target did not store a pack correctly, so the old packs stay: check the target's disk";
+            return Err(Error::Refused(why.to_owned()));
+        }
+        delete(self.lock, Folder::Index, replaced).await
     }
-    if failed > 0 {
-        damage.packs += failed;
-        let why = "the target did not store a pack correctly, so the old packs stay: check the target's disk";
-        return Err(Error::Refused(why.to_owned()));
+
+    /// Copies the needed blobs of a pack that is damaged or mostly unused. Returns whether the pack is no longer needed.
+    async fn empty(&mut self, pack: &IndexedPack, may_copy: bool) -> Result<bool> {
+        let used: Vec<&Blob> =
+            pack.blobs.iter().filter(|blob| self.index.is_used(blob.kind, blob.id)).collect();
+        if self.is_worth_keeping(pack, &used) || !may_copy && !used.is_empty() {
+            return Ok(false);
+        }
+        let to_copy = match self.without_other_copy(pack.id, used).await {
+            // The pack may be all that is left of a blob.
+            Err(Error::Damaged(_) | Error::Archived(_)) => return Ok(false),
+            blobs => blobs?,
+        };
+        for blob in to_copy {
+            self.writer.add(blob.kind, blob.id, self.index.read(blob.kind, blob.id).await?).await?;
+        }
+        Ok(true)
     }
-    delete(lock, Folder::Index, replaced).await?;
-    Ok(staying)
+
+    fn is_worth_keeping(&self, pack: &IndexedPack, used: &[&Blob]) -> bool {
+        if self.index.unsound.contains(&pack.id) {
+            return false;
+        }
+        // Which trees the run needs is known only once it builds them.
+        if self.is_run_unfinished && pack.blobs.iter().any(|blob| blob.kind == Kind::Tree) {
+            return true;
+        }
+        let first_copies = used.iter().filter(|blob| self.other_pack(pack.id, blob).is_none());
+        let needed_bytes: u64 = first_copies.map(|blob| u64::from(blob.length)).sum();
+        needed_bytes * 2 >= pack.blobs.iter().map(|blob| u64::from(blob.length)).sum()
+    }
+
+    /// The blobs of a pack that no other pack has intact. All are read before any is copied, so that a pack that has to stay
+    /// is not copied in part each day.
+    async fn without_other_copy<'b>(&mut self, pack: Id, blobs: Vec<&'b Blob>) -> Result<Vec<&'b Blob>> {
+        let mut alone = Vec::new();
+        for blob in blobs {
+            if let Some(other) = self.other_pack(pack, blob) {
+                match self.index.read_first(blob.kind, blob.id).await {
+                    Ok(_) => continue,
+                    Err(Error::Damaged(_)) => {
+                        self.lock.confirm().await?;
+                        self.damage.note(other, false);
+                    }
+                    Err(error) => return Err(error),
+                }
+            }
+            self.index.read(blob.kind, blob.id).await?;
+            alone.push(blob);
+        }
+        Ok(alone)
+    }
+
+    /// The pack with the first copy of a blob, unless that is `pack`.
+    fn other_pack(&self, pack: Id, blob: &Blob) -> Option<Id> {
+        self.index.locate(blob.kind, blob.id).map(|first| first.pack).filter(|first| *first != pack)
+    }
 }
 
-/// Copies the used blobs of a pack that is damaged or mostly unused. Returns whether the pack is no longer needed.
-async fn empty(
-    index: &mut Index<'_>,
-    writer: &mut Writer<'_>,
-    pack: &IndexedPack,
-    may_copy: bool,
-) -> Result<bool> {
-    let (used, unused): (Vec<_>, Vec<_>) =
-        pack.blobs.iter().copied().partition(|blob| index.is_used(blob.kind, blob.id));
-    let [used_bytes, unused_bytes] =
-        [&used, &unused].map(|blobs| blobs.iter().map(|it| u64::from(it.length)).sum::<u64>());
-    let is_sound = !index.unsound.contains(&pack.id);
-    if is_sound && used_bytes >= unused_bytes || !may_copy && !used.is_empty() {
-        return Ok(false);
-    }
-    // All are read before any is copied, so that a pack that has to stay is not copied in part each day.
-    for blob in &used {
-        match index.read(blob.kind, blob.id).await {
-            // The pack may be all that is left of this blob.
-            Err(Error::Damaged(_)) => return Ok(false),
-            read => drop(read?),
-        }
-    }
-    for blob in used {
-        writer.add(blob.kind, blob.id, index.read(blob.kind, blob.id).await?).await?;
-    }
-    Ok(true)
-}
-
-async fn delete(lock: &Held<'_>, folder: Folder, ids: BTreeSet<Id>) -> Result<()> {
+async fn delete(lock: &Held<'_>, folder: Folder, ids: impl IntoIterator<Item = Id>) -> Result<()> {
     for id in ids {
         lock.confirm().await?;
         lock.repository.io.delete(&folder.path(id)).await?;
