@@ -1,0 +1,120 @@
+//! What the state of a backup means for health and for `kepler backup status`.
+
+use kepler_api::{BackupInfo, BackupTask, HealthProblem, HealthStatus, ProblemKind};
+use kepler_types::node_id::NodeId;
+use kepler_types::time::UnixMillis;
+
+use super::{Backup, State};
+use crate::age;
+
+/// So many failed prunes in a row are a problem. A single one may have met another program's lock.
+const FAILED_PRUNES: u32 = 2;
+
+/// Something that is wrong with a backup.
+struct Fault<'a> {
+    kind: ProblemKind,
+    /// The end of a sentence about the backup.
+    text: String,
+    error: Option<&'a str>,
+}
+
+impl State {
+    /// The problems of the backup `name`, for health.
+    pub fn problems(&self, name: &str, backup: &Backup, now: UnixMillis) -> Vec<HealthProblem> {
+        let problems = self.faults(backup, now).into_iter().map(|fault| {
+            let text = format!("the backup {name} {}", fault.text);
+            let problem = HealthProblem::new(fault.kind, HealthStatus::Degraded, text)
+                .about(name)
+                .remedy("see `kepler backup status`");
+            match fault.error {
+                Some(error) => problem.caused_by(error),
+                None => problem,
+            }
+        });
+        problems.collect()
+    }
+
+    /// The worst problem, as the end of a sentence about the backup.
+    pub fn problem(&self, backup: &Backup, now: UnixMillis) -> Option<String> {
+        self.faults(backup, now).into_iter().next().map(|fault| fault.text)
+    }
+
+    fn faults(&self, backup: &Backup, now: UnixMillis) -> Vec<Fault<'_>> {
+        let error_of = |task| self.failure(task).and_then(|attempt| attempt.error.as_deref());
+        let mut faults = Vec::new();
+        let since = self.complete_at.unwrap_or(backup.added_at);
+        if age(since, now) > backup.every.saturating_mul(2) {
+            let text = format!("is late, with no complete run since {}", since.to_seconds_string());
+            let error = error_of(BackupTask::Run).or(error_of(BackupTask::Open));
+            faults.push(Fault { kind: ProblemKind::BACKUP_LATE, text, error });
+        }
+        if self.damage.is_broken || self.damage.packs > 0 {
+            let text = if self.damage.is_broken {
+                "counts as damaged until a check passes"
+            } else {
+                "has damaged packs"
+            };
+            faults.push(Fault { kind: ProblemKind::BACKUP_DAMAGED, text: text.to_owned(), error: None });
+        }
+        if let Some(file) = &self.damage.bad_file
+            && faults.iter().all(|fault| fault.kind != ProblemKind::BACKUP_DAMAGED)
+        {
+            let text = "has a damaged file".to_owned();
+            faults.push(Fault { kind: ProblemKind::BACKUP_DAMAGED, text, error: Some(file) });
+        }
+        if self.failed_prunes >= FAILED_PRUNES {
+            faults.push(Fault {
+                kind: ProblemKind::BACKUP_UNPRUNED,
+                text: format!("frees no space, because its last {} prunes failed", self.failed_prunes),
+                error: error_of(BackupTask::Prune),
+            });
+        }
+        faults
+    }
+
+    /// The backup as the API shows it. `waiting_for` is the member that has its disk, if that is down.
+    pub fn info(
+        self,
+        name: String,
+        backup: Backup,
+        waiting_for: Option<NodeId>,
+        now: UnixMillis,
+    ) -> BackupInfo {
+        BackupInfo {
+            problem: self.problem(&backup, now),
+            warnings: self.warnings(),
+            name,
+            options: backup.options,
+            target: backup.target,
+            every_secs: backup.every.as_secs(),
+            append_only: backup.append_only,
+            revision: self.revision,
+            waiting_for,
+            queued: self.queued,
+            running: self.lease.map(|lease| lease.progress),
+            attempts: self.attempts,
+            last: self.last,
+            complete_at: self.complete_at,
+            damaged_packs: self.damage.packs,
+        }
+    }
+
+    fn warnings(&self) -> Vec<String> {
+        let mut warnings = Vec::from_iter(self.damage.bad_file.clone());
+        if self.damage.packs > 0 {
+            let packs: Vec<String> = self.damage.corrupt.iter().map(ToString::to_string).collect();
+            let mut repair = "`restic repair index`".to_owned();
+            if !packs.is_empty() {
+                repair = format!("`restic repair packs {}` and {repair}", packs.join(" "));
+            }
+            warnings.push(format!("`restic prune` can keep the damaged copy of a chunk: first run {repair}"));
+        }
+        if self.replaced_packs > 0 {
+            let count = self.replaced_packs;
+            warnings.push(format!(
+                "damaged packs replaced so far: {count}. If that grows, replace the target's disk"
+            ));
+        }
+        warnings
+    }
+}

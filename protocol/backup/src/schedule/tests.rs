@@ -1,0 +1,130 @@
+
+use kepler_api::BackupTask::{Check, Open, Prune, Run};
+use kepler_api::ProblemKind;
+
+use super::*;
+
+fn at(minutes: u64) -> UnixMillis {
+    UnixMillis(minutes * 60_000)
+}
+
+fn backup(append_only: bool) -> Backup {
+    Backup {
+        id: 1,
+        target: String::new(),
+        sealed: Vec::new(),
+        every: DAY,
+        append_only,
+        added_at: at(0),
+        options: BackupOptions::default(),
+    }
+}
+
+fn lease(token: u64, task: BackupTask, minutes: u64) -> Lease {
+    Lease {
+        token,
+        renewed_at: at(minutes),
+        progress: BackupProgress { task, node: "a".parse().unwrap(), done: 0, total: 0, bytes: 0 },
+    }
+}
+
+fn opened() -> Outcome {
+    Outcome { repository: Some(Id([1; 32])), ..Outcome::default() }
+}
+
+fn attempt(state: State, task: BackupTask, minutes: u64, outcome: Outcome) -> State {
+    let lease = lease(1, task, minutes);
+    let revision = state.revision;
+    state.claim(revision, lease).unwrap().finish(&backup(false), lease, outcome).unwrap()
+}
+
+/// Plays `minutes`, and returns when each task ran. Runs fail before `fails_until`.
+fn play(backup: &Backup, minutes: u64, fails_until: u64, skipped: u64) -> (State, Vec<(u64, BackupTask)>) {
+    let (mut state, mut tasks) = (State::default(), Vec::new());
+    for now in 0..minutes {
+        let Some(task) = state.due(backup, at(now), |_| true) else { continue };
+        let error = (task == Run && now < fails_until).then(String::new);
+        let snapshot = (task == Run && error.is_none()).then(|| BackupSnapshot {
+            time: at(now),
+            skipped,
+            ..Default::default()
+        });
+        let outcome = Outcome {
+            repository: Some(Id([1; 32])),
+            began_at: at(now),
+            snapshot,
+            error,
+            ..Outcome::default()
+        };
+        let (revision, lease) = (state.revision, lease(now, task, now));
+        state = state.claim(revision, lease).unwrap().finish(backup, lease, outcome).unwrap();
+        tasks.push((now, task));
+    }
+    (state, tasks)
+}
+
+#[test]
+fn a_backup_runs_and_prunes_daily_and_retries_sooner() {
+    assert_eq!(
+        play(&backup(false), 1500, 2, 0).1,
+        [(0, Open), (1, Run), (16, Run), (1440, Prune), (1456, Run)]
+    );
+    assert_eq!(play(&backup(true), 1500, 0, 0).1, [(0, Open), (1, Run), (1441, Run)]);
+    assert_eq!(play(&backup(true), 400, 0, 1).1, [(0, Open), (1, Run), (361, Run)]);
+}
+
+#[test]
+fn only_a_complete_run_keeps_a_backup_from_being_late() {
+    let is_late =
+        |now, skipped| play(&backup(true), now, 0, skipped).0.problem(&backup(true), at(now)).is_some();
+    assert_eq!([is_late(2880, 1), is_late(2881, 1), is_late(2881, 0)], [false, true, false]);
+}
+
+#[test]
+fn prunes_that_keep_failing_are_a_problem_beside_a_late_run() {
+    let prune = |state, error: Option<&str>| {
+        attempt(state, Prune, 0, Outcome { error: error.map(str::to_owned), ..opened() })
+    };
+    let kinds = |state: &State, now| -> Vec<ProblemKind> {
+        state.problems("usb", &backup(false), at(now)).into_iter().map(|problem| problem.kind).collect()
+    };
+    let once = prune(State::default(), Some("locked"));
+    assert_eq!(kinds(&once, 0), []);
+    let twice = prune(once, Some("locked"));
+    assert_eq!(kinds(&twice, 3_000), [ProblemKind::BACKUP_LATE, ProblemKind::BACKUP_UNPRUNED]);
+    assert_eq!(
+        twice.problems("usb", &backup(false), at(0))[0].text,
+        "the backup usb frees no space, because its last 2 prunes failed (locked)"
+    );
+    assert_eq!(kinds(&prune(twice, None), 0), []);
+}
+
+#[test]
+fn a_task_is_taken_over_when_its_holder_is_down_or_silent() {
+    let held = State::default().request(Check).claim(1, lease(1, Check, 10)).unwrap();
+    let due = |now, is_up| held.due(&backup(false), at(now), |_| is_up);
+    assert_eq!([due(11, true), due(11, false), due(12, true)], [None, Some(Check), Some(Check)]);
+    assert_eq!(held.clone().claim(1, lease(2, Check, 10)), None, "it lost the race");
+    let taken = held.claim(2, lease(2, Check, 12)).unwrap();
+    assert_eq!(taken.finish(&backup(false), lease(1, Check, 13), Outcome::default()), None);
+}
+
+#[test]
+fn a_cancelled_run_loses_its_lease_and_waits_for_a_period_or_a_request() {
+    let backup = backup(true);
+    let (idle, _) = play(&backup, 5, 0, 0);
+    assert_eq!(idle.clone().cancel(at(5)), None);
+    let revision = idle.revision;
+    let cancelled =
+        idle.claim(revision, lease(1, Run, 1500)).unwrap().request(Check).cancel(at(1500)).unwrap();
+    assert_eq!(cancelled.clone().renew(lease(1, Run, 1501)), None);
+    assert_eq!([2939, 2940].map(|now| cancelled.due(&backup, at(now), |_| true)), [None, Some(Run)]);
+    assert_eq!(cancelled.request(Run).due(&backup, at(1501), |_| true), Some(Run));
+}
+
+#[test]
+fn a_runner_whose_clock_differs_from_the_majority_keeps_the_period() {
+    let snapshot = Some(BackupSnapshot { time: at(0), ..BackupSnapshot::default() });
+    let state = attempt(State::default(), Run, 9000, Outcome { began_at: at(9000), snapshot, ..opened() });
+    assert_eq!([9001, 10_440].map(|now| state.due(&backup(true), at(now), |_| true)), [None, Some(Run)]);
+}
