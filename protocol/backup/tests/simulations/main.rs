@@ -2,6 +2,9 @@
 //! it was taken of, and a check finds nothing. `SEEDS=1000` runs more than CI does.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+mod damage;
+mod home;
+mod schedule;
 mod world;
 
 use std::cell::RefCell;
@@ -19,6 +22,10 @@ use self::world::{Files, World};
 
 fn files(pairs: &[(&str, &str)]) -> Files {
     pairs.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect()
+}
+
+fn seeds() -> u64 {
+    std::env::var("SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(30)
 }
 
 /// Two runners and a prune, day after day. An operator forgets snapshots, whose leaves then come back in new files.
@@ -60,7 +67,7 @@ fn play(seed: u64) -> Result<usize> {
 
 #[test]
 fn every_snapshot_survives_kills_lost_answers_two_runners_and_a_prune() {
-    let seeds = std::env::var("SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(30);
+    let seeds = seeds();
     let taken: usize =
         (0..seeds).map(|seed| play(seed).unwrap_or_else(|error| panic!("seed {seed}: {error}"))).sum();
     assert!(taken as u64 > seeds, "hardly any run finished");
@@ -144,7 +151,7 @@ fn a_pack_is_deleted_a_day_after_it_left_the_index_and_never_on_a_missing_index(
     block_on(world.back_up("a", &files(&[("f", "abcd")]))).unwrap();
     let first = world.paths(Folder::Data);
     block_on(world.back_up("a", &files(&[("f", "wxyz")]))).unwrap();
-    for (wait, is_freed) in [(DAY, false), (DAY / 2, false), (DAY, true)] {
+    for (wait, is_freed) in [(DAY, false), (DAY / 2, false), (DAY / 2, true)] {
         world.wait(wait);
         block_on(world.prune()).unwrap();
         assert_eq!(
@@ -215,7 +222,8 @@ fn a_successor_neither_expires_nor_hides_the_snapshots_of_a_lost_cluster() {
     let (world, state) = (World::new(1), files(&[("f", "abc")]));
     let lost = block_on(world.back_up("a", &state)).unwrap().id;
     world.cluster.set("successor");
-    assert!(matches!(block_on(world.back_up("a", &Files::new())), Err(Error::Refused(_))));
+    assert!(matches!(block_on(world.back_up("a", &files(&[("hello", "x")]))), Err(Error::Refused(_))));
+    world.may_take_over.set(true);
     for _ in 0..15 {
         block_on(world.back_up("a", &files(&[("g", "x")]))).and_then(|_| block_on(world.prune())).unwrap();
         world.wait(DAY * 31);
@@ -242,4 +250,21 @@ fn a_check_misses_the_newest_snapshot() {
     assert!(block_on(world.check_with(Some(&id))).is_err() && world.damage.borrow().is_broken);
     world.target.replace(before);
     assert!(block_on(world.check_with(Some(&id))).is_ok() && !world.damage.borrow().is_broken);
+}
+
+#[test]
+fn the_last_run_is_the_latest_whatever_the_clock_said() {
+    let year = 365 * DAY.as_millis() as i64;
+    for error in [year, -year] {
+        let world = World::new(1);
+        for (text, step) in [("a", 0), ("b", error), ("c", -error), ("d", 0)] {
+            world.now.update(|now| now.saturating_add_signed(step));
+            let state = files(&[("thesis", text)]);
+            block_on(world.back_up("a", &state)).unwrap();
+            world.wait(DAY);
+            block_on(world.prune()).unwrap();
+            assert_eq!(block_on(world.restore(None)), Ok(state));
+        }
+        assert_eq!(world.paths(Folder::Snapshots).len(), 4, "each day keeps its snapshot");
+    }
 }

@@ -10,13 +10,13 @@ use std::time::Duration;
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
-use kepler_api::BackupSnapshot;
+use kepler_api::{BackupRetention, BackupSnapshot};
 use kepler_backup::check::Damage;
 use kepler_backup::entry::{Entry, Role};
 use kepler_backup::io::{Error, Folder, Io, Listed, Result};
 use kepler_backup::repository::{Client, Limits, Repository};
 use kepler_backup::restore::Reading;
-use kepler_backup::run::{Readable, Source};
+use kepler_backup::run::{Plan, Readable, Source};
 use kepler_backup::{check, prune, run};
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::time::UnixMillis;
@@ -39,8 +39,12 @@ pub struct Inner {
     /// The folder whose new files are stored as zeros.
     pub garbles: Cell<Option<Folder>>,
     pub cluster: Cell<&'static str>,
-    now: Cell<u64>,
-    pruned_at: Cell<UnixMillis>,
+    pub may_take_over: Cell<bool>,
+    /// Files in cold storage.
+    pub archived: RefCell<BTreeSet<String>>,
+    /// How long an operation takes.
+    pub latency: Cell<Duration>,
+    pub now: Cell<u64>,
 }
 
 impl std::ops::Deref for World {
@@ -53,19 +57,19 @@ impl std::ops::Deref for World {
 
 impl World {
     pub fn new(seed: u64) -> Self {
-        let (target, damage, failures, unreadable, garbles, pruned_at) = Default::default();
-        let (random, now, cluster) =
-            (fastrand::Rng::with_seed(seed).into(), 1_800_000_000_000.into(), "home".into());
         Self(Rc::new(Inner {
-            target,
-            random,
-            damage,
-            failures,
-            unreadable,
-            garbles,
-            cluster,
-            now,
-            pruned_at,
+            target: RefCell::default(),
+            random: fastrand::Rng::with_seed(seed).into(),
+            damage: RefCell::default(),
+            failures: Cell::default(),
+            unreadable: RefCell::default(),
+            garbles: Cell::default(),
+            cluster: "home".into(),
+            may_take_over: Cell::default(),
+            archived: RefCell::default(),
+            // So long that locks are renewed and go stale.
+            latency: Duration::from_secs(10).into(),
+            now: 1_800_000_000_000.into(),
         }))
     }
 
@@ -95,15 +99,21 @@ impl World {
 
     pub async fn back_up(&self, runner: &str, files: &Files) -> Result<BackupSnapshot> {
         let (mut source, mut damage) = (Cluster { files, names: files.keys() }, self.damage.borrow().clone());
-        let result = run::run(&self.open(runner).await?, &mut source, &mut damage).await;
+        let result = run::run(&self.open(runner).await?, &mut source, self.plan(), &mut damage).await;
         self.damage.replace(damage);
         result
     }
 
     pub async fn prune(&self) -> Result<()> {
         let mut damage = self.damage.borrow().clone();
-        let result =
-            prune::prune(&self.open("pruner").await?, self.pruned_at.replace(self.now()), &mut damage).await;
+        let result = prune::prune(
+            &self.open("pruner").await?,
+            None,
+            self.plan(),
+            BackupRetention::default(),
+            &mut damage,
+        )
+        .await;
         self.damage.replace(damage);
         result
     }
@@ -139,7 +149,10 @@ impl World {
         Repository::open_or_create(self, client, "password").await
     }
 
-    /// One operation takes ten seconds, so that locks are renewed and go stale.
+    fn plan(&self) -> Plan<'static> {
+        Plan { time: self.now(), may_take_over: self.may_take_over.get(), ..Plan::default() }
+    }
+
     async fn perform<T>(&self, effect: impl FnOnce() -> T) -> Result<T> {
         let mut has_yielded = false;
         let pause = std::future::poll_fn(|context| {
@@ -147,7 +160,7 @@ impl World {
             if std::mem::replace(&mut has_yielded, true) { Poll::Ready(()) } else { Poll::Pending }
         });
         pause.await;
-        self.wait(Duration::from_secs(10));
+        self.wait(self.latency.get());
         let works = || self.random.borrow_mut().f64() >= self.failures.get();
         works().then(effect).filter(|_| works()).ok_or_else(|| Error::Io("no answer".to_owned()))
     }
@@ -168,6 +181,9 @@ impl Io for World {
     }
 
     async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Option<Bytes>> {
+        if self.archived.borrow().contains(path) {
+            return Err(Error::Archived("it is archived".to_owned()));
+        }
         if self.unreadable.borrow().contains(path) {
             return Err(Error::Io("read error".to_owned()));
         }

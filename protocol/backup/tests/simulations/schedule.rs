@@ -1,0 +1,122 @@
+//! Weeks of a backup's schedule. The judge counts what was sent and stored, and restores.
+
+use std::time::Duration;
+
+use futures::executor::block_on;
+use kepler_api::{BackupTask, DAY};
+use kepler_backup::io::Folder;
+use kepler_backup::schedule::State;
+
+use crate::home::{Home, PACK};
+
+const MINUTE: Duration = Duration::from_secs(60);
+const HOUR: Duration = Duration::from_secs(3600);
+
+fn has_files(count: u64) -> impl Fn(&State) -> bool {
+    move |state| state.last.as_ref().is_some_and(|last| last.files == count)
+}
+
+/// A home whose first run has saved a file of this many packs.
+fn settled(seed: u64, every: Duration, packs: usize) -> Home {
+    let mut home = Home::new(seed, every);
+    home.add("first", packs);
+    assert!(home.live(HOUR, has_files(1)));
+    home
+}
+
+/// From now on, the line is up and down in turn, each for half to all of these times.
+fn plan_outages(home: &mut Home, up: Duration, down: Duration) {
+    let mut random = home.world.random.borrow_mut();
+    let mut draw = |most: Duration| random.u64(most.as_millis() as u64 / 2..most.as_millis() as u64);
+    let mut end = home.world.now.get();
+    for _ in 0..20_000 {
+        let start = end + draw(up);
+        end = start + draw(down);
+        home.line.outages.push(start..end);
+    }
+}
+
+fn a_run_ends_and_repeats_little(pack_time: Duration, up: Duration, down: Duration) {
+    for seed in 0..crate::seeds() / 10 {
+        let mut home = settled(seed, DAY, 1);
+        let old_packs = home.world.paths(Folder::Data);
+        let data: usize = (0..10).map(|number| home.add(&format!("photos/{number}"), 9)).sum();
+        home.line.pack_time = pack_time;
+        home.line.sent.take();
+        home.line.read_back.take();
+        home.crashes = 0.2;
+        home.state = home.state.request(BackupTask::Run);
+        plan_outages(&mut home, up, down);
+        assert!(home.live(DAY * 30, has_files(11)), "seed {seed}: {:?}", home.state);
+
+        let outages = home.line.outages.iter().filter(|outage| outage.start < home.world.now.get()).count();
+        let sent = home.line.sent.get();
+        assert!(outages >= 3, "seed {seed}: the line was too good");
+        assert!(sent <= data * 6 / 5 + outages * PACK, "seed {seed}: {sent} for {data}, {outages} outages");
+        assert!(home.stored() <= data * 6 / 5, "seed {seed}: {} stored for {data}", home.stored());
+        let read_back = home.line.read_back.take();
+        assert!(
+            read_back.len() <= old_packs.len() + 3,
+            "seed {seed}: {} packs were read back",
+            read_back.len()
+        );
+        assert_eq!(home.state.damage.packs, 0, "seed {seed}: an outage is no damage");
+        assert!(block_on(home.world.restore(None)).unwrap() == home.files, "seed {seed}");
+    }
+}
+
+#[test]
+fn a_run_ends_under_outages_every_few_minutes() {
+    a_run_ends_and_repeats_little(MINUTE / 2, MINUTE * 6, MINUTE * 3);
+}
+
+#[test]
+fn a_run_ends_on_a_line_that_never_lasts_for_a_whole_pack() {
+    a_run_ends_and_repeats_little(MINUTE * 6, MINUTE * 6, MINUTE);
+}
+
+#[test]
+fn a_run_of_weeks_ends_under_outages_and_prunes() {
+    a_run_ends_and_repeats_little(HOUR * 4, DAY * 3, HOUR * 12);
+}
+
+#[test]
+fn what_an_unfinished_run_sent_of_a_deleted_file_is_freed() {
+    let mut home = settled(1, DAY, 1);
+    home.add("mistake", 60);
+    let now = home.world.now.get();
+    home.line.outages.push(now + 45_000..now + 100_000);
+    home.attempt(BackupTask::Run);
+    assert!(home.stored() > 32 * PACK && has_files(1)(&home.state));
+    home.files.remove("mistake");
+    home.live(DAY * 3, |_| false);
+    assert!(home.stored() < 2 * PACK, "{}", home.stored());
+}
+
+#[test]
+fn a_disk_that_is_plugged_in_once_a_week_is_pruned() {
+    let mut home = settled(1, DAY * 7, 10);
+    home.backup.options.keep = kepler_api::BackupRetention { daily: 1, weekly: 0, monthly: 0, yearly: 0 };
+    home.files.clear();
+    let start = home.world.now.get();
+    let at = |time: Duration| start + time.as_millis() as u64;
+    // It is never there at the hour of the daily prune.
+    home.line.outages =
+        (0..4).map(|week| at(DAY * 7 * week + HOUR * 9)..at(DAY * 7 * (week + 1) + HOUR * 6)).collect();
+    home.live(DAY * 15, |_| false);
+    assert!(home.stored() < PACK, "{}", home.stored());
+    assert_eq!(home.state.problem(&home.backup, kepler_types::time::UnixMillis(home.world.now.get())), None);
+}
+
+#[test]
+fn a_missing_pack_leaves_the_index_at_once_and_is_stored_only_once() {
+    let mut home = settled(1, DAY, 10);
+    let size = home.stored();
+    home.world.target.borrow_mut().retain(|_, (bytes, _)| bytes.len() < PACK);
+    home.attempt(BackupTask::Run);
+    assert!(home.state.damage.packs > 0);
+    assert!(home.live(MINUTE, |state| state.damage.packs == 0 && state.replaced_packs > 0));
+    home.live(DAY * 3, |_| false);
+    assert!(home.stored() < size + PACK / 2, "{} after {size}", home.stored());
+    block_on(home.world.check()).unwrap();
+}
