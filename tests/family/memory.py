@@ -193,7 +193,12 @@ def backups(_):
     finishes(admin("POST /v1/backup-restore", {"target": f"n1:{Path.cwd()}/usb/repo", "secrets": secrets}))
     admin("POST /v1/backups", {"name": "usb", "target": f"n1:{Path.cwd()}/usb/second", "secrets": secrets})
     admin("POST /v1/backups/{name}", {"task": "check"}, name="usb")
+    admin("POST /v1/backup-cancel/{name}", name="usb")
     admin("GET /v1/backups")
+    source = {"backup": f"n1:{Path.cwd()}/usb/repo", "secrets": secrets}
+    admin("POST /v1/backup-target", {"target": source["backup"]})
+    admin("POST /v1/backup-snapshots", source)
+    finishes(admin("POST /v1/backup-snapshots/restore", {"from": source, "dry_run": True}))
     admin("DELETE /v1/backups/{name}", name="usb")
 
 

@@ -60,9 +60,7 @@ restic --quiet forget --keep-last 1 --prune --max-unused 0
 pack=$(find usb/repo/data -type f -size +4M)
 printf rot | dd of="$pack" bs=1 seek=100000 conv=notrunc status=none
 refuses 'corrupt or missing' kepler backup check usb
-health_says 'the backup usb has damaged packs'
-kepler backup run usb --wait
-kepler backup prune usb
+eventually backup_has '.damaged_packs == 0 and (.warnings[0] | contains("replaced so far: 1"))'
 kepler backup check usb
 restic_agrees
 ok 'both programs prune, and a corrupt pack is replaced'

@@ -4,6 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
+use kepler_protocol::api::{BANDWIDTH_MBPS, BackupOptions, BackupRetention};
 use kepler_protocol::typed;
 
 #[derive(Subcommand, Debug)]
@@ -25,6 +26,14 @@ pub enum Backup {
         #[arg(long)]
         wait: bool,
     },
+    /// Stop the running task, and drop the queued ones.
+    ///
+    /// What a run has sent stays at the target. It goes on from there after one period, or with `kepler backup run`.
+    Cancel {
+        /// The backup.
+        #[arg(value_parser = word)]
+        name: String,
+    },
     /// Show the last run of each backup. Exits with 1 if one is late or damaged.
     #[command(visible_aliases = ["list", "ls"])]
     Status {
@@ -39,7 +48,7 @@ pub enum Backup {
     },
     /// Delete expired snapshots now. This also happens daily.
     ///
-    /// Space is freed only after a whole day without a prune, so do not run it from a timer.
+    /// Their space is freed by the first prune that comes at least a day later.
     Prune {
         /// The backup.
         #[arg(value_parser = word)]
@@ -52,21 +61,8 @@ pub enum Backup {
         #[arg(value_parser = word)]
         name: String,
     },
-    /// Bring files, keys, quotas and policies back into a new cluster, or repair lost files in this one.
-    ///
-    /// It replaces and deletes nothing. If it is interrupted, run it again. For a disk, run it on the machine that has the disk.
-    #[command(after_help = "Example:
-  kepler backup restore s3:https://s3.example.com/my-bucket/home --password-file password.txt")]
-    Restore {
-        /// The target on the recovery sheet. For a disk, give its node and path in the new cluster.
-        target: String,
-        /// A file with the password [default: ask for it].
-        #[arg(long, value_name = "FILE")]
-        password_file: Option<PathBuf>,
-        /// A snapshot, as `restic snapshots` lists them [default: the newest].
-        #[arg(long, value_name = "ID")]
-        snapshot: Option<String>,
-    },
+    Snapshots(super::backup_restore::BackupSnapshots),
+    Restore(super::backup_restore::RestoreBackup),
 }
 
 #[derive(Args, Debug)]
@@ -85,6 +81,44 @@ pub struct AddBackup {
     /// Never prune, for credentials that may delete only below locks/.
     #[arg(long)]
     pub append_only: bool,
+    /// Leave out this folder of the store. Can be repeated.
+    #[arg(long, value_name = "FOLDER")]
+    pub exclude: Vec<String>,
+    /// Keep the newest snapshot of this many days.
+    #[arg(long, value_name = "N", conflicts_with = "append_only", default_value_t = BackupRetention::default().daily)]
+    pub keep_daily: u16,
+    /// Keep the newest snapshot of this many weeks.
+    #[arg(long, value_name = "N", conflicts_with = "append_only", default_value_t = BackupRetention::default().weekly)]
+    pub keep_weekly: u16,
+    /// Keep the newest snapshot of this many months.
+    #[arg(long, value_name = "N", conflicts_with = "append_only", default_value_t = BackupRetention::default().monthly)]
+    pub keep_monthly: u16,
+    /// Keep the newest snapshot of this many years.
+    #[arg(long, value_name = "N", conflicts_with = "append_only", default_value_t = BackupRetention::default().yearly)]
+    pub keep_yearly: u16,
+    /// Limit its traffic to this many MB/s, 0.1 to 1000000 [default: share the limit of repair].
+    #[arg(long, value_name = "MBPS", value_parser = bytes_per_second)]
+    pub bandwidth: Option<u64>,
+    /// Continue the repository of another cluster without restoring it. Its snapshots stay, but are no longer the latest.
+    #[arg(long)]
+    pub take_over: bool,
+}
+
+impl AddBackup {
+    /// The further settings that the flags ask for.
+    pub fn options(&self) -> BackupOptions {
+        let mut options = BackupOptions::default();
+        options.excludes = self.exclude.clone();
+        options.keep = BackupRetention {
+            daily: self.keep_daily,
+            weekly: self.keep_weekly,
+            monthly: self.keep_monthly,
+            yearly: self.keep_yearly,
+        };
+        options.bytes_per_second = self.bandwidth;
+        options.take_over = self.take_over;
+        options
+    }
 }
 
 #[derive(Subcommand, Debug)]
@@ -120,6 +154,13 @@ pub enum Alert {
         #[arg(value_parser = word)]
         id: String,
     },
+}
+
+fn bytes_per_second(text: &str) -> Result<u64, &'static str> {
+    match text.trim().trim_end_matches("MB/s").trim_end().parse::<f64>() {
+        Ok(mbps) if BANDWIDTH_MBPS.contains(&mbps) => Ok((mbps * 1e6) as u64),
+        _ => Err("expected megabytes a second, from 0.1 to 1000000; 10 Mbit/s is 1.25"),
+    }
 }
 
 /// A name or an id, which becomes a segment of a URL.

@@ -2,13 +2,14 @@
 
 mod restore;
 mod secrets;
+mod snapshots;
 mod status;
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
-use kepler_protocol::api::endpoint::{self, QueueBackupTask, RemoveBackup};
-use kepler_protocol::api::{BackupInfo, BackupRequest, BackupRestore, BackupSecrets, BackupTask, NewBackup};
+use kepler_protocol::api::endpoint::{self, CancelBackupTasks, QueueBackupTask, RemoveBackup};
+use kepler_protocol::api::{BackupInfo, BackupRequest, BackupSecrets, BackupSetup, BackupTask, NewBackup};
 use kepler_requests::{Client, Failure};
 use kepler_terminal::output::{Output, size};
 use serde_json::json;
@@ -43,6 +44,7 @@ pub async fn run(client: &Client, output: &Output, command: Backup) -> Result<()
                 Err(Failure::Told(1).into())
             }
         }
+        Backup::Cancel { name } => cancel(client, output, name).await,
         Backup::Check { name } => output
             .print(&finish(&name, BackupTask::Check).await?, |_| format!("{name}: every snapshot is intact")),
         Backup::Prune { name } => output.print(&finish(&name, BackupTask::Prune).await?, |_| {
@@ -54,32 +56,28 @@ pub async fn run(client: &Client, output: &Output, command: Backup) -> Result<()
                 format!("removed {name}; its repository stays at the target")
             })
         }
-        Backup::Restore { target, password_file, snapshot } => {
-            let s3 = secrets::credentials(&target)?;
-            let password =
-                password_file.map_or_else(secrets::ask_password, |file| secrets::read_password(&file))?;
-            restore::run(
-                client,
-                output,
-                &BackupRestore { target, secrets: BackupSecrets { password, s3 }, snapshot },
-            )
-            .await
-        }
+        Backup::Snapshots(flags) => snapshots::run(client, output, flags).await,
+        Backup::Restore(flags) => restore::run(client, output, flags).await,
     }
 }
 
 async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
-    let AddBackup { name, target, password_file, every, append_only } = flags;
+    let options = flags.options();
+    let AddBackup { name, target, password_file, every, append_only, .. } = flags;
     let s3 = secrets::credentials(&target)?;
     // Fail before a person writes a password down, if the cluster cannot be asked.
     status::find(client, None).await?;
+    secrets::check_target(client, &target).await?;
     let password = match &password_file {
         Some(file) => secrets::read_password(file)?,
         None => secrets::new_password(output, &target).await?,
     };
     let (secrets, every_secs) = (BackupSecrets { password, s3 }, every.map(|every| every.as_secs()));
     let new = NewBackup { name: name.clone(), target, secrets, every_secs, append_only };
-    let added = client.call_with(endpoint::AddBackup, &new).send().await?;
+    let added = client.call_with(endpoint::AddBackup, &BackupSetup { backup: new, options }).send().await?;
+    for warning in &added.warnings {
+        output.note(warning);
+    }
     match wait(client, output, added, BackupTask::Open).await {
         Ok(backup) => output.print(&backup, |backup| {
             let sheet = password_file.map(|file| {
@@ -100,6 +98,18 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
             Err(error.context("the backup was not added"))
         }
     }
+}
+
+async fn cancel(client: &Client, output: &Output, name: String) -> Result<()> {
+    let before = status::find(client, Some(&name)).await?.remove(0);
+    let after = client.call(CancelBackupTasks { name: name.clone() }).send().await?;
+    output.print(&after, |after| {
+        if after.revision == before.revision {
+            format!("{name} has no task to cancel")
+        } else {
+            format!("cancelled the tasks of {name}; `kepler backup run {name}` goes on from what was sent")
+        }
+    })
 }
 
 async fn request(client: &Client, name: &str, task: BackupTask) -> Result<BackupInfo> {

@@ -1,9 +1,10 @@
 //! Handlers for backups and alerts.
 
+use futures::StreamExt as _;
 use kepler_api as api;
 use kepler_api::endpoint::{
-    AddAlert, AddBackup, ListAlerts, ListBackups, QueueBackupTask, RemoveAlert, RemoveBackup, RestoreBackup,
-    TestAlert,
+    AddAlert, AddBackup, CancelBackupTasks, CheckBackupTarget, ListAlerts, ListBackupSnapshots, ListBackups,
+    QueueBackupTask, RemoveAlert, RemoveBackup, RestoreBackup, RestoreBackupSnapshot, TestAlert,
 };
 
 use crate::Call;
@@ -17,7 +18,7 @@ pub(crate) async fn backups(call: Call, _: ListBackups) -> Result<api::Backups, 
 pub(crate) async fn add_backup(
     call: Call,
     _: AddBackup,
-    new: api::NewBackup,
+    new: api::BackupSetup,
 ) -> Result<api::BackupInfo, Failure> {
     Ok(call.services.add_backup(new).await?)
 }
@@ -30,6 +31,10 @@ pub(crate) async fn queue_task(
     Ok(call.services.request_backup(params.name, request.task).await?)
 }
 
+pub(crate) async fn cancel_tasks(call: Call, params: CancelBackupTasks) -> Result<api::BackupInfo, Failure> {
+    Ok(call.services.cancel_backup(params.name).await?)
+}
+
 pub(crate) async fn remove_backup(call: Call, params: RemoveBackup) -> Result<(), Failure> {
     Ok(call.services.remove_backup(params.name).await?)
 }
@@ -39,7 +44,32 @@ pub(crate) async fn restore(
     _: RestoreBackup,
     request: api::BackupRestore,
 ) -> Result<LineStream<api::BackupRestoreLine>, Failure> {
+    let events = call.services.restore_backup(request.into()).await?;
+    Ok(Box::pin(events.filter_map(|event| std::future::ready(event.into_line()))))
+}
+
+pub(crate) async fn restore_snapshot(
+    call: Call,
+    _: RestoreBackupSnapshot,
+    request: api::BackupSnapshotRestore,
+) -> Result<LineStream<api::BackupRestoreEvent>, Failure> {
     Ok(call.services.restore_backup(request).await?)
+}
+
+pub(crate) async fn snapshots(
+    call: Call,
+    _: ListBackupSnapshots,
+    source: api::BackupSource,
+) -> Result<api::BackupSnapshots, Failure> {
+    Ok(call.services.backup_snapshots(source).await?)
+}
+
+pub(crate) async fn check_target(
+    call: Call,
+    _: CheckBackupTarget,
+    request: api::BackupTarget,
+) -> Result<(), Failure> {
+    Ok(call.services.check_backup_target(&request.target).await?)
 }
 
 pub(crate) async fn alerts(call: Call, _: ListAlerts) -> Result<api::Alerts, Failure> {

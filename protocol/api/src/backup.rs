@@ -9,6 +9,72 @@ use serde::{Deserialize, Serialize};
 /// `POST /v1/backups`
 #[derive(Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
+// Clients that are generated from the OpenAPI document know it by this name.
+#[schemars(rename = "NewBackup")]
+pub struct BackupSetup {
+    /// The basic settings.
+    #[serde(flatten)]
+    pub backup: NewBackup,
+    /// Further settings. Every member must run a release that has them.
+    #[serde(default, skip_serializing_if = "BackupOptions::is_default")]
+    pub options: BackupOptions,
+}
+
+/// The further settings of a backup.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
+#[serde(default)]
+#[cbor(map)]
+#[non_exhaustive]
+pub struct BackupOptions {
+    /// Folders of the store to leave out; at most 64.
+    #[n(0)]
+    pub excludes: Vec<String>,
+    /// Which snapshots a prune keeps.
+    #[n(1)]
+    pub keep: BackupRetention,
+    /// A bandwidth limit of its own. Without one, it shares that of repair.
+    #[n(2)]
+    pub bytes_per_second: Option<u64>,
+    /// Continue the repository of another cluster without having restored it.
+    #[n(3)]
+    pub take_over: bool,
+}
+
+impl BackupOptions {
+    /// Whether nothing is set.
+    pub fn is_default(&self) -> bool {
+        *self == Self::default()
+    }
+}
+
+/// For how many periods the newest snapshot is kept. All snapshots of the last 24 hours are kept too.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
+#[serde(default)]
+#[cbor(map)]
+pub struct BackupRetention {
+    /// Days.
+    #[n(0)]
+    pub daily: u16,
+    /// Weeks.
+    #[n(1)]
+    pub weekly: u16,
+    /// Months.
+    #[n(2)]
+    pub monthly: u16,
+    /// Years.
+    #[n(3)]
+    pub yearly: u16,
+}
+
+impl Default for BackupRetention {
+    fn default() -> Self {
+        Self { daily: 7, weekly: 4, monthly: 12, yearly: 0 }
+    }
+}
+
+/// `POST /v1/backups`, without options.
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
 pub struct NewBackup {
     /// 1 to 40 letters, digits, `-` and `_`.
     pub name: String,
@@ -81,6 +147,12 @@ pub struct BackupInfo {
     pub damaged_packs: u64,
     /// Why it degrades health, such as "has damaged packs".
     pub problem: Option<String>,
+    /// Its further settings.
+    #[serde(default)]
+    pub options: BackupOptions,
+    /// What its owner should know, such as that the credentials will expire.
+    #[serde(default)]
+    pub warnings: Vec<String>,
 }
 
 /// What a node does with a repository.
@@ -120,7 +192,7 @@ pub struct BackupProgress {
     /// The node that runs it.
     #[n(1)]
     pub node: NodeId,
-    /// The names of a run, or the packs of another task, that are done.
+    /// The names of a run, the packs of a check, or the index files of a prune that are done.
     #[n(2)]
     pub done: u64,
     /// About how many there are.
@@ -186,57 +258,6 @@ pub struct SkippedFile {
     /// Why.
     #[n(1)]
     pub problem: String,
-}
-
-/// `POST /v1/backup-restore`
-#[derive(Serialize, Deserialize, JsonSchema)]
-#[serde(deny_unknown_fields)]
-pub struct BackupRestore {
-    /// An S3 target, or a disk of the node that is asked.
-    pub target: String,
-    /// What opens the repository.
-    pub secrets: BackupSecrets,
-    /// The first digits of a snapshot's id; the newest if absent.
-    pub snapshot: Option<String>,
-}
-
-/// A line of the answer to `POST /v1/backup-restore`.
-#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
-#[serde(tag = "type", rename_all = "lowercase")]
-pub enum BackupRestoreLine {
-    /// Sent twice a second.
-    Progress {
-        /// Bytes of files.
-        done: u64,
-        /// Bytes of all files.
-        total: u64,
-    },
-    /// Something was not restored. The restore goes on.
-    Failed(SkippedFile),
-    /// The last line of a restore that could not go on.
-    Stopped {
-        /// Why.
-        problem: String,
-    },
-    /// The last line of any other.
-    Total(BackupRestored),
-}
-
-/// What a restore from a backup has done.
-#[derive(Clone, Debug, Default, Serialize, Deserialize, JsonSchema)]
-pub struct BackupRestored {
-    /// The snapshot's short id.
-    pub snapshot: String,
-    /// The time whose state it has.
-    pub time: UnixMillis,
-    /// Files and links that were written.
-    pub restored: u64,
-    /// Those that were there already.
-    pub unchanged: u64,
-    /// Keys, quotas, policies and settings of buckets that were written.
-    pub settings: u64,
-    /// The number of `failed` lines.
-    pub failed: u64,
 }
 
 /// `POST /v1/alerts`

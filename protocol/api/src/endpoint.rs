@@ -170,6 +170,7 @@ operations! {
     ChangeDisk, LeaveCluster, ForgetNode, PlanRelease, ReleaseChunks, GetRedundancy, SetRedundancy,
     CreateInvitation, RevokeInvitations, GetHttps, EnableHttps, RenewHttps, DisableHttps, DiscardRecord,
 
-    ListBackups, AddBackup, QueueBackupTask, RemoveBackup, RestoreBackup, ListAlerts, AddAlert, TestAlert,
+    CheckBackupTarget, ListBackupSnapshots, RestoreBackupSnapshot,
+    ListBackups, AddBackup, QueueBackupTask, CancelBackupTasks, RemoveBackup, RestoreBackup, ListAlerts, AddAlert, TestAlert,
     RemoveAlert,
 }

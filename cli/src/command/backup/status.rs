@@ -2,7 +2,9 @@
 
 use anyhow::Result;
 use kepler_protocol::api::endpoint::ListBackups;
-use kepler_protocol::api::{BackupInfo, BackupProgress, BackupSnapshot, Backups};
+use kepler_protocol::api::{
+    BackupInfo, BackupOptions, BackupProgress, BackupRetention, BackupSnapshot, Backups,
+};
 use kepler_requests::{Client, Failure};
 use kepler_terminal::output::{Output, count, period, size, word};
 
@@ -33,11 +35,12 @@ pub fn describe(backup: &BackupInfo) -> String {
     let mode = if backup.append_only { ", append-only" } else { "" };
     let mut lines =
         vec![format!("{}: to {} every {}{mode}", backup.name, backup.target, period(backup.every_secs))];
+    lines.extend(options(&backup.options));
     lines.extend(backup.problem.as_ref().map(|problem| format!("it {problem}")));
     lines.extend(backup.last.as_ref().map_or_else(|| vec!["no run has finished yet".to_owned()], last_run));
     if backup.damaged_packs > 0 {
         let packs = count(backup.damaged_packs, "damaged pack");
-        lines.push(format!("{packs}: the next run and prune replace what the cluster still has"));
+        lines.push(format!("{packs}: a run sends again what the cluster still has"));
     }
     for attempt in &backup.attempts {
         let (task, at) = (word(&attempt.task), attempt.ended_at.to_seconds_string());
@@ -50,7 +53,24 @@ pub fn describe(backup: &BackupInfo) -> String {
     );
     lines.extend(backup.queued.iter().map(|task| format!("queued: {}", word(task))));
     lines.extend(backup.waiting_for.map(|node| format!("{node}, which has the disk, is down")));
+    lines.extend(backup.warnings.iter().map(|warning| format!("warning: {warning}")));
     lines.join("\n  ")
+}
+
+/// A line for each option that is set.
+fn options(options: &BackupOptions) -> Vec<String> {
+    let mut lines = Vec::new();
+    if !options.excludes.is_empty() {
+        lines.push(format!("leaves out {}", options.excludes.join(", ")));
+    }
+    if options.keep != BackupRetention::default() {
+        let BackupRetention { daily, weekly, monthly, yearly } = options.keep;
+        lines.push(format!(
+            "keeps {daily} daily, {weekly} weekly, {monthly} monthly and {yearly} yearly snapshots"
+        ));
+    }
+    lines.extend(options.bytes_per_second.map(|limit| format!("limited to {} MB/s", limit as f64 / 1e6)));
+    lines
 }
 
 pub fn activity(running: &BackupProgress) -> String {

@@ -3,10 +3,12 @@
 use std::time::Duration;
 
 use kepler_api::{
-    BackupInfo, BackupSecrets, BackupTask, DAY, Durability, HealthProblem, HealthStatus, NewBackup,
-    ProblemKind,
+    BackupInfo, BackupSecrets, BackupSetup, BackupTask, DAY, Durability, HealthProblem, HealthStatus,
+    NewBackup, ProblemKind,
 };
-use kepler_backup::schedule::{Backup, State};
+use kepler_backup::format::Id;
+use kepler_backup::io;
+use kepler_backup::schedule::{Backup, Restored, State};
 use kepler_backup::target::Target;
 use kepler_base::clock::wall_clock;
 use kepler_records::history::Folder;
@@ -15,16 +17,17 @@ use kepler_types::node_id::NodeId;
 use kepler_types::record::Stored;
 use tracing::info;
 
-use super::Backups;
+use super::{Backups, failed, options};
 use crate::records::Records;
-use crate::{AdminError, ReadError, WriteError, random};
+use crate::{AdminError, ListQuery, ReadError, Select, WriteError, random};
 
 const MAX_BACKUPS: usize = 8;
 const MAX_NAME: usize = 40;
 
 impl Backups {
-    pub(crate) async fn add(&self, new: NewBackup) -> Result<BackupInfo, AdminError> {
-        let NewBackup { name, target, secrets, every_secs, append_only } = new;
+    pub(crate) async fn add(&self, new: BackupSetup) -> Result<BackupInfo, AdminError> {
+        let NewBackup { name, target, secrets, every_secs, append_only } = new.backup;
+        let options = options::checked(new.options, append_only).map_err(AdminError::Invalid)?;
         let (target, every) = (parse_target(&target, &secrets)?, every_secs.map_or(DAY, Duration::from_secs));
         if !(1..=MAX_NAME).contains(&name.len())
             || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
@@ -41,7 +44,10 @@ impl Backups {
         if let Some(node) = target.node().filter(|node| !self.names.voters().contains(node)) {
             return Err(AdminError::Invalid(ReadError::NotAMember(node).to_string()));
         }
-        self.names.requires(level::BACKUPS).await?;
+        // A member of an earlier release would run the backup without its options.
+        self.names
+            .requires(if options.is_default() { level::BACKUPS } else { level::BACKUP_OPTIONS })
+            .await?;
         self.past.sync_with_majority().await?;
         let (others, target) = (self.records.scan::<Backup>().await?.records, target.to_string());
         if let Some(other) = others.iter().find(|other| other.key == name || other.value.target == target) {
@@ -55,20 +61,20 @@ impl Backups {
         }
         let sealed = self.keys.seal(&serde_json::to_vec(&secrets).expect("secrets are text")).await?;
         let id = u64::from_le_bytes(random::bytes()?);
-        let backup = Backup { id, target, sealed, every, append_only, added_at: wall_clock() };
+        let backup = Backup { id, target, sealed, every, append_only, added_at: wall_clock(), options };
         self.records.put(&name, &backup, Durability::Quorum).await?;
         info!(backup = name, target = backup.target, "added a backup");
-        Ok(self.describe(name, backup, State::default()))
+        Ok(self.describe(name, backup, State::default()).await?)
     }
 
     /// The backups as this node knows them, after catching up if it can.
     pub(crate) async fn list(&self) -> Result<Vec<BackupInfo>, ReadError> {
         self.names.catch_up().await?;
-        Ok(local(&self.records)
-            .await?
-            .into_iter()
-            .map(|(name, backup, state)| self.describe(name, backup, state))
-            .collect())
+        let mut all = Vec::new();
+        for (name, backup, state) in local(&self.records).await? {
+            all.push(self.describe(name, backup, state).await?);
+        }
+        Ok(all)
     }
 
     pub(crate) async fn request(&self, name: String, task: BackupTask) -> Result<BackupInfo, AdminError> {
@@ -77,7 +83,25 @@ impl Backups {
             return Err(AdminError::Conflict(format!("the backup {name} is append-only")));
         }
         let state = self.change(&backup, Box::new(move |state| Some(state.request(task)))).await?;
-        Ok(self.describe(name, backup, state))
+        Ok(self.describe(name, backup, state).await?)
+    }
+
+    pub(crate) async fn cancel(&self, name: String) -> Result<BackupInfo, AdminError> {
+        let backup = self.find(&name).await?;
+        let state = self.change(&backup, Box::new(|state| state.cancel(wall_clock()))).await?;
+        Ok(self.describe(name, backup, state).await?)
+    }
+
+    /// Permits this cluster to continue a repository that it has restored.
+    pub(super) async fn note_restored(&self, repository: Id) -> io::Result<()> {
+        if !self.has_restored(repository).await? {
+            self.records.put(&repository, &Restored, Durability::Quorum).await.map_err(failed)?;
+        }
+        Ok(())
+    }
+
+    pub(super) async fn has_restored(&self, repository: Id) -> io::Result<bool> {
+        Ok(self.records.get::<Restored>(&repository).await.map_err(failed)?.is_some())
     }
 
     /// Forgets a backup. Its repository stays as it is.
@@ -119,16 +143,37 @@ impl Backups {
         Ok(())
     }
 
-    async fn find(&self, name: &String) -> Result<Backup, AdminError> {
+    pub(super) async fn find(&self, name: &String) -> Result<Backup, AdminError> {
         let missing = || {
             AdminError::NotFound(format!("there is no backup {name:?}: `kepler backup status` lists them"))
         };
         Ok(self.records.get(name).await?.ok_or_else(missing)?.value)
     }
 
-    fn describe(&self, name: String, backup: Backup, state: State) -> BackupInfo {
+    async fn describe(&self, name: String, backup: Backup, state: State) -> Result<BackupInfo, ReadError> {
         let waiting_for = disk_node(&backup).filter(|node| !self.names.is_reachable(node));
-        state.info(name, backup, waiting_for, wall_clock())
+        let warnings = self.warnings(&backup).await?;
+        let mut info = state.info(name, backup, waiting_for, wall_clock());
+        info.warnings.extend(warnings);
+        Ok(info)
+    }
+
+    /// What is doubtful about a backup's settings.
+    async fn warnings(&self, backup: &Backup) -> Result<Vec<String>, ReadError> {
+        let mut warnings = Vec::new();
+        // A target or secrets that cannot be read make every task fail, which the state shows.
+        if let Ok(target) = backup.target.parse::<Target>()
+            && let Ok(secrets) = self.secrets(backup).await
+        {
+            warnings = target.warnings(secrets.s3.as_ref());
+        }
+        for folder in &backup.options.excludes {
+            let query = ListQuery { prefix: folder.clone(), delimiter: None, after: None, limit: 1 };
+            if self.past.list(query, Select::All).await?.names.is_empty() {
+                warnings.push(format!("the excluded folder {folder} does not exist"));
+            }
+        }
+        Ok(warnings)
     }
 }
 

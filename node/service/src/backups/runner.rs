@@ -7,14 +7,15 @@ use std::time::Duration;
 
 use anyhow::Context as _;
 use futures::FutureExt as _;
-use kepler_api::{BackupProgress, BackupSecrets, BackupTask};
+use kepler_api::{BackupProgress, BackupTask};
+use kepler_backup::io;
 use kepler_backup::repository::Repository;
 use kepler_backup::schedule::{Backup, LEASE, Lease, Outcome, State};
-use kepler_backup::{check, io, prune, run};
+use kepler_backup::task::Task;
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
-use kepler_offsite::{Connection, Options, Progress};
-use kepler_types::record;
+use kepler_offsite::Progress;
+use kepler_types::{level, record};
 use tokio::task::JoinHandle;
 use tokio::time::{Instant, sleep, timeout};
 use tokio_util::sync::CancellationToken;
@@ -57,9 +58,14 @@ impl Backups {
 struct Runner {
     backups: Arc<Backups>,
     /// The running job of each backup.
-    jobs: BTreeMap<String, JoinHandle<Result<(), WriteError>>>,
+    jobs: BTreeMap<String, Running>,
     /// The backups whose last job could not record its outcome, and is therefore repeated.
     unrecorded: BTreeSet<String>,
+}
+
+struct Running {
+    job: Arc<Job>,
+    task: JoinHandle<Result<(), WriteError>>,
 }
 
 impl Worker for Runner {
@@ -89,10 +95,10 @@ impl Worker for Runner {
 
 impl Runner {
     async fn collect_finished(&mut self) -> anyhow::Result<()> {
-        let finished: Vec<_> = self.jobs.extract_if(.., |_, job| job.is_finished()).collect();
+        let finished: Vec<_> = self.jobs.extract_if(.., |_, it| it.task.is_finished()).collect();
         let mut result = Ok(());
-        for (name, job) in finished {
-            match job.await.unwrap_or_else(|panic| Err(WriteError::Store(panic.into()))) {
+        for (name, running) in finished {
+            match running.task.await.unwrap_or_else(|panic| Err(WriteError::Store(panic.into()))) {
                 Err(error) if !is_no_fault_of_task(&error) => {
                     result = Err(error).context(format!("record the outcome of the backup {name}"));
                     self.unrecorded.insert(name);
@@ -112,11 +118,20 @@ impl Runner {
         for (name, backup, state) in local(records).await? {
             let home = record::name_of::<Backup>(&name)?;
             let is_mine = disk_node(&backup).map_or_else(|| names.looks_after(&home), |node| node == me);
-            if !is_mine || self.jobs.contains_key(&name) {
+            if let Some(running) = self.jobs.get(&name) {
+                running.job.stop_if_cancelled(&state);
+                continue;
+            }
+            if !is_mine {
                 continue;
             }
             let due = state.due(&backup, wall_clock(), |holder| holder != me && names.is_reachable(&holder));
             let Some(task) = due else { continue };
+            // After a jump of the clock, a periodic run waits until it is clear which date its snapshot has.
+            let is_periodic = task == BackupTask::Run && state.queued.is_empty() && state.last.is_some();
+            if is_periodic && !self.backups.sweeper.is_clock_steady().await? {
+                continue;
+            }
             let job = Arc::new(Job {
                 backups: self.backups.clone(),
                 name: name.clone(),
@@ -129,7 +144,8 @@ impl Runner {
             });
             match job.claim().await {
                 Ok(true) => {
-                    self.jobs.insert(name, handles.tasks.spawn(job.under_lease().boxed()));
+                    let task = handles.tasks.spawn(job.clone().under_lease().boxed());
+                    self.jobs.insert(name, Running { job, task });
                 }
                 Ok(false) => {}
                 Err(error) => result = Err(error),
@@ -145,6 +161,13 @@ impl Job {
         let revision = self.state.revision;
         let lease = self.lease();
         self.holds_after(Box::new(move |state| state.claim(revision, lease))).await
+    }
+
+    /// Stops the work if a state that is later than its claim lacks its lease.
+    fn stop_if_cancelled(&self, state: &State) {
+        if state.revision > self.state.revision && state.lease.is_none() {
+            self.cancel.cancel();
+        }
     }
 
     async fn under_lease(self: Arc<Self>) -> Result<(), WriteError> {
@@ -178,7 +201,8 @@ impl Job {
             None => info!(backup = self.name, task = ?self.task, "a backup's task has finished"),
         }
         let lease = self.lease();
-        self.holds_after(Box::new(move |state| state.finish(lease, outcome.clone()))).await.map(drop)
+        let backup = self.backup.clone();
+        self.holds_after(Box::new(move |state| state.finish(&backup, lease, outcome.clone()))).await.map(drop)
     }
 
     /// Changes the state unless the backup was removed, and returns whether this job has the lease then.
@@ -224,40 +248,25 @@ impl Job {
     async fn perform(&self, outcome: &mut Outcome) -> io::Result<()> {
         let Self { backups, name, backup, state, .. } = self;
         backups.delete_snapshots(&snapshot_prefix(name, backup)).await.map_err(failed)?;
-        let secrets = backups.keys.unseal(&backup.sealed).await.map_err(failed)?;
-        let BackupSecrets { password, s3 } = serde_json::from_slice(&secrets).map_err(failed)?;
-        let options = Options {
-            backup_dirs: backups.backup_dirs.clone(),
-            credentials: s3,
-            may_create: state.repository.is_none(),
-            throttle: Some(backups.handles.swarm.throttle().clone()),
-            progress: self.progress.clone(),
-            cancel: self.cancel.clone(),
-        };
-        let (io, client) = (
-            Connection::open(&backup.target.parse().map_err(failed)?, options).await?,
-            backups.client(name)?,
-        );
+        let secrets = backups.secrets(backup).await?;
+        let may_create = state.repository.is_none();
+        let io =
+            backups.connect(backup, &secrets, may_create, self.progress.clone(), self.cancel.clone()).await?;
+        let client = backups.client(name)?;
         let repository = match state.repository {
-            None => Repository::open_or_create(&io, client, &password).await?,
-            known => Repository::open(&io, client, &password, known).await?,
+            None => Repository::open_or_create(&io, client, &secrets.password).await?,
+            known => Repository::open(&io, client, &secrets.password, known).await?,
         };
-        outcome.repository = Some(repository.id);
-        match self.task {
-            BackupTask::Open => {}
-            BackupTask::Check => {
-                check::check(&repository, state.last.as_ref().map(|last| &*last.id), &mut outcome.damage)
-                    .await?
-            }
-            BackupTask::Prune => {
-                prune::prune(&repository, state.pruned_at.max(backup.added_at), &mut outcome.damage).await?
-            }
-            BackupTask::Run => {
-                let mut source =
-                    Box::pin(ClusterSource::take(backups, &self.snapshot_label())).await.map_err(failed)?;
-                outcome.snapshot = Some(run::run(&repository, &mut source, &mut outcome.damage).await?);
-            }
+        let mut time = backups.sweeper.agreed_time().await.map_err(failed)?;
+        if self.task == BackupTask::Run {
+            time = backups.sweeper.without_jump(time).await.map_err(failed)?;
         }
-        Ok(())
+        let is_restored = backups.has_restored(repository.id).await?;
+        let has_old_readers = backups.names.requires(level::BACKUP_OPTIONS).await.is_err();
+        let take_source =
+            async || Box::pin(ClusterSource::take(backups, &self.snapshot_label())).await.map_err(failed);
+        Task { kind: self.task, backup, state, time, is_restored, has_old_readers }
+            .perform(&repository, take_source, outcome)
+            .await
     }
 }

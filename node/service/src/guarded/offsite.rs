@@ -14,7 +14,7 @@ impl Guarded {
     }
 
     /// Adds a backup. Its first task opens or creates the repository.
-    pub async fn add_backup(&self, new: api::NewBackup) -> Result<api::BackupInfo, AdminError> {
+    pub async fn add_backup(&self, new: api::BackupSetup) -> Result<api::BackupInfo, AdminError> {
         self.check_operator().await?;
         self.services.backups.add(new).boxed().await
     }
@@ -29,6 +29,12 @@ impl Guarded {
         self.services.backups.request(name, task).boxed().await
     }
 
+    /// Cancels the running and queued tasks of a backup.
+    pub async fn cancel_backup(&self, name: String) -> Result<api::BackupInfo, AdminError> {
+        self.check_operator().await?;
+        self.services.backups.cancel(name).boxed().await
+    }
+
     /// Forgets a backup. Its repository stays.
     pub async fn remove_backup(&self, name: String) -> Result<(), AdminError> {
         self.check_operator().await?;
@@ -38,10 +44,25 @@ impl Guarded {
     /// Writes the files and settings of a backup that this cluster lacks.
     pub async fn restore_backup(
         &self,
-        request: api::BackupRestore,
+        request: api::BackupSnapshotRestore,
     ) -> Result<BackupRestoreStream, AdminError> {
         self.check_operator().await?;
-        self.services.backups.clone().restore(request, self.by.clone())
+        self.services.backups.clone().restore(request, self.by.clone()).boxed().await
+    }
+
+    /// The snapshots in a backup's repository.
+    pub async fn backup_snapshots(
+        &self,
+        source: api::BackupSource,
+    ) -> Result<api::BackupSnapshots, AdminError> {
+        self.check_operator().await?;
+        self.services.backups.clone().snapshots(source).boxed().await
+    }
+
+    /// Checks the form of a backup's target.
+    pub async fn check_backup_target(&self, target: &str) -> Result<(), AdminError> {
+        self.check_operator().await?;
+        self.services.backups.check_target(target)
     }
 
     /// The state of automatic https.

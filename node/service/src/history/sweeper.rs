@@ -6,21 +6,23 @@ use std::time::Duration;
 
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
+use kepler_records::history::calls::agreed_time;
 use kepler_records::history::home;
 use kepler_records::history::schedule::{Schedule, Situation, Space};
 use kepler_records::history::sweep::{Conditions, Pass, Report, sweep_under};
 use kepler_store::DatabaseError;
 use kepler_types::level;
 use kepler_types::quota::Quota;
+use kepler_types::time::UnixMillis;
 use tracing::{debug, info, warn};
 
 use super::clock_watch::ClockWatch;
 use super::counter::{Counter, Recounter};
 use super::object_versions::ObjectVersions;
 use super::{Base, CHECK_EVERY, History, OVERDUE_AFTER};
-use crate::WriteError;
 use crate::chores::step_after;
 use crate::multipart::Multipart;
+use crate::{ReadError, WriteError};
 
 /// The background work of history. The first reachable home replica of one fixed name sweeps for the whole cluster, so the
 /// next one takes over as soon as gossip misses it.
@@ -63,6 +65,18 @@ impl Sweeper {
     pub(crate) async fn is_clock_steady(&self) -> Result<bool, DatabaseError> {
         let (_, is_ahead) = self.clock.read().await?;
         Ok(!is_ahead)
+    }
+
+    /// The time by the clocks of a majority.
+    pub(crate) async fn agreed_time(&self) -> Result<UnixMillis, ReadError> {
+        let clocks = self.base.members.clocks(self.base.names.voters()).await;
+        agreed_time(&clocks).ok_or_else(|| self.base.names.no_quorum())
+    }
+
+    /// `time`, or the earlier time that this node believes after its clock has jumped ahead.
+    pub(crate) async fn without_jump(&self, time: UnixMillis) -> Result<UnixMillis, DatabaseError> {
+        let (believed, is_ahead) = self.clock.read().await?;
+        Ok(if is_ahead { time.min(believed.time) } else { time })
     }
 
     async fn sweep_if_due(

@@ -128,8 +128,12 @@ does DELETE /v1/invitations
 does GET /v1/backups
 does POST /v1/backups {"name": "a", "target": "node-a:/a", "secrets": {"password": "a"}}
 does POST /v1/backups/a {"task": "run"}
+does POST /v1/backup-cancel/a
 does DELETE /v1/backups/a
 does POST /v1/backup-restore {"target": "node-a:/a", "secrets": {"password": "a"}}
+does POST /v1/backup-target {"target": "node-a:/a"}
+does POST /v1/backup-snapshots {"backup": "a"}
+does POST /v1/backup-snapshots/restore {"from": {"backup": "a"}}
 does GET /v1/alerts
 does POST /v1/alerts {"url": "http://127.0.0.1:9/"}
 does POST /v1/alerts/a

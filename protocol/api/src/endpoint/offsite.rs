@@ -13,7 +13,7 @@ endpoint! {
 endpoint! {
     /// Adds an off-site backup.
     pub struct AddBackup;
-    Post "/v1/backups": Json<api::NewBackup> => Json<api::BackupInfo>,
+    Post "/v1/backups": Json<api::BackupSetup> => Json<api::BackupInfo>,
     max_json_bytes: 16 << 10,
     example: r#"{"name": "usb", "target": "nas:/mnt/usb", "secrets": {"password": "..."}}"#,
     success: "The new backup.",
@@ -30,6 +30,19 @@ endpoint! {
     max_json_bytes: 16 << 10,
     example: r#"{"task": "run"}"#,
     success: "The backup, with the task queued.",
+}
+
+endpoint! {
+    /// Cancels the running and queued tasks of a backup.
+    ///
+    /// A cancelled run goes on after one period, or when it is queued again.
+    #[derive(Default)]
+    pub struct CancelBackupTasks {
+        /// The backup's name.
+        pub name: String,
+    }
+    Post "/v1/backup-cancel/{name}": Nothing => Json<api::BackupInfo>,
+    success: "The backup, without tasks.",
 }
 
 endpoint! {
@@ -53,6 +66,36 @@ endpoint! {
     max_json_bytes: 16 << 10,
     example: r#"{"target": "nas:/mnt/usb", "secrets": {"password": "..."}}"#,
     success: "Progress and failures, one on each line, and then the result.",
+}
+
+endpoint! {
+    /// Checks the form of a backup's target, without connecting to it.
+    pub struct CheckBackupTarget;
+    Post "/v1/backup-target": Json<api::BackupTarget> => Nothing,
+    status: 204,
+    max_json_bytes: 16 << 10,
+    example: r#"{"target": "nas:/mnt/usb"}"#,
+    success: "It names a bucket, or a path on a member.",
+}
+
+endpoint! {
+    /// Lists the snapshots in a backup's repository.
+    ///
+    /// If the repository cannot be read, the response is 424.
+    pub struct ListBackupSnapshots;
+    Post "/v1/backup-snapshots": Json<api::BackupSource> => Json<api::BackupSnapshots>,
+    max_json_bytes: 16 << 10,
+    example: r#"{"backup": "usb"}"#,
+    success: "The snapshots, the newest first.",
+}
+
+endpoint! {
+    /// Restores a snapshot of a backup, or one file or folder of it.
+    pub struct RestoreBackupSnapshot;
+    Post "/v1/backup-snapshots/restore": Json<api::BackupSnapshotRestore> => Lines<api::BackupRestoreEvent>,
+    max_json_bytes: 16 << 10,
+    example: r#"{"from": {"backup": "usb"}, "path": "photos", "dry_run": true}"#,
+    success: "The plan, progress and failures, one on each line, and then the result.",
 }
 
 endpoint! {

@@ -1,0 +1,51 @@
+#!/usr/bin/env bash
+# The options of a backup, a cancelled run, the repair of an append-only backup, and a second cluster at the same target.
+. "$(dirname "$0")/lib.sh"
+demand restic restic-current
+export RESTIC_REPOSITORY=$work/usb/repo
+cluster 1
+add() { kepler backup add usb "n1:$RESTIC_REPOSITORY" --password-file password "$@"; }
+store_home
+head -c 6000000 /dev/urandom | kepler put -q - large
+for name in cache/file cachet; do kepler put -q password $name; done
+
+refuses 'cannot exclude the whole store' add --exclude /
+refuses '10 Mbit/s is 1.25' add --bandwidth 10Mbit
+add --bandwidth 0.1 --keep-yearly 3 --exclude cahce >said 2>&1
+grep 'the excluded folder cahce/ does not exist' said
+backup_has '.options.keep == {daily: 7, weekly: 4, monthly: 12, yearly: 3}'
+eventually backup_has '.running.task == "run" and .running.bytes > 50000'
+kepler backup cancel usb
+eventually rmdir usb/repo/locks
+backup_has '.running == null and .last == null and .attempts[-1].error == "it was cancelled"'
+grep 'no task to cancel' <(kepler backup cancel usb)
+ok 'a slow run is cancelled, and releases its lock'
+
+kepler backup remove usb
+kepler rm large
+add --exclude /cache --append-only
+kepler backup run usb --wait
+[ "$(restic --no-cache ls latest | grep ^/files/cache)" = /files/cachet ]
+rm usb/repo/index/*
+kepler backup run usb --wait --json | jq --exit-status '.last.read_bytes == 0'
+restic_agrees
+ok 'a folder is left out, and packs without an index are not sent again'
+
+printf rot | dd of="$(find usb/repo/data -type f -size +4M)" bs=1 seek=100000 conv=notrunc status=none
+refuses 'corrupt or missing' kepler backup check usb
+health_says 'the backup usb has damaged packs'
+kepler backup run usb --wait >said
+grep -oE 'restic repair [a-z0-9 ]+' said | sed 's/^restic/restic-current --no-cache --quiet/' | bash -e
+restic-current --no-cache --quiet prune --max-unused 0
+kepler backup check usb
+restic_agrees
+ok 'the repair that status names makes a prune by restic safe'
+
+crash 1
+cluster 1
+kepler put -q password hello.txt
+refuses 'the backup of another cluster' add
+backup_has '. == null'
+add --take-over
+eventually backup_has '.last.files == 1'
+ok 'another cluster continues the repository only when it is told to'
