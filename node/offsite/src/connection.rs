@@ -6,8 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use anyhow::Context as _;
 use async_trait::async_trait;
 use bytes::Bytes;
+use futures::TryFutureExt as _;
 use futures::future::LocalBoxFuture;
 use kepler_api::S3Credentials;
 use kepler_backup::io::{Error, Folder, Io, Listed, Result};
@@ -19,8 +21,8 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
 use crate::disk::Disk;
-use crate::s3::S3;
-use crate::storage::{Meter, Progress, Storage};
+use crate::s3::{Address, S3};
+use crate::storage::{Archived, Meter, Progress, Storage};
 
 /// How a target is used.
 pub struct Options {
@@ -57,8 +59,11 @@ impl Connection {
             Target::Disk { path, .. } => {
                 Arc::new(Disk::open(path.into(), backup_dirs, may_create, meter).await.map_err(failed)?)
             }
-            Target::S3 { endpoint, bucket, prefix } => {
-                Arc::new(S3::new(endpoint, bucket, prefix, credentials, may_create, meter).map_err(failed)?)
+            Target::S3 { endpoint, bucket, prefix, is_virtual_host } => {
+                let credentials = credentials.context("an S3 target needs credentials").map_err(failed)?;
+                let region = credentials.region.as_deref();
+                let address = Address::new(endpoint, bucket, region, *is_virtual_host).map_err(failed)?;
+                Arc::new(S3::new(address, prefix, credentials, may_create, meter).map_err(failed)?)
             }
         };
         Ok(Self { storage, progress, cancel })
@@ -72,7 +77,14 @@ impl Io for Connection {
     }
 
     async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Option<Bytes>> {
-        unless(&self.cancel, self.storage.get(path, range)).await
+        let storage = self.storage.clone();
+        let owned_path = path.to_owned();
+        // In a task, so that the download goes on while the procedure's thread decrypts another.
+        let task = AbortOnDropHandle::new(tokio::spawn(async move { storage.get(&owned_path, range).await }));
+        match unless(&self.cancel, task.err_into()).await? {
+            Err(error) if error.is::<Archived>() => Err(Error::Archived(format!("{path} is {error}"))),
+            read => read.map_err(failed),
+        }
     }
 
     fn put(&self, path: String, bytes: Bytes) -> LocalBoxFuture<'static, Result<()>> {

@@ -1,5 +1,6 @@
 //! What a disk and a bucket have in common.
 
+use std::fmt;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
@@ -22,6 +23,16 @@ pub trait Storage: Send + Sync {
     async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Option<Bytes>>;
     async fn put(&self, path: &str, bytes: Bytes) -> Result<()>;
     async fn delete(&self, path: &str) -> Result<()>;
+}
+
+/// The error of a read from cold storage.
+#[derive(Debug)]
+pub struct Archived;
+
+impl fmt::Display for Archived {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("archived in cold storage: have the provider restore it, and try again")
+    }
 }
 
 /// How far a procedure has come.

@@ -3,10 +3,20 @@
 use std::fmt;
 use std::str::FromStr;
 
+use kepler_api::S3Credentials;
 use kepler_types::node_id::NodeId;
 use url::Url;
 
 const MAX_TEXT: usize = 1_024;
+
+/// Takes the place of `s3` to ask for virtual-host addressing.
+const S3_VHOST: &str = "s3+vhost";
+
+const TEMPORARY_CREDENTIALS: &str = "the credentials are temporary (AWS_SESSION_TOKEN is set), and runs fail once they \
+    expire: remove the backup, and add it again with a permanent key";
+
+const HIDDEN_VERSIONS: &str = "Backblaze B2 keeps deleted files as hidden versions, and bills them: a prune frees space only \
+    if the bucket has a lifecycle rule such as \"Keep only the last version\"";
 
 /// The place of a repository.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -19,6 +29,8 @@ pub enum Target {
         bucket: String,
         /// Empty, or with a slash at its end.
         prefix: String,
+        /// Whether the admin has asked for requests to `BUCKET.HOST`, by writing `s3+vhost:`.
+        is_virtual_host: bool,
     },
     /// `NODE:/PATH`
     Disk {
@@ -38,6 +50,19 @@ impl Target {
     /// The only member that can reach it, if it is a disk.
     pub const fn node(&self) -> Option<NodeId> {
         if let Self::Disk { node, .. } = self { Some(*node) } else { None }
+    }
+
+    /// What works today, but is likely to fail or to cost money later.
+    pub fn warnings(&self, credentials: Option<&S3Credentials>) -> Vec<String> {
+        let Self::S3 { endpoint, .. } = self else { return Vec::new() };
+        let mut warnings = Vec::new();
+        if credentials.and_then(|it| it.token.as_ref()).is_some_and(|token| !token.is_empty()) {
+            warnings.push(TEMPORARY_CREDENTIALS.to_owned());
+        }
+        if endpoint.domain().is_some_and(|host| host.ends_with(".backblazeb2.com")) {
+            warnings.push(HIDDEN_VERSIONS.to_owned());
+        }
+        warnings
     }
 }
 
@@ -63,13 +88,14 @@ impl FromStr for Target {
                 node: kind.parse().map_err(|_| FORM)?,
                 path: format!("/{}", segments.join("/")),
             }),
-            ("s3", ..) if rest.contains(['@', '?', '#']) => Err(InvalidTarget(
+            ("s3" | S3_VHOST, ..) if rest.contains(['@', '?', '#']) => Err(InvalidTarget(
                 "it has @, ? or #: give the credentials in AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY",
             )),
-            ("s3", "http" | "https", [host, bucket, prefix @ ..]) => Ok(Self::S3 {
+            ("s3" | S3_VHOST, "http" | "https", [host, bucket, prefix @ ..]) => Ok(Self::S3 {
                 endpoint: Url::parse(&format!("{scheme}://{host}")).map_err(|_| FORM)?,
                 bucket: (*bucket).to_owned(),
                 prefix: prefix.iter().flat_map(|segment| [segment, "/"]).collect(),
+                is_virtual_host: kind == S3_VHOST,
             }),
             _ => Err(FORM),
         }
@@ -79,8 +105,9 @@ impl FromStr for Target {
 impl fmt::Display for Target {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         match self {
-            Self::S3 { endpoint, bucket, prefix } => {
-                f.write_str(format!("s3:{endpoint}{bucket}/{prefix}").trim_end_matches('/'))
+            Self::S3 { endpoint, bucket, prefix, is_virtual_host } => {
+                let kind = if *is_virtual_host { S3_VHOST } else { "s3" };
+                f.write_str(format!("{kind}:{endpoint}{bucket}/{prefix}").trim_end_matches('/'))
             }
             Self::Disk { node, path } => write!(f, "{node}:{path}"),
         }
@@ -92,10 +119,26 @@ mod tests {
     use super::*;
 
     #[test]
+    fn temporary_credentials_and_hidden_versions_are_warned_of() {
+        let warnings = |target: &str, token: Option<&str>| {
+            let token = token.map(str::to_owned);
+            let credentials = S3Credentials { key_id: "a".into(), secret: "b".into(), token, region: None };
+            target.parse::<Target>().unwrap().warnings(Some(&credentials))
+        };
+        assert_eq!(
+            warnings("s3:s3.us-west-004.backblazeb2.com/b", Some("t")),
+            [TEMPORARY_CREDENTIALS, HIDDEN_VERSIONS]
+        );
+        assert!(warnings("s3:host.test/b", None).is_empty());
+        assert!(warnings("nas:/mnt", Some("t")).is_empty());
+    }
+
+    #[test]
     fn a_target_has_one_spelling_and_holds_no_secret() {
         for (typed, clean) in [
             (" s3:HOST.test/b/\n", "s3:https://host.test/b"),
             ("s3:http://[::1]:9000//b/my home/", "s3:http://[::1]:9000/b/my home"),
+            ("s3+vhost:host.test/b/home", "s3+vhost:https://host.test/b/home"),
             ("nas:/mnt//usb/", "nas:/mnt/usb"),
         ] {
             assert_eq!(typed.parse::<Target>().unwrap().to_string(), clean);

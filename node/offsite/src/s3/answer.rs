@@ -16,6 +16,8 @@ const SIGNS_OF_FULL: [&str; 5] = ["quota", "cap exceeded", "is full", "no space"
 #[derive(Clone)]
 pub struct Answer {
     pub status: StatusCode,
+    /// The header `x-amz-bucket-region`.
+    pub region: Option<String>,
     pub body: Bytes,
 }
 
@@ -30,6 +32,27 @@ impl Answer {
     /// Whether the request should be repeated.
     pub fn is_passing(&self) -> bool {
         matches!(self.status.as_u16(), 408 | 429 | 500 | 502..=504) || self.code() == "RequestTimeout"
+    }
+
+    /// The region that the server names in a refusal that a wrong region can cause.
+    pub fn wanted_region(&self) -> Option<String> {
+        if !matches!(self.status.as_u16(), 301 | 307 | 400) && self.code() != "SignatureDoesNotMatch" {
+            return None;
+        }
+        let in_message = || Some(self.message().split_once("expecting '")?.1.split_once('\'')?.0.to_owned());
+        let is_valid = |region: &String| {
+            (1..64).contains(&region.len())
+                && region.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
+        };
+        [self.region.clone(), self.element("Region"), in_message()].into_iter().flatten().find(is_valid)
+    }
+
+    /// Whether the server refuses a bucket's name in the path.
+    pub fn wants_virtual_host(&self) -> bool {
+        let message = self.element("Message").unwrap_or_default().to_lowercase().replace('-', " ");
+        let code = self.code();
+        message.contains("virtual host")
+            || ["SecondLevelDomain", "PathStyle", "VirtualHost"].iter().any(|sign| code.starts_with(sign))
     }
 
     pub fn into_body(self, credentials: &Credentials) -> Result<Bytes> {
@@ -74,9 +97,13 @@ impl Answer {
         Some(match (self.status.as_u16(), &*code) {
             (429, _) | (_, "SlowDown") => "the server keeps failing or throttling",
             (status, _) if status == 507 || is_full => "the target is full or over its quota",
+            _ if self.wants_virtual_host() => {
+                "give the server's host name, and begin the target with s3+vhost:"
+            }
+            (_, "ExpiredToken") => "the temporary credentials have expired, so use a permanent key",
             (300..=399, _) => "redirects are not followed, so give the address of the bucket's region",
             (_, "RequestTimeTooSkewed") => "check the node's clock",
-            (_, "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "ExpiredToken" | "InvalidToken") => {
+            (_, "InvalidAccessKeyId" | "SignatureDoesNotMatch" | "InvalidToken") => {
                 "check AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and any AWS_SESSION_TOKEN"
             }
             (401, _) | (403, "" | "AccessDenied") => {
@@ -111,7 +138,11 @@ mod tests {
     use super::*;
 
     fn error(status: u16, body: &str) -> String {
-        let answer = Answer { status: StatusCode::from_u16(status).unwrap(), body: body.to_owned().into() };
+        let answer = Answer {
+            status: StatusCode::from_u16(status).unwrap(),
+            region: None,
+            body: body.to_owned().into(),
+        };
         let credentials = Credentials::new_with_token("the-id-of-the-key", "the secret", "the-token");
         answer.into_body(&credentials).unwrap_err().to_string()
     }
