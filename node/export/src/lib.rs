@@ -8,6 +8,8 @@
 //! | `chunks` | finds a chunk or decodes it from shards, and verifies it |
 //! | `content` | walks a file's manifest and writes its bytes |
 //! | `tree` | creates files, folders and links below the target, and nowhere else |
+//! | `earlier` | recognizes the target of an earlier export, and the files that it wrote |
+//! | `selection` | the folders that `--folder` names |
 //! | `run` | takes each name through these steps |
 //! | `report` | the progress bar, and the output as text or JSON |
 //!
@@ -18,10 +20,12 @@
 
 mod chunks;
 mod content;
+mod earlier;
 mod index;
 mod merge;
 mod report;
 mod run;
+mod selection;
 mod sources;
 mod tree;
 
@@ -32,6 +36,7 @@ use std::process::ExitCode;
 use clap::Parser;
 
 use self::report::Report;
+use self::selection::Selection;
 
 /// Copy all files out of the disks of stopped nodes.
 ///
@@ -39,6 +44,8 @@ use self::report::Report;
 /// changed. Files get their names, times and modes, and are verified against their CIDs. History is not exported.
 ///
 /// A file with missing parts is saved as NAME.incomplete, with zeros in their place, and the exit code is 1.
+///
+/// To resume an export, repeat it. The files that are already there are verified and kept.
 #[derive(Parser, Debug)]
 #[command(name = "export", bin_name = "kepler-node export", max_term_width = 100)]
 #[command(after_help = "Example:
@@ -47,9 +54,12 @@ struct Arguments {
     /// Data directories, folders of CHUNK_DIRS, or copies of kepler.db.
     #[arg(value_name = "DIR", required = true)]
     sources: Vec<PathBuf>,
-    /// The folder for the files. It must be new or empty.
+    /// The folder for the files. It must be new, empty, or that of an earlier export.
     #[arg(long, value_name = "OUT")]
     to: PathBuf,
+    /// Export only this folder of the store, as OUT/FOLDER. May be repeated.
+    #[arg(long, value_name = "FOLDER", conflicts_with = "unnamed")]
+    folder: Vec<String>,
     /// Also save the chunks that no exported file uses, as kepler-unnamed/CID. A file of 64 KiB to 4 MiB is one such
     /// chunk, so this finds it without any database.
     #[arg(long)]
@@ -63,12 +73,14 @@ struct Arguments {
 pub fn main(arguments: impl Iterator<Item = OsString>) -> ExitCode {
     let arguments = Arguments::parse_from(arguments);
     let mut report = Report::new(arguments.json);
-    let is_complete = match run::export(&arguments.sources, &arguments.to, arguments.unnamed, &mut report) {
-        Ok(()) => report.finish(),
-        Err(error) => {
-            report.fail(&error);
-            false
-        }
-    };
+    let selection = Selection::new(&arguments.folder);
+    let is_complete =
+        match run::export(&arguments.sources, &arguments.to, selection, arguments.unnamed, &mut report) {
+            Ok(()) => report.finish(),
+            Err(error) => {
+                report.fail(&error);
+                false
+            }
+        };
     if is_complete { ExitCode::SUCCESS } else { ExitCode::FAILURE }
 }

@@ -46,6 +46,8 @@ pub struct Total {
     complete: bool,
     files: u64,
     bytes: u64,
+    /// Those of the files that an earlier export has written.
+    pub already_there: u64,
     incomplete: u64,
     failed: u64,
     /// Chunks that were saved without a name.
@@ -170,6 +172,7 @@ fn describe(line: &Line) -> Option<String> {
 fn summary(total: &Total) -> String {
     let mut text = format!("exported {} ({})", count(total.files, "file"), ByteSize(total.bytes));
     for (number, noun, what) in [
+        (total.already_there, "file", "already there, and verified"),
         (
             total.incomplete,
             "file",

@@ -3,7 +3,7 @@
 use std::io::{self, ErrorKind, Write as _};
 use std::path::{Path, PathBuf};
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use kepler_store::offline::Remains;
 use kepler_types::file_meta::FileMeta;
 use kepler_types::holes::Holes;
@@ -13,17 +13,24 @@ use crate::chunks::Chunks;
 use crate::index::Index;
 use crate::merge::Merge;
 use crate::report::{Line, Report};
+use crate::selection::Selection;
 use crate::tree::{Metadata, Tree, labelled};
 use crate::{content, sources};
 
 /// The folder for chunks without a name.
 const UNNAMED: &str = "kepler-unnamed";
 
-/// Exports all files. A file that fails is reported; an error means that the export could not go on.
-pub fn export(paths: &[PathBuf], to: &Path, unnamed: bool, report: &mut Report) -> Result<()> {
+/// Exports the selected files. A file that fails is reported; an error means that the export could not go on.
+pub fn export(
+    paths: &[PathBuf],
+    to: &Path,
+    mut selection: Selection,
+    unnamed: bool,
+    report: &mut Report,
+) -> Result<()> {
     let sources = sources::open(paths)?;
     let mut tree = Tree::create(to, sources.iter().map(Remains::path))?;
-    let mut index = Index::create(&tree.scratch().join("index.db")).context("create the index")?;
+    let mut index = Index::create(&tree.index_path()).context("create the index")?;
     let (databases, merge) = sources::index_names(&sources, &index, report)?;
     ensure!(
         unnamed || !databases.is_empty(),
@@ -31,19 +38,33 @@ pub fn export(paths: &[PathBuf], to: &Path, unnamed: bool, report: &mut Report) 
          database-copies/, or save the chunks without names with --unnamed"
     );
     report.total.names_may_be_missing |= databases.is_empty();
-    sources::index_chunks(&sources, &mut index, report)?;
     let mut bytes = 0_u64;
     index.visit_names(|candidates| {
-        let contents = merge.current(candidates).into_iter().filter_map(|version| version.content);
-        bytes = contents.fold(bytes, |sum, content| sum.saturating_add(content.size));
+        for Version { name, content, .. } in merge.current(candidates) {
+            if let Some(content) = content
+                && selection.contains(&name)
+            {
+                selection.note(&name);
+                bytes = bytes.saturating_add(content.size);
+            }
+        }
         Ok(())
     })?;
+    if let Some(folder) = selection.missing() {
+        bail!("the databases list no folder {folder}: give its path in the store, such as photos/2024");
+    }
+    sources::index_chunks(&sources, &mut index, report)?;
     report.begin_writing(bytes);
     let chunks = Chunks { index: &index, databases: &databases };
     let mut writer = Writer { tree: &mut tree, chunks, merge: &merge, report, folders: Vec::new() };
-    index.visit_names(|candidates| writer.write_name(&merge.current(candidates)))?;
+    index.visit_names(|mut candidates| {
+        candidates.retain(|candidate| selection.contains(&candidate.version.name));
+        writer.write_name(&merge.current(candidates))
+    })?;
     writer.leave_folders("")?;
-    writer.write_unused(unnamed)?;
+    if selection.is_everything() {
+        writer.write_unused(unnamed)?;
+    }
     drop(index);
     tree.finish().with_context(|| format!("write {}", to.display()))
 }
@@ -95,6 +116,16 @@ impl Writer<'_> {
         let holes = if let Some(target) = FileMeta::of_version(version).link() {
             self.tree.begin_link(target, metadata).context("create the link")?;
             Holes::default()
+        } else if let Some(path) = self.find_exported(&path, content) {
+            self.report.advance(content.size);
+            self.report.total.already_there += 1;
+            self.report.line(&Line::File {
+                name: name.to_owned(),
+                path,
+                size: content.size,
+                cid: content.root,
+            });
+            return Ok(());
         } else {
             let file = self.tree.begin_file().context("create the file")?;
             let holes = content::write(content, &file, &self.chunks, self.report)?;
@@ -110,6 +141,16 @@ impl Writer<'_> {
         };
         self.report.line(&line);
         Ok(())
+    }
+
+    /// Where an earlier export has saved this content. A file that cannot be compared is exported again.
+    fn find_exported(&mut self, path: &str, content: &Content) -> Option<String> {
+        self.tree.find(path, |file| {
+            content::is_in(content, file, &self.chunks, self.report).unwrap_or_else(|error| {
+                self.report.warn(&error.context(format!("verify the exported {path}")));
+                false
+            })
+        })
     }
 
     /// Finishes the folders that `next` is not in. Names are sorted, so no later one is in them either.
@@ -143,7 +184,10 @@ impl Writer<'_> {
         let Err(error) = result else { return Ok(()) };
         let is_full =
             |cause: &io::Error| matches!(cause.kind(), ErrorKind::StorageFull | ErrorKind::QuotaExceeded);
-        if error.downcast_ref().is_some_and(is_full) || error.is::<rusqlite::Error>() {
+        if error.downcast_ref().is_some_and(is_full) {
+            bail!("export {name}: {error:#}; make room, and repeat the command to resume");
+        }
+        if error.is::<rusqlite::Error>() {
             return Err(error.context(format!("export {name}")));
         }
         self.report.line(&Line::Failed { name: name.to_owned(), error: format!("{error:#}") });

@@ -14,8 +14,10 @@ use anyhow::{Context as _, Result, bail, ensure};
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::file_meta::{self, FileMeta, Time};
 use kepler_types::version::Version;
-use rustix::fs::{AtFlags, Mode, OFlags, Timespec, Timestamps, UTIME_OMIT};
+use rustix::fs::{AtFlags, FlockOperation, Mode, OFlags, Timespec, Timestamps, UTIME_OMIT};
 use rustix::io::Errno;
+
+use crate::earlier;
 
 /// How many spellings of one name are tried.
 const SPELLINGS: usize = 1_000;
@@ -25,6 +27,9 @@ const KEPT: usize = 150;
 
 /// What is being written, in the scratch folder.
 const PARTIAL: &str = "partial";
+
+/// The index, in the scratch folder.
+const INDEX: &str = "index.db";
 
 const FOLDER: OFlags = OFlags::DIRECTORY.union(OFlags::NOFOLLOW).union(OFlags::CLOEXEC);
 
@@ -63,14 +68,17 @@ impl Metadata {
 /// The target folder.
 pub struct Tree {
     root: OwnedFd,
-    /// Has the index and the file that is being written. Removed when the tree is dropped.
+    /// Has the index and the file that is being written. An unfinished export leaves it behind, empty.
     scratch: (PathBuf, OwnedFd),
     /// The folder that was entered last: its name in the store, its path below the target, and the folder.
     last: Option<(String, String, OwnedFd)>,
+    /// Whether an earlier export has written here.
+    is_resumed: bool,
 }
 
 impl Tree {
-    /// Creates the target, for this user alone, or takes an empty one. It must not lie in one of the `sources`.
+    /// Creates the target, for this user alone, or takes an empty one or that of an earlier export.
+    /// It must not lie in one of the `sources`.
     pub fn create<'a>(path: &Path, mut sources: impl Iterator<Item = &'a Path>) -> Result<Self> {
         let path = resolve(path).with_context(|| format!("open {}", path.display()))?;
         let shown = path.display();
@@ -82,19 +90,57 @@ impl Tree {
             .mode(0o700)
             .create(&path)
             .with_context(|| format!("create {shown}"))?;
-        for entry in fs::read_dir(&path).with_context(|| format!("list {shown}"))? {
-            ensure!(entry?.file_name() == "lost+found", "{shown} is not empty: choose a new or empty folder");
-        }
-        // Random, so that no stored name leads into it.
-        let scratch = path.join(format!(".kepler-export-{:016x}", fastrand::u64(..)));
-        DirBuilder::new().mode(0o700).create(&scratch).with_context(|| format!("write to {shown}"))?;
         let open = |path: &Path| rustix::fs::open(path, FOLDER, Mode::empty());
-        Ok(Self { root: open(&path)?, scratch: (scratch.clone(), open(&scratch)?), last: None })
+        let root = open(&path).with_context(|| format!("open {shown}"))?;
+        // Some network file systems cannot lock a folder, which is no reason to refuse them.
+        let locked = rustix::fs::flock(&root, FlockOperation::NonBlockingLockExclusive);
+        ensure!(locked != Err(Errno::WOULDBLOCK), "another export is writing to {shown}");
+        let leftovers = earlier::scratch_folders(&path).with_context(|| format!("list {shown}"))?;
+        let is_resumed = !leftovers.is_empty() || earlier::is_marked(&root);
+        if !is_resumed {
+            for entry in fs::read_dir(&path).with_context(|| format!("list {shown}"))? {
+                ensure!(
+                    entry?.file_name() == "lost+found",
+                    "{shown} is not empty: choose a new or empty folder"
+                );
+            }
+        }
+        earlier::mark(&root);
+        // They are emptied first, since the disk may be full, and removed last, since they mark the target.
+        leftovers.iter().for_each(|folder| empty_scratch(folder));
+        // Random, so that no stored name leads into it.
+        let scratch = path.join(format!("{}{:016x}", earlier::SCRATCH, fastrand::u64(..)));
+        DirBuilder::new().mode(0o700).create(&scratch).with_context(|| format!("write to {shown}"))?;
+        for folder in leftovers {
+            let _ = fs::remove_dir(folder);
+        }
+        Ok(Self { root, scratch: (scratch.clone(), open(&scratch)?), last: None, is_resumed })
     }
 
-    /// A folder for temporary files.
-    pub fn scratch(&self) -> &Path {
+    /// Where the temporary index belongs.
+    pub fn index_path(&self) -> PathBuf {
+        self.scratch().join(INDEX)
+    }
+
+    fn scratch(&self) -> &Path {
         &self.scratch.0
+    }
+
+    /// The path at which an earlier export has saved `name`, if `is_right` accepts the file there.
+    pub fn find(&mut self, name: &str, mut is_right: impl FnMut(&File) -> bool) -> Option<String> {
+        if !self.is_resumed {
+            return None;
+        }
+        let (parent, base) = split_parent(name);
+        let (path, folder) = self.enter(parent).ok()?;
+        let found = spell(base, "file", |base| {
+            rustix::fs::statat(&folder, base, AtFlags::SYMLINK_NOFOLLOW)?;
+            match earlier::open_file(&folder, base) {
+                Some(file) if is_right(&file) => Ok(()),
+                _ => Err(Errno::EXIST),
+            }
+        });
+        found.ok().map(|(base, ())| path + &base)
     }
 
     /// An empty file for [`Self::publish`].
@@ -121,11 +167,17 @@ impl Tree {
 
     /// Gives the file or link that was begun last its name. Returns its path below the target.
     pub fn publish(&mut self, name: &str) -> io::Result<String> {
-        let (parent, base) = name.split_at(name.rfind('/').map_or(0, |slash| slash + 1));
+        let (parent, base) = split_parent(name);
         let (path, folder) = self.enter(parent)?;
         let (base, ()) = spell(base, "file", |base| {
             // No other process writes here, and not every file system has RENAME_NOREPLACE.
             match rustix::fs::statat(&folder, base, AtFlags::SYMLINK_NOFOLLOW) {
+                Ok(_)
+                    if self.is_resumed
+                        && earlier::are_equal([(&folder, base), (&self.scratch.1, PARTIAL)]) =>
+                {
+                    Ok(())
+                }
                 Ok(_) => Err(Errno::EXIST),
                 Err(Errno::NOENT) => rustix::fs::renameat(&self.scratch.1, PARTIAL, &folder, base),
                 Err(errno) => Err(errno),
@@ -154,17 +206,33 @@ impl Tree {
         Ok((path, folder))
     }
 
-    /// Removes the scratch folder, and makes all files and folders durable.
+    /// Makes all files and folders durable, and removes the scratch folder.
     pub fn finish(self) -> io::Result<()> {
-        fs::remove_dir_all(self.scratch())?;
-        Ok(rustix::fs::syncfs(&self.root)?)
+        empty_scratch(self.scratch());
+        // This can take minutes, during which the export must still count as unfinished.
+        rustix::fs::syncfs(&self.root)?;
+        fs::remove_dir_all(self.scratch())
     }
 }
 
 impl Drop for Tree {
     fn drop(&mut self) {
-        let _ = fs::remove_dir_all(self.scratch());
+        empty_scratch(self.scratch());
+        if !self.is_resumed && self.last.is_none() {
+            let _ = fs::remove_dir(self.scratch());
+        }
     }
+}
+
+/// Removes only what an export puts into a scratch folder.
+fn empty_scratch(folder: &Path) {
+    for name in [INDEX, PARTIAL] {
+        let _ = fs::remove_file(folder.join(name));
+    }
+}
+
+fn split_parent(name: &str) -> (&str, &str) {
+    name.split_at(name.rfind('/').map_or(0, |slash| slash + 1))
 }
 
 /// An absolute path without links, of which the end need not exist.
