@@ -123,7 +123,9 @@ pub fn write_error(error: WriteError) -> S3Error {
 
 fn refusal(refused: &Refused) -> S3Error {
     let code = match refused {
-        Refused::Locked { .. } | Refused::InSnapshot { .. } => S3ErrorCode::AccessDenied,
+        Refused::Locked { .. } | Refused::InSnapshot { .. } | Refused::InBackup(_) => {
+            S3ErrorCode::AccessDenied
+        }
         Refused::Removed(_) => S3ErrorCode::NoSuchVersion,
         Refused::NoObjectLock(_) => S3ErrorCode::InvalidRequest,
         Refused::RetentionTooLong(_) => S3ErrorCode::InvalidArgument,

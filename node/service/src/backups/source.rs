@@ -1,5 +1,6 @@
 //! What a run reads: a snapshot of the whole store, and then the past versions that object lock protects.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use anyhow::Context as _;
@@ -13,14 +14,17 @@ use kepler_base::clock::wall_clock;
 use kepler_catalog::history::{PastVersion, Position};
 use kepler_catalog::seen::Seen;
 use kepler_records::history::Folder;
-use kepler_records::history::bucket::Bucket;
+use kepler_records::history::bucket::{Bucket, bucket_of};
+use kepler_records::history::lifecycle::TAGS_ATTRIBUTE;
 use kepler_records::history::object_lock::{VersionKey, VersionState, is_locked};
 use kepler_records::history::object_version::{Label, identity, initial_protection};
 use kepler_records::history::snapshot::{Snapshot, SnapshotId};
+use kepler_types::attributes::Attributes;
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::name::Name;
 use kepler_types::version::{Dot, MAX_CONTEXT, Version};
 use tokio_util::task::AbortOnDropHandle;
+use tracing::warn;
 
 use super::{Backups, failed};
 use crate::reader::Dag;
@@ -47,25 +51,25 @@ pub(super) struct ClusterSource<'a> {
     id: SnapshotId,
     seen: Arc<Seen>,
     count: u64,
-    /// The buckets with object lock.
-    buckets: Vec<Name>,
+    /// The buckets with settings. Only their versions can have a [`VersionState`].
+    buckets: BTreeSet<Name>,
     /// A stack.
     pages: Vec<Page>,
 }
 
 impl<'a> ClusterSource<'a> {
-    /// Takes a snapshot, which the caller deletes.
+    /// Takes a snapshot, which the caller deletes. Otherwise it ends with the lease of the run.
     pub(super) async fn take(backups: &'a Backups, label: &str) -> anyhow::Result<Self> {
-        let (id, snapshot) =
-            backups.history.snapshots.create(Folder::ROOT, Some(label.parse()?), None, true).await?;
+        let id = SnapshotId { folder: Folder::ROOT, label: label.parse()? };
+        let snapshot = backups.history.snapshots.create_for_backup(id.clone()).await?;
         let seen = Arc::new(snapshot.seen.context("the snapshot is incomplete")?);
         // The snapshot can name a moved version that this node has not received yet.
         backups.past.sync_with_majority().await?;
-        let buckets = backups.records.scan::<Bucket>().await?.records.into_iter();
-        let buckets: Vec<Name> = buckets.filter(|it| it.value.lock.is_some()).map(|it| it.key).collect();
+        let buckets = backups.records.scan::<Bucket>().await?.records;
         let pages = buckets
             .iter()
-            .map(|bucket| Page::Bucket(bucket.clone(), None))
+            .filter(|bucket| bucket.value.lock.is_some())
+            .map(|bucket| Page::Bucket(bucket.key.clone(), None))
             .chain([Page::Names(None)])
             .collect();
         Ok(Self {
@@ -73,7 +77,7 @@ impl<'a> ClusterSource<'a> {
             id,
             seen,
             count: backups.handles.store.space().usage().await?.files,
-            buckets,
+            buckets: buckets.into_iter().map(|bucket| bucket.key).collect(),
             pages,
         })
     }
@@ -127,15 +131,18 @@ impl<'a> ClusterSource<'a> {
         past.into_iter().filter(had_ended).map(|past| (Role::Locked, past.version)).collect()
     }
 
-    /// A version's label is kept only for its present lock. A past version without one is left out.
+    /// A version with its present tags and lock. A past version without a lock is left out.
     async fn entry(&self, role: Role, version: Version) -> anyhow::Result<Option<Entry>> {
         let Version { name, dot, created_at, content: Some(mut content), .. } = version else {
             return Ok(None);
         };
         let mut label = None;
-        if self.buckets.iter().any(|bucket| name.as_str().starts_with(bucket.as_str())) {
+        if bucket_of(name.as_str()).is_some_and(|bucket| self.buckets.contains(&bucket)) {
             let key = VersionKey { name: name.clone(), identity: identity(dot, &content.attributes) };
             let state = self.backups.records.get_local::<VersionState>(&key).await?;
+            if let Some(tags) = state.as_ref().and_then(|state| state.value.tags.clone()) {
+                replace_tags(&name, &mut content.attributes, tags);
+            }
             let protection =
                 state.map_or_else(|| initial_protection(&content.attributes), |it| it.value.protection);
             label =
@@ -161,6 +168,9 @@ impl Source for ClusterSource<'_> {
 
     async fn next(&mut self) -> Result<Option<Vec<Entry>>> {
         let Some(page) = self.pages.pop() else { return Ok(None) };
+        if self.backups.records.get_local_first::<Snapshot>(&self.id).await.map_err(failed)?.is_none() {
+            return Err(hold_ended());
+        }
         self.read_page(page).await.map(Some).map_err(failed)
     }
 
@@ -192,8 +202,22 @@ impl Source for ClusterSource<'_> {
 
     async fn finish(&self) -> Result<Vec<u8>> {
         if self.backups.records.get::<Snapshot>(&self.id).await.map_err(failed)?.is_none() {
-            return Err(Error::Io(format!("the snapshot {} was deleted during the run", self.id.describe())));
+            return Err(hold_ended());
         }
         self.backups.export_settings().await.map_err(failed)
     }
+}
+
+/// Sets the tags that a version got after it was written.
+fn replace_tags(name: &Name, attributes: &mut Attributes, json: Vec<u8>) {
+    attributes.remove(TAGS_ATTRIBUTE);
+    if json != b"{}"
+        && let Err(error) = attributes.insert(TAGS_ATTRIBUTE, json)
+    {
+        warn!(%name, %error, "an object is backed up without its tags");
+    }
+}
+
+fn hold_ended() -> Error {
+    Error::Io("the run lost its hold on the files, because its node was out of reach for too long".to_owned())
 }

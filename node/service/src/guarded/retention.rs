@@ -33,7 +33,7 @@ impl Guarded {
     pub async fn snapshots(&self, folder: &Folder) -> Result<Vec<(SnapshotId, Snapshot)>, ReadError> {
         self.services.past.sync().await?;
         let mut snapshots = self.services.history.snapshots.around(folder).await?;
-        snapshots.retain(|(id, _)| self.caller.touches(id.folder.as_str()));
+        snapshots.retain(|(id, snapshot)| !snapshot.is_for_backup && self.caller.touches(id.folder.as_str()));
         Ok(snapshots)
     }
 

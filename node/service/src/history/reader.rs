@@ -188,7 +188,7 @@ impl HistoryReader {
     /// folder, so that a subfolder's snapshot of the same name does not take its place.
     async fn snapshot(&self, folder: &Folder, text: &str) -> Result<Option<Moment>, ReadError> {
         let around = self.history.snapshots.around(folder).await?.into_iter();
-        let named = around.filter_map(|(id, snapshot)| {
+        let named = around.filter(|(_, snapshot)| !snapshot.is_for_backup).filter_map(|(id, snapshot)| {
             let (label, token) = (id.label.to_string(), format!("{}{}", id.folder, id.label));
             let is_meant = id.folder.contains(folder.as_str()) && (label == text || token == text);
             let point = Point::Snapshot(Arc::new(snapshot.seen.filter(|_| is_meant)?));

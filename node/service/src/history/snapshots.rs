@@ -41,6 +41,12 @@ impl Snapshots {
         Ok((id, snapshot))
     }
 
+    /// Takes the snapshot that a run of a backup reads.
+    pub async fn create_for_backup(&self, id: SnapshotId) -> Result<Snapshot, WriteError> {
+        self.0.past.enable().await?;
+        self.0.procedures.run(snapshot::create_for_backup(id), None).await
+    }
+
     /// Deletes a snapshot, also one that is only announced or cannot be decoded.
     pub async fn delete(&self, id: &SnapshotId) -> Result<(), WriteError> {
         let name = record::name_of::<Snapshot>(id)?;

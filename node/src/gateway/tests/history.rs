@@ -235,8 +235,10 @@ async fn a_name_with_more_records_than_one_read_returns_is_found_at_any_time() {
     let gateway = gateway(Anonymous::None).await;
     let api = Api::root(&gateway);
     // An announced snapshot keeps the sweep from thinning them.
-    let (services, announced) =
-        (&gateway.node.services, Snapshot { created_at: wall_clock(), by: None, seen: None });
+    let (services, announced) = (
+        &gateway.node.services,
+        Snapshot { created_at: wall_clock(), by: None, seen: None, is_for_backup: false },
+    );
     services
         .records
         .put(&"all".parse::<SnapshotId>().unwrap(), &announced, kepler_api::Durability::Quorum)

@@ -31,7 +31,8 @@ async fn past_versions_are_readable_until_they_are_purged() {
     let past = &gateway.node.services.past;
     past.enable().await.unwrap();
     // An announced snapshot keeps the sweep from thinning them.
-    let announced = Snapshot { created_at: kepler_base::clock::wall_clock(), by: None, seen: None };
+    let announced =
+        Snapshot { created_at: kepler_base::clock::wall_clock(), by: None, seen: None, is_for_backup: false };
     gateway
         .node
         .services

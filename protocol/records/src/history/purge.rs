@@ -337,7 +337,7 @@ impl Purge {
     }
 }
 
-/// Refuses if a snapshot or a lock protects one of the versions with these dots.
+/// Refuses if a snapshot, a running backup or a lock protects one of the versions with these dots.
 fn check_unprotected(
     case: &Case<'_>,
     dots: &BTreeSet<Dot>,
@@ -345,13 +345,18 @@ fn check_unprotected(
     bypass: bool,
 ) -> Result<(), Refused> {
     let (timeline, name) = (case.timeline, &case.timeline.name);
-    let mut past = timeline.past.iter().filter(|past_version| dots.contains(&past_version.dot()));
+    let past = || timeline.past.iter().filter(|past_version| dots.contains(&past_version.dot()));
     let current = || timeline.live.iter().filter(|version| dots.contains(&version.dot));
-    let holder = past.find_map(|past_version| case.snapshot_of(past_version)).or_else(|| {
+    let holder = past().find_map(|past_version| case.snapshot_of(past_version)).or_else(|| {
         case.rules.snapshots_of(name).find(|snapshot| current().any(|v| snapshot.value.holds(&v.dot, None)))
     });
     if let Some(snapshot) = holder {
         return Err(Refused::InSnapshot { name: name.clone(), snapshot: snapshot.key.describe() });
+    }
+    for backup in &case.rules.backups {
+        if past().any(|past| backup.holds_past(past)) || current().any(|v| backup.holds(&v.dot, None)) {
+            return Err(Refused::InBackup(name.clone()));
+        }
     }
     let victims = timeline.versions().filter(|v| dots.contains(&v.dot) && !v.is_tombstone());
     let mut locks = victims.map(|version| protection_of(version, &case.states));

@@ -26,6 +26,11 @@ pub enum Refused {
         /// The snapshot's folder and label.
         snapshot: String,
     },
+    /// A running backup holds the version.
+    #[error(
+        "a running backup holds a version of {0}: wait for its end, or stop it with `kepler backup cancel`"
+    )]
+    InBackup(Name),
     /// Only a bucket with object lock has retentions and legal holds.
     #[error("object lock is not enabled for the bucket of {0}")]
     NoObjectLock(Name),

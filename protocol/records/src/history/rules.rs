@@ -34,6 +34,8 @@ const SNAPSHOTS_PER_READ: usize = 100;
 pub struct Rules {
     pub(super) policies: Policies,
     snapshots: BTreeMap<Folder, Vec<Stored<Snapshot>>>,
+    /// The snapshots of running backups, which are of the whole store.
+    pub(super) backups: Vec<Snapshot>,
     /// By their targets.
     restore_points: BTreeMap<String, Vec<Stored<RestorePoint>>>,
     buckets: BTreeMap<Name, Bucket>,
@@ -49,6 +51,8 @@ pub enum Verdict {
         /// When its retention ends, if nothing else pins it.
         until: Option<UnixMillis>,
     },
+    /// A running backup may still read it, and nothing pins it. It counts against no quota and is not evicted.
+    InBackup,
     /// Its folder's policy keeps it.
     Ordinary {
         /// When it expires.
@@ -64,7 +68,11 @@ impl Rules {
     pub(super) async fn read(calls: &Calls) -> Result<Self, Stop> {
         let mut rules = Self { policies: Policies::read(calls).await?, ..Self::default() };
         for stored in rules.decoded(scan::<Snapshot>(calls, "").await?, |id| id.folder.as_str().to_owned()) {
-            rules.snapshots.entry(stored.key.folder.clone()).or_default().push(stored);
+            if stored.value.is_for_backup {
+                rules.backups.push(stored.value);
+            } else {
+                rules.snapshots.entry(stored.key.folder.clone()).or_default().push(stored);
+            }
         }
         for stored in rules.decoded(scan::<RestorePoint>(calls, "").await?, |key| key.target) {
             rules.restore_points.entry(stored.key.target.clone()).or_default().push(stored);
@@ -257,7 +265,10 @@ impl Case<'_> {
             return Some(Verdict::Pinned { until: None });
         }
         let until = protection.retention.map(|retention| retention.until);
-        is_locked(&protection, now, false).then_some(Verdict::Pinned { until })
+        if is_locked(&protection, now, false) {
+            return Some(Verdict::Pinned { until });
+        }
+        self.rules.backups.iter().any(|backup| backup.holds_past(past_version)).then_some(Verdict::InBackup)
     }
 
     /// When a file was current. Times from a clock that was ahead would keep it for ever, so they are not believed.

@@ -118,6 +118,10 @@ pub struct Snapshot {
     /// What had been written; `None` while it is only announced.
     #[n(2)]
     pub seen: Option<Seen>,
+    /// Whether a running backup took it. Users do not see it, and no quota counts what it holds.
+    #[n(3)]
+    #[cbor(default, skip_if = "std::ops::Not::not")]
+    pub is_for_backup: bool,
 }
 
 impl Record for Snapshot {
@@ -151,12 +155,27 @@ pub fn create_as_writer(id: SnapshotId, by: Option<CallerId>) -> Procedure<Snaps
     create_up_to(MAX_SNAPSHOTS, Some(MAX_OWN_SNAPSHOTS), id, by)
 }
 
+/// As [`create`], for a run of a backup.
+pub fn create_for_backup(id: SnapshotId) -> Procedure<Snapshot> {
+    take(MAX_SNAPSHOTS, None, id, None, true)
+}
+
 /// As [`create`], in a cluster that may have `limit` snapshots, and `own_limit` by this caller.
 pub(super) fn create_up_to(
     limit: usize,
     own_limit: Option<usize>,
     id: SnapshotId,
     by: Option<CallerId>,
+) -> Procedure<Snapshot> {
+    take(limit, own_limit, id, by, false)
+}
+
+fn take(
+    limit: usize,
+    own_limit: Option<usize>,
+    id: SnapshotId,
+    by: Option<CallerId>,
+    is_for_backup: bool,
 ) -> Procedure<Snapshot> {
     Procedure::new(async move |calls| {
         let exists = || Refused::SnapshotExists(id.describe());
@@ -169,7 +188,7 @@ pub(super) fn create_up_to(
         if base == Precondition::Absent && calls.perform(list).await?.into_page().0.len() >= limit {
             return Err(Refused::TooManySnapshots(limit).into());
         }
-        let announced = Snapshot { created_at: time(&calls).await?.agreed, by, seen: None };
+        let announced = Snapshot { created_at: time(&calls).await?.agreed, by, seen: None, is_for_backup };
         if Bug::SnapshotUnannounced.is_planted() {
             return complete(&calls, &id, announced).await?.ok_or_else(|| Refused::Contended.into());
         }

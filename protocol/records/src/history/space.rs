@@ -50,6 +50,7 @@ pub fn count(folders: Vec<Name>, now: UnixMillis) -> Procedure<Counted> {
                 {
                     match Urgency::of(*verdict, now) {
                         Some(urgency) => load.add(urgency, bytes),
+                        None if *verdict == Verdict::InBackup => {}
                         None => pinned = pinned.saturating_add(bytes),
                     }
                 }
@@ -160,7 +161,7 @@ pub(super) enum Urgency {
 }
 
 impl Urgency {
-    /// `None` if the version is pinned.
+    /// `None` if the version is pinned, or a backup holds it.
     pub fn of(verdict: Verdict, now: UnixMillis) -> Option<Self> {
         let Verdict::Ordinary { until, evictable_from, is_surplus } = verdict else { return None };
         Some(match () {

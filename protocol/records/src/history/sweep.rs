@@ -259,7 +259,7 @@ impl Sweep {
         let remaining = remaining_identities(&case);
         for (index, (past_version, verdict)) in timeline.past.iter().zip(verdicts).enumerate() {
             match verdict {
-                Verdict::Pinned { until: None } => {}
+                Verdict::Pinned { until: None } | Verdict::InBackup => {}
                 Verdict::Pinned { until: Some(until) } => _ = self.report.is_due(until, now),
                 // The next mandate covers it, so another pass is due at once.
                 Verdict::Ordinary { .. } if !self.mandate.covers(past_version) => {

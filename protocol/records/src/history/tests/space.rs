@@ -68,6 +68,31 @@ fn pinned_history_counts_against_a_quota_and_the_rest_beside_it() {
 }
 
 #[test]
+fn a_running_backup_keeps_versions_at_no_cost_to_a_quota() {
+    let mut world = World::new(0);
+    world.quota("q/", 1);
+    let held = ["q/a", "q/b", "snapped/f"].map(|file| world.put(file));
+    world.snapshot("snapped/one").unwrap();
+    world.run(snapshot::create_for_backup("run".parse().unwrap())).unwrap();
+    let other = world.content_of("q/b");
+    assert_eq!(world.growth(&[("q/a", Some(&other))]), 0);
+    assert!(matches!(world.purge("q/a"), Err(Failure::History(Refused::InBackup(_)))));
+
+    for file in ["q/a", "q/b", "snapped/f"] {
+        world.delete(file);
+    }
+    world.sweep_after(DAY * 30);
+    assert_eq!(world.left(&held), [true; 3]);
+    assert_eq!(world.counted("q/"), (None, 0, 0));
+    assert_eq!(world.counted("snapped/"), (Some(1), 0, 0));
+    assert!(matches!(world.purge("q/a"), Err(Failure::History(Refused::InBackup(_)))));
+
+    world.drop_snapshot("run");
+    world.sweep();
+    assert_eq!(world.left(&held), [false, false, true]);
+}
+
+#[test]
 fn a_content_counts_once_and_a_restore_by_what_it_adds_in_the_end() {
     let mut world = World::new(7);
     let [held, plain] = ["q/snapped/f", "q/f"].map(|file| {
