@@ -34,6 +34,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use self::deletions::Deletions;
+pub use self::events::DISK_SCAN;
 use self::events::Teller;
 use self::work::Worker;
 use crate::Handles;

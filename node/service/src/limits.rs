@@ -22,7 +22,7 @@ pub struct Limits {
     /// Past versions of an S3 object that are read from the database at a time.
     pub versions_at_once: usize,
     /// The most chunks that a verification remembers as missing or suspect. Beyond it, a missing chunk may be counted
-    /// twice and a suspect one counts as needed.
+    /// twice and a suspect one counts as needed. A search of a backup takes as much memory for lost manifests.
     pub chunks_remembered: usize,
     /// The most signed-in devices of a user.
     pub devices_of_a_user: usize,

@@ -10,6 +10,7 @@ mod connections;
 mod dav;
 mod history;
 mod isolation;
+mod last_replica;
 mod links;
 mod moves;
 mod node;

@@ -89,9 +89,11 @@ impl HealthProblem {
         self.severity > HealthStatus::Ok
     }
 
-    /// Whether the owner is told of it: it is a fault, corruption that repair has made up for, or a stuck sync.
+    /// Whether the owner is told of it: it is a fault, damage that repair has made up for, or a stuck sync.
     pub fn needs_attention(&self) -> bool {
-        self.is_fault() || self.kind == ProblemKind::CORRUPTION || self.kind == ProblemKind::SYNC_STUCK
+        self.is_fault()
+            || [ProblemKind::CORRUPTION, ProblemKind::REPAIRED_FROM_BACKUP, ProblemKind::SYNC_STUCK]
+                .contains(&self.kind)
     }
 
     /// The text and the remedy in one line. A remedy that begins with a capital letter is a sentence of its own.
@@ -251,6 +253,8 @@ kinds! {
     BACKUP_DAMAGED = "backup-damaged";
     /// A backup's prunes keep failing.
     BACKUP_UNPRUNED = "backup-unpruned";
+    /// Chunks that no node had were fetched from a backup.
+    REPAIRED_FROM_BACKUP = "repaired-from-backup";
     /// The certificate of automatic https is missing or overdue.
     CERTIFICATE = "certificate";
     /// The receiver of an alert keeps refusing messages, or cannot be reached.

@@ -212,8 +212,9 @@ fn data(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findings: &mut
             // Members report a loss until their next attempt to fetch the chunk, so this must advise nothing destructive.
             (
                 "no intact copy left on any node",
-                "`kepler verify --all` lists the affected files. If there is a backup, `kepler backup restore` repairs \
-                 them. If a disk of a former member is left, use it with `kepler disk adopt`, or read it with \
+                "`kepler verify --all` lists the affected files. The cluster's own backups are searched automatically, so \
+                 plug in their disks. From any other backup, `kepler backup restore` repairs them. \
+                 If a disk of a former member is left, use it with `kepler disk adopt`, or read it with \
                  `kepler-node export`. Otherwise upload those files again, or save the rest with \
                  `kepler get --salvage`. This message can outlast a repair by half a minute",
             )

@@ -18,6 +18,9 @@ use tracing::{debug, info, warn};
 
 use super::Driver;
 
+/// What repair waits for while the chunks of a disk are not all known again.
+pub const DISK_SCAN: &str = "the scan of a disk that has returned";
+
 /// The most moved chunks that are told one by one within a second.
 const MOVED_A_SECOND: u32 = 10;
 
@@ -92,7 +95,7 @@ impl Driver {
         let disks = self.handles.store.disks();
         let (what, wait) = match (disks.repair_wait(), disks.has_outage()) {
             (Some(wait), true) => ("a disk to return before its chunks are fetched", Some(wait)),
-            (Some(_), false) => ("the scan of a disk that has returned", None),
+            (Some(_), false) => (DISK_SCAN, None),
             (None, true) if self.worker.chunks.is_full().await => {
                 ("a disk to return or be replaced: the others have no room for repair", None)
             }

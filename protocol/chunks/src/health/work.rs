@@ -141,6 +141,6 @@ fn corruption(node: &NodeHealth) -> Option<HealthProblem> {
     Some(
         note(ProblemKind::CORRUPTION, text)
             .on(node.node)
-            .remedy("they are refetched if another node has them; check that disk"),
+            .remedy("they are refetched if another node or a backup has them; check that disk"),
     )
 }
