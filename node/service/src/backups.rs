@@ -3,11 +3,18 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `registry` | the records: adding, listing and removing backups, and queuing their tasks |
+//! | `options`, `connect` | checking the further settings of a new backup; reaching the target of a configured one |
 //! | `runner` | starting the tasks that are due here, and holding their leases |
 //! | `source`, `settings` | the cluster's files, keys, quotas and policies as a run reads them |
+//! | `holds` | releasing the versions that an abandoned run holds |
+//! | `last_replica` | fetching the chunks that no node has from a backup |
 //! | `restore` | writing a snapshot into this cluster |
 //! | `repair`, `sharers` | putting back the lost chunks of a file that the cluster still lists; keeping them for other versions |
 
+mod connect;
+mod holds;
+mod last_replica;
+mod options;
 mod registry;
 mod repair;
 mod restore;
@@ -27,14 +34,17 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
+pub(crate) use self::holds::HoldSweeper;
+pub(crate) use self::last_replica::{LastReplica, repair_notes};
 pub(crate) use self::registry::problems;
 pub use self::restore::BackupRestoreStream;
-use crate::history::History;
 use crate::history::past_versions::Past;
+use crate::history::{History, Sweeper};
 use crate::keys::Keys;
 use crate::names::Names;
 use crate::procedures::Procedures;
 use crate::reader::Reader;
+use crate::recoder::Recoder;
 use crate::records::Records;
 use crate::writer::Writer;
 
@@ -50,10 +60,15 @@ pub struct Backups {
     pub(crate) past: Arc<Past>,
     pub(crate) reader: Arc<Reader>,
     pub(crate) writer: Arc<Writer>,
+    pub(crate) recoder: Recoder,
+    /// It knows which time to believe.
+    pub(crate) sweeper: Arc<Sweeper>,
     /// `BACKUP_DIRS`.
     pub(crate) backup_dirs: Vec<PathBuf>,
     /// A permit for each restore that may run at once.
     pub(crate) restores: Arc<Semaphore>,
+    /// The same for listings of snapshots, each of which derives a key in 32 MiB.
+    pub(crate) listings: Arc<Semaphore>,
 }
 
 impl Backups {

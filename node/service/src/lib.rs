@@ -12,7 +12,7 @@
 //! | `history` | past versions, the trash, snapshots, restores, S3 versions, and the sweep |
 //! | `archives`, `search`, `thumbnails` | folders as ZIP files, search by name, small versions of images |
 //! | `keys`, `quotas`, `locks`, `invitations` | access keys and users, quota settings, WebDAV locks, invitations for new machines |
-//! | `cluster`, `operations`, `inspection` | status, health and membership; locate, scrub, repair and verify |
+//! | `cluster`, `recoder`, `operations`, `inspection` | status, health and membership; changing the redundancy; locate, scrub, repair and verify |
 //! | `backups`, `alerts`, `https` | off-site backups; messages about health; the certificate |
 //! | `names`, `reader` | reading the versions of names; streaming a file's bytes |
 //! | `writer`, `admission` | storing chunks and publishing versions; reserving quota for writes in progress |
@@ -54,6 +54,7 @@ mod quotas;
 mod random;
 mod reader;
 mod recent;
+mod recoder;
 mod records;
 mod requests;
 mod responder;
@@ -196,6 +197,7 @@ pub struct Services {
     quotas: Quotas,
     locks: Arc<Locks>,
     operations: Operations,
+    limits: Limits,
 }
 
 impl Services {
@@ -308,6 +310,13 @@ impl Services {
             config.limits,
         );
         let multipart = Arc::new(multipart);
+        let sweeper = Arc::new(Sweeper::new(
+            base,
+            history.clone(),
+            multipart.clone(),
+            object_versions.clone(),
+            config.frees_after,
+        ));
         Self {
             backups: Arc::new(Backups {
                 handles: handles.clone(),
@@ -320,8 +329,11 @@ impl Services {
                 past: past.clone(),
                 reader: reader.clone(),
                 writer: writer.clone(),
+                sweeper: sweeper.clone(),
                 backup_dirs: config.backup_dirs,
+                recoder: cluster.recoder(),
                 restores: Arc::new(Semaphore::new(1)),
+                listings: Arc::new(Semaphore::new(2)),
             }),
             alerts: Arc::new(Alerts {
                 handles: handles.clone(),
@@ -360,13 +372,7 @@ impl Services {
                 config.thumbnail_cache_bytes,
             ),
             folders: Arc::new(folders),
-            sweeper: Arc::new(Sweeper::new(
-                base,
-                history.clone(),
-                multipart.clone(),
-                object_versions.clone(),
-                config.frees_after,
-            )),
+            sweeper,
             chains,
             object_versions,
             history,
@@ -383,6 +389,7 @@ impl Services {
                 members.clone(),
                 config.limits,
             ),
+            limits: config.limits,
             invitations: Arc::new(invitations),
             cluster,
             keys,
@@ -402,6 +409,12 @@ impl Services {
         let tasks = &handles.tasks;
         tasks.spawn_worker(self.recent.clone().worker());
         tasks.spawn_worker(self.backups.clone().worker());
+        tasks.spawn_worker(backups::HoldSweeper::new(self.backups.clone()));
+        tasks.spawn_worker(backups::LastReplica::new(
+            self.backups.clone(),
+            self.members.clone(),
+            self.limits,
+        ));
         tasks.spawn_worker(HealthWatch::new(handles, self.cluster.clone()));
         self.sweeper.spawn_workers();
         chores::spawn(self, handles);

@@ -10,6 +10,9 @@
 //! | [`repository`] | opening and locking a repository; reading and writing blobs |
 //! | [`entry`], `trees` | how a version becomes a node of a tree, and names become trees |
 //! | [`run`], [`check`], [`prune`], [`restore`] | the four procedures |
+//! | [`task`] | which procedure performs a task of the schedule |
+//! | [`hold`] | when a run has abandoned its hold on the cluster's versions |
+//! | [`last_replica`] | when and how lost chunks are looked for in a backup |
 //! | `retention` | which snapshots are kept |
 //! | [`target`], [`schedule`] | where a backup goes; its records, and which task runs when |
 //!
@@ -18,7 +21,9 @@
 pub mod check;
 pub mod entry;
 pub mod format;
+pub mod hold;
 pub mod io;
+pub mod last_replica;
 pub mod prune;
 pub mod repository;
 pub mod restore;
@@ -26,6 +31,7 @@ mod retention;
 pub mod run;
 pub mod schedule;
 pub mod target;
+pub mod task;
 mod trees;
 
 use std::time::Duration;
