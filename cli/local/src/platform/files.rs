@@ -63,6 +63,11 @@ pub fn identity(of: &Metadata) -> Option<String> {
     Some(format!("{} {}.{}", of.ino(), of.ctime(), of.ctime_nsec()))
 }
 
+/// Differs after any change to the file at `path`, even one that keeps its size and modification time.
+pub fn change_mark(_path: &Path, found: &Metadata) -> Option<String> {
+    identity(found)
+}
+
 /// When the content or the metadata last changed, in seconds since 1970.
 pub fn changed_at(found: &Metadata) -> u64 {
     found.ctime().try_into().unwrap_or(0)

@@ -3,4 +3,5 @@
 pub mod files;
 pub mod flush;
 pub mod folder;
+pub mod kernel;
 pub mod terminal;

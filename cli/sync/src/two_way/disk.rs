@@ -148,7 +148,7 @@ impl<'a> Disk<'a> {
             (None, Err(error)) if error.kind() == ErrorKind::NotFound => {}
             (_, Err(error)) => return Err(error.into()),
             (Some(local), Ok(found)) => {
-                stamp::check(&found, &local.stamp)?;
+                stamp::check(&place.path, &found, &local.stamp)?;
                 ensure!(!self.is_open(&place.path), "it is open in another program: close it there");
             }
         }

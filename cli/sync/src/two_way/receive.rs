@@ -64,7 +64,7 @@ impl Receiver<'_> {
             }
             staged => staged?,
         };
-        let staged_stamp = stamp::of(&staged.metadata()?);
+        let staged_stamp = stamp::of(&staged.path, &staged.metadata()?);
         let place = self.disk.unchanged(entry)?;
         if inherit(&staged, &place).context("keep its group and extended attributes")? {
             self.disk.note_metadata_change(&entry.path)?;
@@ -131,13 +131,15 @@ impl Receiver<'_> {
         // The sync has to go on writing into a folder. Its setgid and sticky bits are not stored, and stay.
         let kept = if found.is_dir() { 0o700 | files::mode(&found).unwrap_or_default() & 0o3000 } else { 0 };
         restore(&place.open()?, entry.mode_to_apply().map(|mode| mode | kept), None)?;
-        self.applied(place, remote, &stamp::of(&found))
+        self.applied(place, remote, &stamp::of(&place.path, &found))
     }
 
     /// A file that was written since it had the stamp `before` gets none, so that the next scan reads it.
     fn applied(&self, place: &Place, remote: &Remote, before: &str) -> Result<Outcome> {
         let found = place.metadata()?;
-        let mut local = Abilities::of(self.disk.state)?.mask(stamp::local(remote.content.clone(), &found));
+        let stamp = stamp::of(&place.path, &found);
+        let mut local =
+            Abilities::of(self.disk.state)?.mask(stamp::local(remote.content.clone(), &found, stamp));
         if !stamp::survived_rename(&found, before) {
             local.stamp.clear();
         }

@@ -186,7 +186,7 @@ impl Scan<'_> {
     async fn read(&mut self, path: &str) -> Result<Option<Local>> {
         let place = names::below(self.root, path.as_bytes())?;
         let found = place.symlink_metadata()?;
-        let stamp = stamp::of(&found);
+        let stamp = stamp::of(&place, &found);
         if self.state.is_unchanged(path, &stamp)? {
             return Ok(None);
         }
@@ -205,10 +205,11 @@ impl Scan<'_> {
         } else {
             return self.read_file(path, &place, &found).await.map(Some);
         };
-        Ok(Some(stamp::local(content, &found)))
+        Ok(Some(stamp::local(content, &found, stamp)))
     }
 
     async fn read_file(&self, path: &str, place: &Path, found: &Metadata) -> Result<Local> {
+        let stamp = stamp::of(place, found);
         let uncertain_for = stamp::uncertain_for(found);
         if !uncertain_for.is_zero() {
             tokio::time::sleep(uncertain_for).await;
@@ -229,7 +230,7 @@ impl Scan<'_> {
             _ => self.state.alias(cid, None)?,
         };
         let content = Content::File { cid: stored, size: found.len() };
-        Ok(Local { recent_cid: is_recent.then_some(cid), ..stamp::local(content, found) })
+        Ok(Local { recent_cid: is_recent.then_some(cid), ..stamp::local(content, found, stamp) })
     }
 
     /// What is known of a file whose folder was renamed. Inodes alone do not prove that: FAT makes them up.
@@ -250,14 +251,15 @@ pub fn chunk_bytes(state: &State) -> Result<u64> {
 /// The CID of a file in chunks of `chunk_bytes`. It fails unless the file stays as it was `found`.
 pub async fn hash(place: &Path, found: &Metadata, chunk_bytes: u64) -> Result<ChunkId> {
     let file = files::open_without_blocking(place)?;
-    let stamp = stamp::of(found);
+    let stamp = stamp::of(place, found);
+    let place = place.to_owned();
     // The reading stops if this future is dropped, so that a signal need not wait for a large file.
     let wanted = Arc::new(());
     let is_wanted = Arc::downgrade(&wanted);
     let read = move || {
         let check = || {
             ensure!(is_wanted.strong_count() > 0, "the scan was stopped");
-            stamp::check(&file.metadata()?, &stamp)
+            stamp::check(&place, &file.metadata()?, &stamp)
         };
         root_of(&file, chunk_bytes, check)
     };

@@ -36,10 +36,10 @@ impl Sender<'_> {
         let Self { client, config, disk, writer, bar, unanswered } = *self;
         let (local, path) = (entry.local.as_ref().context("it has no local file")?, disk.path(&entry.path)?);
         let found = path.symlink_metadata()?;
-        let check = |found: &_| stamp::check(found, &local.stamp);
+        let check = |found: &_| stamp::check(&path, found, &local.stamp);
         check(&found)?;
         let (source, target) = match &local.content {
-            Content::File { .. } => (Source::File(path), None),
+            Content::File { .. } => (Source::File(path.clone()), None),
             Content::Link(target) => (Source::NOTHING, Some(target.clone())),
             Content::Folder => (Source::NOTHING, None),
         };

@@ -1,6 +1,7 @@
 //! Stamps: the metadata by which a local file is known to be unchanged without reading it.
 
 use std::fs::Metadata;
+use std::path::Path;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
@@ -10,27 +11,31 @@ use kepler_sync::{Content, Local};
 use kepler_transfer::upload::snapshot::RECENT_SECS;
 
 /// Size and modification time, then a slash and what a rename or `chmod` changes.
-pub fn of(found: &Metadata) -> String {
+pub fn of(place: &Path, found: &Metadata) -> String {
     let mode = files::mode(found).unwrap_or_default();
     if found.is_dir() {
         return format!("/{mode:o}");
     }
-    format!("{} {}/{mode:o} {}", found.len(), Time::of(found), files::identity(found).unwrap_or_default())
+    format!("{}/{mode:o} {}", size_and_time(found), files::change_mark(place, found).unwrap_or_default())
 }
 
-pub fn local(content: Content, found: &Metadata) -> Local {
-    Local { content, mode: Item::local(Vec::new(), found, None).mode, stamp: of(found), recent_cid: None }
+fn size_and_time(found: &Metadata) -> String {
+    if found.is_dir() { String::new() } else { format!("{} {}", found.len(), Time::of(found)) }
+}
+
+pub fn local(content: Content, found: &Metadata, stamp: String) -> Local {
+    Local { content, mode: Item::local(Vec::new(), found, None).mode, stamp, recent_cid: None }
 }
 
 /// Fails if the file has changed since it had `stamp`.
-pub fn check(found: &Metadata, stamp: &str) -> Result<()> {
-    ensure!(of(found) == stamp, "it is still being written");
+pub fn check(place: &Path, found: &Metadata, stamp: &str) -> Result<()> {
+    ensure!(of(place, found) == stamp, "it is still being written");
     Ok(())
 }
 
 /// Whether a file that was renamed since it had `stamp` is otherwise unchanged.
 pub fn survived_rename(found: &Metadata, stamp: &str) -> bool {
-    of(found).split('/').next() == stamp.split('/').next()
+    stamp.split('/').next() == Some(&size_and_time(found))
 }
 
 /// Whether a write through mapped pages could still leave the stamp as it is. A date far in the future does not count, or

@@ -196,8 +196,12 @@ mod tests {
     fn scanned(place: &Place, size: u64) -> Entry {
         fs::write(&place.path, "old").unwrap();
         let mut entry = Entry::new("file".to_owned());
-        entry.local =
-            Some(stamp::local(Content::File { cid: ChunkId::LEAST, size }, &place.metadata().unwrap()));
+        let found = place.metadata().unwrap();
+        entry.local = Some(stamp::local(
+            Content::File { cid: ChunkId::LEAST, size },
+            &found,
+            stamp::of(&place.path, &found),
+        ));
         entry
     }
 

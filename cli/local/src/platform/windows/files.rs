@@ -47,6 +47,11 @@ pub const fn identity(_: &Metadata) -> Option<String> {
     None
 }
 
+/// NTFS has a change time. FAT has none, and reports a constant or the modification time.
+pub fn change_mark(path: &Path, _: &Metadata) -> Option<String> {
+    super::kernel::change_time(path).ok().map(|time| time.to_string())
+}
+
 pub fn changed_at(found: &Metadata) -> u64 {
     let since = found.modified().ok().and_then(|time| time.duration_since(SystemTime::UNIX_EPOCH).ok());
     since.unwrap_or_default().as_secs()

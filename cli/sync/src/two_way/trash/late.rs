@@ -97,7 +97,9 @@ impl<'a> LateWrites<'a> {
             if let Ok(own) = scan::hash(&trashed.path, &found, chunk_bytes).await
                 && state.alias(own, Some(file.cid))? == file.cid
             {
-                return state.note_trashed(&Trashed { stamp: stamp::of(&found), ..file }).map(|()| false);
+                return state
+                    .note_trashed(&Trashed { stamp: stamp::of(&trashed.path, &found), ..file })
+                    .map(|()| false);
             }
         }
         let copy = self.config.conflict_path(&file.origin, &host_name(), SystemTime::now().into());
