@@ -54,6 +54,14 @@ refuses large kepler stat shared/large
 rm a/large
 ok 'a small file passes a large one'
 
+# Reading this sparse file would take hours.
+truncate --size 8T a/huge
+echo text >a/passing
+eventually kepler stat shared/passing
+says a huge
+rm a/huge
+ok 'a save does not wait until a large file is hashed'
+
 exec 5>a/small
 echo half >&5
 echo text >a/later

@@ -7,6 +7,7 @@
 //! | `question`, `approvals`, `young` | changes that look like an accident; answers from other machines; temporary files |
 //! | `failures`, `strays`, `heal` | the steps that failed; writes that may still surface; files that the cluster has lost |
 //! | `scan`, `hints`, `waiting`, `stamp` | the local tree; the paths that may have changed; those that are put off |
+//! | `hashing` | the CIDs of local files, in the background for large ones |
 //! | `feed`, `access`, `history` | the remote tree; the part of it that the key may list; whether a version has ended |
 //! | `exposure` | the excluded files that a rename or a delete would let through |
 //! | `devices` | what a running sync tells the cluster about itself |
@@ -27,6 +28,7 @@ mod exposure;
 mod failures;
 mod feed;
 mod folder;
+mod hashing;
 mod heal;
 mod hints;
 mod history;

@@ -38,7 +38,7 @@ impl Side {
     }
 
     /// Whether only this side has the path, and has not had it before.
-    fn has_created(self, entry: &Entry) -> bool {
+    pub fn has_created(self, entry: &Entry) -> bool {
         self.content(entry).is_some()
             && self.other().content(entry).is_none()
             && entry.base_content().is_none()
@@ -108,6 +108,16 @@ pub fn within(entries: &[Entry], folder: usize) -> Range<usize> {
     folder..folder + entries[folder..].partition_point(|entry| entry.path.starts_with(&entries[folder].path))
 }
 
+/// The indexes of the folders on the way to `path` that have an entry, the outermost first.
+pub fn above(entries: &[Entry], path: &str) -> impl Iterator<Item = usize> {
+    path.match_indices('/').filter_map(|(end, _)| find(entries, &path[..=end]))
+}
+
+/// The index of a path's entry.
+pub fn find(entries: &[Entry], path: &str) -> Option<usize> {
+    entries.binary_search_by(|entry| entry.path.as_str().cmp(path)).ok()
+}
+
 /// The new folder that has at least half of the files of the folder `from`, unchanged and under the same paths.
 fn new_name(
     entries: &[Entry],
@@ -115,7 +125,7 @@ fn new_name(
     side: Side,
     created: &BTreeMap<(&str, Option<&Content>), Vec<&str>>,
 ) -> Option<usize> {
-    let find = |path: &str| entries.binary_search_by(|entry| entry.path.as_str().cmp(path)).ok();
+    let find = |path: &str| find(entries, path);
     let inside = &entries[within(entries, from)];
     let files: Vec<_> = inside.iter().filter(|entry| !entry.is_folder() && side.has_removed(entry)).collect();
     let relative = |file: &Entry| file.path[entries[from].path.len()..].to_owned();

@@ -9,7 +9,7 @@ use std::time::Duration;
 use serde::{Deserialize, Serialize};
 
 use crate::entry::{Entry, Step};
-use crate::folders::{Rename, Side, renames, within};
+use crate::folders::{Rename, Side, above, renames, within};
 use crate::trees::{Content, Trust};
 
 /// The period over which deletions add up.
@@ -35,6 +35,8 @@ pub struct Folder<'a> {
     pub is_stored: &'a dyn Fn(&str) -> bool,
     /// Whether this folder may be moved as a whole. If that has failed, its files are moved one by one.
     pub may_move: &'a dyn Fn(&str) -> bool,
+    /// The paths and sizes of the local files that are still being hashed.
+    pub unhashed: &'a [(&'a str, u64)],
 }
 
 /// What to do next.
@@ -135,6 +137,7 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>) -> Plan {
     let is_unexplained = doubted.iter().any(|at| !entries[*at].is_folder());
     doubted.iter().for_each(|at| steps[*at] = (!is_unexplained).then_some(Step::DeleteLocal));
     match_folders(entries, &mut steps, folder);
+    await_hashes(entries, &mut steps, folder.unhashed);
     keep_needed_folders(entries, &mut steps);
     match_renames(entries, &mut steps, folder);
     let mut actions = order(entries, &steps, folder);
@@ -190,6 +193,31 @@ fn match_folders(entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<
             steps[at] = None;
         }
         steps[to] = Some(step);
+    }
+}
+
+/// Holds back the delete of a file that may turn out to be renamed, since one of its size is still being hashed. If its folder
+/// is gone too, the old and the new folder wait, so that they can be matched as a whole.
+fn await_hashes(entries: &[Entry], steps: &mut [Option<Step>], unhashed: &[(&str, u64)]) {
+    let sizes: BTreeSet<u64> = unhashed.iter().map(|(_, size)| *size).collect();
+    let mut sizes_in_old_folders = BTreeSet::new();
+    let mut folders = BTreeSet::new();
+    for (at, entry) in entries.iter().enumerate() {
+        let Some(Content::File { size, .. }) = entry.remote_content() else { continue };
+        if steps[at] != Some(Step::DeleteRemote) || !sizes.contains(size) {
+            continue;
+        }
+        steps[at] = None;
+        if let Some(old) = above(entries, &entry.path).find(|at| steps[*at] == Some(Step::DeleteRemote)) {
+            folders.insert(old);
+            sizes_in_old_folders.insert(*size);
+        }
+    }
+    for (path, _) in unhashed.iter().filter(|(_, size)| sizes_in_old_folders.contains(size)) {
+        folders.extend(above(entries, path).find(|at| Side::Local.has_created(&entries[*at])));
+    }
+    for folder in folders {
+        steps[within(entries, folder)].fill(None);
     }
 }
 

@@ -19,7 +19,7 @@ const fn file(id: u64) -> Content {
 }
 
 fn local(content: &Content) -> Local {
-    Local { content: content.clone(), mode: None, stamp: String::new(), recent_cid: None }
+    Local::new(content.clone(), None, String::new())
 }
 
 fn remote(content: &Content, version: u64) -> Remote {
@@ -56,6 +56,7 @@ fn folder(files: u64, recent_deletions: u64) -> Folder<'static> {
         is_young: &|_| false,
         is_stored: &|_| false,
         may_move: &|_| true,
+        unhashed: &[],
     }
 }
 
@@ -195,4 +196,12 @@ fn an_unanswered_write_beyond_the_cap_becomes_a_conflict() {
         entry.reconcile();
         assert_eq!(entry.step(), Some(step));
     }
+}
+
+#[test]
+fn a_file_that_may_be_renamed_is_not_deleted_before_its_new_name_is_hashed() {
+    let entries = [("gone", [2, 0, 2]), ("new/", [0, 9, 0]), ("old/", [9, 0, 9]), ("old/f", [1, 0, 1])];
+    let entries = entries.map(|(path, sides)| entry(path, sides));
+    let planned = plan(&entries, &Folder { unhashed: &[("new/f", 1)], ..folder(2, 0) });
+    assert_eq!(Vec::from_iter(planned.actions.iter().map(|action| action.entry)), [0]);
 }

@@ -39,6 +39,16 @@ pub struct Local {
     /// The CID that a scan computed, while the file is so new that it could change and keep its stamp.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub recent_cid: Option<ChunkId>,
+    /// A fast checksum of the same bytes. While it matches, the CID need not be computed again.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub recent_checksum: Option<u64>,
+}
+
+impl Local {
+    /// A path of which nothing more is known.
+    pub const fn new(content: Content, mode: Option<u32>, stamp: String) -> Self {
+        Self { content, mode, stamp, recent_cid: None, recent_checksum: None }
+    }
 }
 
 /// The head of a name in the store.

@@ -20,8 +20,8 @@ use crate::focus::Focus;
 /// How long events must pause before a scan, so that a save of several steps is seen as one.
 const QUIET: Duration = Duration::from_millis(300);
 
-/// The longest wait for such a pause.
-const MAX_DELAY: Duration = Duration::from_secs(2);
+/// The longest wait for such a pause. While a large file is copied into the folder, every save waits this long.
+const MAX_DELAY: Duration = Duration::from_secs(1);
 
 #[derive(Default)]
 pub struct Hints {
@@ -44,6 +44,12 @@ impl Hints {
     /// Has the next scan look at `path`. An empty one is the whole folder.
     pub fn add(&self, path: &str) {
         self.focus.lock().add(path);
+    }
+
+    /// Like [`Self::add`], and ends [`Self::wait`].
+    pub fn add_and_wake(&self, path: &str) {
+        self.add(path);
+        self.event.notify_one();
     }
 
     pub fn is_empty(&self) -> bool {
@@ -105,7 +111,6 @@ impl Hints {
 
     fn add_event(&self, path: &str) {
         *self.last_event.lock() = Some(Instant::now());
-        self.add(path);
-        self.event.notify_one();
+        self.add_and_wake(path);
     }
 }

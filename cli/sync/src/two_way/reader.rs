@@ -22,7 +22,7 @@ use super::{Config, exposure, members, status};
 use crate::ignore_files::is_ignore_file;
 
 /// The most scans of a round.
-const MAX_SCANS: usize = 5;
+const MAX_SCANS: usize = 10;
 
 pub struct Reader<'a> {
     folder: &'a Folder,

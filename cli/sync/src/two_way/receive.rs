@@ -25,7 +25,7 @@ use super::disk::abilities::Abilities;
 use super::disk::{Disk, Place};
 use super::home::id_of;
 use super::trash::Trash;
-use super::{Config, exposure, scan, stamp};
+use super::{Config, exposure, hashing, scan, stamp};
 
 /// The folder of unfinished downloads, in `DIR/.kepler/`.
 pub const INCOMING: &str = "incoming";
@@ -200,7 +200,7 @@ impl Receiver<'_> {
         if has_even_chunks(self.client, stored, chunk_bytes).await.unwrap_or(false) {
             return Ok(());
         }
-        state.note_alias(scan::hash(&staged.path, &staged.metadata()?, chunk_bytes).await?, stored.root)
+        state.note_alias(hashing::hash(&staged.path, &staged.metadata()?, chunk_bytes).await?, stored.root)
     }
 
     /// The stored version of an entry, if it is a regular file.

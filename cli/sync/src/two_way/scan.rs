@@ -13,18 +13,16 @@ use std::path::Path;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, bail};
 use kepler_local::boundary::Boundary;
 use kepler_local::item::{Item, Kind, Skipped, Time};
 use kepler_local::paths::split;
 use kepler_local::platform::{files, names};
-use kepler_protocol::chunk::{ChunkId, SMALL_BYTES};
 use kepler_sync::{Busy, Content, Entry, Local};
-use kepler_transfer::compare::root_of;
-use tokio::task::spawn_blocking;
 
 use super::disk::abilities::Abilities;
 use super::feed::CHUNK_BYTES;
+use super::hashing::{Hashed, Request};
 use super::hints::Hints;
 use super::hints::watches::Gap;
 use super::home::is_synchronized;
@@ -96,6 +94,7 @@ impl Scan<'_> {
                 began = Instant::now();
             }
         }
+        self.waiting.hashing.end_scan();
         let mut has_losses = false;
         for top in focus.paths() {
             for path in state.scanned(top, |path| !seen.contains(&hasher.hash_one(path.as_bytes())))? {
@@ -198,26 +197,36 @@ impl Scan<'_> {
             Content::Link(place.read_link()?.into_os_string().into_encoded_bytes())
         } else if let Some(local) = self.before_rename(path, &found, &stamp)? {
             return Ok(Some(local));
-        } else if self.state.stamp(path)?.as_ref() != Some(&stamp)
-            && self.waiting.puts_off(self.root, path, &place, &found)
-        {
-            return Ok(None);
         } else {
-            return self.read_file(path, &place, &found).await.map(Some);
+            return self.read_file(path, &place, &found, stamp).await;
         };
         Ok(Some(stamp::local(content, &found, stamp)))
     }
 
-    async fn read_file(&self, path: &str, place: &Path, found: &Metadata) -> Result<Local> {
-        let stamp = stamp::of(place, found);
-        let uncertain_for = stamp::uncertain_for(found);
-        if !uncertain_for.is_zero() {
-            tokio::time::sleep(uncertain_for).await;
+    async fn read_file(
+        &mut self,
+        path: &str,
+        place: &Path,
+        found: &Metadata,
+        stamp: String,
+    ) -> Result<Option<Local>> {
+        let entry = self.state.entry(path)?;
+        let unchanged = entry.local.as_ref().filter(|local| local.stamp == stamp);
+        let is_new_change = unchanged.is_none() && self.waiting.hashing.stamp(path) != Some(&stamp);
+        if is_new_change && self.waiting.puts_off(self.root, path, place, found) {
+            return Ok(None);
         }
-        let is_recent = stamp::is_recent(found);
-        let cid = hash(place, found, self.chunk_bytes).await?;
+        let request = Request {
+            place: place.to_owned(),
+            found: found.clone(),
+            stamp: stamp.clone(),
+            chunk_bytes: self.chunk_bytes,
+            earlier: unchanged.and_then(|local| local.recent_cid.zip(local.recent_checksum)),
+        };
+        let hashed = self.waiting.hashing.poll(path, request, &self.unknown.hints).await?;
+        let Some(Hashed { cid, is_recent, checksum }) = hashed else { return Ok(None) };
         // The store may have cut the same bytes into other chunks, and its CID then stays.
-        let stored = match self.state.entry(path)?.local {
+        let stored = match entry.local {
             // A state of an earlier release has no aliases.
             Some(Local { content: Content::File { cid: known, .. }, recent_cid, .. })
                 if recent_cid == Some(cid) =>
@@ -230,7 +239,12 @@ impl Scan<'_> {
             _ => self.state.alias(cid, None)?,
         };
         let content = Content::File { cid: stored, size: found.len() };
-        Ok(Local { recent_cid: is_recent.then_some(cid), ..stamp::local(content, found, stamp) })
+        let mut local = stamp::local(content, found, stamp);
+        if is_recent {
+            local.recent_cid = Some(cid);
+            local.recent_checksum = checksum;
+        }
+        Ok(Some(local))
     }
 
     /// What is known of a file whose folder was renamed. Inodes alone do not prove that: FAT makes them up.
@@ -246,23 +260,4 @@ impl Scan<'_> {
 /// The chunk size for local CIDs, which the feed stores with its first page.
 pub fn chunk_bytes(state: &State) -> Result<u64> {
     state.get(CHUNK_BYTES)?.context("the store's chunk size is not known yet")
-}
-
-/// The CID of a file in chunks of `chunk_bytes`. It fails unless the file stays as it was `found`.
-pub async fn hash(place: &Path, found: &Metadata, chunk_bytes: u64) -> Result<ChunkId> {
-    let file = files::open_without_blocking(place)?;
-    let stamp = stamp::of(place, found);
-    let place = place.to_owned();
-    // The reading stops if this future is dropped, so that a signal need not wait for a large file.
-    let wanted = Arc::new(());
-    let is_wanted = Arc::downgrade(&wanted);
-    let read = move || {
-        let check = || {
-            ensure!(is_wanted.strong_count() > 0, "the scan was stopped");
-            stamp::check(&place, &file.metadata()?, &stamp)
-        };
-        root_of(&file, chunk_bytes, check)
-    };
-    // Transfers go on meanwhile.
-    if found.len() > SMALL_BYTES as u64 { spawn_blocking(read).await? } else { read() }
 }

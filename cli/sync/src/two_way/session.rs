@@ -227,13 +227,22 @@ impl<'a> Session<'a> {
         if worked? || had_results {
             return Ok(Condition::Working);
         }
+        let resting = self.question.clone().map_or(Condition::Idle, Condition::Paused);
+        if self.is_pass_unfinished() {
+            return Ok(resting);
+        }
         if !self.reader.is_read_only && self.healer.step(&client, self.config, &self.folder.state).await? {
             self.is_healing = true;
             return Ok(Condition::Working);
         }
         self.tidy()?;
         Trash::new(&self.folder.home, &self.folder.state).shrink(&client, self.config).await?;
-        Ok(self.question.clone().map_or(Condition::Idle, Condition::Paused))
+        Ok(resting)
+    }
+
+    /// Whether more work is certain to follow, although no task can start now.
+    fn is_pass_unfinished(&self) -> bool {
+        !self.reader.waiting.hashing.is_idle()
     }
 
     async fn read(&mut self) -> Result<Client> {
@@ -305,6 +314,8 @@ impl<'a> Session<'a> {
                 && entry.base_version().is_some()
                 && (is_void(entry.local_content()) || is_void(entry.remote_content()))
         };
+        let unhashed: Vec<_> =
+            self.reader.waiting.hashing.files().map(|(path, size)| (path.as_str(), size)).collect();
         let folder = kepler_sync::Folder {
             files: if entries.iter().any(may_delete) { state.files_with_base()? } else { 0 },
             recent_deletions: state.recent_deletions()?,
@@ -315,6 +326,7 @@ impl<'a> Session<'a> {
             is_young: &|path| self.young.as_ref().is_some_and(|young| young.contains(path)),
             is_stored: &|folder| state.is_stored(folder).unwrap_or(true),
             may_move: &|folder| !self.failed.has_refused_move(folder),
+            unhashed: &unhashed,
         };
         let planned = plan(&entries, &folder);
         Ok((entries, planned))
@@ -502,6 +514,10 @@ impl<'a> Session<'a> {
             };
             unsettled = self.reader.unsettled()?;
             Sample::of(unsettled.iter().filter(|path| !is_done(path)).chain(waiting).filter(is_file))
+        };
+        let condition = match condition {
+            Condition::Idle if self.is_pass_unfinished() => Condition::Working,
+            condition => condition,
         };
         self.reader.device.report(&condition, self.question(), self.failures().next());
         let condition = match (condition, &self.question) {

@@ -24,7 +24,7 @@ fn size_and_time(found: &Metadata) -> String {
 }
 
 pub fn local(content: Content, found: &Metadata, stamp: String) -> Local {
-    Local { content, mode: Item::local(Vec::new(), found, None).mode, stamp, recent_cid: None }
+    Local::new(content, Item::local(Vec::new(), found, None).mode, stamp)
 }
 
 /// Fails if the file has changed since it had `stamp`.

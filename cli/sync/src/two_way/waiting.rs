@@ -1,4 +1,4 @@
-//! The local paths that a scan has put off: files that are still being written, and paths that a task is changing.
+//! The local paths that a scan has put off: files that are still being written or hashed, and paths that a task is changing.
 //!
 //! Their local state is unknown until a later scan has read them.
 
@@ -10,12 +10,14 @@ use kepler_local::platform::open_files;
 use kepler_sync::{Busy, Pace};
 use tokio::time::Instant;
 
+use super::hashing::Hashing;
 use crate::focus::Focus;
 
 pub struct Waiting {
     /// `None` for a single run, which cannot wait.
     pace: Option<Pace>,
     began: Instant,
+    pub hashing: Hashing,
     /// The files that are being written, and when to look at them again.
     written: BTreeMap<String, Instant>,
     /// The paths that were busy when a scan came to them.
@@ -29,6 +31,7 @@ impl Waiting {
         Self {
             pace: may_wait.then(Pace::default),
             began: Instant::now(),
+            hashing: Hashing::new(may_wait),
             written: BTreeMap::new(),
             passed_over: BTreeSet::new(),
             open: None,
@@ -40,6 +43,7 @@ impl Waiting {
         self.written.retain(|path, _| !focus.visits(path));
         self.passed_over.retain(|path| !focus.visits(path));
         self.open = None;
+        self.hashing.begin_scan(focus);
     }
 
     /// Decides on a file that has changed. Returns whether it is put off.
@@ -57,7 +61,9 @@ impl Waiting {
     }
 
     pub fn covers(&self, path: &str) -> bool {
-        self.written.contains_key(path) || self.passed_over.contains(path)
+        self.written.contains_key(path)
+            || self.passed_over.contains(path)
+            || self.hashing.stamp(path).is_some()
     }
 
     /// The paths to scan again now.
@@ -72,8 +78,8 @@ impl Waiting {
         self.written.values().min().copied()
     }
 
-    /// The files that are being written.
+    /// The files that are being written or hashed.
     pub fn files(&self) -> impl Iterator<Item = &String> {
-        self.written.keys()
+        self.written.keys().chain(self.hashing.files().map(|(path, _)| path))
     }
 }

@@ -50,7 +50,8 @@ impl Snapshot {
             if !metadata.is_file() {
                 return Ok(None);
             }
-            let checksum = is_recent(&metadata).then(|| checksum(&path, metadata.len())).transpose()?;
+            let checksum =
+                is_recent(&metadata).then(|| checksum(&path, metadata.len(), || true)).transpose()?;
             Ok(Some(Self { path, metadata, checksum }))
         };
         spawn_blocking(take).await?
@@ -73,7 +74,7 @@ impl Snapshot {
         let verify = move || {
             snapshot.check_metadata()?;
             let Some(before) = snapshot.checksum else { return Ok(()) };
-            unchanged(checksum(&snapshot.path, snapshot.metadata.len())? == before)
+            unchanged(checksum(&snapshot.path, snapshot.metadata.len(), || true)? == before)
         };
         spawn_blocking(verify).await?
     }
@@ -88,11 +89,17 @@ fn is_recent(metadata: &Metadata) -> bool {
     now.saturating_sub(files::changed_at(metadata)) <= RECENT_SECS
 }
 
-/// A fast, non-cryptographic hash of the first `length` bytes.
-fn checksum(path: &Path, length: u64) -> io::Result<u64> {
+/// A fast, non-cryptographic hash of the first `length` bytes. It may differ between releases.
+///
+/// # Errors
+/// The file cannot be read, or the result is no longer wanted.
+pub fn checksum(path: &Path, length: u64, is_wanted: impl Fn() -> bool) -> io::Result<u64> {
     let mut file = File::open(path)?.take(length);
     let (mut block, mut sum) = (Vec::with_capacity(length.min(BLOCK) as usize), 0);
     while file.by_ref().take(BLOCK).read_to_end(&mut block)? > 0 {
+        if !is_wanted() {
+            return Err(io::ErrorKind::Interrupted.into());
+        }
         sum = foldhash::quality::FixedState::default().hash_one((sum, &block));
         block.clear();
     }
