@@ -64,3 +64,14 @@ key_for() { admin kepler key create --name test --read "$1" --write "$1" --json 
 
 # restart NUMBER
 restart() { start "$1" && eventually curl --fail --silent "http://127.0.0.1:300$1/readyz"; }
+
+# start_gateway: starts gateway.py, which reads the file `faults`.
+start_gateway() {
+  demand python3
+  : >faults
+  python3 "$root/tests/sync/gateway.py" 2>gateway.log &
+  eventually curl --fail --silent http://127.0.0.1:3100/readyz
+}
+
+# proxied COMMAND...: runs it through that proxy. With a second address, a client keeps to those that it was given.
+proxied() { KEPLER_URL=http://127.0.0.1:3100,http://127.0.0.1:3100 "$@"; }

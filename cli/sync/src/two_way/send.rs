@@ -1,4 +1,5 @@
-//! The steps that change the store or read its history. Every write has a condition.
+//! The steps that change the store or read its history. Every write has a condition, so it replaces only the version
+//! that it names. A concurrent version survives, and the next round splits it off.
 
 use std::time::SystemTime;
 
@@ -56,9 +57,6 @@ impl Sender<'_> {
         if let Content::File { cid, size: ..LARGE } = local.content {
             let save = Save { writer, time: SystemTime::now().into() };
             save.mark(&mut upload.attributes, upload.name.as_str(), cid)?;
-        }
-        if entry.remote.is_some() && !entry.is_folder() {
-            self.check_no_conflict(&upload.name).await?;
         }
         let describe = |now: &_| check(now).map(|()| upload.attributes.clone());
         let Receipt { cid, size, version, .. } = store_described(client, &upload, describe, bar).await?;
@@ -177,13 +175,6 @@ impl Sender<'_> {
     pub async fn check_history(&self, entry: &Entry) -> Result<Outcome> {
         let base = entry.base_version().context("it has no stored version")?;
         history::has_ended(self.client, &self.config.name(&entry.path)?, base).await.map(Outcome::Ended)
-    }
-
-    /// A write's condition names only the head, and would replace a concurrent version that has surfaced since the feed was read.
-    async fn check_no_conflict(&self, name: &Name) -> Result<()> {
-        let head = look_up(self.client, name, None).await?;
-        ensure!(head.conflicts == 0, "it changed in the store during the sync");
-        Ok(())
     }
 
     async fn copy_conflict(&self, path: &str, other: &VersionInfo) -> Result<()> {

@@ -251,7 +251,6 @@ impl Client {
                 Some(Outcome::Applied(local(&Content::Folder)))
             }
             _ if self.disk.get(path) != entry.local_content() => None,
-            Step::Upload if store.head(path).is_some_and(|head| head.has_conflicts) => None,
             Step::Upload | Step::DeleteRemote if store.meets(path, &entry.expect()) => {
                 Some(store.write(path, entry.local_content(), rng).map_or(Outcome::Gone, Outcome::Stored))
             }

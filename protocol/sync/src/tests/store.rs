@@ -52,11 +52,10 @@ impl Store {
         *expect == found || *expect == Expect::Anything
     }
 
-    /// Replaces all versions, or deletes the head.
+    /// Replaces or deletes the head. A conditional write leaves concurrent versions alone.
     pub fn write(&mut self, path: &str, content: Option<&Content>, rng: &mut Rng) -> Option<Remote> {
         let mut versions = self.names.remove(path).unwrap_or_default().into_iter();
-        let count = if content.is_some() { versions.len() } else { 1 };
-        self.ended.extend(versions.by_ref().take(count).map(|old| old.version));
+        self.ended.extend(versions.next().map(|old| old.version));
         let new = content.map(|content| remote(content, rng.u64(..)));
         self.set(path, new.clone().into_iter().chain(versions).collect(), rng);
         new
