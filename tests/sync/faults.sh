@@ -25,3 +25,33 @@ holds a/note edited
 holds a/note\ \(conflict* "$hidden"
 rm a/note\ * && once a b
 ok 'an upload keeps a concurrent version that its client has not seen'
+
+for status in 502 504; do
+  mkdir a/old && echo inner >a/old/file && echo doomed >a/doomed && once a
+  echo "$status (PUT|POST|DELETE) " >faults
+  for change in 'echo first >a/note' 'rm a/doomed' "mv a/old a/$status"; do
+    eval "$change"
+    proxied once a 2>>attempts.log || true
+  done
+  echo $status >a/note
+  : >faults
+  proxied once a b
+  agree a b
+  holds b/note $status
+  holds b/$status/file inner
+  [ -z "$(find a b -name .kepler -prune -o \( -name '*conflict*' -o -name doomed -o -name old \) -print)" ]
+  grep -q "code $status" gateway.log
+  ok "writes that get $status are neither lost nor made twice"
+done
+
+head -c 9M /dev/urandom >a/note
+rm a/502/file
+refuses note once a
+says a 'failed: 1'
+once b
+holds b/note 504
+[ ! -e b/502/file ]
+crash 1 && restart 1
+eventually once a b
+agree a b
+ok 'a full node keeps the old version, takes deletes, and gets the file once it has room'
