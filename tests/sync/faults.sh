@@ -44,6 +44,25 @@ for status in 502 504; do
   ok "writes that get $status are neither lost nor made twice"
 done
 
+# approve STATUS: deletes most files in `a`, and approves that while the proxy answers approvals with STATUS.
+approve() {
+  seq 20 | split --lines 1 - a/x && once a b
+  rm a/x*
+  refuses paused once a
+  kepler sync --resume apply a
+  echo "$1 POST /v1/approvals" >faults
+}
+approve 502
+refuses 'was not passed on' proxied once a
+once a b
+agree a b
+approve 403
+proxied once a
+says a 'was not passed on'
+refuses paused once b
+kepler sync --resume apply b
+ok 'an approval that fails is shown and sent again, and a refused one is shown'
+
 head -c 9M /dev/urandom >a/note
 rm a/502/file
 refuses note once a

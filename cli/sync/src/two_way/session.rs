@@ -12,6 +12,7 @@ use kepler_sync::{Action, Content, Entry, Pause, Plan, Step, Task, is_git_object
 use kepler_terminal::report::Report;
 use tokio::time::{Instant, sleep, sleep_until};
 
+use super::approvals::Announcer;
 use super::disk::Disk;
 use super::disk::abilities::Abilities;
 use super::failures::Failures;
@@ -50,6 +51,7 @@ pub struct Session<'a> {
     failed: Failures,
     late_writes: LateWrites<'a>,
     healer: Healer,
+    announcer: Announcer,
     is_healing: bool,
     /// `None` until the first pass has ended, since the files that it finds may be of any age.
     young: Option<Young>,
@@ -81,6 +83,7 @@ impl<'a> Session<'a> {
             failed: Failures::default(),
             late_writes: LateWrites::new(disk, config),
             healer: Healer::default(),
+            announcer: Announcer::default(),
             is_healing: false,
             young: None,
             question: None,
@@ -170,16 +173,27 @@ impl<'a> Session<'a> {
 
     /// Has the next round try again what has failed.
     pub fn retry(&mut self) {
+        self.announcer.failed.clear();
         self.failures().for_each(|(path, _)| self.folder.hints.add(path));
         self.failed.clear();
     }
 
     pub fn failures(&self) -> impl Iterator<Item = (&String, &String)> {
-        self.failed.iter().chain(&self.reader.unknown.unreadable).chain(&self.late_writes.failed)
+        self.failed
+            .iter()
+            .chain(&self.reader.unknown.unreadable)
+            .chain(&self.late_writes.failed)
+            .chain(&self.announcer.failed)
     }
 
     pub fn skipped(&self) -> impl Iterator<Item = (&String, &String)> {
-        self.reader.unknown.skipped.iter().chain(&self.reader.unfit).chain(&self.reader.bad_rules)
+        self.reader
+            .unknown
+            .skipped
+            .iter()
+            .chain(&self.reader.unfit)
+            .chain(&self.reader.bad_rules)
+            .chain(&self.announcer.refused)
     }
 
     /// Why some folders cannot be watched.
@@ -203,6 +217,7 @@ impl<'a> Session<'a> {
         }
         let began = Instant::now();
         let client = self.read().await?;
+        self.take_answer(&client).await?;
         let (entries, mut actions) = self.plan(&client).await?;
         let running = self.running_entries()?;
         self.progress.plan(&entries, &actions, &running);
@@ -260,16 +275,19 @@ impl<'a> Session<'a> {
         self.work.beside(self.reader.catch_up()).await
     }
 
-    /// Takes the answers to questions, and returns the entries that differ with their actions.
+    /// Applies the user's answer, and passes an approval on.
+    async fn take_answer(&mut self, client: &Client) -> Result<()> {
+        let Folder { state, home, .. } = self.folder;
+        let mut approved = question::apply_answer(state, home)?;
+        approved.retain(|(path, _)| self.reader.may_write(path));
+        self.announcer.queue(state, approved)?;
+        self.work.beside(self.announcer.send(client, &self.config.prefix, state)).await
+    }
+
+    /// Returns the entries that differ with their actions.
     async fn plan(&mut self, client: &Client) -> Result<(Vec<Entry>, Vec<Action>)> {
         let Folder { state, home, .. } = self.folder;
         let prefix = &self.config.prefix;
-        let mut approved = question::apply_answer(state, home)?;
-        approved.retain(|(path, _)| self.reader.may_write(path));
-        if !approved.is_empty() {
-            // If this fails, the other machines ask for themselves.
-            let _ = self.work.beside(approvals::announce(client, prefix, &approved)).await;
-        }
         let (mut entries, mut planned) = self.plan_entries()?;
         if let Some(question) = &planned.question
             && matches!(question.pause, Pause::MassDeletion { local: 1.., .. })
