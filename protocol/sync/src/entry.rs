@@ -61,7 +61,7 @@ pub(crate) struct Heritage {
 enum Proof {
     /// The store has this there.
     Stored(Option<Content>),
-    /// The store's folder is known to be moved, and has the path. Another machine may have changed it just before.
+    /// The store's folder is known to be moved. Another machine may have changed or deleted the path just before.
     InStore,
     /// The disk has the path.
     OnDisk,
@@ -219,6 +219,11 @@ impl Entry {
     /// The version on which both sides last agreed.
     pub fn base_version(&self) -> Option<&str> {
         self.base.as_ref().map(|base| base.version.as_str())
+    }
+
+    /// The path under which [`Entry::base_version`] was stored, if its folder has moved since.
+    pub fn base_path(&self) -> Option<&str> {
+        self.base.as_ref()?.old_path.as_deref()
     }
 
     /// The condition for a write to this name.
@@ -408,7 +413,9 @@ impl Entry {
             _ if self.local.is_some() => Proof::OnDisk,
             _ => Proof::Given,
         };
-        Some(Heritage { base: self.base.clone()?, proof })
+        let mut base = self.base.clone()?;
+        base.old_path.get_or_insert_with(|| self.path.clone());
+        Some(Heritage { base, proof })
     }
 
     /// Notes that the folder was moved, whatever has happened to this path since.
@@ -466,7 +473,7 @@ impl Entry {
                 self.rebase(Some(base));
             }
             Outcome::Moved { version, from } => {
-                self.rebase(from.base.map(|base| Base { version, trust, ..base }))
+                self.rebase(from.base.map(|base| Base { version, trust, old_path: None, ..base }))
             }
             Outcome::Applied(local) => {
                 // A merged mode counts as a local change, which is sent next.
@@ -559,11 +566,14 @@ impl Entry {
 
     /// Takes the base of the old path, if the folder's move has reached this one.
     fn take_over(&mut self, Heritage { mut base, proof }: Heritage) {
+        if proof == Proof::InStore && self.remote.is_none() {
+            // It was deleted, unless a restore of the store has undone the move.
+            base.trust = Trust::Unchecked;
+        }
         let has_arrived = match proof {
             Proof::Stored(content) => self.remote_content() == content.as_ref(),
-            Proof::InStore => self.remote.is_some(),
             Proof::OnDisk => self.local.is_some(),
-            Proof::Given => true,
+            Proof::InStore | Proof::Given => true,
         };
         if self.base.is_some() || !has_arrived {
             return;
@@ -571,6 +581,7 @@ impl Entry {
         if let Some(remote) = self.remote.as_ref().filter(|remote| remote.content == base.content) {
             base.version.clone_from(&remote.version);
             base.trust = Trust::Confirmed;
+            base.old_path = None;
         }
         self.rebase(Some(base));
     }

@@ -58,8 +58,8 @@ pub struct Rename {
 
 /// [Reconciles](Entry::reconcile) entries, and returns the indexes of those that changed.
 ///
-/// The user may have deleted a file while another machine renamed its folder. Both sides then lack the old name. Its base is
-/// kept while the store has an equal new file, so that the delete can follow the folder.
+/// One side may have deleted a file while the other renamed its folder. Both then lack the old name. Its base is kept while
+/// either side has an equal new file, so that the delete can follow the folder.
 pub fn reconcile(entries: &mut [Entry]) -> Vec<usize> {
     let is_gone = |entry: &Entry| entry.is_deleted_by_user() && entry.remote.is_none();
     let (gone, others): (Vec<_>, Vec<_>) = (0..entries.len()).partition(|at| is_gone(&entries[*at]));
@@ -67,8 +67,11 @@ pub fn reconcile(entries: &mut [Entry]) -> Vec<usize> {
     if gone.is_empty() {
         return changed;
     }
-    let files = entries.iter().filter(|entry| !entry.is_folder() && Side::Remote.has_created(entry));
-    let created: BTreeSet<_> = files.map(|entry| (file_name(&entry.path), entry.remote_content())).collect();
+    let mut created = BTreeSet::new();
+    for side in [Side::Local, Side::Remote] {
+        let new = entries.iter().filter(|entry| side.has_created(entry));
+        created.extend(new.map(|entry| (file_name(&entry.path), side.content(entry))));
+    }
     let has_twin = |entry: &Entry| created.contains(&(file_name(&entry.path), entry.base_content()));
     let ended: Vec<_> = gone.into_iter().filter(|at| !has_twin(&entries[*at])).collect();
     changed.extend(ended.into_iter().filter(|at| entries[*at].reconcile()));
@@ -151,7 +154,7 @@ fn new_name(
 }
 
 fn file_name(path: &str) -> &str {
-    path.rsplit('/').next().unwrap_or(path)
+    path.trim_end_matches('/').rsplit('/').next().unwrap_or(path)
 }
 
 fn overlap(one: &str, other: &str) -> bool {

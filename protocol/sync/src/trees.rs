@@ -74,12 +74,15 @@ pub struct Base {
     pub local_mode: Option<u32>,
     pub remote_mode: Option<u32>,
     pub trust: Trust,
+    /// The path that has `version` in its history, if the base was inherited in a folder's move.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub old_path: Option<String>,
 }
 
 impl Base {
     pub fn of(remote: &Remote, local_mode: Option<u32>) -> Self {
         let Remote { content, mode, version, .. } = remote.clone();
-        Self { content, version, local_mode, remote_mode: mode, trust: Trust::Confirmed }
+        Self { content, version, local_mode, remote_mode: mode, trust: Trust::Confirmed, old_path: None }
     }
 
     pub const fn take_modes_of(&mut self, other: &Self) {

@@ -9,7 +9,10 @@ use kepler_requests::{Client, ErrorExt as _};
 /// The most pages of a name's history that are searched.
 const MAX_PAGES: usize = 20;
 
-const STILL_CURRENT: &str = "it changed in the store during the sync";
+/// The version has not ended.
+#[derive(Debug, thiserror::Error)]
+#[error("it changed in the store during the sync")]
+pub struct StillCurrent;
 
 /// Whether `version` of `name` was replaced, moved or deleted.
 pub async fn has_ended(client: &Client, name: &Name, version: &str) -> Result<bool> {
@@ -20,7 +23,7 @@ pub async fn has_ended(client: &Client, name: &Name, version: &str) -> Result<bo
     };
     match fate {
         Fate::Superseded => Ok(true),
-        Fate::Current => bail!(STILL_CURRENT),
+        Fate::Current => bail!(StillCurrent),
         Fate::Unknown => history_shows_end(client, name, version).await,
     }
 }
@@ -35,7 +38,7 @@ async fn history_shows_end(client: &Client, name: &Name, version: &str) -> Resul
             page => page?,
         };
         if let Some(found) = page.versions.iter().find(|found| found.version == version) {
-            ensure!(found.ended.is_some(), STILL_CURRENT);
+            ensure!(found.ended.is_some(), StillCurrent);
             return Ok(true);
         }
         after = page.next;

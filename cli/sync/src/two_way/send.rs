@@ -174,7 +174,14 @@ impl Sender<'_> {
 
     pub async fn check_history(&self, entry: &Entry) -> Result<Outcome> {
         let base = entry.base_version().context("it has no stored version")?;
-        history::has_ended(self.client, &self.config.name(&entry.path)?, base).await.map(Outcome::Ended)
+        let name = self.config.name(entry.base_path().unwrap_or(&entry.path))?;
+        match history::has_ended(self.client, &name, base).await {
+            // The store has lost the move of its folder.
+            Err(error) if error.is::<history::StillCurrent>() && entry.base_path().is_some() => {
+                Ok(Outcome::Ended(false))
+            }
+            ended => ended.map(Outcome::Ended),
+        }
     }
 
     async fn copy_conflict(&self, path: &str, other: &VersionInfo) -> Result<()> {
