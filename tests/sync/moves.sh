@@ -21,3 +21,33 @@ once b
 has a 'old old/a old/b old/c'
 agree a b
 ok 'a delete that reaches the store before the rename of its folder stays deleted'
+
+# move NAME...: takes the steps of a folder job by hand, so that the move lasts as long as the test needs.
+move() { for name; do api /v1/move --json "{\"from\": \"shared/old/$name\", \"to\": \"shared/new/$name\"}" >/dev/null; done; }
+# passes TEXT: a save outside the folder arrives, so the sync has planned since the last step.
+passes() { echo "$1" >b/other && eventually is_stored other "$1"; }
+is_stored() { [ "$(kepler cat "shared/$1")" = "$2" ]; }
+echo private >b/old/.DS_Store
+proxied follow b
+passes 1
+rm -f held
+echo 'hold PUT /v1/files/shared/old/' >faults
+echo raced >b/old/raced
+eventually rm held
+move ''
+passes 2
+move a
+: >faults
+echo edited >b/old/a && echo new >b/old/new
+passes 3
+move b
+passes 4
+move c
+eventually is_stored new/a edited
+eventually is_stored new/new new
+is_stored new/raced raced
+unfollow b
+once a
+has a 'new new/a new/b new/c new/new new/raced other'
+holds b/new/.DS_Store private
+ok "saves during a folder's move follow it, and other saves do not wait for it"

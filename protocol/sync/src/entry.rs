@@ -46,6 +46,9 @@ pub struct Entry {
     /// Whether the store also has a folder of this file's name. No disk can hold both.
     #[serde(skip)]
     pub is_in_the_way: bool,
+    /// Whether the local file has changed and is not read yet. It gets no step, but takes part in the rename of its folder.
+    #[serde(skip)]
+    pub is_unread: bool,
 }
 
 /// The base of a path in a folder that is being moved.
@@ -101,6 +104,13 @@ pub enum Step {
     MoveFolder {
         /// The index of that folder's entry.
         from: usize,
+    },
+    /// Move the stored version to [`Task::target`](crate::Task::target), since the move of its folder has left it behind.
+    Follow {
+        /// The index of the old folder's entry.
+        from: usize,
+        /// The index of the new folder's entry.
+        to: usize,
     },
     /// Give the stored file a conflict name, because a folder has the same name.
     MoveAside,
@@ -514,6 +524,9 @@ impl Entry {
 
     /// The next step of a reconciled entry, without regard to other paths.
     pub(crate) fn step(&self) -> Option<Step> {
+        if self.is_unread {
+            return None;
+        }
         if self.remote.as_ref().is_some_and(|remote| remote.has_conflicts) && !self.is_folder() {
             return Some(Step::SplitConflicts);
         }

@@ -44,7 +44,7 @@ impl Side {
             && entry.base_content().is_none()
     }
 
-    fn has_removed(self, entry: &Entry) -> bool {
+    pub fn has_removed(self, entry: &Entry) -> bool {
         let is_known = self == Self::Local || entry.trust() == Trust::Confirmed;
         self.content(entry).is_none() && entry.base_content().is_some() && is_known
     }
@@ -109,6 +109,12 @@ pub fn renames(entries: &[Entry], side: Side, is_possible: impl Fn(&str, &str) -
 /// The indexes of a folder's entry and of those inside it.
 pub fn within(entries: &[Entry], folder: usize) -> Range<usize> {
     folder..folder + entries[folder..].partition_point(|entry| entry.path.starts_with(&entries[folder].path))
+}
+
+/// Like [`within`], for a folder that may have no entry.
+pub fn below(entries: &[Entry], folder: &str) -> Range<usize> {
+    let start = entries.partition_point(|entry| entry.path.as_str() < folder);
+    start..start + entries[start..].partition_point(|entry| entry.path.starts_with(folder))
 }
 
 /// The indexes of the folders on the way to `path` that have an entry, the outermost first.

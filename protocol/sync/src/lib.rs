@@ -14,6 +14,7 @@
 //! | `trees` | what each tree holds of a path |
 //! | `entry` | the next step of one path, and its bookkeeping |
 //! | `plan`, `folders` | the order of steps and when to ask the user; renamed folders |
+//! | `context`, `moves` | what the planner knows of the whole folder; folders that the store is still moving |
 //! | `schedule`, `task` | when each step starts; the steps that have started |
 //! | `pace` | when a changed file is ready to be sent |
 //! | `save` | which concurrent versions their own writer has replaced |
@@ -21,8 +22,10 @@
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
+mod context;
 mod entry;
 mod folders;
+mod moves;
 mod pace;
 mod plan;
 mod planted;
@@ -34,10 +37,12 @@ mod trees;
 #[cfg(test)]
 mod tests;
 
+pub use self::context::Folder;
 pub use self::entry::{Answer, Entry, Expect, Outcome, Step};
 pub use self::folders::reconcile;
+pub use self::moves::Moves;
 pub use self::pace::Pace;
-pub use self::plan::{Action, DELETION_WINDOW, Folder, Pause, Phase, Plan, Question, is_git_object, plan};
+pub use self::plan::{Action, DELETION_WINDOW, Pause, Phase, Plan, Question, is_git_object, plan};
 pub use self::save::Save;
 pub use self::schedule::{Busy, Scheduler, transfer_size};
 pub use self::task::{Entries, Task};

@@ -8,8 +8,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
+use crate::context::Folder;
 use crate::entry::{Entry, Step};
 use crate::folders::{Rename, Side, above, renames, within};
+use crate::moves::Moves;
 use crate::trees::{Content, Trust};
 
 /// The period over which deletions add up.
@@ -20,24 +22,6 @@ const MANY: u64 = 1_000;
 
 /// From this many on, deleting half of the folder needs an answer.
 const SEVERAL: u64 = 20;
-
-/// What the planner needs to know of the whole folder.
-pub struct Folder<'a> {
-    /// The files that have a base.
-    pub files: u64,
-    /// The files that were deleted within [`DELETION_WINDOW`], and have not come back.
-    pub recent_deletions: u64,
-    /// Whether a settled file has this content.
-    pub has_settled: &'a dyn Fn(&Content) -> bool,
-    /// Whether a file was created within [`DELETION_WINDOW`], as temporary files are.
-    pub is_young: &'a dyn Fn(&str) -> bool,
-    /// Whether the store has any name in this folder, or its marker.
-    pub is_stored: &'a dyn Fn(&str) -> bool,
-    /// Whether this folder may be moved as a whole. If that has failed, its files are moved one by one.
-    pub may_move: &'a dyn Fn(&str) -> bool,
-    /// The paths and sizes of the local files that are still being hashed.
-    pub unhashed: &'a [(&'a str, u64)],
-}
 
 /// What to do next.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -118,16 +102,20 @@ impl Phase {
 }
 
 /// Plans reconciled entries, which are sorted by path.
-pub fn plan(entries: &[Entry], folder: &Folder<'_>) -> Plan {
+pub fn plan(entries: &[Entry], folder: &Folder<'_>, moves: &mut Moves) -> Plan {
     debug_assert!(entries.is_sorted_by_key(|entry| &entry.path));
     let mut steps: Vec<_> = entries.iter().map(Entry::step).collect();
     let (doubted, unchecked): (Vec<_>, Vec<_>) =
         having(&steps, Step::CheckHistory).partition(|at| entries[*at].trust() == Trust::Doubted);
+    moves.begin_plan(folder.now);
     if !unchecked.is_empty() {
+        moves.hold(entries, &mut steps, folder);
         // The checks decide what was renamed or deleted. Only an edit is certain until then.
         for (at, (step, entry)) in steps.iter_mut().zip(entries).enumerate() {
             let is_edit = *step == Some(Step::Upload) && entry.remote.is_some() && !entry.empties(*step);
-            if !is_edit && unchecked.binary_search(&at).is_err() {
+            if unchecked.binary_search(&at).is_ok() {
+                *step = Some(Step::CheckHistory);
+            } else if !is_edit {
                 *step = None;
             }
         }
@@ -136,6 +124,7 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>) -> Plan {
     // Only an empty folder is ever removed, which is not worth a question.
     let is_unexplained = doubted.iter().any(|at| !entries[*at].is_folder());
     doubted.iter().for_each(|at| steps[*at] = (!is_unexplained).then_some(Step::DeleteLocal));
+    moves.hold(entries, &mut steps, folder);
     match_folders(entries, &mut steps, folder);
     await_hashes(entries, &mut steps, folder.unhashed);
     keep_needed_folders(entries, &mut steps);
@@ -179,13 +168,14 @@ fn match_folders(entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<
     let sent = renames(entries, Side::Local, |from, to| (folder.may_move)(from) && is_free(to));
     // While names remain in the old folder, it was not moved as a whole, or its move is still under way.
     let received =
-        renames(entries, Side::Remote, |from, _| (folder.may_move)(from) && !(folder.is_stored)(from));
+        renames(entries, Side::Remote, |from, _| (folder.may_move)(from) && (folder.names_left)(from) == 0);
     let moves = sent.into_iter().map(|rename| (Step::MoveFolder { from: rename.from }, rename));
     let renames = received.into_iter().map(|rename| (Step::RenameFolder { from: rename.from }, rename));
     let mut is_taken = vec![false; entries.len()];
     for (step, Rename { from, to }) in moves.chain(renames) {
         let affected = || within(entries, from).chain(within(entries, to));
-        if affected().any(|at| is_taken[at]) {
+        let is_waiting = steps[to].is_none();
+        if is_waiting || affected().any(|at| is_taken[at]) {
             continue;
         }
         for at in affected() {
@@ -295,7 +285,7 @@ fn order(entries: &[Entry], steps: &[Option<Step>], folder: &Folder<'_>) -> Vec<
 const fn phase(step: Step, is_folder: bool) -> Phase {
     match (step, is_folder) {
         (Step::CheckHistory | Step::SplitConflicts | Step::KeepBoth | Step::MoveAside | Step::Revive, _)
-        | (Step::MoveFolder { .. } | Step::RenameFolder { .. }, _) => Phase::Prepare,
+        | (Step::MoveFolder { .. } | Step::RenameFolder { .. } | Step::Follow { .. }, _) => Phase::Prepare,
         (Step::DeleteLocal, true) => Phase::RemoveFolders,
         (Step::Move { .. } | Step::DeleteLocal, _) => Phase::Remove,
         (Step::Download, true) => Phase::MakeFolders,

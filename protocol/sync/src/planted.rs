@@ -25,6 +25,10 @@ pub enum Bug {
     ForgetsBase,
     /// A file is read while a program is writing it.
     SendsOpenFiles,
+    /// A folder that the store is still moving is synchronized file by file.
+    IgnoresMoves,
+    /// A save that was sent after its folder's move began stays under the old name.
+    LeavesSavesBehind,
     /// A file's bytes are recorded while they are only in the page cache.
     #[cfg(test)]
     SkipsFlush,

@@ -180,6 +180,12 @@ impl Scheduler {
         is_phase_over || self.started.values().all(|task| !task.is_running)
     }
 
+    /// Whether the move of a folder is queued or under way.
+    pub fn is_moving_folder(&self) -> bool {
+        !self.busy.trees.is_empty()
+            || self.first.iter().any(|action| matches!(action.step, Step::MoveFolder { .. }))
+    }
+
     /// Forgets the queue and all tasks, as after a crash.
     pub fn clear(&mut self) {
         *self = Self::default();

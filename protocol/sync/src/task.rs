@@ -25,6 +25,8 @@ pub struct Task {
     pub entry: Entry,
     /// The old name of a move.
     pub from: Option<Entry>,
+    /// The new path for [`Step::Follow`].
+    pub target: Option<String>,
     /// When it runs.
     pub phase: Phase,
     /// As [`Action::is_loss`].
@@ -50,8 +52,12 @@ impl Task {
                 heirs.extend(old.heritage(action.step).map(|heritage| (path, heritage)));
             }
         }
+        let target = match action.step {
+            Step::Follow { from, to } => Some(entry.path.replacen(&entries[from].path, &entries[to].path, 1)),
+            _ => None,
+        };
         let Action { step, phase, is_loss, is_deletion, .. } = action;
-        Self { step, entry, from, phase, is_loss, is_deletion, heirs, vacated }
+        Self { step, entry, from, target, phase, is_loss, is_deletion, heirs, vacated }
     }
 
     /// The paths that it changes. A folder's move also changes everything inside them.

@@ -7,6 +7,7 @@ mod user;
 mod world;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use kepler_types::chunk::ChunkId;
 
@@ -44,7 +45,7 @@ fn entry(path: &str, [base, here, there]: [u64; 3]) -> Entry {
 }
 
 fn actions(entries: &[Entry], files: u64, recent_deletions: u64) -> Option<Vec<Action>> {
-    let Plan { actions, question } = plan(entries, &folder(files, recent_deletions));
+    let Plan { actions, question } = plan(entries, &folder(files, recent_deletions), &mut Moves::default());
     question.is_none().then_some(actions)
 }
 
@@ -57,6 +58,10 @@ fn folder(files: u64, recent_deletions: u64) -> Folder<'static> {
         is_stored: &|_| false,
         may_move: &|_| true,
         unhashed: &[],
+        names_left: &|_| 0,
+        is_on_disk: &|_| true,
+        is_watched: false,
+        now: Duration::ZERO,
     }
 }
 
@@ -202,6 +207,7 @@ fn an_unanswered_write_beyond_the_cap_becomes_a_conflict() {
 fn a_file_that_may_be_renamed_is_not_deleted_before_its_new_name_is_hashed() {
     let entries = [("gone", [2, 0, 2]), ("new/", [0, 9, 0]), ("old/", [9, 0, 9]), ("old/f", [1, 0, 1])];
     let entries = entries.map(|(path, sides)| entry(path, sides));
-    let planned = plan(&entries, &Folder { unhashed: &[("new/f", 1)], ..folder(2, 0) });
+    let planned =
+        plan(&entries, &Folder { unhashed: &[("new/f", 1)], ..folder(2, 0) }, &mut Moves::default());
     assert_eq!(Vec::from_iter(planned.actions.iter().map(|action| action.entry)), [0]);
 }

@@ -40,7 +40,11 @@ pub fn print(task: &Task, outcome: &Outcome, report: &mut Report<'_>) -> Result<
             report.done(0, &line, |_| format!("moved {from} to {name}"))
         }
         _ if is_conflict(task, outcome) => conflict(name, report),
-        Step::KeepBoth | Step::SplitConflicts | Step::MoveAside | Step::CheckHistory => Ok(()),
+        Step::KeepBoth
+        | Step::SplitConflicts
+        | Step::MoveAside
+        | Step::CheckHistory
+        | Step::Follow { .. } => Ok(()),
     }
 }
 

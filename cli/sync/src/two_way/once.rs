@@ -56,7 +56,14 @@ async fn passes(session: &mut Session<'_>, report: &mut Report<'_>) -> Result<Co
     let mut rounds = 0;
     while rounds < MAX_ROUNDS {
         match session.round(report, pending()).await {
-            Ok(Condition::Working) => rounds += usize::from(!session.is_healing()),
+            Ok(Condition::Working) => {
+                rounds += usize::from(!session.is_healing() && session.next_look().is_none())
+            }
+            Ok(condition) => match session.next_look() {
+                // The store is still moving a folder.
+                Some(at) => tokio::time::sleep_until(at).await,
+                None => return Ok(condition),
+            },
             Err(error) if Cause::of(&error) == Cause::Unavailable && outages + 1 < session.node_count() => {
                 outages += 1
             }

@@ -82,11 +82,30 @@ impl Sender<'_> {
     /// Moves a folder with everything that the store has in it, including its history policy.
     pub async fn move_folder(&self, from: &Entry, to: &Entry) -> Result<Outcome> {
         self.disk.check_absent(&from.path)?;
-        let request = FolderRequest {
-            from: self.config.name(&from.path)?,
-            to: self.config.name(&to.path)?,
-            overwrite: false,
-        };
+        self.run_folder_job(&from.path, &to.path).await?;
+        // The job leaves behind what other machines have saved since it began.
+        let left = self.client.scoped_listing(self.config.name(&from.path)?.as_str(), None).await?.page.files;
+        if !left.is_empty() && self.disk.check_absent(&from.path).is_ok() {
+            self.run_folder_job(&from.path, &to.path).await?;
+        }
+        Ok(Outcome::Changed)
+    }
+
+    /// Moves a save to where its folder has gone.
+    pub async fn follow(&self, entry: &Entry, target: &str) -> Result<Outcome> {
+        let remote = entry.remote.as_ref().context("it has no stored version")?;
+        let request = self.relocation(&entry.path, &remote.version, target)?;
+        match self.client.call_with(MoveFile::default(), &request).condition(&Condition::Absent).send().await
+        {
+            // The folder's move has reached it after all, or it has to stay where it is.
+            Err(error) if matches!(error.status(), Some(400 | 403 | 404 | 409 | 412)) => Ok(Outcome::Changed),
+            moved => moved.map(|_| Outcome::Changed),
+        }
+    }
+
+    async fn run_folder_job(&self, from: &str, to: &str) -> Result<()> {
+        let request =
+            FolderRequest { from: self.config.name(from)?, to: self.config.name(to)?, overwrite: false };
         let failed = |line| match line {
             FolderLine::Total { failed, .. } => Ok(Some(failed)),
             _ => Ok(None),
@@ -94,7 +113,7 @@ impl Sender<'_> {
         let left_behind =
             self.client.call_with(MoveFolder, &request).open().await?.until_total(failed).await?;
         ensure!(left_behind == 0, "it was only partly moved");
-        Ok(Outcome::Changed)
+        Ok(())
     }
 
     /// Gives a stored file a conflict name.

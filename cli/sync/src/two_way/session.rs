@@ -1,14 +1,15 @@
 //! The rounds of one folder: read both sides, plan, and work. Tasks go on from one round to the next.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::pin::pin;
+use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
-use kepler_local::paths::split;
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::{Cause, Client};
-use kepler_sync::{Action, Content, Entry, Pause, Plan, Step, Task, is_git_object, plan};
+use kepler_sync::{Action, Content, Entry, Moves, Pause, Plan, Step, Task, is_git_object, plan};
 use kepler_terminal::report::Report;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -36,10 +37,6 @@ const WORK_FACTOR: u32 = 3;
 /// The longest time for which a backlog keeps new changes unread.
 const MAX_UNREAD: Duration = Duration::from_secs(30);
 
-/// How long a running sync waits for the rest of a folder's move, once the feed has shown a part of it, and how often.
-const MOVE_PAUSE: Duration = Duration::from_millis(500);
-const MAX_MOVE_PAUSES: usize = 600;
-
 /// How often the progress of long transfers is recorded.
 const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 
@@ -57,19 +54,14 @@ pub struct Session<'a> {
     young: Option<Young>,
     /// The text of the open question.
     question: Option<String>,
-    moving: Moving,
+    moves: Moves,
+    /// The moment from which `moves` counts time.
+    epoch: Instant,
+    /// As [`Moves::pauses_feed`], for a wait that was set up before the plan.
+    is_feed_paused: Rc<Cell<bool>>,
     started_at: UnixMillis,
     progress: Progress,
     pub new_conflicts: Conflicts,
-}
-
-/// The renames that the feed has shown so far.
-#[derive(Default)]
-struct Moving {
-    files: usize,
-    pauses: usize,
-    /// When to look for more.
-    until: Option<Instant>,
 }
 
 impl<'a> Session<'a> {
@@ -87,7 +79,9 @@ impl<'a> Session<'a> {
             is_healing: false,
             young: None,
             question: None,
-            moving: Moving::default(),
+            moves: Moves::default(),
+            epoch: Instant::now(),
+            is_feed_paused: Rc::default(),
             started_at: SystemTime::now().into(),
             progress: Progress::default(),
             new_conflicts: Conflicts::default(),
@@ -137,9 +131,11 @@ impl<'a> Session<'a> {
         self.record(report).map(drop)
     }
 
-    /// Waits until the store has changes.
+    /// Waits until the store has changes. During a folder's move, [`Session::next_look`] takes its place.
     pub fn store_changed(&self) -> impl Future<Output = Result<()>> + use<'a> {
-        self.reader.store_changed()
+        let changed = self.reader.store_changed();
+        let is_paused = Rc::clone(&self.is_feed_paused);
+        async move { if is_paused.get() { std::future::pending().await } else { changed.await } }
     }
 
     /// Waits until a program has written to a file in the trash.
@@ -149,7 +145,12 @@ impl<'a> Session<'a> {
 
     /// When a path that was put off has to be looked at again.
     pub fn next_look(&self) -> Option<Instant> {
-        self.reader.waiting.next_look().into_iter().chain(self.moving.until).min()
+        self.reader
+            .waiting
+            .next_look()
+            .into_iter()
+            .chain(self.moves.next_look().map(|at| self.epoch + at))
+            .min()
     }
 
     /// Whether tasks are running or queued.
@@ -225,6 +226,8 @@ impl<'a> Session<'a> {
         let unready: Vec<&str> = self.reader.waiting.files().map(String::as_str).collect();
         let in_the_way = self.work.scheduler.replan(entries, actions, &unready);
         self.work.cancel(&in_the_way);
+        self.moves.note_own_move(self.config.watches && self.work.scheduler.is_moving_folder());
+        self.is_feed_paused.set(self.moves.pauses_feed());
         let earliest = Instant::now() + (began.elapsed() * WORK_FACTOR).min(MAX_UNREAD);
         let next_look = self.next_look();
         let until = async {
@@ -257,7 +260,7 @@ impl<'a> Session<'a> {
 
     /// Whether more work is certain to follow, although no task can start now.
     fn is_pass_unfinished(&self) -> bool {
-        !self.reader.waiting.hashing.is_idle()
+        !self.reader.waiting.hashing.is_idle() || self.moves.next_look().is_some()
     }
 
     async fn read(&mut self) -> Result<Client> {
@@ -306,7 +309,6 @@ impl<'a> Session<'a> {
         // A folder that the store only implies is made here, and then looks new.
         let is_marker = |action: &Action| action.step == Step::Upload && entries[action.entry].is_folder();
         actions.retain(|action| !is_marker(action) || self.reader.may_write(&entries[action.entry].path));
-        self.await_whole_move(&entries, &mut actions);
         self.failed.filter(&entries, &mut actions, self.work.scheduler.busy());
         Ok((entries, actions))
     }
@@ -325,6 +327,7 @@ impl<'a> Session<'a> {
                 entries[at.unwrap_or_else(|at| at)].is_in_the_way = true;
             }
         }
+        self.add_passengers(&mut entries)?;
         // Counting reads the whole table, and only deletions need it.
         let is_void = |content: Option<&Content>| content.is_none_or(Content::is_empty_file);
         let may_delete = |entry: &Entry| {
@@ -345,9 +348,31 @@ impl<'a> Session<'a> {
             is_stored: &|folder| state.is_stored(folder).unwrap_or(true),
             may_move: &|folder| !self.failed.has_refused_move(folder),
             unhashed: &unhashed,
+            names_left: &|folder| state.synchronized_names(folder).unwrap_or(u64::MAX),
+            is_on_disk: &|folder| !matches!(state.stamp(folder), Ok(None)),
+            is_watched: self.config.watches,
+            now: self.epoch.elapsed(),
         };
-        let planned = plan(&entries, &folder);
+        let planned = plan(&entries, &folder, &mut self.moves);
         Ok((entries, planned))
+    }
+
+    /// Adds the entries that have no step of their own, but go with their folder if it is renamed.
+    fn add_passengers(&self, entries: &mut Vec<Entry>) -> Result<()> {
+        if !entries.iter().any(|entry| entry.is_folder() && entry.base_version().is_some()) {
+            return Ok(());
+        }
+        let waiting = &self.reader.waiting;
+        for path in self.moves.saves_to_plan(entries).iter().chain(waiting.files()) {
+            let Err(at) = entries.binary_search_by(|entry| entry.path.cmp(path)) else { continue };
+            let mut entry = self.folder.state.entry(path)?;
+            entry.is_unread = waiting.covers(path);
+            let is_passive = entry.is_unread || entry.is_settled();
+            if is_passive && !entry.is_empty() && !self.work.scheduler.busy().covers(path) {
+                entries.insert(at, entry);
+            }
+        }
+        Ok(())
     }
 
     /// The entries of the tasks that are under way.
@@ -369,45 +394,6 @@ impl<'a> Session<'a> {
             }
         }
         Ok(files)
-    }
-
-    /// The store moves a folder name by name. While the feed shows more and more renamed files, they are left alone, so that
-    /// the folder can be renamed here as a whole.
-    fn await_whole_move(&mut self, entries: &[Entry], actions: &mut Vec<Action>) {
-        let is_renamed = |action: &&Action| {
-            let entry = &entries[action.entry];
-            action.step == Step::DeleteLocal
-                && !action.is_loss
-                && !entry.is_folder()
-                && entry.path.contains('/')
-        };
-        let files = actions.iter().filter(is_renamed).count();
-        let is_growing = files > self.moving.files && self.moving.pauses < MAX_MOVE_PAUSES;
-        if is_growing && self.config.watches {
-            self.moving =
-                Moving { files, pauses: self.moving.pauses + 1, until: Some(Instant::now() + MOVE_PAUSE) };
-        } else if files == 0 {
-            self.moving = Moving::default();
-        } else {
-            self.moving.until.take_if(|until| *until <= Instant::now());
-        }
-        if self.moving.until.is_some() {
-            let folders: BTreeSet<&str> = actions
-                .iter()
-                .filter(is_renamed)
-                .map(|action| split(&entries[action.entry].path).0)
-                .collect();
-            actions.retain(|action| {
-                let entry = &entries[action.entry];
-                match action.step {
-                    Step::DeleteLocal => false,
-                    Step::Download => entry.local.is_some(),
-                    // An upload would leave a name in the old folder.
-                    Step::Upload => !folders.contains(split(entry.path.trim_end_matches('/')).0),
-                    _ => true,
-                }
-            });
-        }
     }
 
     /// Runs tasks until none is left, or `until` ends. Returns whether there is reason for another round at once.
@@ -461,6 +447,7 @@ impl<'a> Session<'a> {
             match ending {
                 Ending::Done(outcome) => {
                     self.note(&task)?;
+                    self.moves.note(&task.entry.path, &outcome, self.epoch.elapsed());
                     self.progress.complete(&task);
                     self.progress.observe(report.bar.position());
                     if lines::is_conflict(&task, &outcome) {

@@ -239,6 +239,13 @@ impl State {
         Ok(self.one(sql, [folder.trim_end_matches('/')])?.unwrap_or(false))
     }
 
+    /// How many names in this folder both the store and the base have. An empty path is the whole folder.
+    pub fn synchronized_names(&self, folder: &str) -> Result<u64> {
+        let sql = "SELECT count(*) FROM entries WHERE path >= ?1 AND path < ?1 || char(0x10ffff)
+            AND has_base AND record ->> 'remote' IS NOT NULL";
+        Ok(self.one(sql, [folder])?.map_or(0, i64::unsigned_abs))
+    }
+
     /// The first files behind the path `after` on which both sides agree.
     pub fn settled_files(&self, after: &str, limit: usize) -> Result<Vec<String>> {
         let sql = "SELECT path FROM entries WHERE path > ?1 AND is_settled AND cid IS NOT NULL ORDER BY path LIMIT ?2";

@@ -8,7 +8,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use futures::future::{AbortHandle, LocalBoxFuture, abortable, ready};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
@@ -252,6 +252,9 @@ async fn perform(sender: &Sender<'_>, strays: &Strays, task: &Task) -> Result<Op
         Step::Upload => sender.upload(entry).await?,
         Step::Move { .. } => sender.unanswered.watch(None, sender.rename(from, entry)).await?,
         Step::MoveFolder { .. } => sender.unanswered.watch(None, sender.move_folder(from, entry)).await?,
+        Step::Follow { .. } => {
+            sender.follow(entry, task.target.as_deref().context("it has no new name")?).await?
+        }
         Step::MoveAside => sender.move_aside(entry).await?,
         Step::Revive => sender.revive(entry).await?,
         Step::DeleteRemote => sender.delete(entry).await?,

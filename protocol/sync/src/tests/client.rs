@@ -11,7 +11,8 @@ use super::local;
 use super::store::Store;
 use crate::planted::Bug;
 use crate::{
-    Answer, Content, Entries, Entry, Folder, Outcome, Pace, Plan, Scheduler, Step, Task, plan, reconcile,
+    Answer, Content, Entries, Entry, Folder, Moves, Outcome, Pace, Plan, Scheduler, Step, Task, plan,
+    reconcile,
 };
 
 type State = BTreeMap<String, Entry>;
@@ -38,6 +39,7 @@ enum Ending {
 pub struct Client {
     pub disk: Disk,
     pub is_offline: bool,
+    pub is_watching: bool,
     pub has_paused: bool,
     /// The paths for which an event arrived. A folder stands for everything in it.
     pub hints: BTreeSet<String>,
@@ -45,6 +47,9 @@ pub struct Client {
     pub state: State,
     scheduler: Scheduler,
     pace: Pace,
+    pub moves: Moves,
+    /// The time of the last round.
+    now: Duration,
     running: Vec<Task>,
     /// The results that are not recorded yet.
     ended: Vec<(Task, Ending)>,
@@ -57,6 +62,7 @@ impl Client {
     pub fn restart(&mut self) {
         self.scheduler.clear();
         self.pace = Pace::default();
+        self.moves = Moves::default();
         self.running.clear();
         self.ended.clear();
         self.unmovable.clear();
@@ -85,6 +91,7 @@ impl Client {
 
     /// Reads both sides and plans, while earlier tasks go on. A question gets `answer`.
     pub fn begin_round(&mut self, store: &Store, now: Duration, answer: Answer) {
+        self.now = now;
         let waiting = self.scan(now);
         self.read_feed(store);
         let is_stored = |folder: &str| store.has_folder(folder);
@@ -98,12 +105,29 @@ impl Client {
             entry.is_in_the_way = entry.remote.is_some() && is_stored(&format!("{}/", entry.path));
             !entry.is_settled()
         });
+        for path in self.moves.saves_to_plan(&entries).iter().chain(&waiting) {
+            if let Err(at) = entries.binary_search_by(|entry| entry.path.cmp(path))
+                && let Some(entry) = self.state.get(path)
+                && !self.scheduler.busy().covers(path)
+            {
+                entries.insert(at, entry.clone());
+                entries[at].is_unread = waiting.contains(path);
+            }
+        }
+        let synchronized =
+            || self.state.values().filter(|entry| entry.remote.is_some() && entry.base_version().is_some());
         let folder = Folder {
+            names_left: &|folder| {
+                synchronized().filter(|entry| entry.path.starts_with(folder)).count() as u64
+            },
+            is_on_disk: &|folder| self.state.get(folder).is_some_and(|entry| entry.local.is_some()),
+            is_watched: self.is_watching,
+            now,
             is_stored: &is_stored,
             may_move: &|folder| !self.unmovable.contains(folder),
             ..super::folder(self.state.len() as u64, 0)
         };
-        let Plan { actions, question } = plan(&entries, &folder);
+        let Plan { actions, question } = plan(&entries, &folder, &mut self.moves);
         for at in question.into_iter().flat_map(|question| question.held) {
             self.has_paused = true;
             let Ok(()) = self.state.update(&entries[at].path, |entry| entry.answer(answer));
@@ -202,6 +226,9 @@ impl Client {
             if !matches!(ending, Ending::Done(_)) {
                 self.unmovable.extend(moved_folder.map(|from| from.path.clone()));
             }
+            if let Ending::Done(outcome) = &ending {
+                self.moves.note(&task.entry.path, outcome, self.now);
+            }
             let Ok(()) = match ending {
                 Ending::Done(outcome) => task.finish(&mut self.state, outcome),
                 Ending::Refused => task.withdraw(&mut self.state),
@@ -216,8 +243,10 @@ impl Client {
         if self.disk.get(from).is_some() {
             return Ending::Refused;
         }
-        let inside: Vec<_> = store.names.keys().filter(|path| path.starts_with(from)).cloned().collect();
-        for path in inside.iter().rev() {
+        let mut inside: Vec<_> = store.names.keys().filter(|path| path.starts_with(from)).cloned().collect();
+        // It works on several names at once.
+        rng.shuffle(&mut inside);
+        for path in &inside {
             if rng.u32(..20) == 0 {
                 return Ending::Unknown;
             }
@@ -241,6 +270,12 @@ impl Client {
             Step::SplitConflicts => {
                 store.split(path, rng);
                 Some(Outcome::Split { has_copies: true })
+            }
+            Step::Follow { .. } => {
+                if is_current {
+                    store.rename(path, task.target.as_ref()?, rng);
+                }
+                Some(Outcome::Changed)
             }
             Step::MoveAside if is_current => {
                 store.rename(path, &format!("conflict {}", rng.u64(..)), rng).map(|_| Outcome::Changed)

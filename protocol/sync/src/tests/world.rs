@@ -79,6 +79,9 @@ pub fn run(seed: u64) -> Result<(), Violation> {
     world.store.expire(&mut world.rng);
     world.backup = world.store.clone();
     world.clients[world.rng.usize(..3)].disk.folds_case = true;
+    for client in &mut world.clients {
+        client.is_watching = world.rng.bool();
+    }
     for _ in 0..world.rng.usize(20..600) {
         world.step()?;
     }
@@ -169,7 +172,11 @@ impl World {
                 ensure(!client.has_work(), Violation::Diverged)?;
             }
             let is_quiet = before.0 == store.cursor() && clients.iter().map(|it| &it.state).eq(&before.1);
-            quiet_rounds = if is_quiet { quiet_rounds + 1 } else { 0 };
+            let next_look = clients.iter().filter_map(|client| client.moves.next_look()).max();
+            if is_quiet && next_look.is_some() {
+                self.now += REST;
+            }
+            quiet_rounds = if is_quiet && next_look.is_none() { quiet_rounds + 1 } else { 0 };
             if quiet_rounds == 2 {
                 break;
             }
