@@ -29,6 +29,8 @@ pub enum Bug {
     IgnoresMoves,
     /// A save that was sent after its folder's move began stays under the old name.
     LeavesSavesBehind,
+    /// New files wait until the move of another folder has ended.
+    MoveHoldsSaves,
     /// A file's bytes are recorded while they are only in the page cache.
     #[cfg(test)]
     SkipsFlush,

@@ -4,6 +4,7 @@
 //! are recorded: a scan skips them, and no plan has them.
 //!
 //! - The phases before the transfers run one after another. Only the upload of an edited file does not wait for them.
+//!   A folder's move in the store holds up only the transfers of its own plan.
 //! - Transfers run in lanes by size, so that a large file never holds up a small one.
 //! - A delete in the store waits for the new files that appeared with it. One of them may be the same file, edited.
 
@@ -12,6 +13,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use crate::entry::{Entry, Step};
 use crate::plan::{Action, Phase};
+use crate::planted::Bug;
 use crate::task::Task;
 use crate::trees::Content;
 
@@ -47,6 +49,8 @@ struct Started {
     lane: usize,
     is_running: bool,
     is_arrival: bool,
+    /// For the move of a folder in the store, the round that planned it.
+    moves_since: Option<u64>,
 }
 
 /// The paths of the tasks whose results are not recorded yet.
@@ -175,7 +179,7 @@ impl Scheduler {
 
     /// Whether further tasks wait only for results to be recorded.
     pub fn awaits_records(&self) -> bool {
-        let others = || self.started.values().filter(|task| task.lane == OTHER_STEPS);
+        let others = || self.ordered_tasks().filter(|task| task.lane == OTHER_STEPS);
         let is_phase_over = others().next().is_some() && others().all(|task| !task.is_running);
         is_phase_over || self.started.values().all(|task| !task.is_running)
     }
@@ -223,7 +227,7 @@ impl Scheduler {
         if let Some(next) = self.first.front() {
             return if self.has_started(|phase| phase < next.phase) { None } else { self.first.pop_front() };
         }
-        let is_prepared = !self.has_started(|phase| phase < Phase::Transfer);
+        let is_prepared = !self.has_started(|phase| phase < Phase::Transfer) && self.busy.trees.is_empty();
         let are_files_gone = !self.has_started(|phase| phase == Phase::Discard);
         let may_start =
             |action: &mut Action| is_prepared && (action.phase == Phase::Discard || are_files_gone);
@@ -235,7 +239,14 @@ impl Scheduler {
     }
 
     fn has_started(&self, is_meant: impl Fn(Phase) -> bool) -> bool {
-        self.started.values().any(|task| is_meant(task.phase))
+        self.ordered_tasks().any(|task| is_meant(task.phase))
+    }
+
+    /// The started tasks that later phases wait for. A folder's move may take minutes, and a later plan has left out the paths
+    /// that depend on it.
+    fn ordered_tasks(&self) -> impl Iterator<Item = &Started> {
+        let is_earlier_move = |task: &Started| task.moves_since.is_some_and(|round| round < self.round);
+        self.started.values().filter(move |task| !is_earlier_move(task) || Bug::MoveHoldsSaves.is_planted())
     }
 
     fn take(&mut self, action: Action) -> Task {
@@ -245,6 +256,7 @@ impl Scheduler {
             lane: lane(&task.entry, action),
             is_running: true,
             is_arrival: is_arrival(&task.entry, action.step),
+            moves_since: matches!(action.step, Step::MoveFolder { .. }).then_some(self.round),
         };
         debug_assert!(!task.paths().any(|path| self.busy.covers(path)), "{task:?} is planned twice");
         self.started.insert(task.entry.path.clone(), started);
