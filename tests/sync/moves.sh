@@ -51,3 +51,19 @@ once a
 has a 'new new/a new/b new/c new/new new/raced other'
 holds b/new/.DS_Store private
 ok "saves during a folder's move follow it, and other saves do not wait for it"
+
+store=kepler:shared/inner
+mkdir c && seq 3 | split --lines 1 --suffix-length 1 - c/ && once c
+kepler mv shared/inner shared/renamed
+refuses 'seems to be renamed' once c
+has c 'a b c'
+kepler mv shared/renamed shared/inner
+once c
+kepler mv shared/inner shared/renamed
+refuses 'seems to be renamed' once c
+kepler sync --resume keep c && once c d
+has d 'a b c'
+for name in a b c; do kepler rm shared/inner/$name; done
+once c
+has c ''
+ok 'a rename of the synchronized folder asks, and a delete of its few files does not'

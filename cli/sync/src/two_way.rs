@@ -9,6 +9,7 @@
 //! | `scan`, `hints`, `waiting`, `stamp` | the local tree; the paths that may have changed; those that are put off |
 //! | `hashing` | the CIDs of local files, in the background for large ones |
 //! | `feed`, `access`, `history` | the remote tree; the part of it that the key may list; whether a version has ended |
+//! | `departures` | whether the store's folder itself was renamed |
 //! | `exposure` | the excluded files that a rename or a delete would let through |
 //! | `devices` | what a running sync tells the cluster about itself |
 //! | `send`, `receive` | the steps that change the store; those that change the folder |
@@ -21,6 +22,7 @@
 mod access;
 mod approvals;
 mod counterpart;
+mod departures;
 mod devices;
 mod disk;
 mod dry_run;

@@ -26,6 +26,20 @@ pub struct Folder<'a> {
     pub is_on_disk: &'a dyn Fn(&str) -> bool,
     /// Whether the client keeps running, and so sees the first moment of a move.
     pub is_watched: bool,
+    /// What the store says of the [vanished](crate::vanished) files.
+    pub departure: Departure,
     /// The time since any fixed moment.
     pub now: Duration,
+}
+
+/// How files have left the store's folder. If that folder itself was renamed, the feed shows only deletes.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Departure {
+    /// They were deleted, or the folder is known to be still there.
+    #[default]
+    Ordinary,
+    /// They were moved to the same paths below another folder.
+    MovedOut,
+    /// History does not say.
+    Unknown,
 }

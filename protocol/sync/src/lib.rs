@@ -37,12 +37,12 @@ mod trees;
 #[cfg(test)]
 mod tests;
 
-pub use self::context::Folder;
+pub use self::context::{Departure, Folder};
 pub use self::entry::{Answer, Entry, Expect, Outcome, Step};
 pub use self::folders::reconcile;
 pub use self::moves::Moves;
 pub use self::pace::Pace;
-pub use self::plan::{Action, DELETION_WINDOW, Pause, Phase, Plan, Question, is_git_object, plan};
+pub use self::plan::{Action, DELETION_WINDOW, Pause, Phase, Plan, Question, is_git_object, plan, vanished};
 pub use self::save::Save;
 pub use self::schedule::{Busy, Scheduler, transfer_size};
 pub use self::task::{Entries, Task};

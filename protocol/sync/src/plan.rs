@@ -8,10 +8,10 @@ use std::time::Duration;
 
 use serde::{Deserialize, Serialize};
 
-use crate::context::Folder;
+use crate::context::{Departure, Folder};
 use crate::entry::{Entry, Step};
 use crate::folders::{Rename, Side, above, renames, within};
-use crate::moves::Moves;
+use crate::moves::{Moves, Reason};
 use crate::trees::{Content, Trust};
 
 /// The period over which deletions add up.
@@ -22,6 +22,9 @@ const MANY: u64 = 1_000;
 
 /// From this many on, deleting half of the folder needs an answer.
 const SEVERAL: u64 = 20;
+
+/// How long files that were moved out of the folder wait for further ones to follow.
+const NEXT_DEPARTURE_WITHIN: Duration = Duration::from_secs(5);
 
 /// What to do next.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -37,7 +40,7 @@ pub struct Plan {
 pub struct Question {
     /// Why.
     pub pause: Pause,
-    /// The indexes of their entries. For a mass deletion, the client calls [`Entry::hold`] on them.
+    /// The indexes of their entries. For deletions, the client calls [`Entry::hold`] on them.
     pub held: Vec<usize>,
 }
 
@@ -47,6 +50,8 @@ pub struct Question {
 pub enum Pause {
     /// The store lacks versions that it had, and history does not show that they ended.
     Unexplained,
+    /// The synchronized folder itself seems to be renamed in the store.
+    FolderGone,
     /// Too many files would be deleted or emptied.
     MassDeletion {
         /// On the disk.
@@ -126,13 +131,52 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>, moves: &mut Moves) -> Plan {
     doubted.iter().for_each(|at| steps[*at] = (!is_unexplained).then_some(Step::DeleteLocal));
     moves.hold(entries, &mut steps, folder);
     match_folders(entries, &mut steps, folder);
+    let folder_gone = hold_departures(entries, &mut steps, folder, moves);
     await_hashes(entries, &mut steps, folder.unhashed);
     keep_needed_folders(entries, &mut steps);
     match_renames(entries, &mut steps, folder);
     let mut actions = order(entries, &steps, folder);
     let mass_deletion = hold_mass_deletion(entries, &mut actions, folder);
     let unexplained = is_unexplained.then_some(Question { pause: Pause::Unexplained, held: doubted });
-    Plan { actions, question: unexplained.or(mass_deletion) }
+    Plan { actions, question: unexplained.or(folder_gone).or(mass_deletion) }
+}
+
+/// The local files that would be deleted without approval, and whose content has no new name in the store's folder.
+pub fn vanished(entries: &[Entry]) -> Vec<&Entry> {
+    let is_deleted =
+        |entry: &&Entry| entry.step() == Some(Step::DeleteLocal) && !entry.is_folder() && !entry.may_delete;
+    let mut files: Vec<_> = entries.iter().filter(is_deleted).collect();
+    if !files.is_empty() {
+        let stored: BTreeSet<_> = entries.iter().filter_map(Entry::remote_content).collect();
+        files.retain(|entry| entry.local_content().is_some_and(|content| !stored.contains(content)));
+    }
+    files
+}
+
+/// Holds back the local deletes while the synchronized folder itself may be moving, and asks once most of it has left.
+fn hold_departures(
+    entries: &[Entry],
+    steps: &mut [Option<Step>],
+    folder: &Folder<'_>,
+    moves: &mut Moves,
+) -> Option<Question> {
+    if folder.departure == Departure::Ordinary {
+        return None;
+    }
+    let vanished = vanished(entries).len() as u64;
+    if vanished == 0 {
+        return None;
+    }
+    let left = (folder.names_left)("");
+    let is_moved = folder.departure == Departure::MovedOut;
+    let waits = is_moved && left > 0 && moves.waits(Reason::IsSource, "", left, NEXT_DEPARTURE_WITHIN);
+    let is_gone = left == 0 || is_moved && vanished > left;
+    if !waits && !is_gone {
+        return None;
+    }
+    let held: Vec<_> = having(steps, Step::DeleteLocal).filter(|at| !entries[*at].may_delete).collect();
+    held.iter().for_each(|at| steps[*at] = None);
+    if waits || held.is_empty() { None } else { Some(Question { pause: Pause::FolderGone, held }) }
 }
 
 /// Takes the deletions out of `actions` if they are too many, or if the user has been asked about some of them.

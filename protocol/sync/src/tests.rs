@@ -61,6 +61,7 @@ fn folder(files: u64, recent_deletions: u64) -> Folder<'static> {
         names_left: &|_| 0,
         is_on_disk: &|_| true,
         is_watched: false,
+        departure: Departure::Ordinary,
         now: Duration::ZERO,
     }
 }

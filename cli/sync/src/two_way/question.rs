@@ -29,7 +29,7 @@ pub fn ask(
     let transaction = state.begin()?;
     state.set(HELD, &held)?;
     match question.map(|question| question.pause) {
-        Some(Pause::MassDeletion { .. }) => {
+        Some(Pause::MassDeletion { .. } | Pause::FolderGone) => {
             held.iter().try_for_each(|path| state.update(path, Entry::hold))?
         }
         Some(Pause::Unexplained) => {}
@@ -110,15 +110,20 @@ fn is_incoming(entry: &Entry) -> bool {
 
 /// `done` is the number of deletions that were carried out before the question.
 fn describe(pause: Pause, held: &[&str], done: usize, home: &Home) -> String {
+    let files = count(held.iter().filter(|path| !path.ends_with('/')).count() as u64, "file");
     let (what, keep, apply) = match pause {
         Pause::Unexplained => (
             format!(
-                "the store no longer has the synchronized version of {}, and its history does not say why: it may \
+                "the store no longer has the synchronized version of {files}, and its history does not say why: it may \
                  have been restored from a backup, or this machine was away for long",
-                count(held.iter().filter(|path| !path.ends_with('/')).count() as u64, "file")
             ),
             "upload them again",
             "accept the store's state",
+        ),
+        Pause::FolderGone => (
+            format!("the folder seems to be renamed or moved in the store, so {files} would be deleted here"),
+            "store them under the old name again",
+            "delete them",
         ),
         Pause::MassDeletion { local, remote } => {
             let earlier = if done > 0 { format!(", after {done} just before") } else { String::new() };

@@ -14,6 +14,7 @@ use kepler_terminal::report::Report;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use super::approvals::Announcer;
+use super::departures::Departures;
 use super::disk::Disk;
 use super::disk::abilities::Abilities;
 use super::failures::Failures;
@@ -55,6 +56,7 @@ pub struct Session<'a> {
     /// The text of the open question.
     question: Option<String>,
     moves: Moves,
+    departures: Departures,
     /// The moment from which `moves` counts time.
     epoch: Instant,
     /// As [`Moves::pauses_feed`], for a wait that was set up before the plan.
@@ -80,6 +82,7 @@ impl<'a> Session<'a> {
             young: None,
             question: None,
             moves: Moves::default(),
+            departures: Departures::default(),
             epoch: Instant::now(),
             is_feed_paused: Rc::default(),
             started_at: SystemTime::now().into(),
@@ -291,9 +294,9 @@ impl<'a> Session<'a> {
     async fn plan(&mut self, client: &Client) -> Result<(Vec<Entry>, Vec<Action>)> {
         let Folder { state, home, .. } = self.folder;
         let prefix = &self.config.prefix;
-        let (mut entries, mut planned) = self.plan_entries()?;
+        let (mut entries, mut planned) = self.plan_entries(client).await?;
         if let Some(question) = &planned.question
-            && matches!(question.pause, Pause::MassDeletion { local: 1.., .. })
+            && matches!(question.pause, Pause::MassDeletion { local: 1.., .. } | Pause::FolderGone)
         {
             let versions = question::incoming_deletions(&entries, question);
             // If this fails, the user is asked.
@@ -301,7 +304,7 @@ impl<'a> Session<'a> {
                 self.work.beside(approvals::approved(client, prefix, &versions)).await.unwrap_or_default();
             if !approved.is_empty() {
                 question::accept(state, &entries, question, &approved)?;
-                (entries, planned) = self.plan_entries()?;
+                (entries, planned) = self.plan_entries(client).await?;
             }
         }
         let Plan { mut actions, question } = planned;
@@ -313,7 +316,7 @@ impl<'a> Session<'a> {
         Ok((entries, actions))
     }
 
-    fn plan_entries(&mut self) -> Result<(Vec<Entry>, Plan)> {
+    async fn plan_entries(&mut self, client: &Client) -> Result<(Vec<Entry>, Plan)> {
         let state = &self.folder.state;
         let busy = self.work.scheduler.busy();
         let mut entries = self.reader.reconcile(busy)?;
@@ -328,6 +331,7 @@ impl<'a> Session<'a> {
             }
         }
         self.add_passengers(&mut entries)?;
+        let departure = self.work.beside(self.departures.find(client, self.config, &entries)).await?;
         // Counting reads the whole table, and only deletions need it.
         let is_void = |content: Option<&Content>| content.is_none_or(Content::is_empty_file);
         let may_delete = |entry: &Entry| {
@@ -348,6 +352,7 @@ impl<'a> Session<'a> {
             is_stored: &|folder| state.is_stored(folder).unwrap_or(true),
             may_move: &|folder| !self.failed.has_refused_move(folder),
             unhashed: &unhashed,
+            departure,
             names_left: &|folder| state.synchronized_names(folder).unwrap_or(u64::MAX),
             is_on_disk: &|folder| !matches!(state.stamp(folder), Ok(None)),
             is_watched: self.config.watches,
