@@ -62,6 +62,32 @@ chmod 600 desktop/many/5.jpg
 once desktop
 survives 'receiving changes'
 
+cp desktop/many/6.jpg good
+echo unseen >disk/laptop/many/6.jpg
+head -c 5001 /dev/zero >disk/laptop/many/7.jpg
+echo intact >disk/laptop/many/8.jpg
+# This also commits the truncation of the first file, but not its new bytes.
+sync disk/laptop/many/[78].jpg
+cut_power
+echo "btime $(date +%s)" >rebooted
+mount --bind rebooted /proc/stat
+refuses 'may have damaged 2 files' once disk/laptop
+once desktop
+cmp good desktop/many/6.jpg
+holds desktop/many/8.jpg intact
+kepler sync --resume keep disk/laptop
+once disk/laptop desktop
+cmp good disk/laptop/many/6.jpg
+cmp desktop/many/7\ \(conflict* <(head -c 5001 /dev/zero)
+: >disk/laptop/many/6.jpg
+echo "btime $(date +%s)" >rebooted
+refuses 'may have damaged 1 file' once disk/laptop
+kepler sync --resume apply disk/laptop
+once disk/laptop desktop
+[ ! -s desktop/many/6.jpg ]
+umount /proc/stat
+ok 'a save that a power cut has damaged before any scan is sent only if the user says so'
+
 cp -r desktop/equal disk/source
 kepler sync disk/source kepler:one-way --quiet
 cut_power

@@ -4,6 +4,7 @@
 //! `process` and `users` exist only there. The mount is FUSE throughout, and makes its own calls.
 
 pub mod autostart;
+pub mod boot;
 pub mod desktop;
 #[cfg(unix)]
 pub mod files;

@@ -18,6 +18,7 @@
 //! | `schedule`, `task` | when each step starts; the steps that have started |
 //! | `pace` | when a changed file is ready to be sent |
 //! | `save` | which concurrent versions their own writer has replaced |
+//! | `torn` | the signs of a save that a power cut has damaged |
 //! | `planted` | the bugs that the simulation must find |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
@@ -32,6 +33,7 @@ mod planted;
 mod save;
 mod schedule;
 mod task;
+mod torn;
 mod trees;
 
 #[cfg(test)]
@@ -46,4 +48,5 @@ pub use self::plan::{Action, DELETION_WINDOW, Pause, Phase, Plan, Question, is_g
 pub use self::save::Save;
 pub use self::schedule::{Busy, Scheduler, transfer_size};
 pub use self::task::{Entries, Task};
+pub use self::torn::EarlierSave;
 pub use self::trees::{Content, Local, Remote};

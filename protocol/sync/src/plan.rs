@@ -52,6 +52,8 @@ pub enum Pause {
     Unexplained,
     /// The synchronized folder itself seems to be renamed in the store.
     FolderGone,
+    /// Local files that would replace stored ones look damaged by a power cut.
+    Torn,
     /// Too many files would be deleted or emptied.
     MassDeletion {
         /// On the disk.
@@ -112,6 +114,7 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>, moves: &mut Moves) -> Plan {
     let mut steps: Vec<_> = entries.iter().map(Entry::step).collect();
     let (doubted, unchecked): (Vec<_>, Vec<_>) =
         having(&steps, Step::CheckHistory).partition(|at| entries[*at].trust() == Trust::Doubted);
+    let torn = hold_torn_files(entries, &mut steps);
     moves.begin_plan(folder.now);
     if !unchecked.is_empty() {
         moves.hold(entries, &mut steps, folder);
@@ -138,7 +141,7 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>, moves: &mut Moves) -> Plan {
     let mut actions = order(entries, &steps, folder);
     let mass_deletion = hold_mass_deletion(entries, &mut actions, folder);
     let unexplained = is_unexplained.then_some(Question { pause: Pause::Unexplained, held: doubted });
-    Plan { actions, question: unexplained.or(folder_gone).or(mass_deletion) }
+    Plan { actions, question: unexplained.or(folder_gone).or(mass_deletion).or(torn) }
 }
 
 /// The local files that would be deleted without approval, and whose content has no new name in the store's folder.
@@ -177,6 +180,17 @@ fn hold_departures(
     let held: Vec<_> = having(steps, Step::DeleteLocal).filter(|at| !entries[*at].may_delete).collect();
     held.iter().for_each(|at| steps[*at] = None);
     if waits || held.is_empty() { None } else { Some(Question { pause: Pause::FolderGone, held }) }
+}
+
+/// Keeps files that look damaged from replacing their stored versions.
+fn hold_torn_files(entries: &[Entry], steps: &mut [Option<Step>]) -> Option<Question> {
+    let is_torn = |entry: &Entry| {
+        let replaces = entry.remote.is_some() && entry.remote_content() != entry.local_content();
+        replaces && !entry.may_delete && entry.local.as_ref().is_some_and(|local| local.looks_torn)
+    };
+    let held: Vec<_> = having(steps, Step::Upload).filter(|at| is_torn(&entries[*at])).collect();
+    held.iter().for_each(|at| steps[*at] = None);
+    (!held.is_empty()).then_some(Question { pause: Pause::Torn, held })
 }
 
 /// Takes the deletions out of `actions` if they are too many, or if the user has been asked about some of them.

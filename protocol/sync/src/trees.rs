@@ -42,12 +42,15 @@ pub struct Local {
     /// A fast checksum of the same bytes. While it matches, the CID need not be computed again.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub recent_checksum: Option<u64>,
+    /// As [`EarlierSave::looks_torn`](crate::EarlierSave::looks_torn).
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub looks_torn: bool,
 }
 
 impl Local {
     /// A path of which nothing more is known.
     pub const fn new(content: Content, mode: Option<u32>, stamp: String) -> Self {
-        Self { content, mode, stamp, recent_cid: None, recent_checksum: None }
+        Self { content, mode, stamp, recent_cid: None, recent_checksum: None, looks_torn: false }
     }
 }
 

@@ -32,7 +32,7 @@ pub fn ask(
         Some(Pause::MassDeletion { .. } | Pause::FolderGone) => {
             held.iter().try_for_each(|path| state.update(path, Entry::hold))?
         }
-        Some(Pause::Unexplained) => {}
+        Some(Pause::Unexplained | Pause::Torn) => {}
         // While a question is open, its answer may still want these back.
         None => state.forget_old_deletions()?,
     }
@@ -124,6 +124,11 @@ fn describe(pause: Pause, held: &[&str], done: usize, home: &Home) -> String {
             format!("the folder seems to be renamed or moved in the store, so {files} would be deleted here"),
             "store them under the old name again",
             "delete them",
+        ),
+        Pause::Torn => (
+            format!("a power cut may have damaged {files}, saved before this machine last started"),
+            "fetch the stored versions",
+            "send the files as they are",
         ),
         Pause::MassDeletion { local, remote } => {
             let earlier = if done > 0 { format!(", after {done} just before") } else { String::new() };

@@ -9,16 +9,17 @@
 use std::collections::{BTreeMap, HashSet};
 use std::fs::Metadata;
 use std::hash::{BuildHasher as _, RandomState};
+use std::io::{Read as _, Seek as _, SeekFrom};
 use std::path::Path;
-use std::sync::Arc;
+use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, Result, bail};
 use kepler_local::boundary::Boundary;
 use kepler_local::item::{Item, Kind, Skipped, Time};
 use kepler_local::paths::split;
-use kepler_local::platform::{files, names};
-use kepler_sync::{Busy, Content, Entry, Local};
+use kepler_local::platform::{boot, files, names};
+use kepler_sync::{Busy, Content, EarlierSave, Entry, Local};
 
 use super::disk::abilities::Abilities;
 use super::feed::CHUNK_BYTES;
@@ -240,6 +241,11 @@ impl Scan<'_> {
         };
         let content = Content::File { cid: stored, size: found.len() };
         let mut local = stamp::local(content, found, stamp);
+        if let Some(Content::File { size, .. }) = entry.remote_content()
+            && entry.remote_content() != Some(&local.content)
+        {
+            local.looks_torn = looks_torn(place, found, *size)?;
+        }
         if is_recent {
             local.recent_cid = Some(cid);
             local.recent_checksum = checksum;
@@ -260,4 +266,21 @@ impl Scan<'_> {
 /// The chunk size for local CIDs, which the feed stores with its first page.
 pub fn chunk_bytes(state: &State) -> Result<u64> {
     state.get(CHUNK_BYTES)?.context("the store's chunk size is not known yet")
+}
+
+/// Whether a changed file is from before the system's start, and has the signs of a power cut.
+fn looks_torn(place: &Path, found: &Metadata, stored_size: u64) -> Result<bool> {
+    static STARTED_AT: LazyLock<Option<u64>> = LazyLock::new(boot::started_at);
+    if STARTED_AT.is_none_or(|started_at| files::changed_at(found) > started_at) {
+        return Ok(false);
+    }
+    let size = found.len();
+    let length = size.min(EarlierSave::BLOCK_BYTES);
+    let mut head = vec![0; length as usize];
+    let mut tail = head.clone();
+    let mut file = files::open_without_blocking(place)?;
+    file.read_exact(&mut head)?;
+    file.seek(SeekFrom::Start(size - length))?;
+    file.read_exact(&mut tail)?;
+    Ok(EarlierSave { size, stored_size, head: &head, tail: &tail }.looks_torn())
 }

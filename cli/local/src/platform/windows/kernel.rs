@@ -6,6 +6,7 @@ use std::io;
 use std::os::windows::fs::OpenOptionsExt as _;
 use std::os::windows::io::{AsRawHandle as _, RawHandle};
 use std::path::Path;
+use std::time::Duration;
 
 const FILE_READ_ATTRIBUTES: u32 = 0x80;
 const FILE_FLAG_OPEN_REPARSE_POINT: u32 = 0x0020_0000;
@@ -25,6 +26,12 @@ struct BasicInfo {
 #[link(name = "kernel32")]
 unsafe extern "system" {
     fn GetFileInformationByHandleEx(file: RawHandle, class: i32, info: *mut BasicInfo, size: u32) -> i32;
+    safe fn GetTickCount64() -> u64;
+}
+
+/// The time since the system started.
+pub fn uptime() -> Duration {
+    Duration::from_millis(GetTickCount64())
 }
 
 /// When a file's content or metadata last changed. Another program's lock does not prevent this call.
