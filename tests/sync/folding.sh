@@ -45,17 +45,24 @@ rm usb/b/May/sub/.DS_Store
 agree a usb/b
 ok 'an excluded file goes with a folder whose case changes'
 
-mkdir a/DOCS a/.KEPLER && echo twin | tee a/note a/DOCS/other a/.KEPLER/answer
-cp -a a before
-once a
-for _ in 1 2; do refuses 'has taken this name' once usb/b; done
-once a
-agree a before
-holds usb/b/NOTE edited
-rm -r a/NOTE a/Docs a/.KEPLER
+mkdir a/DOCS && echo twin | tee a/note a/DOCS/other
+once a usb/b a
+agree a usb/b
+holds a/NOTE edited
+holds a/Docs/file one
+holds a/note\ \(conflict* twin
+holds a/DOCS\ \(conflict*/other twin
+ok 'the second spelling of a name gets a conflict name'
+
+rm a/NOTE && echo again >a/note
 once a
 # FUSE remembers this spelling for a second, also after the file is gone.
 [ -e usb/b/note ]
 once usb/b
 agree a usb/b
-ok 'twins are reported, and neither replaces or deletes the other'
+mkdir a/.KEPLER && echo twin >a/.KEPLER/answer
+once a
+refuses 'has taken this name' once usb/b
+once a
+holds a/.KEPLER/answer twin
+ok 'a name that a delete frees is no twin, and the twin of an excluded name is only reported'

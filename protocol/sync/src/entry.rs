@@ -43,7 +43,7 @@ pub struct Entry {
     /// A version that was deleted or emptied, and that the user wants back.
     #[serde(skip_serializing_if = "Option::is_none")]
     wanted_back: Option<String>,
-    /// Whether the store also has a folder of this file's name. No disk can hold both.
+    /// Whether the store also has a folder of this file's name, or a spelling of it that the disk takes for the same.
     #[serde(skip)]
     pub is_in_the_way: bool,
     /// Whether the local file has changed and is not read yet. It gets no step, but takes part in the rename of its folder.
@@ -112,7 +112,7 @@ pub enum Step {
         /// The index of the new folder's entry.
         to: usize,
     },
-    /// Give the stored file a conflict name, because a folder has the same name.
+    /// Give the stored path a conflict name: see [`Entry::is_in_the_way`].
     MoveAside,
     /// Store the version [`Entry::wanted_back`] again, under [`Entry::expect`].
     Revive,

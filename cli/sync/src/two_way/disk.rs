@@ -14,7 +14,7 @@ use std::path::{Path, PathBuf};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_local::paths::split;
+use kepler_local::paths::{join, split};
 use kepler_local::platform::folder::Folder;
 use kepler_local::platform::names::{self, NameTaken};
 use kepler_local::platform::open_files;
@@ -126,7 +126,6 @@ impl<'a> Disk<'a> {
 
     /// The old spelling of a folder that another machine has renamed, if only excluded files keep it from being removed.
     fn deleted_twin(&self, path: &str) -> Result<Option<String>> {
-        let fold = |path: &str| path.nfc().flat_map(char::to_lowercase).collect::<String>();
         let folded = fold(path);
         let is_twin = |other: &str| other.ends_with('/') && other != path && fold(other) == folded;
         let Some(twin) = self.state.unsettled(is_twin)?.pop() else { return Ok(None) };
@@ -138,6 +137,25 @@ impl<'a> Disk<'a> {
             }
         }
         Ok(inside.contains(&twin).then_some(twin))
+    }
+
+    /// Whether the disk has `path` only in another spelling, and that one is synchronized.
+    pub fn has_synchronized_twin(&self, path: &str) -> Result<bool> {
+        let place = self.path(path.trim_end_matches('/'))?;
+        if self.state.stamp(path)?.is_some() || place.symlink_metadata().is_err() {
+            return Ok(false);
+        }
+        let (parent, name) = split(path.trim_end_matches('/'));
+        let folded = fold(name);
+        for listed in place.with_file_name("").read_dir().into_iter().flatten().flatten() {
+            let Ok(other) = String::from_utf8(names::stored(&listed.file_name())) else { continue };
+            if other != name && fold(&other) == folded {
+                let slash = if listed.file_type()?.is_dir() { "/" } else { "" };
+                let twin = self.state.entry(&(join(parent, &other) + slash))?;
+                return Ok(twin.remote.is_some() && twin.is_settled());
+            }
+        }
+        Ok(false)
     }
 
     /// The place of an entry, if that is as it was scanned and no program is writing to it.
@@ -192,6 +210,11 @@ impl<'a> Disk<'a> {
         });
         open.contains(path)
     }
+}
+
+/// A name as a disk sees it that ignores case and Unicode form.
+fn fold(name: &str) -> String {
+    name.nfc().flat_map(char::to_lowercase).collect()
 }
 
 fn is_listed(folder: &Folder, name: &OsStr) -> io::Result<bool> {

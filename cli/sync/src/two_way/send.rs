@@ -116,10 +116,18 @@ impl Sender<'_> {
         Ok(())
     }
 
-    /// Gives a stored file a conflict name.
+    /// Gives a stored file or folder a conflict name.
     pub async fn move_aside(&self, entry: &Entry) -> Result<Outcome> {
+        let copy = self.config.conflict_path(
+            entry.path.trim_end_matches('/'),
+            &host_name(),
+            SystemTime::now().into(),
+        );
+        if entry.is_folder() {
+            self.run_folder_job(&entry.path, &format!("{copy}/")).await?;
+            return Ok(Outcome::Changed);
+        }
         let remote = entry.remote.as_ref().context("it has no stored version")?;
-        let copy = self.config.conflict_path(&entry.path, &host_name(), SystemTime::now().into());
         let request = self.relocation(&entry.path, &remote.version, &copy)?;
         match self.client.call_with(MoveFile::default(), &request).condition(&Condition::Absent).send().await
         {

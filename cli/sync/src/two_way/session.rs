@@ -322,7 +322,7 @@ impl<'a> Session<'a> {
         let mut entries = self.reader.reconcile(busy)?;
         self.reader.unfit.extend(Abilities::of(state)?.leave_out(state, &mut entries)?);
         if !self.reader.is_read_only {
-            for path in self.files_in_the_way()?.into_iter().filter(|path| !busy.covers(path)) {
+            for path in self.paths_in_the_way()?.into_iter().filter(|path| !busy.covers(path)) {
                 let at = entries.binary_search_by(|entry| entry.path.cmp(&path));
                 if let Err(at) = at {
                     entries.insert(at, state.entry(&path)?);
@@ -387,8 +387,9 @@ impl<'a> Session<'a> {
         running.map(|path| self.folder.state.entry(path)).collect()
     }
 
-    /// The stored files that have the name of a stored folder, as far as a download has run into that.
-    fn files_in_the_way(&self) -> Result<BTreeSet<String>> {
+    /// The stored paths that this disk cannot hold beside another stored one, as far as a download has run into that: a file
+    /// with the name of a folder, or a second spelling of a name.
+    fn paths_in_the_way(&self) -> Result<BTreeSet<String>> {
         let state = &self.folder.state;
         let mut files = BTreeSet::new();
         for path in self.failed.taken_names() {
@@ -396,6 +397,18 @@ impl<'a> Session<'a> {
                 if state.entry(file)?.remote.is_some() && state.is_stored(&format!("{file}/"))? {
                     files.insert(file.to_owned());
                 }
+            }
+        }
+        let disk = self.folder.disk();
+        let parts: BTreeSet<_> = self.failed.taken_names().flat_map(crate::focus::lineage).collect();
+        for part in parts {
+            let is_stored = if part.ends_with('/') {
+                state.is_stored(part)?
+            } else {
+                state.entry(part)?.remote.is_some()
+            };
+            if is_stored && self.reader.may_write(part) && disk.has_synchronized_twin(part)? {
+                files.insert(part.to_owned());
             }
         }
         Ok(files)
