@@ -18,14 +18,17 @@
 //! | `schedule`, `task` | when each step starts; the steps that have started |
 //! | `pace` | when a changed file is ready to be sent |
 //! | `save` | which concurrent versions their own writer has replaced |
+//! | `answer`, `guards` | the user's answer; copied states, nested folders and writes to the trash |
 //! | `torn` | the signs of a save that a power cut has damaged |
 //! | `planted` | the bugs that the simulation must find |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
+mod answer;
 mod context;
 mod entry;
 mod folders;
+mod guards;
 mod moves;
 mod pace;
 mod plan;
@@ -39,9 +42,11 @@ mod trees;
 #[cfg(test)]
 mod tests;
 
+pub use self::answer::apply_answer;
 pub use self::context::{Departure, Folder};
 pub use self::entry::{Answer, Entry, Expect, Outcome, Step};
 pub use self::folders::reconcile;
+pub use self::guards::{Origin, enters_subfolder, has_late_writes};
 pub use self::moves::Moves;
 pub use self::pace::Pace;
 pub use self::plan::{Action, DELETION_WINDOW, Pause, Phase, Plan, Question, is_git_object, plan, vanished};

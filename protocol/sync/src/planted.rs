@@ -34,9 +34,14 @@ pub enum Bug {
     /// A file's bytes are recorded while they are only in the page cache.
     #[cfg(test)]
     SkipsFlush,
-    /// A state is trusted on another machine, where files may be missing.
-    #[cfg(test)]
+    /// The copy of a state is trusted, although files may be missing.
     TrustsCopiedState,
+    /// What a program writes to a file that a download has replaced stays in the trash.
+    DropsLateWrites,
+    /// The answer `keep` does not undo the deletes from before the question.
+    KeepsOnlyHeldFiles,
+    /// A sync takes the files of a nested sync for its own.
+    EntersNestedFolder,
 }
 
 impl Bug {

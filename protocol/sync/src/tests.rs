@@ -94,6 +94,9 @@ fn the_simulation_finds_each_planted_bug() {
         (Bug::SendsOpenFiles, HalfWritten),
         (Bug::SkipsFlush, Lost),
         (Bug::TrustsCopiedState, RemovedByRestore),
+        (Bug::DropsLateWrites, Lost),
+        (Bug::KeepsOnlyHeldFiles, Lost),
+        (Bug::EntersNestedFolder, Lost),
     ] {
         PLANTED.set(Some(bug));
         let seed = (0..5_000).find(|seed| world::run(*seed) == Err(violation));

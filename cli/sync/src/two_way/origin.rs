@@ -7,8 +7,8 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result};
 use kepler_local::platform::identity::{file_mark, machine_id};
+use kepler_sync::Origin;
 use kepler_terminal::output::Output;
-use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 use super::home::{Home, id_of};
@@ -17,39 +17,23 @@ use super::state::State;
 
 const ORIGIN: &str = "origin";
 
-/// Where a state was made.
-#[derive(Serialize, Deserialize)]
-struct Origin {
-    /// A hash, since a machine's id is confidential.
-    machine: String,
-    /// Tells the database from its copies. On a file system that cannot, it stands for the folder's path.
-    file: String,
-}
-
-impl Origin {
-    fn of(home: &Home) -> Result<Self> {
-        let database = home.database();
-        let mark = file_mark(&database).with_context(|| format!("read {}", database.display()))?;
-        Ok(Self { machine: id_of(Path::new(&machine_id())), file: mark.unwrap_or_else(|| home.id()) })
-    }
+/// The machine's id is hashed, since it is confidential. On a file system that cannot tell a file from its copies, the folder's
+/// path stands for the database.
+fn origin_of(home: &Home) -> Result<Origin> {
+    let database = home.database();
+    let mark = file_mark(&database).with_context(|| format!("read {}", database.display()))?;
+    Ok(Origin { machine: id_of(Path::new(&machine_id())), file: mark.unwrap_or_else(|| home.id()) })
 }
 
 /// Why the state was not made in this folder, if it was not. States of earlier releases do not say, and are trusted.
 pub fn mismatch(state: &State, home: &Home) -> Result<Option<&'static str>> {
     let Some(made) = state.get::<Origin>(ORIGIN)? else { return Ok(None) };
-    let here = Origin::of(home)?;
-    Ok(if made.machine != here.machine {
-        Some("comes from another machine")
-    } else if made.file != here.file {
-        Some("was copied or restored")
-    } else {
-        None
-    })
+    Ok(made.mismatch(&origin_of(home)?))
 }
 
 /// Notes that the state belongs to this folder.
 pub fn record(state: &State, home: &Home) -> Result<()> {
-    state.set(ORIGIN, &Origin::of(home)?)
+    state.set(ORIGIN, &origin_of(home)?)
 }
 
 /// Replaces the closed state of a locked folder by an empty one. `why` follows "the state".

@@ -53,26 +53,8 @@ pub fn apply_answer(state: &State, home: &Home) -> Result<Vec<(String, String)>>
     let (answer, held): (Answer, Vec<String>) =
         serde_json::from_slice(&json).context("read the answer to the question")?;
     let transaction = state.begin()?;
-    let mut approved = Vec::new();
-    let mut is_deletion = false;
-    for path in &held {
-        state.update(path, |entry| {
-            is_deletion |= entry.is_held();
-            if answer == Answer::Apply && entry.is_held() && !entry.is_folder() {
-                approved.extend(with_version(entry));
-            }
-            entry.answer(answer);
-        })?;
-    }
-    if is_deletion {
-        // The accident began before the question was asked.
-        for (path, version) in state.deletions()? {
-            match answer {
-                Answer::Keep => state.update(&path, |entry| entry.want_back(version))?,
-                Answer::Apply => approved.push((path, version)),
-            }
-        }
-    }
+    let mut entries = state;
+    let approved = kepler_sync::apply_answer(&mut entries, answer, &held, state.deletions()?)?;
     state.forget_deletions()?;
     transaction.commit()?;
     Ok(approved)

@@ -19,7 +19,7 @@ use kepler_local::boundary::Boundary;
 use kepler_local::item::{Item, Kind, Skipped, Time};
 use kepler_local::paths::split;
 use kepler_local::platform::{boot, files, names};
-use kepler_sync::{Busy, Content, EarlierSave, Entry, Local};
+use kepler_sync::{Busy, Content, EarlierSave, Entry, Local, enters_subfolder};
 
 use super::disk::abilities::Abilities;
 use super::feed::CHUNK_BYTES;
@@ -161,7 +161,9 @@ impl Scan<'_> {
             }
             (Kind::Unreadable(why), _) => (&mut self.unknown.unreadable, why.clone()),
             (Kind::Skipped(Skipped::Mount(stop)), _) => (&mut self.unknown.skipped, stop.to_string()),
-            (Kind::Folder, Ok(_)) if is_synchronized(&names::below(self.root, path.as_bytes())?) => {
+            (Kind::Folder, Ok(_))
+                if !enters_subfolder(is_synchronized(&names::below(self.root, path.as_bytes())?)) =>
+            {
                 (&mut self.unknown.skipped, "it has a two-way sync of its own".to_owned())
             }
             (Kind::Special, _) => (&mut self.unknown.skipped, "neither a file nor a folder".to_owned()),

@@ -15,7 +15,7 @@ use kepler_local::paths::conflict_path;
 use kepler_local::platform::{files, names, open_files};
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::time::UnixMillis;
-use kepler_sync::{Content, Entry};
+use kepler_sync::{Content, Entry, has_late_writes};
 
 use super::disk::Place;
 use super::home::Home;
@@ -144,11 +144,11 @@ impl<'a> Trash<'a> {
         Ok(removed.is_ok())
     }
 
-    /// Whether a file may hold writes that are nowhere else. Those through another hard link are there too.
+    /// Whether a file may hold writes that are nowhere else.
     fn has_changed(&self, file: &Trashed) -> bool {
         let found = self.path(&file.inside).and_then(|path| path.symlink_metadata());
         found.is_ok_and(|found| {
-            !stamp::survived_rename(&found, &file.stamp) && !files::has_other_links(&found)
+            has_late_writes(stamp::survived_rename(&found, &file.stamp), files::has_other_links(&found))
         })
     }
 

@@ -11,8 +11,8 @@ use super::local;
 use super::store::Store;
 use crate::planted::Bug;
 use crate::{
-    Answer, Content, Entries, Entry, Folder, Moves, Outcome, Pace, Plan, Scheduler, Step, Task, plan,
-    reconcile,
+    Answer, Content, Entries, Entry, Folder, Moves, Origin, Outcome, Pace, Pause, Plan, Question, Scheduler,
+    Step, Task, apply_answer, enters_subfolder, has_late_writes, plan, reconcile, transfer_size,
 };
 
 type State = BTreeMap<String, Entry>;
@@ -39,6 +39,8 @@ enum Ending {
 pub struct Client {
     pub disk: Disk,
     pub is_offline: bool,
+    /// Whether its questions get no answer, and its large transfers and moves of folders never end.
+    pub is_stalled: bool,
     pub is_watching: bool,
     pub has_paused: bool,
     /// The paths for which an event arrived. A folder stands for everything in it.
@@ -47,6 +49,9 @@ pub struct Client {
     pub state: State,
     scheduler: Scheduler,
     pace: Pace,
+    origin: Origin,
+    /// The paths and versions that this run has deleted.
+    deleted: Vec<(String, String)>,
     pub moves: Moves,
     /// The time of the last round.
     now: Duration,
@@ -66,13 +71,19 @@ impl Client {
         self.running.clear();
         self.ended.clear();
         self.unmovable.clear();
+        self.deleted.clear();
         self.hints.insert(String::new());
     }
 
-    /// The folder and its state are now a copy on another machine.
-    pub fn become_copy(&mut self) {
+    /// The folder and its state are now a copy.
+    pub fn become_copy(&mut self, is_on_other_machine: bool) {
         self.restart();
-        if !Bug::TrustsCopiedState.is_planted() {
+        let made = self.origin.clone();
+        self.origin.file.push('+');
+        if is_on_other_machine {
+            self.origin.machine.push('+');
+        }
+        if made.mismatch(&self.origin).is_some() {
             self.state.clear();
             self.cursor = None;
         }
@@ -92,6 +103,7 @@ impl Client {
     /// Reads both sides and plans, while earlier tasks go on. A question gets `answer`.
     pub fn begin_round(&mut self, store: &Store, now: Duration, answer: Answer) {
         self.now = now;
+        self.bring_back_late_writes();
         let waiting = self.scan(now);
         self.read_feed(store);
         let is_stored = |folder: &str| store.has_folder(folder);
@@ -128,9 +140,15 @@ impl Client {
             ..super::folder(self.state.len() as u64, 0)
         };
         let Plan { actions, question } = plan(&entries, &folder, &mut self.moves);
-        for at in question.into_iter().flat_map(|question| question.held) {
+        if let Some(Question { pause, held }) = question {
             self.has_paused = true;
-            let Ok(()) = self.state.update(&entries[at].path, |entry| entry.answer(answer));
+            let held: Vec<_> = held.iter().map(|at| entries[*at].path.clone()).collect();
+            if pause != Pause::Unexplained {
+                let Ok(()) = held.iter().try_for_each(|path| self.state.update(path, Entry::hold));
+            }
+            if !self.is_stalled {
+                let Ok(_) = apply_answer(&mut self.state, answer, &held, std::mem::take(&mut self.deleted));
+            }
         }
         let unready: Vec<&str> = waiting.iter().map(String::as_str).collect();
         let in_the_way = self.scheduler.replan(entries, actions, &unready);
@@ -140,11 +158,21 @@ impl Client {
         }
     }
 
+    /// Runs one round, and all tasks that can end.
+    pub fn run_round(&mut self, store: &mut Store, rng: &mut Rng, now: Duration, answer: Answer) {
+        self.begin_round(store, now, answer);
+        while self.work(store, rng) {}
+    }
+
     /// Starts the tasks that are due, and then ends one or records the results. Returns false if there was nothing to do.
     pub fn work(&mut self, store: &mut Store, rng: &mut Rng) -> bool {
         for task in self.scheduler.start() {
             let Ok(()) = task.begin(&mut self.state);
-            self.running.push(task);
+            let is_slow = matches!(task.step, Step::MoveFolder { .. })
+                || transfer_size(&task.entry, task.step) > 1 << 20;
+            if !(self.is_stalled && is_slow) {
+                self.running.push(task);
+            }
         }
         if !self.ended.is_empty() && (self.running.is_empty() || rng.u32(..3) == 0) {
             self.record();
@@ -179,6 +207,12 @@ impl Client {
             self.disk.names.keys().chain(self.state.keys()).filter(is_hinted).cloned().collect();
         let mut waiting = BTreeSet::new();
         for path in paths {
+            if !parents(&path)
+                .chain([path.as_str()])
+                .all(|part| enters_subfolder(self.disk.nested.as_deref() == Some(part)))
+            {
+                continue;
+            }
             let found = self.disk.get(&path).cloned();
             let is_changed = self.state.get(&path).and_then(Entry::local_content) != found.as_ref();
             let saved_at = found.as_ref().and_then(|content| self.disk.saved_at.get(content));
@@ -196,6 +230,16 @@ impl Client {
             }
         }
         waiting
+    }
+
+    fn bring_back_late_writes(&mut self) {
+        let changed: Vec<_> =
+            self.disk.trash.extract_if(.., |(then, now)| has_late_writes(then == now, false)).collect();
+        for (_, content) in changed {
+            let copy = format!("conflict {content:?}");
+            self.disk.put(&copy, content);
+            self.hints.insert(copy);
+        }
     }
 
     fn flush(&mut self, content: Option<&Content>) {
@@ -228,6 +272,10 @@ impl Client {
             }
             if let Ending::Done(outcome) = &ending {
                 self.moves.note(&task.entry.path, outcome, self.now);
+                if task.is_loss {
+                    self.deleted
+                        .extend(task.entry.base_version().map(|it| (task.entry.path.clone(), it.to_owned())));
+                }
             }
             let Ok(()) = match ending {
                 Ending::Done(outcome) => task.finish(&mut self.state, outcome),
@@ -277,6 +325,12 @@ impl Client {
                 }
                 Some(Outcome::Changed)
             }
+            Step::Revive if is_current => {
+                let Some(content) = store.contents.get(entry.wanted_back()?).cloned() else {
+                    return Some(Outcome::Lost);
+                };
+                store.write(path, Some(&content), rng).map(|_| Outcome::Changed)
+            }
             Step::MoveAside if is_current => {
                 store.rename(path, &format!("conflict {}", rng.u64(..)), rng).map(|_| Outcome::Changed)
             }
@@ -305,7 +359,8 @@ impl Client {
             Step::Download if self.disk.has_twin(path) || self.disk.is_blocked(path) => None,
             Step::Download if is_current || entry.local.is_none() => {
                 let content = entry.remote_content()?;
-                self.disk.put(path, content.clone());
+                let old = self.disk.put(path, content.clone());
+                self.disk.trash.extend(old.map(|old| (old.clone(), old)));
                 self.disk.unflushed.insert(content.clone());
                 self.flush(Some(content));
                 Some(Outcome::Applied(local(content)))

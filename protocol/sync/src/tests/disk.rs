@@ -16,6 +16,10 @@ pub struct Disk {
     /// The file that a program has half written, and still has open.
     pub open: Option<Content>,
     pub saved_at: BTreeMap<Content, Duration>,
+    /// The files that the sync has replaced: what each held then, and what it holds now.
+    pub trash: Vec<(Content, Content)>,
+    /// The subfolder that has a sync of its own.
+    pub nested: Option<String>,
 }
 
 /// The folders that contain a path, the outermost first.

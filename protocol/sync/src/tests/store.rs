@@ -17,6 +17,8 @@ pub struct Store {
     pub log: Vec<(u64, String)>,
     /// Every content that was ever stored. Only the test's judge knows this.
     held: BTreeSet<Content>,
+    /// The content of each version that history has.
+    pub contents: BTreeMap<String, Content>,
 }
 
 impl Store {
@@ -95,6 +97,7 @@ impl Store {
 
     fn set(&mut self, path: &str, versions: Vec<Remote>, rng: &mut Rng) {
         self.held.extend(versions.iter().map(|version| version.content.clone()));
+        self.contents.extend(versions.iter().map(|it| (it.version.clone(), it.content.clone())));
         if !versions.is_empty() {
             self.names.insert(path.to_owned(), versions);
         }

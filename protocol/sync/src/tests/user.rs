@@ -65,6 +65,14 @@ impl User<'_> {
         self.client.hints.extend(self.client.disk.rewrite(&half, whole));
     }
 
+    /// A program opened a file just before a download replaced it, and now writes to it.
+    pub fn write_late(&mut self) {
+        let Some((old, _)) = self.client.disk.trash.pop_if(|(then, now)| then == now) else { return };
+        let content = self.new_content();
+        self.expected.needed.insert(content.clone());
+        self.client.disk.trash.push((old, content));
+    }
+
     /// The power fails, and the files in the page cache get other bytes. Only a save that never left this machine may be lost.
     pub fn cut_power(&mut self, store: &Store) {
         self.close();
@@ -78,7 +86,7 @@ impl User<'_> {
         self.client.restart();
     }
 
-    /// Restores the folder on a new machine, with its state but without some of the files that the store has.
+    /// Restores the folder with its state but without some of the files that the store has.
     pub fn restore_partly(&mut self, store: &Store) {
         self.close();
         let is_stored =
@@ -87,7 +95,7 @@ impl User<'_> {
         names.retain(|path, content| {
             *content == Content::Folder || !is_stored(path, content) || self.rng.bool()
         });
-        self.client.become_copy();
+        self.client.become_copy(self.rng.bool());
     }
 
     fn save(&mut self, stays_open: bool) {

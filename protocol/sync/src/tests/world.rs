@@ -2,6 +2,8 @@
 //!
 //! The local trash does not count as a place where content survives.
 
+mod episodes;
+
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -87,7 +89,8 @@ pub fn run(seed: u64) -> Result<(), Violation> {
     }
     world.settle(3, world.answer())?;
     world.check_contents()?;
-    world.delete_during_long_absence()
+    world.delete_during_long_absence()?;
+    world.play_episode()
 }
 
 fn ensure(holds: bool, violation: Violation) -> Result<(), Violation> {
@@ -132,6 +135,7 @@ impl World {
                 store.write_concurrently(NAMES[rng.usize(..NAMES.len())], &content, rng);
                 expected.needed.insert(content);
             }
+            (27, Scenario::ManyWriters) => user.write_late(),
             (26, Scenario::RestoredClients) => user.restore_partly(store),
             (26..30, Scenario::RestoredStore) => self.backup = store.clone(),
             (30, Scenario::RestoredStore) => {
@@ -167,8 +171,7 @@ impl World {
         for _ in 0..30 {
             let before = (store.cursor(), clients.iter().map(|it| it.state.clone()).collect::<Vec<_>>());
             for client in &mut *clients {
-                client.begin_round(store, self.now, answer);
-                while client.work(store, rng) {}
+                client.run_round(store, rng, self.now, answer);
                 ensure(!client.has_work(), Violation::Diverged)?;
             }
             let is_quiet = before.0 == store.cursor() && clients.iter().map(|it| &it.state).eq(&before.1);
