@@ -12,6 +12,7 @@ use crate::context::{Departure, Folder};
 use crate::entry::{Entry, Step};
 use crate::folders::{Rename, Side, above, renames, within};
 use crate::moves::{Moves, Reason};
+use crate::planted::Bug;
 use crate::trees::{Content, Trust};
 
 /// The period over which deletions add up.
@@ -212,6 +213,9 @@ fn hold_mass_deletion(entries: &[Entry], actions: &mut Vec<Action>, folder: &Fol
         action.is_deletion || removes_folder && !entries[action.entry].may_delete
     };
     let held = actions.extract_if(.., is_held).map(|action| action.entry).collect();
+    if Bug::QuestionHoldsAll.is_planted() {
+        actions.clear();
+    }
     Some(Question { pause: Pause::MassDeletion { local, remote }, held })
 }
 

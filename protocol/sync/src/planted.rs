@@ -31,6 +31,10 @@ pub enum Bug {
     LeavesSavesBehind,
     /// New files wait until the move of another folder has ended.
     MoveHoldsSaves,
+    /// Small and large transfers share a lane.
+    OneLane,
+    /// A question holds the whole folder.
+    QuestionHoldsAll,
     /// A file's bytes are recorded while they are only in the page cache.
     #[cfg(test)]
     SkipsFlush,

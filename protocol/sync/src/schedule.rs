@@ -281,7 +281,7 @@ fn lane(entry: &Entry, action: Action) -> usize {
     if action.phase != Phase::Transfer {
         return OTHER_STEPS;
     }
-    let size = transfer_size(entry, action.step);
+    let size = if Bug::OneLane.is_planted() { u64::MAX } else { transfer_size(entry, action.step) };
     LANES.partition_point(|(largest, _)| *largest < size)
 }
 

@@ -81,7 +81,7 @@ fn the_invariants_hold_in_the_simulation() {
 
 #[test]
 fn the_simulation_finds_each_planted_bug() {
-    use world::Violation::{Conflict, HalfWritten, Lost, RemovedByRestore, Resurrected};
+    use world::Violation::{Conflict, HalfWritten, HeldUp, LeftBehind, Lost, RemovedByRestore, Resurrected};
     for (bug, violation) in [
         (Bug::Unconditional, Lost),
         (Bug::DeleteWins, Lost),
@@ -97,6 +97,11 @@ fn the_simulation_finds_each_planted_bug() {
         (Bug::DropsLateWrites, Lost),
         (Bug::KeepsOnlyHeldFiles, Lost),
         (Bug::EntersNestedFolder, Lost),
+        (Bug::OneLane, HeldUp),
+        (Bug::QuestionHoldsAll, HeldUp),
+        (Bug::MoveHoldsSaves, HeldUp),
+        (Bug::IgnoresMoves, LeftBehind),
+        (Bug::LeavesSavesBehind, LeftBehind),
     ] {
         PLANTED.set(Some(bug));
         let seed = (0..5_000).find(|seed| world::run(*seed) == Err(violation));

@@ -41,6 +41,12 @@ pub enum Violation {
     FeedDiffers,
     /// A client paused, although the store has forgotten nothing.
     NeedlessPause,
+    /// A save waited for other paths.
+    HeldUp,
+    /// A save during its folder's move did not end up in the new folder.
+    LeftBehind,
+    /// A client read the feed too often during a folder's move.
+    TooManyReads,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]

@@ -1,5 +1,8 @@
 //! Situations that random edits of a few names do not reach. Each begins with clients that agree.
 
+use std::collections::BTreeMap;
+use std::time::Duration;
+
 use super::{Answer, Client, Content, Store, Violation, World, ensure};
 use kepler_types::chunk::{ChunkId, Codec};
 
@@ -9,6 +12,8 @@ impl World {
         match self.rng.u32(..16) {
             0 => self.keep_after_accident(),
             1 => self.rename_around_nested_folder(),
+            2 => self.save_beside_stalled_work(),
+            3..6 => self.save_during_move(),
             _ => Ok(()),
         }
     }
@@ -47,6 +52,76 @@ impl World {
             }
         }
         ensure(inner_store.head("file").is_some(), Violation::Lost)
+    }
+
+    /// A save reaches the store whatever other paths are waiting for.
+    fn save_beside_stalled_work(&mut self) -> Result<(), Violation> {
+        self.add_files("album/", 2)?;
+        self.add_files("notes/", 1)?;
+        self.add_most_files()?;
+        self.clients[0].is_stalled = true;
+        for _ in 0..4 {
+            match self.rng.u32(..4) {
+                0 => drop(self.clients[0].disk.remove_tree("many/")),
+                1 => _ = self.clients[0].disk.rename_folder("album/", "moving/"),
+                2 => {
+                    for number in 0..5 {
+                        self.save(&format!("film {number}"), 1 << 30);
+                    }
+                }
+                _ => {
+                    let half = self.save("open", 1);
+                    self.clients[0].disk.saved_at.insert(half.clone(), self.now);
+                    self.clients[0].disk.open = Some(half);
+                }
+            }
+            let path = ["notes/0", "notes/new", "fresh/new"][self.rng.usize(..3)];
+            let content = self.save(path, 1);
+            self.run_first_client(Answer::Keep);
+            self.run_first_client(Answer::Keep);
+            ensure(self.store.head(path).is_some_and(|head| head.content == content), Violation::HeldUp)?;
+        }
+        Ok(())
+    }
+
+    /// The store moves a folder at any speed, while a user saves files in it.
+    fn save_during_move(&mut self) -> Result<(), Violation> {
+        const FILES: usize = 24;
+        self.add_files("old/", FILES)?;
+        self.clients[0].is_watching = true;
+        // Like the real job, it moves only the versions that it saw at its start, and the first few in any order.
+        let mut job: Vec<_> =
+            self.store.names.clone().into_iter().filter(|(path, _)| path.starts_with("old/")).collect();
+        self.rng.shuffle(&mut job[..3]);
+        let pause = Duration::from_millis(1 << self.rng.u32(..14));
+        let mut saves = BTreeMap::new();
+        let mut reads = 0;
+        for (done, (path, versions)) in job.into_iter().enumerate() {
+            if self.rng.u32(..5) == 0 && self.clients[0].disk.get("old/").is_some() {
+                let number = self.rng.usize(..2 * FILES);
+                saves.insert(format!("new/{number}"), self.save(&format!("old/{number}"), 1));
+                self.run_first_client(Answer::Apply);
+            }
+            if self.store.names.get(&path) == Some(&versions) {
+                self.store.rename(&path, &path.replacen("old", "new", 1), &mut self.rng);
+            }
+            if done >= 2 {
+                self.now += pause;
+            }
+            let moves = &self.clients[0].moves;
+            if !moves.pauses_feed() || moves.next_look() <= Some(self.now) {
+                self.run_first_client(Answer::Apply);
+                reads += 1;
+            }
+        }
+        for _ in 0..4 {
+            self.run_first_client(Answer::Apply);
+        }
+        self.settle(3, Answer::Apply)?;
+        let have_followed =
+            saves.iter().all(|(path, content)| self.clients[1].disk.get(path) == Some(content));
+        ensure(have_followed && !self.store.has_folder("old/"), Violation::LeftBehind)?;
+        ensure(reads <= 16, Violation::TooManyReads)
     }
 
     /// Adds so many files that deleting them causes a question.
