@@ -3,7 +3,8 @@
 # contacts nothing but its peer.
 # BENCH_SMALL (10000), BENCH_LARGE_MIB (2048), BENCH_RENAMED_MIB (10240), BENCH_FILES (100000) and BENCH_IDLE_SECS (300)
 # set the sizes. BENCH_PARTS (save small large rename idle) selects rows; each starts both programs without state.
-# BENCH_PROGRAMS=kepler leaves Syncthing out. BENCH_KEY=1 uses a key for the folder instead of the API token.
+# BENCH_PROGRAMS=kepler leaves Syncthing out. The clients use a member's device key. Both programs verify what they
+# fetch, and the large files are compared once the time is taken.
 . "$(dirname "$0")/../sync/lib.sh"
 demand syncthing
 small=${BENCH_SMALL:-10000} large=${BENCH_LARGE_MIB:-2048} renamed=${BENCH_RENAMED_MIB:-10240}
@@ -27,12 +28,8 @@ small_files() {
   done
 }
 
-kepler_start() {
-  cluster 1
-  token=$KEPLER_TOKEN
-  [ -z "${BENCH_KEY:-}" ] || token=$(key_for shared/)
-}
-kepler_share() { for folder in a b; do KEPLER_TOKEN=$token follow $folder --quiet; done; }
+kepler_start() { member_cluster 1; }
+kepler_share() { for folder in a b; do follow $folder --quiet; done; }
 kepler_bytes() { metric received_bytes; }
 kepler_stop() { unfollow a b && crash 1; }
 
@@ -83,6 +80,7 @@ measure_large() {
   for n in 1 2; do head -c $((large / 2))M /dev/urandom >a/data/$n; done
   sync
   seconds first_sync >took
+  agree a/data b/data
   row "first sync of $large MiB" "$(cat took) s"
   before=$("${program}_bytes")
   dd if=/dev/urandom of=a/data/1 bs=1M count=1 seek=1 conv=notrunc status=none
