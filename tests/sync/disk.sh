@@ -88,3 +88,21 @@ head -c 1200K /dev/urandom >d/new && once d small
 agree d small
 cmp purged small/.kepler/trash/*/purged
 ok 'the trash has a cap and makes way for a download, but keeps a last copy'
+
+# rot FILE: damages the only stored copy of the file's first chunk.
+rot() {
+  local cid
+  cid=$(api "/v1/stat/shared/films/$1" | jq --raw-output '.chunks[0].cid')
+  echo rotten | dd of="$(find kepler-data -name "$cid*")" bs=1 seek=500000 conv=notrunc status=none
+}
+has_damage() { api /v1/health --no-fail | jq --exit-status .may_have_damage; }
+rm small/.kepler/filler
+head -c 3M /dev/urandom >d/rotten && once d small
+rot rotten
+kepler cp shared/films/rotten shared/witness
+mv d/rotten rotten && once d
+refuses witness admin kepler verify --all
+eventually has_damage
+once small
+cmp rotten small/.kepler/trash/*/rotten
+ok 'the trash stays over its cap while the cluster reports damage'
