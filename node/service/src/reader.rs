@@ -88,9 +88,9 @@ impl Reader {
         Ok(OpenChunk { size, reader: Box::new(move |range| reader.read_chunk(chunk, share, range)) })
     }
 
-    /// Opens the node `id` of a version's manifest. It is found only on the way from the root to the byte at `offset`.
+    /// Opens the manifest node or leaf `id` of a version. It is found only on the way from the root to the byte at `offset`.
     pub async fn open_manifest_node(
-        &self,
+        self: &Arc<Self>,
         version: &Version,
         id: ChunkId,
         offset: u64,
@@ -112,7 +112,10 @@ impl Reader {
             }
             walk.handle_node(&node)?;
         }
-        Err(not_found())
+        match walk.poll_leaf() {
+            Some(leaf) if leaf.id == id => self.open_chunk(id).await,
+            _ => Err(not_found()),
+        }
     }
 
     /// The verified bytes of `range` of a file.
