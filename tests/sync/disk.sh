@@ -95,6 +95,14 @@ rot() {
   cid=$(api "/v1/stat/shared/films/$1" | jq --raw-output '.chunks[0].cid')
   echo rotten | dd of="$(find kepler-data -name "$cid*")" bs=1 seek=500000 conv=notrunc status=none
 }
+head -c 3M /dev/urandom >d/edited && once d
+rot edited
+echo more >>d/edited
+transfers_under 2200000 once d
+kepler cat shared/films/edited | cmp d/edited
+rm d/edited
+ok 'an upload of changed chunks also sends one that has rotted'
+
 has_damage() { api /v1/health --no-fail | jq --exit-status .may_have_damage; }
 rm small/.kepler/filler
 head -c 3M /dev/urandom >d/rotten && once d small

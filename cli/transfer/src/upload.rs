@@ -6,10 +6,11 @@
 //! | `source`, [`snapshot`] | where the bytes come from, and whether they changed meanwhile |
 //! | `request`, `body` | one attempt, and the progress of its body |
 //! | `retry`, `unanswered` | the attempts of a command, which fails once no node is left to try; those that may still surface |
-//! | `patch` | the ranges in which a file differs from its stored version |
+//! | `patch`, `intact` | the ranges in which a file differs from its stored version, or in which that is damaged |
 //! | `parts` | multipart uploads, which resume |
 
 mod body;
+mod intact;
 mod parts;
 mod patch;
 mod request;

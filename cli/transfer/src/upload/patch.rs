@@ -4,9 +4,11 @@ use std::fs::File;
 use std::ops::Range;
 
 use anyhow::Result;
+use futures::future::join_all;
 use kepler_protocol::chunk::Codec;
 use kepler_requests::{Condition, Effect, ErrorExt as _};
 
+use super::intact::StoredLeaves;
 use super::{Change, LARGE, Request, Source, Upload};
 use crate::REUSED_ABOVE;
 use crate::compare::{Compared, Comparison};
@@ -56,8 +58,9 @@ pub async fn plan(request: Request<'_>) -> Result<Option<Patch>> {
     };
     let mut comparison = Comparison::new(&download::Source::new(client, &base), File::open(path)?)?;
     let mut changed = Changed::new(base.size, size);
+    let stored = StoredLeaves::locate(client, &base).await;
     loop {
-        let leaves = match comparison.next_leaves().await {
+        let mut leaves = match comparison.next_leaves().await {
             Err(error) if error.is::<NoManifest>() || error.is::<Replaced>() || lacks_chunk(&error) => {
                 return Ok(None);
             }
@@ -66,6 +69,11 @@ pub async fn plan(request: Request<'_>) -> Result<Option<Patch>> {
         if leaves.is_empty() {
             break;
         }
+        let mut checks = Vec::new();
+        for one in &mut leaves {
+            checks.push(async { one.is_shared = one.is_shared && stored.is_reusable(&one.leaf).await });
+        }
+        join_all(checks).await;
         for one in &leaves {
             let is_last = one.leaf.range.end == base.size;
             if chunk_bytes
