@@ -52,6 +52,11 @@ has a 'new new/a new/b new/c new/new new/raced other'
 holds b/new/.DS_Store private
 ok "saves during a folder's move follow it, and other saves do not wait for it"
 
+mkdir -p b/name/inner && once b
+echo text >a/name && once a b
+holds b/name text
+ok 'a folder without files gives way to a file of its name'
+
 store=kepler:shared/inner
 mkdir c && seq 3 | split --lines 1 --suffix-length 1 - c/ && once c
 kepler mv shared/inner shared/renamed

@@ -16,6 +16,8 @@ pub struct Folder<'a> {
     pub is_young: &'a dyn Fn(&str) -> bool,
     /// Whether the store has any name in this folder, or its marker.
     pub is_stored: &'a dyn Fn(&str) -> bool,
+    /// Whether the store has a file or a link in this folder, at any depth.
+    pub has_stored_files: &'a dyn Fn(&str) -> bool,
     /// Whether this folder may be moved as a whole. If that has failed, its files are moved one by one.
     pub may_move: &'a dyn Fn(&str) -> bool,
     /// The paths and sizes of the local files that are still being hashed.

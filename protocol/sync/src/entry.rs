@@ -114,6 +114,8 @@ pub enum Step {
     },
     /// Give the stored path a conflict name: see [`Entry::is_in_the_way`].
     MoveAside,
+    /// Delete the markers of the stored folder that has this file's name. It holds no file.
+    ClearName,
     /// Store the version [`Entry::wanted_back`] again, under [`Entry::expect`].
     Revive,
     /// Delete the name under [`Entry::expect`].

@@ -137,6 +137,7 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>, moves: &mut Moves) -> Plan {
     match_folders(entries, &mut steps, folder);
     let folder_gone = hold_departures(entries, &mut steps, folder, moves);
     await_hashes(entries, &mut steps, folder.unhashed);
+    prefer_files_to_empty_folders(entries, &mut steps, folder);
     keep_needed_folders(entries, &mut steps);
     match_renames(entries, &mut steps, folder);
     let mut actions = order(entries, &steps, folder);
@@ -283,6 +284,17 @@ fn having(steps: &[Option<Step>], step: Step) -> impl Iterator<Item = usize> {
     (0..steps.len()).filter(move |at| steps[*at] == Some(step))
 }
 
+/// A folder without files gives way to a file of its name. It need not be any user's: a client makes the folders above a
+/// download, and may store their markers after the writer has replaced them by the file.
+fn prefer_files_to_empty_folders(entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<'_>) {
+    for (entry, step) in entries.iter().zip(steps).filter(|(_, step)| **step == Some(Step::MoveAside)) {
+        let namesake = format!("{}/", entry.path);
+        if (folder.is_stored)(&namesake) && !(folder.has_stored_files)(&namesake) {
+            *step = Some(Step::ClearName);
+        }
+    }
+}
+
 /// A change in a folder wins over the folder's deletion, so that the folder keeps its mode.
 fn keep_needed_folders(entries: &[Entry], steps: &mut [Option<Step>]) {
     for (at, folder) in entries.iter().enumerate().filter(|(_, entry)| entry.is_folder()) {
@@ -346,7 +358,15 @@ fn order(entries: &[Entry], steps: &[Option<Step>], folder: &Folder<'_>) -> Vec<
 
 const fn phase(step: Step, is_folder: bool) -> Phase {
     match (step, is_folder) {
-        (Step::CheckHistory | Step::SplitConflicts | Step::KeepBoth | Step::MoveAside | Step::Revive, _)
+        (
+            Step::CheckHistory
+            | Step::SplitConflicts
+            | Step::KeepBoth
+            | Step::MoveAside
+            | Step::ClearName
+            | Step::Revive,
+            _,
+        )
         | (Step::MoveFolder { .. } | Step::RenameFolder { .. } | Step::Follow { .. }, _) => Phase::Prepare,
         (Step::DeleteLocal, true) => Phase::RemoveFolders,
         (Step::Move { .. } | Step::DeleteLocal, _) => Phase::Remove,

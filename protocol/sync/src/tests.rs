@@ -56,6 +56,7 @@ fn folder(files: u64, recent_deletions: u64) -> Folder<'static> {
         has_settled: &|_| false,
         is_young: &|_| false,
         is_stored: &|_| false,
+        has_stored_files: &|_| false,
         may_move: &|_| true,
         unhashed: &[],
         names_left: &|_| 0,

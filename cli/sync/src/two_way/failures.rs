@@ -88,7 +88,7 @@ impl Failures {
             self.refused_moves.insert(folder.path.clone());
             return;
         }
-        let is_name_taken = error.is::<NameTaken>() || task.step == Step::MoveAside;
+        let is_name_taken = error.is::<NameTaken>() || matches!(task.step, Step::MoveAside | Step::ClearName);
         let may_pass = is_name_taken && self.deleted_at.is_some()
             || matches!(Cause::of(error), Cause::Unavailable | Cause::PreconditionFailed);
         let failed = Failed {

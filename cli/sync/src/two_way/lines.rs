@@ -39,6 +39,12 @@ pub fn print(task: &Task, outcome: &Outcome, report: &mut Report<'_>) -> Result<
             let line = json!({ "type": "moved", "from": from, "name": name });
             report.done(0, &line, |_| format!("moved {from} to {name}"))
         }
+        Step::ClearName => {
+            let line = json!({ "type": "deleted", "side": "remote", "name": format!("{name}/") });
+            report.deleted(&line, |_| {
+                format!("deleted the empty folder {name}/ in the store: a file has its name")
+            })
+        }
         _ if is_conflict(task, outcome) => conflict(name, report),
         Step::KeepBoth
         | Step::SplitConflicts

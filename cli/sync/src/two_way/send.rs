@@ -137,6 +137,20 @@ impl Sender<'_> {
         }
     }
 
+    /// Deletes the markers of the folder that has this file's name.
+    pub async fn clear_name(&self, file: &Entry) -> Result<Outcome> {
+        let state = self.disk.state;
+        for path in state.stored_in(&file.path)?.iter().rev().filter(|path| path.ends_with('/')) {
+            let deletion = self.deletion(&self.config.name(path)?, None);
+            match self.client.call(deletion).condition(&condition(&state.entry(path)?)).send().await {
+                // Another machine was first.
+                Err(error) if matches!(error.status(), Some(404 | 412)) => {}
+                deleted => deleted?,
+            }
+        }
+        Ok(Outcome::Changed)
+    }
+
     /// Stores a version again that this sync has deleted or emptied.
     pub async fn revive(&self, entry: &Entry) -> Result<Outcome> {
         let version = entry.wanted_back().context("no version is wanted back")?;

@@ -350,6 +350,9 @@ impl<'a> Session<'a> {
             },
             is_young: &|path| self.young.as_ref().is_some_and(|young| young.contains(path)),
             is_stored: &|folder| state.is_stored(folder).unwrap_or(true),
+            has_stored_files: &|folder| {
+                !state.stored_in(folder).is_ok_and(|paths| paths.iter().all(|path| path.ends_with('/')))
+            },
             may_move: &|folder| !self.failed.has_refused_move(folder),
             unhashed: &unhashed,
             departure,

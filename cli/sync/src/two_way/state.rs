@@ -239,6 +239,12 @@ impl State {
         Ok(self.one(sql, [folder.trim_end_matches('/')])?.unwrap_or(false))
     }
 
+    /// The paths that the store has in this folder, with its marker.
+    pub fn stored_in(&self, folder: &str) -> Result<Vec<String>> {
+        let sql = "SELECT path FROM entries WHERE path >= ?1 || '/' AND path < ?1 || '0' AND record ->> 'remote' IS NOT NULL";
+        self.paths(sql, [folder.trim_end_matches('/')], |_| true)
+    }
+
     /// How many names in this folder both the store and the base have. An empty path is the whole folder.
     pub fn synchronized_names(&self, folder: &str) -> Result<u64> {
         let sql = "SELECT count(*) FROM entries WHERE path >= ?1 AND path < ?1 || char(0x10ffff)

@@ -256,6 +256,7 @@ async fn perform(sender: &Sender<'_>, strays: &Strays, task: &Task) -> Result<Op
             sender.follow(entry, task.target.as_deref().context("it has no new name")?).await?
         }
         Step::MoveAside => sender.move_aside(entry).await?,
+        Step::ClearName => sender.clear_name(entry).await?,
         Step::Revive => sender.revive(entry).await?,
         Step::DeleteRemote => sender.delete(entry).await?,
         Step::KeepBoth => receiver.keep_both(entry).await?,

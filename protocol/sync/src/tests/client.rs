@@ -136,6 +136,9 @@ impl Client {
             is_watched: self.is_watching,
             now,
             is_stored: &is_stored,
+            has_stored_files: &|folder| {
+                store.names.keys().any(|path| path.starts_with(folder) && !path.ends_with('/'))
+            },
             may_move: &|folder| !self.unmovable.contains(folder),
             ..super::folder(self.state.len() as u64, 0)
         };
@@ -330,6 +333,17 @@ impl Client {
                     return Some(Outcome::Lost);
                 };
                 store.write(path, Some(&content), rng).map(|_| Outcome::Changed)
+            }
+            Step::ClearName => {
+                let is_marker = |it: &&Entry| {
+                    it.is_folder() && it.remote.is_some() && it.path.starts_with(&format!("{path}/"))
+                };
+                for marker in self.state.values().filter(is_marker) {
+                    if store.meets(&marker.path, &marker.expect()) {
+                        store.write(&marker.path, None, rng);
+                    }
+                }
+                Some(Outcome::Changed)
             }
             Step::MoveAside if is_current => {
                 store.rename(path, &format!("conflict {}", rng.u64(..)), rng).map(|_| Outcome::Changed)

@@ -14,6 +14,7 @@ impl World {
             1 => self.rename_around_nested_folder(),
             2 => self.save_beside_stalled_work(),
             3..6 => self.save_during_move(),
+            6 => self.replace_implied_folder(),
             _ => Ok(()),
         }
     }
@@ -122,6 +123,18 @@ impl World {
             saves.iter().all(|(path, content)| self.clients[1].disk.get(path) == Some(content));
         ensure(have_followed && !self.store.has_folder("old/"), Violation::LeftBehind)?;
         ensure(reads <= 16, Violation::TooManyReads)
+    }
+
+    /// A writer replaces a folder by a file, while another client stores the marker of a folder that it made for a download.
+    fn replace_implied_folder(&mut self) -> Result<(), Violation> {
+        let content = self.save("name", 1);
+        self.store.write(
+            ["name/", "name/inner/"][self.rng.usize(..2)],
+            Some(&Content::Folder),
+            &mut self.rng,
+        );
+        self.settle(3, Answer::Apply)?;
+        ensure(self.clients[1].disk.get("name") == Some(&content), Violation::Conflict)
     }
 
     /// Adds so many files that deleting them causes a question.
