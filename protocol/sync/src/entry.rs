@@ -56,6 +56,9 @@ pub struct Entry {
 pub(crate) struct Heritage {
     base: Base,
     proof: Proof,
+    /// The old path.
+    #[serde(default)]
+    from: String,
 }
 
 /// What shows that a folder's move has reached a new path.
@@ -427,7 +430,7 @@ impl Entry {
         };
         let mut base = self.base.clone()?;
         base.old_path.get_or_insert_with(|| self.path.clone());
-        Some(Heritage { base, proof })
+        Some(Heritage { base, proof, from: self.path.clone() })
     }
 
     /// Notes that the folder was moved, whatever has happened to this path since.
@@ -438,6 +441,12 @@ impl Entry {
             Proof::Stored(Some(_)) => *proof = Proof::InStore,
             _ => {}
         }
+    }
+
+    /// The old path, if the rename of the local folder was begun and its result is not known.
+    pub(crate) fn unconfirmed_source(&self) -> Option<&str> {
+        let heritage = self.heritage.as_deref()?;
+        (heritage.proof == Proof::OnDisk).then_some(heritage.from.as_str())
     }
 
     pub(crate) fn inherit(&mut self, heritage: Heritage) {
@@ -580,7 +589,7 @@ impl Entry {
     }
 
     /// Takes the base of the old path, if the folder's move has reached this one.
-    fn take_over(&mut self, Heritage { mut base, proof }: Heritage) {
+    fn take_over(&mut self, Heritage { mut base, proof, .. }: Heritage) {
         if proof == Proof::InStore && self.remote.is_none() {
             // It was deleted, unless a restore of the store has undone the move.
             base.trust = Trust::Unchecked;

@@ -56,14 +56,15 @@ pub struct Rename {
     pub to: usize,
 }
 
-/// [Reconciles](Entry::reconcile) entries, and returns the indexes of those that changed.
+/// [Reconciles](Entry::reconcile) entries that are sorted by path, and returns the indexes of those that changed.
 ///
 /// One side may have deleted a file while the other renamed its folder. Both then lack the old name. Its base is kept while
 /// either side has an equal new file, so that the delete can follow the folder.
 pub fn reconcile(entries: &mut [Entry]) -> Vec<usize> {
+    let mut changed = forget_failed_renames(entries);
     let is_gone = |entry: &Entry| entry.is_deleted_by_user() && entry.remote.is_none();
     let (gone, others): (Vec<_>, Vec<_>) = (0..entries.len()).partition(|at| is_gone(&entries[*at]));
-    let mut changed: Vec<_> = others.into_iter().filter(|at| entries[*at].reconcile()).collect();
+    changed.extend(others.into_iter().filter(|at| entries[*at].reconcile()));
     if gone.is_empty() {
         return changed;
     }
@@ -76,6 +77,16 @@ pub fn reconcile(entries: &mut [Entry]) -> Vec<usize> {
     let ended: Vec<_> = gone.into_iter().filter(|at| !has_twin(&entries[*at])).collect();
     changed.extend(ended.into_iter().filter(|at| entries[*at].reconcile()));
     changed
+}
+
+/// A file that still has its old name was not renamed, so the one under the new name is another, and must not get its base.
+/// Returns the indexes of the entries that changed.
+fn forget_failed_renames(entries: &mut [Entry]) -> Vec<usize> {
+    let is_on_disk = |path: &str| find(entries, path).is_some_and(|at| entries[at].local.is_some());
+    let failed: Vec<_> =
+        (0..entries.len()).filter(|at| entries[*at].unconfirmed_source().is_some_and(is_on_disk)).collect();
+    failed.iter().for_each(|at| entries[*at].disinherit());
+    failed
 }
 
 /// The folders that were renamed on `side`. `is_possible` gets the old and the new path.

@@ -221,3 +221,16 @@ fn a_file_that_may_be_renamed_is_not_deleted_before_its_new_name_is_hashed() {
         plan(&entries, &Folder { unhashed: &[("new/f", 1)], ..folder(2, 0) }, &mut Moves::default());
     assert_eq!(Vec::from_iter(planned.actions.iter().map(|action| action.entry)), [0]);
 }
+
+#[test]
+fn a_file_that_took_the_new_name_before_an_interrupted_rename_is_no_edit() {
+    let entries = [("new/", [0, 0, 9]), ("new/f", [0, 0, 1]), ("old/", [9, 9, 0]), ("old/f", [1, 1, 0])];
+    let entries = entries.map(|(path, sides)| entry(path, sides));
+    let task = Task::new(&entries, actions(&entries, 1, 0).unwrap()[0]);
+    let mut state = BTreeMap::from(entries.map(|entry| (entry.path.clone(), entry)));
+    let Ok(()) = task.begin(&mut state);
+    let mut entries = Vec::from_iter(state.into_values());
+    entries[1].local = Some(local(&file(2)));
+    reconcile(&mut entries);
+    assert_eq!(entries[1].step(), Some(Step::KeepBoth));
+}
