@@ -105,7 +105,9 @@ fn the_simulation_finds_each_planted_bug() {
         (Bug::LeavesSavesBehind, LeftBehind),
     ] {
         PLANTED.set(Some(bug));
-        let seed = (0..5_000).find(|seed| world::run(*seed) == Err(violation));
+        let seed = (0..5_000)
+            .filter(|seed| violation.is_likely_in(*seed))
+            .find(|seed| world::run(*seed) == Err(violation));
         PLANTED.set(None);
         assert_eq!(seed.map(world::run), Some(Ok(())), "{bug:?} was not found");
     }

@@ -58,6 +58,25 @@ enum Scenario {
     RestoredClients,
 }
 
+impl Scenario {
+    const fn of(seed: u64) -> Self {
+        [Self::OneWriter, Self::ManyWriters, Self::RestoredStore, Self::RestoredClients][seed as usize % 4]
+    }
+}
+
+impl Violation {
+    /// Whether this seed's scenario is one that looks for it.
+    pub fn is_likely_in(self, seed: u64) -> bool {
+        match self {
+            Self::Conflict | Self::Resurrected => Scenario::of(seed) == Scenario::OneWriter,
+            Self::RemovedByRestore => {
+                matches!(Scenario::of(seed), Scenario::RestoredStore | Scenario::RestoredClients)
+            }
+            _ => true,
+        }
+    }
+}
+
 struct World {
     rng: Rng,
     now: Duration,
@@ -71,11 +90,10 @@ struct World {
 }
 
 pub fn run(seed: u64) -> Result<(), Violation> {
-    use Scenario::{ManyWriters, OneWriter, RestoredClients, RestoredStore};
     let mut world = World {
         rng: Rng::with_seed(seed),
         now: Duration::ZERO,
-        scenario: [OneWriter, ManyWriters, RestoredStore, RestoredClients][seed as usize % 4],
+        scenario: Scenario::of(seed),
         store: Store::default(),
         backup: Store::default(),
         clients: Default::default(),
