@@ -13,6 +13,7 @@ pub mod flush;
 #[cfg(unix)]
 pub mod folder;
 pub mod identity;
+pub mod memory;
 pub mod mounts;
 pub mod names;
 pub mod open_files;

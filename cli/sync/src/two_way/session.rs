@@ -7,6 +7,7 @@ use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
+use kepler_local::platform::memory;
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::{Cause, Client};
 use kepler_sync::{Action, Content, Entry, Moves, Pause, Plan, Step, Task, is_git_object, plan};
@@ -522,6 +523,7 @@ impl<'a> Session<'a> {
         }
         if self.config.watches {
             self.young.get_or_insert_default().expire();
+            memory::release_freed();
         }
         state.forget_unused_aliases()?;
         Trash::new(home, state).expire()
