@@ -423,6 +423,9 @@ impl Entry {
 
     /// What this path passes on if `step` moves its folder.
     pub(crate) fn heritage(&self, step: Step) -> Option<Heritage> {
+        if self.may_have_ended_base() {
+            return None;
+        }
         let proof = match step {
             Step::MoveFolder { .. } => Proof::Stored(self.remote_content().cloned()),
             _ if self.local.is_some() => Proof::OnDisk,
@@ -554,7 +557,7 @@ impl Entry {
         }
         let push = if self.local.is_some() { Step::Upload } else { Step::DeleteRemote };
         let pull = if self.remote.is_some() { Step::Download } else { Step::DeleteLocal };
-        let has_local_change = self.local_content() != self.base_content();
+        let has_local_change = self.local_content() != self.base_content() || self.may_have_ended_base();
         Some(match (has_local_change, self.has_remote_change()) {
             (_, false) => push,
             (false, true) if self.trust() == Trust::Confirmed => pull,
@@ -617,6 +620,14 @@ impl Entry {
 
     pub(crate) fn base_content(&self) -> Option<&Content> {
         self.base.as_ref().map(|base| &base.content)
+    }
+
+    /// Whether an unanswered write of this client may be what ended the base version. The store's later state then does not show
+    /// that another user has seen that content and replaced it.
+    fn may_have_ended_base(&self) -> bool {
+        self.base.is_some()
+            && self.has_remote_change()
+            && self.sent.iter().any(|sent| sent.as_ref() != self.base_content())
     }
 
     fn has_remote_change(&self) -> bool {
