@@ -16,6 +16,10 @@ use crate::repository::snapshots::Snapshots;
 /// The most corrupt packs that are remembered. With more, the repository [is broken](Damage::is_broken).
 pub const MAX_CORRUPT: usize = 64;
 
+/// What to do if a repository [has lost its snapshots](Damage::has_lost_snapshots).
+pub(crate) const LOST_SNAPSHOTS: &str = "earlier snapshots have vanished from the target: `restic recover` finds their \
+    files. Nothing is pruned until `kepler backup check` passes";
+
 /// What is known to be wrong with a repository, and how far it was read back.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
@@ -38,6 +42,10 @@ pub struct Damage {
     /// The first snapshot or index file that cannot be read, with the way to repair it.
     #[n(5)]
     pub bad_file: Option<String>,
+    /// Whether a task has found none of the cluster's snapshots. Only a clean check ends that.
+    #[n(6)]
+    #[cbor(default, skip_if = "std::ops::Not::not")]
+    pub has_lost_snapshots: bool,
 }
 
 /// The packs that one run reads back.
@@ -53,6 +61,19 @@ pub struct Sample {
 }
 
 impl Damage {
+    /// Whether it knows of a fault that a run would not find again by itself.
+    pub fn is_worth_remembering(&self) -> bool {
+        self.is_broken || !self.corrupt.is_empty()
+    }
+
+    /// Notes that all snapshots of `cluster` are gone, if some `are_expected`.
+    pub(crate) fn note_loss(&mut self, snapshots: &Snapshots, cluster: &str, are_expected: bool) {
+        if are_expected && snapshots.damaged.is_empty() && snapshots.of(cluster).next().is_none() {
+            self.has_lost_snapshots = true;
+            self.is_broken = true;
+        }
+    }
+
     pub(crate) fn note(&mut self, pack: Id, is_intact: bool) {
         if is_intact {
             self.corrupt.remove(&pack);
@@ -137,6 +158,7 @@ pub async fn check(repository: &Repository<'_>, newest: Option<&str>, damage: &m
             return Err(Error::Archived(format!("no damage was found, but some packs could not be checked: {why}")));
         }
         damage.is_broken = false;
+        damage.has_lost_snapshots = false;
         Ok(())
     })
     .await

@@ -8,7 +8,7 @@ use std::collections::BTreeSet;
 use kepler_api::{BackupRetention, DAY};
 use kepler_types::time::UnixMillis;
 
-use crate::check::{Damage, read_back};
+use crate::check::{Damage, LOST_SNAPSHOTS, read_back};
 use crate::format::Id;
 use crate::format::documents::{INCOMPLETE, IndexFile, IndexedPack};
 use crate::format::pack::{Blob, Kind};
@@ -37,6 +37,10 @@ pub async fn prune(
         let mut index = Index::load(repository, &damage.corrupt).await?;
         damage.note_files(&snapshots, &index);
         damage.require_files()?;
+        damage.note_loss(&snapshots, &repository.client.cluster, plan.expects_snapshots);
+        if damage.has_lost_snapshots {
+            return Err(Error::Refused(LOST_SNAPSHOTS.to_owned()));
+        }
         // An empty listing is no proof that nothing is needed.
         if snapshots.list.is_empty() {
             return Ok(());

@@ -166,6 +166,17 @@ impl<'a> Repository<'a> {
         document.map(Some).ok_or_else(|| Error::Damaged(format!("{} cannot be decoded", folder.path(id))))
     }
 
+    /// Stores a document and reads it back. A bad one is deleted, because it would stop restic and every prune.
+    pub(crate) async fn save_verified(&self, folder: Folder, document: &impl Serialize) -> Result<Id> {
+        let id = self.save(folder, document).await?;
+        let path = folder.path(id);
+        if self.io.get(&path, None).await?.is_some_and(|stored| Id::of(&stored) == id) {
+            return Ok(id);
+        }
+        self.io.delete(&path).await?;
+        Err(Error::Refused(format!("the target did not store {path} correctly: check its disk")))
+    }
+
     pub(crate) async fn save(&self, folder: Folder, document: &impl Serialize) -> Result<Id> {
         let sealed = self.key.seal(random(self.io), &documents::encode(document));
         let id = Id::of(&sealed);

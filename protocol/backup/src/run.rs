@@ -66,6 +66,8 @@ pub struct Plan<'a> {
     pub may_take_over: bool,
     /// Whether the attempt before this one has failed.
     pub is_retry: bool,
+    /// Whether an earlier run has written a snapshot.
+    pub expects_snapshots: bool,
     /// Whether a member of an earlier release may have to restore the snapshot.
     pub has_old_readers: bool,
 }
@@ -104,6 +106,7 @@ pub async fn run(
     let report = BackupSnapshot { time: plan.time, ..BackupSnapshot::default() };
     with_lock(repository, false, async |lock| {
         let snapshots = repository.snapshots().await?;
+        damage.note_loss(&snapshots, &repository.client.cluster, plan.expects_snapshots);
         plan.check_succession(&snapshots, &repository.client.cluster)?;
         let mut index = Index::load(repository, &damage.corrupt).await?;
         // This comes first, so that the snapshot relies on no pack that the sample finds corrupt.
@@ -278,7 +281,7 @@ impl Run<'_> {
         };
         earlier.chain(&mut snapshot);
         self.lock.confirm().await?;
-        let id = repository.save(Folder::Snapshots, &snapshot).await?.short();
+        let id = repository.save_verified(Folder::Snapshots, &snapshot).await?.short();
         Ok(BackupSnapshot { id, added_bytes: self.writer.bytes, ..self.report })
     }
 }

@@ -54,6 +54,15 @@ pub struct Backup {
     pub options: BackupOptions,
 }
 
+impl Backup {
+    /// Whether both may use one repository. A prune cannot tell their snapshots apart.
+    pub fn keeps_the_same_as(&self, other: &Self) -> bool {
+        self.append_only == other.append_only
+            && self.options.keep == other.options.keep
+            && self.options.excludes == other.options.excludes
+    }
+}
+
 impl Record for Backup {
     const PREFIX: &'static str = "backup/targets/";
     type Key = String;
@@ -272,7 +281,8 @@ impl State {
             state = state.request(BackupTask::Run);
         }
         // A damaged pack leaves the index as soon as it is replaced, because `restic prune` could keep the wrong copy.
-        let has_replaced = damage.packs > 0 && snapshot.is_some();
+        // After a failed prune it waits for the daily one: on a failing disk, runs and prunes would call for each other.
+        let has_replaced = damage.packs > 0 && snapshot.is_some() && state.failed_prunes == 0;
         let is_target_back = state.is_prune_missed && repository.is_some();
         if !backup.append_only && (has_replaced || is_target_back) {
             state = state.request(BackupTask::Prune);

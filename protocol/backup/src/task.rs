@@ -42,8 +42,9 @@ impl Task<'_> {
         let plan = Plan {
             time: self.time,
             excludes: &options.excludes,
-            may_take_over: options.take_over || self.is_restored,
+            may_take_over: options.take_over || self.is_restored || last.is_some(),
             has_old_readers: self.has_old_readers,
+            expects_snapshots: last.is_some(),
             is_retry: self.state.failure(BackupTask::Run).is_some(),
         };
         outcome.repository = Some(repository.id);

@@ -40,7 +40,13 @@ pub async fn with_lock<T>(
     work: impl AsyncFnOnce(&Held<'_>) -> Result<T>,
 ) -> Result<T> {
     remove_abandoned(repository).await?;
-    let held = Held { repository, is_exclusive, file: Cell::new(write(repository, is_exclusive).await?) };
+    let file = write(repository, is_exclusive).await.map_err(|error| match error {
+        Error::Io(why) if is_exclusive => {
+            Error::Io(format!("{why} (even a prune needs a few MB free at the target)"))
+        }
+        other => other,
+    })?;
+    let held = Held { repository, is_exclusive, file: Cell::new(file) };
     repository.io.sleep(SETTLE).await;
     let result = match held.check_alone().await {
         Ok(()) => work(&held).await,
@@ -119,7 +125,15 @@ async fn list(repository: &Repository<'_>) -> Result<Vec<(Id, Lock)>> {
         let mut locks = Vec::new();
         // An interrupted upload can leave an empty file, which restic ignores too.
         for file in repository.io.list(Folder::Locks).await?.iter().filter(|file| file.size > 0) {
-            locks.push(repository.try_load(Folder::Locks, file.id).await?.map(|lock| (file.id, lock)));
+            let is_stale = file.written_at.is_some_and(|time| age(time, repository.io.now()) > STALE_AFTER);
+            match repository.try_load(Folder::Locks, file.id).await {
+                // A holder that is alive has written another one since.
+                Err(Error::Damaged(_)) if is_stale => {}
+                Err(Error::Damaged(why)) => {
+                    return Err(Error::Refused(format!("{why}: it is ignored once it is 30 minutes old")));
+                }
+                lock => locks.push(lock?.map(|lock| (file.id, lock))),
+            }
         }
         // A lock that has gone since the listing may have been renewed under another name.
         if let Some(locks) = locks.into_iter().collect() {

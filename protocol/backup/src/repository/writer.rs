@@ -11,7 +11,7 @@ use super::{Repository, random};
 use crate::format::Id;
 use crate::format::documents::{IndexFile, IndexedPack};
 use crate::format::pack::{Kind, Packer};
-use crate::io::{Error, Folder, Result};
+use crate::io::{Folder, Result};
 
 /// Fills packs, and sends one while it fills the next.
 pub struct Writer<'a> {
@@ -120,15 +120,11 @@ impl<'a> Writer<'a> {
             self.await_upload().await?;
         }
         self.lock.confirm().await?;
-        let repository = self.lock.repository;
-        let id = repository.save(Folder::Index, &std::mem::take(&mut self.unindexed)).await?;
-        // With one bad index file, restic reads no snapshot.
-        let path = Folder::Index.path(id);
-        if repository.io.get(&path, None).await?.is_some_and(|stored| Id::of(&stored) == id) {
-            return Ok(());
-        }
-        repository.io.delete(&path).await?;
-        Err(Error::Refused(format!("the target did not store {path} correctly: check its disk")))
+        self.lock
+            .repository
+            .save_verified(Folder::Index, &std::mem::take(&mut self.unindexed))
+            .await
+            .map(drop)
     }
 
     async fn await_upload(&mut self) -> Result<()> {

@@ -6,6 +6,7 @@ use kepler_types::time::UnixMillis;
 
 use super::{Backup, State};
 use crate::age;
+use crate::check::LOST_SNAPSHOTS;
 
 /// So many failed prunes in a row are a problem. A single one may have met another program's lock.
 const FAILED_PRUNES: u32 = 2;
@@ -101,6 +102,9 @@ impl State {
 
     fn warnings(&self) -> Vec<String> {
         let mut warnings = Vec::from_iter(self.damage.bad_file.clone());
+        if self.damage.has_lost_snapshots {
+            warnings.push(LOST_SNAPSHOTS.to_owned());
+        }
         if self.damage.packs > 0 {
             let packs: Vec<String> = self.damage.corrupt.iter().map(ToString::to_string).collect();
             let mut repair = "`restic repair index`".to_owned();

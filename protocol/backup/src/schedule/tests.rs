@@ -1,4 +1,3 @@
-
 use kepler_api::BackupTask::{Check, Open, Prune, Run};
 use kepler_api::ProblemKind;
 
@@ -127,4 +126,14 @@ fn a_runner_whose_clock_differs_from_the_majority_keeps_the_period() {
     let snapshot = Some(BackupSnapshot { time: at(0), ..BackupSnapshot::default() });
     let state = attempt(State::default(), Run, 9000, Outcome { began_at: at(9000), snapshot, ..opened() });
     assert_eq!([9001, 10_440].map(|now| state.due(&backup(true), at(now), |_| true)), [None, Some(Run)]);
+}
+
+#[test]
+fn a_prune_that_finds_damage_and_the_run_after_it_do_not_repeat_each_other() {
+    let damage = Damage { corrupt: [Id([2; 32])].into(), packs: 1, ..Damage::default() };
+    let failed = Outcome { damage: damage.clone(), error: Some(String::new()), ..opened() };
+    let state = attempt(State::default(), Prune, 0, failed);
+    assert_eq!(state.queued, [Run]);
+    let snapshot = Some(BackupSnapshot::default());
+    assert_eq!(attempt(state, Run, 1, Outcome { damage, snapshot, ..opened() }).queued, []);
 }

@@ -2,7 +2,8 @@
 
 use futures::executor::block_on;
 use kepler_api::DAY;
-use kepler_backup::io::{Error, Folder};
+use kepler_backup::format::Id;
+use kepler_backup::io::{Error, Folder, Io as _};
 
 use crate::files;
 use crate::world::World;
@@ -61,4 +62,21 @@ fn an_archived_pack_is_not_damaged() {
     assert_eq!(block_on(world.back_up("a", &state)).unwrap().read_bytes, 0);
     let damage = world.damage.take();
     assert!(damage.packs == 0 && !damage.is_broken, "{damage:?}");
+}
+
+#[test]
+fn a_run_whose_snapshot_was_not_stored_correctly_fails() {
+    let world = World::new(1);
+    world.garbles.set(Some(Folder::Snapshots));
+    assert!(block_on(world.back_up("a", &files(&[("f", "a")]))).is_err());
+    assert!(world.paths(Folder::Snapshots).is_empty());
+}
+
+#[test]
+fn an_undecodable_lock_holds_only_until_it_is_stale() {
+    let world = World::new(1);
+    block_on(world.put(Folder::Locks.path(Id([1; 32])), vec![0; 150].into())).unwrap();
+    assert!(matches!(block_on(world.check()), Err(Error::Refused(_))));
+    world.wait(DAY);
+    block_on(world.check()).unwrap();
 }

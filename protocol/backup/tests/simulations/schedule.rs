@@ -120,3 +120,18 @@ fn a_missing_pack_leaves_the_index_at_once_and_is_stored_only_once() {
     assert!(home.stored() < size + PACK / 2, "{} after {size}", home.stored());
     block_on(home.world.check()).unwrap();
 }
+
+#[test]
+fn the_loss_of_all_snapshots_is_a_problem_and_holds_prunes_until_a_check() {
+    let mut home = settled(1, DAY, 3);
+    let size = home.stored();
+    home.files.clear();
+    home.world.target.borrow_mut().retain(|path, _| !path.starts_with("snapshots"));
+    home.attempt(BackupTask::Run);
+    assert!(home.state.problem(&home.backup, home.backup.added_at).is_some());
+    home.live(DAY * 3, |_| false);
+    assert!(home.stored() >= size);
+    home.attempt(BackupTask::Check);
+    home.live(DAY * 3, |_| false);
+    assert!(home.stored() < PACK);
+}
