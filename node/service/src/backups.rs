@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `registry` | the records: adding, listing and removing backups, and queuing their tasks |
 //! | `options`, `connect` | checking the further settings of a new backup; reaching the target of a configured one |
+//! | `first_use` | whether a new backup may use its repository, and what damage is known in it |
 //! | `runner` | starting the tasks that are due here, and holding their leases |
 //! | `source`, `settings` | the cluster's files, keys, quotas and policies as a run reads them |
 //! | `holds` | releasing the versions that an abandoned run holds |
@@ -12,6 +13,7 @@
 //! | `repair`, `sharers` | putting back the lost chunks of a file that the cluster still lists; keeping them for other versions |
 
 mod connect;
+mod first_use;
 mod holds;
 mod last_replica;
 mod options;

@@ -110,9 +110,34 @@ impl Backups {
         self.delete_snapshots(&snapshot_prefix(name, &backup)).await?;
         self.records.delete::<Backup>(name).await?;
         info!(backup = name, "removed a backup");
-        // A state without its backup is never read.
-        let _ = self.records.delete::<State>(&backup.id).await;
+        // A state that stays behind does no harm.
+        let _ = self.forget_state(backup.id).await;
         Ok(())
+    }
+
+    /// Deletes the state of a removed backup, unless the repository's next backup must learn of damage from it.
+    async fn forget_state(&self, id: u64) -> Result<(), WriteError> {
+        let Some(Stored { value: state, .. }) = self.records.get::<State>(&id).await? else { return Ok(()) };
+        if let Some(repository) = state.repository {
+            for older in self.removed_states(repository).await? {
+                if older.key != id {
+                    self.records.delete::<State>(&older.key).await?;
+                }
+            }
+        }
+        if state.repository.is_none() || !state.damage.is_worth_remembering() {
+            self.records.delete::<State>(&id).await?;
+        }
+        Ok(())
+    }
+
+    /// The states that removed backups of a repository have left.
+    pub(super) async fn removed_states(&self, repository: Id) -> Result<Vec<Stored<State>>, ReadError> {
+        let mut states = self.records.scan::<State>().await?.records;
+        let backups = self.records.scan::<Backup>().await?.records;
+        states.retain(|state| state.value.repository == Some(repository));
+        states.retain(|state| backups.iter().all(|backup| backup.value.id != state.key));
+        Ok(states)
     }
 
     /// Changes the state unless `change` returns `None`, and returns what is stored then.
@@ -158,6 +183,12 @@ impl Backups {
         Ok(info)
     }
 
+    /// Whether the store or its history has a name in this folder.
+    pub(super) async fn knows_folder(&self, folder: &str) -> Result<bool, ReadError> {
+        let query = ListQuery { prefix: folder.to_owned(), delimiter: None, after: None, limit: 1 };
+        Ok(!self.past.list(query, Select::All).await?.names.is_empty())
+    }
+
     /// What is doubtful about a backup's settings.
     async fn warnings(&self, backup: &Backup) -> Result<Vec<String>, ReadError> {
         let mut warnings = Vec::new();
@@ -168,8 +199,7 @@ impl Backups {
             warnings = target.warnings(secrets.s3.as_ref());
         }
         for folder in &backup.options.excludes {
-            let query = ListQuery { prefix: folder.clone(), delimiter: None, after: None, limit: 1 };
-            if self.past.list(query, Select::All).await?.names.is_empty() {
+            if !self.knows_folder(folder).await? {
                 warnings.push(format!("the excluded folder {folder} does not exist"));
             }
         }

@@ -257,6 +257,9 @@ impl Job {
             None => Repository::open_or_create(&io, client, &secrets.password).await?,
             known => Repository::open(&io, client, &secrets.password, known).await?,
         };
+        if state.repository.is_none() {
+            outcome.damage = Box::pin(backups.begin_use(backup, &io, repository.id)).await?;
+        }
         let mut time = backups.sweeper.agreed_time().await.map_err(failed)?;
         if self.task == BackupTask::Run {
             time = backups.sweeper.without_jump(time).await.map_err(failed)?;
