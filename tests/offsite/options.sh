@@ -33,6 +33,8 @@ ok 'a folder is left out, and packs without an index are not sent again'
 
 printf rot | dd of="$(find usb/repo/data -type f -size +4M)" bs=1 seek=100000 conv=notrunc status=none
 refuses 'corrupt or missing' kepler backup check usb
+kepler backup remove usb
+add --exclude /cache --append-only --json | jq --exit-status '.damaged_packs == 1'
 health_says 'the backup usb has damaged packs'
 kepler backup run usb --wait >said
 grep -oE 'restic repair [a-z0-9 ]+' said | sed 's/^restic/restic-current --no-cache --quiet/' | bash -e
@@ -40,6 +42,17 @@ restic-current --no-cache --quiet prune --max-unused 0
 kepler backup check usb
 restic_agrees
 ok 'the repair that status names makes a prune by restic safe'
+
+ln -s repo usb/alias
+refuses 'the backup usb uses this repository' kepler backup add twin "n1:$work/usb/alias" --password-file password
+AWS_ACCESS_KEY_ID=root AWS_SECRET_ACCESS_KEY=$api_token \
+  refuses 'this cluster itself' kepler backup add own "s3:$KEPLER_URL/own" --password-file password
+ok 'a target that is no second place is refused'
+
+kepler backup restore usb cachet --to cache --snapshot latest
+kepler cat cache/cachet | cmp - password
+refuses 'cachet is a file' kepler backup restore usb 'home/*' --to cachet
+ok 'a restore gives no file the name of a folder'
 
 crash 1
 cluster 1

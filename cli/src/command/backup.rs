@@ -10,7 +10,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail};
 use kepler_protocol::api::endpoint::{self, CancelBackupTasks, QueueBackupTask, RemoveBackup};
 use kepler_protocol::api::{BackupInfo, BackupRequest, BackupSecrets, BackupSetup, BackupTask, NewBackup};
-use kepler_requests::{Client, Failure};
+use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::output::{Output, size};
 use serde_json::json;
 
@@ -74,7 +74,15 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
     };
     let (secrets, every_secs) = (BackupSecrets { password, s3 }, every.map(|every| every.as_secs()));
     let new = NewBackup { name: name.clone(), target, secrets, every_secs, append_only };
-    let added = client.call_with(endpoint::AddBackup, &BackupSetup { backup: new, options }).send().await?;
+    let added =
+        match client.call_with(endpoint::AddBackup, &BackupSetup { backup: new, options }).send().await {
+            Err(error) if format!("{error:#}").contains("unknown field `options`") => {
+                bail!(
+                    "this node's release has no --exclude, --keep-…, --bandwidth or --take-over: upgrade it"
+                )
+            }
+            added => added?,
+        };
     for warning in &added.warnings {
         output.note(warning);
     }
@@ -102,7 +110,12 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
 
 async fn cancel(client: &Client, output: &Output, name: String) -> Result<()> {
     let before = status::find(client, Some(&name)).await?.remove(0);
-    let after = client.call(CancelBackupTasks { name: name.clone() }).send().await?;
+    let after = match client.call(CancelBackupTasks { name: name.clone() }).send().await {
+        Err(error) if error.status() == Some(404) => {
+            bail!("this node's release cannot cancel a task: upgrade it")
+        }
+        after => after?,
+    };
     output.print(&after, |after| {
         if after.revision == before.revision {
             format!("{name} has no task to cancel")

@@ -2,6 +2,7 @@
 
 use anyhow::Result;
 use kepler_protocol::api::Problem;
+use kepler_protocol::api::endpoint::{CheckBackupTarget, Endpoint as _, ListBackupSnapshots};
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Method, Request, RequestBuilder, Response, StatusCode};
 
@@ -12,6 +13,12 @@ use crate::failure::{Effect, Failure};
 
 /// The longest problem document that is read, in bytes.
 const MAX_PROBLEM: usize = 64 << 10;
+
+/// Whether a request changes nothing. Some reads are a POST, to keep secrets out of their URL.
+fn only_reads(request: &Request) -> bool {
+    let path = request.url().path();
+    request.method().is_safe() || path == CheckBackupTarget.target() || path == ListBackupSnapshots.target()
+}
 
 impl Client {
     /// A request with the client's version and credentials. It is not directed to a node yet.
@@ -43,7 +50,7 @@ impl Client {
                 Ok(response) => return Ok(response),
                 Err(failure) => failure,
             };
-            let is_repeated = failure.can_repeat(request.method().is_safe()) && failover.next(&failure).await;
+            let is_repeated = failure.can_repeat(only_reads(&request)) && failover.next(&failure).await;
             match (failure, no_quorum.take()) {
                 (Failure::Problem(problem), _) if is_repeated && problem.kind == "no-quorum" => {
                     no_quorum = Some(problem)
@@ -67,7 +74,7 @@ impl Client {
     async fn attempt(&self, http: &reqwest::Client, mut request: Request) -> Result<Response, Failure> {
         let node = self.nodes.current();
         self.nodes.direct(&mut request, node);
-        let changes = !request.method().is_safe();
+        let changes = !only_reads(&request);
         let is_upload = request.body().is_some_and(|body| body.as_bytes().is_none());
         let answer = self.while_alive(node, http.execute(request));
         let answer = if is_upload { answer.await } else { self.unless_silent(node, answer).await };

@@ -22,7 +22,10 @@ pub async fn run(client: &Client, output: &Output, flags: RestoreBackup) -> Resu
             to = to.or(path);
             None
         }
-        Some(path) => Some(given::parse(path.trim_start_matches('/'))?),
+        Some(path) => {
+            let folder = path.strip_suffix('*').filter(|folder| folder.ends_with('/'));
+            Some(given::parse(folder.unwrap_or(path).trim_start_matches('/'))?)
+        }
     };
     let from = snapshots::source(client, from).await?;
     let total =
@@ -42,7 +45,7 @@ async fn follow(client: &Client, output: &Output, request: BackupSnapshotRestore
         }
         lines => lines?.until_total(handle).await,
     };
-    total.context("the restore stopped, and can be repeated")
+    total.context("the restore stopped, and keeps what it has written")
 }
 
 fn for_older_node(request: BackupSnapshotRestore) -> Result<BackupRestore> {

@@ -44,9 +44,16 @@ struct Restoring {
 impl Backups {
     pub(crate) async fn restore(
         self: Arc<Self>,
-        request: BackupSnapshotRestore,
+        mut request: BackupSnapshotRestore,
         by: Option<CallerId>,
     ) -> std::result::Result<BackupRestoreStream, AdminError> {
+        request.snapshot.take_if(|digits| digits.trim() == "latest");
+        // A file goes into a folder that exists, as with `kepler cp`.
+        if let Some(to) = &mut request.to
+            && self.knows_folder(&format!("{}/", to.trim_start_matches('/'))).await?
+        {
+            to.push('/');
+        }
         let selection = Selection::new(request.path.as_ref(), request.to.as_deref())
             .map_err(|error| AdminError::Invalid(format!("invalid destination: {error}")))?;
         let origin = Origin::find(&self, &request.from).await?;

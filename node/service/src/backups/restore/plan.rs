@@ -5,6 +5,7 @@ use kepler_backup::io::{Error, Result};
 use kepler_backup::restore::{Reading, Selection};
 use kepler_catalog::roster::{Roster, recoding};
 use kepler_chunks::space;
+use kepler_types::name::Name;
 use kepler_types::shard::Redundancy;
 
 use super::report::Report;
@@ -34,6 +35,8 @@ struct Survey {
     new_bytes: u64,
     /// Of the files whose names may have other content.
     other_bytes: u64,
+    /// The name that the last file gets.
+    last: Option<Name>,
 }
 
 /// Makes the plan, and sends it with its warnings. It changes nothing.
@@ -58,6 +61,13 @@ pub async fn announce(
         return Err(Error::Refused(format!(
             "the snapshot {id} has no {path}: try an older one with --snapshot"
         )));
+    }
+    if let Some(to) = &request.to
+        && let Ok(to) = to.trim_matches('/').parse::<Name>()
+        && survey.last.as_ref().is_some_and(|last| *last != to)
+        && backups.names.local_head(&to).await.map_err(failed)?.is_some()
+    {
+        return Err(Error::Refused(format!("{to} is a file, so no folder can be restored to it")));
     }
     let roster = backups.recoder.roster().map_err(failed)?;
     let loads: Vec<_> = backups.recoder.stored(&roster).await.into_values().map(|forms| forms.load).collect();
@@ -137,6 +147,7 @@ impl Survey {
                 Some(head) if has_same_root(reading, &head, &file) => {}
                 Some(_) => survey.other_bytes += file.size,
             }
+            survey.last = Some(file.name);
         }
         Ok(survey)
     }
