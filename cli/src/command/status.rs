@@ -11,7 +11,7 @@ use super::caller::reads_everything;
 use super::cluster::{USAGE_HIDDEN, member_table};
 use super::health::spoken;
 
-/// The most reasons of health that are shown.
+/// Notes are shown until there are this many reasons. Faults are all shown.
 const REASONS: usize = 3;
 
 #[derive(Serialize)]
@@ -46,7 +46,7 @@ pub async fn run(client: &Client, output: &Output) -> Result<()> {
 
 fn text(Report { health, cluster, status, shows_usage, quotas }: &Report) -> String {
     let mut lines = vec![format!("health  {}", spoken(health.status))];
-    lines.extend(reasons(&health.reasons).into_iter().map(|reason| format!("        {reason}")));
+    lines.extend(reasons(health).into_iter().map(|reason| format!("        {reason}")));
     lines.push(match shows_usage {
         true => format!("files   {}, stored as {}", count(status.files, "file"), health.redundancy),
         false => format!("files   stored as {}; {USAGE_HIDDEN}", health.redundancy),
@@ -79,20 +79,32 @@ fn missing_safeguards(health: &Health) -> Vec<String> {
     lines
 }
 
-fn reasons(all: &[String]) -> Vec<String> {
-    let more = all.len().saturating_sub(REASONS);
+fn reasons(health: &Health) -> Vec<String> {
+    let all = &health.reasons;
+    // Notes come last. An older node lists no problems, so each of its reasons may be a fault.
+    let notes = health.problems.iter().rev().take_while(|problem| !problem.needs_attention()).count();
+    let shown = all.len().saturating_sub(notes).max(REASONS);
+    let more = all.len().saturating_sub(shown);
     let rest = (more > 0).then(|| format!("and {more} more: see `kepler health`"));
-    all.iter().take(REASONS).cloned().chain(rest).collect()
+    all.iter().take(shown).cloned().chain(rest).collect()
 }
 
 #[cfg(test)]
 mod tests {
+    use kepler_protocol::api::{HealthProblem, HealthStatus, ProblemKind};
+
     use super::*;
 
     #[test]
-    fn further_reasons_are_counted() {
-        let all = ["a", "b", "c", "d", "e"].map(str::to_owned);
-        assert_eq!(reasons(&all[..REASONS]), all[..REASONS]);
-        assert_eq!(reasons(&all), ["a", "b", "c", "and 2 more: see `kepler health`"]);
+    fn every_fault_is_shown_and_further_notes_are_counted() {
+        let note = |text| HealthProblem::new(ProblemKind::REBALANCING, HealthStatus::Ok, text);
+        let fault = |text| HealthProblem::new(ProblemKind::MEMBER_AWAY, HealthStatus::Degraded, text);
+        let mut health = Health::default();
+        health.add_problems([note("x"), note("y"), fault("a")]);
+        assert_eq!(reasons(&health), ["a", "x", "y"]);
+        health.add_problems(["b", "c", "d"].map(fault));
+        assert_eq!(reasons(&health), ["a", "b", "c", "d", "and 2 more: see `kepler health`"]);
+        health.problems.clear();
+        assert_eq!(reasons(&health), health.reasons);
     }
 }
