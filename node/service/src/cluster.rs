@@ -379,6 +379,9 @@ impl Cluster {
                     .to_owned(),
             ));
         }
+        if !lost {
+            self.check_forgettable(&nodes).await?;
+        }
         let commands: Vec<Operator> = match lost {
             true => vec![Operator::ForgetLost(nodes)],
             false => nodes.into_iter().map(Operator::Forget).collect(),
@@ -393,6 +396,21 @@ impl Cluster {
         });
         forgetting.await?.map_err(not_followed)?;
         Ok(self.accepted())
+    }
+
+    /// Fails if too few members answer to vote on a removal. Gossip alone would count one that has just stopped.
+    async fn check_forgettable(&self, nodes: &BTreeSet<NodeId>) -> Result<(), OperatorError> {
+        let Some(roster) = self.handles.roster_status.borrow().roster().cloned() else { return Ok(()) };
+        let view = self.view();
+        let mut asked = &self.members.reachable() - &health::successors(Some(&roster), &view);
+        asked.remove(&self.handles.me);
+        let answers = self.members.health(asked, &view).await;
+        let others = answers.iter().filter(|answer| answer.answered).map(|answer| answer.node);
+        let answered = others.chain([self.handles.me]).collect();
+        match nodes.iter().find_map(|node| health::why_not_forgettable(&roster, &answered, node)) {
+            Some(why) => Err(OperatorError::Conflict(why)),
+            None => Ok(()),
+        }
     }
 
     async fn health_now(&self) -> api::Health {

@@ -128,6 +128,25 @@ pub fn judge(facts: Facts<'_>, mut nodes: Vec<NodeHealth>) -> Health {
     Health { nodes, host_findings, ..health }
 }
 
+/// Why the members cannot vote `node` off the roster, if only those that `answered` take part.
+pub fn why_not_forgettable(roster: &Roster, answered: &BTreeSet<NodeId>, node: &NodeId) -> Option<String> {
+    let members = roster.members.len();
+    let silent: BTreeSet<NodeId> = roster.members.keys().filter(|id| !answered.contains(id)).copied().collect();
+    let voters = members - silent.len();
+    // The council has its own refusals for a stranger and for a live member.
+    if voters > members / 2 || !silent.contains(node) {
+        return None;
+    }
+    Some(format!(
+        "{node} was not removed: that needs a majority, and only {voters} of {members} members {}. Start {}. \
+         Only if {} disks are permanently lost, run: kepler cluster forget --lost {}",
+        verb(voters as u64, "answers", "answer"),
+        listed(&silent),
+        verb(silent.len() as u64, "its", "their"),
+        silent.iter().map(NodeId::as_str).collect::<Vec<_>>().join(" "),
+    ))
+}
+
 /// The problem that `node` failed to read its catalog while it gathered the [`Facts`].
 pub fn unreadable_catalog(node: NodeId, error: &str) -> HealthProblem {
     let text = format!("{node} cannot read its catalog ({error}), so this report may be incomplete");

@@ -554,3 +554,14 @@ fn a_catalog_that_cannot_be_read_is_reported_and_hides_nothing_worse() {
     assert_eq!((health.status, health.reasons[0].as_str()), (HealthStatus::AtRisk, "worse"));
     assert_eq!(health.about, [None, Some(node)]);
 }
+
+#[test]
+fn forgetting_a_member_needs_a_majority_of_the_roster() {
+    let why = |members, up: &[&str], node| {
+        why_not_forgettable(&roster(members, 3), &up.iter().copied().map(id).collect(), &id(node))
+    };
+    assert!(why(2, &["n0"], "n1").unwrap().ends_with("forget --lost n1"));
+    assert!(why(4, &["n0", "n1"], "n3").unwrap().ends_with("forget --lost n2 n3"));
+    assert_eq!(why(3, &["n0", "n1"], "n2"), None);
+    assert_eq!(why(2, &["n0"], "stranger"), None);
+}
