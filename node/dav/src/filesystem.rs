@@ -29,6 +29,7 @@ impl DavFileSystem for Tree {
             if !options.write {
                 let file =
                     self.services.open(&name, None).await.map_err(|error| self.trouble.unread(error))?;
+                self.note_read(file.consistency);
                 return Ok(Box::new(Reading::new(file)) as Box<dyn DavFile>);
             }
             if path.is_collection() {

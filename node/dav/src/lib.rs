@@ -25,6 +25,7 @@ mod xml_body;
 use std::io;
 use std::pin::Pin;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::task::{Context, Poll};
 
 use bytes::Bytes;
@@ -37,8 +38,9 @@ use hyper::body::{Frame, Incoming};
 use kepler_http::Asked;
 use kepler_http::body::{PIECE, Upload};
 use kepler_http::error::Failure;
+use kepler_http::files::KEPLER_CONSISTENCY;
 use kepler_http::routes::DRIVE;
-use kepler_service::{Body, Guarded, ReadError, WriteError};
+use kepler_service::{Body, Freshness, Guarded, ReadError, WriteError};
 use kepler_types::access::Caller;
 use kepler_types::file_meta::Time;
 use parking_lot::Mutex;
@@ -125,6 +127,12 @@ async fn answer(
     let (trouble, method) = (Trouble::default(), head.method.clone());
     let mut tree = Tree::new(services, caller.clone(), trouble.clone());
     tree.mtime = mtime;
+    tree.freshness = match method.as_str() {
+        "GET" | "HEAD" => Freshness::Local,
+        "PROPFIND" | "OPTIONS" => Freshness::Acknowledged,
+        _ => Freshness::Majority,
+    };
+    let has_read_locally = tree.has_read_locally.clone();
     let (status, mut headers, body) = match look_at(head, &mut tree).await {
         Err(status) => (status, HeaderMap::new(), dav_server::body::Body::empty()),
         Ok(head) => {
@@ -148,6 +156,9 @@ async fn answer(
     };
     if mtime.is_some() && matches!(status, StatusCode::CREATED | StatusCode::NO_CONTENT) {
         headers.insert(mtime::HEADER, HeaderValue::from_static("accepted"));
+    }
+    if has_read_locally.load(Ordering::Relaxed) {
+        headers.insert(KEPLER_CONSISTENCY, HeaderValue::from_static("local"));
     }
     // A listing that lacks names must not look whole: a client would delete its own copies of them.
     let whole = (status == StatusCode::MULTI_STATUS).then(|| trouble.clone());

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 
 use dav_server::davpath::DavPath;
 use dav_server::fs::{FsError, FsResult};
@@ -13,8 +14,8 @@ use kepler_records::history::object_version::is_copy;
 use kepler_records::lock;
 use kepler_records::lock::Scope;
 use kepler_service::{
-    Description, Guarded, ListQuery, Listed, Page, Piece, ReadError, Source, Submitted, WriteError,
-    WriteRequest,
+    Description, Freshness, Guarded, ListQuery, Listed, Page, Piece, ReadError, Source, Submitted,
+    WriteError, WriteRequest,
 };
 use kepler_types::access::{Caller, Right};
 use kepler_types::attributes::Attributes;
@@ -88,6 +89,10 @@ pub(crate) struct Tree {
     pub uploads: bool,
     /// The modification time that the request sets.
     pub mtime: Option<Time>,
+    /// How current the request's lookups have to be.
+    pub freshness: Freshness,
+    /// Set once something was read without a majority.
+    pub has_read_locally: Arc<AtomicBool>,
     /// The clients' own properties of the last page that was listed. The library asks for them once for each requested property.
     noted: Arc<Mutex<BTreeMap<String, Arc<[Property]>>>>,
 }
@@ -123,6 +128,8 @@ impl Tree {
             submitted,
             uploads: false,
             mtime: None,
+            freshness: Freshness::Majority,
+            has_read_locally: Arc::default(),
             noted,
         }
     }
@@ -165,10 +172,20 @@ impl Tree {
     }
 
     async fn head(&self, name: &Name) -> FsResult<Option<Version>> {
-        match self.services.head(name).await {
-            Ok(head) => Ok(Some(head)),
+        match self.services.look_up(name, self.freshness).await {
+            Ok((head, consistency)) => {
+                self.note_read(consistency);
+                Ok(Some(head))
+            }
             Err(ReadError::NotFound(_)) => Ok(None),
             Err(error) => Err(self.trouble.unread(error)),
+        }
+    }
+
+    /// Remembers a read without a majority, for the response's header.
+    pub fn note_read(&self, consistency: Consistency) {
+        if consistency == Consistency::Local {
+            self.has_read_locally.store(true, Ordering::Relaxed);
         }
     }
 

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kepler_http::access::AccessControl;
 use kepler_http::guard::Arrival;
-use kepler_service::{Body, Guarded, ListQuery, Services};
+use kepler_service::{Body, Freshness, Guarded, ListQuery, Services};
 use kepler_types::access::{Caller, CallerId, KeyId, ROOT};
 use parking_lot::Mutex;
 use s3s::{S3Error, S3Result, TrailingHeaders, s3_error};
@@ -50,6 +50,8 @@ pub struct Asker {
     pub query: Query,
     /// The bucket's URL as the client addressed it, with a final slash.
     pub bucket_url: String,
+    /// How current the request's view of its bucket has to be. Only a request that changes something needs a majority.
+    pub freshness: Freshness,
     payload: Mutex<Option<Payload>>,
 }
 
@@ -137,6 +139,7 @@ impl Doorkeeper {
             headers: head.headers,
             query,
             bucket_url: target.bucket_url.clone(),
+            freshness: if head.method.is_safe() { Freshness::Acknowledged } else { Freshness::Majority },
             payload: Mutex::default(),
         })
     }

@@ -5,14 +5,16 @@ use std::time::{Duration, Instant};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_base::clock::wall_clock;
 use kepler_catalog::command::{Consistency, Precondition};
+use kepler_http::files::KEPLER_CONSISTENCY;
 use kepler_records::history::bucket::Bucket as Settings;
 use kepler_records::history::object_version::Versioning;
 use kepler_records::procedure::CallError as _;
-use kepler_service::{Guarded, ListQuery, Listed, Page, ReadError, WriteError};
+use kepler_service::{Freshness, Guarded, ListQuery, Listed, Page, ReadError, WriteError};
 use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
 use s3s::dto::{Bucket, CreateBucketOutput, ListBucketsInput, ListBucketsOutput};
-use s3s::{S3Error, S3Result, s3_error};
+use s3s::{S3Error, S3Response, S3Result, s3_error};
+use warp::http::HeaderValue;
 
 use crate::access::Asker;
 use crate::error::{read_error, write_error};
@@ -76,7 +78,7 @@ pub async fn exists(asker: &Asker, bucket: &str) -> S3Result<bool> {
     if !asker.caller.touches(folder.as_str()) {
         return Ok(false);
     }
-    let is_there = match asker.unchecked().head(&folder).await {
+    let is_there = match asker.unchecked().look_up(&folder, asker.freshness).await {
         Ok(_) => true,
         Err(ReadError::NotFound(_)) => {
             has_known_name(asker, &folder).await? || has_contents(asker, bucket).await?
@@ -87,6 +89,34 @@ pub async fn exists(asker: &Asker, bucket: &str) -> S3Result<bool> {
         asker.shared.seen.add(folder);
     }
     Ok(is_there)
+}
+
+/// Answers with `output` if the bucket exists. Clients ask this before they read an object, so without a majority it goes
+/// by this node's catalog, as that read will.
+pub async fn confirm<T>(asker: &Asker, bucket: &str, output: T) -> S3Result<S3Response<T>> {
+    let folder = names::folder(bucket)?;
+    if !asker.caller.touches(folder.as_str()) {
+        return Err(missing());
+    }
+    let consistency = match asker.unchecked().look_up(&folder, Freshness::Local).await {
+        Ok((_, consistency)) => consistency,
+        Err(ReadError::NotFound(_)) => {
+            demand(asker, bucket).await?;
+            Consistency::Majority
+        }
+        Err(error @ ReadError::NoQuorum { .. }) => {
+            if !has_known_name(asker, &folder).await? {
+                return Err(read_error(error));
+            }
+            Consistency::Local
+        }
+        Err(error) => return Err(read_error(error)),
+    };
+    let mut response = S3Response::new(output);
+    if consistency == Consistency::Local {
+        response.headers.insert(KEPLER_CONSISTENCY, HeaderValue::from_static(consistency.as_str()));
+    }
+    Ok(response)
 }
 
 /// Like [`demand`], but relies on a recent answer. Returns the bucket's settings.
@@ -112,9 +142,9 @@ pub async fn demand_synced(asker: &Asker, bucket: &str) -> S3Result<()> {
 }
 
 /// The attributes of a bucket's marker, and the precondition for replacing them.
-async fn marker(services: &Guarded, folder: &Name) -> S3Result<(Attributes, Precondition)> {
-    match services.head(folder).await {
-        Ok(head) => Ok((
+async fn marker(asker: &Asker, folder: &Name) -> S3Result<(Attributes, Precondition)> {
+    match asker.unchecked().look_up(folder, asker.freshness).await {
+        Ok((head, _)) => Ok((
             head.content.map(|content| content.attributes).unwrap_or_default(),
             Precondition::Head(head.dot),
         )),
@@ -126,7 +156,7 @@ async fn marker(services: &Guarded, folder: &Name) -> S3Result<(Attributes, Prec
 /// The settings of a bucket.
 pub async fn attributes(asker: &Asker, bucket: &str) -> S3Result<Attributes> {
     demand(asker, bucket).await?;
-    Ok(marker(asker.unchecked(), &names::folder(bucket)?).await?.0)
+    Ok(marker(asker, &names::folder(bucket)?).await?.0)
 }
 
 /// Changes the settings of a bucket. Tools set several at once, so a lost race is retried.
@@ -138,7 +168,7 @@ pub async fn change(
     demand(asker, bucket).await?;
     let folder = names::folder(bucket)?;
     for _ in 0..ATTEMPTS {
-        let (mut attributes, precondition) = marker(asker.unchecked(), &folder).await?;
+        let (mut attributes, precondition) = marker(asker, &folder).await?;
         edit(&mut attributes)?;
         match asker.services.make_folder(folder.clone(), attributes, precondition).await {
             Err(WriteError::PreconditionFailed { .. }) => {}
@@ -148,9 +178,9 @@ pub async fn change(
     Err(s3_error!(OperationAborted, "Other requests kept changing the bucket's settings. Try again."))
 }
 
-/// The versioning and lock settings of a bucket, read from a majority.
+/// The versioning and lock settings of a bucket, with every acknowledged change.
 pub async fn settings(asker: &Asker, bucket: &str) -> S3Result<Settings> {
-    Ok(futures::try_join!(demand(asker, bucket), settings::from_majority(asker, bucket))?.1)
+    Ok(futures::try_join!(demand(asker, bucket), settings::current(asker, bucket))?.1)
 }
 
 /// Changes the versioning and lock settings of a bucket.
@@ -221,7 +251,7 @@ pub async fn create(asker: &Asker, bucket: &str) -> S3Result<CreateBucketOutput>
             settings.lock.get_or_insert_default();
         };
         asker.services.change_bucket_settings(&folder, enable).await.map_err(write_error)?;
-    } else if wants_lock && settings::from_majority(asker, bucket).await?.lock.is_none() {
+    } else if wants_lock && settings::current(asker, bucket).await?.lock.is_none() {
         return Err(s3_error!(BucketAlreadyOwnedByYou, "The bucket already exists, without object lock."));
     }
     if !exists {

@@ -40,6 +40,16 @@ macro_rules! calls {
             async fn head_object(&self, request: S3Request<HeadObjectInput>) -> S3Result<S3Response<HeadObjectOutput>> {
                 reading::head(&*asker(&request)?, request.input).await
             }
+            async fn head_bucket(&self, request: S3Request<HeadBucketInput>) -> S3Result<S3Response<HeadBucketOutput>> {
+                let output = HeadBucketOutput { bucket_region: Some(REGION.to_owned()), ..HeadBucketOutput::default() };
+                buckets::confirm(&*asker(&request)?, &request.input.bucket, output).await
+            }
+            async fn get_bucket_location(
+                &self,
+                request: S3Request<GetBucketLocationInput>,
+            ) -> S3Result<S3Response<GetBucketLocationOutput>> {
+                buckets::confirm(&*asker(&request)?, &request.input.bucket, GetBucketLocationOutput::default()).await
+            }
             async fn list_object_versions(
                 &self,
                 request: S3Request<ListObjectVersionsInput>,
@@ -70,10 +80,6 @@ calls! {
         create_bucket(CreateBucketInput) -> CreateBucketOutput: {
             acl::check(asker, Subject::Bucket(&names::folder(&input.bucket)?), None).await?;
             buckets::create(asker, &input.bucket).await?
-        };
-        head_bucket(HeadBucketInput) -> HeadBucketOutput: {
-            buckets::demand(asker, &input.bucket).await?;
-            HeadBucketOutput { bucket_region: Some(REGION.to_owned()), ..HeadBucketOutput::default() }
         };
         get_bucket_acl(GetBucketAclInput) -> GetBucketAclOutput: {
             buckets::demand(asker, &input.bucket).await?;
@@ -136,7 +142,6 @@ calls! {
         list_multipart_uploads(ListMultipartUploadsInput) -> ListMultipartUploadsOutput: uploads::list(asker, input).await?;
     }
     done {
-        get_bucket_location(GetBucketLocationInput) -> GetBucketLocationOutput: buckets::demand(asker, &input.bucket).await?;
         delete_bucket(DeleteBucketInput) -> DeleteBucketOutput: bucket_deletion::delete(asker, &input.bucket).await?;
         put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput: {
             buckets::demand(asker, &input.bucket).await?;

@@ -2,7 +2,7 @@
 //!
 //! They apply on the S3 port only. The HTTP port refuses every cross-origin request.
 
-use kepler_service::{Guarded, ReadError};
+use kepler_service::{Freshness, Guarded, ReadError};
 use kepler_types::attributes::Attributes;
 use s3s::dto::{CORSConfiguration, CORSRule};
 use s3s::{S3Result, s3_error};
@@ -28,8 +28,10 @@ fn read(attributes: &Attributes) -> Option<Vec<CORSRule>> {
 /// The rules of a bucket; none if it does not exist.
 async fn rules(services: &Guarded, bucket: &str) -> Result<Vec<CORSRule>, ReadError> {
     let Ok(folder) = names::folder(bucket) else { return Ok(Vec::new()) };
-    match services.head(&folder).await {
-        Ok(marker) => Ok(marker.content.and_then(|content| read(&content.attributes)).unwrap_or_default()),
+    match services.look_up(&folder, Freshness::Acknowledged).await {
+        Ok((marker, _)) => {
+            Ok(marker.content.and_then(|content| read(&content.attributes)).unwrap_or_default())
+        }
         Err(ReadError::NotFound(_)) => Ok(Vec::new()),
         Err(error) => Err(error),
     }

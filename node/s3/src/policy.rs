@@ -65,8 +65,7 @@ pub async fn get(asker: &Asker, bucket: &str) -> S3Result<String> {
     let keys = public_keys(asker).await?;
     let all = granted_by_setting(asker).into_iter().chain(keys.into_iter().flat_map(|key| key.grants));
     let grants: Vec<Grant> = all.filter_map(|grant| reads_in(&folder, &grant)).collect();
-    let max_retention_days =
-        settings::from_majority(asker, bucket).await?.lock.and_then(|lock| lock.max_days);
+    let max_retention_days = settings::current(asker, bucket).await?.lock.and_then(|lock| lock.max_days);
     let policy = Policy { grants, max_retention_days };
     if policy == Policy::default() {
         return Err(s3_error!(NoSuchBucketPolicy, "Nothing in this bucket is public."));

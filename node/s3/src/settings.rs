@@ -17,7 +17,7 @@ pub async fn recent(asker: &Asker, bucket: &str) -> S3Result<Bucket> {
     asker.unchecked().recent_bucket_settings(&names::folder(bucket)?).await.map_err(read_error)
 }
 
-/// From a majority, which costs a round trip each time.
-pub async fn from_majority(asker: &Asker, bucket: &str) -> S3Result<Bucket> {
+/// The same without a cache, which costs a round trip each time.
+pub async fn current(asker: &Asker, bucket: &str) -> S3Result<Bucket> {
     asker.unchecked().bucket_settings(&names::folder(bucket)?).await.map_err(read_error)
 }

@@ -31,7 +31,7 @@ impl Wanted {
     pub async fn for_read(asker: &Asker, bucket: &str, id: Option<&str>) -> S3Result<Self> {
         let mut versioning = settings::local(asker, bucket).await?.versioning;
         if versioning.is_none() && id.is_some_and(|id| id != "null") {
-            versioning = settings::from_majority(asker, bucket).await?.versioning;
+            versioning = settings::current(asker, bucket).await?.versioning;
         }
         Self::under(versioning, id)
     }

@@ -42,9 +42,9 @@ use tracing::debug;
 
 use crate::error::Revoked;
 use crate::{
-    Body, BodyError, ChosenPart, Description, EventStream, FolderStream, InviteError, ListQuery, Missing,
-    OpenChunk, OpenFile, OperatorError, Page, Piece, ReadError, Receipt, Services, Source, Submitted,
-    SumsLater, Upload, UploadId, UploadPart, VerifyStream, WriteError, WriteRequest, random,
+    Body, BodyError, ChosenPart, Description, EventStream, FolderStream, Freshness, InviteError, ListQuery,
+    Missing, OpenChunk, OpenFile, OperatorError, Page, Piece, ReadError, Receipt, Services, Source,
+    Submitted, SumsLater, Upload, UploadId, UploadPart, VerifyStream, WriteError, WriteRequest, random,
 };
 
 /// [`Services`] behind one caller's permissions.
@@ -274,13 +274,22 @@ impl Guarded {
 
     /// The head of a name, read from a majority.
     pub async fn head(&self, name: &Name) -> Result<Version, ReadError> {
+        Ok(self.look_up(name, Freshness::Majority).await?.0)
+    }
+
+    /// The head of a name, and whether a majority answered.
+    pub async fn look_up(
+        &self,
+        name: &Name,
+        freshness: Freshness,
+    ) -> Result<(Version, Consistency), ReadError> {
         // A writer needs the head to evaluate its preconditions.
         if !self.caller.may(Right::Write, name) {
             self.check_read(name)?;
         }
-        let head = self.services.names.head(name).await?;
+        let (head, consistency) = self.services.names.look_up(name, freshness).await?;
         self.confirm_link(Some(&head)).await?;
-        Ok(head)
+        Ok((head, consistency))
     }
 
     /// Deletes a name, or one of its surviving versions.

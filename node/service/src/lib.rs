@@ -107,6 +107,7 @@ pub use self::locks::Submitted;
 use self::members::Members;
 use self::multipart::Multipart;
 pub use self::multipart::{Upload, UploadPart, is_part};
+pub use self::names::Freshness;
 use self::names::Names;
 use self::operations::Operations;
 use self::procedures::Procedures;

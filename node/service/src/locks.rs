@@ -19,7 +19,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::keys::Keys;
-use crate::names::Names;
+use crate::names::{Freshness, Names};
 use crate::procedures::Procedures;
 use crate::records::Records;
 use crate::{ReadError, WriteError};
@@ -72,8 +72,8 @@ impl Locks {
         if path.is_empty() {
             return Ok(Vec::new());
         }
-        let LockTable(mut locks) =
-            LockTable::merge(self.records.get_all(&top_of(path).to_owned()).await?, wall_clock());
+        let tables = self.records.versions(&top_of(path).to_owned(), Freshness::Acknowledged).await?;
+        let LockTable(mut locks) = LockTable::merge(tables, wall_clock());
         locks.retain(|lock| is_within(&lock.path, path) || is_within(path, &lock.path));
         let orphans = self.orphans(&locks).await?;
         locks.retain(|lock| !orphans.contains(lock));

@@ -32,6 +32,17 @@ pub struct Names {
     keeps_history: AtomicBool,
 }
 
+/// How current the answer to a read has to be.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Freshness {
+    /// A majority holds it. A write may build on nothing less.
+    Majority,
+    /// It has every acknowledged write. Either of two members can give such an answer alone.
+    Acknowledged,
+    /// Failing that, a version in this node's catalog will do. A missing name is never taken on trust.
+    Local,
+}
+
 /// What a read of a name found.
 pub struct Found {
     /// The surviving versions that are not tombstones; at least one.
@@ -50,7 +61,11 @@ impl Names {
 
     /// The surviving versions of a name. A read that a write builds on needs [`Consistency::Majority`].
     pub async fn find(&self, name: &Name, least: Consistency) -> Result<Found, ReadError> {
-        let (mut survivors, consistency) = self.read(name, least).await?;
+        let freshness = match least {
+            Consistency::Majority => Freshness::Majority,
+            Consistency::Local => Freshness::Local,
+        };
+        let (mut survivors, consistency) = self.read(name, freshness).await?;
         let has_tombstone = survivors.iter().any(Version::is_tombstone);
         survivors.retain(|v| !v.is_tombstone());
         if survivors.is_empty() {
@@ -61,10 +76,62 @@ impl Names {
 
     /// All survivors of a name, tombstones included, read from a majority.
     pub async fn survivors(&self, name: &Name) -> Result<Vec<Version>, ReadError> {
-        Ok(self.read(name, Consistency::Majority).await?.0)
+        Ok(self.read(name, Freshness::Majority).await?.0)
     }
 
-    async fn read(&self, name: &Name, least: Consistency) -> Result<(Vec<Version>, Consistency), ReadError> {
+    /// All survivors of a name, tombstones included, and whether a majority answered.
+    pub async fn read(
+        &self,
+        name: &Name,
+        freshness: Freshness,
+    ) -> Result<(Vec<Version>, Consistency), ReadError> {
+        let least = match freshness {
+            Freshness::Majority => return self.ask_replicas(name, Consistency::Majority).await,
+            Freshness::Acknowledged => Consistency::Majority,
+            Freshness::Local => Consistency::Local,
+        };
+        let Some(partner) = self.partner() else { return self.ask_replicas(name, least).await };
+        // One request may read many names, and must not wait for a dead member each time.
+        if !self.is_reachable(&partner)
+            && let Some(read) = self.read_alone(name).await?
+        {
+            return Ok(read);
+        }
+        match self.ask_replicas(name, least).await {
+            Err(error @ ReadError::NoQuorum { .. }) => self.read_alone(name).await?.ok_or(error),
+            read => read,
+        }
+    }
+
+    /// The other member of a cluster of two in which every write needs both.
+    fn partner(&self) -> Option<NodeId> {
+        let roster_status = self.roster_status.borrow();
+        let roster = roster_status.roster()?;
+        if roster.members.len() != roster.majority() {
+            return None;
+        }
+        roster.members.keys().copied().find(|member| *member != self.me)
+    }
+
+    /// Reads from this node's catalog, if the rule for listings finds that it has every acknowledged write.
+    async fn read_alone(&self, name: &Name) -> Result<Option<(Vec<Version>, Consistency)>, ReadError> {
+        if self.check_caught_up().is_err() || self.sync().await? != Consistency::Majority {
+            return Ok(None);
+        }
+        let survivors = self.store.catalog().survivors(name).await?;
+        // The catalog decides which versions an unpublished one hides.
+        if survivors.iter().any(|survivor| !survivor.published) {
+            return self.ask_replicas(name, Consistency::Local).await.map(Some);
+        }
+        let versions = survivors.into_iter().map(|survivor| survivor.version).collect();
+        Ok(Some((versions, Consistency::Local)))
+    }
+
+    async fn ask_replicas(
+        &self,
+        name: &Name,
+        least: Consistency,
+    ) -> Result<(Vec<Version>, Consistency), ReadError> {
         match self.catalog.command(Command::Read { name: name.clone(), least }).await? {
             Outcome::Read { survivors, consistency } => Ok((survivors, consistency)),
             Outcome::Refused(Refusal::NotReady(reason)) => Err(ReadError::NotReady(reason)),
@@ -155,7 +222,18 @@ impl Names {
 
     /// The head of a name, read from a majority.
     pub async fn head(&self, name: &Name) -> Result<Version, ReadError> {
-        Ok(self.survivor(name, None, Consistency::Majority).await?.0)
+        Ok(self.look_up(name, Freshness::Majority).await?.0)
+    }
+
+    /// The head of a name, and whether a majority answered.
+    pub async fn look_up(
+        &self,
+        name: &Name,
+        freshness: Freshness,
+    ) -> Result<(Version, Consistency), ReadError> {
+        let (survivors, consistency) = self.read(name, freshness).await?;
+        let head = head(&survivors).ok_or_else(|| ReadError::NotFound(name.into()))?;
+        Ok((head.clone(), consistency))
     }
 
     /// The head of a name in this node's catalog, without asking other members.

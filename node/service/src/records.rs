@@ -15,7 +15,7 @@ use kepler_types::version::{Dot, Version};
 use parking_lot::Mutex;
 use tracing::warn;
 
-use crate::names::Names;
+use crate::names::{Freshness, Names};
 use crate::reader::Reader;
 use crate::writer::{Options, Writer};
 use crate::{Description, Piece, ReadError, WriteError, WriteRequest};
@@ -49,8 +49,25 @@ impl Records {
 
     /// Reads all live versions of a record from a majority; see [`Stored::decode_all`].
     pub async fn get_all<R: Record>(&self, key: &R::Key) -> Result<Vec<Stored<R>>, ReadError> {
+        self.versions(key, Freshness::Majority).await
+    }
+
+    /// Reads a record for display, with [every acknowledged change](Freshness::Acknowledged).
+    pub(crate) async fn get_acknowledged<R: Record>(
+        &self,
+        key: &R::Key,
+    ) -> Result<Option<Stored<R>>, ReadError> {
+        Ok(self.versions(key, Freshness::Acknowledged).await?.pop())
+    }
+
+    /// Reads all live versions of a record.
+    pub(crate) async fn versions<R: Record>(
+        &self,
+        key: &R::Key,
+        freshness: Freshness,
+    ) -> Result<Vec<Stored<R>>, ReadError> {
         let Ok(name) = record::name_of::<R>(key) else { return Ok(Vec::new()) };
-        Ok(Stored::decode_all(self.read(&name).await?).inspect_err(|error| self.note(error))?)
+        Ok(Stored::decode_all(self.bodies(&name, freshness).await?).inspect_err(|error| self.note(error))?)
     }
 
     /// Reads a record from this node's catalog, which may be behind.
@@ -144,8 +161,13 @@ impl Records {
 
     /// The live versions under a system name with their bodies, read from a majority.
     pub(crate) async fn read(&self, name: &Name) -> Result<Vec<(Version, Vec<u8>)>, ReadError> {
+        self.bodies(name, Freshness::Majority).await
+    }
+
+    async fn bodies(&self, name: &Name, freshness: Freshness) -> Result<Vec<(Version, Vec<u8>)>, ReadError> {
+        let (survivors, _) = self.names.read(name, freshness).await?;
         let mut live = Vec::new();
-        for version in self.names.survivors(name).await? {
+        for version in survivors {
             if !version.is_tombstone() {
                 let body = self.body(&version).await?;
                 live.push((version, body));

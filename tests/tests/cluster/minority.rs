@@ -4,8 +4,12 @@ use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::CreatedKey;
 use kepler_tests::cluster::{API_TOKEN, Cluster, Node, binary, client, eventually};
 use kepler_tests::signed::{self, Key};
+use kepler_tests::situations::for_member;
 use reqwest::{Method, Response, StatusCode};
 use serde_json::{Value, json};
+
+use crate::cli::text;
+use crate::waits::until_dead;
 
 const VERSIONING: &str = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
 
@@ -63,6 +67,8 @@ async fn a_lone_node_serves_the_versions_that_it_holds_and_denies_none() -> Resu
         ("the snapshot", get("folder/gone", "as_of=before").await?, "gone"),
         ("the trash", get("folder/gone", &format!("version={deleted}")).await?, "gone"),
         ("an S3 version", by_id(&held).await?, "first"),
+        ("a file by WebDAV", ask("/dav/bucket/file").await?, "second"),
+        ("a bucket", s3(lone, &key, Method::HEAD, "", "/bucket", "").await?, ""),
     ] {
         ensure!(response.headers()["kepler-consistency"] == "local", "{what}: {response:?}");
         ensure!(response.text().await? == content, "{what} has other bytes");
@@ -72,6 +78,8 @@ async fn a_lone_node_serves_the_versions_that_it_holds_and_denies_none() -> Resu
         ("an S3 version", by_id(&missed).await?),
         ("a snapshot", get("bucket/file", "as_of=missed").await?),
         ("a snapshot's name", ask("/v1/history?folder=bucket/&as_of=missed").await?),
+        ("a file by WebDAV", ask("/dav/folder/new").await?),
+        ("a bucket", s3(lone, &key, Method::HEAD, "", "/folder", "").await?),
         ("a file's log", ask("/v1/versions/folder/new").await?),
     ] {
         ensure!(response.status() == StatusCode::SERVICE_UNAVAILABLE, "{what} that it missed: {response:?}");
@@ -85,4 +93,61 @@ async fn a_lone_node_serves_the_versions_that_it_holds_and_denies_none() -> Resu
         ensure!(said.contains("may be missing or outdated") == is_warned, "{at}: {said}");
     }
     Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn one_of_two_nodes_serves_every_read_and_refuses_every_change() -> Result<()> {
+    let mut cluster = for_member(2).await?;
+    let node = &cluster.nodes[0];
+    let key = Key { id: "root".to_owned(), secret: API_TOKEN.to_owned() };
+    s3(node, &key, Method::PUT, "", "/bucket", "").await?.error_for_status()?;
+    s3(node, &key, Method::PUT, "versioning=", "/bucket", VERSIONING).await?.error_for_status()?;
+    put_object(node, &key, "first").await?;
+    cluster.nodes[1].put("notes/today", "saved").await?;
+    cluster.nodes[1].terminate().await?;
+    let node = &cluster.nodes[0];
+    until_dead(node, &cluster.nodes[1]).await?;
+
+    for (method, path, status, content) in [
+        ("GET", "/dav/anna/notes/today", 200, "saved"),
+        ("PROPFIND", "/dav/anna/", 207, "notes"),
+        ("PROPFIND", "/dav/anna/notes", 207, "today"),
+        ("PROPFIND", "/dav/anna/never", 404, ""),
+        ("GET", "/v1/files/anna/never", 404, ""),
+        ("MKCOL", "/dav/anna/new", 503, ""),
+    ] {
+        let request = node.client().request(method.parse()?, format!("{}{path}", node.url()));
+        let response = request.header("depth", "1").send().await?;
+        ensure!(response.status() == status, "{method} {path}: {response:?}");
+        ensure!(response.text().await?.contains(content), "{method} {path} lacks {content}");
+    }
+    for (method, path, query, status) in [
+        (Method::HEAD, "/bucket", "", 200),
+        (Method::HEAD, "/anna", "", 200),
+        (Method::HEAD, "/never", "", 404),
+        (Method::GET, "/bucket", "location=", 200),
+        (Method::GET, "/bucket", "versioning=", 200),
+        (Method::GET, "/bucket", "versions=", 200),
+        (Method::GET, "/bucket", "prefix=never", 200),
+        (Method::GET, "/bucket", "lifecycle=", 404),
+        (Method::GET, "/bucket/file", "", 200),
+        (Method::GET, "/bucket/never", "", 404),
+        (Method::PUT, "/bucket", "", 503),
+        (Method::DELETE, "/anna/never", "", 503),
+    ] {
+        let response = s3(node, &key, method.clone(), query, path, "").await?;
+        ensure!(response.status() == status, "{method} {response:?}");
+    }
+
+    let kepler = |arguments: &[&str]| {
+        let mut command = std::process::Command::new(binary("kepler"));
+        command.args(["--url", &node.url(), "--token", API_TOKEN]).args(arguments).output()
+    };
+    let status = kepler(&["status"])?;
+    ensure!(text(&status.stdout).contains("node-b is dead"), "{status:?}");
+    let refused = kepler(&["cluster", "forget", "node-b"])?;
+    ensure!(refused.status.code() == Some(1), "{refused:?}");
+    ensure!(text(&refused.stderr).contains("kepler cluster forget --lost node-b"), "{refused:?}");
+    ensure!(kepler(&["cluster", "forget", "--lost", "node-b"])?.status.success());
+    eventually("the advice brings writes back", async || node.put("alone", "x").await.is_ok()).await
 }

@@ -14,6 +14,7 @@ use parking_lot::Mutex;
 
 use super::{Guarded, listing};
 use crate::history::reader::Moment;
+use crate::names::Freshness;
 use crate::{
     HistoryError, ListQuery, Missing, OpenFile, Page, Piece, ReadError, Restore, RestoreStream, Services,
     Source, Subject, WriteError,
@@ -35,7 +36,7 @@ impl Guarded {
             return Ok(());
         }
         if !self.caller.knows_cluster {
-            let is_head = names.head(name).await?.dot == dot;
+            let is_head = names.look_up(name, Freshness::Acknowledged).await?.0.dot == dot;
             return if is_head { Ok(()) } else { Err(ReadError::NotFound(name.into())) };
         }
         match names.survivor(name, Some(dot), Consistency::Local).await {

@@ -81,7 +81,7 @@ impl Guarded {
     /// The versioning and object lock settings of a bucket.
     pub async fn bucket_settings(&self, bucket: &Name) -> Result<Bucket, ReadError> {
         self.check_touches(bucket.as_str())?;
-        self.services.history.buckets.get(bucket).await
+        self.services.history.buckets.acknowledged(bucket).await
     }
 
     /// Changes them. `edit` may run several times.

@@ -21,7 +21,7 @@ use parking_lot::Mutex;
 use super::leases::Leases;
 use crate::ReadError;
 use crate::members::Members;
-use crate::names::Names;
+use crate::names::{Freshness, Names};
 
 /// The most buckets in a cache. The least recently used one makes room.
 const MAX_CACHED: usize = 1_000;
@@ -95,8 +95,9 @@ impl LocalBuckets {
             return Ok(settings);
         }
         let read_at = Instant::now();
-        let (read_at, settings) = match self.names.head(&record_of(bucket)?).await {
-            Ok(head) => (read_at, decode(Some(head))?),
+        let (read_at, settings) = match self.names.look_up(&record_of(bucket)?, Freshness::Acknowledged).await
+        {
+            Ok((head, _)) => (read_at, decode(Some(head))?),
             Err(ReadError::NotFound(_)) => (read_at, Bucket::default()),
             // A bucket without versioning must not depend on the home replicas of a record that it does not have.
             Err(error @ ReadError::NoQuorum { .. }) => {

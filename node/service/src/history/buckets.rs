@@ -32,6 +32,11 @@ impl Buckets {
         Ok(self.base.records.get(bucket).await?.map(|stored| stored.value).unwrap_or_default())
     }
 
+    /// The settings with every acknowledged change.
+    pub async fn acknowledged(&self, bucket: &Name) -> Result<Bucket, ReadError> {
+        Ok(self.base.records.get_acknowledged(bucket).await?.map(|stored| stored.value).unwrap_or_default())
+    }
+
     /// See [`bucket::change`].
     pub async fn change(
         &self,
@@ -59,9 +64,9 @@ impl Buckets {
         }
     }
 
-    /// The lifecycle rules, read from a majority.
+    /// The lifecycle rules with every acknowledged change.
     pub async fn lifecycle(&self, bucket: &Name) -> Result<Lifecycle, ReadError> {
-        Ok(self.base.records.get(bucket).await?.map(|stored| stored.value).unwrap_or_default())
+        Ok(self.base.records.get_acknowledged(bucket).await?.map(|stored| stored.value).unwrap_or_default())
     }
 
     /// The lifecycle rules in this node's catalog, cached.
