@@ -28,6 +28,7 @@
 	import NameDialog from './NameDialog.svelte';
 	import QuotaDialog from './QuotaDialog.svelte';
 	import QuotaMeter from './QuotaMeter.svelte';
+	import ReadOnlyNotice from './ReadOnlyNotice.svelte';
 	import ReplaceDialog from './ReplaceDialog.svelte';
 	import ShareDialog from './ShareDialog.svelte';
 	import UploadZone from './UploadZone.svelte';
@@ -203,6 +204,8 @@
 			{/if}
 		</div>
 	</header>
+
+	{#if session.may('add', prefix)}<ReadOnlyNotice />{/if}
 
 	{#if sharedFolders.length > 0}
 		<nav class="row wrap" aria-label="Shared folders">

@@ -1,6 +1,6 @@
 import { describe, expect, it } from 'vitest';
 import type { Cluster, HealthProblem, MemberStatus, NodeHealth, NodeStatus } from '$lib/api';
-import { copiesWanted, inCalm, onlyAway, verdict, writeMajority } from './verdict';
+import { copiesWanted, inCalm, isReadOnly, onlyAway, verdict, writeMajority } from './verdict';
 
 const ROSTER = { number: 1, replication_factor: 3, forget_after_secs: 3600, level: 3 };
 const SOUND = {
@@ -22,6 +22,14 @@ const status = (depth: number): NodeStatus => ({
 });
 
 describe('the verdict', () => {
+	it('calls the store read-only once no write can have a majority', () => {
+		expect(isReadOnly(cluster('alive', 'dead'))).toBe(true);
+		expect(isReadOnly(cluster('alive', 'suspect'))).toBe(false);
+		expect(isReadOnly(cluster('alive', 'alive', 'dead'))).toBe(false);
+		expect(isReadOnly(cluster('alive'))).toBe(false);
+		expect(isReadOnly(null)).toBe(false);
+	});
+
 	it('has every problem that the node lists, and does not repeat them as reasons', () => {
 		const problems = Array.from({ length: 9 }, (_, i): HealthProblem => ({
 			kind: 'disk', subject: `n${i}`, severity: i < 8 ? 'degraded' : 'ok', since: '2026-03-01T12:00:00.000Z', text: `disk ${i}`

@@ -43,6 +43,14 @@ export function copiesWanted({ roster, members }: Cluster): number {
 export const writeMajority = (roster: NonNullable<Cluster['roster']>): number =>
 	Math.floor(copies(roster, roster.members.length) / 2) + 1;
 
+/** Whether so few members are up that no name has the majority that a write needs. */
+export function isReadOnly(cluster: Cluster | null): boolean {
+	const roster = cluster?.roster;
+	if (!cluster || !roster) return false;
+	const up = cluster.members.filter((m) => roster.members.includes(m.id) && m.status !== 'dead' && m.status !== 'left');
+	return up.length < writeMajority(roster);
+}
+
 /**
  * The dead members that are still on the roster, where their absence is all that is wrong: every chunk has
  * found its copies without them. Null where something else is the matter.
