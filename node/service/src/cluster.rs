@@ -16,7 +16,6 @@ use kepler_base::clock::wall_clock;
 use kepler_chunks::health::{Facts, Onsets};
 use kepler_chunks::{health, space};
 use kepler_members::replica::Operator;
-use kepler_net::swarm::Service;
 use kepler_replication::catalog::{CatalogHandle, CommandError};
 use kepler_replication::{Handles, RosterStatus, replicator};
 use kepler_types::node_id::NodeId;
@@ -142,12 +141,11 @@ impl Cluster {
 
     /// Asks a member what it stores, and notes the answer. Returns whether there was one.
     pub async fn refresh_load(&self, node: NodeId, within: Duration) -> bool {
-        let Handles { me, store, swarm, .. } = &self.handles;
+        let Handles { me, store, .. } = &self.handles;
         let load = if node == *me {
             store.space().load().await.ok()
         } else {
-            let answer = swarm.call(node, Service::Load, Default::default(), within).await;
-            answer.ok().and_then(|body| minicbor::decode::<Load>(&body).ok())
+            self.members.load_of(node, within).await
         };
         load.inspect(|load| self.heard_from(node, Some(*load))).is_some()
     }

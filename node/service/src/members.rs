@@ -21,6 +21,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
 use kepler_types::view::{Member, State, View};
+use kepler_types::wire::Load;
 use tokio::sync::watch;
 
 use crate::ReadError;
@@ -165,6 +166,24 @@ impl Members {
             _ => None,
         };
         nodes.iter().map(clock).collect()
+    }
+
+    /// What another member stores, unless it is silent.
+    pub async fn load_of(&self, node: NodeId, within: Duration) -> Option<Load> {
+        let answer = self.swarm.call(node, swarm::Service::Load, Default::default(), within).await.ok()?;
+        minicbor::decode(&answer).ok()
+    }
+
+    /// What each of the other members stores, without those that are unreachable or silent.
+    pub async fn loads_of_others(&self) -> BTreeMap<NodeId, Load> {
+        let mut others = self.reachable();
+        others.remove(&self.me);
+        futures::stream::iter(others)
+            .map(|node| async move { Some((node, self.load_of(node, ANSWER_WITHIN).await?)) })
+            .buffer_unordered(ASKED_AT_ONCE)
+            .filter_map(std::future::ready)
+            .collect()
+            .await
     }
 
     /// The dots that each of `nodes` has seen; `None` for those that are unreachable or silent.

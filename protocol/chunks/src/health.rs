@@ -119,7 +119,7 @@ pub fn judge(facts: Facts<'_>, mut nodes: Vec<NodeHealth>) -> Health {
         voting(&facts, &nodes, &mut findings);
         presence(&facts, &nodes, &mut findings);
         disks::report(&nodes, health.missing > 0, &mut findings);
-        work::report(&nodes, &health, &mut findings);
+        work::report(&facts, &nodes, &health, &mut findings);
         network::report(&facts, &nodes, health.missing > 0, &mut findings);
         awaited::report(&mut health, &mut nodes, &mut findings);
     }
@@ -131,7 +131,8 @@ pub fn judge(facts: Facts<'_>, mut nodes: Vec<NodeHealth>) -> Health {
 /// Why the members cannot vote `node` off the roster, if only those that `answered` take part.
 pub fn why_not_forgettable(roster: &Roster, answered: &BTreeSet<NodeId>, node: &NodeId) -> Option<String> {
     let members = roster.members.len();
-    let silent: BTreeSet<NodeId> = roster.members.keys().filter(|id| !answered.contains(id)).copied().collect();
+    let silent: BTreeSet<NodeId> =
+        roster.members.keys().filter(|id| !answered.contains(id)).copied().collect();
     let voters = members - silent.len();
     // The council has its own refusals for a stranger and for a live member.
     if voters > members / 2 || !silent.contains(node) {

@@ -12,6 +12,7 @@
 //! | [`unclaimed`] | when chunks that no file names are kept for an operator |
 //! | [`forwarding`], [`throttle`] | when owners fetch a new chunk from each other; the limit on background traffic |
 //! | [`disks`], [`space`] | which of a node's disks gets a chunk; how much a cluster can still store |
+//! | [`eviction`] | whether evicting history helps a node that is short of space |
 //! | [`health`] | one word for the state of a cluster, and its reasons |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
@@ -19,6 +20,7 @@
 pub mod cluster;
 pub mod coding;
 pub mod disks;
+pub mod eviction;
 pub mod forwarding;
 pub mod health;
 pub mod hint;

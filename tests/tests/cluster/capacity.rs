@@ -6,6 +6,7 @@ use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
 use reqwest::StatusCode;
 
 use super::healing::{MIB, with};
+use super::operations::kepler;
 
 /// Bytes of the chunks on a node's disk, of files of their own and by its own word.
 async fn held(node: &Node) -> Result<(u64, u64)> {
@@ -105,4 +106,32 @@ async fn a_folder_is_deleted_on_a_node_that_is_full_to_the_last_byte() -> Result
     ensure!(status == StatusCode::OK && text.contains(r#""done":1"#), "{status} {text}");
     let room = async || node.put("again", random_bytes(2, MIB)).await.is_ok();
     eventually("deleting made room", room).await.inspect_err(|_| cluster.print_logs())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_node_that_is_too_small_evicts_no_history() -> Result<()> {
+    let mut cluster = Cluster::start_with(2, &with(&[("HISTORY_DAYS", "7")])).await?;
+    let node = &cluster.nodes[0];
+    ensure!(kepler(node, &["history", "--keep", "7d", "--min", "0"]).await?.status.success());
+    // More than the small node's shortage, and less than it lacks.
+    node.put("deleted", random_bytes(100, 100_000)).await?;
+    node.client().delete(node.file_url("deleted")).send().await?.error_for_status()?;
+    for number in 0..20 {
+        node.put(&format!("kept/{number}"), random_bytes(number, 100_000)).await?;
+    }
+    let small = cluster.prepare()?;
+    small.set("CAPACITY", "1MiB");
+    small.set("LOG_LEVEL", "info,kepler_service::history=debug");
+    small.start()?;
+    eventually("it has considered an eviction", async || small.log().contains("evict")).await?;
+
+    let node = &cluster.nodes[0];
+    let restored = kepler(node, &["restore", "deleted"]).await?;
+    ensure!(restored.status.success(), "{restored:?}");
+    ensure!(cluster.nodes[2].metric("kepler_history_evicted_total", "").await? == 0.0);
+    eventually("health says that it is too small", async || {
+        let health = node.json::<Health>("/v1/health").await;
+        health.is_ok_and(|health| health.reasons.iter().any(|why| why.contains("too small")))
+    })
+    .await
 }

@@ -6,9 +6,11 @@ use std::time::Duration;
 
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
+use kepler_chunks::eviction;
 use kepler_records::history::calls::agreed_time;
 use kepler_records::history::home;
 use kepler_records::history::schedule::{Schedule, Situation, Space};
+use kepler_records::history::steady_clock::Believed;
 use kepler_records::history::sweep::{Conditions, Pass, Report, sweep_under};
 use kepler_store::DatabaseError;
 use kepler_types::level;
@@ -102,10 +104,7 @@ impl Sweeper {
             Situation { is_sweeper, seen: &seen, versions, shortage, is_over_quota, wall: wall_clock() };
         failed.forget_unneeded(situation);
         let Some(pass) = schedule.next(store.now(), situation) else { return Ok(()) };
-        let has_old_member =
-            self.base.names.announced_levels().iter().any(|level| *level < Some(level::FOLDER_EVICTIONS));
-        let conditions = Conditions { believed: Some(believed), has_old_member };
-        let report = self.base.procedures.run(sweep_under(conditions, pass), None).await;
+        let report = self.run(pass, believed).await;
         schedule.finished(store.now(), pass, situation, report.as_ref().ok());
         let result = match report {
             Ok(report) => self.follow_up(pass, report).await,
@@ -116,6 +115,33 @@ impl Sweeper {
         };
         failed.record(pass, result.is_err());
         result
+    }
+
+    async fn run(&self, pass: Pass, believed: Believed) -> Result<Report, WriteError> {
+        let has_old_member =
+            self.base.names.announced_levels().iter().any(|level| *level < Some(level::FOLDER_EVICTIONS));
+        let mut conditions = Conditions { believed: Some(believed), has_old_member, least_evictable: 0 };
+        if let Pass::Evict(shortage) = pass {
+            // A node can stay too small for years. The total spares it a scan of all history each minute.
+            let history = self.base.past.usage("").await?.bytes;
+            match self.least_evictable(shortage).await? {
+                Some(least) if least <= history => conditions.least_evictable = least,
+                least => {
+                    debug!(shortage, ?least, history, "evicting history would not help this node");
+                    return Ok(Report::default());
+                }
+            }
+        }
+        self.base.procedures.run(sweep_under(conditions, pass), None).await
+    }
+
+    /// See [`eviction::least_evictable`].
+    async fn least_evictable(&self, shortage: u64) -> Result<Option<u64>, WriteError> {
+        let handles = &self.base.handles;
+        let mut loads = self.base.members.loads_of_others().await;
+        loads.insert(handles.me, handles.store.space().load().await?);
+        let roster = handles.roster_status.borrow().roster().cloned();
+        Ok(roster.and_then(|roster| eviction::least_evictable(&roster, handles.me, shortage, &loads)))
     }
 
     async fn follow_up(&self, pass: Pass, report: Report) -> Result<(), WriteError> {

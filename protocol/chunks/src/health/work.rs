@@ -7,17 +7,19 @@ use kepler_api::HealthStatus::Degraded;
 use kepler_api::{Health, HealthProblem, HealthStatus, NodeHealth, ProblemKind};
 use kepler_types::node_id::NodeId;
 
-use super::{Findings, count, listed, note, verb};
+use super::{Facts, Findings, count, listed, note, verb};
 
 /// Copies that are owed for less than this are on their way, as after each write: that is no fault.
 const OWED_FOR_LONG_SECS: u64 = 60;
 
-pub(super) fn report(nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
+pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], health: &Health, findings: &mut Findings) {
     findings.extend(queue(health));
     findings.extend(comparing(nodes));
     findings.extend(breaker(nodes));
     // Each member has problems of its own here, so that the first full disk does not hide the second.
-    for check in [paused_repair, full, paused_scrub, slow_disk] {
+    findings.extend(nodes.iter().filter_map(paused_repair));
+    findings.extend(nodes.iter().filter_map(|node| full(node, is_too_small(facts, nodes, node))));
+    for check in [paused_scrub, slow_disk] {
         findings.extend(nodes.iter().filter_map(check));
     }
     findings.extend(lagging(nodes));
@@ -84,7 +86,14 @@ fn paused_scrub(node: &NodeHealth) -> Option<HealthProblem> {
     })
 }
 
-fn full(node: &NodeHealth) -> Option<HealthProblem> {
+/// Whether a larger member has room, so that a full `node` does not mean a full cluster.
+fn is_too_small(facts: &Facts<'_>, nodes: &[NodeHealth], node: &NodeHealth) -> bool {
+    let capacity = |node: &NodeHealth| Some(facts.roster?.members.get(&node.node)?.capacity);
+    let mut with_room = nodes.iter().filter(|other| other.answered && other.room_left.is_none());
+    node.room_left.is_some() && with_room.any(|other| capacity(other) > capacity(node))
+}
+
+fn full(node: &NodeHealth, is_too_small: bool) -> Option<HealthProblem> {
     let id = node.node;
     let (state, make_room) = if node.is_at_capacity == Some(true) {
         (format!("the CAPACITY of {id} is used up"), "Raise CAPACITY, add a node")
@@ -93,8 +102,10 @@ fn full(node: &NodeHealth) -> Option<HealthProblem> {
     } else {
         return None;
     };
-    let text =
-        format!("{state}: a chunk that does not fit there is written only if enough other members have room");
+    let cause = if is_too_small { ", and that node is too small for its share of the data" } else { "" };
+    let text = format!(
+        "{state}{cause}: a chunk that does not fit there is written only if enough other members have room"
+    );
     let remedy = format!(
         "{make_room}, or delete files with `kepler rm --purge`, which frees their space after GC_GRACE_SECS"
     );

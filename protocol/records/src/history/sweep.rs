@@ -71,6 +71,8 @@ pub struct Conditions {
     pub believed: Option<Believed>,
     /// Whether a member may be below [`FOLDER_EVICTIONS`](kepler_types::level::FOLDER_EVICTIONS).
     pub has_old_member: bool,
+    /// [`Pass::Evict`] ends nothing unless the policies allow it to end this many bytes.
+    pub least_evictable: u64,
 }
 
 /// What a pass has done.

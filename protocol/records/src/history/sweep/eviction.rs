@@ -49,6 +49,10 @@ impl Sweep {
     pub(super) async fn evict(&mut self, bytes: u64) -> Result<(), Stop> {
         let pressure = Pressure::Disk(self.quotas().await?.into_keys().collect());
         let loads = self.loads(&pressure).await?;
+        let evictable = loads.iter().flat_map(|(_, load)| [load.surplus, load.evictable]);
+        if evictable.fold(0, u64::saturating_add) < self.conditions.least_evictable {
+            return Ok(());
+        }
         self.relieve(&pressure, loads, bytes).await
     }
 

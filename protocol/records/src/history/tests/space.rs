@@ -224,6 +224,18 @@ fn the_files_that_show_a_busy_day_are_evicted_only_with_the_whole_day() {
 }
 
 #[test]
+fn an_eviction_that_cannot_free_enough_ends_nothing() {
+    let mut world = World::new(7);
+    world.litter("old/", 2);
+    world.wait(DAY * 3);
+    world.litter("young/", 5);
+    for (files, ended) in [(3, 0), (2, 1)] {
+        let conditions = Conditions { least_evictable: files * SIZE, ..Conditions::default() };
+        assert_eq!(world.run(sweep_under(conditions, Pass::Evict(SIZE))).unwrap().ended, ended);
+    }
+}
+
+#[test]
 fn beside_an_old_member_an_eviction_is_recorded_for_the_whole_store() {
     let mut world = World::new(7);
     world.litter("a/", 1);
@@ -242,7 +254,7 @@ fn nothing_ends_while_all_clocks_are_ahead_of_the_believed_time() {
     let (dot, right) = (world.trash("q/f"), world.now);
     world.quota("q/", 0);
     let believing =
-        |time| Conditions { believed: Some(Believed { time, at: Instant::ZERO }), has_old_member: false };
+        |time| Conditions { believed: Some(Believed { time, at: Instant::ZERO }), ..Conditions::default() };
     world.own_clock = Some(later(right, DAY * 365));
     assert_eq!(
         world.run(sweep_under(believing(right), Pass::Full)).unwrap().ended,

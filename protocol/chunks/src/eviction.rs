@@ -1,0 +1,143 @@
+//! Whether a node that is short of space may evict history.
+//!
+//! An eviction ends versions on every member, so it must help. A node that is too small for its share gains nothing: repair
+//! fills the freed space with the chunks that the node still lacks.
+
+use std::collections::BTreeMap;
+
+use kepler_api::headroom;
+use kepler_catalog::roster::Roster;
+use kepler_types::node_id::NodeId;
+use kepler_types::shard::Scheme;
+use kepler_types::wire::Load;
+
+use crate::disks::LITTLE;
+
+/// The bytes of history that must be evictable before the node `me` evicts any; `None` if that cannot be told.
+///
+/// `loads` are those of the members that answered. The eviction has to make room for all that the node lacks, and for its
+/// `shortage`. While fewer members have room than a write needs, any part of the shortage is worth freeing.
+pub fn least_evictable(
+    roster: &Roster,
+    me: NodeId,
+    shortage: u64,
+    loads: &BTreeMap<NodeId, Load>,
+) -> Option<u64> {
+    if is_large_member_silent(roster, loads) {
+        return None;
+    }
+    let shares = shares(roster);
+    let own_share = *shares.get(&me)?;
+    // The bytes of files in the whole store, judging by what one member holds.
+    let content = |node: &NodeId| Some(loads.get(node)?.used as f64 / shares.get(node)?);
+    let lacking = loads.keys().filter_map(content).fold(0.0, f64::max) - content(&me)?;
+
+    // Silence does not prove that a member is full.
+    let others = roster.members.keys().filter(|node| **node != me);
+    let with_room = others.filter(|node| loads.get(node).is_none_or(has_room)).count();
+    if with_room < writers_needed(roster) {
+        return Some(lacking as u64);
+    }
+    Some((lacking + shortage as f64 / own_share) as u64)
+}
+
+/// How many members must have room for a write to succeed.
+fn writers_needed(roster: &Roster) -> usize {
+    match roster.redundancy().scheme() {
+        Some(_) => roster.majority().max(2),
+        None => roster.majority(),
+    }
+}
+
+/// Whether a silent member is over twice as large as all that answered. It alone may know how much the store holds.
+fn is_large_member_silent(roster: &Roster, loads: &BTreeMap<NodeId, Load>) -> bool {
+    let answered = loads.keys().filter_map(|node| roster.members.get(node));
+    let largest = answered.map(|entry| entry.capacity).max().unwrap_or(0);
+    roster.members.values().any(|entry| entry.capacity / 2 > largest)
+}
+
+fn has_room(load: &Load) -> bool {
+    load.room.is_none_or(|room| room >= headroom(load.used.saturating_add(room)).max(LITTLE))
+}
+
+/// The bytes that each member should hold for one byte of files.
+fn shares(roster: &Roster) -> BTreeMap<NodeId, f64> {
+    let scheme = roster.redundancy().scheme().filter(|scheme| scheme.width() <= roster.members.len());
+    let pieces = scheme.map_or(roster.copies(), Scheme::width);
+    let piece_size = 1.0 / scheme.map_or(1, Scheme::data) as f64;
+    let ring = roster.ring();
+    let mut keys: BTreeMap<NodeId, u128> = BTreeMap::new();
+    let mut previous = ring.tokens().last().map_or(0, |(token, _)| token);
+    for (token, _) in ring.tokens() {
+        for owner in ring.owners(token, pieces) {
+            *keys.entry(owner).or_default() += u128::from(token.wrapping_sub(previous));
+        }
+        previous = token;
+    }
+    let all_keys = (1_u128 << 64) as f64;
+    keys.into_iter().map(|(node, owned)| (node, piece_size * owned as f64 / all_keys)).collect()
+}
+
+#[cfg(test)]
+mod tests {
+    use kepler_catalog::roster::{Constants, Entry};
+    use kepler_types::identity::{ClusterId, DatabaseId};
+
+    use super::*;
+
+    const GIB: u64 = 1 << 30;
+
+    /// The GiB that must be evictable if the first node is 1 GiB short. Each has a size, and its usage unless it is silent.
+    fn least(nodes: &[(u64, Option<u64>)]) -> Option<u64> {
+        let id = |index: usize| format!("n{index}").parse::<NodeId>().unwrap();
+        let constants = Constants {
+            cluster: ClusterId([1; 16]),
+            reference_capacity: 100 * GIB,
+            replication_factor: 3,
+            history: None,
+        };
+        let mut roster = Roster { number: 1, constants, redundancy: None, members: BTreeMap::new() };
+        let mut loads = BTreeMap::new();
+        for (index, (size, used)) in nodes.iter().enumerate() {
+            let entry =
+                Entry { key: [0; 32], database: DatabaseId([0; 16]), zone: None, capacity: size * GIB };
+            roster.members.insert(id(index), entry);
+            if let Some(used) = used {
+                loads.insert(
+                    id(index),
+                    Load { used: used * GIB, room: Some((size - used) * GIB), disk: None },
+                );
+            }
+        }
+        least_evictable(&roster, id(0), GIB, &loads).map(|bytes| bytes / GIB)
+    }
+
+    const FULL: (u64, Option<u64>) = (20, Some(20));
+    const LARGE: (u64, Option<u64>) = (1_000, Some(300));
+
+    #[test]
+    fn beside_members_with_room_an_eviction_must_cure_the_node() {
+        assert_eq!(least(&[FULL, LARGE, LARGE]), Some(281));
+        assert_eq!(least(&[FULL, (1_000, Some(20)), (1_000, Some(20))]), Some(1));
+    }
+
+    #[test]
+    fn when_writes_would_stop_any_gain_counts() {
+        assert_eq!(least(&[FULL]), Some(0));
+        assert_eq!(least(&[FULL; 3]), Some(0));
+        assert_eq!(least(&[FULL, FULL, (20, None)]), Some(0));
+        assert_eq!(least(&[FULL, LARGE]), Some(280), "repair would use up anything less");
+    }
+
+    #[test]
+    fn a_silent_member_is_not_taken_for_full_or_empty() {
+        assert_eq!(least(&[FULL, LARGE, (1_000, None)]), Some(281));
+        assert_eq!(least(&[FULL, FULL, (1_000, None)]), None);
+    }
+
+    #[test]
+    fn a_small_share_is_not_taken_for_missing_chunks() {
+        let large = (200, Some(100));
+        assert!(least(&[(50, Some(50)), large, large, large, large, large]).unwrap() < 10);
+    }
+}
