@@ -7,7 +7,7 @@ use std::path::PathBuf;
 use kepler_tests::sources::{crates_in, rust_files, workspace};
 
 /// The machines, the module each comes from, and how one is made or asked.
-const MACHINES: [(&str, &str, &[&str]); 11] = [
+const MACHINES: [(&str, &str, &[&str]); 12] = [
     ("Swim", "swim", &["Swim::new("]),
     ("Council", "council", &["Council::open("]),
     ("Catalog", "catalog", &["Catalog::open("]),
@@ -15,6 +15,7 @@ const MACHINES: [(&str, &str, &[&str]); 11] = [
     ("Retrieval", "retrieval", &["Retrieval::new("]),
     ("Replica", "replica", &["Replica::open("]),
     ("Replicator", "replicator", &["Replicator::new("]),
+    ("FullNodes", "full_nodes", &["FullNodes::default("]),
     // The node's own of this name has tasks wait for what the machine, its `Machine`, lets through.
     ("Throttle", "throttle", &["Machine::new(", "Throttle::new("]),
     ("Chunker", "chunker", &["Chunker::new("]),

@@ -7,6 +7,7 @@
 //! | `read`, `fetch` | read a chunk from its copies or shards; fetch one such piece |
 //! | `locate` | finds the holders of pieces |
 //! | `background` | repairs copies, and delivers owed ones |
+//! | `full` | holds such copies back from a full node |
 //! | `mend` | repairs and converts stripes |
 //! | `wrong_shards` | replaces shards that have a valid checksum and the wrong content |
 //!
@@ -16,6 +17,7 @@
 mod background;
 mod fetch;
 mod forward;
+mod full;
 mod locate;
 mod mend;
 mod place;
@@ -34,6 +36,7 @@ use kepler_api::Durability;
 use kepler_base::telemetry::{Direction, Purpose};
 use kepler_chunks::cluster::Cluster;
 use kepler_chunks::coding::MIN_CODED_BYTES;
+use kepler_chunks::full_nodes::FullNodes;
 use kepler_chunks::replicator::message::Question;
 pub use kepler_chunks::write::{PLACEMENT_DEADLINE, Placed};
 use kepler_net::swarm::{PeerError, Service};
@@ -220,6 +223,7 @@ struct Shared {
     repairs: Arc<Semaphore>,
     reports: broadcast::Sender<Report>,
     located: Located,
+    full_nodes: Mutex<FullNodes>,
 }
 
 impl Chunks {
@@ -240,6 +244,7 @@ impl Chunks {
             repairs: Arc::new(Semaphore::new(REPAIRS_AT_ONCE)),
             reports: broadcast::Sender::new(REPORTS),
             located: Located::default(),
+            full_nodes: Mutex::new(FullNodes::default()),
         };
         Self { handles: handles.clone(), shared: Arc::new(shared) }
     }

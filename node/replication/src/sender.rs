@@ -2,7 +2,7 @@
 //!
 //! A row is deleted only after its target has acknowledged the chunk durably, or is full and has a substitute
 //! ([`Aims::need_substitute`]). Each target has its own lane, so that a dead one holds up no other;
-//! when it turns alive its rows are due at once.
+//! when it turns alive its rows are due at once. A full one is only probed.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -90,7 +90,10 @@ impl Sender {
             let now_alive: BTreeSet<NodeId> =
                 view.members().filter(|m| m.state.is_on_ring()).map(|m| m.id).collect();
             let at = self.handles.store.now();
-            returned.extend(now_alive.difference(&alive).map(|node| (*node, at)));
+            for node in now_alive.difference(&alive) {
+                returned.insert(*node, at);
+                self.chunks.note_returned(node);
+            }
             returned.retain(|node, since| now_alive.contains(node) && at.since(*since) < WELCOME);
             alive = now_alive;
             lanes.retain(|_, lane| !lane.is_finished());
@@ -108,7 +111,8 @@ impl Sender {
                 if lanes.contains_key(target) {
                     continue;
                 }
-                match self.due(*target, returned.contains_key(target), &aims).await {
+                let skips_backoff = returned.contains_key(target) && !self.chunks.is_known_full(target);
+                match self.due(*target, skips_backoff, &aims).await {
                     Ok(rows) if rows.is_empty() => {}
                     Ok(rows) => {
                         lanes.insert(
@@ -210,15 +214,24 @@ impl Sender {
             if delivered > 0 {
                 all_recorded = store.queue().delivered(taken).await.map(drop);
             }
+            let withheld = chunks.withheld_deliveries(target, &rows).await;
+            let (waiting, rows): (Vec<_>, Vec<_>) =
+                rows.into_iter().partition(|row| withheld.contains(&row.chunk));
+            if !waiting.is_empty() {
+                metrics.queue.failed.inc_by(waiting.len() as u64);
+                let substitutes = futures::stream::iter(&waiting);
+                substitutes
+                    .for_each_concurrent(IN_FLIGHT, |row| try_substitute(&chunks, &store, row, &aims))
+                    .await;
+                all_recorded = all_recorded.and(store.queue().failed(waiting).await);
+            }
             let attempts = futures::stream::iter(rows).map(|row| {
                 let (chunks, store, aims) = (chunks.clone(), store.clone(), aims.clone());
                 async move {
                     let result = chunks.deliver(target, row.chunk, &row.dots).await;
                     let refusal = result.as_ref().err().and_then(|error| error.downcast_ref::<PeerError>());
-                    if refusal == Some(&PeerError::Refused(Refusal::DiskFull))
-                        && let Err(error) = substitute(&chunks, &store, &row, &aims).await
-                    {
-                        debug!(peer = %target, chunk = %row.chunk, %error, "no substitute for a full node");
+                    if refusal == Some(&PeerError::Refused(Refusal::DiskFull)) {
+                        try_substitute(&chunks, &store, &row, &aims).await;
                     }
                     (row, result)
                 }
@@ -281,6 +294,13 @@ impl Sender {
             result = result.and(published.map(drop).with_context(|| format!("publish version {dot}")));
         }
         result
+    }
+}
+
+/// A failure leaves the row queued, so its next attempt tries again.
+async fn try_substitute(chunks: &Chunks, store: &Store, row: &DueRow, aims: &Aims) {
+    if let Err(error) = substitute(chunks, store, row, aims).await {
+        debug!(peer = %row.target, chunk = %row.chunk, %error, "no substitute for a full node");
     }
 }
 

@@ -13,6 +13,7 @@
 //! | [`forwarding`], [`throttle`] | when owners fetch a new chunk from each other; the limit on background traffic |
 //! | [`disks`], [`space`] | which of a node's disks gets a chunk; how much a cluster can still store |
 //! | [`eviction`] | whether evicting history helps a node that is short of space |
+//! | [`full_nodes`] | which copies are held back from a node that has no room |
 //! | [`health`] | one word for the state of a cluster, and its reasons |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
@@ -22,6 +23,7 @@ pub mod coding;
 pub mod disks;
 pub mod eviction;
 pub mod forwarding;
+pub mod full_nodes;
 pub mod health;
 pub mod hint;
 pub mod quorum;

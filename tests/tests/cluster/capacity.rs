@@ -7,6 +7,7 @@ use reqwest::StatusCode;
 
 use super::healing::{MIB, with};
 use super::operations::kepler;
+use super::waits::until_counted;
 
 /// Bytes of the chunks on a node's disk, of files of their own and by its own word.
 async fn held(node: &Node) -> Result<(u64, u64)> {
@@ -134,4 +135,32 @@ async fn a_node_that_is_too_small_evicts_no_history() -> Result<()> {
         health.is_ok_and(|health| health.reasons.iter().any(|why| why.contains("too small")))
     })
     .await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_full_node_is_only_probed_and_gets_its_copies_once_it_has_room() -> Result<()> {
+    const FILES: u32 = 40;
+    const ATTEMPTS: &str = "kepler_queue_failed_attempts_total";
+    let mut cluster = Cluster::start_with(2, &with(&[("HISTORY_DAYS", "0")])).await?;
+    let small = cluster.prepare()?;
+    small.set("CAPACITY", "1MiB");
+    small.start()?;
+    cluster.settle().await?;
+    let node = &cluster.nodes[0];
+    node.try_put("filler", "?durability=all", random_bytes(100, MIB)).await?.error_for_status()?;
+    for number in 0..FILES {
+        node.put(&format!("f/{number}"), random_bytes(number.into(), 10_000)).await?;
+    }
+    until_counted(node, ATTEMPTS, FILES).await?;
+
+    let refused = async || node.metric("kepler_transfer_failures_total", "background").await;
+    let before = refused().await?;
+    until_counted(node, ATTEMPTS, FILES).await?;
+    let probes = refused().await? - before;
+    ensure!(probes < f64::from(FILES / 2), "one round of the queue sent {probes} chunks in vain");
+
+    node.client().delete(node.file_url("filler")).send().await?.error_for_status()?;
+    let has_all =
+        async || held(&cluster.nodes[2]).await.is_ok_and(|(_, bytes)| bytes == u64::from(FILES) * 10_000);
+    eventually("the node has its copies", has_all).await
 }

@@ -7,7 +7,7 @@ use kepler_chunks::replicator::{Done, Sent};
 use kepler_chunks::retrieval;
 use kepler_chunks::retrieval::Holder;
 use kepler_chunks::throttle::Pace;
-use kepler_net::swarm::{How, MAX_DOTS, MAX_PACK_BYTES, MAX_PACKED, PeerError};
+use kepler_net::swarm::{How, MAX_DOTS, MAX_PACK_BYTES, MAX_PACKED, PeerError, Refusal};
 use kepler_store::{DueRow, Entry, ReadError, WriteError};
 use kepler_types::chunk::{Chunk, ChunkId};
 use kepler_types::level::PACKS;
@@ -70,7 +70,15 @@ impl Chunks {
             return Ok(());
         }
         if let Some(local) = local {
-            return Ok(local.put(chunk, dots).await?);
+            let stored = local.put(chunk.clone(), dots).await;
+            match &stored {
+                Ok(()) => self.note_stored(target, &chunk),
+                Err(WriteError::DiskFull { .. } | WriteError::AtCapacity { .. }) => {
+                    self.note_refused(target, &chunk)
+                }
+                Err(_) => {}
+            }
+            return Ok(stored?);
         }
         self.push(target, &chunk, dots, How { pace: Some(Pace::Full), recovered: false }).await?;
         Ok(())
@@ -80,10 +88,13 @@ impl Chunks {
     /// takes them so. The answers are in the order of `ids`.
     pub async fn send(&self, ids: Vec<ChunkId>, to: NodeId, pace: Pace) -> Vec<Sent> {
         let sent = self.send_small(&ids, to, pace, |_, entry| entry).await;
+        let unsent = ids.iter().zip(&sent).filter(|(_, sent)| sent.is_none()).map(|(id, _)| *id).collect();
+        let withheld = self.withheld_repairs(to, unsent).await;
         let mut all = Vec::with_capacity(ids.len());
         for (id, sent) in ids.into_iter().zip(sent) {
             all.push(match sent {
                 Some(sent) => sent,
+                None if withheld.contains(&id) => Sent::Failed,
                 None => self.send_one(id, to, pace).await,
             });
         }
@@ -104,7 +115,7 @@ impl Chunks {
             return vec![None; ids.len()];
         }
         let mut sent = Vec::with_capacity(ids.len());
-        while sent.len() < ids.len() {
+        while sent.len() < ids.len() && !self.is_known_full(&to) {
             let first = sent.len();
             let next = ids[first..].iter().take(MAX_PACKED).copied().collect();
             let _share = self.shared.background.take(MAX_PACK_BYTES as usize).await;
@@ -123,6 +134,7 @@ impl Chunks {
                 places.into_iter().zip(each).for_each(|(at, one)| sent[at] = Some(one));
             }
         }
+        sent.resize(ids.len(), None);
         sent
     }
 
@@ -131,6 +143,12 @@ impl Chunks {
         let result = self.handles.swarm.push_pack(to, pack, pace).await;
         let moved = result.as_ref().ok().map(|each| each.iter().flatten().sum());
         self.count(Direction::Out, Purpose::Background, moved, started);
+        // The answer to a pack names no cause. If it was not lack of room, the first probe ends the wait.
+        for (entry, stored) in pack.iter().zip(result.iter().flatten()) {
+            if stored.is_none() {
+                self.note_refused(to, &entry.chunk);
+            }
+        }
         let each = result.unwrap_or_else(|error| {
             debug!(chunks = pack.len(), peer = %to, %error, "a peer did not accept chunks");
             vec![None; pack.len()]
@@ -223,6 +241,11 @@ impl Chunks {
     ) -> Result<u64, PeerError> {
         let started = self.handles.store.now();
         let sent = self.handles.swarm.push_as(to, chunk, dots, how).await;
+        match &sent {
+            Ok(true) => self.note_stored(to, chunk),
+            Err(PeerError::Refused(Refusal::DiskFull)) => self.note_refused(to, chunk),
+            Ok(false) | Err(_) => {}
+        }
         let moved = sent.map(|sent| if sent { chunk.bytes().len() as u64 } else { 0 });
         self.count(Direction::Out, Purpose::Background, moved.as_ref().ok().copied(), started);
         moved

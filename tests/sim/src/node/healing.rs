@@ -18,6 +18,7 @@ use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
 
 use kepler_catalog::roster::Roster;
+use kepler_chunks::full_nodes::FullNodes;
 use kepler_chunks::replicator::health::Health;
 use kepler_chunks::replicator::message::{Answer, Question as Asked};
 use kepler_chunks::replicator::rules::GcGrace;
@@ -62,6 +63,7 @@ pub struct Healing {
     database: DatabaseId,
     unlinks: VecDeque<Unlink>,
     lanes: Lanes,
+    full_nodes: FullNodes,
     mends: BTreeMap<ActionId, Mend>,
     /// Members that died, since when, as this process saw it.
     absent: BTreeMap<NodeId, Instant>,
@@ -96,6 +98,7 @@ impl Healing {
             database,
             unlinks,
             lanes: Lanes::new(throttle),
+            full_nodes: FullNodes::default(),
             mends: BTreeMap::new(),
             absent: BTreeMap::new(),
             view: None,
@@ -128,6 +131,9 @@ impl Node {
             let was_on = before.is_some_and(|old| old.ring().contains(&member.id));
             let was_dead =
                 before.and_then(|old| old.member(&member.id)).is_some_and(|m| m.state == State::Dead);
+            if member.state.is_on_ring() && !was_on {
+                healing.full_nodes.handle_returned(&member.id);
+            }
             match member.state {
                 State::Alive | State::Suspect | State::Leaving | State::Left => {
                     healing.absent.remove(&member.id);
@@ -157,6 +163,22 @@ impl Node {
             _ => Err(Unreachable),
         };
         self.healing.machine.handle(now, Told::Answer { id, result });
+    }
+
+    /// Whether a copy may go to `to`, which may be full. Unlike on a real node, its references wait with it.
+    pub(super) fn admits_copy(&mut self, now: Instant, to: NodeId) -> bool {
+        self.healing.full_nodes.admit(now, &to, CHUNK_BYTES)
+    }
+
+    /// Learns from the answer to a pushed copy whether `node` has room.
+    pub(super) fn note_room(&mut self, now: Instant, node: NodeId, reply: Option<&Reply>) {
+        match reply {
+            Some(Reply::Full) => self.healing.full_nodes.handle_refused(now, node, CHUNK_BYTES),
+            Some(Reply::Pushed { stored: true, .. }) => {
+                self.healing.full_nodes.handle_stored(&node, CHUNK_BYTES)
+            }
+            _ => {}
+        }
     }
 
     /// A pushed chunk was taken, or not.
@@ -253,6 +275,10 @@ impl Node {
     }
 
     fn send(&mut self, room: &mut Room, now: Instant, id: ActionId, chunk: ChunkId, to: NodeId) {
+        if !self.admits_copy(now, to) {
+            self.healing.machine.handle(now, Told::Done { id, done: Done::Sent(Came::Failed) });
+            return;
+        }
         if !Bug::SendsUnhashed.is_planted() {
             self.hash(room, now, &chunk);
         }

@@ -112,6 +112,10 @@ impl Node {
         if busy >= IN_FLIGHT || !here && !reachable {
             return;
         }
+        if !self.admits_copy(now, target) {
+            self.delivery.rests.insert(row, now + REST);
+            return;
+        }
         let held = room.rows.has(&chunk) && room.is_whole(&chunk);
         self.delivery.under_way.insert(row, dots.clone());
         if here && held {

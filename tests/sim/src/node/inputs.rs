@@ -81,7 +81,8 @@ impl Node {
             }
             Question::Push { chunk, dots, recovered } => {
                 let (stored, held) = room.take(chunk, &dots, recovered);
-                let response = Reply::Pushed { stored, held };
+                let response =
+                    if !stored && room.disk.full { Reply::Full } else { Reply::Pushed { stored, held } };
                 self.outputs.push_back(Output::Response { token, response });
             }
             Question::Fetch(chunk) => {
@@ -152,6 +153,7 @@ impl Node {
                 self.heal_answered(now, id, response);
             }
             Some(Sent::Push(id)) => {
+                self.note_room(now, node, response.as_ref());
                 self.heal_pushed(room, now, id, response);
             }
             Some(Sent::Fetch(key, number)) => {
@@ -160,6 +162,7 @@ impl Node {
             }
             Some(Sent::Owed(row)) => {
                 self.requests.end(id);
+                self.note_room(now, node, response.as_ref());
                 self.owed_answered(room, now, row, response);
             }
             Some(Sent::Pieces(key)) => {

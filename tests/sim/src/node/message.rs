@@ -57,6 +57,8 @@ pub enum Reply {
         /// Whether it was there before.
         held: bool,
     },
+    /// From the store: it has no room for a pushed piece.
+    Full,
     /// From the store: whether its bytes come with this.
     Fetched(bool),
     /// From the store: the intact pieces that it holds; `None` is a whole copy.

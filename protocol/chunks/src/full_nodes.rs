@@ -1,0 +1,109 @@
+//! The nodes that have refused a copy for lack of room, as the queue and repair of one sender know them.
+//!
+//! A full node gets one chunk now and then, as a probe. Chunks smaller than any that it has refused may still fit, and are
+//! not held back. Clients' writes do not ask here, and shards have stand-ins.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kepler_types::node_id::NodeId;
+use kepler_types::time::Instant;
+
+/// The pause before the first probe. Each probe doubles it, up to the longest.
+const FIRST_PAUSE: Duration = Duration::from_secs(2);
+const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+
+/// How long a refusal counts. Probes of chunks that cannot be read must not hold back the others for ever.
+const REFUSAL_LASTS: Duration = Duration::from_secs(15 * 60);
+
+/// Decides which background copies are worth sending.
+#[derive(Debug, Default)]
+pub struct FullNodes(BTreeMap<NodeId, Full>);
+
+#[derive(Debug)]
+struct Full {
+    /// The size of the smallest chunk that it has refused.
+    refused_bytes: u64,
+    expires: Instant,
+    pause: Duration,
+    next_probe: Instant,
+}
+
+impl FullNodes {
+    /// Whether some chunks are held back from `node`.
+    pub fn contains(&self, now: Instant, node: &NodeId) -> bool {
+        self.0.get(node).is_some_and(|full| now < full.expires)
+    }
+
+    /// Whether a chunk of so many `bytes` is to be sent now. If it goes as the probe, the next one waits.
+    pub fn admit(&mut self, now: Instant, node: &NodeId, bytes: u64) -> bool {
+        let Some(full) = self.0.get_mut(node) else { return true };
+        if bytes < full.refused_bytes || now >= full.expires {
+            return true;
+        }
+        if now < full.next_probe {
+            return false;
+        }
+        full.pause = (full.pause * 2).min(LONGEST_PAUSE);
+        full.next_probe = now + full.pause;
+        true
+    }
+
+    /// The node had no room for a chunk of so many `bytes`.
+    pub fn handle_refused(&mut self, now: Instant, node: NodeId, bytes: u64) {
+        self.0.retain(|_, full| now < full.expires);
+        let expires = now + REFUSAL_LASTS;
+        let first = Full { refused_bytes: bytes, expires, pause: FIRST_PAUSE, next_probe: now + FIRST_PAUSE };
+        let full = self.0.entry(node).or_insert(first);
+        full.refused_bytes = full.refused_bytes.min(bytes);
+        full.expires = expires;
+    }
+
+    /// The node has stored a new chunk of so many `bytes`.
+    pub fn handle_stored(&mut self, node: &NodeId, bytes: u64) {
+        if self.0.get(node).is_some_and(|full| bytes >= full.refused_bytes) {
+            self.0.remove(node);
+        }
+    }
+
+    /// The node is back, perhaps with a larger disk.
+    pub fn handle_returned(&mut self, node: &NodeId) {
+        self.0.remove(node);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn second(seconds: u64) -> Instant {
+        Instant::ZERO + Duration::from_secs(seconds)
+    }
+
+    #[test]
+    fn a_full_node_gets_one_probe_at_a_time_however_much_it_lacks() {
+        let node: NodeId = "pi".parse().unwrap();
+        let mut full = FullNodes::default();
+        let mut sent_at = Vec::new();
+        for seconds in (0..100).flat_map(|seconds| [seconds; 50]) {
+            if full.admit(second(seconds), &node, 100) {
+                sent_at.push(seconds);
+                full.handle_refused(second(seconds), node, 100);
+            }
+        }
+        assert_eq!(sent_at, [0, 2, 6, 14, 30, 60, 90]);
+        assert!(!full.contains(second(90) + REFUSAL_LASTS, &node));
+    }
+
+    #[test]
+    fn a_smaller_chunk_is_sent_and_proves_no_room_for_larger_ones() {
+        let node: NodeId = "pi".parse().unwrap();
+        let mut full = FullNodes::default();
+        full.handle_refused(second(0), node, 100);
+        assert!(full.admit(second(0), &node, 99));
+        full.handle_stored(&node, 99);
+        assert!(!full.admit(second(0), &node, 100));
+        full.handle_stored(&node, 100);
+        assert!(full.admit(second(0), &node, 100));
+    }
+}
