@@ -153,8 +153,9 @@ async fn a_full_node_is_only_probed_and_gets_its_copies_once_it_has_room() -> Re
     }
     until_counted(node, ATTEMPTS, FILES).await?;
 
-    let refused = async || node.metric("kepler_transfer_failures_total", "background").await;
+    let refused = async || node.metric("kepler_transfer_failures_total", "").await;
     let before = refused().await?;
+    ensure!(before > 0.0, "refusals are not counted");
     until_counted(node, ATTEMPTS, FILES).await?;
     let probes = refused().await? - before;
     ensure!(probes < f64::from(FILES / 2), "one round of the queue sent {probes} chunks in vain");
