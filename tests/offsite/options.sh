@@ -9,11 +9,15 @@ store_home
 head -c 6000000 /dev/urandom | kepler put -q - large
 for name in cache/file cachet; do kepler put -q password $name; done
 
+for source in no-name no/target; do
+  kepler backup restore $source </dev/null && exit 1
+  [ $? = 2 ]
+done
 refuses 'cannot exclude the whole store' add --exclude /
 refuses '10 Mbit/s is 1.25' add --bandwidth 10Mbit
-add --bandwidth 0.1 --keep-yearly 3 --exclude cahce >said 2>&1
+add --bandwidth 0.1 --keep-daily 9 --keep-weekly 0 --keep-monthly 6 --keep-yearly 3 --exclude cahce >said 2>&1
 grep 'the excluded folder cahce/ does not exist' said
-backup_has '.options.keep == {daily: 7, weekly: 4, monthly: 12, yearly: 3}'
+backup_has '.options.keep == {daily: 9, weekly: 0, monthly: 6, yearly: 3}'
 eventually backup_has '.running.task == "run" and .running.bytes > 50000'
 kepler backup cancel usb
 eventually rmdir usb/repo/locks

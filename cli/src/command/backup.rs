@@ -67,10 +67,12 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
     let s3 = secrets::credentials(&target)?;
     // Fail before a person writes a password down, if the cluster cannot be asked.
     status::find(client, None).await?;
-    secrets::check_target(client, &target).await?;
     let password = match &password_file {
         Some(file) => secrets::read_password(file)?,
-        None => secrets::new_password(output, &target).await?,
+        None => {
+            secrets::check_target(client, &target).await?;
+            secrets::new_password(output, &target).await?
+        }
     };
     let (secrets, every_secs) = (BackupSecrets { password, s3 }, every.map(|every| every.as_secs()));
     let new = NewBackup { name: name.clone(), target, secrets, every_secs, append_only };

@@ -26,6 +26,7 @@ pub async fn check_target(client: &Client, target: &str) -> Result<()> {
     match client.call_with(CheckBackupTarget, &BackupTarget { target: target.to_owned() }).send().await {
         // An older node checks it only together with the password.
         Err(error) if error.status() == Some(404) => Ok(()),
+        Err(error) if error.status() == Some(400) => Err(Failure::Usage(error.to_string()).into()),
         checked => checked,
     }
 }

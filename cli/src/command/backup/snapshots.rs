@@ -30,18 +30,29 @@ pub async fn run(client: &Client, output: &Output, flags: BackupSnapshots) -> Re
 pub async fn source(client: &Client, flags: BackupRepository) -> Result<BackupSource> {
     let backup = flags.backup.trim().to_owned();
     if !backup.contains([':', '/']) {
-        status::find(client, Some(&backup)).await?;
-        if flags.password_file.is_some() {
-            bail!(Failure::Usage(format!(
-                "the cluster has the password of {backup}: leave out --password-file"
-            )));
+        let is_known = status::find(client, None).await?.iter().any(|known| known.name == backup);
+        let unknown =
+            format!("there is no backup {backup:?}: give a name from `kepler backup status`, or a target");
+        match flags.password_file {
+            None if is_known => return Ok(BackupSource { backup, secrets: None }),
+            None => bail!(Failure::Usage(unknown)),
+            Some(_) if is_known => {
+                bail!(Failure::Usage(format!(
+                    "the cluster has the password of {backup}: leave out --password-file"
+                )))
+            }
+            // The node refuses it as a target.
+            Some(_) => {}
         }
-        return Ok(BackupSource { backup, secrets: None });
     }
     let s3 = secrets::credentials(&backup)?;
-    secrets::check_target(client, &backup).await?;
-    let password =
-        flags.password_file.map_or_else(secrets::ask_password, |file| secrets::read_password(&file))?;
+    let password = match flags.password_file {
+        Some(file) => secrets::read_password(&file)?,
+        None => {
+            secrets::check_target(client, &backup).await?;
+            secrets::ask_password()?
+        }
+    };
     Ok(BackupSource { backup, secrets: Some(BackupSecrets { password, s3 }) })
 }
 
