@@ -23,7 +23,7 @@ use kepler_backup::restore::{Reading, Selection, Wanted};
 use kepler_types::access::CallerId;
 
 use self::files::{Files, Rules};
-use self::origin::Origin;
+use self::origin::NamedRepository;
 use self::report::Report;
 use super::settings::Settings;
 use super::sharers::Returned;
@@ -56,7 +56,7 @@ impl Backups {
         }
         let selection = Selection::new(request.path.as_ref(), request.to.as_deref())
             .map_err(|error| AdminError::Invalid(format!("invalid destination: {error}")))?;
-        let origin = Origin::find(&self, &request.from).await?;
+        let origin = NamedRepository::find(&self, &request.from).await?;
         let busy = |_| AdminError::Conflict("a restore is already running on this node".to_owned());
         let permit = self.restores.clone().try_acquire_owned().map_err(busy)?;
         let stop = self.handles.tasks.stop().clone();
@@ -79,7 +79,7 @@ impl Backups {
 }
 
 impl Restoring {
-    async fn run(&mut self, origin: &Origin) -> Result<()> {
+    async fn run(&mut self, origin: &NamedRepository) -> Result<()> {
         let backups = self.backups.clone();
         backups.past.sync_with_majority().await.map_err(failed)?;
         let io = origin.connect(&backups).await?;

@@ -14,7 +14,7 @@ use crate::backups::registry::parse_target;
 use crate::backups::{Backups, on_own_thread};
 use crate::{AdminError, ReadError, WriteError};
 
-pub struct Origin {
+pub struct NamedRepository {
     target: Target,
     secrets: BackupSecrets,
     /// Ends the requests to the target.
@@ -37,7 +37,7 @@ impl Backups {
         self: Arc<Self>,
         source: BackupSource,
     ) -> Result<BackupSnapshots, AdminError> {
-        let origin = Origin::find(&self, &source).await?;
+        let origin = NamedRepository::find(&self, &source).await?;
         let _ends_with_request = origin.cancel.clone().drop_guard();
         let permit = self.listings.clone().acquire_owned().await;
         let listing = on_own_thread(async move || {
@@ -49,7 +49,7 @@ impl Backups {
     }
 }
 
-impl Origin {
+impl NamedRepository {
     pub async fn find(backups: &Backups, source: &BackupSource) -> Result<Self, AdminError> {
         let (text, secrets) = match &source.secrets {
             Some(secrets) => (source.backup.clone(), secrets.clone()),
