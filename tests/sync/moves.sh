@@ -72,3 +72,18 @@ for name in a b c; do kepler rm shared/inner/$name; done
 once c
 has c ''
 ok 'a rename of the synchronized folder asks, and a delete of its few files does not'
+
+store=kepler:shared/first
+mkdir e && seq 3 | split --lines 1 --suffix-length 1 - e/ && once e f
+kepler mv shared/first shared/second
+refuses 'seems to be renamed' once e
+echo saved >e/a && seq 4 7 | split --lines 1 --suffix-length 1 - e/new
+kepler mkdir shared/first
+for folder in e f; do refuses "kepler mv --no-clobber 'shared/second' 'shared/first'" once $folder; done
+holds f/a 1
+refuses 'already exists' kepler mv --no-clobber shared/second shared/first
+kepler mv --force shared/second shared/first
+once e f
+has f 'a b c newa newb newc newd'
+holds f/a saved
+ok 'an edit waits until the synchronized folder is back, also if its old name is in use again'

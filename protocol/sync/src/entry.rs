@@ -34,6 +34,9 @@ pub struct Entry {
     /// Whether its deletion is part of a question that the user has not answered.
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     pub(crate) is_held: bool,
+    /// Whether it is part of an open question about a rename of the synchronized folder.
+    #[serde(skip_serializing_if = "std::ops::Not::not")]
+    pub(crate) has_departed: bool,
     /// See [`Entry::is_kept`].
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_kept: bool,
@@ -296,6 +299,12 @@ impl Entry {
         self.is_held = true;
     }
 
+    /// Notes that the path has left the store with the synchronized folder. It waits until it is back, or the user answers.
+    pub fn hold_as_departed(&mut self) {
+        self.has_departed = true;
+        self.is_held = self.step() == Some(Step::DeleteLocal);
+    }
+
     /// Whether the user is asked about this path's deletion.
     pub const fn is_held(&self) -> bool {
         self.is_held
@@ -309,6 +318,7 @@ impl Entry {
     /// Applies the user's answer to a question that named this path.
     pub fn answer(&mut self, answer: Answer) {
         self.is_held = false;
+        self.has_departed = false;
         if self.local_content() == self.remote_content() {
             return;
         }
@@ -393,6 +403,9 @@ impl Entry {
             && !self.empties(self.step())
         {
             self.is_held = false;
+        }
+        if !self.is_missing_in_store() {
+            self.has_departed = false;
         }
         *self != before
     }
@@ -616,6 +629,11 @@ impl Entry {
     /// Whether the user has removed a synchronized path from the disk, and this sync has not acted on that yet.
     pub(crate) fn is_deleted_by_user(&self) -> bool {
         self.local.is_none() && self.base.is_some() && !self.may_be_removed && self.sent.is_empty()
+    }
+
+    /// Whether a synchronized path is still on the disk, but no longer in the store.
+    pub(crate) const fn is_missing_in_store(&self) -> bool {
+        self.base.is_some() && self.local.is_some() && self.remote.is_none()
     }
 
     pub(crate) fn base_content(&self) -> Option<&Content> {

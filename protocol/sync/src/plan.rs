@@ -41,7 +41,8 @@ pub struct Plan {
 pub struct Question {
     /// Why.
     pub pause: Pause,
-    /// The indexes of their entries. For deletions, the client calls [`Entry::hold`] on them.
+    /// The indexes of their entries. For deletions, the client calls [`Entry::hold`] on them, and for
+    /// [`Pause::FolderGone`] it calls [`Entry::hold_as_departed`].
     pub held: Vec<usize>,
 }
 
@@ -159,12 +160,25 @@ pub fn vanished(entries: &[Entry]) -> Vec<&Entry> {
 }
 
 /// Holds back the local deletes while the synchronized folder itself may be moving, and asks once most of it has left.
+/// Edits of the files that have left wait too: moving the folder back would overwrite them in the store.
 fn hold_departures(
     entries: &[Entry],
     steps: &mut [Option<Step>],
     folder: &Folder<'_>,
     moves: &mut Moves,
 ) -> Option<Question> {
+    let is_affected = |at: &usize| {
+        let entry = &entries[*at];
+        matches!(steps[*at], Some(Step::DeleteLocal | Step::Upload))
+            && entry.is_missing_in_store()
+            && !entry.may_delete
+    };
+    let held: Vec<_> = (0..entries.len()).filter(is_affected).collect();
+    // An open question stays, whatever else has been stored under the old name since.
+    if held.iter().any(|at| entries[*at].has_departed && !entries[*at].is_folder()) {
+        held.iter().for_each(|at| steps[*at] = None);
+        return Some(Question { pause: Pause::FolderGone, held });
+    }
     if folder.departure == Departure::Ordinary {
         return None;
     }
@@ -179,7 +193,6 @@ fn hold_departures(
     if !waits && !is_gone {
         return None;
     }
-    let held: Vec<_> = having(steps, Step::DeleteLocal).filter(|at| !entries[*at].may_delete).collect();
     held.iter().for_each(|at| steps[*at] = None);
     if waits || held.is_empty() { None } else { Some(Question { pause: Pause::FolderGone, held }) }
 }

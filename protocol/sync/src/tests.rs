@@ -2,6 +2,7 @@
 
 mod client;
 mod disk;
+mod renames;
 mod store;
 mod user;
 mod world;

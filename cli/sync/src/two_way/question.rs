@@ -17,19 +17,23 @@ pub const HELD: &str = "held";
 /// The file with an answer and its paths. Only the sync itself writes to the database.
 pub const ANSWER: &str = "answer";
 
-/// Records the open question, if there is one, and returns its text.
+/// Records the open question, if there is one, and returns its text. `way_back` undoes a rename of the folder.
 pub fn ask(
     state: &State,
     home: &Home,
     entries: &[Entry],
     question: Option<&Question>,
+    way_back: &str,
 ) -> Result<Option<String>> {
     let held = question.iter().flat_map(|question| &question.held);
     let held: Vec<&str> = held.map(|at| entries[*at].path.as_str()).collect();
     let transaction = state.begin()?;
     state.set(HELD, &held)?;
     match question.map(|question| question.pause) {
-        Some(Pause::MassDeletion { .. } | Pause::FolderGone) => {
+        Some(Pause::FolderGone) => {
+            held.iter().try_for_each(|path| state.update(path, Entry::hold_as_departed))?
+        }
+        Some(Pause::MassDeletion { .. }) => {
             held.iter().try_for_each(|path| state.update(path, Entry::hold))?
         }
         Some(Pause::Unexplained | Pause::Torn) => {}
@@ -38,7 +42,7 @@ pub fn ask(
     }
     transaction.commit()?;
     let Some(question) = question else { return Ok(None) };
-    Ok(Some(describe(question.pause, &held, state.deletions()?.len(), home)))
+    Ok(Some(describe(question.pause, &held, state.deletions()?.len(), home, way_back)))
 }
 
 /// Applies the answer that `--resume` has left, if there is one. Returns the paths and stored versions whose deletion it
@@ -91,7 +95,7 @@ fn is_incoming(entry: &Entry) -> bool {
 }
 
 /// `done` is the number of deletions that were carried out before the question.
-fn describe(pause: Pause, held: &[&str], done: usize, home: &Home) -> String {
+fn describe(pause: Pause, held: &[&str], done: usize, home: &Home, way_back: &str) -> String {
     let files = count(held.iter().filter(|path| !path.ends_with('/')).count() as u64, "file");
     let (what, keep, apply) = match pause {
         Pause::Unexplained => (
@@ -103,9 +107,11 @@ fn describe(pause: Pause, held: &[&str], done: usize, home: &Home) -> String {
             "accept the store's state",
         ),
         Pause::FolderGone => (
-            format!("the folder seems to be renamed or moved in the store, so {files} would be deleted here"),
-            "store them under the old name again",
-            "delete them",
+            format!(
+                "the folder seems to be renamed or moved in the store, with {files} (`{way_back}` undoes that)"
+            ),
+            "store the files under the old name again",
+            "delete the unchanged ones here",
         ),
         Pause::Torn => (
             format!("a power cut may have damaged {files}, saved before this machine last started"),

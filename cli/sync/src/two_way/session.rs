@@ -309,7 +309,8 @@ impl<'a> Session<'a> {
             }
         }
         let Plan { mut actions, question } = planned;
-        self.question = question::ask(state, home, &entries, question.as_ref())?;
+        let way_back = self.departures.way_back(self.config);
+        self.question = question::ask(state, home, &entries, question.as_ref(), &way_back)?;
         // A folder that the store only implies is made here, and then looks new.
         let is_marker = |action: &Action| action.step == Step::Upload && entries[action.entry].is_folder();
         actions.retain(|action| !is_marker(action) || self.reader.may_write(&entries[action.entry].path));
