@@ -62,6 +62,9 @@ pub(crate) struct Heritage {
     /// The old path.
     #[serde(default)]
     from: String,
+    /// The folder's new path. States of earlier releases lack it.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    folder: Option<String>,
 }
 
 /// What shows that a folder's move has reached a new path.
@@ -413,6 +416,10 @@ impl Entry {
     /// Notes a step before it is taken, so that its effect is recognized after a crash or a lost answer. The old name
     /// of a move begins [`Step::DeleteRemote`].
     pub(crate) fn begin(&mut self, step: Step) {
+        // A path that takes a step of its own no longer waits for the move of its folder.
+        if self.awaited_move().is_some() {
+            self.disinherit();
+        }
         match step {
             Step::Upload | Step::Move { .. } | Step::DeleteRemote if !Bug::ForgetsSent.is_planted() => {
                 let content = self.local_content().cloned();
@@ -434,8 +441,8 @@ impl Entry {
         self.may_be_removed = planned.may_be_removed;
     }
 
-    /// What this path passes on if `step` moves its folder.
-    pub(crate) fn heritage(&self, step: Step) -> Option<Heritage> {
+    /// What this path passes on if `step` moves its folder to `folder`.
+    pub(crate) fn heritage(&self, step: Step, folder: &str) -> Option<Heritage> {
         if self.may_have_ended_base() {
             return None;
         }
@@ -446,7 +453,7 @@ impl Entry {
         };
         let mut base = self.base.clone()?;
         base.old_path.get_or_insert_with(|| self.path.clone());
-        Some(Heritage { base, proof, from: self.path.clone() })
+        Some(Heritage { base, proof, from: self.path.clone(), folder: Some(folder.to_owned()) })
     }
 
     /// Notes that the folder was moved, whatever has happened to this path since.
@@ -463,6 +470,14 @@ impl Entry {
     pub(crate) fn unconfirmed_source(&self) -> Option<&str> {
         let heritage = self.heritage.as_deref()?;
         (heritage.proof == Proof::OnDisk).then_some(heritage.from.as_str())
+    }
+
+    /// The old path and the new folder, if a move in the store was begun and has not reached this path.
+    pub(crate) fn awaited_move(&self) -> Option<(&str, &str)> {
+        let Heritage { proof, from, folder, .. } = self.heritage.as_deref()?;
+        let is_awaited =
+            matches!(proof, Proof::Stored(Some(_))) && self.remote.is_none() && self.base.is_none();
+        is_awaited.then_some((from.as_str(), folder.as_deref()?))
     }
 
     pub(crate) fn inherit(&mut self, heritage: Heritage) {

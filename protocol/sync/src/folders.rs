@@ -63,7 +63,8 @@ pub struct Rename {
 pub fn reconcile(entries: &mut [Entry]) -> Vec<usize> {
     let mut changed = forget_failed_renames(entries);
     let is_gone = |entry: &Entry| entry.is_deleted_by_user() && entry.remote.is_none();
-    let (gone, others): (Vec<_>, Vec<_>) = (0..entries.len()).partition(|at| is_gone(&entries[*at]));
+    let due = (0..entries.len()).filter(|at| pending_source(entries, *at).is_none());
+    let (gone, others): (Vec<_>, Vec<_>) = due.partition(|at| is_gone(&entries[*at]));
     changed.extend(others.into_iter().filter(|at| entries[*at].reconcile()));
     if gone.is_empty() {
         return changed;
@@ -77,6 +78,13 @@ pub fn reconcile(entries: &mut [Entry]) -> Vec<usize> {
     let ended: Vec<_> = gone.into_iter().filter(|at| !has_twin(&entries[*at])).collect();
     changed.extend(ended.into_iter().filter(|at| entries[*at].reconcile()));
     changed
+}
+
+/// The index of the stored path that this client's move of a folder may still bring to the entry `heir`. The node's job
+/// outlives a client that was killed, so the entry keeps its heritage meanwhile.
+pub fn pending_source(entries: &[Entry], heir: usize) -> Option<usize> {
+    let (from, _) = entries[heir].awaited_move()?;
+    find(entries, from).filter(|at| entries[*at].remote.is_some() && entries[*at].local.is_none())
 }
 
 /// A file that still has its old name was not renamed, so the one under the new name is another, and must not get its base.

@@ -9,12 +9,15 @@ use std::time::Duration;
 
 use crate::context::Folder;
 use crate::entry::{Entry, Outcome, Step};
-use crate::folders::{Rename, Side, above, below, find, renames, within};
+use crate::folders::{Rename, Side, above, below, find, pending_source, renames, within};
 use crate::planted::Bug;
 use crate::trees::Content;
 
 /// A move that makes no progress for this long is given up, and its files are handled one by one.
 const STALLED_AFTER: Duration = Duration::from_secs(60);
+
+/// The same for a move of this client that got no answer. It is shorter, since that move may well have failed.
+const UNANSWERED_STALLED_AFTER: Duration = Duration::from_secs(10);
 
 /// How long a new folder waits that may be the start of a move. The store moves several names at once, so the feed can show
 /// some of them before the end of the old marker.
@@ -36,6 +39,8 @@ pub struct Moves {
     waits: BTreeMap<(Reason, String), Wait>,
     /// The versions that this client has stored lately, by their paths, and when it did.
     saves: BTreeMap<String, (String, Duration)>,
+    /// The targets of this client's unanswered moves that have stalled. Moving their files one by one must not renew the wait.
+    abandoned: BTreeSet<String>,
     /// Since when this client is moving a folder itself.
     own_since: Option<Duration>,
     /// The time of the last plan.
@@ -48,6 +53,8 @@ pub(crate) enum Reason {
     MayBeTarget,
     /// Names are leaving the folder.
     IsSource,
+    /// An unanswered move of this client is bringing names to the folder.
+    IsOwnTarget,
 }
 
 struct Wait {
@@ -91,7 +98,7 @@ impl Moves {
 
     /// Whether the feed is to be left alone until [`Moves::next_look`]. It would wake the client for every few names.
     pub fn pauses_feed(&self) -> bool {
-        self.own_since.is_some() || self.open_waits().any(|(reason, _)| reason == Reason::IsSource)
+        self.own_since.is_some() || self.open_waits().any(|(reason, _)| reason != Reason::MayBeTarget)
     }
 
     /// When to read the feed and plan again. The pause doubles each time.
@@ -99,7 +106,7 @@ impl Moves {
         let after_pause = |since: Duration| self.now + (self.now - since).clamp(MIN_PAUSE, MAX_PAUSE);
         let looks = self.open_waits().map(|(reason, wait)| match reason {
             Reason::MayBeTarget => wait.deadline(),
-            Reason::IsSource => wait.deadline().min(after_pause(wait.since)),
+            Reason::IsSource | Reason::IsOwnTarget => wait.deadline().min(after_pause(wait.since)),
         });
         looks.chain(self.own_since.map(after_pause)).min()
     }
@@ -118,6 +125,7 @@ impl Moves {
         if Bug::IgnoresMoves.is_planted() {
             return;
         }
+        self.hold_unanswered_moves(entries, steps, folder);
         let mut targets = Vec::new();
         for Rename { from, to } in renames(entries, Side::Remote, |_, _| true) {
             targets.push(entries[to].path.as_str());
@@ -152,6 +160,30 @@ impl Moves {
         wait.patience = patience;
         wait.is_current = true;
         now < wait.deadline()
+    }
+
+    /// Holds back both names of each path that an unanswered move of this client has yet to reach.
+    fn hold_unanswered_moves(&mut self, entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<'_>) {
+        let mut pending = BTreeMap::<_, Vec<_>>::new();
+        for (heir, entry) in entries.iter().enumerate() {
+            if let Some((_, target)) = entry.awaited_move()
+                && let Some(source) = pending_source(entries, heir)
+            {
+                pending.entry(target).or_default().push([source, heir]);
+            }
+        }
+        self.abandoned.retain(|target| pending.contains_key(target.as_str()));
+        for (target, pairs) in pending {
+            // A move that has not begun is planned again.
+            if self.abandoned.contains(target) || !(folder.is_stored)(target) {
+                continue;
+            }
+            if self.waits(Reason::IsOwnTarget, target, pairs.len() as u64, UNANSWERED_STALLED_AFTER) {
+                pairs.into_iter().flatten().for_each(|at| steps[at] = None);
+            } else {
+                self.abandoned.insert(target.to_owned());
+            }
+        }
     }
 
     /// Holds back the new folders that may be the start of a move. Once one exists here, no folder can be renamed to it.

@@ -49,7 +49,7 @@ impl Task {
             vacated = entries[within(entries, from)].to_vec();
             for old in &vacated {
                 let path = format!("{}{}", entry.path, &old.path[entries[from].path.len()..]);
-                heirs.extend(old.heritage(action.step).map(|heritage| (path, heritage)));
+                heirs.extend(old.heritage(action.step, &entry.path).map(|heritage| (path, heritage)));
             }
         }
         let target = match action.step {

@@ -31,3 +31,42 @@ fn an_edit_in_a_departed_folder_waits_for_its_own_file_or_an_answer() {
         assert_eq!(steps(&entries, &folder(2, 0), moves), [("edited", Step::Upload), ("new", Step::Upload)]);
     }
 }
+
+/// Plans one task and begins it.
+fn begin(entries: &[Entry]) -> (Task, BTreeMap<String, Entry>) {
+    let task = Task::new(entries, actions(entries, 9, 0).unwrap()[0]);
+    let mut state: BTreeMap<_, _> = entries.iter().map(|entry| (entry.path.clone(), entry.clone())).collect();
+    let Ok(()) = task.begin(&mut state);
+    (task, state)
+}
+
+/// `d/` was renamed to `e/` on the disk.
+fn renamed_here() -> Vec<Entry> {
+    let old = [("d/", [9, 0, 9]), ("d/a", [1, 0, 1]), ("d/b", [2, 0, 2])];
+    let new = [("e/", [0, 9, 0]), ("e/a", [0, 1, 0]), ("e/b", [0, 2, 0])];
+    entries(&[old, new].concat())
+}
+
+#[test]
+fn changes_after_a_crash_wait_for_the_move_that_the_node_is_still_running() {
+    let (_, state) = begin(&renamed_here());
+    let mut entries = Vec::from_iter(state.into_values());
+    entries[4].local = None;
+    entries[5].local = Some(local(&file(3)));
+    let move_name = |entries: &mut [Entry], at: usize| {
+        entries[at + 3].remote = entries[at].remote.take().map(|old| remote(&old.content, 20));
+        reconcile(entries);
+    };
+    let after = |secs| Folder { is_stored: &|_| true, now: Duration::from_secs(secs), ..folder(9, 0) };
+    let moves = &mut Moves::default();
+    move_name(&mut entries, 0);
+    assert_eq!(steps(&entries, &after(0), moves), []);
+    move_name(&mut entries, 1);
+    assert_eq!(steps(&entries, &after(10), moves), [("e/a", Step::DeleteRemote)]);
+    assert!(
+        steps(&entries, &after(20), moves).contains(&("e/b", Step::Upload)),
+        "a stalled move is given up"
+    );
+    move_name(&mut entries, 2);
+    assert_eq!(steps(&entries, &after(21), moves), [("e/b", Step::Upload), ("e/a", Step::DeleteRemote)]);
+}
