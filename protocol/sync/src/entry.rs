@@ -441,11 +441,8 @@ impl Entry {
         self.may_be_removed = planned.may_be_removed;
     }
 
-    /// What this path passes on if `step` moves its folder to `folder`.
-    pub(crate) fn heritage(&self, step: Step, folder: &str) -> Option<Heritage> {
-        if self.may_have_ended_base() {
-            return None;
-        }
+    /// What this path passes on if `step` moves its folder to `folder`. `moved` is what the store has at its new path.
+    pub(crate) fn heritage(&self, step: Step, folder: &str, moved: Option<&Remote>) -> Option<Heritage> {
         let proof = match step {
             Step::MoveFolder { .. } => Proof::Stored(self.remote_content().cloned()),
             _ if self.local.is_some() => Proof::OnDisk,
@@ -453,6 +450,14 @@ impl Entry {
         };
         let mut base = self.base.clone()?;
         base.old_path.get_or_insert_with(|| self.path.clone());
+        if self.may_have_ended_base() {
+            // Only content that this client has had shows what became of its unanswered write.
+            let moved = moved?;
+            if moved.content != base.content && !self.unanswered().any(|sent| *sent == moved.content) {
+                return None;
+            }
+            base = Base { remote_mode: base.remote_mode, ..Base::of(moved, base.local_mode) };
+        }
         Some(Heritage { base, proof, from: self.path.clone(), folder: Some(folder.to_owned()) })
     }
 

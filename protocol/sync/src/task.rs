@@ -1,7 +1,7 @@
 //! A step that has been started, and its bookkeeping in the client's state.
 
 use crate::entry::{Entry, Heritage, Outcome, Step};
-use crate::folders::within;
+use crate::folders::{find, within};
 use crate::plan::{Action, Phase};
 
 /// The entries that a client stores.
@@ -49,7 +49,8 @@ impl Task {
             vacated = entries[within(entries, from)].to_vec();
             for old in &vacated {
                 let path = format!("{}{}", entry.path, &old.path[entries[from].path.len()..]);
-                heirs.extend(old.heritage(action.step, &entry.path).map(|heritage| (path, heritage)));
+                let moved = find(entries, &path).and_then(|at| entries[at].remote.as_ref());
+                heirs.extend(old.heritage(action.step, &entry.path, moved).map(|heritage| (path, heritage)));
             }
         }
         let target = match action.step {

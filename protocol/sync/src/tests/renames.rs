@@ -70,3 +70,19 @@ fn changes_after_a_crash_wait_for_the_move_that_the_node_is_still_running() {
     move_name(&mut entries, 2);
     assert_eq!(steps(&entries, &after(21), moves), [("e/b", Step::Upload), ("e/a", Step::DeleteRemote)]);
 }
+
+#[test]
+fn an_unanswered_save_follows_its_folder_unless_another_user_has_changed_the_file() {
+    for (moved, step) in [(2, Step::Upload), (3, Step::Upload), (5, Step::KeepBoth)] {
+        let old = [("d/", [9, 9, 0]), ("d/a", [1, 1, 0]), ("d/b", [2, 3, 0])];
+        let new = [("e/", [0, 0, 9]), ("e/a", [0, 0, 1]), ("e/b", [0, 0, moved])];
+        let mut entries = entries(&[old, new].concat());
+        entries[2].begin(Step::Upload);
+        let (task, mut state) = begin(&entries);
+        let Ok(()) = task.finish(&mut state, Outcome::Changed);
+        let saved = state.get_mut("e/b").unwrap();
+        saved.local = Some(local(&file(4)));
+        saved.reconcile();
+        assert_eq!(saved.step(), Some(step));
+    }
+}
