@@ -87,3 +87,19 @@ once e f
 has f 'a b c newa newb newc newd'
 holds f/a saved
 ok 'an edit waits until the synchronized folder is back, also if its old name is in use again'
+
+store=kepler:shared/twice
+mkdir -p g/one && seq 3 | split --lines 1 --suffix-length 1 - g/one/ && once g
+mv g/one g/two
+rm -f held
+echo 'hold POST /v1/folders/move' >faults
+proxied follow g
+eventually rm held
+mv g/two g/three && echo saved >g/other
+eventually is_stored twice/other saved
+: >faults
+eventually grep 'moved two/ to three/' g.log
+unfollow g
+once h
+has h 'other three three/a three/b three/c'
+ok 'a folder that is renamed again during its move is moved again'

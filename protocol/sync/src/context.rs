@@ -1,5 +1,6 @@
 //! What a client tells the planner beside the entries that differ.
 
+use std::collections::BTreeMap;
 use std::time::Duration;
 
 use crate::trees::Content;
@@ -22,6 +23,8 @@ pub struct Folder<'a> {
     pub may_move: &'a dyn Fn(&str) -> bool,
     /// The paths and sizes of the local files that are still being hashed.
     pub unhashed: &'a [(&'a str, u64)],
+    /// As [`Scheduler::moving_folders`](crate::Scheduler::moving_folders).
+    pub moving: &'a [&'a BTreeMap<String, Content>],
     /// How many names in this folder both the store and the base have.
     pub names_left: &'a dyn Fn(&str) -> u64,
     /// Whether the disk has this folder.

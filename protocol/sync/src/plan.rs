@@ -136,6 +136,7 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>, moves: &mut Moves) -> Plan {
     doubted.iter().for_each(|at| steps[*at] = (!is_unexplained).then_some(Step::DeleteLocal));
     moves.hold(entries, &mut steps, folder);
     match_folders(entries, &mut steps, folder);
+    await_running_moves(entries, &mut steps, folder);
     let folder_gone = hold_departures(entries, &mut steps, folder, moves);
     await_hashes(entries, &mut steps, folder.unhashed);
     prefer_files_to_empty_folders(entries, &mut steps, folder);
@@ -259,6 +260,25 @@ fn match_folders(entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<
             steps[at] = None;
         }
         steps[to] = Some(step);
+    }
+}
+
+/// Holds back a folder that was renamed again while the store is moving it. Once that move has ended, it is an ordinary rename.
+fn await_running_moves(entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<'_>) {
+    for files in folder.moving {
+        for (at, new) in entries.iter().enumerate() {
+            if steps[at] != Some(Step::Upload) || !new.is_folder() || !Side::Local.has_created(new) {
+                continue;
+            }
+            let is_moving = |entry: &&Entry| {
+                files
+                    .get(&entry.path[new.path.len()..])
+                    .is_some_and(|file| entry.local_content() == Some(file))
+            };
+            if 2 * entries[within(entries, at)].iter().filter(is_moving).count() >= files.len() {
+                steps[within(entries, at)].fill(None);
+            }
+        }
     }
 }
 

@@ -51,6 +51,8 @@ struct Started {
     is_arrival: bool,
     /// For the move of a folder in the store, the round that planned it.
     moves_since: Option<u64>,
+    /// As [`Task::moved_files`].
+    moved_files: BTreeMap<String, Content>,
 }
 
 /// The paths of the tasks whose results are not recorded yet.
@@ -190,6 +192,11 @@ impl Scheduler {
             || self.first.iter().any(|action| matches!(action.step, Step::MoveFolder { .. }))
     }
 
+    /// For each folder that a task is moving in the store, its files by their paths within it.
+    pub fn moving_folders(&self) -> Vec<&BTreeMap<String, Content>> {
+        self.started.values().map(|task| &task.moved_files).filter(|files| !files.is_empty()).collect()
+    }
+
     /// Forgets the queue and all tasks, as after a crash.
     pub fn clear(&mut self) {
         *self = Self::default();
@@ -257,6 +264,7 @@ impl Scheduler {
             is_running: true,
             is_arrival: is_arrival(&task.entry, action.step),
             moves_since: matches!(action.step, Step::MoveFolder { .. }).then_some(self.round),
+            moved_files: task.moved_files(),
         };
         debug_assert!(!task.paths().any(|path| self.busy.covers(path)), "{task:?} is planned twice");
         self.started.insert(task.entry.path.clone(), started);

@@ -1,8 +1,11 @@
 //! A step that has been started, and its bookkeeping in the client's state.
 
+use std::collections::BTreeMap;
+
 use crate::entry::{Entry, Heritage, Outcome, Step};
 use crate::folders::{find, within};
 use crate::plan::{Action, Phase};
+use crate::trees::Content;
 
 /// The entries that a client stores.
 pub trait Entries {
@@ -64,6 +67,15 @@ impl Task {
     /// The paths that it changes. A folder's move also changes everything inside them.
     pub fn paths(&self) -> impl Iterator<Item = &str> {
         [&self.entry].into_iter().chain(&self.from).map(|entry| entry.path.as_str())
+    }
+
+    /// For the move of a folder in the store, its files by their paths within it.
+    pub(crate) fn moved_files(&self) -> BTreeMap<String, Content> {
+        let (Step::MoveFolder { .. }, Some(from)) = (self.step, &self.from) else { return BTreeMap::new() };
+        let files = self.vacated.iter().filter(|old| !old.is_folder());
+        files
+            .filter_map(|old| Some((old.path[from.path.len()..].to_owned(), old.base_content()?.clone())))
+            .collect()
     }
 
     /// Notes the step. This must be durable before the step is taken.

@@ -60,6 +60,7 @@ fn folder(files: u64, recent_deletions: u64) -> Folder<'static> {
         has_stored_files: &|_| false,
         may_move: &|_| true,
         unhashed: &[],
+        moving: &[],
         names_left: &|_| 0,
         is_on_disk: &|_| true,
         is_watched: false,

@@ -357,6 +357,7 @@ impl<'a> Session<'a> {
             },
             may_move: &|folder| !self.failed.has_refused_move(folder),
             unhashed: &unhashed,
+            moving: &self.work.scheduler.moving_folders(),
             departure,
             names_left: &|folder| state.synchronized_names(folder).unwrap_or(u64::MAX),
             is_on_disk: &|folder| !matches!(state.stamp(folder), Ok(None)),

@@ -133,6 +133,7 @@ impl Client {
                 synchronized().filter(|entry| entry.path.starts_with(folder)).count() as u64
             },
             is_on_disk: &|folder| self.state.get(folder).is_some_and(|entry| entry.local.is_some()),
+            moving: &self.scheduler.moving_folders(),
             is_watched: self.is_watching,
             now,
             is_stored: &is_stored,

@@ -86,3 +86,18 @@ fn an_unanswered_save_follows_its_folder_unless_another_user_has_changed_the_fil
         assert_eq!(saved.step(), Some(step));
     }
 }
+
+#[test]
+fn a_folder_that_is_renamed_again_waits_for_its_first_move() {
+    let mut scheduler = Scheduler::default();
+    scheduler.replan(renamed_here(), actions(&renamed_here(), 2, 0).unwrap(), &[]);
+    let tasks = scheduler.start();
+    let entries = entries(&[("g/", [0, 9, 0]), ("g/a", [0, 1, 0]), ("h/", [0, 9, 0]), ("h/a", [0, 3, 0])]);
+    let folder = Folder { moving: &scheduler.moving_folders(), ..folder(2, 0) };
+    assert_eq!(
+        steps(&entries, &folder, &mut Moves::default()),
+        [("h/", Step::Upload), ("h/a", Step::Upload)]
+    );
+    scheduler.recorded(&tasks[0]);
+    assert!(scheduler.moving_folders().is_empty());
+}
