@@ -30,6 +30,10 @@ const MAX_PAUSE: Duration = Duration::from_secs(55);
 /// With at most this many names left, a client moves its own saves. The store may still get to them, which does no harm.
 const FEW_NAMES: u64 = 8;
 
+/// If a move leaves little but this client's saves, it counts as ended after this long without progress. Moving them at once
+/// would race with the store for every file that was sent just before the move.
+const SAVES_LEFT_AFTER: Duration = Duration::from_secs(2);
+
 /// How many of the latest saves are remembered.
 const MAX_SAVES: usize = 1024;
 
@@ -139,7 +143,8 @@ impl Moves {
                 steps[within(entries, from)].fill(None);
                 steps[within(entries, to)].fill(None);
             }
-            if !waits || left <= FEW_NAMES {
+            let has_ended = left <= FEW_NAMES + saves.len() as u64 && self.is_quiet(&entries[from].path);
+            if !waits || left <= FEW_NAMES || has_ended {
                 saves.into_iter().for_each(|at| steps[at] = Some(Step::Follow { from, to }));
             }
         }
@@ -224,6 +229,12 @@ impl Moves {
                 steps[at] = None;
             }
         }
+    }
+
+    /// Whether no name has left this folder for [`SAVES_LEFT_AFTER`].
+    fn is_quiet(&self, source: &str) -> bool {
+        let wait = self.waits.get(&(Reason::IsSource, source.to_owned()));
+        wait.is_some_and(|wait| self.now >= wait.progress_at + SAVES_LEFT_AFTER)
     }
 
     fn is_own_save(&self, entry: &Entry) -> bool {

@@ -101,3 +101,18 @@ fn a_folder_that_is_renamed_again_waits_for_its_first_move() {
     scheduler.recorded(&tasks[0]);
     assert!(scheduler.moving_folders().is_empty());
 }
+
+#[test]
+fn many_saves_that_a_move_has_left_behind_follow_it_soon() {
+    let mut entries =
+        entries(&[("d/", [9, 9, 0]), ("d/a", [1, 1, 0]), ("e/", [0, 0, 9]), ("e/a", [0, 0, 1])]);
+    let moves = &mut Moves::default();
+    for id in (10..30).rev() {
+        entries.insert(1, entry(&format!("d/{id}"), [id; 3]));
+        moves.note(&entries[1].path, &Outcome::Stored(remote(&file(id), id)), Duration::ZERO);
+    }
+    let after = |secs| Folder { names_left: &|_| 20, now: Duration::from_secs(secs), ..folder(21, 0) };
+    assert_eq!(steps(&entries, &after(0), moves), []);
+    let planned = steps(&entries, &after(2), moves);
+    assert_eq!(planned.iter().filter(|(_, step)| matches!(step, Step::Follow { .. })).count(), 20);
+}

@@ -89,6 +89,10 @@ impl World {
     fn save_during_move(&mut self) -> Result<(), Violation> {
         const FILES: usize = 24;
         self.add_files("old/", FILES)?;
+        if self.rng.bool() {
+            // Otherwise all files are its own recent saves, and it finishes a slow move itself.
+            self.clients[0].restart();
+        }
         self.clients[0].is_watching = true;
         // Like the real job, it moves only the versions that it saw at its start, and the first few in any order.
         let mut job: Vec<_> =
@@ -111,8 +115,8 @@ impl World {
             }
             let moves = &self.clients[0].moves;
             if !moves.pauses_feed() || moves.next_look() <= Some(self.now) {
+                reads += usize::from(self.store.has_folder("old/"));
                 self.run_first_client(Answer::Apply);
-                reads += 1;
             }
         }
         for _ in 0..4 {
