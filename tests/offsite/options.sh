@@ -63,6 +63,6 @@ cluster 1
 kepler put -q password hello.txt
 refuses 'the backup of another cluster' add
 backup_has '. == null'
-add --take-over
+add --take-over >/dev/null
 eventually backup_has '.last.files == 1'
 ok 'another cluster continues the repository only when it is told to'
