@@ -60,11 +60,14 @@ once c
 admin api '/v1/history?folder=shared/' --request PUT --json '{"keep_secs": 0}' >/dev/null
 base=$(api /v1/stat/shared/note | jq --raw-output '.versions[0].version')
 echo last >last
+save_times() { api "/v1/files/shared/note" --upload-file "{$(printf 'last,%.0s' $(seq 2 "$1"))last}" >/dev/null; }
 # More saves than a node remembers without history.
-api "/v1/files/shared/note" --upload-file "{$(printf 'last,%.0s' $(seq 69))last}" >/dev/null
+save_times 70
 kepler rm shared/answer
 is_forgotten() { ! KEPLER_URL=http://127.0.0.1:3002 api '/v1/{earlier,versions}/shared/note' | grep -qF "\"$base\""; }
-eventually is_forgotten
+# A node forgets versions in the order in which the sweep has ended them, so the oldest can need further saves.
+is_pushed_out() { is_forgotten || { save_times 10 && false; }; }
+eventually is_pushed_out
 crash 1
 once c
 holds c/note last
