@@ -26,6 +26,9 @@ const RETRY_AFTER: Duration = Duration::from_secs(15 * 60);
 /// The wait after a run was cut off while it made progress.
 const RESUME_AFTER: Duration = Duration::from_secs(30);
 
+/// So many failed prunes in a row are a problem. A single one may have met another program's lock.
+const FAILED_PRUNES: u32 = 2;
+
 /// The settings of the backup whose name is the key. They never change, so no late write brings a removed backup back.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
@@ -281,8 +284,8 @@ impl State {
             state = state.request(BackupTask::Run);
         }
         // A damaged pack leaves the index as soon as it is replaced, because `restic prune` could keep the wrong copy.
-        // After a failed prune it waits for the daily one: on a failing disk, runs and prunes would call for each other.
-        let has_replaced = damage.packs > 0 && snapshot.is_some() && state.failed_prunes == 0;
+        // Once prunes keep failing, it waits for the daily one. On a bad disk, runs and prunes would call for each other.
+        let has_replaced = damage.packs > 0 && snapshot.is_some() && state.failed_prunes < FAILED_PRUNES;
         let is_target_back = state.is_prune_missed && repository.is_some();
         if !backup.append_only && (has_replaced || is_target_back) {
             state = state.request(BackupTask::Prune);

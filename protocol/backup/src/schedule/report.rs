@@ -4,12 +4,9 @@ use kepler_api::{BackupInfo, BackupTask, HealthProblem, HealthStatus, ProblemKin
 use kepler_types::node_id::NodeId;
 use kepler_types::time::UnixMillis;
 
-use super::{Backup, State};
+use super::{Backup, FAILED_PRUNES, State};
 use crate::age;
 use crate::check::LOST_SNAPSHOTS;
-
-/// So many failed prunes in a row are a problem. A single one may have met another program's lock.
-const FAILED_PRUNES: u32 = 2;
 
 /// Something that is wrong with a backup.
 struct Fault<'a> {

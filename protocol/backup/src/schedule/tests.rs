@@ -130,10 +130,14 @@ fn a_runner_whose_clock_differs_from_the_majority_keeps_the_period() {
 
 #[test]
 fn a_prune_that_finds_damage_and_the_run_after_it_do_not_repeat_each_other() {
-    let damage = Damage { corrupt: [Id([2; 32])].into(), packs: 1, ..Damage::default() };
-    let failed = Outcome { damage: damage.clone(), error: Some(String::new()), ..opened() };
-    let state = attempt(State::default(), Prune, 0, failed);
-    assert_eq!(state.queued, [Run]);
-    let snapshot = Some(BackupSnapshot::default());
-    assert_eq!(attempt(state, Run, 1, Outcome { damage, snapshot, ..opened() }).queued, []);
+    let mut state = State::default();
+    for (pack, after_run) in [(1, &[Prune][..]), (2, &[])] {
+        let damage = Damage { corrupt: [Id([pack; 32])].into(), packs: 1, ..Damage::default() };
+        let failed = Outcome { damage: damage.clone(), error: Some(String::new()), ..opened() };
+        state = attempt(state, Prune, 0, failed);
+        assert_eq!(state.queued, [Run]);
+        let snapshot = Some(BackupSnapshot::default());
+        state = attempt(state, Run, 1, Outcome { damage, snapshot, ..opened() });
+        assert_eq!(state.queued, after_run);
+    }
 }
