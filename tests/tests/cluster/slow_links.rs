@@ -59,7 +59,10 @@ async fn a_put_outlasts_every_deadline_sends_each_copy_once_and_is_overtaken_by_
         owes_nothing(writer).await?;
         let sent = cluster.network().uplink_bytes(0)? as f64 / size as f64;
         println!("{megabits} Mbit/s: {sent:.2} times the file over the uplink");
-        ensure!((2.0..2.3).contains(&sent), "{sent:.2} times the file crossed the uplink");
+        // On a busy machine the peers can look distant. One then fetches its copy from the other.
+        ensure!((1.0..2.3).contains(&sent), "{sent:.2} times the file crossed the uplink");
+        let held: Vec<usize> = cluster.nodes.iter().map(large_chunks).collect();
+        ensure!(held == [size.div_ceil(4 * MIB); 3], "the nodes hold {held:?} chunks");
         ensure!(cluster.nodes[2].get("large").await? == bytes);
 
         let members = writer.json::<api::Cluster>("/v1/cluster").await?.members;
