@@ -76,18 +76,25 @@ fn a_run_ends_on_a_line_that_never_lasts_for_a_whole_pack() {
 }
 
 #[test]
-fn a_run_of_weeks_ends_under_outages_and_prunes() {
+fn a_run_of_weeks_ends_under_outages_every_few_days() {
     a_run_ends_and_repeats_little(HOUR * 4, DAY * 3, HOUR * 12);
 }
 
 #[test]
-fn what_an_unfinished_run_sent_of_a_deleted_file_is_freed() {
+fn what_an_unfinished_run_sent_outlasts_prunes_until_its_file_is_deleted() {
     let mut home = settled(1, DAY, 1);
     home.add("mistake", 60);
     let now = home.world.now.get();
     home.line.outages.push(now + 45_000..now + 100_000);
     home.attempt(BackupTask::Run);
     assert!(home.stored() > 32 * PACK && has_files(1)(&home.state));
+    let sent = home.stored();
+    for _ in 0..2 {
+        home.world.wait(DAY);
+        home.attempt(BackupTask::Prune);
+    }
+    assert!(!home.state.is_prune_missed && home.state.failed_prunes == 0);
+    assert_eq!(home.stored(), sent);
     home.files.remove("mistake");
     home.live(DAY * 3, |_| false);
     assert!(home.stored() < 2 * PACK, "{}", home.stored());
