@@ -85,7 +85,7 @@ impl<'a> Explainer<'a> {
     pub fn new(view: &'a View, reference_capacity: u64, down: Option<NodeId>) -> Self {
         let weighted = |keep: &dyn Fn(&NodeId) -> bool| {
             let members = view.members().filter(|m| keep(&m.id));
-            view.ring().rebuild(reference_capacity, members.map(Member::weighted))
+            view.ring().rebuild_fitted(reference_capacity, &view.fitted, members.map(Member::weighted))
         };
         let owning = match down {
             None => view.ring().clone(),

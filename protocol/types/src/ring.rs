@@ -6,11 +6,14 @@
 //! *Consistent Hashing and Random Trees*, 1997; many tokens a node as in DeCandia et al., *Dynamo*,
 //! 2007, section 6.2, strategy 1).
 //!
-//! Deliberately absent: who is alive. The view puts on the ring whoever may own something.
+//! [`FittedTokens`] replace the counts that the capacities give. A node without tokens is a *witness*. It comes after all
+//! others, so it owns a key only while they are too few.
+//!
+//! The ring does not know which nodes are alive. The view chooses its nodes.
 
 pub mod token;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::{Arc, OnceLock};
 
 use sha2::{Digest, Sha256};
@@ -31,6 +34,9 @@ pub struct Weighted<'a> {
     pub capacity: u64,
 }
 
+/// Token counts by node. A node that is not listed has the count that its capacity gives.
+pub type FittedTokens = BTreeMap<NodeId, u32>;
+
 /// Tokens of nodes in order; immutable and cheap to clone.
 #[derive(Clone, Default)]
 pub struct Ring {
@@ -41,8 +47,10 @@ pub struct Ring {
 struct Inner {
     /// By id, so that the order of indexes is the order of ids.
     nodes: Vec<Node>,
-    /// How many distinct zones the nodes are in.
+    /// How many distinct zones have tokens.
     zones: usize,
+    /// The indexes of the nodes without tokens.
+    witnesses: Vec<u32>,
     /// By position, then by node index: equal positions are ordered by node id.
     tokens: Vec<Token>,
     /// `buckets[b]` is the index of the first token whose leading bits are at least `b`.
@@ -88,13 +96,29 @@ impl Ring {
         reference_capacity: u64,
         nodes: impl IntoIterator<Item = Weighted<'a>>,
     ) -> Self {
-        let (nodes, zones) = number_zones(reference_capacity, nodes);
+        self.rebuild_fitted(reference_capacity, &FittedTokens::new(), nodes)
+    }
+
+    /// The same as [`Ring::rebuild`], with these token counts.
+    #[must_use]
+    pub fn rebuild_fitted<'a>(
+        &self,
+        reference_capacity: u64,
+        fitted: &FittedTokens,
+        nodes: impl IntoIterator<Item = Weighted<'a>>,
+    ) -> Self {
+        let nodes = number_zones(reference_capacity, fitted, nodes);
         if self.inner.has_nodes(&nodes) {
             return self.clone();
         }
         let tokens = self.inner.place(&nodes);
         let (buckets, shift) = index(&tokens);
-        let mut inner = Inner { nodes, zones, tokens, buckets, shift, digest: OnceLock::new() };
+        let zones: BTreeSet<u32> =
+            nodes.iter().filter(|node| node.tokens > 0).map(|node| node.zone).collect();
+        let witnesses =
+            (0..).zip(&nodes).filter(|(_, node)| node.tokens == 0).map(|(index, _)| index).collect();
+        let mut inner =
+            Inner { nodes, zones: zones.len(), witnesses, tokens, buckets, shift, digest: OnceLock::new() };
         inner.measure_shares();
         Self { inner: Arc::new(inner) }
     }
@@ -118,13 +142,14 @@ impl Ring {
         let mut taken = vec![false; self.len()];
         picks.iter().for_each(|pick| taken[*pick as usize] = true);
         for token in inner.clockwise(key) {
-            if picks.len() >= limit {
+            if picks.len() >= limit.min(inner.with_tokens()) {
                 break;
             }
             if !std::mem::replace(&mut taken[token.node as usize], true) {
                 picks.push(token.node);
             }
         }
+        picks.extend(inner.witnesses_for(key).filter(|witness| !taken[*witness as usize]));
         picks.truncate(limit);
         picks.into_iter().map(|pick| inner.nodes[pick as usize].id).collect()
     }
@@ -143,8 +168,8 @@ impl Ring {
         if inner.zones >= n {
             return self.owners(key, n);
         }
-        let mut sizes = vec![0; inner.zones];
-        inner.nodes.iter().for_each(|node| sizes[node.zone as usize] += 1);
+        let mut sizes = vec![0; self.len()];
+        inner.nodes.iter().filter(|node| node.tokens > 0).for_each(|node| sizes[node.zone as usize] += 1);
         let mut picks: Vec<&Token> = Vec::with_capacity(n);
         for per_zone in 1..=n {
             let room = sizes.iter().map(|size: &usize| per_zone.min(*size)).sum::<usize>().min(n);
@@ -158,7 +183,8 @@ impl Ring {
                 }
             }
         }
-        picks.into_iter().map(|pick| inner.nodes[pick.node as usize].id).collect()
+        let picks = picks.into_iter().map(|pick| pick.node).chain(inner.witnesses_for(key));
+        picks.take(n).map(|pick| inner.nodes[pick as usize].id).collect()
     }
 
     /// Replaces what is in `owners` by [`Ring::owners`]: no allocation where it has the room.
@@ -204,6 +230,33 @@ impl Ring {
     /// The share of keys, 0 to 1, whose first owner is `id`.
     pub fn share(&self, id: &NodeId) -> f64 {
         self.inner.position(id).map_or(0.0, |index| self.inner.nodes[index].keys as f64 / 2f64.powi(64))
+    }
+
+    /// For each node, by id: the share of keys, 0 to 1, of which it is one of `n` owners. With `is_spread` the owners are
+    /// those of [`Ring::spread`].
+    pub fn owned_shares(&self, n: usize, is_spread: bool) -> Vec<f64> {
+        let inner = &*self.inner;
+        if let Some(lacking) = n.min(self.len()).checked_sub(inner.with_tokens()) {
+            let of_witness = lacking as f64 / inner.witnesses.len().max(1) as f64;
+            return inner.nodes.iter().map(|node| if node.tokens > 0 { 1.0 } else { of_witness }).collect();
+        }
+        let mut shares = vec![0.0; self.len()];
+        let mut previous = inner.tokens.last().map_or(0, |token| token.position);
+        // Neighbouring tokens of one node have the same owners.
+        for run in inner.tokens.chunk_by(|a, b| a.node == b.node) {
+            let key = run[run.len() - 1].position;
+            let arc = key.wrapping_sub(previous) as f64 / 2f64.powi(64);
+            if is_spread && inner.zones < n {
+                self.spread(key, n)
+                    .iter()
+                    .filter_map(|id| inner.position(id))
+                    .for_each(|at| shares[at] += arc);
+            } else {
+                self.with_owners(key, n, |picks| picks.iter().for_each(|at| shares[*at as usize] += arc));
+            }
+            previous = key;
+        }
+        shares
     }
 
     /// Every token, ascending, with its node.
@@ -252,6 +305,18 @@ impl Eq for Ring {}
 impl Inner {
     fn position(&self, id: &NodeId) -> Option<usize> {
         self.nodes.binary_search_by(|node| node.id.cmp(id)).ok()
+    }
+
+    /// The number of nodes that have tokens.
+    fn with_tokens(&self) -> usize {
+        self.nodes.len() - self.witnesses.len()
+    }
+
+    /// The witnesses in the order in which they stand in for `key`.
+    fn witnesses_for(&self, key: u64) -> impl Iterator<Item = u32> {
+        let first = key.checked_rem(self.witnesses.len() as u64).unwrap_or(0);
+        let (before, after) = self.witnesses.split_at(first as usize);
+        after.iter().chain(before).copied()
     }
 
     fn has_nodes(&self, nodes: &[Node]) -> bool {
@@ -314,7 +379,8 @@ impl Inner {
 
     /// Fills `picks`, which is not longer than there are nodes, with the indexes of the owners.
     fn pick_owners(&self, key: u64, picks: &mut [u32]) {
-        let (wanted, mut found) = (picks.len(), 0);
+        let wanted = picks.len().min(self.with_tokens());
+        let mut found = 0;
         let of_distinct_zones = wanted.min(self.zones);
         let clockwise = self.clockwise(key);
         for token in clockwise.clone() {
@@ -335,7 +401,10 @@ impl Inner {
                 found += 1;
             }
         }
-        assert_eq!(found, wanted, "every node has tokens");
+        assert_eq!(found, wanted, "a walk around the ring meets every node that has tokens");
+        for (pick, witness) in picks[found..].iter_mut().zip(self.witnesses_for(key)) {
+            *pick = witness;
+        }
     }
 
     fn hash(&self) -> [u8; 32] {
@@ -364,8 +433,12 @@ impl Token {
     }
 }
 
-/// The nodes by id with their numbers of tokens, and how many distinct zones they are in.
-fn number_zones<'a>(reference: u64, nodes: impl IntoIterator<Item = Weighted<'a>>) -> (Vec<Node>, usize) {
+/// The nodes by id with their numbers of tokens and of their zones.
+fn number_zones<'a>(
+    reference: u64,
+    fitted: &FittedTokens,
+    nodes: impl IntoIterator<Item = Weighted<'a>>,
+) -> Vec<Node> {
     let mut by_id: BTreeMap<NodeId, Weighted<'a>> = BTreeMap::new();
     for node in nodes {
         let entry = by_id.entry(node.id).or_insert(node);
@@ -379,7 +452,7 @@ fn number_zones<'a>(reference: u64, nodes: impl IntoIterator<Item = Weighted<'a>
         zones += 1;
         zones - 1
     };
-    let nodes = by_id
+    by_id
         .into_values()
         .map(|node| Node {
             id: node.id,
@@ -388,11 +461,10 @@ fn number_zones<'a>(reference: u64, nodes: impl IntoIterator<Item = Weighted<'a>
                 None => fresh(),
             },
             zone_name: node.zone.map(Box::from),
-            tokens: token::count(node.capacity, reference),
+            tokens: fitted.get(&node.id).copied().unwrap_or_else(|| token::count(node.capacity, reference)),
             keys: 0,
         })
-        .collect();
-    (nodes, zones as usize)
+        .collect()
 }
 
 /// Merges two ordered sequences of tokens.

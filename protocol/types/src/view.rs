@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 
 use crate::level::Level;
 use crate::node_id::NodeId;
-use crate::ring::{Ring, Weighted};
+use crate::ring::{FittedTokens, Ring, Weighted};
 
 /// What a member is doing, as the membership protocol sees it.
 #[derive(
@@ -153,6 +153,7 @@ impl Member {
 pub struct View {
     members: BTreeMap<NodeId, Member>,
     ring: Ring,
+    pub(crate) fitted: FittedTokens,
 }
 
 impl View {
@@ -163,18 +164,29 @@ impl View {
 
     /// The same, made from the ring of an earlier one: what has not changed of it is taken over.
     pub fn after(ring: &Ring, reference_capacity: u64, members: impl IntoIterator<Item = Member>) -> Self {
+        Self::fitted(ring, reference_capacity, FittedTokens::new(), members)
+    }
+
+    /// The same as [`View::after`], with the roster's token counts.
+    pub fn fitted(
+        ring: &Ring,
+        reference_capacity: u64,
+        fitted: FittedTokens,
+        members: impl IntoIterator<Item = Member>,
+    ) -> Self {
         let members: BTreeMap<NodeId, Member> = members.into_iter().map(|m| (m.id, m)).collect();
-        let ring = ring.rebuild(
+        let ring = ring.rebuild_fitted(
             reference_capacity,
+            &fitted,
             members.values().filter(|m| m.state.is_on_ring()).map(Member::weighted),
         );
-        Self { members, ring }
+        Self { members, ring, fitted }
     }
 
     /// A snapshot in which nobody owns anything: the cluster's constants are not known yet.
     pub fn without_ring(members: impl IntoIterator<Item = Member>) -> Self {
         let members = members.into_iter().map(|m| (m.id, m)).collect();
-        Self { members, ring: Ring::default() }
+        Self { members, ring: Ring::default(), fitted: FittedTokens::new() }
     }
 
     /// All members, by id, this node among them.

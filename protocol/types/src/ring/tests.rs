@@ -350,3 +350,38 @@ fn shards_are_spread_evenly_over_zones_and_a_join_displaces_one_holder_at_most()
         }
     }
 }
+
+/// A ring of nodes `n0`, `n1`, … with these token counts.
+fn with_tokens(counts: &[u32]) -> (Ring, Vec<NodeId>) {
+    let ids: Vec<NodeId> = (0..counts.len()).map(|at| format!("n{at}").parse().unwrap()).collect();
+    let fitted = ids.iter().copied().zip(counts.iter().copied()).collect();
+    let nodes = ids.iter().map(|id| Weighted { id: *id, zone: None, capacity: 1 });
+    (Ring::default().rebuild_fitted(1, &fitted, nodes), ids)
+}
+
+#[test]
+fn a_witness_owns_a_key_only_while_the_others_are_too_few() {
+    let (ring, ids) = with_tokens(&[0, 100, 50]);
+    for key in (0..100).map(|step| step << 57) {
+        assert!(!ring.is_owner(key, 2, &ids[0]) && !ring.spread(key, 2).contains(&ids[0]));
+        for all in
+            [ring.owners(key, 3), ring.spread(key, 3), ring.preference(key, 1), ring.preference(key, 3)]
+        {
+            assert_eq!(all[2..], [ids[0]]);
+        }
+    }
+    assert_eq!(ring.owned_shares(2, false), [0.0, 1.0, 1.0]);
+
+    let (witnesses_alone, ids) = with_tokens(&[0, 0]);
+    assert_eq!([0, 1].map(|key| witnesses_alone.owners(key, 1)[0]), ids[..]);
+}
+
+#[test]
+fn owned_shares_match_the_owners_of_random_keys() {
+    let (ring, ids) = with_tokens(&[2_000, 300, 40, 7, 0]);
+    let mut random = fastrand::Rng::with_seed(1);
+    for (id, share) in ids.iter().zip(ring.owned_shares(2, false)) {
+        let owned = (0..20_000).filter(|_| ring.is_owner(random.u64(..), 2, id)).count();
+        assert!((owned as f64 / 20_000.0 - share).abs() < 0.01, "{id}: {owned} keys for a share of {share}");
+    }
+}

@@ -11,13 +11,13 @@ const DOMAIN: &[u8] = b"kepler-ring-v1";
 ///
 /// So many keep the mean of max/mean replica load below 1.10 up to 1,000 equal nodes (measured:
 /// 1.04, 1.065 and 1.087 at 10, 100 and 1,000).
-const REFERENCE_TOKENS: u64 = 512;
+pub const REFERENCE_TOKENS: u64 = 512;
 
-/// The fewest tokens of any node: fewer would make its share a matter of luck.
-const MIN_TOKENS: u32 = 32;
+/// The fewest tokens that a capacity gives. With fewer, a share is a matter of luck unless it is measured.
+pub const MIN_TOKENS: u32 = 32;
 
 /// The most tokens of any node: they bound the ring's memory.
-const MAX_TOKENS: u32 = 4096;
+pub const MAX_TOKENS: u32 = 4096;
 
 /// How many tokens a node of `capacity` bytes has: 512 x capacity / reference, rounded (halves up),
 /// 32 to 4,096.
