@@ -4,11 +4,13 @@
 //! carriage return, a trailing comment, an unexpanded `~`. Editors add a byte order mark or save UTF-16.
 
 mod folders;
+mod size;
 mod time;
 
 use std::path::{Path, PathBuf};
 
 pub use self::folders::folders;
+pub use self::size::size;
 pub use self::time::{InvalidDuration, InvalidTime, duration, is_reserved_time, retention, time, time_in};
 
 /// Pairs of quotes, including those that word processors substitute.

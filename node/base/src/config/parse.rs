@@ -22,38 +22,10 @@ pub fn number(text: &str, bounds: RangeInclusive<u64>) -> Result<u64, String> {
     }
 }
 
-/// A number of bytes with an optional unit: `kB MB GB TB PB` (and `K M G T P`) are powers of
-/// 1,000, `KiB MiB GiB TiB PiB` powers of 1,024; a decimal fraction is allowed.
+/// A number of bytes, as [`typed::size`] reads it.
 pub fn size(text: &str) -> Result<u64, String> {
-    parse_size(text)
+    typed::size(text)
         .ok_or_else(|| format!("{} is not a size: write it like 500GB, 1.5TiB or 1000000", quoted(text)))
-}
-
-fn parse_size(text: &str) -> Option<u64> {
-    let digits_end = text.find(|c: char| !c.is_ascii_digit() && c != '.').unwrap_or(text.len());
-    let (number, unit) = text.split_at(digits_end);
-    let unit = unit.trim_start().to_ascii_lowercase();
-    let (letters, base) = match unit.strip_suffix("ib") {
-        Some(letters) if !letters.is_empty() => (letters, 1024_u128),
-        Some(_) => return None,
-        None => (unit.strip_suffix('b').unwrap_or(&unit), 1000),
-    };
-    let power = match letters {
-        "" => 0,
-        "k" => 1,
-        "m" => 2,
-        "g" => 3,
-        "t" => 4,
-        "p" => 5,
-        _ => return None,
-    };
-    let (whole, fraction) = number.split_once('.').unwrap_or((number, "0"));
-    if whole.is_empty() || whole.len() > 20 || fraction.is_empty() || fraction.len() > 6 {
-        return None;
-    }
-    let scale = 10_u128.pow(fraction.len() as u32);
-    let thousandths = whole.parse::<u128>().ok()? * scale + fraction.parse::<u128>().ok()?;
-    u64::try_from(thousandths.checked_mul(base.pow(power))? / scale).ok()
 }
 
 /// A label of 1 to 63 visible ASCII characters.
