@@ -312,9 +312,10 @@ impl Inner {
         self.nodes.len() - self.witnesses.len()
     }
 
-    /// The witnesses in the order in which they stand in for `key`.
+    /// The witnesses in the order in which they stand in for `key`. Like all owners, it changes only at a token.
     fn witnesses_for(&self, key: u64) -> impl Iterator<Item = u32> {
-        let first = key.checked_rem(self.witnesses.len() as u64).unwrap_or(0);
+        let position = self.clockwise(key).next().map_or(0, |token| token.position);
+        let first = position.checked_rem(self.witnesses.len() as u64).unwrap_or(0);
         let (before, after) = self.witnesses.split_at(first as usize);
         after.iter().chain(before).copied()
     }
@@ -402,6 +403,9 @@ impl Inner {
             }
         }
         assert_eq!(found, wanted, "a walk around the ring meets every node that has tokens");
+        if found == picks.len() {
+            return;
+        }
         for (pick, witness) in picks[found..].iter_mut().zip(self.witnesses_for(key)) {
             *pick = witness;
         }

@@ -373,7 +373,7 @@ fn a_witness_owns_a_key_only_while_the_others_are_too_few() {
     assert_eq!(ring.owned_shares(2, false), [0.0, 1.0, 1.0]);
 
     let (witnesses_alone, ids) = with_tokens(&[0, 0]);
-    assert_eq!([0, 1].map(|key| witnesses_alone.owners(key, 1)[0]), ids[..]);
+    assert_eq!(witnesses_alone.owners(7, 2), ids);
 }
 
 #[test]
