@@ -77,6 +77,8 @@ pub struct Electorate {
     /// caught up. Such a node may still wait for what others have seen; if nobody took its word
     /// while all wait for one another, none would ever be ready.
     pub is_intact: bool,
+    /// Whether no write can have been acknowledged without this node, as in a cluster of two.
+    pub has_every_write: bool,
     /// Whether this node meets the end of every version that it holds.
     pub ends: Ends,
     /// Whether the cluster was founded with history, which its first write then turns on.

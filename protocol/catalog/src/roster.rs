@@ -5,11 +5,14 @@
 //! | [`council`] | the state machine that agrees on rosters, and decides whether this node may vote |
 //! | [`paxos`] | single-decree Paxos for the next roster |
 //! | `admission`, [`recoding`] | which changes of members, and of the redundancy, this node accepts |
+//! | `arrangement`, [`fitting`] | the numbers of copies and voters; tokens that match the disks |
 //! | `floor` | the dots that a member must have seen before it votes under a new roster |
 //! | [`message`] | the messages between councils, and their limits |
 
 mod admission;
+mod arrangement;
 pub mod council;
+pub mod fitting;
 mod floor;
 pub mod message;
 pub mod paxos;
@@ -22,16 +25,19 @@ use std::collections::{BTreeMap, BTreeSet};
 use kepler_types::identity::{ClusterId, DatabaseId};
 use kepler_types::level::Level;
 use kepler_types::node_id::NodeId;
+use kepler_types::planted::Bug;
 use kepler_types::ring::{Ring, Weighted};
-use kepler_types::shard::Redundancy;
+use kepler_types::shard::{Redundancy, Scheme};
 use kepler_types::time::UnixMillis;
 use kepler_types::view::View;
 use minicbor::{Decode, Encode};
 
+pub use self::arrangement::Arrangement;
+
 /// The most members a roster may have.
 pub const MAX_MEMBERS: usize = 4096;
 
-/// The size at which automatic removal stops, with a replication factor of at least this.
+/// The size at which automatic removal stops, if a name has at least this many voters.
 const KEPT_MEMBERS: usize = 3;
 
 /// The longest name of a failure zone, in bytes.
@@ -47,7 +53,7 @@ pub struct Constants {
     /// The founder's capacity in bytes: a node of this capacity has 512 tokens.
     #[n(1)]
     pub reference_capacity: u64,
-    /// N, where the roster has as many members.
+    /// The copies of a chunk and the voters of a name, unless the roster's [`Arrangement`] has others.
     #[n(2)]
     pub replication_factor: u8,
     /// The history that is kept where no policy is set. A cluster that was founded without it keeps none.
@@ -118,9 +124,17 @@ pub struct Roster {
     /// How large chunks are stored. `None` as long as the cluster has never been coded, so that no shard exists.
     #[n(3)]
     pub redundancy: Option<Redundancy>,
+    /// Its copies, voters and tokens.
+    #[cbor(n(4), default, skip_if = "Arrangement::is_default")]
+    pub arrangement: Arrangement,
 }
 
 impl Roster {
+    /// A roster that has never been coded, with the default arrangement.
+    pub fn new(number: u64, constants: Constants, members: BTreeMap<NodeId, Entry>) -> Self {
+        Self { number, constants, members, redundancy: None, arrangement: Arrangement::default() }
+    }
+
     /// Whether this cluster was probably founded by mistake, given that it is contacted by another cluster that has the same
     /// key and roster number `other`. That is what a founder sees when it starts without its data disk: it is alone, and
     /// members of a cluster with a longer history keep calling its address.
@@ -133,9 +147,19 @@ impl Roster {
         self.number / LOST_STEP
     }
 
-    /// N: the replication factor, or the number of members where that is less.
+    /// The voters of a name, given enough members.
+    pub fn wanted_voters(&self) -> u8 {
+        self.arrangement.voters.unwrap_or(self.constants.replication_factor)
+    }
+
+    /// The copies that the cluster is set to.
+    pub fn wanted_copies(&self) -> u8 {
+        self.arrangement.copies.unwrap_or(self.constants.replication_factor)
+    }
+
+    /// N: the home replicas that vote on a name. Chunks have [`Roster::copies`] instead.
     pub fn replicas(&self) -> usize {
-        usize::from(self.constants.replication_factor).min(self.members.len())
+        usize::from(self.wanted_voters()).min(self.members.len())
     }
 
     /// How large chunks are stored.
@@ -143,10 +167,56 @@ impl Roster {
         self.redundancy.unwrap_or_default()
     }
 
-    /// The copies of a chunk that is not coded: N, but m+1 at least, so that manifests survive what shards do.
+    /// The copies of a chunk that is not coded. They are m+1 at least, so that manifests survive what shards do.
     pub fn copies(&self) -> usize {
         let least = self.redundancy().scheme().map_or(0, |scheme| scheme.parity() + 1);
-        self.replicas().max(least.min(self.members.len()))
+        usize::from(self.wanted_copies()).max(least).min(self.members.len())
+    }
+
+    /// The copies of a chunk that a `quorum` write waits for.
+    pub fn copies_needed(&self) -> usize {
+        let majority = usize::from(self.wanted_copies()).min(self.members.len()) / 2 + 1;
+        // A coded cluster survives a lost disk, however few copies it is set to.
+        let least = if self.redundancy().scheme().is_some() { 2 } else { 1 };
+        majority.max(least).min(self.copies())
+    }
+
+    /// The scheme, if there are enough members for it.
+    pub fn scheme_in_use(&self) -> Option<Scheme> {
+        self.redundancy().scheme().filter(|scheme| scheme.width() <= self.members.len())
+    }
+
+    /// On how many members a large chunk has a copy or a shard.
+    pub fn pieces(&self) -> usize {
+        self.scheme_in_use().map_or(self.copies(), Scheme::width)
+    }
+
+    /// Whether a member is so small that it only votes, and stands in while another is away.
+    pub fn is_witness(&self, node: &NodeId) -> bool {
+        self.arrangement.tokens.get(node) == Some(&0)
+    }
+
+    /// The members of which that is true.
+    pub fn witnesses(&self) -> impl Iterator<Item = NodeId> {
+        self.members.keys().copied().filter(|node| self.is_witness(node))
+    }
+
+    /// The bytes of files at which writes would stop without `node`; `None` if the others are fewer than a write needs.
+    pub fn space_without(&self, node: &NodeId) -> Option<u64> {
+        let others = self.members.iter().filter(|(id, _)| *id != node);
+        fitting::best_possible(others.map(|(_, entry)| entry.capacity).collect(), self.copies_needed())
+    }
+
+    /// Whether the others are much too small to do without `node`. After its removal, repair could fill them and stop writes.
+    pub fn needs_disk_of(&self, node: &NodeId) -> bool {
+        let disks = self.members.values().map(|entry| entry.capacity).collect();
+        let space = fitting::best_possible(disks, self.pieces()).unwrap_or(0);
+        self.space_without(node).is_some_and(|left| left < space / 2)
+    }
+
+    /// Whether members keep the copies that they no longer own, until an operator has chosen a redundancy for them.
+    pub fn keeps_surplus(&self) -> bool {
+        self.arrangement.is_for_one_machine && self.members.len() > 1
     }
 
     /// How many lost disks every chunk survives when all its copies or shards are in place.
@@ -160,7 +230,7 @@ impl Roster {
     /// Any two of three members are a majority. After removing one, the other two would both be needed for every
     /// write, and the returning member could not stand in for either.
     pub fn keeps_silent_members(&self) -> bool {
-        usize::from(self.constants.replication_factor) >= KEPT_MEMBERS && self.members.len() <= KEPT_MEMBERS
+        usize::from(self.wanted_voters()) >= KEPT_MEMBERS && self.members.len() <= KEPT_MEMBERS
     }
 
     /// Whether a member is bound to this database.
@@ -188,7 +258,15 @@ impl Roster {
         self.replicas() / 2 + 1
     }
 
-    /// The ring over all members of the roster, dead ones included.
+    /// The ring on which names have their voters, made from that of an earlier roster. Its tokens are never fitted.
+    pub fn voter_ring(&self, before: &Ring) -> Ring {
+        before.rebuild(
+            self.constants.reference_capacity,
+            self.members.iter().map(|(id, entry)| entry.weighted(*id)),
+        )
+    }
+
+    /// The ring of chunks over all members of the roster, dead ones included.
     pub fn ring(&self) -> Ring {
         self.ring_after(&Ring::default())
     }
@@ -201,12 +279,17 @@ impl Roster {
     /// The same with some members left out.
     pub fn ring_without(&self, gone: &BTreeSet<NodeId>, before: &Ring) -> Ring {
         let members = self.members.iter().filter(|(id, _)| !gone.contains(id));
-        before.rebuild(self.constants.reference_capacity, members.map(|(id, entry)| entry.weighted(*id)))
+        self.ring_of(members.map(|(id, entry)| entry.weighted(*id)), before)
+    }
+
+    /// The ring of chunks over these nodes, with this roster's tokens.
+    pub fn ring_of<'a>(&self, nodes: impl IntoIterator<Item = Weighted<'a>>, before: &Ring) -> Ring {
+        before.rebuild_fitted(self.constants.reference_capacity, &self.arrangement.tokens, nodes)
     }
 
     /// The format level that every member understands: the least that they announce.
     ///
-    /// Who is away counts with what it announced last, for it comes back with that program or a newer one. A member
+    /// An absent member counts with what it announced last, for it comes back with that program or a newer one. A member
     /// of which `view` knows nothing under its key may have any program, also the oldest.
     pub fn level(&self, view: &View) -> Level {
         self.oldest(view).map_or(0, |(level, _)| level)
@@ -225,7 +308,7 @@ impl Roster {
 
 /// A roster's number together with whether its floor is known: what requests on names carry.
 ///
-/// Ordered: who learns the floor of a roster is ahead of who only holds the roster. A replica that
+/// A node that knows the floor of a roster is ahead of one that only holds the roster. A replica that
 /// does not know the floor is thus behind a coordinator that counts one list alone.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Phase {
@@ -290,17 +373,32 @@ pub struct Change {
     /// The new redundancy. If it is set, no member changes.
     #[n(3)]
     pub redundancy: Option<Redundancy>,
+    /// The new arrangement, if it changes too.
+    #[n(4)]
+    pub arrangement: Option<Arrangement>,
 }
 
 impl Change {
     /// Binds a member to `entry`, or removes it.
     pub const fn member(node: NodeId, entry: Option<Entry>, reason: Reason) -> Self {
-        Self { node, entry, reason, redundancy: None }
+        Self { node, entry, reason, redundancy: None, arrangement: None }
     }
 
     /// Sets the redundancy.
     pub const fn recode(proposer: NodeId, redundancy: Redundancy) -> Self {
-        Self { node: proposer, entry: None, reason: Reason::Recoded, redundancy: Some(redundancy) }
+        Self {
+            node: proposer,
+            entry: None,
+            reason: Reason::Recoded,
+            redundancy: Some(redundancy),
+            arrangement: None,
+        }
+    }
+
+    /// Whether this is a change of the redundancy that `roster` has already.
+    fn is_granted_by(&self, roster: &Roster) -> bool {
+        self.redundancy == Some(roster.redundancy())
+            && self.arrangement.as_ref().is_none_or(|wanted| roster.arrangement.grants(wanted))
     }
 
     /// Checks what was decoded as part of something else.
@@ -309,6 +407,7 @@ impl Change {
         if recodes != self.redundancy.is_some() || recodes && self.entry.is_some() {
             return Err("a change concerns either a member or the redundancy");
         }
+        self.arrangement.iter().try_for_each(Arrangement::check)?;
         self.entry.iter().try_for_each(Entry::check)
     }
 }
@@ -332,6 +431,9 @@ pub struct Decided {
     /// Further members that an operator gave up with the first, with their entries.
     #[cbor(n(4), default)]
     pub lost: BTreeMap<NodeId, Entry>,
+    /// The voters of the roster before, if this one raised them.
+    #[n(5)]
+    pub voters_before: Option<u8>,
 }
 
 /// By how much an operator's word raises the number of a roster whose majority is lost.
@@ -342,13 +444,28 @@ impl Decided {
     pub fn after(roster: &Roster, change: &Change) -> Self {
         let mut next = roster.clone();
         next.number = roster.number.saturating_add(1);
-        next.redundancy = change.redundancy.or(roster.redundancy);
+        if change.redundancy.is_some_and(|to| to != roster.redundancy()) {
+            next.redundancy = change.redundancy;
+        }
+        if let Some(arrangement) = &change.arrangement {
+            // The change may have been asked for before another one raised the voters.
+            let voters = arrangement.voters.max(roster.arrangement.voters);
+            next.arrangement = Arrangement { voters, ..arrangement.clone() };
+        }
+        let voters_before = Some(roster.wanted_voters()).filter(|before| *before != next.wanted_voters());
         let before = match &change.entry {
             _ if change.redundancy.is_some() => next.members.get(&change.node).cloned(),
             Some(entry) => next.members.insert(change.node, entry.clone()),
             None => next.members.remove(&change.node),
         };
-        Self { roster: next, changed: change.node, before, reason: change.reason, lost: BTreeMap::new() }
+        Self {
+            roster: next,
+            changed: change.node,
+            before,
+            reason: change.reason,
+            lost: BTreeMap::new(),
+            voters_before,
+        }
     }
 
     /// What follows `roster` where an operator gives up `lost`; `None` if none of them is a member.
@@ -358,7 +475,15 @@ impl Decided {
         let mut gone: BTreeMap<NodeId, Entry> =
             lost.iter().filter_map(|node| next.members.remove_entry(node)).collect();
         let (changed, entry) = gone.pop_first()?;
-        Some(Self { roster: next, changed, before: Some(entry), reason: Reason::Lost, lost: gone })
+        fitting::refit(roster, &mut next);
+        Some(Self {
+            roster: next,
+            changed,
+            before: Some(entry),
+            reason: Reason::Lost,
+            lost: gone,
+            voters_before: None,
+        })
     }
 
     /// The members that were removed on an operator's word or their own: nobody waits for them.
@@ -369,11 +494,14 @@ impl Decided {
     }
 
     /// The roster before this one; without members before the first. It serves votes on names, so it keeps this roster's
-    /// redundancy.
+    /// redundancy, copies and tokens.
     pub fn previous(&self) -> Roster {
         let mut previous = self.roster.clone();
         let step = if self.reason == Reason::Lost { LOST_STEP } else { 1 };
         previous.number = self.roster.number.saturating_sub(step);
+        if self.voters_before.is_some() && !Bug::VotersWithoutJointMajority.is_planted() {
+            previous.arrangement.voters = self.voters_before;
+        }
         previous.members.extend(self.lost.iter().map(|(node, entry)| (*node, entry.clone())));
         match &self.before {
             Some(entry) => previous.members.insert(self.changed, entry.clone()),
@@ -388,12 +516,13 @@ impl Decided {
         if self.roster.number == 0 || members.is_empty() || members.len() > MAX_MEMBERS {
             return Err("a roster has a number and 1 to 4,096 members");
         }
-        if self.roster.constants.replication_factor == 0 {
+        if self.roster.constants.replication_factor == 0 || self.voters_before == Some(0) {
             return Err("the replication factor is at least 1");
         }
         if !self.lost.is_empty() && self.reason != Reason::Lost || self.lost.len() > MAX_MEMBERS {
             return Err("only an operator removes several members at once");
         }
+        self.roster.arrangement.check()?;
         members.values().chain(&self.before).chain(self.lost.values()).try_for_each(Entry::check)
     }
 }

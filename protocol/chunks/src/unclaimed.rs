@@ -149,7 +149,13 @@ mod tests {
             history: None,
         };
         let members = members.iter().map(|id| (id.parse().unwrap(), entry.clone())).collect();
-        let roster = Roster { number: losses * LOST_STEP + 7, constants, members, redundancy: None };
+        let roster = Roster {
+            number: losses * LOST_STEP + 7,
+            arrangement: Default::default(),
+            constants,
+            members,
+            redundancy: None,
+        };
         evidence.judge(&roster, &"a".parse().unwrap(), is_ready)
     }
 

@@ -213,7 +213,7 @@ impl Replica {
         Ok(match word {
             Operator::Forget(node) => self.council.forget(storage, now, node)?,
             Operator::ForgetLost(lost) => self.council.forget_lost(storage, now, &lost)?,
-            Operator::Recode(redundancy) => self.council.recode(storage, now, redundancy)?,
+            Operator::Recode(goal) => self.council.recode(storage, now, goal)?,
             Operator::Release(holds) => match self.council.standing() {
                 Ok(()) => Ok(self.catalog.release_holds(storage, &holds)?),
                 Err(why) => Err(OperatorRefused::NotReady(why)),

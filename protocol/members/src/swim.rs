@@ -48,7 +48,7 @@ pub use inbound::Counters;
 use kepler_catalog::roster::{Constants, Roster};
 use kepler_types::identity::ClusterId;
 use kepler_types::node_id::NodeId;
-use kepler_types::ring::Ring;
+use kepler_types::ring::{FittedTokens, Ring};
 use kepler_types::time::Instant;
 use kepler_types::view;
 use kepler_types::view::{State, View};
@@ -137,6 +137,8 @@ pub struct Swim {
     /// Whether the node was last said to be ready.
     ready: bool,
     constants: Option<Constants>,
+    /// The roster's token counts.
+    fitted: FittedTokens,
     /// The only cluster to listen to until a roster is known.
     expected_cluster: Option<ClusterId>,
     /// The keys of the roster's members, once there is one.
@@ -191,6 +193,7 @@ impl Swim {
             sealer: Sealer::new(config.id, config.keys.clone(), config.epoch, salt),
             me: Record::sign(&config.identity, statement),
             constants: config.constants,
+            fitted: FittedTokens::new(),
             expected_cluster: None,
             admitted: None,
             announcement: None,
@@ -306,7 +309,7 @@ impl Swim {
         let all = std::iter::once(member(own, own.state))
             .chain(self.members.iter().map(|(_, m)| member(m.statement(), m.state())));
         match self.constants {
-            Some(constants) => View::after(ring, constants.reference_capacity, all),
+            Some(constants) => View::fitted(ring, constants.reference_capacity, self.fitted.clone(), all),
             None => View::without_ring(all),
         }
     }
@@ -315,6 +318,7 @@ impl Swim {
     /// anything.
     pub fn set_roster(&mut self, roster: &Roster) {
         self.constants = Some(roster.constants);
+        self.fitted.clone_from(&roster.arrangement.tokens);
         self.admitted = Some(roster.members.iter().map(|(id, entry)| (*id, entry.key)).collect());
     }
 

@@ -81,3 +81,6 @@ pub const RENEWAL: Level = 8;
 
 /// A member obeys the excluded folders, the retention and the bandwidth limit of a backup.
 pub const BACKUP_OPTIONS: Level = 8;
+
+/// The roster can set the number of copies, the number of voters, and each member's tokens.
+pub const ARRANGEMENT: Level = 8;

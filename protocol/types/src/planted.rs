@@ -55,6 +55,8 @@ pub enum Bug {
     ForgetPromises,
     /// One home list counts although the floor is not known.
     SingleListBeforeFloor,
+    /// A majority of the raised number of voters counts at once, without a majority of the earlier voters.
+    VotersWithoutJointMajority,
     // In the replicator and the store.
     /// A reference whose dot was never seen counts as ended.
     UnseenIsEnded,

@@ -4,6 +4,7 @@ use std::net::Ipv4Addr;
 use std::time::Duration;
 
 use kepler_catalog::roster::council::{self, Founding};
+use kepler_catalog::roster::{Change, Constants, Entry, Reason, Roster, recoding};
 use kepler_members::replica;
 use kepler_types::identity::{ClusterId, DatabaseId};
 use kepler_types::level::{self, Level};
@@ -65,4 +66,22 @@ pub fn founder() -> replica::Config {
         seed: 4,
     };
     replica::Config { council, catalog: kepler_catalog::Config::new(node), seed: 5, generation: 6 }
+}
+
+/// The unit of the sizes in [`grown_roster`].
+pub const GB: u64 = 1_000_000_000;
+
+/// The roster of a new cluster with three copies, after machines of these sizes have joined as `n0`, `n1` and so on.
+pub fn grown_roster(sizes: &[u64]) -> Roster {
+    let reference_capacity = sizes[0] * GB;
+    let constants =
+        Constants { cluster: ClusterId([1; 16]), reference_capacity, replication_factor: 3, history: None };
+    let mut roster = Roster::new(0, constants, [].into());
+    roster.arrangement.fits = true;
+    for (at, size) in sizes.iter().enumerate() {
+        let node = format!("n{at}").parse().expect("a valid node id");
+        let entry = Entry { key: [0; 32], database: DatabaseId([0; 16]), zone: None, capacity: size * GB };
+        roster = recoding::apply(&roster, &Change::member(node, Some(entry), Reason::Admitted));
+    }
+    roster
 }

@@ -131,6 +131,7 @@ impl World {
         };
         Roster {
             number: 1,
+            arrangement: Default::default(),
             constants,
             redundancy: None,
             members: self.ids.iter().copied().zip((0..).map(entry)).collect(),

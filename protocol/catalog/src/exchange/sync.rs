@@ -164,7 +164,7 @@ impl Catalog {
         let is_unheard = |member: &&NodeId| **member != self.config.node && !round.heard.contains(member);
         let unheard = step.electorate.members.keys().filter(is_unheard).count();
         let majority = step.electorate.rings.iter().map(|(_, replicas)| replicas / 2 + 1).min();
-        step.electorate.may_vote()
+        (step.electorate.may_vote() || step.electorate.has_every_write)
             && (round.silent.is_empty() || majority.is_some_and(|majority| unheard < majority))
     }
 

@@ -12,7 +12,6 @@ use kepler_types::identity::DatabaseId;
 use kepler_types::level;
 use kepler_types::level::Level;
 use kepler_types::node_id::NodeId;
-use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 use kepler_types::view::{State, View};
 
@@ -185,29 +184,45 @@ impl Presence {
         replaced || self.is_silent(now, node, entry)
     }
 
-    fn judge_redundancy(&self, roster: &Roster, redundancy: Redundancy) -> Result<(), String> {
-        if roster.redundancy() == redundancy {
-            return Err(format!("the redundancy is already {redundancy}"));
-        }
-        let announced = |node: &NodeId, key: &[u8; 32]| {
-            let seen = self.seen(node, key)?;
-            Some(Announced { level: seen.level, is_departing: seen.state.is_departing() })
-        };
-        recoding::check_by(roster, redundancy, announced).map_err(|unfit| unfit.to_string())
+    /// What gossip shows of a node under this key.
+    pub fn announced(&self, node: &NodeId, key: &[u8; 32]) -> Option<Announced> {
+        let seen = self.seen(node, key)?;
+        Some(Announced { level: seen.level, is_departing: seen.state.is_departing() })
+    }
+
+    /// Whether `change` admits a node that is not known to understand the level `needed`.
+    pub fn admits_below(&self, change: &Change, needed: Level) -> bool {
+        let is_below =
+            |entry: &Entry| self.level(&change.node, &entry.key).is_none_or(|theirs| theirs < needed);
+        change.node != self.me && change.entry.as_ref().is_some_and(is_below)
     }
 
     /// Whether this node agrees that `change` should follow `roster`, else why not.
     pub fn judge(&self, now: Instant, roster: &Roster, change: &Change) -> Result<(), String> {
         if let Some(redundancy) = change.redundancy {
-            return self.judge_redundancy(roster, redundancy);
+            if change.is_granted_by(roster) {
+                return Err(format!("the redundancy is already {redundancy}"));
+            }
+            return recoding::check(roster, change, &|node, key| self.announced(node, key))
+                .map_err(|unfit| unfit.to_string());
         }
+        self.judge_member(now, roster, change)?;
         let node = change.node;
-        // The node may have asked to join before the cluster was coded.
-        if let Some(entry) = change.entry.as_ref().filter(|_| roster.redundancy.is_some() && node != self.me)
-            && self.level(&node, &entry.key).is_none_or(|theirs| theirs < level::CODING)
-        {
+        // The node may have asked to join before the redundancy was changed.
+        if roster.redundancy.is_some() && self.admits_below(change, level::CODING) {
             return Err(format!("{node} is not known to run a release with erasure coding"));
         }
+        if roster.arrangement.is_in_use() && self.admits_below(change, level::ARRANGEMENT) {
+            return Err(format!(
+                "{node} is not known to run a release that follows this cluster's redundancy"
+            ));
+        }
+        Ok(())
+    }
+
+    /// The same for a change of a member, whatever release that runs.
+    pub fn judge_member(&self, now: Instant, roster: &Roster, change: &Change) -> Result<(), String> {
+        let node = change.node;
         let bound = roster.members.get(&node);
         match (&change.entry, bound, change.reason) {
             (Some(_), None, Reason::Admitted) if roster.members.len() >= MAX_MEMBERS => {

@@ -236,7 +236,8 @@ impl Council {
             replication_factor: self.config.replication_factor,
             history,
         };
-        let empty = Roster { number: 0, constants, redundancy: None, members: BTreeMap::new() };
+        let mut empty = Roster::new(0, constants, BTreeMap::new());
+        empty.arrangement.fits = true;
         let change = Change::member(self.config.node, Some(self.entry()), Reason::Founded);
         self.adopt(storage, Decided::after(&empty, &change), None)
     }
@@ -380,6 +381,7 @@ impl Council {
             rings: held.map(Held::rings).unwrap_or_default(),
             standing: self.standing(),
             is_intact: self.is_intact(),
+            has_every_write: self.has_every_write(),
             ends: self.ends(),
             has_default_history: self.has_default_history(),
             dates_versions: !self.has_member_below(level::DATED_TIES),

@@ -1,6 +1,7 @@
 //! Councils from one to seven, in a small world of their own.
 #![allow(clippy::unwrap_used)]
 
+mod arranging;
 mod away;
 mod duel;
 mod lost;
@@ -390,7 +391,7 @@ fn the_level_of_a_roster_is_the_least_that_its_members_announced_last() {
         history: None,
     };
     let members = BTreeMap::from([(id(0), entry(0)), (id(1), entry(1))]);
-    let roster = Roster { number: 2, constants, redundancy: None, members };
+    let roster = Roster::new(2, constants, members);
     let member = |index: usize, key: u8, state, level| Member {
         id: id(index),
         state,
@@ -592,6 +593,8 @@ fn duel(seed: u64) -> World {
 /// the third proposes something else.
 fn decided_unheard(seed: u64) -> World {
     let mut world = World::of(seed, 3);
+    // The newcomers never gossip. Only a roster with an earlier release admits a node of unknown level.
+    world.nodes[1].level = level::ARRANGEMENT - 1;
     world.start_all();
     world.run_until("three are admitted", MINUTE, |w| w.settled(&all(3)));
     world.add(Founding::Join);

@@ -42,6 +42,7 @@ pub(super) fn electorate(members: impl IntoIterator<Item = NodeId>, replicas: us
     let ring = Ring::build(1, members.keys().map(|id| Weighted { id: *id, zone: None, capacity: 0 }));
     let rings = if members.is_empty() { vec![] } else { vec![(ring, replicas)] };
     Electorate {
+        has_every_write: false,
         number: Some(1),
         members: Arc::new(members),
         rings,

@@ -34,7 +34,7 @@ impl Members {
         let gossiped = states.iter().enumerate().map(|(index, state)| member(node(index).as_str(), *state));
         Self {
             view: View::new(1 << 30, gossiped),
-            roster: Roster { number: 1, constants, members, redundancy },
+            roster: Roster { number: 1, arrangement: Default::default(), constants, members, redundancy },
         }
     }
 

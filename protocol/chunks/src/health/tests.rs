@@ -22,6 +22,7 @@ fn roster(members: usize, factor: u8) -> Roster {
     };
     Roster {
         number: 1,
+        arrangement: Default::default(),
         redundancy: None,
         constants: Constants {
             cluster: ClusterId([1; 16]),

@@ -9,10 +9,10 @@ use kepler_catalog::command::{Command, CommandId, Outcome};
 use kepler_catalog::roster;
 use kepler_catalog::roster::Roster;
 use kepler_catalog::roster::council::{OperatorRefused, Peer};
+use kepler_catalog::roster::recoding::Goal;
 use kepler_types::access::CallerId;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
-use kepler_types::shard::Redundancy;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
 use kepler_types::view::View;
@@ -49,7 +49,7 @@ pub enum Operator {
     Stay,
     /// The members decide on this redundancy. `Ok` says that the roster has it or the vote is under way;
     /// [`Output::Roster`] shows when it is done.
-    Recode(Redundancy),
+    Recode(Goal),
 }
 
 /// What a replica is told.

@@ -36,7 +36,7 @@ fn roster(cluster: u8, members: &[(&str, u8)]) -> Roster {
         capacity: 1 << 30,
     };
     let members = members.iter().map(|(name, port)| (id(name), entry(*port))).collect();
-    Roster { number: 1, constants: constants(cluster), redundancy: None, members }
+    Roster::new(1, constants(cluster), members)
 }
 
 fn config(name: &str, port: u16) -> Config {

@@ -57,6 +57,9 @@ impl Council {
             Question::Join { entry, replication_factor, ring_version } => {
                 let is_in_use = self.has_default_history() || tracks_files(storage)?;
                 let required = match self.roster().and_then(|roster| roster.redundancy) {
+                    _ if self.roster().is_some_and(|roster| roster.arrangement.is_in_use()) => {
+                        level::ARRANGEMENT
+                    }
                     Some(_) => level::CODING,
                     None if is_in_use => level::FILE_IDENTITY,
                     None => level::REQUIRED,
@@ -130,9 +133,6 @@ impl Council {
         }
         // What all members understand may have been written already: it must not become less.
         let theirs = self.presence.level(&from.node, &from.key);
-        if theirs.is_none() && held.roster().redundancy.is_some() {
-            return Answer::later("gossip has not shown which release it runs yet");
-        }
         if theirs.is_some_and(|theirs| theirs < required) {
             return Answer::refused(
                 "its version is older than this member's: upgrade it to the same or a newer version",
@@ -142,8 +142,12 @@ impl Council {
             return Answer::later(why);
         }
         let change = Change::member(from.node, Some(entry), Reason::Admitted);
-        if let Err(why) = self.judge(&change) {
+        let roster = held.roster();
+        if let Err(why) = self.presence.judge_member(self.now, roster, &change) {
             return Answer::refused(why);
+        }
+        if theirs.is_none() && (roster.redundancy.is_some() || !roster.arrangement.is_default()) {
+            return Answer::later("gossip has not shown which release it runs yet");
         }
         self.want(change, Duration::ZERO, JOIN_TRIES);
         Answer::later("the members are voting on it")

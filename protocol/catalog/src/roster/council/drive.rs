@@ -99,7 +99,7 @@ impl Council {
         let phase = held.phase();
         self.events.push_back(Event::Adopted(held.roster().clone()));
         // A redundancy that was granted must not be proposed again over a later operator's choice.
-        self.proposing.forget_redundancy(held.roster().redundancy());
+        self.proposing.forget_granted(held.roster());
         // Whatever is still wanted is proposed for this one.
         (self.proposing.attempt, self.proposing.lost, self.proposing.rests_until) = (None, 0, self.now);
         self.news.adopted(self.now, phase);

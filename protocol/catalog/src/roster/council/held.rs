@@ -80,7 +80,7 @@ impl Held {
     /// or the floor is known.
     pub(super) fn rings(&self) -> Vec<(Ring, usize)> {
         let ring = |roster: &Roster, ring: &OnceLock<Ring>| {
-            let ring = ring.get_or_init(|| roster.ring_after(&self.ring_before));
+            let ring = ring.get_or_init(|| roster.voter_ring(&self.ring_before));
             (ring.clone(), roster.replicas())
         };
         let present = ring(self.roster(), &self.ring);
@@ -166,6 +166,16 @@ impl Council {
     /// database that was found to be behind is not: what it closed may have been published.
     pub fn is_intact(&self) -> bool {
         self.proof.proved && self.caught_up_number() > 0
+    }
+
+    /// Whether every write needs this node's vote, however long the other member has been silent. The next roster needs its
+    /// vote too, so none was decided unless this node has accepted a change.
+    pub(super) fn has_every_write(&self) -> bool {
+        let is_needed = |roster: &Roster| roster.members.len() == roster.majority() && self.is_bound(roster);
+        self.roster().is_some_and(is_needed)
+            && self.proof.proved
+            && self.is_caught_up()
+            && self.acceptor.accepted.is_none()
     }
 
     /// Whether this node meets the end of every version that it holds.

@@ -12,8 +12,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use kepler_types::level;
 use kepler_types::node_id::NodeId;
-use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 
 use super::Council;
@@ -21,7 +21,8 @@ use super::held::majority_of_members;
 use super::tell::Kind;
 use crate::roster::message::{Answer, Question};
 use crate::roster::paxos::{Ballot, Progress, Proposer};
-use crate::roster::{Change, Decided, Reason, Roster};
+use crate::roster::recoding::{self, Goal};
+use crate::roster::{Arrangement, Change, Decided, Reason, Roster};
 use crate::storage::{Result, Storage};
 
 /// The most changes waiting to be proposed.
@@ -58,11 +59,20 @@ pub(super) struct Proposing {
     /// Attempts that were lost since the last roster; up to 8.
     pub(super) lost: u32,
     pub(super) rests_until: Instant,
+    fitted: Option<Fitted>,
+}
+
+/// The arrangement that was last computed. A lost attempt is repeated without fitting again.
+#[derive(Debug)]
+struct Fitted {
+    base: u64,
+    change: Change,
+    arrangement: Arrangement,
 }
 
 impl Proposing {
     pub(super) const fn new(now: Instant) -> Self {
-        Self { wanted: BTreeMap::new(), attempt: None, highest: 0, lost: 0, rests_until: now }
+        Self { wanted: BTreeMap::new(), attempt: None, highest: 0, lost: 0, rests_until: now, fitted: None }
     }
 
     /// Whether a node id that `roster` does not have is waiting to be admitted.
@@ -70,10 +80,10 @@ impl Proposing {
         self.wanted.values().any(|want| is_newcomer(roster, &want.change))
     }
 
-    /// Whether silent members are to be removed now. A roster that keeps them gives them up only to make room for a
+    /// Whether a silent member is to be removed now. A roster that keeps it gives it up only to make room for a
     /// newcomer: with four members of which one is long gone, the next outage would cost the majority.
-    fn removes_silent(&self, roster: &Roster) -> bool {
-        !roster.keeps_silent_members() || self.has_newcomer(roster)
+    fn removes_silent(&self, roster: &Roster, node: &NodeId) -> bool {
+        (!roster.keeps_silent_members() || self.has_newcomer(roster)) && !roster.needs_disk_of(node)
     }
 
     /// The change to propose now, if any is due.
@@ -84,9 +94,20 @@ impl Proposing {
         due.find(|want| !(makes_room && is_newcomer(roster, &want.change)))
     }
 
-    /// Drops the wish for this redundancy.
-    pub(super) fn forget_redundancy(&mut self, granted: Redundancy) {
-        self.wanted.retain(|_, want| want.change.redundancy != Some(granted));
+    /// Drops the wish for the redundancy that `roster` has.
+    pub(super) fn forget_granted(&mut self, roster: &Roster) {
+        self.wanted.retain(|_, want| !want.change.is_granted_by(roster));
+    }
+
+    /// The arrangement of the roster that follows from `change`.
+    fn arrangement(&mut self, roster: &Roster, change: &Change) -> Arrangement {
+        self.fitted.take_if(|fitted| fitted.base != roster.number || fitted.change != *change);
+        let fit = || Fitted {
+            base: roster.number,
+            change: change.clone(),
+            arrangement: recoding::apply(roster, change).arrangement,
+        };
+        self.fitted.get_or_insert_with(fit).arrangement.clone()
     }
 
     pub(super) fn is_idle(&self) -> bool {
@@ -133,12 +154,13 @@ impl Council {
     fn look_around(&mut self) {
         let Some(held) = &self.held else { return };
         let me = self.config.node;
-        let removes_silent = self.proposing.removes_silent(held.roster());
         let mut changes = Vec::new();
         for (id, entry) in &held.roster().members {
             let reason = if self.presence.has_left(id, entry) {
                 Reason::Left
-            } else if removes_silent && self.presence.is_silent(self.now, id, entry) {
+            } else if self.presence.is_silent(self.now, id, entry)
+                && self.proposing.removes_silent(held.roster(), id)
+            {
                 Reason::Dead
             } else {
                 continue;
@@ -164,13 +186,23 @@ impl Council {
         self.look_around();
         let Some(held) = &self.held else { return Ok(()) };
         let (roster, presence) = (held.roster(), &self.presence);
-        let removes_silent = self.proposing.removes_silent(roster);
+        let named = self.proposing.wanted.keys().copied();
+        let removable: BTreeSet<NodeId> =
+            named.filter(|node| self.proposing.removes_silent(roster, node)).collect();
         self.proposing.wanted.retain(|_, Want { change, .. }| {
-            (removes_silent || change.reason != Reason::Dead)
+            (change.reason != Reason::Dead || removable.contains(&change.node))
                 && presence.judge(self.now, roster, change).is_ok()
         });
         let Some(want) = self.proposing.next(roster, self.now) else { return Ok(()) };
-        let (base, change) = (roster.number, want.change.clone());
+        let base = roster.number;
+        let mut change = want.change.clone();
+        // An earlier release passes the check above only if the arrangement is not in use. Fitting ends when it joins.
+        let arrangement = if presence.admits_below(&change, level::ARRANGEMENT) {
+            Arrangement::default()
+        } else {
+            self.proposing.arrangement(roster, &change)
+        };
+        change.arrangement = (arrangement != roster.arrangement).then_some(arrangement);
         let members = roster.members.keys().copied().collect();
         self.begin_base(base);
         let promised = self.acceptor.promised.map_or(0, |b| b.counter);
@@ -265,7 +297,7 @@ pub enum OperatorRefused {
     /// It is too early to leave; ask again.
     #[error("this node cannot leave yet: {0}")]
     NotYet(String),
-    /// The members cannot hold the scheme.
+    /// The members cannot hold the redundancy.
     #[error("{0}")]
     Unfit(String),
 }
@@ -304,21 +336,24 @@ impl Council {
         &mut self,
         storage: &mut dyn Storage,
         now: Instant,
-        redundancy: Redundancy,
+        goal: Goal,
     ) -> Result<Result<(), OperatorRefused>> {
         self.advance(now);
         if let Err(why) = self.standing() {
             return Ok(Err(OperatorRefused::NotReady(why)));
         }
-        if self.roster().is_some_and(|roster| roster.redundancy() == redundancy) {
-            self.proposing.wanted.retain(|_, want| want.change.redundancy.is_none());
-            return Ok(Ok(()));
+        let roster = self.roster().expect("a node with standing has a roster");
+        let change = recoding::change_by(roster, self.config.node, goal, &|node, key| {
+            self.presence.announced(node, key)
+        });
+        match change {
+            Ok(Some(change)) => self.want(change, Duration::ZERO, RECODE_TRIES),
+            Ok(None) => {
+                self.proposing.wanted.retain(|_, want| want.change.redundancy.is_none());
+                return Ok(Ok(()));
+            }
+            Err(unfit) => return Ok(Err(OperatorRefused::Unfit(unfit.to_string()))),
         }
-        let change = Change::recode(self.config.node, redundancy);
-        if let Err(why) = self.judge(&change) {
-            return Ok(Err(OperatorRefused::Unfit(why)));
-        }
-        self.want(change, Duration::ZERO, RECODE_TRIES);
         self.drive(storage)?;
         Ok(Ok(()))
     }

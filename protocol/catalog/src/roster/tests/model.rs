@@ -13,7 +13,7 @@ use kepler_types::identity::{ClusterId, DatabaseId};
 
 use super::world::id;
 use crate::roster::floor::Floor;
-use crate::roster::{Change, Constants, Decided, Entry, Reason, Roster};
+use crate::roster::{Arrangement, Change, Constants, Decided, Entry, Reason, Roster};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
@@ -129,24 +129,34 @@ fn subsets(of: u8, size: usize) -> impl Iterator<Item = u8> {
     (0..=of).filter(move |s| s & !of == 0 && s.count_ones() as usize == size)
 }
 
+/// The kind of change that follows a join, a removal and a new database.
+const RAISES_VOTERS: usize = 3;
+
 /// All cases of a change; `slack` lets so many more be missing than the floor allows.
 fn cases(members: usize, replication_factor: u8, kind: usize, slack: usize) -> Vec<Case> {
     let constants =
         Constants { cluster: ClusterId([0; 16]), reference_capacity: 1, replication_factor, history: None };
     let list: BTreeMap<_, _> = (0..members).map(|i| (id(i), entry(i))).collect();
-    let roster = Roster { number: 1, constants, redundancy: None, members: list };
+    let roster = Roster::new(1, constants, list);
     let old = (1u8 << members) - 1;
     let newcomer = 1 << members;
     let (node, bound, new, count) = match kind {
         0 => (id(members), Some(entry(members)), old | newcomer, members + 1),
         1 => (id(0), None, old & !1, members),
+        RAISES_VOTERS => (id(0), None, old, members),
         _ => (id(0), Some(entry(members)), old & !1 | newcomer, members + 1),
     };
     if new == 0 {
         return Vec::new();
     }
     let reason = if bound.is_some() { Reason::Admitted } else { Reason::Dead };
-    let decided = Decided::after(&roster, &Change::member(node, bound, reason));
+    let change = if kind == RAISES_VOTERS {
+        let raised = Arrangement { voters: Some(replication_factor + 2), ..Arrangement::default() };
+        Change { arrangement: Some(raised), ..Change::recode(node, roster.redundancy()) }
+    } else {
+        Change::member(node, bound, reason)
+    };
+    let decided = Decided::after(&roster, &change);
     let floor = Floor::new(&decided);
     let enough = (0..1u8 << count).map(|set| {
         let confirmed: BTreeSet<_> = (0..members).filter(|i| set >> i & 1 == 1).map(id).collect();
@@ -173,7 +183,8 @@ fn cases(members: usize, replication_factor: u8, kind: usize, slack: usize) -> V
 }
 
 fn all_cases(slack: usize) -> impl Iterator<Item = Case> {
-    let shapes = (1..=4).flat_map(|members| (1..=3).flat_map(move |n| (0..3).map(move |k| (members, n, k))));
+    let shapes = (1..=4)
+        .flat_map(|members| (1..=3).flat_map(move |n| (0..=RAISES_VOTERS).map(move |k| (members, n, k))));
     shapes.flat_map(move |(members, factor, kind)| cases(members, factor, kind, slack))
 }
 

@@ -14,7 +14,7 @@ use crate::roster::{Change, Decided, Reason};
 const CODED: Redundancy = Redundancy::Coded(Scheme::TwoPlusOne);
 
 fn recode(world: &mut World, at: usize, redundancy: Redundancy) -> Result<(), OperatorRefused> {
-    world.step(at, |council, disk, now| council.recode(disk, now, redundancy).unwrap()).unwrap()
+    world.step(at, |council, disk, now| council.recode(disk, now, redundancy.into()).unwrap()).unwrap()
 }
 
 fn redundancy(world: &World, at: usize) -> Option<Redundancy> {

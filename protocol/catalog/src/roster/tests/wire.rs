@@ -35,7 +35,14 @@ fn examples(roster: Roster) -> (Vec<Request>, Vec<Response>) {
     }
     let constants = Some(roster.constants);
     let lost = BTreeMap::from([(id(5), entry())]);
-    let decided = Decided { roster, changed: id(2), before: Some(entry()), reason: Reason::Lost, lost };
+    let decided = Decided {
+        roster,
+        changed: id(2),
+        before: Some(entry()),
+        reason: Reason::Lost,
+        lost,
+        voters_before: None,
+    };
     let ballot = Ballot { counter: 6, node: id(1) };
     let change = Change::member(id(2), Some(entry()), Reason::Admitted);
     let (base, floor) = (3, Some(seen.clone()));
@@ -87,7 +94,7 @@ fn founded() -> Roster {
         replication_factor: 3,
         history: None,
     };
-    Roster { number: 3, constants, redundancy: None, members: BTreeMap::from([(id(0), entry())]) }
+    Roster::new(3, constants, BTreeMap::from([(id(0), entry())]))
 }
 
 fn encoded() -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {

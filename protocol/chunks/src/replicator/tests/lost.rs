@@ -80,6 +80,7 @@ fn a_roster_is_noted_once_this_node_has_seen_what_ends_with_it() {
     let entry = |database| Entry { key: [1; 32], database, zone: None, capacity: 1 };
     let roster = |number, databases: [DatabaseId; 2]| Roster {
         number,
+        arrangement: Default::default(),
         redundancy: None,
         constants: Constants {
             cluster: ClusterId([1; 16]),

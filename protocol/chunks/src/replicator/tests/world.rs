@@ -181,7 +181,7 @@ impl World {
             network: Network::new(link, random.fork()),
             random,
             nodes: nodes.collect(),
-            roster: Roster { number: 1, constants, redundancy: None, members },
+            roster: Roster::new(1, constants, members),
             config: quick,
             size: SIZE,
             least_margin: 0,

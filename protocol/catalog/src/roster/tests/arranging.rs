@@ -1,0 +1,125 @@
+//! Changing the copies, the voters and the tokens.
+
+use kepler_types::level;
+
+use super::world::{World, id};
+use super::{MINUTE, all, cluster};
+use crate::roster::council::{Founding, OperatorRefused};
+use crate::roster::recoding::Goal;
+use crate::roster::{Arrangement, Change, Decided, MAX_MEMBERS, Roster};
+
+fn ask(world: &mut World, goal: Goal) -> Result<(), OperatorRefused> {
+    world.step(0, |council, disk, now| council.recode(disk, now, goal).unwrap()).unwrap()?;
+    world.run(MINUTE / 6);
+    Ok(())
+}
+
+fn roster(world: &World) -> &Roster {
+    world.council(0).roster().unwrap()
+}
+
+fn join(world: &mut World, level: level::Level, capacity: u64) -> usize {
+    let newcomer = world.add(Founding::Join);
+    world.nodes[newcomer].level = level;
+    world.nodes[newcomer].capacity = capacity;
+    world.start(newcomer);
+    world.run(MINUTE / 6);
+    newcomer
+}
+
+fn scheme(text: &str) -> Goal {
+    Goal { redundancy: text.parse().unwrap(), copies: None, fit: false }
+}
+
+#[test]
+fn voters_follow_the_redundancy_and_never_become_fewer() {
+    let mut world = World::of(1, 6);
+    world.nodes.iter_mut().for_each(|node| node.replication_factor = 1);
+    world.start_all();
+    world.run_until("all are admitted", MINUTE, |w| w.settled(&all(6)));
+    world.writing = true;
+    for (goal, copies, voters) in [
+        (scheme("copies"), 1, 1),
+        (Goal::copies(2), 2, 3),
+        (scheme("4+2"), 3, 5),
+        (scheme("copies"), 3, 5),
+        (Goal::copies(1), 1, 5),
+    ] {
+        ask(&mut world, goal).unwrap();
+        assert_eq!((roster(&world).copies(), roster(&world).replicas()), (copies, voters), "{goal:?}");
+    }
+    let stale = Arrangement { voters: Some(3), ..Arrangement::default() };
+    let change = Change { arrangement: Some(stale), ..Change::recode(id(0), Default::default()) };
+    assert_eq!(Decided::after(roster(&world), &change).roster.replicas(), 5);
+    assert!(ask(&mut world, Goal::copies(4)).unwrap_err().to_string().contains("must be 1 to 3"));
+    world.check();
+}
+
+#[test]
+fn an_upgraded_cluster_keeps_its_ring_until_it_is_told_to_fit_it() {
+    let mut world = cluster(2, 2);
+    let older = join(&mut world, level::ARRANGEMENT - 1, 1 << 40);
+    join(&mut world, level::CURRENT, 1 << 30);
+    let fit = Goal { fit: true, ..scheme("2+1") };
+    for goal in [fit, Goal::copies(2)] {
+        assert!(ask(&mut world, goal).unwrap_err().to_string().contains("upgrade every member"));
+    }
+    ask(&mut world, scheme("2+1")).unwrap();
+
+    world.crash(older);
+    world.nodes[older].level = level::CURRENT;
+    world.start(older);
+    join(&mut world, level::CURRENT, 1 << 42);
+    ask(&mut world, scheme("2+1")).unwrap();
+    assert!(world.settled(&all(5)) && roster(&world).arrangement.is_default());
+
+    ask(&mut world, fit).unwrap();
+    assert!(roster(&world).is_witness(&id(3)));
+    let refused = join(&mut world, level::ARRANGEMENT - 1, 1 << 40);
+    assert!(world.council(refused).standing().unwrap_err().contains("upgrade it"));
+}
+
+#[test]
+fn a_silent_member_stays_if_only_small_ones_could_take_its_copies() {
+    let mut world = cluster(3, 2);
+    ask(&mut world, Goal::copies(2)).unwrap();
+    join(&mut world, level::CURRENT, 1 << 30);
+    assert_eq!(roster(&world).redundancy, None, "no shard can exist");
+    world.crash(1);
+    world.run(world.forget_after * 2);
+    join(&mut world, level::CURRENT, 1 << 37);
+    world.run(world.forget_after * 2);
+    assert_eq!(roster(&world).members.len(), 4);
+    join(&mut world, level::CURRENT, 1 << 40);
+    world.run_until("the newcomer has taken its place", MINUTE, |w| w.settled(&[0, 2, 3, 4]));
+}
+
+#[test]
+fn one_of_two_members_has_every_write_until_it_restarts() {
+    let has_every_write = |world: &World| world.council(0).electorate().has_every_write;
+    assert!(!has_every_write(&cluster(4, 3)));
+    let mut world = cluster(4, 2);
+    world.crash(1);
+    world.run(world.forget_after * 3);
+    assert!(world.council(0).standing().is_err() && has_every_write(&world));
+    world.crash(0);
+    world.start(0);
+    assert!(!has_every_write(&world), "its database may be an old copy");
+}
+
+#[test]
+fn an_arrangement_beyond_the_limits_is_refused() {
+    let crowd = (0..=MAX_MEMBERS).map(|at| (format!("n{at}").parse().unwrap(), 1)).collect();
+    for arrangement in [
+        Arrangement { copies: Some(0), ..Arrangement::default() },
+        Arrangement { voters: Some(0), ..Arrangement::default() },
+        Arrangement { tokens: [(id(0), 4_097)].into(), ..Arrangement::default() },
+        Arrangement { tokens: crowd, ..Arrangement::default() },
+    ] {
+        assert!(
+            Change { arrangement: Some(arrangement), ..Change::recode(id(0), Default::default()) }
+                .check()
+                .is_err()
+        );
+    }
+}
