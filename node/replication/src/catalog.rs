@@ -355,6 +355,7 @@ impl Driver {
                 let _ = events.send(api::Event::Roster { number: roster.number, members });
                 self.roster_status.send_modify(|status| {
                     status.ring = roster.ring();
+                    status.voter_ring = roster.voter_ring(&status.ring);
                     status.roster = Some(Arc::new(roster));
                 });
             }

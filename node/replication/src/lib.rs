@@ -78,6 +78,8 @@ pub struct RosterStatus {
     roster: Option<Arc<Roster>>,
     /// Who would own what if every member of the roster were up.
     ring: Ring,
+    /// Which members vote on which names.
+    voter_ring: Ring,
     standing: Result<(), String>,
     /// Whether this node once knew all that a roster started from.
     caught_up: bool,
@@ -93,6 +95,7 @@ impl Default for RosterStatus {
         Self {
             roster: None,
             ring: Ring::default(),
+            voter_ring: Ring::default(),
             standing,
             caught_up: false,
             database: None,
@@ -102,9 +105,14 @@ impl Default for RosterStatus {
 }
 
 impl RosterStatus {
-    /// N and its majority; `None` before admission.
+    /// The voters of a name and their majority; `None` before admission.
     pub fn replicas(&self) -> Option<(usize, usize)> {
         self.roster.as_ref().map(|roster| (roster.replicas(), roster.majority()))
+    }
+
+    /// The home replicas of the name with this key.
+    pub fn homes(&self, key: u64) -> Vec<NodeId> {
+        self.voter_ring.owners(key, self.roster.as_ref().map_or(0, |roster| roster.replicas()))
     }
 
     /// The owners of a chunk if every member of the roster were up.

@@ -337,7 +337,7 @@ impl Names {
 
     /// The home replicas of a name.
     pub fn homes(&self, name: &Name) -> BTreeSet<NodeId> {
-        self.roster_status.borrow().owners(name.key()).into_iter().collect()
+        self.roster_status.borrow().homes(name.key()).into_iter().collect()
     }
 
     /// The history that the cluster keeps where no policy is set.
@@ -366,7 +366,7 @@ impl Names {
 
     /// Whether this node is the first reachable home replica of a name, which does the name's background work.
     pub fn looks_after(&self, name: &Name) -> bool {
-        let homes = self.roster_status.borrow().owners(name.key());
+        let homes = self.roster_status.borrow().homes(name.key());
         homes.iter().find(|node| self.is_reachable(node)) == Some(&self.me)
     }
 }

@@ -290,7 +290,9 @@ impl Writer {
 
     /// The receipt of a version that a majority already has.
     pub fn receipt_of(&self, version: &Version, durability: Durability) -> Receipt {
-        let (wanted, acked) = self.backend.replicas();
+        let (voters, majority) = self.backend.replicas();
+        let wanted = voters.min(self.backend.copies());
+        let acked = majority.min(wanted / 2 + 1);
         let replicas = api::Replicas { wanted, acked, nodes: Vec::new(), queued: Vec::new(), coded: None };
         Receipt::new(version, durability, replicas)
     }

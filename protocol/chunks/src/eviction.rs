@@ -6,9 +6,8 @@
 use std::collections::BTreeMap;
 
 use kepler_api::headroom;
-use kepler_catalog::roster::Roster;
+use kepler_catalog::roster::{Roster, fitting};
 use kepler_types::node_id::NodeId;
-use kepler_types::shard::Scheme;
 use kepler_types::wire::Load;
 
 use crate::disks::LITTLE;
@@ -23,10 +22,12 @@ pub fn least_evictable(
     shortage: u64,
     loads: &BTreeMap<NodeId, Load>,
 ) -> Option<u64> {
-    if is_large_member_silent(roster, loads) {
+    if is_large_member_silent(roster, loads) || stands_in(roster, me, loads) {
         return None;
     }
-    let shares = shares(roster);
+    let mut shares = fitting::shares(roster);
+    // What a witness holds says nothing about the store.
+    shares.retain(|_, share| *share > 0.0);
     let own_share = *shares.get(&me)?;
     // The bytes of files in the whole store, judging by what one member holds.
     let content = |node: &NodeId| Some(loads.get(node)?.used as f64 / shares.get(node)?);
@@ -35,18 +36,17 @@ pub fn least_evictable(
     // Silence does not prove that a member is full.
     let others = roster.members.keys().filter(|node| **node != me);
     let with_room = others.filter(|node| loads.get(node).is_none_or(has_room)).count();
-    if with_room < writers_needed(roster) {
+    if with_room < roster.copies_needed() {
         return Some(lacking as u64);
     }
     Some((lacking + shortage as f64 / own_share) as u64)
 }
 
-/// How many members must have room for a write to succeed.
-fn writers_needed(roster: &Roster) -> usize {
-    match roster.redundancy().scheme() {
-        Some(_) => roster.majority().max(2),
-        None => roster.majority(),
-    }
+/// Whether `me` may be full of chunks that belong to a silent member of over twice its size. They leave when that returns.
+fn stands_in(roster: &Roster, me: NodeId, loads: &BTreeMap<NodeId, Load>) -> bool {
+    let own = roster.members.get(&me).map_or(0, |entry| entry.capacity);
+    let mut silent = roster.members.iter().filter(|(node, _)| !loads.contains_key(node));
+    roster.members.len() > roster.pieces() && silent.any(|(_, entry)| entry.capacity / 2 > own)
 }
 
 /// Whether a silent member is over twice as large as all that answered. It alone may know how much the store holds.
@@ -58,24 +58,6 @@ fn is_large_member_silent(roster: &Roster, loads: &BTreeMap<NodeId, Load>) -> bo
 
 fn has_room(load: &Load) -> bool {
     load.room.is_none_or(|room| room >= headroom(load.used.saturating_add(room)).max(LITTLE))
-}
-
-/// The bytes that each member should hold for one byte of files.
-fn shares(roster: &Roster) -> BTreeMap<NodeId, f64> {
-    let scheme = roster.redundancy().scheme().filter(|scheme| scheme.width() <= roster.members.len());
-    let pieces = scheme.map_or(roster.copies(), Scheme::width);
-    let piece_size = 1.0 / scheme.map_or(1, Scheme::data) as f64;
-    let ring = roster.ring();
-    let mut keys: BTreeMap<NodeId, u128> = BTreeMap::new();
-    let mut previous = ring.tokens().last().map_or(0, |(token, _)| token);
-    for (token, _) in ring.tokens() {
-        for owner in ring.owners(token, pieces) {
-            *keys.entry(owner).or_default() += u128::from(token.wrapping_sub(previous));
-        }
-        previous = token;
-    }
-    let all_keys = (1_u128 << 64) as f64;
-    keys.into_iter().map(|(node, owned)| (node, piece_size * owned as f64 / all_keys)).collect()
 }
 
 #[cfg(test)]
@@ -96,7 +78,7 @@ mod tests {
             replication_factor: 3,
             history: None,
         };
-        let mut roster = Roster { number: 1, constants, redundancy: None, members: BTreeMap::new() };
+        let mut roster = Roster::new(1, constants, BTreeMap::new());
         let mut loads = BTreeMap::new();
         for (index, (size, used)) in nodes.iter().enumerate() {
             let entry =
@@ -133,6 +115,11 @@ mod tests {
     fn a_silent_member_is_not_taken_for_full_or_empty() {
         assert_eq!(least(&[FULL, LARGE, (1_000, None)]), Some(281));
         assert_eq!(least(&[FULL, FULL, (1_000, None)]), None);
+    }
+
+    #[test]
+    fn a_small_member_that_stands_in_for_a_large_one_evicts_nothing() {
+        assert_eq!(least(&[FULL, LARGE, LARGE, (1_000, None)]), None);
     }
 
     #[test]

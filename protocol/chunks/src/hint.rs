@@ -44,7 +44,7 @@ impl Aims {
         }
         self.ring = roster.ring_without(&leaving, &self.ring);
         self.wanted = roster.copies().min(self.ring.len());
-        self.majority = roster.majority();
+        self.majority = roster.copies_needed();
         self.by = Some((roster.number, leaving));
         true
     }
@@ -115,12 +115,7 @@ mod tests {
         let seen = states.iter().enumerate();
         let seen = seen.map(|(at, state)| kepler_testkit::samples::member(id(at).as_str(), *state));
         let mut aims = Aims::default();
-        assert!(
-            aims.follow(
-                &Roster { number: 1, constants, redundancy: None, members },
-                &View::new(CAPACITY, seen)
-            )
-        );
+        assert!(aims.follow(&Roster::new(1, constants, members), &View::new(CAPACITY, seen)));
         aims
     }
 

@@ -41,7 +41,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(250);
 pub struct Config {
     /// What is asked for.
     pub durability: Durability,
-    /// N: min(`REPLICATION_FACTOR`, roster size); at least 1.
+    /// N: the roster's number of copies; at least 1.
     pub wanted: usize,
     /// The least number of copies that is a majority of N; at least 1.
     pub majority: usize,
@@ -71,9 +71,7 @@ impl Config {
             Durability::All => roster.copies(),
             Durability::Quorum | Durability::Fast => roster.replicas_now(view),
         };
-        // A coded cluster survives a lost disk, whatever its replication factor.
-        let least = if roster.redundancy().scheme().is_some() { 2 } else { 1 };
-        Self { majority: roster.majority().max(least).min(wanted), ..Self::new(durability, wanted) }
+        Self { majority: roster.copies_needed().min(wanted), ..Self::new(durability, wanted) }
     }
 
     /// Acknowledgements without which there is no success.

@@ -1,6 +1,7 @@
 //! How many bytes of files a cluster holds and can still store: what `df` on a mount and WebDAV show.
 
 use kepler_api::Space;
+use kepler_catalog::roster::fitting;
 use kepler_types::shard::Scheme;
 use kepler_types::wire::Load;
 
@@ -9,7 +10,9 @@ use kepler_types::wire::Load;
 /// With a scheme, files are taken to be large enough to be coded. New ones are stored as copies while too few members are up.
 pub fn of(loads: &[Load], copies: usize, scheme: Option<Scheme>) -> Option<Space> {
     let stored = loads.iter().map(|load| load.used).fold(0, u64::saturating_add);
-    let used = Overhead::of(copies.min(loads.len()), scheme).content(stored)?;
+    // One member's chunks are all different. That counts where others lack theirs, as a witness does.
+    let most_held = loads.iter().map(|load| load.used).max()?;
+    let used = Overhead::of(copies.min(loads.len()), scheme).content(stored)?.max(most_held);
     let scheme = scheme.filter(|scheme| loads.len() >= scheme.width());
     Some(Space { used, free: Overhead::of(copies.min(loads.len()), scheme).capacity(rooms(loads))? })
 }
@@ -46,15 +49,8 @@ impl Overhead {
 
     /// The most content for which nodes with these `rooms`, each taking at most one piece of it, have room; `None` if they
     /// are too few.
-    pub(crate) fn capacity(self, mut rooms: Vec<u64>) -> Option<u64> {
-        rooms.sort_unstable();
-        // Even if the `large` roomiest nodes take a whole piece each, the other pieces must fit on the rest.
-        let bound = |large: u64| {
-            let rest = &rooms[..rooms.len() - large as usize];
-            rest.iter().copied().fold(0, u64::saturating_add) / (self.pieces - large)
-        };
-        let has_nodes = rooms.len() as u64 >= self.pieces;
-        Some((0..self.pieces).filter(|_| has_nodes).map(bound).min()?.saturating_mul(self.data))
+    pub(crate) fn capacity(self, rooms: Vec<u64>) -> Option<u64> {
+        Some(fitting::best_possible(rooms, self.pieces as usize)?.saturating_mul(self.data))
     }
 }
 
@@ -87,6 +83,12 @@ mod tests {
         assert_eq!(space(&[100; 3]), Space { used: 60, free: 200 });
         assert_eq!(space(&[10, 1000, 1000]).free, 20);
         assert_eq!(space(&[100; 2]).free, 100);
+    }
+
+    #[test]
+    fn files_do_not_seem_to_shrink_while_a_witness_stands_in() {
+        let loads = [900, 0].map(|used| Load { used, room: Some(10), disk: None });
+        assert_eq!(of(&loads, 2, None), Some(Space { used: 900, free: 10 }));
     }
 
     #[test]

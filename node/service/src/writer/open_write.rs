@@ -79,9 +79,14 @@ impl Backend {
         self.handles.store.now() + ANSWER_WITHIN
     }
 
-    /// The replication factor and its majority.
+    /// The voters of a name and their majority.
     pub fn replicas(&self) -> (usize, usize) {
         self.handles.roster_status.borrow().replicas().unwrap_or((1, 1))
+    }
+
+    /// The copies of a chunk. A receipt claims no more, although a name may have more voters.
+    pub fn copies(&self) -> usize {
+        self.handles.roster_status.borrow().roster().map_or(1, |roster| roster.copies())
     }
 
     /// Waits for a step of the write that `began` then, but refuses the write if the disk stalls within [`ANSWER_WITHIN`] of
@@ -352,7 +357,11 @@ impl OpenWrite {
                 {
                     warn!(version = %dot, %error, "could not record a file's direct links");
                 }
-                Ok(Receipt::new(&version, durability, progress.into_replicas(&acked, wanted)))
+                Ok(Receipt::new(
+                    &version,
+                    durability,
+                    progress.into_replicas(&acked, wanted.min(backend.copies())),
+                ))
             }
             other => Err(refused(other, &name)),
         }

@@ -202,8 +202,8 @@ async fn only_an_admin_changes_the_redundancy_or_releases_chunks() {
     let copies = kepler_types::shard::Redundancy::Copies;
     assert!(user.redundancy(None).await.is_ok());
     assert!(matches!(user.redundancy(Some(copies)).await, Err(OperatorError::Denied(_))));
-    assert!(matches!(user.recode(copies).await, Err(OperatorError::Denied(_))));
-    assert!(node.root.recode(copies).await.is_ok());
+    assert!(matches!(user.recode(copies, Default::default()).await, Err(OperatorError::Denied(_))));
+    assert!(node.root.recode(copies, Default::default()).await.is_ok());
     assert!(matches!(user.plan_release().await, Err(OperatorError::Denied(_))));
     assert!(matches!(user.release("").await, Err(OperatorError::Denied(_))));
     assert!(node.root.release("").await.is_ok());
