@@ -23,7 +23,7 @@ pub const PROBLEM_JSON: &str = "application/problem+json";
 const KEPLER_VERSION: HeaderName = HeaderName::from_static("kepler-version");
 
 /// What to do about a full disk.
-pub const MAKE_ROOM: &str = "add a disk or a node, raise CAPACITY if it is set, or delete files with `kepler rm --purge`, \
+pub const MAKE_ROOM: &str = "start any node that is off, add a disk or a node, raise CAPACITY if it is set, or delete files with `kepler rm --purge`, \
                                     which frees their space after GC_GRACE_SECS (an hour by default)";
 
 /// Seconds after which a refused client may try again.

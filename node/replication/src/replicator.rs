@@ -110,6 +110,12 @@ impl Handle {
         self.ask(|done| Command::Steer(Input::DiskChanged, done)).await
     }
 
+    /// The most bytes that any one member holds. If too much waits, the next measurement says it again.
+    pub fn report_most_held(&self, bytes: u64) {
+        let (done, _) = oneshot::channel();
+        let _ = self.commands.try_send(Command::Steer(Input::MostHeld(bytes), done));
+    }
+
     /// Begins to drain this node, durably; says why not if it stays. `fewer_copies`: also where there are fewer of
     /// everything then. The answer may take [`HEARD_WITHIN`](kepler_chunks::replicator::departure::HEARD_WITHIN).
     pub async fn leave(&self, fewer_copies: bool) -> Option<Result<(), Stays>> {

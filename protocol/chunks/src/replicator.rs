@@ -90,6 +90,7 @@ mod rings;
 mod rounds;
 pub mod rules;
 mod scrub;
+mod stand_in;
 mod stripes;
 mod survey;
 #[cfg(test)]
@@ -209,6 +210,10 @@ impl Replicator {
                 self.search.members = rules::databases(&roster);
                 self.doubts.outdate();
                 let change = self.rings.handle_roster(now, roster);
+                self.rings_changed(now, change);
+            }
+            Input::MostHeld(bytes) => {
+                let change = self.rings.handle_most_held(now, bytes);
                 self.rings_changed(now, change);
             }
             Input::Ready(ready) => {

@@ -67,6 +67,7 @@ impl Driver {
                 absent: health.absent.iter().take(MAX_LISTED).copied().collect(),
                 replaced: health.replaced.iter().take(MAX_LISTED).copied().collect(),
                 owed_to: Vec::new(),
+                roster: health.roster,
             }),
             unconverted: (health.unconverted > 0).then_some(health.unconverted),
             unconverted_bytes: (health.unconverted > 0).then_some(health.unconverted_bytes),

@@ -65,6 +65,8 @@ pub enum Input {
     View(Arc<View>),
     /// A decided roster was adopted.
     Roster(Roster),
+    /// The most bytes that any one member is known to hold.
+    MostHeld(u64),
     /// Whether the catalog is ready: as the council's standing.
     Ready(bool),
     /// A peer asks; answered by one [`Action::Answer`].

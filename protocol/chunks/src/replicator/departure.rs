@@ -43,9 +43,15 @@ pub enum Stays {
     FewerCopies {
         /// Copies that there would be.
         copies: usize,
-        /// `REPLICATION_FACTOR`.
+        /// The copies that the cluster is set to.
         wanted: u8,
     },
+    /// A witness would have to hold a part of everything, and nobody said that this is meant.
+    #[error(
+        "without this node its data would go to {0}, which is only a witness: add a node first, or lower the redundancy \
+         with `kepler cluster redundancy`. If the data fits there, confirm with `kepler cluster leave --fewer-copies`"
+    )]
+    Witness(NodeId),
     /// A disk that cannot be read may hold the last copy of a chunk.
     #[error(
         "a disk of this node cannot be read, so its data cannot be handed off: see `kepler disk \
@@ -109,7 +115,7 @@ fn leaving(view: &View) -> BTreeSet<NodeId> {
 
 /// How many members must remain.
 fn members_needed(fewer_copies: bool, roster: &Roster) -> usize {
-    let copies = if fewer_copies { 0 } else { usize::from(roster.constants.replication_factor) };
+    let copies = if fewer_copies { 0 } else { usize::from(roster.wanted_copies()) };
     copies.max(roster.redundancy().scheme().map_or(0, Scheme::width))
 }
 
@@ -248,11 +254,16 @@ impl Departure {
     /// Whether enough members remain for all shards and copies once this node has left. Leaving members are not counted;
     /// dead ones are, because they may return.
     fn keeps_redundancy(&self, fewer_copies: bool, view: &View, roster: &Roster) -> Result<(), Stays> {
-        let (leaving, wanted) = (leaving(view), roster.constants.replication_factor);
+        let leaving = leaving(view);
+        let wanted = roster.wanted_copies();
         let copies = roster.members.keys().filter(|id| **id != self.me && !leaving.contains(id)).count();
+        let witnesses: Vec<NodeId> =
+            roster.witnesses().filter(|id| *id != self.me && !leaving.contains(id)).collect();
+        let needs_witness = !witnesses.is_empty() && copies - witnesses.len() < roster.pieces();
         match roster.redundancy().scheme() {
             Some(scheme) if copies < scheme.width() => Err(Stays::Shards { scheme, staying: copies }),
             _ if !fewer_copies && copies < usize::from(wanted) => Err(Stays::FewerCopies { copies, wanted }),
+            _ if !fewer_copies && needs_witness => Err(Stays::Witness(witnesses[0])),
             _ => Ok(()),
         }
     }
@@ -299,7 +310,7 @@ mod tests {
         let members: BTreeMap<NodeId, Entry> =
             ids[..states.len()].iter().map(|id| (id.parse().expect("an id"), entry.clone())).collect();
         let seen = ids.iter().zip(states).map(|(id, state)| kepler_testkit::samples::member(id, *state));
-        (View::new(1, seen), Roster { number: 1, constants, redundancy: None, members })
+        (View::new(1, seen), Roster::new(1, constants, members))
     }
 
     fn departure(me: &str) -> (Departure, Instant) {

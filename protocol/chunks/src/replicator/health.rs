@@ -21,6 +21,8 @@ pub struct Health {
     /// Whether it has yet to look what was lost with the disks of former members, or whether a file needs an unreadable
     /// chunk whose references are in doubt. No comparison shows either.
     pub searching: bool,
+    /// The number of the roster that the counts refer to.
+    pub roster: Option<u64>,
     /// Chunks that an owner lacks and for which this node is the first that can send them.
     pub under_replicated: u64,
     /// Of these, chunks of which no other owner has a copy.
@@ -128,6 +130,7 @@ impl Replicator {
         let (absent, replaced) = self.rings.absences();
         let mut health = Health {
             redundancy: self.rings.redundancy(),
+            roster: self.rings.roster_number(),
             absent,
             replaced,
             comparing: self.rounds.incomplete.map(|since| now.since(since)),
@@ -141,7 +144,7 @@ impl Replicator {
             surplus: self.pass.counted.surplus,
             unreadable: self.pass.counted.unreadable,
             awaited: Some(self.pass.counted.awaited)
-                .filter(|awaited| awaited.chunks > 0 && self.rings.next_given_up().is_some()),
+                .filter(|awaited| awaited.chunks > 0 && self.rings.awaits_any()),
             breaker,
             paused: self.paused,
             scrub: self.scrub.health,

@@ -189,7 +189,7 @@ impl Replicator {
     /// Counts a chunk with an owner that is away and keeps its place, if this node is the first owner that is not.
     fn count_awaited(&mut self, holding: &Holding) {
         let Holding { chunk, size, kept, file, .. } = *holding;
-        if !kept || !file || self.rings.next_given_up().is_none() || !self.rings.leads(&chunk) {
+        if !kept || !file || !self.rings.awaits_any() || !self.rings.leads(&chunk) {
             return;
         }
         let present = self.rings.reachable_owners(&chunk).len() + 1;

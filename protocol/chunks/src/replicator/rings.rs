@@ -4,9 +4,10 @@
 //! *repair* ring has beside it the members of the roster that were on the ring and are not any more,
 //! for [`Config::repair_delay`](super::Config::repair_delay) of this process's running time: dead,
 //! restarting, or not heard of yet since this process began. So a bounce moves nothing, a death shows
-//! up as a change of the repair ring once the delay is over, and a join at once. Who leaves gives its
-//! place up at once. Who is back and not ready yet keeps it for as long as it answers: it can take copies, and to
-//! learn a million names takes longer than the delay.
+//! up as a change of the repair ring once the delay is over, and a join at once. A leaving member gives its
+//! place up at once. A member that is back and not ready yet keeps it for as long as it answers: it can take copies, and to
+//! learn a million names takes longer than the delay. Absent members also keep their places for as long as the others
+//! [cannot hold their chunks](super::stand_in).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -22,7 +23,7 @@ use kepler_types::time::Instant;
 use kepler_types::view::{Member, State, View};
 
 use super::holding::Holding;
-use super::rules;
+use super::{rules, stand_in};
 use crate::coding::stripe::{Layout, Stripe};
 use crate::coding::{FORMER_OWNERS, is_codable};
 
@@ -49,6 +50,10 @@ pub(super) struct Rings {
     /// Members of the roster that are not on the view's ring and keep their place until the delay is
     /// over, since when: of those that are on their way back, when they answered last.
     absent: BTreeMap<NodeId, Instant>,
+    /// Members that keep their places beyond the delay, because the others are too small.
+    irreplaceable: BTreeSet<NodeId>,
+    /// The most bytes that any one member is known to hold.
+    most_held: u64,
     /// When those that are on their way back were asked last whether they are there.
     asked: BTreeMap<NodeId, Instant>,
     /// Who was on the present ring in some view of this process.
@@ -75,6 +80,8 @@ impl Rings {
             roster: None,
             repair: Ring::default(),
             absent: BTreeMap::new(),
+            irreplaceable: BTreeSet::new(),
+            most_held: 0,
             asked: BTreeMap::new(),
             known: BTreeSet::new(),
             died: BTreeMap::new(),
@@ -113,7 +120,8 @@ impl Rings {
     /// Takes a roster.
     pub fn handle_roster(&mut self, now: Instant, roster: Roster) -> Change {
         let (replicas, needed) = (self.replicas(), self.promises_needed());
-        let is_recoded = self.redundancy() != roster.redundancy();
+        let is_recoded =
+            self.redundancy() != roster.redundancy() || self.keeps_surplus() != roster.keeps_surplus();
         // A member with another database has lost its disk, or cannot say what is on it.
         let replaced = self.roster.as_ref().is_some_and(|before| {
             let before = |id| before.members.get(id).map(|entry| entry.database);
@@ -127,6 +135,12 @@ impl Rings {
         // N may be another, or what N will be without those who leave.
         let moved = replaced || is_recoded || self.replicas() != replicas || self.promises_needed() != needed;
         self.moved(now, moved)
+    }
+
+    /// Takes the most bytes that any one member is known to hold.
+    pub fn handle_most_held(&mut self, now: Instant, bytes: u64) -> Change {
+        self.most_held = bytes;
+        self.advance(now)
     }
 
     /// As [`Rings::advance`]. `moved`: what was counted or asked before is void.
@@ -168,6 +182,15 @@ impl Rings {
         }
         self.asked.retain(|id, _| since.contains_key(id));
         self.absent = since;
+        let is_overdue = |id: &&NodeId| {
+            let is_away = view.member(id).is_none_or(|m| matches!(m.state, State::Dead | State::Joining));
+            is_away && **id != self.me && !self.absent.contains_key(id)
+        };
+        self.irreplaceable = roster.members.keys().filter(is_overdue).copied().collect();
+        if stand_in::can_replace(roster, &self.irreplaceable, self.most_held) {
+            self.irreplaceable.clear();
+        }
+        given_up.retain(|id| !self.irreplaceable.contains(id));
         let present = view.members().filter(|m| view.ring().contains(&m.id)).map(|m| Weighted {
             id: m.id,
             zone: m.metadata.zone.as_deref(),
@@ -177,11 +200,11 @@ impl Rings {
         let waits = !view.ring().contains(&self.me)
             && view.member(&self.me).is_some_and(|m| m.state == State::Joining)
             && roster.members.contains_key(&self.me);
-        let kept = self.absent.keys().chain(waits.then_some(&self.me));
+        let kept = self.absent.keys().chain(&self.irreplaceable).chain(waits.then_some(&self.me));
         let kept = kept.filter_map(|id| Some(roster.members.get(id)?.weighted(*id)));
         // Where nobody is missing the two rings are one.
-        let like = if self.absent.is_empty() && !waits { view.ring() } else { &self.repair };
-        let repair = like.rebuild(roster.constants.reference_capacity, present.chain(kept));
+        let like = if !self.awaits_any() && !waits { view.ring() } else { &self.repair };
+        let repair = roster.ring_of(present.chain(kept), like);
         let rings = repair != self.repair;
         self.epoch += u64::from(rings);
         self.repair = repair;
@@ -209,6 +232,16 @@ impl Rings {
         waiting.map(|(id, since)| {
             (*id, self.asked.get(id).map_or(*since, |asked| *asked.max(since)) + self.delay / 3)
         })
+    }
+
+    /// Whether an absent member still has its place.
+    pub fn awaits_any(&self) -> bool {
+        !self.absent.is_empty() || !self.irreplaceable.is_empty()
+    }
+
+    /// The number of the roster.
+    pub fn roster_number(&self) -> Option<u64> {
+        self.roster.as_ref().map(|roster| roster.number)
     }
 
     /// When the first that is absent loses its place.
@@ -326,9 +359,15 @@ impl Rings {
         members.filter(|id| self.repair.contains(id) && self.is_reachable(id))
     }
 
-    /// Whether this node owns the chunk by either ring.
+    /// Whether this node owns the chunk by either ring, or is to keep it all the same.
     pub fn is_mine(&self, chunk: &ChunkId) -> bool {
-        self.is_owner(chunk) || self.is_owner_on(&self.repair, chunk)
+        self.is_owner(chunk)
+            || self.is_owner_on(&self.repair, chunk)
+            || self.keeps_surplus() && !self.is_leaving()
+    }
+
+    fn keeps_surplus(&self) -> bool {
+        self.roster.as_ref().is_some_and(Roster::keeps_surplus)
     }
 
     /// Whether this node owns the chunk in its present ring.
