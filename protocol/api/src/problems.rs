@@ -216,6 +216,8 @@ kinds! {
     NO_MAJORITY = "no-majority";
     /// The cluster has fewer members than its copies or shards need.
     TOO_FEW_MEMBERS = "too-few-members";
+    /// The cluster is set to keep one copy.
+    ONE_COPY = "one-copy";
     /// Members depend on one relay.
     SINGLE_RELAY = "single-relay";
 

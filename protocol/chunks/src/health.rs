@@ -6,7 +6,7 @@
 //! | --- | --- |
 //! | `unavailable` | chunks without a reachable copy; names whose home replicas have no majority that can vote; no majority of the roster; the asked node is not admitted |
 //! | `at-risk` | chunks with one reachable copy where there should be more; a cluster of one that should keep several |
-//! | `degraded` | a member away, silent, not ready, or not compared with yet; an owner without its copy; fewer members than copies; copies owed for long; a node that is full; a disk that is missing, has failed or has read errors; repair or scrub paused; a wrong clock; nodes on one machine without a common `ZONE`; members without a common API token; a background task or an alert that keeps failing |
+//! | `degraded` | a member away, silent, not ready, or not compared with yet; an owner without its copy; fewer members than copies; one copy on several members; copies owed for long; a node that is full; a disk that is missing, has failed or has read errors; repair or scrub paused; a wrong clock; nodes on one machine without a common `ZONE`; members without a common API token; a background task or an alert that keeps failing |
 //! | `ok` | none of it. Chunks that move after a join or a decommission are no fault |
 //!
 //! While chunks are coded, a [`margin`] of zero is `at-risk` too, and one below zero `unavailable`.
@@ -16,6 +16,7 @@
 
 mod awaited;
 mod background;
+mod copies;
 mod disks;
 mod hosts;
 mod margin;
@@ -32,9 +33,11 @@ use kepler_catalog::roster::Roster;
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::record::Undecodable;
+use kepler_types::ring::Ring;
 use kepler_types::shard::Scheme;
 use kepler_types::view::{State, View};
 
+pub use self::copies::without_backup;
 pub use self::onsets::Onsets;
 
 /// The most members that a sentence names.
@@ -77,7 +80,7 @@ pub fn successors(roster: Option<&Roster>, view: &View) -> BTreeSet<NodeId> {
 pub fn judge(facts: Facts<'_>, mut nodes: Vec<NodeHealth>) -> Health {
     let mut findings = Findings::default();
     let sum = |count: fn(&NodeHealth) -> u64| nodes.iter().map(count).fold(0_u64, u64::saturating_add);
-    let owners = facts.roster.map_or(1, Roster::replicas);
+    let owners = facts.roster.map_or(1, Roster::copies);
     let (missing, fetching) = lost(&nodes, owners);
     let under_replicated = sum(|n| n.under_replicated.saturating_sub(n.fetching.len() as u64)) + fetching;
     let repair = RepairProgress {
@@ -146,6 +149,16 @@ pub fn why_not_forgettable(roster: &Roster, answered: &BTreeSet<NodeId>, node: &
         verb(silent.len() as u64, "its", "their"),
         silent.iter().map(NodeId::as_str).collect::<Vec<_>>().join(" "),
     ))
+}
+
+/// Why writes would stop if `node` were forgotten. `most_held` is the most bytes that any other member holds.
+pub fn why_needed(roster: &Roster, node: &NodeId, most_held: u64) -> Option<String> {
+    (roster.needs_disk_of(node) && roster.space_without(node)? < most_held).then(|| {
+        format!(
+            "{node} was not removed: the other members are too small for its copies, so writes would stop. Add its \
+             replacement first, or keep one copy with `kepler cluster redundancy 1`"
+        )
+    })
 }
 
 /// The problem that `node` failed to read its catalog while it gathered the [`Facts`].
@@ -316,37 +329,11 @@ fn voting(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
                 .push(HealthProblem::new(ProblemKind::CLEANUP_WAITING, Degraded, stalled).about("history"));
         }
     }
-    member_count(facts, roster, findings);
+    copies::report(facts, roster, &silent, findings);
 }
 
 fn no_majority(text: String) -> HealthProblem {
     HealthProblem::new(ProblemKind::NO_MAJORITY, Unavailable, text).about("roster")
-}
-
-fn member_count(facts: &Facts<'_>, roster: &Roster, findings: &mut Findings) {
-    let too_few =
-        |severity, text| HealthProblem::new(ProblemKind::TOO_FEW_MEMBERS, severity, text).remedy("add nodes");
-    let members = roster.members.len();
-    let factor = usize::from(roster.constants.replication_factor);
-    let leaves = |id: &&NodeId| facts.states.get(id) == Some(&State::Leaving);
-    let leaving: BTreeSet<NodeId> = roster.members.keys().filter(leaves).copied().collect();
-    let staying = members - leaving.len();
-    if !leaving.is_empty() && staying < factor.min(members) {
-        let have = verb(leaving.len() as u64, "has", "have");
-        let copies = count(staying as u64, "copy|copies");
-        let leaving = listed(&leaving);
-        let text =
-            format!("once {leaving} {have} left, there are {copies} of everything instead of {factor}");
-        findings.push(too_few(Degraded, text).about("leaving"));
-    }
-    if members == 1 && factor > 1 {
-        let text = format!("the cluster has one member, so everything has one copy instead of {factor}");
-        findings.push(too_few(AtRisk, text));
-    } else if members < factor {
-        let members = count(members as u64, "member");
-        findings
-            .push(too_few(Degraded, format!("the cluster has {members} for {factor} copies of everything")));
-    }
 }
 
 fn presence(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
@@ -397,7 +384,7 @@ pub fn names_without_majority(roster: &Roster, voteless: &BTreeSet<NodeId>) -> f
     if voteless.len() <= spare {
         return 0.0;
     }
-    let ring = roster.ring();
+    let ring = roster.voter_ring(&Ring::default());
     let mut owners = Vec::new();
     let Some((mut previous, _)) = ring.tokens().last() else { return 0.0 };
     let mut lost = 0_u128;

@@ -18,8 +18,10 @@ pub(super) fn report(health: &mut Health, nodes: &mut [NodeHealth], findings: &m
     nodes.iter_mut().for_each(NodeHealth::count_awaited);
     if chunks > 0 {
         let chunks_have = count(chunks, "chunk has|chunks have");
-        let text =
-            format!("{chunks_have} an owner that is away: repair waits REPAIR_DELAY_SECS for it to return");
+        let text = format!(
+            "{chunks_have} an owner that is away: repair waits REPAIR_DELAY_SECS for it to return, or longer if the other \
+             members are too small to hold its data"
+        );
         findings.push(note(ProblemKind::REBALANCING, text).about("awaited"));
     }
 }

@@ -39,7 +39,10 @@ pub(super) fn report(
     let bound = shards.into_iter().chain(unreadable).fold(members.of_copies(roster, health), i64::min);
     // A member that has not adopted the redundancy yet has counted for another one.
     let is_current = |n: &&NodeHealth| {
-        !n.comparing && n.margin.as_ref().map(|m| m.redundancy).unwrap_or_default() == health.redundancy
+        let counted_for = n.margin.as_ref().and_then(|m| m.roster);
+        !n.comparing
+            && counted_for.is_none_or(|number| number >= roster.number)
+            && n.margin.as_ref().map(|m| m.redundancy).unwrap_or_default() == health.redundancy
     };
     let is_known = !members.up.is_empty() && members.up.iter().all(is_current);
     if is_coded(health) {

@@ -52,10 +52,13 @@ fn kept_member(facts: &Facts<'_>, chunks_are_missing: bool, findings: &mut Findi
         .collect();
     // Without a majority nothing can be forgotten this way, and another finding says what to do.
     if let (&[(node, Some(State::Dead))], 3) = (away.as_slice(), roster.members.len()) {
-        let advice = match chunks_are_missing {
+        let advice = match chunks_are_missing || roster.copies() == 1 && !roster.is_witness(&node) {
             true => "Its disks may hold what the missing chunks need: start it, or give them to another node with \
                      `kepler disk adopt`"
                 .to_owned(),
+            false if roster.needs_disk_of(&node) => {
+                format!("If it is gone for good, replace it: run `kepler join --name {node}` on the new machine")
+            }
             false => format!("If it is gone for good: kepler cluster forget {node}"),
         };
         let text = format!(

@@ -18,7 +18,7 @@ pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], health: &Health, f
     findings.extend(breaker(nodes));
     // Each member has problems of its own here, so that the first full disk does not hide the second.
     findings.extend(nodes.iter().filter_map(paused_repair));
-    findings.extend(nodes.iter().filter_map(|node| full(node, is_too_small(facts, nodes, node))));
+    findings.extend(nodes.iter().filter_map(|node| full(facts, nodes, node)));
     for check in [paused_scrub, slow_disk] {
         findings.extend(nodes.iter().filter_map(check));
     }
@@ -93,7 +93,7 @@ fn is_too_small(facts: &Facts<'_>, nodes: &[NodeHealth], node: &NodeHealth) -> b
     node.room_left.is_some() && with_room.any(|other| capacity(other) > capacity(node))
 }
 
-fn full(node: &NodeHealth, is_too_small: bool) -> Option<HealthProblem> {
+fn full(facts: &Facts<'_>, nodes: &[NodeHealth], node: &NodeHealth) -> Option<HealthProblem> {
     let id = node.node;
     let (state, make_room) = if node.is_at_capacity == Some(true) {
         (format!("the CAPACITY of {id} is used up"), "Raise CAPACITY, add a node")
@@ -102,12 +102,19 @@ fn full(node: &NodeHealth, is_too_small: bool) -> Option<HealthProblem> {
     } else {
         return None;
     };
+    if facts.roster.is_some_and(|roster| roster.is_witness(&id)) {
+        let text = format!("{state}, so that witness cannot stand in for another member any more");
+        let remedy = "Start the members that are off, and give room to those that are full. The witness then hands its chunks over";
+        return Some(HealthProblem::new(ProblemKind::FULL, Degraded, text).on(id).remedy(remedy));
+    }
+    let is_too_small = is_too_small(facts, nodes, node);
     let cause = if is_too_small { ", and that node is too small for its share of the data" } else { "" };
     let text = format!(
         "{state}{cause}: a chunk that does not fit there is written only if enough other members have room"
     );
+    let better = if is_too_small { ". `kepler cluster redundancy` may suggest a better setting" } else { "" };
     let remedy = format!(
-        "{make_room}, or delete files with `kepler rm --purge`, which frees their space after GC_GRACE_SECS"
+        "{make_room}, or delete files with `kepler rm --purge`, which frees their space after GC_GRACE_SECS{better}"
     );
     Some(HealthProblem::new(ProblemKind::FULL, Degraded, text).on(id).remedy(remedy))
 }
