@@ -96,7 +96,7 @@ pub struct RosterInfo {
     pub number: u64,
     /// Who is on it.
     pub members: Vec<NodeId>,
-    /// How many copies of everything its members keep.
+    /// The copies that the cluster is set to: `REPLICATION_FACTOR`, until an operator changes them.
     pub replication_factor: u16,
     /// Seconds without a word after which the answering node lets a dead member be taken off it.
     pub forget_after_secs: u64,
@@ -111,6 +111,12 @@ pub struct RosterInfo {
     /// The copies of a chunk that is not coded. Releases before 0.2.0 do not report it.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub copies: Option<usize>,
+    /// The members that vote on each name, if there are as many. An earlier release has `replication_factor` of them.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub voters: Option<u16>,
+    /// The small members that vote, and store data only while another member is off.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub witnesses: Vec<NodeId>,
 }
 
 /// `GET /v1/ring`.

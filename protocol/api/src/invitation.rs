@@ -24,6 +24,9 @@ pub struct CreatedInvitation {
     pub addresses: Vec<String>,
     /// All those addresses are private, so it works only inside their network.
     pub local_only: bool,
+    /// What the new machine would bring. An earlier release does not report it.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub forecast: Option<crate::JoinForecast>,
 }
 
 /// The answer to `DELETE /v1/invitations`.

@@ -1,4 +1,4 @@
-//! The shapes of erasure coding: the cluster's redundancy, a change of it, and the shards of a chunk.
+//! The cluster's redundancy, what it achieves, a change of it, and the shards of a chunk.
 
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::Redundancy;
@@ -34,6 +34,59 @@ pub struct RedundancyStatus {
     /// What the change that `to` asks about would do.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub plan: Option<RedundancyPlan>,
+    /// Bytes that are still to be copied to their owners.
+    #[serde(default)]
+    pub lacking_bytes: u64,
+    /// What the present setting achieves. An earlier release does not report it.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub outlook: Option<Outlook>,
+    /// A better setting for these machines, if there is one.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub advice: Option<Advice>,
+}
+
+/// What a set of machines achieves with a setting, once all data is in place.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Outlook {
+    /// The setting as `kepler cluster redundancy` takes it, such as `2` or `4+2`.
+    pub setting: String,
+    /// Bytes of large files at which the first member is full, judging by the members' capacities.
+    pub usable_bytes: u64,
+    /// Machines whose disks may be lost.
+    pub tolerates: usize,
+    /// Machines that may be off while all files can be listed, read and written.
+    pub may_be_off: usize,
+    /// The small members that vote, and store data only while another member is off.
+    pub witnesses: Vec<NodeId>,
+}
+
+/// A better setting.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct Advice {
+    /// What it improves on.
+    pub reason: String,
+    /// The command that chooses it.
+    pub command: String,
+    /// What it achieves.
+    pub outlook: Outlook,
+    /// The command and what it achieves, as a sentence.
+    pub text: String,
+}
+
+/// What one more machine would bring.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+pub struct JoinForecast {
+    /// The bytes that it is taken to offer.
+    pub capacity: u64,
+    /// The cluster without it.
+    pub before: Outlook,
+    /// The cluster with it.
+    pub after: Outlook,
+    /// A better setting for the cluster with it.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub advice: Option<Advice>,
+    /// All of this in a few sentences.
+    pub lines: Vec<String>,
 }
 
 /// What a change of the redundancy would do. The sizes are estimates.
@@ -54,6 +107,9 @@ pub struct RedundancyPlan {
     /// Why the change would be refused.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub refusal: Option<String>,
+    /// What it achieves. It is absent if nothing would change, and an earlier release does not report it.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub outlook: Option<Outlook>,
 }
 
 /// The pieces of a chunk that is coded, or is to be.
@@ -101,6 +157,9 @@ pub struct MarginReport {
     /// The members for which it has queued copies.
     #[n(4)]
     pub owed_to: Vec<NodeId>,
+    /// The number of the roster that its counts refer to.
+    #[n(5)]
+    pub roster: Option<u64>,
 }
 
 impl MarginReport {

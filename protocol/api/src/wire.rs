@@ -431,6 +431,7 @@ mod tests {
             absent: vec![b],
             replaced: vec![b],
             owed_to: vec![c],
+            roster: None,
         };
         let health = NodeHealth {
             margin: Some(margin),

@@ -12,6 +12,7 @@
 //! | [`unclaimed`] | when chunks that no file names are kept for an operator |
 //! | [`forwarding`], [`throttle`] | when owners fetch a new chunk from each other; the limit on background traffic |
 //! | [`disks`], [`space`] | which of a node's disks gets a chunk; how much a cluster can still store |
+//! | [`outlook`] | what a set of machines achieves, and which setting suits it better |
 //! | [`eviction`] | whether evicting history helps a node that is short of space |
 //! | [`full_nodes`] | which copies are held back from a node that has no room |
 //! | [`health`] | one word for the state of a cluster, and its reasons |
@@ -26,6 +27,7 @@ pub mod forwarding;
 pub mod full_nodes;
 pub mod health;
 pub mod hint;
+pub mod outlook;
 pub mod quorum;
 pub mod reference;
 pub mod replicator;

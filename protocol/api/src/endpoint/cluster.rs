@@ -237,11 +237,15 @@ endpoint! {
 }
 
 endpoint! {
-    /// Shows the erasure coding scheme.
+    /// Shows the number of copies and the erasure coding scheme.
     #[derive(Default)]
     pub struct GetRedundancy {
         /// Also shows what a change to this redundancy would do.
         pub to: Option<Redundancy>,
+        /// Also shows what a change to this number of copies would do.
+        pub copies: Option<u32>,
+        /// Also shows what fitting the ring to the disks would do.
+        pub fit: bool,
     }
     Get "/v1/cluster/redundancy": Nothing => Json<api::RedundancyStatus>,
     audience: Audience::Cluster,
@@ -249,10 +253,16 @@ endpoint! {
 }
 
 endpoint! {
-    /// Changes the erasure coding scheme.
+    /// Changes the number of copies or the erasure coding scheme.
     ///
     /// Stored chunks are converted in the background.
-    pub struct SetRedundancy;
+    #[derive(Default)]
+    pub struct SetRedundancy {
+        /// The copies of a chunk that is not coded, 1 to 3. By default their number stays.
+        pub copies: Option<u32>,
+        /// Fits the ring to the disks, even if nothing else changes.
+        pub fit: bool,
+    }
     Put "/v1/cluster/redundancy": Json<api::NewRedundancy> => Json<api::RedundancyStatus>,
     audience: Audience::Cluster,
     max_json_bytes: 4 << 10,
@@ -264,7 +274,10 @@ endpoint! {
     /// Invites a machine to join the cluster.
     ///
     /// An invitation is valid for up to 7 days.
-    pub struct CreateInvitation;
+    pub struct CreateInvitation {
+        /// The bytes that the new machine will offer, for the forecast. The default is the size of the largest member.
+        pub capacity: Option<u64>,
+    }
     Post "/v1/invitations": Json<api::NewInvitation> => Json<api::CreatedInvitation>,
     max_json_bytes: 1 << 10,
     example: r#"{"expires_in_secs": 3600}"#,

@@ -121,7 +121,7 @@ fn every_redundancy_is_listed_and_needs_no_escape_for_its_plus() {
     for (redundancy, word) in all.zip(words) {
         assert_eq!(
             parse(&format!("/v1/cluster/redundancy?to={word}")),
-            Ok(GetRedundancy { to: Some(redundancy) })
+            Ok(GetRedundancy { to: Some(redundancy), ..Default::default() })
         );
     }
 }

@@ -14,12 +14,16 @@ use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Redundancy, Scheme};
 use kepler_types::wire::Load;
 
+use crate::outlook;
 use crate::space::{self, Overhead};
 
-/// The plan for converting `roster` to `to`, given what the members that answered store. Its refusal concerns space alone.
+/// The keys at which two rings are compared.
+const SAMPLES: u64 = 1 << 12;
+
+/// The plan for converting `roster` to `next`, given what the members that answered store. Its refusal concerns space alone.
 pub fn plan(
     roster: &Roster,
-    to: Redundancy,
+    next: &Roster,
     stored: &BTreeMap<NodeId, Forms>,
     health: &Health,
 ) -> RedundancyPlan {
@@ -27,7 +31,8 @@ pub fn plan(
     // Until its owner has a piece, the surplus one stands for it.
     let lasting =
         |bytes: u64, surplus| if unsettled.is_none() { bytes.saturating_sub(surplus) } else { bytes };
-    let next = Roster { redundancy: Some(to), ..roster.clone() };
+    let to = next.redundancy();
+    let keeps_size = |form: Redundancy| form.scheme().is_some() || next.copies() == roster.copies();
     let total = |bytes: &dyn Fn(&Forms) -> u64| stored.values().map(bytes).fold(0, u64::saturating_add);
     let content =
         |form: Redundancy, bytes| Overhead::of(roster.copies(), form.scheme()).content(bytes).unwrap_or(0);
@@ -40,33 +45,40 @@ pub fn plan(
         let of_form = |bytes: &BTreeMap<Redundancy, u64>| bytes.get(&form).copied().unwrap_or(0);
         let bytes = total(&|forms| lasting(of_form(&forms.large), of_form(&forms.large_surplus)));
         small = small.saturating_sub(bytes);
-        let after = if form == to { bytes } else { wanted.stored(content(form, bytes)) };
+        let after = if form == to && keeps_size(form) { bytes } else { wanted.stored(content(form, bytes)) };
         bytes_after = bytes_after.saturating_add(after);
-        if form != to {
+        if form == to {
+            bytes_to_move = bytes_to_move.saturating_add(moved(roster, next, form, after));
+        } else {
             // Shards are gathered on one node before the new pieces are sent.
             let gathered = form.scheme().map_or(0, |_| content(form, bytes));
             bytes_to_move = bytes_to_move.saturating_add(after).saturating_add(gathered);
         }
     }
-    let small_after = if next.copies() == roster.copies() {
+    let small_after = if keeps_size(Redundancy::Copies) {
         small
     } else {
         copied.stored(content(Redundancy::Copies, small))
     };
     let bytes_after = bytes_after.saturating_add(small_after);
-    let bytes_to_move = bytes_to_move.saturating_add(small_after.saturating_sub(small));
+    let bytes_to_move = bytes_to_move.saturating_add(moved(roster, next, Redundancy::Copies, small_after));
 
     let usable = wanted.capacity(capacities(roster, stored)).map(|content| wanted.stored(content));
-    let refusal = usable.filter(|usable| *usable < bytes_after && to != roster.redundancy()).map(|usable| {
+    let needs_room = to != roster.redundancy() || next.copies() > roster.copies();
+    let refusal = usable.filter(|usable| *usable < bytes_after && needs_room).map(|usable| {
         let (needed, usable) = (ByteSize(bytes_after), ByteSize(usable));
         let doubt = unsettled.as_ref().map(|why| format!("; {why}")).unwrap_or_default();
+        let to = if to == roster.redundancy() { format!("{} copies", next.copies()) } else { to.to_string() };
         format!(
             "{to} would take {needed}, and the disks can hold {usable} in that form: add disks or nodes, or delete \
              files{doubt}"
         )
     });
+    let outlook = (next != roster).then(|| outlook::of(next));
     let warnings = [
-        weaker(roster, &next),
+        weaker(roster, next),
+        too_few(next),
+        filled_witness(roster, next),
         zones(roster, to),
         promised(to, stored),
         silent(roster, stored),
@@ -82,7 +94,40 @@ pub fn plan(
         bytes_to_move,
         warnings,
         refusal,
+        outlook,
     }
+}
+
+/// Of `bytes` that are stored in `form` afterwards, those that get a new owner.
+fn moved(roster: &Roster, next: &Roster, form: Redundancy, bytes: u64) -> u64 {
+    let owners = |roster: &Roster| {
+        let ring = roster.ring();
+        let copies = roster.copies();
+        let keys = (0..SAMPLES).map(|step| step * (u64::MAX / SAMPLES));
+        keys.map(move |key| {
+            form.scheme().map_or_else(|| ring.owners(key, copies), |it| ring.spread(key, it.width()))
+        })
+    };
+    let mut all = 0;
+    let mut new = 0;
+    for (before, after) in owners(roster).zip(owners(next)) {
+        all += after.len() as u128;
+        new += after.iter().filter(|owner| !before.contains(owner)).count() as u128;
+    }
+    (u128::from(bytes) * new / all) as u64
+}
+
+fn filled_witness(roster: &Roster, next: &Roster) -> Option<String> {
+    let node = roster.witnesses().find(|node| !next.is_witness(node))?;
+    Some(format!(
+        "{node} stops being a witness and must store its share, so its size can limit the usable space"
+    ))
+}
+
+fn too_few(next: &Roster) -> Option<String> {
+    let wanted = usize::from(next.wanted_copies());
+    (next.members.len() < wanted)
+        .then(|| format!("{wanted} copies are made only once the cluster has {wanted} members"))
 }
 
 /// What each member could hold if it were empty. One that did not answer is taken at the capacity that it offers.
@@ -169,10 +214,31 @@ fn silent(roster: &Roster, stored: &BTreeMap<NodeId, Forms>) -> Option<String> {
 #[cfg(test)]
 mod tests {
     use kepler_api::NodeHealth;
+    use kepler_catalog::roster::recoding::Goal;
     use kepler_catalog::roster::{Constants, Entry};
     use kepler_types::identity::{ClusterId, DatabaseId};
 
     use super::*;
+
+    fn plan(
+        roster: &Roster,
+        to: Redundancy,
+        stored: &BTreeMap<NodeId, Forms>,
+        health: &Health,
+    ) -> RedundancyPlan {
+        super::plan(roster, &Goal::from(to).outcome(roster), stored, health)
+    }
+
+    #[test]
+    fn more_copies_need_room_and_traffic_and_fewer_need_neither() {
+        let (three, stored) = cluster("copies", &[(None, 0); 3]);
+        let two = Goal::copies(2).outcome(&three);
+        let lowered = super::plan(&three, &two, &stored, &Health::default());
+        assert_eq!((lowered.bytes_after, lowered.bytes_to_move, lowered.refusal), (1220, 0, None));
+        let raised = super::plan(&two, &three, &stored, &Health::default());
+        assert_eq!((raised.bytes_after, raised.bytes_to_move), (2745, 915));
+        assert!(raised.refusal.unwrap().starts_with("3 copies would take 2.7 KiB"));
+    }
 
     /// The plan for members with these zones and rooms, each of which has 10 small bytes and 600 large ones in form `from`.
     fn forecast(from: &str, to: &str, members: &[(Option<&str>, u64)]) -> RedundancyPlan {
@@ -188,7 +254,13 @@ mod tests {
             replication_factor: 3,
             history: None,
         };
-        let mut roster = Roster { number: 1, constants, members: BTreeMap::new(), redundancy: Some(from) };
+        let mut roster = Roster {
+            number: 1,
+            arrangement: Default::default(),
+            constants,
+            members: BTreeMap::new(),
+            redundancy: Some(from),
+        };
         let mut stored = BTreeMap::new();
         for (at, (zone, room)) in members.iter().enumerate() {
             let (node, zone) = (format!("n{at}").parse().unwrap(), zone.map(str::to_owned));

@@ -1,0 +1,149 @@
+//! What a set of machines achieves: its usable space, what may fail, and which setting suits it better.
+//!
+//! These functions fit rings, which can take a second on a small machine.
+
+use bytesize::ByteSize;
+use kepler_api::{Advice, JoinForecast, Outlook};
+use kepler_catalog::roster::recoding::{self, Goal};
+use kepler_catalog::roster::{Change, Entry, Reason, Roster, fitting};
+use kepler_types::identity::DatabaseId;
+use kepler_types::invitation::message::Offer;
+use kepler_types::node_id::NodeId;
+use kepler_types::shard::{Redundancy, Scheme};
+
+/// Fewer copies are advised only if they multiply the space by more than this. On equal disks they give 1.5 at most.
+const GAIN_FOR_FEWER_COPIES: f64 = 2.0;
+
+/// Erasure coding is advised if it is as safe, and multiplies the space by more than this.
+const GAIN_FOR_CODING: f64 = 1.25;
+
+/// What `roster` achieves.
+pub fn of(roster: &Roster) -> Outlook {
+    Outlook {
+        setting: setting(roster),
+        usable_bytes: fitting::usable_bytes(roster),
+        tolerates: roster.tolerates(),
+        may_be_off: roster.tolerates().min(roster.replicas() - roster.majority()),
+        witnesses: roster.witnesses().collect(),
+    }
+}
+
+/// The redundancy as an operator types it.
+pub fn setting(roster: &Roster) -> String {
+    roster
+        .redundancy()
+        .scheme()
+        .map_or_else(|| roster.wanted_copies().to_string(), |scheme| scheme.to_string())
+}
+
+/// A better setting for the members of `roster`. Safety comes before space, and one copy is never advised.
+pub fn advise(roster: &Roster) -> Option<Advice> {
+    if roster.members.len() < 2 {
+        return None;
+    }
+    let with = |goal: Goal| of(&goal.outcome(roster));
+    let now = of(roster);
+    let two_copies = with(Goal::copies(2));
+    if now.tolerates == 0 {
+        return Some(advice("every file has only one copy", two_copies, false));
+    }
+    if roster.members.len() == 2 {
+        return (now.setting != "2").then(|| advice("two machines hold only two copies", two_copies, false));
+    }
+    let present = match roster.redundancy() {
+        Redundancy::Copies => Goal::copies(roster.wanted_copies()),
+        coded => coded.into(),
+    };
+    let fitted = with(Goal { fit: true, ..present });
+    if gain(&fitted, &two_copies) > GAIN_FOR_FEWER_COPIES && roster.wanted_copies() <= 3 {
+        return Some(advice("the smallest machines limit the space", two_copies, false));
+    }
+    if fitted.may_be_off > now.may_be_off {
+        return Some(advice("too few machines vote on each name", with(present), false));
+    }
+    if !roster.arrangement.fits && gain(&now, &fitted) > fitting::LEAST_GAIN {
+        return Some(advice("the data is not spread by the size of the disks", fitted, true));
+    }
+    let is_as_safe =
+        |scheme: &Scheme| scheme.parity() >= now.tolerates && scheme.width() <= roster.members.len();
+    let coded = with(Redundancy::Coded(Scheme::ALL.into_iter().find(is_as_safe)?).into());
+    (gain(&now, &coded) > GAIN_FOR_CODING).then(|| advice("erasure coding would save space", coded, false))
+}
+
+/// Corrects the result of [`advise`] for a cluster that stores at least `stored` bytes of files.
+pub fn suit_to_data(roster: &Roster, advised: Option<Advice>, stored: u64) -> Option<Advice> {
+    if roster.members.len() == 2 && roster.copies() == 2 && fitting::usable_bytes(roster) < stored {
+        let reason = "the smaller machine cannot hold a copy of everything, which stops all writes";
+        return Some(advice(reason, of(&Goal::copies(1).outcome(roster)), false));
+    }
+    advised.filter(|advice| advice.outlook.usable_bytes >= stored)
+}
+
+/// What a node knows of its cluster beside the roster.
+#[derive(Debug, Default)]
+pub struct Present {
+    /// The cluster stores at least so many bytes of files.
+    pub stored: u64,
+    /// The members that are down.
+    pub down: Vec<NodeId>,
+}
+
+/// What the machine `node` would bring. If a member has that name, it takes its place.
+pub fn with_newcomer(roster: &Roster, present: &Present, node: NodeId, offer: Offer) -> JoinForecast {
+    let Offer { capacity, zone } = offer;
+    let entry = Entry { key: [0; 32], database: DatabaseId([0; 16]), zone, capacity };
+    let next = recoding::apply(roster, &Change::member(node, Some(entry), Reason::Admitted));
+    let before = of(roster);
+    let after = of(&next);
+    let mut lines = vec![
+        format!("Now: {}.", describe(&before)),
+        format!("With a new machine of {}: {}.", ByteSize(capacity), describe(&after)),
+    ];
+    if next.is_witness(&node) {
+        lines.push(
+            "It becomes a witness: it votes, and stores data only while another machine is off.".to_owned(),
+        );
+    }
+    if after.usable_bytes < present.stored {
+        lines.push(format!(
+            "That is too little: the cluster already stores {} or more.",
+            ByteSize(present.stored)
+        ));
+    }
+    let mut advice = suit_to_data(&next, advise(&next), present.stored);
+    if let Some(down) = present.down.iter().find(|down| **down != node) {
+        lines.push(format!(
+            "These figures count {down}, which is down. To replace it, join with `--name {down}`."
+        ));
+        advice = None;
+    }
+    lines.extend(advice.iter().map(|advice| format!("Since {}, {}.", advice.reason, advice.text)));
+    JoinForecast { capacity, before, after, advice, lines }
+}
+
+fn gain(from: &Outlook, to: &Outlook) -> f64 {
+    to.usable_bytes as f64 / from.usable_bytes as f64
+}
+
+fn advice(reason: &str, outlook: Outlook, only_fits: bool) -> Advice {
+    let command = format!("kepler cluster redundancy {}", if only_fits { "--fit" } else { &outlook.setting });
+    let text = format!("run `{command}` for {}", describe(&outlook));
+    Advice { reason: reason.to_owned(), command, outlook, text }
+}
+
+fn describe(outlook: &Outlook) -> String {
+    let lost = match outlook.tolerates {
+        0 => "a lost disk loses files".to_owned(),
+        1 => "1 disk may be lost".to_owned(),
+        disks => format!("{disks} disks may be lost"),
+    };
+    let off = match outlook.may_be_off {
+        0 => "writes need every machine".to_owned(),
+        1 => "1 machine may be off".to_owned(),
+        machines => format!("{machines} machines may be off"),
+    };
+    format!("{} of usable space; {lost}, and {off}", ByteSize(outlook.usable_bytes))
+}
+
+#[cfg(test)]
+mod tests;
