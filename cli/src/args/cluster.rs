@@ -15,7 +15,9 @@ pub enum Cluster {
     Members,
     /// Show each member's share of the ring.
     Ring,
-    /// Show or change how large files are stored: as copies, or erasure coded.
+    /// Show or change how files are stored: as 1, 2 or 3 copies, or erasure coded.
+    ///
+    /// Without a setting, it shows the usable space and what may fail, and suggests a better setting if there is one.
     ///
     /// A scheme k+m stores each large chunk as k data and m parity shards on k+m members, and survives m lost
     /// disks. 2+1 and 4+2 take 1.5 times a file's size, 8+3 takes 1.375 times. The command first prints the
@@ -23,6 +25,7 @@ pub enum Cluster {
     /// a terminal. The members then convert in the background, while all files stay readable and writable.
     #[command(after_help = "Examples:
   kepler cluster redundancy
+  kepler cluster redundancy 2
   kepler cluster redundancy 4+2 --dry-run
   kepler cluster redundancy 4+2 --wait
   kepler cluster redundancy copies")]
@@ -95,17 +98,21 @@ pub enum Cluster {
 }
 
 #[derive(ClapArgs, Debug)]
+#[command(group(clap::ArgGroup::new("change").args(["scheme", "fit"]).multiple(true)))]
 pub struct Recode {
-    /// 2+1, 4+2, 8+3 or copies.
+    /// 1, 2 or 3 for so many copies; 2+1, 4+2 or 8+3; or `copies` to end erasure coding.
     pub scheme: Vec<String>,
+    /// Spread the data by the size of the disks. A cluster that this release founded does so already.
+    #[arg(long)]
+    pub fit: bool,
     /// Only print what the change would do.
-    #[arg(long, requires = "scheme", conflicts_with = "wait")]
+    #[arg(long, requires = "change", conflicts_with = "wait")]
     pub dry_run: bool,
     /// Wait until the conversion is complete.
     #[arg(long)]
     pub wait: bool,
     /// Do not ask.
-    #[arg(short, long, visible_alias = "yes", requires = "scheme")]
+    #[arg(short, long, visible_alias = "yes", requires = "change")]
     pub force: bool,
 }
 

@@ -42,7 +42,8 @@ pub async fn status(client: &Client, output: &Output) -> Result<()> {
 /// One line for each member, with its link from the node that was `asked`.
 pub fn member_table(cluster: &Cluster, asked: NodeId, shows_usage: bool) -> String {
     let rows = cluster.members.iter().map(|m| {
-        let share = format!("{:.1} %", m.share * 100.0);
+        let is_witness = cluster.roster.as_ref().is_some_and(|roster| roster.witnesses.contains(&m.id));
+        let share = if is_witness { "witness".to_owned() } else { format!("{:.1} %", m.share * 100.0) };
         // The API says 0 for a member that has not answered since this node started.
         let is_unknown = m.used == 0 && m.link.is_none() && m.id != asked;
         let [round_trip, send, receive] = m.link.unwrap_or_default().columns();

@@ -4,11 +4,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
 use kepler_protocol::api::endpoint::{GetRedundancy, SetRedundancy};
-use kepler_protocol::api::{NewRedundancy, RedundancyPlan, RedundancyStatus};
+use kepler_protocol::api::{NewRedundancy, Outlook, RedundancyPlan, RedundancyStatus};
 use kepler_protocol::shard::Redundancy;
 use kepler_requests::{Client, Failure};
 use kepler_terminal::confirm::{is_interactive, require_yes};
-use kepler_terminal::output::{Output, count, size, table};
+use kepler_terminal::output::{Output, count, list, size, table};
 
 use crate::args::Recode;
 
@@ -29,10 +29,20 @@ const AWAY: Duration = Duration::from_secs(60);
 
 /// Shows the redundancy, or plans and changes it.
 pub async fn run(client: &Client, output: &Output, flags: Recode) -> Result<()> {
-    let scheme = scheme(&flags.scheme)?;
-    let mut status = client.call(GetRedundancy { to: scheme }).send().await?;
+    let asked = GetRedundancy { fit: flags.fit, ..setting(&flags.scheme)? };
+    if asked.copies.is_some() || asked.fit {
+        let present = client.call(GetRedundancy::default()).send().await?;
+        ensure!(
+            present.outlook.is_some(),
+            "the node runs a release that cannot do this: upgrade every member first"
+        );
+    }
+    let mut status = client.call(asked.clone()).send().await?;
     let plan = status.plan.clone();
-    if let Some(to) = scheme.filter(|to| *to != status.redundancy) {
+    let to = asked.to.unwrap_or(status.redundancy);
+    if to != status.redundancy
+        || plan.as_ref().is_some_and(|plan| plan.outlook.is_some() || plan.refusal.is_some())
+    {
         let plan = plan.as_ref().context("the node sent no plan")?;
         // The figures of a refused plan describe no possible cluster.
         let is_shown = if output.is_json() { flags.dry_run } else { plan.refusal.is_none() };
@@ -46,9 +56,10 @@ pub async fn run(client: &Client, output: &Output, flags: Recode) -> Result<()> 
             return Ok(());
         }
         if !flags.force && is_interactive(output.is_json()) {
-            require_yes(&format!("convert the cluster to {to}?")).await?;
+            require_yes(&question(&status, plan)).await?;
         }
-        status = client.call_with(SetRedundancy, &NewRedundancy { redundancy: to }).send().await?;
+        let options = SetRedundancy { copies: asked.copies, fit: asked.fit };
+        status = client.call_with(options, &NewRedundancy { redundancy: to }).send().await?;
         if let Some(note) = majority_note(&status) {
             output.note(&note);
         }
@@ -59,16 +70,48 @@ pub async fn run(client: &Client, output: &Output, flags: Recode) -> Result<()> 
     output.print(&RedundancyStatus { plan, ..status }, text)
 }
 
-/// The redundancy that the arguments name. A shell splits `2 + 1` into three.
-fn scheme(words: &[String]) -> Result<Option<Redundancy>, Failure> {
+/// The setting that the arguments name. A shell splits `2 + 1` into three.
+fn setting(words: &[String]) -> Result<GetRedundancy, Failure> {
+    if words.is_empty() {
+        return Ok(GetRedundancy::default());
+    }
     let text = words.join(" ");
-    let parsed = (!words.is_empty()).then(|| text.parse::<Redundancy>()).transpose();
-    parsed.map_err(|error| Failure::Usage(format!("invalid scheme {text:?}: {error}")))
+    let lowercase = text.trim().to_lowercase();
+    let number =
+        ["copies", "copy"].iter().find_map(|unit| lowercase.strip_suffix(unit)).unwrap_or(&lowercase).trim();
+    // `+1` is a part of a scheme, and must not mean one copy.
+    if let Ok(copies @ 1..) = number.parse::<u32>()
+        && !number.starts_with('+')
+    {
+        return Ok(GetRedundancy { to: Some(Redundancy::Copies), copies: Some(copies), fit: false });
+    }
+    let invalid =
+        |error| Failure::Usage(format!("invalid scheme {text:?}: {error}, or their number: 1, 2 or 3"));
+    Ok(GetRedundancy { to: Some(text.parse::<Redundancy>().map_err(invalid)?), ..GetRedundancy::default() })
+}
+
+/// A setting in words, such as `2 copies` or `4+2`.
+fn label(redundancy: Redundancy, outlook: Option<&Outlook>) -> String {
+    let copies = outlook.and_then(|outlook| outlook.setting.parse().ok());
+    copies.map_or_else(|| redundancy.to_string(), |copies| count(copies, "copy"))
+}
+
+fn question(status: &RedundancyStatus, plan: &RedundancyPlan) -> String {
+    let to = label(plan.redundancy, plan.outlook.as_ref());
+    if to == label(status.redundancy, status.outlook.as_ref()) {
+        return "make this change?".to_owned();
+    }
+    format!("convert the cluster to {to}?")
+}
+
+/// The bytes that are still to be converted, or else copied.
+fn bytes_left(status: &RedundancyStatus) -> u64 {
+    status.unconverted_bytes.max(status.lacking_bytes)
 }
 
 /// Follows the conversion until it is complete.
 async fn wait(client: &Client, output: &Output, mut status: RedundancyStatus) -> Result<RedundancyStatus> {
-    let goal = status.redundancy;
+    let goal = label(status.redundancy, status.outlook.as_ref());
     let bar = output.progress(&format!("converting to {goal}"), Some(0));
     let (mut most, mut answered, mut progressed) = (0, Instant::now(), Instant::now());
     let (mut noted, mut has_explained) = (Instant::now(), false);
@@ -81,11 +124,11 @@ async fn wait(client: &Client, output: &Output, mut status: RedundancyStatus) ->
         }
         if bar.is_hidden() && noted.elapsed() >= NOTE_EVERY {
             noted = Instant::now();
-            output.note(&format!("converting to {goal}: {} left", size(status.unconverted_bytes)));
+            output.note(&format!("converting to {goal}: {} left", size(bytes_left(&status))));
         }
-        most = most.max(status.unconverted_bytes);
+        most = most.max(bytes_left(&status));
         bar.set_length(most);
-        bar.set_position(most - status.unconverted_bytes);
+        bar.set_position(most - bytes_left(&status));
         ensure!(
             progressed.elapsed() < STALLED_AFTER,
             "the conversion has made no progress for {} minutes, and resumes when it can: see `kepler health`",
@@ -97,8 +140,9 @@ async fn wait(client: &Client, output: &Output, mut status: RedundancyStatus) ->
             other => other?,
         };
         answered = Instant::now();
-        ensure!(next.redundancy == goal, "the redundancy was changed to {} meanwhile", next.redundancy);
-        if next.unconverted_bytes != status.unconverted_bytes {
+        let present = label(next.redundancy, next.outlook.as_ref());
+        ensure!(present == goal, "the redundancy was changed to {present} meanwhile");
+        if next.unconverted_bytes != status.unconverted_bytes || next.lacking_bytes != status.lacking_bytes {
             progressed = answered;
         }
         status = next;
@@ -107,9 +151,11 @@ async fn wait(client: &Client, output: &Output, mut status: RedundancyStatus) ->
     Ok(status)
 }
 
-/// Names are kept as copies, so a scheme can survive more lost nodes than listings and writes do.
+/// While a member of an earlier release keeps the voters from being raised, a scheme can survive more lost nodes than listings and writes do.
 fn majority_note(status: &RedundancyStatus) -> Option<String> {
-    let (lost, minority) = (status.tolerates as u64, (status.copies as u64).saturating_sub(1) / 2);
+    let lost = status.tolerates as u64;
+    let minority =
+        status.outlook.as_ref().map_or(status.copies.saturating_sub(1) / 2, |it| it.may_be_off) as u64;
     (status.redundancy != Redundancy::Copies && lost > minority).then(|| {
         format!(
             "files, snapshots and versions stay readable with {} down; with more than {minority} down, listings may be \
@@ -120,11 +166,23 @@ fn majority_note(status: &RedundancyStatus) -> Option<String> {
 }
 
 fn comparison(status: &RedundancyStatus, plan: &RedundancyPlan) -> String {
-    let rows = [
-        ["redundancy".to_owned(), status.redundancy.to_string(), plan.redundancy.to_string()],
+    let mut rows = vec![
+        [
+            "redundancy".to_owned(),
+            label(status.redundancy, status.outlook.as_ref()),
+            label(plan.redundancy, plan.outlook.as_ref()),
+        ],
         ["space on all disks".to_owned(), size(plan.bytes_before), size(plan.bytes_after)],
         ["disks that may be lost".to_owned(), status.tolerates.to_string(), plan.tolerates.to_string()],
     ];
+    if let (Some(now), Some(after)) = (&status.outlook, &plan.outlook) {
+        rows.push([
+            "machines that may be off".to_owned(),
+            now.may_be_off.to_string(),
+            after.may_be_off.to_string(),
+        ]);
+        rows.push(["usable space".to_owned(), size(now.usable_bytes), size(after.usable_bytes)]);
+    }
     let mut lines = vec![table(["", "NOW", "AFTER"], rows)];
     lines.push(format!("about {} will move between the nodes", size(plan.bytes_to_move)));
     lines.extend(plan.warnings.iter().map(|warning| format!("warning: {warning}")));
@@ -145,6 +203,12 @@ fn text(status: &RedundancyStatus) -> String {
             "nothing is left to convert, but the margin is not full: see `kepler health`".to_owned()
         }
         _ if status.complete => "every chunk is stored this way".to_owned(),
+        0 if status.lacking_bytes > 0 => {
+            format!(
+                "{} still to copy; `kepler cluster redundancy --wait` follows it",
+                size(status.lacking_bytes)
+            )
+        }
         0 => "the members have not confirmed yet that every chunk is stored this way: see `kepler health`"
             .to_owned(),
         _ => format!(
@@ -152,7 +216,19 @@ fn text(status: &RedundancyStatus) -> String {
             size(status.unconverted_bytes)
         ),
     };
-    format!("{form}; designed to survive {disks}\n{}\n{progress}", margin(status.margin))
+    let mut lines = vec![format!("{form}; designed to survive {disks}")];
+    if let Some(Outlook { usable_bytes, may_be_off, witnesses, .. }) = &status.outlook {
+        lines.push(format!("usable space: {}; machines that may be off: {may_be_off}", size(*usable_bytes)));
+        if !witnesses.is_empty() {
+            lines.push(format!(
+                "witness: {} (votes, and stores data only while another machine is off)",
+                list(witnesses)
+            ));
+        }
+    }
+    lines.extend(status.advice.iter().map(|advice| format!("tip: {}: {}", advice.reason, advice.text)));
+    lines.extend([margin(status.margin), progress]);
+    lines.join("\n")
 }
 
 /// The margin in words.
@@ -175,7 +251,8 @@ mod tests {
         let words = ["kepler", "cluster", "redundancy"].into_iter().chain(line.split_whitespace());
         let args = Args::try_parse_from(words).map_err(|error| error.to_string())?;
         let Command::Cluster(Cluster::Redundancy(flags)) = args.command else { panic!("another command") };
-        Ok(scheme(&flags.scheme).map_err(|error| error.to_string())?.map(|to| to.to_string()))
+        let asked = setting(&flags.scheme).map_err(|error| error.to_string())?;
+        Ok(asked.copies.map(|copies| copies.to_string()).or(asked.to.map(|to| to.to_string())))
     }
 
     #[test]
@@ -190,6 +267,9 @@ mod tests {
                 unconverted_bytes: 0,
                 complete: true,
                 plan: None,
+                lacking_bytes: 0,
+                outlook: None,
+                advice: None,
             })
         };
         assert!(with_margin(1).ends_with("every chunk is stored this way"));
@@ -208,6 +288,9 @@ mod tests {
                 unconverted_bytes: 0,
                 complete: false,
                 plan: None,
+                lacking_bytes: 0,
+                outlook: None,
+                advice: None,
             })
         };
         assert!(
@@ -221,6 +304,9 @@ mod tests {
         for line in ["2+1", "2 + 1", "2 +1 --wait", "--dry-run 2+ 1"] {
             assert_eq!(typed(line), Ok(Some("2+1".to_owned())), "{line}");
         }
+        for line in ["2", "2 copies", "2Copies --fit"] {
+            assert_eq!(typed(line), Ok(Some("2".to_owned())), "{line}");
+        }
         assert_eq!(typed("--wait"), Ok(None));
         assert!(typed("--dry-run").is_err());
     }
@@ -229,8 +315,10 @@ mod tests {
     fn other_words_are_refused_with_the_schemes_and_the_way_back_to_copies() {
         assert_eq!(typed("Copies"), Ok(Some("copies".to_owned())));
         let advice = "expected 2+1, 4+2 or 8+3 (data+parity shards); for replication without erasure coding, \
-                      use `copies`";
-        for line in ["off", "none", "replication", "3x", "4:2", "EC:2", "2 1", "3 + 1", "2+1 copies"] {
+                      use `copies`, or their number: 1, 2 or 3";
+        for line in
+            ["off", "none", "replication", "3x", "4:2", "EC:2", "2 1", "3 + 1", "2+1 copies", "0", "+1"]
+        {
             assert_eq!(typed(line), Err(format!("invalid scheme {line:?}: {advice}")));
         }
     }

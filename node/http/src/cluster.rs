@@ -156,15 +156,15 @@ pub(crate) async fn release(call: Call, params: ReleaseChunks) -> Result<api::Re
 }
 
 pub(crate) async fn redundancy(call: Call, params: GetRedundancy) -> Result<api::RedundancyStatus, Failure> {
-    Ok(call.services.redundancy(params.to).await?)
+    Ok(call.services.redundancy(&params).await?)
 }
 
 pub(crate) async fn set_redundancy(
     call: Call,
-    _: SetRedundancy,
+    params: SetRedundancy,
     new: api::NewRedundancy,
 ) -> Result<api::RedundancyStatus, Failure> {
-    Ok(call.services.recode(new.redundancy).await?)
+    Ok(call.services.recode(new.redundancy, params).await?)
 }
 
 /// Server-sent events with a heartbeat.

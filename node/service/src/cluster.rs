@@ -98,6 +98,7 @@ pub struct Cluster {
     /// When a member last said that this node's id is taken.
     id_refused_at: Mutex<Option<Instant>>,
     onsets: Mutex<Onsets>,
+    assessment: tokio::sync::Mutex<Option<redundancy::Assessment>>,
 }
 
 impl Cluster {
@@ -124,6 +125,7 @@ impl Cluster {
             heard,
             id_refused_at: Mutex::default(),
             onsets: Mutex::default(),
+            assessment: tokio::sync::Mutex::default(),
         }
     }
 
@@ -139,6 +141,16 @@ impl Cluster {
         entry.load = load.unwrap_or(entry.load);
     }
 
+    /// The most bytes that one member holds, leaving out those in `except`.
+    fn most_held(&self, except: &BTreeSet<NodeId>) -> u64 {
+        let heard = self.heard.lock();
+        heard
+            .iter()
+            .filter(|(node, _)| !except.contains(node))
+            .map(|(_, heard)| heard.load.used)
+            .fold(0, u64::max)
+    }
+
     /// Asks a member what it stores, and notes the answer. Returns whether there was one.
     pub async fn refresh_load(&self, node: NodeId, within: Duration) -> bool {
         let Handles { me, store, .. } = &self.handles;
@@ -147,7 +159,11 @@ impl Cluster {
         } else {
             self.members.load_of(node, within).await
         };
-        load.inspect(|load| self.heard_from(node, Some(*load))).is_some()
+        if load.is_some() {
+            self.heard_from(node, load);
+            self.replicator.report_most_held(self.most_held(&BTreeSet::new()));
+        }
+        load.is_some()
     }
 
     /// Asks the members that would be shown as empty. A new or replaced one fills up long before the next periodic question.
@@ -212,12 +228,14 @@ impl Cluster {
         let roster = roster_status.roster().map(|roster| api::RosterInfo {
             number: roster.number,
             members: roster.members.keys().copied().collect(),
-            replication_factor: u16::from(roster.constants.replication_factor),
+            replication_factor: u16::from(roster.wanted_copies()),
             forget_after_secs: self.forget_after.as_secs(),
             level: roster.level(&view),
             cluster_id: Some(roster.constants.cluster),
             redundancy: roster.redundancy(),
             copies: Some(roster.copies()),
+            voters: Some(u16::from(roster.wanted_voters())),
+            witnesses: roster.witnesses().collect(),
         });
         let load_of = |node: &NodeId| heard.get(node).map(|heard| heard.load).unwrap_or_default();
         let loads = view.members().filter(|member| member.state.is_on_ring()).map(|member| {
@@ -240,7 +258,7 @@ impl Cluster {
         let tokens = view.ring().tokens();
         api::RingDump {
             ring: ring_info(&view, &roster_status),
-            replication_factor: roster_status.replicas().map_or(0, |(wanted, _)| wanted),
+            replication_factor: roster_status.roster().map_or(0, |roster| roster.copies()),
             tokens: tokens
                 .map(|(token, node)| api::TokenInfo { token: format!("{token:016x}"), node })
                 .collect(),
@@ -365,6 +383,15 @@ impl Cluster {
         }
     }
 
+    /// Fails if the other members could take no writes without one of these.
+    async fn check_dispensable(&self, nodes: &BTreeSet<NodeId>) -> Result<(), OperatorError> {
+        let roster = self.recoder().roster()?;
+        self.refresh_empty_loads().await;
+        let most_held = self.most_held(nodes);
+        let why = nodes.iter().find_map(|node| health::why_needed(&roster, node, most_held));
+        why.map_or(Ok(()), |why| Err(OperatorError::Conflict(why)))
+    }
+
     pub(crate) async fn forget(
         &self,
         nodes: BTreeSet<NodeId>,
@@ -379,6 +406,7 @@ impl Cluster {
         }
         if !lost {
             self.check_forgettable(&nodes).await?;
+            self.check_dispensable(&nodes).await?;
         }
         let commands: Vec<Operator> = match lost {
             true => vec![Operator::ForgetLost(nodes)],
@@ -448,6 +476,9 @@ impl Cluster {
             health.add_problems([health::unreadable_catalog(self.handles.me, &error)]);
         }
         health.add_problems(backup_problems);
+        if backups == Some(0) {
+            health.add_problems(roster.and_then(health::without_backup));
+        }
         health.add_problems(Box::pin(backups::repair_notes(&self.records)).await);
         health.add_problems(certificate.map(|text| {
             api::HealthProblem::new(api::ProblemKind::CERTIFICATE, api::HealthStatus::Degraded, text)

@@ -21,6 +21,7 @@ use std::time::Duration;
 use futures::{StreamExt as _, stream};
 use kepler_api as api;
 use kepler_api::Durability;
+use kepler_api::endpoint::{GetRedundancy, SetRedundancy};
 use kepler_catalog::command::{Consistency, Precondition};
 use kepler_records::folder::FolderWork;
 use kepler_records::history::object_version::Protection;
@@ -681,18 +682,25 @@ impl Guarded {
         self.services.cluster.release(plan).await
     }
 
-    /// The cluster's redundancy; for an operator also what a change `to` another would do.
-    pub async fn redundancy(&self, to: Option<Redundancy>) -> Result<api::RedundancyStatus, OperatorError> {
-        if to.is_some() {
+    /// The cluster's redundancy; for an operator also what the change that is `asked` about would do.
+    pub async fn redundancy(&self, asked: &GetRedundancy) -> Result<api::RedundancyStatus, OperatorError> {
+        if *asked != GetRedundancy::default() {
             self.check_operator().await?;
         }
-        self.services.cluster.redundancy(to).await
+        self.services.cluster.redundancy(asked).await
     }
 
     /// Changes the cluster's redundancy. The members convert their chunks afterwards.
-    pub async fn recode(&self, to: Redundancy) -> Result<api::RedundancyStatus, OperatorError> {
+    pub async fn recode(
+        &self,
+        to: Redundancy,
+        options: SetRedundancy,
+    ) -> Result<api::RedundancyStatus, OperatorError> {
         self.check_operator().await?;
-        self.services.cluster.recode(to).await
+        self.services
+            .cluster
+            .recode(&GetRedundancy { to: Some(to), copies: options.copies, fit: options.fit })
+            .await
     }
 
     /// Deletes the undecodable record with this version, and returns whether this node knows one.
@@ -741,9 +749,13 @@ impl Guarded {
 /// Invitations.
 impl Guarded {
     /// Makes an invitation for one new machine.
-    pub async fn invite(&self, lifetime: Duration) -> Result<api::CreatedInvitation, InviteError> {
+    pub async fn invite(
+        &self,
+        lifetime: Duration,
+        capacity: Option<u64>,
+    ) -> Result<api::CreatedInvitation, InviteError> {
         self.check_invite().await?;
-        self.services.invitations.create(self.caller.id.clone(), lifetime).await
+        self.services.invitations.create(self.caller.id.clone(), lifetime, capacity).await
     }
 
     /// Ends all open invitations.

@@ -5,14 +5,14 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_api::wire::{Answer, Forms, Question};
-use kepler_catalog::roster::Roster;
 use kepler_catalog::roster::council::RECODE_TRIES;
+use kepler_catalog::roster::recoding::{self, Goal, Unfit};
+use kepler_catalog::roster::{Change, Roster};
 use kepler_members::replica::{Operator, OperatorRefused};
 use kepler_replication::catalog::CatalogHandle;
 use kepler_replication::{Handles, RosterStatus};
 use kepler_types::level::CODING;
 use kepler_types::node_id::NodeId;
-use kepler_types::shard::Redundancy;
 
 use crate::OperatorError;
 use crate::members::Members;
@@ -50,20 +50,27 @@ impl Recoder {
         stored.collect()
     }
 
+    /// The change that reaches `goal`; `None` if `roster` has it already.
+    pub fn change(&self, roster: &Roster, goal: Goal) -> Result<Option<Change>, Unfit> {
+        recoding::change(roster, &self.handles.view.borrow(), self.handles.me, goal)
+    }
+
     /// Proposes a redundancy, and waits until this node's roster has it.
-    pub async fn recode(&self, to: Redundancy) -> Result<(), OperatorError> {
+    pub async fn recode(&self, goal: Goal) -> Result<(), OperatorError> {
         // If it is still not ready then, the council says why.
         self.await_ready().await;
         let mut status = self.handles.roster_status.clone();
-        self.catalog.operate(Operator::Recode(to)).await.map_err(not_followed)?;
-        let has_it = |status: &RosterStatus| status.roster().is_some_and(|roster| roster.redundancy() == to);
+        self.catalog.operate(Operator::Recode(goal)).await.map_err(not_followed)?;
+        let has_it = |status: &RosterStatus| {
+            status.roster().is_some_and(|roster| self.change(roster, goal) == Ok(None))
+        };
         let voted = tokio::time::timeout(VOTED_WITHIN, async { status.wait_for(has_it).await.is_ok() }).await;
         match voted {
             Ok(true) => Ok(()),
             Ok(false) => Err(OperatorError::Stopping),
-            Err(_) => Err(OperatorError::NotReady(format!(
-                "the members have not agreed on {to} yet, and may still do so: see `kepler health`, then try again"
-            ))),
+            Err(_) => Err(OperatorError::NotReady(
+                "the members have not agreed on the change yet, and may still do so: see `kepler health`, then try again".to_owned(),
+            )),
         }
     }
 
@@ -72,6 +79,14 @@ impl Recoder {
         let mut status = self.handles.roster_status.clone();
         let ready = async { status.wait_for(|status| status.standing().is_ok()).await.is_ok() };
         let _ = tokio::time::timeout(READY_WITHIN, ready).await;
+    }
+}
+
+/// Runs a calculation that fits rings, away from the threads that serve requests. `None` if the node is stopping.
+pub async fn calculate<T: Send + 'static>(calculation: impl FnOnce() -> T + Send + 'static) -> Option<T> {
+    match tokio::task::spawn_blocking(calculation).await {
+        Err(error) if error.is_panic() => std::panic::resume_unwind(error.into_panic()),
+        result => result.ok(),
     }
 }
 

@@ -33,6 +33,7 @@ pub fn run(survey: &Survey, machine: Option<&Machine>) -> Vec<Check> {
         ("tokens", tokens(survey)),
         ("versions", versions(survey)),
         ("zones", zones(survey)),
+        ("redundancy", redundancy(survey)),
     ];
     let mut checks: Vec<Check> =
         checks.into_iter().map(|(name, findings)| Check::new(name, findings)).collect();
@@ -337,6 +338,13 @@ fn zones(survey: &Survey) -> Vec<Finding> {
     findings
 }
 
+fn redundancy(survey: &Survey) -> Vec<Finding> {
+    let remedies = || survey.health.problems.iter().filter_map(|problem| problem.remedy.as_ref());
+    let new =
+        survey.advice.iter().filter(|advice| !remedies().any(|remedy| remedy.contains(&advice.command)));
+    new.map(|advice| finding(Severity::Note, &[], advice.reason.clone(), &advice.text)).collect()
+}
+
 fn health(survey: &Survey) -> Vec<Finding> {
     const SEE_HEALTH: &str = "run `kepler health` for all reasons";
     let severity = |status| match status {
@@ -385,6 +393,7 @@ mod tests {
             &Survey {
                 https: Default::default(),
                 shows_usage: true,
+                advice: None,
                 now: UnixMillis(NOW),
                 health,
                 members: Vec::new(),
@@ -417,6 +426,7 @@ mod tests {
             &Survey {
                 https: Default::default(),
                 shows_usage: true,
+                advice: None,
                 now: UnixMillis(NOW),
                 health,
                 members: Vec::new(),
@@ -444,6 +454,7 @@ mod tests {
             ports(&Survey {
                 https: Default::default(),
                 shows_usage: true,
+                advice: None,
                 now,
                 health,
                 members,

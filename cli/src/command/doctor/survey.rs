@@ -4,8 +4,8 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
 use futures::StreamExt as _;
-use kepler_protocol::api::endpoint::{GetCluster, GetHealth, GetHttps, GetStatus};
-use kepler_protocol::api::{Cluster, Health, HttpsStatus, MemberInfo, NodeStatus, Status};
+use kepler_protocol::api::endpoint::{GetCluster, GetHealth, GetHttps, GetRedundancy, GetStatus};
+use kepler_protocol::api::{Advice, Cluster, Health, HttpsStatus, MemberInfo, NodeStatus, Status};
 use kepler_protocol::invitation::is_private;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::time::UnixMillis;
@@ -40,6 +40,8 @@ pub struct Survey {
     pub https: HttpsStatus,
     /// Whether the key sees the disks and their usage.
     pub shows_usage: bool,
+    /// A redundancy that suits the machines better.
+    pub advice: Option<Advice>,
 }
 
 /// A member, as seen from this machine.
@@ -115,7 +117,9 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
         futures::stream::iter(urls).map(async |url| certificate_expiry(&url).await.map(|at| (url, at)));
     let certificates = expiries.buffered(CONCURRENCY).filter_map(std::future::ready).collect().await;
     let shows_usage = reads_everything(client).await;
-    Ok(Survey { asked: status.id, now, health, members, certificates, https, shows_usage })
+    // A node that is not admitted has no redundancy, and health says so.
+    let advice = client.call(GetRedundancy::default()).send().await.ok().and_then(|status| status.advice);
+    Ok(Survey { advice, asked: status.id, now, health, members, certificates, https, shows_usage })
 }
 
 async fn report(client: &Client) -> Result<Report> {

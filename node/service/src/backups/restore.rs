@@ -101,7 +101,7 @@ impl Restoring {
         self.report.total.settings +=
             Box::pin(backups.import_before_files(&settings)).await.map_err(failed)?;
         if plan.sets_redundancy {
-            Box::pin(backups.recoder.recode(plan.redundancy)).await.map_err(failed)?;
+            Box::pin(backups.recoder.recode(plan.redundancy.into())).await.map_err(failed)?;
             backups.recoder.await_ready().await;
         }
         if self.request.replace {

@@ -45,6 +45,9 @@ pub(super) struct Settings {
     /// The founder's `HISTORY_DAYS`, unless a policy on the top folder has replaced it.
     #[n(8)]
     history_days: Option<u16>,
+    /// The number of copies, if an operator chose it.
+    #[n(9)]
+    pub copies: Option<u8>,
 }
 
 impl Settings {
@@ -89,6 +92,7 @@ impl Backups {
             lifecycles: self.all().await?.collect(),
             users: self.all::<User>().await?.filter(|(_, user)| !user.is_removed).collect(),
             redundancy: Some(self.recoder.roster()?.redundancy()),
+            copies: self.recoder.roster()?.arrangement.copies,
             history_days: has_default.then(|| self.history_days()),
         }))
     }

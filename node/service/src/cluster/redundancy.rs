@@ -1,28 +1,41 @@
 //! Shows, plans and changes the cluster's redundancy.
 
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
 use kepler_api as api;
-use kepler_catalog::roster::{Roster, recoding};
+use kepler_api::endpoint::GetRedundancy;
+use kepler_catalog::roster::Roster;
+use kepler_catalog::roster::recoding::{self, Goal, Unfit};
 use kepler_chunks::coding::{conversion, forecast};
-use kepler_types::shard::Redundancy;
+use kepler_chunks::outlook;
 
 use super::Cluster;
 use crate::OperatorError;
-use crate::recoder::Recoder;
+use crate::recoder::{Recoder, calculate};
+
+/// What a roster achieves. It is kept, because clients poll the redundancy while a conversion runs.
+#[derive(Clone)]
+pub(super) struct Assessment {
+    roster: Arc<Roster>,
+    outlook: api::Outlook,
+    advice: Option<api::Advice>,
+}
 
 impl Cluster {
-    /// The present redundancy and the progress of the conversion to it; with `to`, also what a change would do.
+    /// The present redundancy and the progress of the conversion to it; also what the change that is `asked` about would do.
     pub(crate) async fn redundancy(
         &self,
-        to: Option<Redundancy>,
+        asked: &GetRedundancy,
     ) -> Result<api::RedundancyStatus, OperatorError> {
         let roster = self.recoder().roster()?;
-        let (health, plan) = match to {
-            Some(to) => {
-                let (health, plan) = self.plan(&roster, to).await;
-                (health, Some(plan))
-            }
-            None => (self.health_now().await, None),
+        let (health, plan) = if *asked == GetRedundancy::default() {
+            (self.health_now().await, None)
+        } else {
+            let (health, plan) = self.plan(&roster, goal(&roster, asked)).await?;
+            (health, Some(plan))
         };
+        let Assessment { outlook, advice, .. } = self.assess(&roster).await?;
         Ok(api::RedundancyStatus {
             redundancy: roster.redundancy(),
             copies: roster.copies(),
@@ -30,21 +43,23 @@ impl Cluster {
             margin: health.margin,
             unconverted: health.unconverted,
             unconverted_bytes: health.unconverted_bytes,
+            lacking_bytes: health.repair.lacking_bytes,
             complete: conversion::is_complete(roster.redundancy(), &health, &self.view()),
             plan,
+            outlook: Some(outlook),
+            advice: outlook::suit_to_data(&roster, advice, self.most_held(&BTreeSet::new())),
         })
     }
 
     /// Has the members vote on a redundancy, and waits until this node's roster has it.
-    pub(crate) async fn recode(&self, to: Redundancy) -> Result<api::RedundancyStatus, OperatorError> {
+    pub(crate) async fn recode(&self, asked: &GetRedundancy) -> Result<api::RedundancyStatus, OperatorError> {
         let roster = self.recoder().roster()?;
-        if roster.redundancy() != to
-            && let Some(why) = self.plan(&roster, to).await.1.refusal
-        {
+        let goal = goal(&roster, asked);
+        if let Some(why) = self.plan(&roster, goal).await?.1.refusal {
             return Err(OperatorError::Conflict(why));
         }
-        self.recoder().recode(to).await?;
-        self.redundancy(None).await
+        self.recoder().recode(goal).await?;
+        self.redundancy(&GetRedundancy::default()).await
     }
 
     pub(crate) fn recoder(&self) -> Recoder {
@@ -55,17 +70,50 @@ impl Cluster {
         }
     }
 
+    async fn assess(&self, roster: &Arc<Roster>) -> Result<Assessment, OperatorError> {
+        let mut kept = self.assessment.lock().await;
+        if kept.as_ref().is_none_or(|kept| kept.roster != *roster) {
+            let roster = roster.clone();
+            *kept = calculate(move || Assessment {
+                outlook: outlook::of(&roster),
+                advice: outlook::advise(&roster),
+                roster,
+            })
+            .await;
+        }
+        kept.clone().ok_or(OperatorError::Stopping)
+    }
+
     /// The plan for a change, with the health that it is based on.
-    async fn plan(&self, roster: &Roster, to: Redundancy) -> (api::Health, api::RedundancyPlan) {
-        let view = self.view();
+    async fn plan(
+        &self,
+        roster: &Arc<Roster>,
+        goal: Goal,
+    ) -> Result<(api::Health, api::RedundancyPlan), OperatorError> {
         let recoder = self.recoder();
         let (health, stored) = tokio::join!(self.health_now(), recoder.stored(roster));
-        let mut plan = forecast::plan(roster, to, &stored, &health);
-        if let Err(unfit) = recoding::check(roster, &view, to)
-            && to != roster.redundancy()
-        {
-            plan.refusal = Some(unfit.to_string());
-        }
-        (health, plan)
+        let change = recoder.change(roster, goal);
+        let roster = roster.clone();
+        let planned = calculate(move || {
+            let next = match &change {
+                Ok(Some(change)) => recoding::apply(&roster, change),
+                Ok(None) | Err(Unfit::Copies(_)) => Roster::clone(&roster),
+                Err(_) => goal.outcome(&roster),
+            };
+            let mut plan = forecast::plan(&roster, &next, &stored, &health);
+            if let Err(unfit) = change {
+                plan.refusal = Some(unfit.to_string());
+            }
+            (health, plan)
+        });
+        planned.await.ok_or(OperatorError::Stopping)
+    }
+}
+
+fn goal(roster: &Roster, asked: &GetRedundancy) -> Goal {
+    Goal {
+        redundancy: asked.to.unwrap_or(roster.redundancy()),
+        copies: asked.copies.map(|copies| u8::try_from(copies).unwrap_or(u8::MAX)),
+        fit: asked.fit,
     }
 }

@@ -3,7 +3,7 @@
 use kepler_api::{BackupRestorePlan, BackupSnapshotRestore};
 use kepler_backup::io::{Error, Result};
 use kepler_backup::restore::{Reading, Selection};
-use kepler_catalog::roster::{Roster, recoding};
+use kepler_catalog::roster::Roster;
 use kepler_chunks::space;
 use kepler_types::name::Name;
 use kepler_types::shard::Redundancy;
@@ -97,6 +97,15 @@ pub async fn announce(
         }
         _ => {}
     }
+    // The right number depends on the machines, which may be others now.
+    if let Some(copies) = settings.copies
+        && copies != roster.wanted_copies()
+        && settings.redundancy == Some(Redundancy::Copies)
+    {
+        let command = format!("kepler cluster redundancy {copies}");
+        warnings
+            .push(format!("the old cluster kept another number of copies: `{command}` chooses it here too"));
+    }
     let plan = BackupRestorePlan {
         snapshot,
         files: survey.files,
@@ -124,10 +133,13 @@ fn obstacle(backups: &Backups, roster: &Roster, wanted: Redundancy, own_bytes: u
     if let Some(chosen) = roster.redundancy {
         return Some(format!("this one was set to {chosen}"));
     }
+    if roster.arrangement.copies.is_some() {
+        return Some("this one was set to copies".to_owned());
+    }
     if own_bytes > NEW_CLUSTER_BYTES {
         return Some("this one has files of its own, which a restore does not convert".to_owned());
     }
-    recoding::check(roster, &backups.handles.view.borrow(), wanted).err().map(|unfit| unfit.to_string())
+    backups.recoder.change(roster, wanted.into()).err().map(|unfit| unfit.to_string())
 }
 
 impl Survey {
