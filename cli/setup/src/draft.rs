@@ -1,11 +1,13 @@
 //! The settings that `init` or `join` is about to save: the file, the flags and defaults, checked as a whole.
 
+use std::collections::BTreeMap;
 use std::net::{IpAddr, ToSocketAddrs as _, UdpSocket};
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, bail};
-use kepler_local::platform::host_name;
+use kepler_local::platform::{files, host_name};
 use kepler_protocol::invitation::is_private;
+use kepler_protocol::invitation::message::Offer;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::typed;
 use kepler_requests::Failure;
@@ -79,6 +81,25 @@ impl Draft {
         self.service.data_dir(&self.settings)
     }
 
+    /// What the node would contribute; `None` if its disks cannot be measured.
+    pub fn offer(&self) -> Option<Offer> {
+        let capacity = match self.settings.get("CAPACITY") {
+            Some(text) => typed::size(&text)?,
+            None => self.size_of_disks()?,
+        };
+        Some(Offer { capacity, zone: self.settings.get("ZONE") })
+    }
+
+    fn size_of_disks(&self) -> Option<u64> {
+        let text = self.settings.get("CHUNK_DIRS");
+        let listed = text.as_deref().map(|text| typed::folders(text, None)).transpose().ok()?;
+        let mut by_device = BTreeMap::new();
+        for folder in listed.into_iter().flatten().chain([self.data_dir()]) {
+            by_device.insert(files::device(&folder.metadata().ok()?), files::disk_bytes(&folder)?);
+        }
+        Some(by_device.values().sum())
+    }
+
     fn keeps_its_data(&self) -> Result<(), Failure> {
         let data_dir = self.service.data_dir(&self.saved);
         let changed = ["NODE_ID", "REPLICATION_FACTOR"]
@@ -86,6 +107,11 @@ impl Draft {
             .find(|name| self.saved.get(name) != self.settings.get(name));
         let why = match changed {
             _ if self.is_new() || !holds_node(&data_dir) => return Ok(()),
+            Some("REPLICATION_FACTOR") => {
+                "REPLICATION_FACTOR cannot change once the node has run; nothing was changed. \
+                                           `kepler cluster redundancy` changes the number of copies"
+                    .to_owned()
+            }
             Some(name) => format!("{name} cannot change once the node has run; nothing was changed"),
             None if self.data_dir() == data_dir => return Ok(()),
             None => format!(

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use kepler_protocol::invitation::message::{self, Answer, GREETING, Request, Welcome};
+use kepler_protocol::invitation::message::{self, Answer, GREETING, Offer, Request, Welcome};
 use kepler_protocol::invitation::{Contact, Invitation};
 use kepler_requests::Failure;
 use rustls::client::danger::{HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier};
@@ -59,7 +59,12 @@ impl From<io::Error> for Miss {
 ///
 /// # Errors
 /// The invitation is refused, or no contact gave an answer.
-pub fn redeem(invitation: &Invitation, request: &Request) -> Result<(Welcome, IpAddr)> {
+pub fn redeem(
+    invitation: &Invitation,
+    request: &Request,
+    offer: Option<&Offer>,
+) -> Result<(Welcome, IpAddr)> {
+    let frame = message::frame_with_offer(request, offer);
     let at_home =
         |contact: &Contact| Some((Contact { host: contact.local?.to_string(), ..contact.clone() }, true));
     let public = invitation.contacts.iter().map(|contact| (contact.clone(), false));
@@ -68,7 +73,7 @@ pub fn redeem(invitation: &Invitation, request: &Request) -> Result<(Welcome, Ip
     loop {
         let (mut misses, mut any_is_up) = (String::new(), false);
         for (contact, is_local) in &ways {
-            let miss = match ask(contact, request) {
+            let miss = match ask(contact, &frame) {
                 Ok((Answer::Welcome(mut welcome), own)) => {
                     // The first seed is the contact itself, at the address that did not work from here.
                     let port =
@@ -103,7 +108,7 @@ pub fn redeem(invitation: &Invitation, request: &Request) -> Result<(Welcome, Ip
     }
 }
 
-fn ask(contact: &Contact, request: &Request) -> Result<(Answer, IpAddr), Miss> {
+fn ask(contact: &Contact, frame: &[u8]) -> Result<(Answer, IpAddr), Miss> {
     let mut socket = connect(contact).map_err(Miss::Unreachable)?;
     let own = socket.local_addr()?.ip();
     socket.set_read_timeout(Some(ANSWER_WITHIN))?;
@@ -117,7 +122,7 @@ fn ask(contact: &Contact, request: &Request) -> Result<(Answer, IpAddr), Miss> {
     // An address as the name keeps it out of the handshake; only the key counts.
     let session = pinned(contact).and_then(|config| ClientConnection::new(Arc::new(config), own.into()));
     let mut stream = StreamOwned::new(session.map_err(io::Error::other)?, socket);
-    stream.write_all(&message::frame(request))?;
+    stream.write_all(frame)?;
     let mut length = [0; 2];
     stream.read_exact(&mut length)?;
     let body = read(&mut stream, u16::from_be_bytes(length).into())?;

@@ -40,7 +40,14 @@ pub struct Invite {
     /// How long the invitation is valid, at most 7d [default: 1d].
     #[arg(long = "for", value_name = "TIME", value_parser = typed::duration)]
     pub lifetime: Option<Duration>,
+    /// Size of the new machine's disks, to see what it would bring [default: that of the largest member].
+    #[arg(long, value_parser = size, conflicts_with = "revoke")]
+    pub size: Option<u64>,
     /// Revoke all open invitations instead.
     #[arg(long, conflicts_with = "lifetime")]
     pub revoke: bool,
+}
+
+fn size(text: &str) -> Result<u64, &'static str> {
+    typed::size(typed::value(text)).ok_or("expected a size, such as 500GB or 1.5TiB")
 }

@@ -15,10 +15,18 @@ pub async fn run(client: &Client, output: &Output, flags: Invite) -> Result<()> 
         return output.print(&done, |done| format!("open invitations revoked: {}", done.revoked));
     }
     let new = NewInvitation { expires_in_secs: flags.lifetime.map(|time| time.as_secs()) };
-    let made = client.call_with(CreateInvitation, &new).send().await?;
+    let made = client.call_with(CreateInvitation { capacity: flags.size }, &new).send().await?;
     output.print(&made, |made| made.invitation.clone())?;
     if !output.is_json() {
         complain(&visible(&instructions(&made)));
+        if let Some(forecast) = &made.forecast {
+            let hint = if flags.size.is_none() {
+                "\n`kepler join` repeats this for the machine's real size."
+            } else {
+                ""
+            };
+            complain(&visible(&format!("\n{}{hint}", forecast.lines.join("\n"))));
+        }
     }
     Ok(())
 }

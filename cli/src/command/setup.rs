@@ -9,7 +9,7 @@ use std::path::Path;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use kepler_protocol::api::LEFT_FILE;
-use kepler_protocol::invitation::message::{Refusal, Request, Welcome};
+use kepler_protocol::invitation::message::{Appraisal, Offer, Refusal, Request, Welcome};
 use kepler_protocol::invitation::{Invitation, Malformed, Secret, is_private_host};
 use kepler_protocol::typed;
 use kepler_requests::login::Given;
@@ -130,7 +130,10 @@ pub async fn join(output: &Output, Join { invitation, setup: flags }: Join, give
         may_replace: Some(true),
     };
     output.note(&format!("asking {} to admit this machine", invitation.contacts[0].address()));
-    let (welcome, own) = ask_for_welcome(output, &invitation, request).await?;
+    let (welcome, own) = ask_for_welcome(output, &invitation, request, draft.offer().as_ref()).await?;
+    if let Some(appraisal) = &welcome.appraisal {
+        show_appraisal(output, appraisal).await?;
+    }
 
     draft.settings.set("NODE_ID", welcome.name.as_str())?;
     draft.settings.set_default("DATA_DIR", &data_dir.to_string_lossy())?;
@@ -154,13 +157,26 @@ pub async fn join(output: &Output, Join { invitation, setup: flags }: Join, give
     finish(output, draft, Outcome::Joined, given).await.map(drop)
 }
 
+/// Says what this machine brings, before its node starts. A person confirms a join that costs most of the space.
+async fn show_appraisal(output: &Output, appraisal: &Appraisal) -> Result<()> {
+    appraisal.text.lines().for_each(|line| output.note(line));
+    if appraisal.shrinks_space && is_interactive(output.is_json()) {
+        ensure!(
+            is_yes("with the present setting, this machine reduces the usable space. Join now?").await?,
+            "this machine has not joined. The invitation stays valid for it, so you can repeat this command"
+        );
+    }
+    Ok(())
+}
+
 /// Redeems the invitation. If a dead member has this machine's host name, a person may have it take that place.
 async fn ask_for_welcome(
     output: &Output,
     invitation: &Invitation,
     request: Request,
+    offer: Option<&Offer>,
 ) -> Result<(Welcome, IpAddr)> {
-    let answer = redeem(invitation, &request);
+    let answer = redeem(invitation, &request, offer);
     let Some(&Refusal::NameOfDead(dead)) = answer.as_ref().err().and_then(anyhow::Error::downcast_ref) else {
         return answer;
     };
@@ -168,7 +184,7 @@ async fn ask_for_welcome(
         "a member named {dead} is down. Is its data gone for good, and does this machine take its place?"
     );
     let is_chosen = is_interactive(output.is_json()) && is_yes(&question).await?;
-    let (welcome, own) = redeem(invitation, &Request { is_chosen, may_replace: None, ..request })?;
+    let (welcome, own) = redeem(invitation, &Request { is_chosen, may_replace: None, ..request }, offer)?;
     if !is_chosen {
         output.note(&format!(
             "a member named {dead} is down, so this machine joins as {}. If it replaces that member, run `kepler cluster \

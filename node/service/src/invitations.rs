@@ -9,14 +9,16 @@ use kepler_api as api;
 use kepler_base::clock::wall_clock;
 use kepler_base::config::{ApiTokens, ClusterKey, SecurityConfig};
 use kepler_catalog::command::Consistency;
-use kepler_catalog::roster::Constants;
+use kepler_catalog::roster::Roster;
+use kepler_chunks::outlook::{self, Present};
 use kepler_net::swarm::JoinCall;
 use kepler_records::invitation::{revoke, spend};
 use kepler_records::procedure::CallError as _;
 use kepler_replication::{Handles, RosterStatus};
+use kepler_store::Store;
 use kepler_types::access::CallerId;
 use kepler_types::invitation::ledger::{Entry, MAX_OPEN, NameUse};
-use kepler_types::invitation::message::{Answer, Refusal, Request, Welcome};
+use kepler_types::invitation::message::{Answer, Appraisal, Offer, Refusal, Request, Welcome};
 use kepler_types::invitation::{Contact, Invitation, Secret, ledger};
 use kepler_types::node_id::NodeId;
 use kepler_types::record::Stored;
@@ -31,11 +33,15 @@ use tracing::{debug, info};
 use crate::keys::Keys;
 use crate::names::Names;
 use crate::procedures::Procedures;
+use crate::recoder::calculate;
 use crate::records::Records;
 use crate::{ReadError, WriteError};
 
 /// Requests to join that are decided at once. Each costs a majority read before its secret is known to be valid.
 const REDEEMING: usize = 4;
+
+/// The name of the machine in the forecast of an invitation.
+const NEWCOMER: &str = "the-new-machine";
 
 /// Why an invitation was not made.
 #[derive(Debug, thiserror::Error)]
@@ -63,6 +69,7 @@ struct Secrets {
 /// The cluster's invitations.
 pub struct Invitations {
     me: NodeId,
+    store: Store,
     view: watch::Receiver<Arc<View>>,
     roster_status: watch::Receiver<RosterStatus>,
     names: Arc<Names>,
@@ -85,6 +92,7 @@ impl Invitations {
         let (view, roster_status) = (handles.view.clone(), handles.roster_status.clone());
         Self {
             me: handles.me,
+            store: handles.store.clone(),
             view,
             roster_status,
             names,
@@ -102,14 +110,16 @@ impl Invitations {
         *self.secrets.lock() = Secrets { cluster_keys, api_tokens };
     }
 
-    /// Makes an invitation, durable on a majority.
+    /// Makes an invitation, durable on a majority. Its forecast is for a machine of `capacity` bytes, or like the largest member.
     pub(crate) async fn create(
         &self,
         made_by: CallerId,
         lifetime: Duration,
+        capacity: Option<u64>,
     ) -> Result<api::CreatedInvitation, InviteError> {
         self.secrets()?;
-        let cluster = self.constants()?.cluster;
+        let roster = self.roster()?;
+        let cluster = roster.constants.cluster;
         let now = wall_clock();
         let entries = self.entries().await.map_err(WriteError::from)?;
         if entries.iter().filter(|stored| stored.value.is_open(now)).count() >= MAX_OPEN {
@@ -128,7 +138,13 @@ impl Invitations {
         self.records.put(&secret.digest(), &entry, api::Durability::Quorum).await?;
         info!(by = %entry.made_by, %expires, "made an invitation");
         let contacts: Vec<Contact> = members.iter().copied().map(Contact::from).collect();
+        let largest = roster.members.values().map(|member| member.capacity).fold(0, u64::max);
+        let offer = Offer { capacity: capacity.unwrap_or(largest), zone: None };
+        let name = NEWCOMER.parse().expect("a valid node id");
+        let present = self.present(&roster).await;
+        let forecast = calculate(move || outlook::with_newcomer(&roster, &present, name, offer)).await;
         Ok(api::CreatedInvitation {
+            forecast,
             expires,
             addresses: contacts.iter().map(Contact::address).collect(),
             local_only: members.iter().all(|member| invitation::is_private(member.metadata.addr)),
@@ -161,11 +177,11 @@ impl Invitations {
     /// Answers new machines until `stop`.
     pub async fn serve(self: Arc<Self>, mut calls: mpsc::Receiver<JoinCall>, stop: CancellationToken) {
         let calls = stream::poll_fn(|context| calls.poll_recv(context));
-        let serving = calls.for_each_concurrent(REDEEMING, |JoinCall { request, reply }| {
+        let serving = calls.for_each_concurrent(REDEEMING, |JoinCall { request, offer, reply }| {
             let this = self.clone();
             async move {
                 let answer = this
-                    .redeem(&request)
+                    .redeem(&request, offer)
                     .await
                     .unwrap_or_else(|error| Answer::Unavailable(error.to_string()));
                 debug!(?answer, "answered a request to join");
@@ -177,8 +193,9 @@ impl Invitations {
     }
 
     /// Spends an invitation. After an error the new machine asks again.
-    async fn redeem(&self, request: &Request) -> Result<Answer, InviteError> {
-        let constants = self.constants()?;
+    async fn redeem(&self, request: &Request, offer: Option<Offer>) -> Result<Answer, InviteError> {
+        let roster = self.roster()?;
+        let constants = roster.constants;
         if constants.cluster != request.cluster {
             return Ok(Answer::Refused(Refusal::Unknown));
         }
@@ -193,7 +210,16 @@ impl Invitations {
         };
         info!(peer = %name, "gave the cluster's secrets to an invited machine");
         let view = self.view.borrow().clone();
+        let present = self.present(&roster).await;
+        let stored = present.stored;
+        let forecast =
+            calculate(move || Some(outlook::with_newcomer(&roster, &present, name, offer?))).await.flatten();
+        let appraisal = forecast.map(|forecast| Appraisal {
+            shrinks_space: forecast.after.usable_bytes < stored.max(forecast.before.usable_bytes / 2),
+            text: forecast.lines.join("\n"),
+        });
         Ok(Answer::Welcome(Welcome {
+            appraisal,
             name,
             seeds: invitation::seeds(&view, self.me),
             cluster_keys: cluster_keys.iter().map(|key| hex::encode(key.expose())).collect(),
@@ -251,8 +277,16 @@ impl Invitations {
         }
     }
 
-    fn constants(&self) -> Result<Constants, WriteError> {
-        let constants = self.roster_status.borrow().roster().map(|roster| roster.constants);
-        constants.ok_or_else(|| WriteError::NotReady("it has not been admitted to a cluster".to_owned()))
+    async fn present(&self, roster: &Roster) -> Present {
+        Present {
+            // Health reports a disk that cannot be measured.
+            stored: self.store.space().load().await.map_or(0, |load| load.used),
+            down: roster.members.keys().copied().filter(|member| !self.names.is_reachable(member)).collect(),
+        }
+    }
+
+    fn roster(&self) -> Result<Arc<Roster>, WriteError> {
+        let roster = self.roster_status.borrow().roster().cloned();
+        roster.ok_or_else(|| WriteError::NotReady("it has not been admitted to a cluster".to_owned()))
     }
 }

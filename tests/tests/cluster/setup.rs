@@ -156,10 +156,15 @@ fn an_invitation_admits_one_machine_which_can_repeat_its_join() -> Result<()> {
     ensure!(winner.setting("CLUSTER_KEY")? == first.setting("CLUSTER_KEY")?);
 
     // Both have this machine's host name, and the second invitation comes through a pipe.
-    let mut piped = loser.spawn(&["join"])?;
+    let mut piped = loser.spawn(&["join", "--set", "CAPACITY=64MiB"])?;
     piped.stdin.take().context("a pipe")?.write_all(winner.invite(&[])?.as_bytes())?;
     let output = piped.wait_with_output()?;
-    ensure!(output.status.success(), "{}", String::from_utf8_lossy(&output.stderr));
+    let said = String::from_utf8_lossy(&output.stderr);
+    ensure!(output.status.success(), "{said}");
+    ensure!(
+        said.contains("of 64.0 MiB: 64.0 MiB of usable space") && said.contains("redundancy 2`"),
+        "{said}"
+    );
     ensure!(loser.setting("NODE_ID")? == format!("{}-2", winner.setting("NODE_ID")?));
     Ok(())
 }

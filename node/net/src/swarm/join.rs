@@ -15,7 +15,7 @@ use futures_rustls::rustls::sign::CertifiedKey;
 use futures_rustls::rustls::{self, ServerConfig};
 use kepler_members::swim::SigningKey;
 use kepler_types::invitation::message;
-use kepler_types::invitation::message::{Answer, MAX_REQUEST_BYTES, Request};
+use kepler_types::invitation::message::{Answer, MAX_REQUEST_BYTES, Offer, Request};
 use tokio::sync::{mpsc, oneshot};
 
 /// What precedes an Ed25519 seed in PKCS #8 (RFC 8410).
@@ -26,6 +26,8 @@ const PKCS8_HEADER: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x
 pub struct JoinCall {
     /// The request. Nothing in it has been verified.
     pub request: Request,
+    /// What the machine would contribute, if it says so.
+    pub offer: Option<Offer>,
     /// Takes the answer.
     pub reply: oneshot::Sender<Answer>,
 }
@@ -56,21 +58,21 @@ impl JoinListener {
     /// Answers the one request of a connection. The caller sets the deadline.
     pub(super) async fn serve(&self, socket: impl AsyncRead + AsyncWrite + Unpin) -> io::Result<()> {
         let mut stream = self.acceptor.accept(socket).await?;
-        let request = read_request(&mut stream).await?;
-        stream.write_all(&message::frame(&self.ask(request).await)).await?;
+        let (request, offer) = read_request(&mut stream).await?;
+        stream.write_all(&message::frame(&self.ask(request, offer).await)).await?;
         stream.close().await
     }
 
-    async fn ask(&self, request: Request) -> Answer {
+    async fn ask(&self, request: Request, offer: Option<Offer>) -> Answer {
         let (reply, answer) = oneshot::channel();
-        if self.calls.try_send(JoinCall { request, reply }).is_err() {
+        if self.calls.try_send(JoinCall { request, offer, reply }).is_err() {
             return Answer::Unavailable("it is busy with other requests to join".to_owned());
         }
         answer.await.unwrap_or_else(|_| Answer::Unavailable("it is shutting down".to_owned()))
     }
 }
 
-async fn read_request(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Request> {
+async fn read_request(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<(Request, Option<Offer>)> {
     let invalid = |why| io::Error::new(io::ErrorKind::InvalidData, why);
     let (mut length, mut buffer) = ([0; 2], [0; MAX_REQUEST_BYTES]);
     stream.read_exact(&mut length).await?;
@@ -78,7 +80,8 @@ async fn read_request(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<Reque
         .get_mut(..u16::from_be_bytes(length).into())
         .ok_or_else(|| invalid("the request is too large"))?;
     stream.read_exact(body).await?;
-    message::parse(body).ok_or_else(|| invalid("the request is malformed"))
+    let request = message::parse(body).ok_or_else(|| invalid("the request is malformed"))?;
+    Ok((request, message::parse_offer(body)))
 }
 
 #[cfg(test)]
@@ -105,7 +108,10 @@ mod tests {
     #[tokio::test]
     async fn a_request_above_the_limit_is_refused_before_it_is_read() {
         let frame = message::frame(&largest_request());
-        assert_eq!(read_request(&mut frame.as_slice()).await.unwrap(), largest_request());
+        assert_eq!(read_request(&mut frame.as_slice()).await.unwrap(), (largest_request(), None));
+        let offer = Some(Offer { capacity: u64::MAX, zone: Some("z".repeat(63)) });
+        let frame = message::frame_with_offer(&largest_request(), offer.as_ref());
+        assert_eq!(read_request(&mut frame.as_slice()).await.unwrap(), (largest_request(), offer));
         let length = (MAX_REQUEST_BYTES as u16 + 1).to_be_bytes();
         assert!(read_request(&mut length.as_slice()).await.unwrap_err().to_string().contains("too large"));
         assert!(
@@ -116,8 +122,10 @@ mod tests {
     #[tokio::test]
     async fn a_request_that_finds_the_queue_full_is_told_so_at_once() {
         let (calls, _waiting) = mpsc::channel(1);
-        calls.try_send(JoinCall { request: largest_request(), reply: oneshot::channel().0 }).unwrap();
-        let answer = JoinListener::new(&[1; 32], calls).unwrap().ask(largest_request()).await;
+        calls
+            .try_send(JoinCall { request: largest_request(), offer: None, reply: oneshot::channel().0 })
+            .unwrap();
+        let answer = JoinListener::new(&[1; 32], calls).unwrap().ask(largest_request(), None).await;
         assert!(matches!(answer, Answer::Unavailable(why) if why.contains("busy")));
     }
 }

@@ -2,7 +2,7 @@
 //!
 //! Both sides send [`GREETING`], which selects [`PROTOCOL`] instead of the members' handshake. TLS 1.3 follows, in which the
 //! contact proves its identity key as a raw public key (RFC 7250). The new machine then sends one [`Request`] and gets one
-//! [`Answer`], each as CBOR behind a length of two bytes, big-endian.
+//! [`Answer`], each as CBOR behind a length of two bytes, big-endian. An [`Offer`] may follow the request in its frame.
 
 use std::fmt;
 
@@ -32,9 +32,28 @@ pub fn public_key_info(key: &[u8; 32]) -> Vec<u8> {
 /// # Panics
 /// If it exceeds 64 KiB, which the limits on keys, tokens and host names rule out.
 pub fn frame(message: &impl Encode<()>) -> Vec<u8> {
-    let body = minicbor::to_vec(message).expect("writing to memory cannot fail");
+    with_length(&encode(message))
+}
+
+/// A request and an offer in one frame. An earlier release reads only the request.
+pub fn frame_with_offer(request: &Request, offer: Option<&Offer>) -> Vec<u8> {
+    with_length(&[encode(request), encode(&offer)].concat())
+}
+
+/// The offer in the body of a request's frame, if it has one.
+pub fn parse_offer(body: &[u8]) -> Option<Offer> {
+    let mut decoder = minicbor::Decoder::new(body);
+    decoder.decode::<Request>().ok()?;
+    decoder.decode().ok()
+}
+
+fn encode(message: &impl Encode<()>) -> Vec<u8> {
+    minicbor::to_vec(message).expect("writing to memory cannot fail")
+}
+
+fn with_length(body: &[u8]) -> Vec<u8> {
     let length = u16::try_from(body.len()).expect("a join message is small");
-    [length.to_be_bytes().as_slice(), &body].concat()
+    [length.to_be_bytes().as_slice(), body].concat()
 }
 
 /// The message in a frame's body.
@@ -67,6 +86,30 @@ pub struct Request {
     /// Set if the machine wants [`Refusal::NameOfDead`] instead of a numbered name.
     #[n(6)]
     pub may_replace: Option<bool>,
+}
+
+/// What the new machine would contribute.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct Offer {
+    /// Its `CAPACITY`, or the size of its disks.
+    #[n(0)]
+    pub capacity: u64,
+    /// Its `ZONE`.
+    #[n(1)]
+    pub zone: Option<String>,
+}
+
+/// What an [`Offer`] would change.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct Appraisal {
+    /// The usable space, what may fail, and the command for a better setting.
+    #[n(0)]
+    pub text: String,
+    /// Whether less than half of the usable space would be left, or less than is in use.
+    #[n(1)]
+    pub shrinks_space: bool,
 }
 
 /// What a contact answers.
@@ -105,6 +148,9 @@ pub struct Welcome {
     /// `CHUNK_SIZE_MB`: equal files deduplicate only if all nodes cut them alike.
     #[n(5)]
     pub chunk_size_mb: u8,
+    /// The answer to an [`Offer`].
+    #[n(6)]
+    pub appraisal: Option<Appraisal>,
 }
 
 impl fmt::Debug for Welcome {
@@ -165,6 +211,7 @@ mod tests {
             cluster_keys: vec!["ab".to_owned()],
             api_tokens: vec!["token".to_owned()],
             replication_factor: 3,
+            appraisal: None,
             chunk_size_mb: 4,
         };
         let refusals = [
