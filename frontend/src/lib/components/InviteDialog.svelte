@@ -4,6 +4,7 @@
 	import { dateTime } from '$lib/format/format';
 	import Dialog from './Dialog.svelte';
 	import Icon from './Icon.svelte';
+	import NodeText from './NodeText.svelte';
 	import Secret from './Secret.svelte';
 
 	const { onclose }: { onclose: () => void } = $props();
@@ -36,6 +37,9 @@
 				>
 			</p>
 		{/if}
+		{#each made.forecast?.lines ?? [] as line (line)}
+			<p><NodeText text={line} /></p>
+		{/each}
 		<p class="muted">It works once, until {dateTime(made.expires)}, and is shown only now. <code>kepler invite --revoke</code> ends it early.</p>
 	{:else}
 		<p>Install KeplerFS on the new machine. One command with an invitation then makes it a member, also from behind a home router.</p>

@@ -20,7 +20,7 @@ export const TITLES: Record<HealthWord, string> = {
 
 export const MEANINGS: Record<HealthWord, string> = {
 	ok: 'All data is fully replicated.',
-	degraded: 'A node is down or behind. One more failure loses nothing.',
+	degraded: 'A node is down or behind, or a setting needs attention.',
 	'at-risk': 'One more failure may stop writes or lose data.',
 	unavailable: 'Some data cannot be read, or some names cannot be written now.'
 };
@@ -31,6 +31,11 @@ export const TONES = { ok: 'good', degraded: 'warn', 'at-risk': 'bad', unavailab
 
 const copies = (roster: NonNullable<Cluster['roster']>, members: number) => Math.min(roster.replication_factor || 3, members);
 
+/** How many members vote on each name. */
+export const voters = (roster: NonNullable<Cluster['roster']>): number => Math.min(wantedVoters(roster), roster.members.length);
+
+const wantedVoters = (roster: NonNullable<Cluster['roster']>): number => roster.voters ?? (roster.replication_factor || 3);
+
 /** How many copies there are to be: as many as were asked for, or one a member where fewer stay. Those that are dead count. */
 export function copiesWanted({ roster, members }: Cluster): number {
 	const leaving = members.filter((m) => m.status === 'leaving' && roster?.members.includes(m.id));
@@ -40,8 +45,7 @@ export function copiesWanted({ roster, members }: Cluster): number {
 }
 
 /** How many of a name's home replicas have to agree to a write: a majority of them. */
-export const writeMajority = (roster: NonNullable<Cluster['roster']>): number =>
-	Math.floor(copies(roster, roster.members.length) / 2) + 1;
+export const writeMajority = (roster: NonNullable<Cluster['roster']>): number => Math.floor(voters(roster) / 2) + 1;
 
 /** Whether so few members are up that no name has the majority that a write needs. */
 export function isReadOnly(cluster: Cluster | null): boolean {
@@ -62,7 +66,7 @@ export function onlyAway(cluster: Cluster | null, health: Health | null): Member
 	const rest = health.nodes.filter((n) => !away.some((m) => m.id === n.node));
 	const parity = schemeOf(health.redundancy)?.parity;
 	const rebuilt = parity === undefined || (health.margin ?? 0) >= parity;
-	const settled = rebuilt && health.under_replicated + health.single_copy + health.missing + health.moving === 0;
+	const settled = rebuilt && cluster.roster?.copies !== 1 && health.under_replicated + health.single_copy + health.missing + health.moving === 0;
 	const well = rest.every((n) => n.answered && !n.comparing && !n.paused && !n.breaker && n.room_left == null && !n.scrub?.paused);
 	return away.length > 0 && settled && well ? away : null;
 }
@@ -87,10 +91,10 @@ export function inCalm(away: Member[], cluster: Cluster, now: number): string[] 
 	return [first, ...each];
 }
 
-/** Seconds of silence after which a member is removed automatically; `null` if never. With three or more copies, removal stops at three members. */
+/** Seconds of silence after which a member is removed automatically; `null` if never. With three or more voters, removal stops at three members. */
 export function removedAfterSecs(roster: Cluster['roster'] | undefined): number | null {
 	if (!roster?.forget_after_secs) return null;
-	return (roster.replication_factor || 3) >= 3 && roster.members.length <= 3 ? null : roster.forget_after_secs;
+	return wantedVoters(roster) >= 3 && roster.members.length <= 3 ? null : roster.forget_after_secs;
 }
 
 export function verdict(cluster: Cluster | null, status: NodeStatus | null, health: Health | null): Verdict | null {

@@ -13,7 +13,7 @@
 	import { TASKS_HREF } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
-	import { writeMajority } from '$lib/state/verdict';
+	import { voters, writeMajority } from '$lib/state/verdict';
 	import type { MemberStatus } from '$lib/api';
 
 	/** The most links that are listed; the filter finds the others. */
@@ -95,7 +95,7 @@
 										</span>
 									</span>
 									<span role="cell"><StatusBadge status={member.status} /></span>
-									<span role="cell" class="right number">{percent(member.share)}</span>
+									<span role="cell" class="right number">{live.cluster?.roster?.witnesses?.includes(member.id) ? 'witness' : percent(member.share)}</span>
 									<span role="cell" class="c-disk number">
 										<span>{bytes(member.used, settings.units)}</span>
 										<span class="bar" aria-hidden="true"><span style:width="{member.capacity ? Math.min(100, (member.used / member.capacity) * 100) : 0}%"></span></span>
@@ -116,7 +116,7 @@
 				<dt>Roster</dt>
 				<dd>
 					{#if live.cluster.roster}number {live.cluster.roster.number}, {plural(live.cluster.roster.members.length, 'voting member')}, a write needs {writeMajority(live.cluster.roster)}
-						of the votes of its name's {plural(Math.min(live.cluster.roster.replication_factor || 3, live.cluster.roster.members.length), 'home replica')}{:else}not admitted yet{/if}
+						of the votes of its name's {plural(voters(live.cluster.roster), 'home replica')}{:else}not admitted yet{/if}
 				</dd>
 				{#if scheme}
 					<dt>Erasure coding</dt>

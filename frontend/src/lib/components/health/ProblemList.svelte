@@ -1,21 +1,16 @@
 <!-- Every problem, with its severity, its start and its remedy. One of severity `ok` is a note. -->
 <script lang="ts">
 	import type { HealthProblem } from '$lib/api';
-	import { dateTime, duration, inUnits } from '$lib/format/format';
+	import { dateTime, duration } from '$lib/format/format';
 	import { live } from '$lib/state/live.svelte';
-	import { settings } from '$lib/state/settings.svelte';
 	import { GLYPHS, TITLES, TONES } from '$lib/state/verdict';
 	import Icon from '../Icon.svelte';
+	import NodeText from '../NodeText.svelte';
 
 	const { problems }: { problems: HealthProblem[] } = $props();
 
 	const age = (since: string) => duration(Math.max(0, live.now - Date.parse(since)) / 1000);
 </script>
-
-<!-- Nodes put commands between backticks. -->
-{#snippet sentence(text: string)}
-	{#each inUnits(text, settings.units).split(/`([^`]+)`/) as part, i (i)}{#if i % 2}<code>{part}</code>{:else}{part}{/if}{/each}
-{/snippet}
 
 <ul aria-label="Problems">
 	{#each problems as { kind, severity, since, text, remedy }, i (i)}
@@ -26,8 +21,8 @@
 				<span class="badge tone-{TONES[severity]}"><Icon name={GLYPHS[severity]} size={14} />{TITLES[severity]}</span>
 			{/if}
 			<div class="break">
-				<p>{@render sentence(text)}</p>
-				{#if remedy}<p><strong>What to do:</strong> {@render sentence(remedy)}</p>{/if}
+				<p><NodeText {text} /></p>
+				{#if remedy}<p><strong>What to do:</strong> <NodeText text={remedy} /></p>{/if}
 				{#if severity !== 'ok'}<p class="hint">Since <time datetime={since}>{dateTime(since)}</time> ({age(since)})</p>{/if}
 			</div>
 		</li>
