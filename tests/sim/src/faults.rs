@@ -7,7 +7,7 @@
 use std::fmt;
 use std::time::Duration;
 
-use kepler_types::shard::Redundancy;
+use kepler_catalog::roster::recoding::Goal;
 use kepler_types::time::Instant;
 
 use super::disk::Outage;
@@ -176,7 +176,7 @@ pub enum Fault {
         /// The node that is asked.
         by: Place,
         /// The new redundancy.
-        redundancy: Redundancy,
+        goal: Goal,
     },
     /// A copy of the database is put aside, for a later [`Fault::RestoreDatabase`].
     Backup {
@@ -337,18 +337,18 @@ pub fn plan(
     }
 }
 
-/// Plans changes of the redundancy from the start to `end`: at once to the first of `forms`, and then to the next one about
+/// Plans changes of the redundancy from the start to `end`: at once to the first of `goals`, and then to the next one about
 /// every half minute.
 pub fn recodings(
-    forms: &[Redundancy],
+    goals: &[Goal],
     nodes: usize,
     end: Instant,
     random: &mut fastrand::Rng,
 ) -> Vec<(Instant, Fault)> {
     let mut at = Instant::ZERO;
-    let planned = forms.iter().cycle().map(|&redundancy| {
+    let planned = goals.iter().cycle().map(|&goal| {
         let next = at + Duration::from_millis(random.u64(500..60_000));
-        (std::mem::replace(&mut at, next), Fault::Recode { by: random.usize(0..nodes), redundancy })
+        (std::mem::replace(&mut at, next), Fault::Recode { by: random.usize(0..nodes), goal })
     });
     planned.take_while(|(at, _)| *at < end).collect()
 }

@@ -257,13 +257,18 @@ impl Process for Node {
         self.replica.council().replicas()
     }
 
+    fn copies(&self) -> usize {
+        let roster = self.replica.council().roster();
+        roster.map_or(0, |roster| usize::from(roster.wanted_copies()).min(roster.members.len()))
+    }
+
     fn wanted(&self) -> usize {
         self.setup.replication_factor.into()
     }
 
     fn owners(&self, chunk: &ChunkId) -> Vec<Place> {
         let owners = match chunk.shard() {
-            None => self.view.ring().owners(chunk.key(), self.replicas()),
+            None => self.view.ring().owners(chunk.key(), self.copies()),
             Some(shard) => self.view.ring().spread(chunk.key(), shard.scheme().width()),
         };
         owners.iter().filter_map(|id| self.place_of(id)).collect()

@@ -7,6 +7,7 @@ use std::time::Duration;
 use kepler_api::Durability;
 use kepler_catalog::command::{Precondition, Refusal};
 use kepler_catalog::history::{Fate, PastVersion};
+use kepler_catalog::roster::recoding::Goal;
 use kepler_catalog::seen::Seen;
 use kepler_chunks::replicator::health::Health;
 use kepler_chunks::replicator::rules::Reference;
@@ -148,7 +149,7 @@ pub enum Word {
     /// To have these places forgotten, and a majority with them.
     ForgetLost(u64),
     /// To change the cluster's redundancy.
-    Recode(Redundancy),
+    Recode(Goal),
     /// To use its chunk disk again, which was plugged back in.
     Replug,
 }
@@ -444,6 +445,10 @@ pub trait Process: Sized + 'static {
     }
     /// N, as its roster has it.
     fn replicas(&self) -> usize;
+    /// The copies that its roster is set to, as far as there are members.
+    fn copies(&self) -> usize {
+        self.replicas()
+    }
     /// N, as it is set.
     fn wanted(&self) -> usize {
         3

@@ -198,7 +198,7 @@ impl<P: Process> Run<P> {
         let (node, run) = (self.world.nodes[place].id, self.world.nodes[place].run);
         let (operation, ask) = self.clients.invoke(planned, node.as_str(), run, now);
         if let Some(process) = &self.world.nodes[place].process {
-            self.began_with.insert(operation, process.replicas());
+            self.began_with.insert(operation, process.copies());
         }
         self.send(place, operation, ask);
     }

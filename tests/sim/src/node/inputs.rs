@@ -207,8 +207,8 @@ impl Node {
             }
             Word::Replug => self.heal_replugged(room, now),
             Word::Cap(cap) => self.heal_cap(room, now, cap),
-            Word::Recode(redundancy) => {
-                let word = replica::Input::Operator(RECODE, Operator::Recode(redundancy));
+            Word::Recode(goal) => {
+                let word = replica::Input::Operator(RECODE, Operator::Recode(goal));
                 self.replica.handle(&mut room.db, now, word)?;
             }
             Word::Forget(place) => {

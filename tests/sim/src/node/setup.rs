@@ -39,6 +39,8 @@ pub struct Setup {
     pub slow_uploads: bool,
     /// The format level that the nodes announce.
     pub level: Level,
+    /// Each node offers 1 to so many GiB, drawn evenly on a logarithmic scale.
+    pub largest_gib: u32,
 }
 
 impl Default for Setup {
@@ -59,6 +61,7 @@ impl Default for Setup {
             queue: true,
             slow_uploads: false,
             level: level::CURRENT,
+            largest_gib: 1,
         }
     }
 }

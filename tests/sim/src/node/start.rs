@@ -63,11 +63,13 @@ impl Node {
         };
         let moved = seat.place as u64 + seat.run;
         let zone = (setup.zones > 0).then(|| format!("zone-{}", moved % u64::from(setup.zones)));
+        let exponent = rng::stream(seat.seed, "capacity", seat.place as u64).f64();
+        let capacity = (f64::from(setup.largest_gib).powf(exponent) as u64) << 30;
         let council = council::Config {
             node: seat.id,
             key,
             zone: zone.clone(),
-            capacity: 1 << 30,
+            capacity,
             replication_factor: setup.replication_factor,
             forget_after: setup.forget_after,
             founding,
@@ -95,7 +97,7 @@ impl Node {
                 http_port: 3000,
                 zone,
                 clock_unset: None,
-                capacity: 1 << 30,
+                capacity,
                 version: String::new(),
                 level: setup.level,
                 host: None,

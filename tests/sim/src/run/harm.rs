@@ -171,7 +171,7 @@ impl<P: Process> Run<P> {
                 }
             }
             Fault::Forget { place, by } => self.world.operate(by, Word::Forget(place)),
-            Fault::Recode { by, redundancy } => self.world.operate(by, Word::Recode(redundancy)),
+            Fault::Recode { by, goal } => self.world.operate(by, Word::Recode(goal)),
             Fault::Cap { place, cap } => self.world.operate(place, Word::Cap(cap)),
             Fault::Backup { place } => self.world.nodes[place].durable.back_up(),
         }

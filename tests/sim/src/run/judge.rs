@@ -79,7 +79,7 @@ impl<P: Process> Run<P> {
             } else if *collected && self.is_promised(version) && !self.plan.options.budget.crowd {
                 // (Where all but a few leave at once, one copy may be all there is for a while.)
                 // One that lost what it had may have been one of the majority.
-                let majority = replicas / 2 + 1;
+                let majority = self.plan.options.fewest_copies(*replicas) / 2 + 1;
                 if left + self.harm.lost.len() + self.times_rotted(chunk) < majority {
                     broken.push(("I7", format!("{id} collected {chunk} and left {others:?}, for {dot}")));
                 }
@@ -130,7 +130,7 @@ impl<P: Process> Run<P> {
             self.rosters.held(place, number, now);
             if number > self.rosters.number {
                 let databases = process.databases();
-                self.adopted(number, databases);
+                self.adopted(number, databases, process.copies());
             }
         }
     }
@@ -164,7 +164,7 @@ impl<P: Process> Run<P> {
         };
         let mut needed = majority_of(replicas);
         // Chunks are placed for the N of the time, versions voted over the roster of the end.
-        let placed_for = self.began_with.remove(&operation).unwrap_or(replicas).min(replicas);
+        let placed_for = self.began_with.remove(&operation).unwrap_or(usize::MAX).min(process.copies());
         let needed_chunks = self.weakest(majority_of(placed_for.max(1)));
         // What was durable and is lost since the operation began had been durable all the same, and so
         // had what a node that leaves has given away since.

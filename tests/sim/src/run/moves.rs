@@ -25,7 +25,7 @@ impl<P: Process> Run<P> {
         let next =
             next.or_else(|| self.clients.copy_on(operation, answer, session, now, &self.ledger.stored_at));
         let Some((operation, ask)) = next else { return };
-        self.began_with.insert(operation, process.replicas());
+        self.began_with.insert(operation, process.copies());
         self.send(place, operation, ask);
     }
 

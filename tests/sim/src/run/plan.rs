@@ -4,6 +4,7 @@
 use std::fmt;
 use std::time::Duration;
 
+use kepler_catalog::roster::recoding::Goal;
 use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 
@@ -35,6 +36,8 @@ pub struct Options {
     pub heal: bool,
     /// The redundancies that an operator asks for in turn; empty if the cluster is never coded.
     pub forms: &'static [Redundancy],
+    /// The numbers of copies that the operator asks for, after `forms` in each turn.
+    pub copies: &'static [u8],
 }
 
 impl Options {
@@ -51,7 +54,13 @@ impl Options {
             late: 0,
             heal: false,
             forms: &[],
+            copies: &[],
         }
+    }
+
+    /// The fewest copies that a chunk can have been written with, if the cluster now keeps `present`.
+    pub(super) fn fewest_copies(&self, present: usize) -> usize {
+        self.copies.iter().copied().map(usize::from).fold(present, usize::min)
     }
 }
 
@@ -85,7 +94,9 @@ impl Plan {
         questions.extend(client::plan_copies(&faults, &options.workload, options.nodes, &mut random));
         questions.sort_by_key(|question| question.at);
         let mut random = rng::stream(options.seed, "recodings", 0);
-        faults.extend(faults::recodings(options.forms, options.nodes, end, &mut random));
+        let schemes = options.forms.iter().copied().map(Goal::from);
+        let goals: Vec<Goal> = schemes.chain(options.copies.iter().copied().map(Goal::copies)).collect();
+        faults.extend(faults::recodings(&goals, options.nodes, end, &mut random));
         faults.sort_by_key(|(at, _)| *at);
         Self { options, faults, questions }
     }

@@ -70,10 +70,10 @@ impl<P: Process> Run<P> {
 
     /// A node holds a greater roster. Who is taken off it counts as lost: what only such members know may come back as
     /// conflicts.
-    pub(super) fn adopted(&mut self, number: u64, databases: BTreeMap<Place, DatabaseId>) {
+    pub(super) fn adopted(&mut self, number: u64, databases: BTreeMap<Place, DatabaseId>, copies: usize) {
         let members: BTreeSet<Place> = databases.keys().copied().collect();
         // A chunk that is placed now is placed for this N.
-        self.began_with.values_mut().for_each(|replicas| *replicas = (*replicas).min(members.len()));
+        self.began_with.values_mut().for_each(|replicas| *replicas = (*replicas).min(copies));
         let gone = self.rosters.members.difference(&members).count() as u64;
         let other = |(at, old): &(&Place, &DatabaseId)| databases.get(*at).is_some_and(|new| new != *old);
         let rebound = self.rosters.databases.iter().filter(other).count() as u64;
@@ -115,7 +115,10 @@ impl<P: Process> Run<P> {
         }
         // Who died on its way out goes on with that when it is back.
         let staying = others().filter(|(other, _)| !self.harm.leavers.contains(other));
-        let wanted = staying.filter(|(other, _)| self.rosters.members.contains(other)).count().min(3);
+        let wanted = staying
+            .filter(|(other, _)| self.rosters.members.contains(other))
+            .count()
+            .min(self.plan.options.fewest_copies(3));
         let live = self.ledger.stored.values().filter(|v| !self.ledger.superseded.contains(&v.dot));
         for version in live.filter(|version| self.is_promised(version)) {
             let Some(root) = version.content.as_ref().map(|content| content.root) else { continue };

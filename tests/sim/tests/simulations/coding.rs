@@ -14,8 +14,8 @@ use kepler_types::shard::{Redundancy, Scheme};
 use kepler_types::time::Instant;
 
 const COPIES: Redundancy = Redundancy::Copies;
-const TWO: Redundancy = Redundancy::Coded(Scheme::TwoPlusOne);
-const FOUR: Redundancy = Redundancy::Coded(Scheme::FourPlusTwo);
+pub const TWO: Redundancy = Redundancy::Coded(Scheme::TwoPlusOne);
+pub const FOUR: Redundancy = Redundancy::Coded(Scheme::FourPlusTwo);
 const EIGHT: Redundancy = Redundancy::Coded(Scheme::EightPlusThree);
 
 /// Within how many seeds each planted bug is found.
@@ -25,7 +25,7 @@ fn number(name: &str, usual: u64) -> u64 {
     env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(usual)
 }
 
-fn setup() -> Setup {
+pub fn setup() -> Setup {
     Setup {
         slow_uploads: true,
         gc_grace: Duration::from_secs(8),
@@ -36,7 +36,7 @@ fn setup() -> Setup {
 }
 
 /// Crashes, partitions, failing disks and a node that loses its state again and again, with absences of up to 90 s.
-fn mixed(seed: u64, nodes: usize, forms: &'static [Redundancy]) -> Options {
+pub fn mixed(seed: u64, nodes: usize, forms: &'static [Redundancy]) -> Options {
     let mut options =
         Options { nodes, forms, heal: true, chaos: Duration::from_secs(180), ..Options::new(seed) };
     (options.budget.long, options.budget.every) = (true, Duration::from_secs(12));
@@ -77,7 +77,7 @@ fn rotting(seed: u64) -> Options {
 }
 
 /// Runs `count` seeds, prints those that break something, and fails if any does.
-fn sweep(title: &str, count: u64, setup: Setup, plan: impl Fn(u64) -> Plan) -> Report {
+pub fn sweep(title: &str, count: u64, setup: Setup, plan: impl Fn(u64) -> Plan) -> Report {
     let mut sum = Report::default();
     let first = number("SEED", 0);
     for seed in first..first + number("SEEDS", count) {

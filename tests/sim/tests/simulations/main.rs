@@ -7,4 +7,5 @@ mod membership;
 mod past;
 mod planted_bugs;
 mod records;
+mod shapes;
 mod slow_links;

@@ -15,7 +15,7 @@ use kepler_types::view::State;
 
 use crate::node::Node;
 use crate::node::room::Room;
-use crate::process::Deleted;
+use crate::process::{Deleted, Process as _};
 
 impl Node {
     /// A copy is made because somebody died: not before the delay is over.
@@ -38,7 +38,7 @@ impl Node {
                 Some(member) => Weighted { zone: member.metadata.zone.as_deref(), ..entry.weighted(*id) },
                 None => entry.weighted(*id),
             });
-            let ring = view.ring().rebuild(roster.constants.reference_capacity, nodes);
+            let ring = roster.ring_of(nodes, view.ring());
             ring.owners(chunk.key(), roster.copies()).contains(&to)
         };
         let early = owns(&|id| view.ring().contains(id)) && !owns(&on);
@@ -133,7 +133,7 @@ impl Node {
 
     /// How many others must have a copy before this one goes.
     fn copies_elsewhere(&self) -> usize {
-        let replicas = self.replica.council().replicas();
+        let replicas = self.copies();
         let (Some(view), Some(roster)) = (&self.healing.view, self.replica.council().roster()) else {
             return replicas;
         };
@@ -142,6 +142,6 @@ impl Node {
         }
         let leaves = |id: &NodeId| view.member(id).is_some_and(|m| m.state.is_departing());
         let staying = roster.members.keys().filter(|id| !leaves(id) && **id != self.seat.id).count();
-        usize::from(self.setup.replication_factor).min(staying).max(1)
+        replicas.min(staying).max(1)
     }
 }

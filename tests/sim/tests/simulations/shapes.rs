@@ -1,0 +1,88 @@
+//! Machines whose sizes differ a thousandfold, and an operator who changes the copies and raises the voters during crashes
+//! and partitions.
+
+use std::time::Duration;
+
+use kepler_catalog::roster::recoding::Goal;
+use kepler_sim::faults::Fault;
+use kepler_sim::node::Setup;
+use kepler_sim::run::{Options, Plan};
+use kepler_sim::{full_or, run};
+use kepler_types::planted::{Bug, Bugs};
+use kepler_types::time::Instant;
+
+use crate::coding::{FOUR, TWO, mixed, setup, sweep};
+
+fn unequal(replication_factor: u8) -> Setup {
+    Setup { replication_factor, largest_gib: 1_000, ..setup() }
+}
+
+fn at(secs: u64) -> Instant {
+    Instant::ZERO + Duration::from_secs(secs)
+}
+
+/// The plan without the operator's first command, which would come before any fault.
+fn in_the_midst(options: Options) -> Plan {
+    let mut plan = Plan::new(options);
+    plan.faults.retain(|(when, _)| *when > Instant::ZERO);
+    plan
+}
+
+#[test]
+fn a_cluster_of_one_copy_and_one_voter_grows_under_faults() {
+    let sum = sweep("from one copy", full_or(150, 4), unequal(1), |seed| {
+        let mut options = Options { copies: &[1, 2, 3], ..mixed(seed, 3 + seed as usize % 3, &[]) };
+        options.late = seed as usize / 3 % 3;
+        options.budget.losses = 0;
+        options.budget.every = Duration::from_secs(7);
+        in_the_midst(options)
+    });
+    assert!(sum.copies.iter().all(|count| *count > 20), "hardly anything moved: {sum}");
+}
+
+#[test]
+fn two_and_three_copies_alternate_while_a_disk_is_lost_and_members_change() {
+    let sum = sweep("two and three copies", full_or(150, 3), unequal(3), |seed| {
+        let mut options = Options { copies: &[2, 3, 2], ..mixed(seed, 3 + seed as usize % 4, &[]) };
+        options.budget.operators = options.nodes > 4;
+        options.budget.drains = true;
+        options.workload.moves = Some(Duration::from_secs(10));
+        Plan::new(options)
+    });
+    assert!(sum.copies.iter().all(|count| *count > 20), "hardly anything moved: {sum}");
+}
+
+#[test]
+fn a_wider_scheme_raises_the_voters_under_faults() {
+    let sum = sweep("five voters", full_or(80, 1), unequal(3), |seed| {
+        in_the_midst(Options { copies: &[2], ..mixed(seed, 6 + seed as usize % 2, &[TWO, FOUR]) })
+    });
+    assert!(sum.coded[0] > 5, "hardly anything was coded: {sum}");
+}
+
+/// The only voter of some names is cut off, and goes on writing them while the others raise the voters.
+fn raised_beside_a_partition(seed: u64) -> Plan {
+    let mut options =
+        Options { nodes: 3, copies: &[1], chaos: Duration::from_secs(60), ..Options::new(seed) };
+    options.workload.every = Duration::from_millis(150);
+    let alone = seed as usize % 3;
+    let hears = (0..9).filter(|link| (link / 3 == alone) == (link % 3 == alone)).map(|link| 1 << link).sum();
+    let faults = vec![
+        (at(5), Fault::Cut { hears, datagrams: true, streams: true, time: Duration::from_secs(45) }),
+        (at(20), Fault::Recode { by: (alone + 1) % 3, goal: Goal::copies(2) }),
+    ];
+    Plan { faults, ..Plan::new(options) }
+}
+
+#[test]
+fn voters_that_are_raised_without_a_joint_majority_are_found() {
+    let setup = Setup { replication_factor: 1, ..Setup::default() };
+    let mut broken = Vec::new();
+    for plan in (0..3).map(raised_beside_a_partition) {
+        let sound = run(&plan, setup).violations;
+        assert!(sound.is_empty(), "{sound:#?}");
+        let _planted = Bugs::from([Bug::VotersWithoutJointMajority]).plant();
+        broken.extend(run(&plan, setup).violations.into_iter().map(|violation| violation.invariant));
+    }
+    assert!(broken.contains(&"I9"), "no stale read was found: {broken:?}");
+}
