@@ -2,7 +2,7 @@
 
 mod clients;
 mod conversion;
-mod operators;
+pub mod operators;
 mod repair;
 mod s3;
 mod second_faults;

@@ -60,6 +60,7 @@ fn every_flag_of_the_command_line_is_used_by_a_test() -> Result<()> {
         include_str!("../../src/mount.rs"),
         include_str!("operations.rs"),
         include_str!("quotas.rs"),
+        include_str!("shapes.rs"),
         include_str!("readme.rs"),
         include_str!("recovery/damaged.rs"),
         include_str!("setup.rs"),

@@ -46,6 +46,7 @@ mod recovery;
 mod restored;
 mod s3_clocks;
 mod setup;
+mod shapes;
 mod sharing;
 mod situations;
 mod slow_links;

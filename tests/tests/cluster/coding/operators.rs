@@ -11,7 +11,7 @@ use crate::operations::{kepler, stdout};
 const SIZE: usize = 300_000;
 
 /// Runs a command that must end with `code`, and returns all that it printed.
-async fn run(node: &Node, code: i32, line: &str) -> Result<String> {
+pub async fn run(node: &Node, code: i32, line: &str) -> Result<String> {
     let out = kepler(node, &line.split(' ').collect::<Vec<_>>()).await?;
     let text = stdout(&out) + &String::from_utf8_lossy(&out.stderr);
     ensure!(out.status.code() == Some(code), "kepler {line}: {}\n{text}", out.status);
@@ -19,7 +19,7 @@ async fn run(node: &Node, code: i32, line: &str) -> Result<String> {
 }
 
 /// Repeats a command until it ends with `code` and prints `words`.
-async fn until_it_says(node: &Node, code: i32, line: &str, words: &str) -> Result<String> {
+pub async fn until_it_says(node: &Node, code: i32, line: &str, words: &str) -> Result<String> {
     let mut last = Ok(String::new());
     let waiting = eventually(words, async || {
         last = run(node, code, line).await;
