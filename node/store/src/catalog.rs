@@ -4,8 +4,11 @@
 //! Nothing here decides: merging and voting are the machines'.
 
 mod changes;
+mod clock_offset;
+pub(crate) mod cluster;
 mod history;
 mod queries;
+pub(crate) mod quotas;
 mod superseded;
 mod unseen;
 
@@ -24,12 +27,11 @@ pub use queries::{CatalogTables, Listed, Page};
 use rusqlite::types::Value;
 use rusqlite::{Connection, Row, ToSql, params, params_from_iter};
 
-use crate::columns::{
+use crate::database::columns::{
     after_params, all, damaged, decode, dot_at, dot_params, encode, generation, name_at, name_if_any, one,
     origin_at, parse_if_any, record_at, saturate, seal, value_of,
 };
 use crate::error::DatabaseError;
-use crate::quotas;
 
 /// What the replica wrote in the present transaction, so that it can be written again.
 pub(crate) type Journal = Vec<(&'static str, Vec<Value>)>;

@@ -6,9 +6,18 @@
 //! A large chunk's row is written after its file is durable, under the chunk's lock. A row marked *gone* counts as absent
 //! until the chunk is stored again.
 
+pub(crate) mod blobs;
 mod caching;
+pub(crate) mod holdings;
 mod incoming;
+pub(crate) mod pieces;
+pub(crate) mod queue;
+pub(crate) mod references;
+pub(crate) mod release;
 mod repair;
+pub(crate) mod restored;
+pub(crate) mod scrub;
+pub(crate) mod unclaimed;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -25,19 +34,18 @@ use rusqlite::{Connection, Row, params};
 use tokio::sync::OwnedMutexGuard;
 use tracing::warn;
 
+use self::blobs::{Blobs, Sink, Stored, Written, stored};
 use self::caching::Caching;
 pub use self::incoming::Incoming;
+use self::pieces::Pieces;
+use self::references::{Judge, Kept, References, insert_references};
 pub use self::repair::AwaitsDisk;
-use crate::blobs;
-use crate::blobs::{Blobs, Sink, Stored, Written, stored};
-use crate::columns::{all, chunk_at, forget_chunk, one, saturate, time_at, unsigned_at};
 use crate::database::Database;
+use crate::database::columns::{all, chunk_at, forget_chunk, one, saturate, time_at, unsigned_at};
+use crate::database::schema::in_snapshot;
 use crate::disks::set::Claim;
+use crate::disks::space::Space;
 use crate::error::{DatabaseError, ReadError, WriteError};
-use crate::pieces::Pieces;
-use crate::references::{Judge, Kept, References, insert_references};
-use crate::schema::in_snapshot;
-use crate::space::Space;
 use crate::threads::joined;
 
 /// For this long after it arrived or was hashed, a copy gets a new reference without being read. The scrub is far more frequent.

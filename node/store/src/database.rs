@@ -1,5 +1,12 @@
 //! Access to SQLite: queries on read-only connections, and jobs and replica inputs for the one thread that writes.
 
+pub(crate) mod activity;
+pub(crate) mod columns;
+pub(crate) mod commit_times;
+pub(crate) mod disk_quota;
+pub(crate) mod schema;
+pub mod steps;
+
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -14,8 +21,6 @@ use rusqlite::Connection;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 
 use crate::error::DatabaseError;
-use crate::room::Room;
-use crate::schema;
 use crate::threads::Slots;
 
 /// The most queries at once, and the read-only connections that are opened at the start.
@@ -29,6 +34,18 @@ const MAX_JOBS: usize = 2_048;
 
 /// The most inputs that wait for the replica.
 const MAX_INPUTS: usize = 4_096;
+
+/// How much room the database has.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub enum Room {
+    /// Enough.
+    #[default]
+    Enough,
+    /// The ballast was deleted: work in progress finishes, and only work that frees space may start.
+    Low,
+    /// Nothing can be written: the machine waits.
+    Nothing,
+}
 
 /// Why the writer stopped, once it has.
 pub(crate) type Stopped = Option<Arc<str>>;

@@ -2,23 +2,18 @@
 //!
 //! [`Store`] only holds the parts together. Callers name the one that they use, as in `store.queue().due(..)`.
 //!
+//! There are five subjects. Each imports only from those above it:
+//!
 //! | module | owns |
 //! | --- | --- |
-//! | `open`, `layout`, `schema`, `check`, `rescue` | opening a data directory: its paths, migrations, and recovery from damage |
-//! | `database`, `writer` | SQLite: read-only connections, and one thread that writes in shared transactions |
-//! | `columns` | what the columns hold and how rows are read |
-//! | `commit_times`, `steps`, `activity` | how long the latest commits took; how much work queries did; whether the node is idle |
-//! | `blobs` | the bytes of chunks, in rows, packs or files. No other module reads or writes them |
-//! | `chunks`, `pieces`, `references`, `holdings` | which copies and shards are here, and what keeps them |
-//! | `release`, `scrub` | promises to keep chunks and their deletion; rehashing and quarantine |
-//! | `restored`, `unclaimed` | whether the database is older than its chunks; the chunks that no file names then |
-//! | `queue` | the replication queue: copies that this node owes to others |
-//! | `catalog`, `quotas`, `cluster` | names, their history and their changes; used quota; peers and the roster |
-//! | `disks` | the folders of `CHUNK_DIRS`: their state, probing, draining and scanning |
-//! | `copies`, [`offline`] | a copy of the database on each of those disks; reading the folders of a node that is not running |
-//! | `space`, `capacity`, `room`, `disk_quota` | free space, its limits, and the ballast for a full disk |
-//! | `file_system`, `threads`, `error` | whether a file system suits a node; blocking work; why an operation failed |
-//! | `planted` | commits that find the disk full, in tests only |
+//! | `database` | SQLite: connections, jobs for the writer, migrations, and how columns are read |
+//! | `catalog` | names, their history and their changes; used quota; peers and the roster |
+//! | `disks` | the data directory and the folders of `CHUNK_DIRS`: their state, and all free space (`space`) |
+//! | `chunks` | copies and shards: their bytes (`blobs`), what keeps them, their deletion, the scrub and the replication queue |
+//! | `recovery` | the database's check, rescue and copies; scanning, draining and adopting disks; [`offline`] reading |
+//!
+//! All use `layout` (paths), `threads` (blocking work) and `error`. Two modules use all five: `open` takes a data directory
+//! over, and `writer` is the one thread that writes, in shared transactions. `planted` fails its commits in tests.
 //!
 //! No async thread waits for a file or runs SQL. Invariants:
 //!
@@ -32,42 +27,17 @@
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
-mod activity;
-mod blobs;
-mod capacity;
 mod catalog;
-mod check;
 mod chunks;
-mod clock_offset;
-mod cluster;
-mod columns;
-mod commit_times;
-mod copies;
 mod database;
-mod disk_quota;
 mod disks;
 mod error;
-mod file_system;
-mod holdings;
 mod layout;
-pub mod offline;
 mod open;
-mod pieces;
 #[cfg(any(test, feature = "planted"))]
 mod planted;
-mod queue;
-mod quotas;
-mod references;
-mod release;
-mod rescue;
-mod restored;
-mod room;
-mod schema;
-mod scrub;
-mod space;
-pub mod steps;
+mod recovery;
 mod threads;
-mod unclaimed;
 mod writer;
 
 #[cfg(test)]
@@ -80,25 +50,25 @@ use kepler_types::time::Instant;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
-pub use self::activity::Activity;
+pub use self::catalog::cluster::ClusterState;
+pub use self::catalog::quotas::{BeforeCount, Quotas};
 pub use self::catalog::{CatalogTables, HistoryPage, Listed, NameHistory, Page, PastUsage, Select};
+pub use self::chunks::holdings::Holdings;
+pub use self::chunks::queue::{DueRow, Queue, QueueState};
+pub use self::chunks::references::{Kept, References};
+pub use self::chunks::release::Release;
+pub use self::chunks::scrub::{Looked, ScrubStep, Scrubber, Unreadable};
+pub use self::chunks::unclaimed::{Orphans, Unclaimed};
 pub use self::chunks::{AwaitsDisk, Held, Incoming, StoredChunks};
-pub use self::cluster::ClusterState;
-pub use self::database::Database;
-pub use self::disks::{Disks, Worked};
+pub use self::database::activity::Activity;
+pub use self::database::{Database, Room, steps};
+pub use self::disks::file_system::FileSystem;
+pub use self::disks::space::{Space, Usage};
 pub use self::error::{DatabaseError, DiskCommandError, DiskError, OpenError, ReadError, WriteError};
-pub use self::file_system::FileSystem;
-pub use self::holdings::Holdings;
 pub use self::layout::replace_file;
 pub use self::open::{Config, Opened};
-pub use self::queue::{DueRow, Queue, QueueState};
-pub use self::quotas::{BeforeCount, Quotas};
-pub use self::references::{Kept, References};
-pub use self::release::Release;
-pub use self::room::Room;
-pub use self::scrub::{Looked, ScrubStep, Scrubber, Unreadable};
-pub use self::space::{Space, Usage};
-pub use self::unclaimed::{Orphans, Unclaimed};
+pub use self::recovery::offline;
+pub use self::recovery::upkeep::{Disks, Worked};
 
 /// A data directory in use; cheap to clone. The directory is released by [`Store::close`], or some time after the last
 /// clone is dropped.
@@ -283,7 +253,7 @@ pub struct Meters {
     /// Seconds spent making a chunk file or a transaction durable.
     pub sync_seconds: Histogram,
     /// How long the latest transactions took to commit.
-    pub commit_times: Arc<parking_lot::Mutex<commit_times::CommitTimes>>,
+    pub commit_times: Arc<parking_lot::Mutex<database::commit_times::CommitTimes>>,
     /// When the database last changed.
     activity: Activity,
     /// The number of commits that a test makes fail with a full disk.

@@ -18,24 +18,26 @@ use kepler_types::typed;
 use rusqlite::{Connection, ErrorCode};
 use tracing::{info, warn};
 
-use crate::blobs::Blobs;
-use crate::capacity::Capacity;
+use crate::catalog::cluster::find_home;
+use crate::catalog::quotas;
+use crate::chunks::blobs::Blobs;
 use crate::chunks::insert_row;
-use crate::cluster::find_home;
-use crate::columns::{meta, saturate, set_meta};
-use crate::database::{Database, open_readers};
-use crate::disks::index_unknown_disks;
+use crate::chunks::release::finish_deletions;
+use crate::chunks::restored::{self, Noted};
+use crate::database::columns::{meta, saturate, set_meta};
+use crate::database::{Database, disk_quota, open_readers, schema};
+use crate::disks::file_system::FileSystem;
 use crate::disks::probe::Marker;
 use crate::disks::set::DiskSet;
+use crate::disks::space::capacity::Capacity;
+use crate::disks::space::{Space, ballast};
 use crate::disks::watch::DiskWatch;
 use crate::error::{DatabaseError, DiskError, OpenError};
-use crate::file_system::FileSystem;
 use crate::layout::{Layout, create_folders, if_there, remove_temporary_files, replace_file, sync_folder};
-use crate::release::finish_deletions;
-use crate::restored::{self, Noted};
-use crate::space::Space;
+use crate::recovery::upkeep::index_unknown_disks;
+use crate::recovery::{check, rescue};
 use crate::writer::{IDLE_TICK, Parts, Writer};
-use crate::{Meters, catalog, check, disk_quota, quotas, rescue, room, schema};
+use crate::{Meters, catalog};
 
 /// Settings of the store.
 #[derive(Clone, Debug)]
@@ -99,7 +101,7 @@ pub(crate) fn directory(config: Config, meters: &Meters) -> Result<Directory, Op
     for folder in [layout.root.clone(), layout.chunks()] {
         remove_temporary_files(&folder).map_err(DiskError::when("remove temporary files from", &folder))?;
     }
-    room::make_way(&layout);
+    ballast::make_way(&layout);
     disk_quota::treat_as_full_disk();
     let file_system = FileSystem::of(&layout)?;
     let identity = identity(&layout, file_system)?;
@@ -124,7 +126,7 @@ pub(crate) fn directory(config: Config, meters: &Meters) -> Result<Directory, Op
     let (readers, clock) = (open_readers(&layout.database())?, taken.clock);
     let (checking, open) = std::sync::mpsc::channel();
     let has_quotas = quotas::any(&taken.connection)?;
-    let capacity = Capacity::new(config.capacity, room::held_bytes(&taken.connection)?);
+    let capacity = Capacity::new(config.capacity, ballast::held_bytes(&taken.connection)?);
     blobs.packs().recover(&taken.connection, taken.anew)?;
     let parts = Parts {
         layout: layout.clone(),

@@ -40,6 +40,8 @@ use kepler_types::version::{Content, Context, Dot, Origin, Version};
 use kepler_types::view::{Metadata, State};
 use rusqlite::Connection;
 
+use crate::chunks::references;
+use crate::database::{columns, schema};
 use crate::layout::Layout;
 use crate::*;
 

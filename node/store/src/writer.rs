@@ -26,15 +26,15 @@ use tracing::{error, warn};
 use self::batch::{Batch, Failure};
 use self::inbox::{Inbox, Next};
 use crate::Meters;
-use crate::blobs::Packs;
-use crate::capacity::Capacity;
 use crate::catalog::SqlStorage;
-use crate::columns::set_meta;
-use crate::database::{CLOSED, Job, Message, Outputs, Stopped, WriterLink};
+use crate::chunks::blobs::Packs;
+use crate::chunks::restored;
+use crate::database::columns::set_meta;
+use crate::database::{CLOSED, Job, Message, Outputs, Room, Stopped, WriterLink};
+use crate::disks::space::ballast::{held_bytes, restore_ballast};
+use crate::disks::space::capacity::Capacity;
 use crate::error::DatabaseError;
 use crate::layout::Layout;
-use crate::restored;
-use crate::room::{Room, held_bytes, restore_ballast};
 
 /// How often running time is kept on disk while nothing else is written. A crash loses at most this much of a grace period.
 pub(crate) const IDLE_TICK: Duration = Duration::from_secs(300);

@@ -13,9 +13,9 @@ use rusqlite::{Connection, Row, params};
 
 use super::queries::{CatalogTables, listed};
 use super::survivors;
-use crate::columns::{damaged, decode, name_at, one};
+use crate::database::columns::{damaged, decode, name_at, one};
+use crate::database::schema::in_snapshot;
 use crate::error::DatabaseError;
-use crate::schema::in_snapshot;
 
 /// How long a row is kept.
 const KEPT_SECS: i64 = 30 * 86_400;
@@ -117,7 +117,7 @@ mod tests {
 
     use super::super::{Journal, SqlStorage, queries};
     use super::*;
-    use crate::schema;
+    use crate::database::schema;
 
     fn database() -> Connection {
         let mut db = schema::open_writer(std::path::Path::new(":memory:")).unwrap();

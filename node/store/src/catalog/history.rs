@@ -13,9 +13,9 @@ use rusqlite::{Connection, Row, params};
 
 use super::queries::{CatalogTables, fold, start, successor};
 use super::survivors;
-use crate::columns::{after_params, all, decode, dot_params, name_at, one, saturate, unsigned_at};
+use crate::database::columns::{after_params, all, decode, dot_params, name_at, one, saturate, unsigned_at};
+use crate::database::schema::in_snapshot;
 use crate::error::DatabaseError;
-use crate::schema::in_snapshot;
 
 /// The most past versions of one name in a page of names.
 const RECORDS_A_NAME: usize = 256;

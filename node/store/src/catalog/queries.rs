@@ -14,8 +14,8 @@ use kepler_types::version::{Dot, Version, head};
 use rusqlite::{Connection, params};
 
 use super::{origins, survivor_of, survivors};
-use crate::columns::{after_params, all, decode, dot_params, name_at, one, saturate, unsigned_at};
 use crate::database::Database;
+use crate::database::columns::{after_params, all, decode, dot_params, name_at, one, saturate, unsigned_at};
 use crate::error::DatabaseError;
 
 /// The size of a batch of [`CatalogTables::name_lines`].

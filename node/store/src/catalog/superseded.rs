@@ -11,7 +11,7 @@ use rusqlite::{Connection, params};
 
 use super::SqlStorage;
 use super::queries::CatalogTables;
-use crate::columns::dot_params;
+use crate::database::columns::dot_params;
 use crate::error::DatabaseError;
 
 /// The most rows. An overwrite or a delete takes one, and a delete a second for its tombstone.
@@ -58,7 +58,7 @@ mod tests {
 
     use super::super::Journal;
     use super::*;
-    use crate::schema;
+    use crate::database::schema;
 
     fn database() -> Connection {
         let mut db = schema::open_writer(std::path::Path::new(":memory:")).unwrap();

@@ -11,7 +11,7 @@ use proptest::prelude::*;
 
 use super::queries::{self, replaced};
 use super::*;
-use crate::schema;
+use crate::database::schema;
 
 fn database() -> Connection {
     let mut connection = schema::open_writer(std::path::Path::new(":memory:")).unwrap();

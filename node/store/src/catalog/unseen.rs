@@ -13,7 +13,7 @@ use kepler_types::name::Name;
 use kepler_types::version::Dot;
 use rusqlite::{Connection, params};
 
-use crate::columns::{after_params, damaged, dot_at, name_at, name_if_any};
+use crate::database::columns::{after_params, damaged, dot_at, name_at, name_if_any};
 use crate::error::DatabaseError;
 
 type Result<T> = std::result::Result<T, DatabaseError>;
@@ -190,7 +190,7 @@ mod tests {
 
     use super::*;
     use crate::catalog::{Journal, SqlStorage};
-    use crate::schema;
+    use crate::database::schema;
 
     /// How often SQLite looks whether it is to go on, once in a hundred steps, while this is done.
     fn effort(db: &mut Connection, work: impl FnOnce(&Connection)) -> u64 {

@@ -7,7 +7,7 @@ use kepler_types::version::Dot;
 use tokio::task::JoinHandle;
 
 use super::StoredChunks;
-use crate::blobs::Sink;
+use crate::chunks::blobs::Sink;
 use crate::error::WriteError;
 use crate::threads::blocking;
 

@@ -16,10 +16,10 @@ use kepler_types::chunk::ChunkId;
 use crate::layout::{Layout, if_there, sync_folder};
 
 /// A file in `adopted/`. The disk counts as adopted while it exists.
-pub(super) const NOTE: &str = "README";
+pub(crate) const NOTE: &str = "README";
 
 /// Whether a disk has its folder `adopted/`. A read error does not prove that it is gone. Blocks.
-pub(super) fn is_adopted(layout: &Layout) -> bool {
+pub(crate) fn is_adopted(layout: &Layout) -> bool {
     fs::exists(layout.adopted().join(NOTE)).unwrap_or(true)
 }
 
@@ -38,12 +38,12 @@ fn path(layout: &Layout) -> PathBuf {
 }
 
 /// Removes the list of an earlier adoption.
-pub(super) fn forget(layout: &Layout) -> io::Result<()> {
+pub(crate) fn forget(layout: &Layout) -> io::Result<()> {
     if_there(fs::remove_file(path(layout))).map(drop)
 }
 
 /// Writes the list unless it exists. Only one folder's keys are in memory at a time.
-pub(super) fn list(layout: &Layout) -> io::Result<()> {
+pub(crate) fn list(layout: &Layout) -> io::Result<()> {
     let path = path(layout);
     if fs::exists(&path)? {
         return Ok(());

@@ -15,11 +15,11 @@ use kepler_types::node_id::NodeId;
 use rustix::fs::{Access, access};
 use serde::{Deserialize, Serialize};
 
+use crate::disks::space::ballast::volume;
 use crate::error::{is_full, is_transient};
 use crate::layout::{
     Layout, if_there, open_without_atime, remove_temporary_files, replace_file, sync_folder,
 };
-use crate::room::volume;
 
 /// No marker that a node wrote is longer.
 const MAX_MARKER_BYTES: u64 = 4 << 10;

@@ -29,7 +29,7 @@ pub(crate) struct Adoption {
 }
 
 impl Adoption {
-    pub(super) fn report(&self) -> Adopted {
+    pub(crate) fn report(&self) -> Adopted {
         let failure = self.failure.as_ref().map(|failure| failure.cause.clone());
         Adopted { bytes: self.bytes, complete: self.is_complete, failure }
     }

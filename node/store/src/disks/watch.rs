@@ -20,10 +20,10 @@ use tracing::{error, info, warn};
 
 use super::probe::{self, Depth, Owner, Probed};
 use super::set::{Disk, DiskSet};
+use crate::disks::file_system::FileSystem;
+use crate::disks::space::ballast::volume;
 use crate::error::{DiskCommandError, DiskError, OpenError};
-use crate::file_system::FileSystem;
 use crate::layout::{Layout, if_there, replace_file};
-use crate::room::volume;
 
 /// A folder whose probe takes longer counts as failed until the probe returns.
 const PROBE_WITHIN: Duration = Duration::from_secs(30);

@@ -7,7 +7,7 @@ use kepler_api::{Adopted, DiskAction, DiskRequest, DiskState};
 use kepler_base::entry::Entry;
 
 use super::*;
-use crate::offline::Remains;
+use crate::recovery::offline::Remains;
 
 /// The store of a node in this cluster that lists the folder `disk`.
 async fn open_as(dir: &Path, node: &str, cluster: &str) -> Store {

@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 use super::*;
-use crate::offline::{Entry, OfflineDatabase, database_copies};
+use crate::recovery::offline::{Entry, OfflineDatabase, database_copies};
 
 fn open_with_disk(dir: &Path, min_free: u64) -> Store {
     fs::create_dir_all(dir.join("disk")).unwrap();

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::fs;
 
 use super::*;
-use crate::offline::{Entry, OfflineDatabase};
+use crate::recovery::offline::{Entry, OfflineDatabase};
 
 #[tokio::test]
 async fn a_damaged_page_costs_only_its_own_rows_and_is_reported() {

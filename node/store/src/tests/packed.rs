@@ -3,7 +3,7 @@
 use std::os::unix::fs::FileExt as _;
 
 use super::*;
-use crate::blobs::{Stored, path_of, stored};
+use crate::chunks::blobs::{Stored, path_of, stored};
 
 /// Overwrites the packed bytes of a chunk, or the first of them in a pack, as a disk that lies would.
 pub(super) async fn rot(store: &Store, chunk: &Chunk, bytes: &'static [u8]) {

@@ -5,7 +5,7 @@ use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use super::full::eventually;
 use super::packed::rot;
 use super::*;
-use crate::blobs::{FIRST, IN_DATABASE};
+use crate::chunks::blobs::{FIRST, IN_DATABASE};
 
 /// A chunk of more than a few pages.
 pub(super) fn middling(seed: &str) -> Chunk {

@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use kepler_api::DiskId;
 
 use super::*;
-use crate::blobs::Stored;
+use crate::chunks::blobs::Stored;
 
 /// How often a whole chunk file was read and verified.
 fn hashes(store: &Store) -> u64 {

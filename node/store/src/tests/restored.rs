@@ -11,8 +11,8 @@ use kepler_chunks::replicator::rules::GcGrace;
 
 use super::deleting::CALM;
 use super::*;
-use crate::columns::set_meta;
-use crate::restored::{MAX_GAPS, Noted, examine, gaps};
+use crate::chunks::restored::{MAX_GAPS, Noted, examine, gaps};
+use crate::database::columns::set_meta;
 
 #[tokio::test]
 async fn an_old_copy_of_the_database_is_noticed_until_that_is_acted_on() {

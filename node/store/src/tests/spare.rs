@@ -1,7 +1,7 @@
 //! Pages of the database that were filled and hold nothing any more.
 
 use super::*;
-use crate::blobs::IN_DATABASE;
+use crate::chunks::blobs::IN_DATABASE;
 
 /// Leaves free pages of so many times 64 KiB; returns how long the file was when they were full.
 async fn free(store: &Store, count: usize) -> u64 {

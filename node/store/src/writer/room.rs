@@ -12,11 +12,11 @@ use tracing::{error, info};
 
 use super::Writer;
 use super::batch::{Batch, Failure};
-use crate::blobs::Packs;
 use crate::catalog::Journal;
-use crate::database::Message;
+use crate::chunks::blobs::Packs;
+use crate::database::{Message, Room};
+use crate::disks::space::ballast::{give_up_ballast, restore_ballast, spare_bytes};
 use crate::error::DatabaseError;
-use crate::room::{Room, give_up_ballast, restore_ballast, spare_bytes};
 
 /// How often room is looked for while there is little.
 pub(super) const LOOK_FOR_ROOM: Duration = Duration::from_millis(500);

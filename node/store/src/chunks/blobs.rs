@@ -1,0 +1,526 @@
+//! The bytes of chunks. Every read, write and removal of them passes through [`Blobs`].
+//!
+//! | size | stored in | module |
+//! | --- | --- | --- |
+//! | up to 16 KiB | a row of `packed_chunks` | this one |
+//! | up to [`SMALL_BYTES`] | a pack | `packs` |
+//! | larger | a file of its own | `files`, `direct`, `blocks`, `open_files`, `hashed` |
+//!
+//! Callers pass and get plain bytes that match the id of a chunk or shard, and never open its path. So another stored form, such as
+//! ciphertext, concerns only this module and its children. The `chunks` table belongs to the callers; its column
+//! `packed` holds the number that [`Blobs::write_small`] returns, or NULL for a file, and its column `disk`
+//! says on which disk that file is. Rows and packs are always in the data directory. A file on a disk that cannot be read is
+//! missing.
+
+mod blocks;
+mod direct;
+mod files;
+mod hashed;
+mod open_files;
+mod packs;
+
+use std::collections::{BTreeMap, BTreeSet, HashSet};
+use std::fs::{self, File};
+use std::io;
+use std::ops::Range;
+use std::os::unix::fs::MetadataExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use bytes::Bytes;
+use kepler_api::DiskId;
+use kepler_types::chunk::{Chunk, ChunkId, SMALL_BYTES};
+use prometheus_client::metrics::histogram::Histogram;
+use rusqlite::{Connection, params};
+use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
+use tracing::warn;
+
+pub(crate) use self::blocks::{block_sums, note_block_sums};
+pub(crate) use self::files::{Sink, Written};
+use self::hashed::{FileState, Hashed};
+use self::open_files::{OpenChunk, OpenFiles};
+pub(crate) use self::packs::{FIRST, IN_DATABASE, Packs, forget_bytes, read_packed};
+use crate::database::Database;
+use crate::database::columns::{one, unsigned_at};
+use crate::disks::inherited::keep_inherited;
+use crate::disks::set::{Claim, Disk, DiskSet};
+use crate::disks::space::capacity::Arriving;
+use crate::error::{DatabaseError, DiskError, OpenError, ReadError, Stalled, WriteError};
+use crate::layout::{Layout, sync_folder};
+use crate::threads::Slots;
+
+/// The most file operations at once, on all disks together. `gate` limits how many of them a disk that hangs can keep.
+const DISK_SLOTS: usize = 32;
+
+/// How often a stalled disk is asked again for its files.
+const ASK_AGAIN_AFTER: Duration = Duration::from_millis(500);
+
+/// Files that are looked up in one turn on a disk. Many seeks in one turn would look like an operation that hangs.
+const LOOKED_UP_AT_ONCE: usize = 64;
+
+/// The number of locks that serialize operations on one chunk's file. Different chunks rarely share one.
+const STRIPES: usize = 1_024;
+
+/// Where a chunk's bytes are.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub(crate) enum Stored {
+    /// In a file on this disk, with this size.
+    File(DiskId, u64),
+    /// At this place in the packs, with this size.
+    Pack(i64, u64),
+    /// In a row, which was read; `None` if the row is lost.
+    Row(Option<Bytes>),
+}
+
+/// Looks a chunk's bytes up; `None` if the chunk is not stored here.
+pub(crate) fn stored(db: &Connection, id: &ChunkId) -> Result<Option<Stored>, DatabaseError> {
+    let sql = "SELECT size, packed, bytes, disk FROM chunks LEFT JOIN packed_chunks ON number = packed
+         WHERE id = ?1 AND gone = 0";
+    one(db, sql, [id.to_string()], |row| {
+        let size = unsigned_at(row, 0)?;
+        Ok(match row.get::<_, Option<i64>>(1)? {
+            None => Stored::File(DiskId(row.get(3)?), size),
+            Some(place) if place >= packs::FIRST => Stored::Pack(place, size),
+            Some(_) => Stored::Row(row.get::<_, Option<Vec<u8>>>(2)?.map(Bytes::from)),
+        })
+    })
+}
+
+/// The path of a chunk's bytes below the folder of their disk, for people who read the database.
+pub(crate) fn path_of(id: &ChunkId, packed: Option<i64>) -> String {
+    match packed {
+        None => Layout::relative(id),
+        Some(place) if place >= FIRST => packs::relative(place),
+        Some(_) => "kepler.db".to_owned(),
+    }
+}
+
+fn stripe_of(id: &ChunkId) -> usize {
+    usize::try_from(id.key() % STRIPES as u64).expect("fewer stripes than addresses")
+}
+
+fn by_disk(files: impl IntoIterator<Item = (ChunkId, DiskId)>) -> BTreeMap<DiskId, Vec<ChunkId>> {
+    let mut disks = BTreeMap::<_, Vec<_>>::new();
+    files.into_iter().for_each(|(id, disk)| disks.entry(disk).or_default().push(id));
+    disks
+}
+
+/// The chunk bytes of one node. Methods that are not async block.
+pub(crate) struct Blobs {
+    /// Of the data directory.
+    layout: Layout,
+    disks: Arc<DiskSet>,
+    packs: Packs,
+    open_files: OpenFiles,
+    hashed: Hashed,
+    #[cfg(test)]
+    pub files_hashed: std::sync::atomic::AtomicU64,
+    slots: Slots,
+    stripes: Vec<Arc<Mutex<()>>>,
+    sync_seconds: Histogram,
+}
+
+/// Scheduling.
+impl Blobs {
+    pub fn new(layout: Layout, disks: Arc<DiskSet>, sync_seconds: Histogram) -> Self {
+        Self {
+            packs: Packs::new(&layout),
+            layout,
+            disks,
+            open_files: OpenFiles::default(),
+            hashed: Hashed::new(),
+            #[cfg(test)]
+            files_hashed: 0.into(),
+            slots: Slots::new(DISK_SLOTS),
+            stripes: (0..STRIPES).map(|_| Arc::default()).collect(),
+            sync_seconds,
+        }
+    }
+
+    /// The packs, which the database's writer syncs and rolls back with its transactions.
+    pub const fn packs(&self) -> &Packs {
+        &self.packs
+    }
+
+    /// The files that were just hashed for a promise.
+    pub const fn hashed(&self) -> &Hashed {
+        &self.hashed
+    }
+
+    /// The paths of the data directory.
+    pub const fn layout(&self) -> &Layout {
+        &self.layout
+    }
+
+    pub fn disks(&self) -> &DiskSet {
+        &self.disks
+    }
+
+    /// Runs file work off the async threads.
+    pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
+        self.slots.run(work).await
+    }
+
+    /// The lock for changes to a chunk's file.
+    pub fn lock_of(&self, id: &ChunkId) -> Arc<Mutex<()>> {
+        self.stripes[stripe_of(id)].clone()
+    }
+
+    /// Takes the locks of several chunks, always in the same order. Blocks.
+    pub fn lock_all(&self, ids: &[ChunkId]) -> Vec<MutexGuard<'_, ()>> {
+        let stripes: BTreeSet<usize> = ids.iter().map(stripe_of).collect();
+        stripes.into_iter().map(|at| self.stripes[at].blocking_lock()).collect()
+    }
+
+    /// Like [`Blobs::run`] under the chunk's lock, which is returned so that the caller can update the row under it.
+    pub async fn run_locked<T: Send + 'static>(
+        &self,
+        id: &ChunkId,
+        work: impl FnOnce() -> T + Send + 'static,
+    ) -> (OwnedMutexGuard<()>, T) {
+        let guard = self.lock_of(id).lock_owned().await;
+        self.run(move || (guard, work())).await
+    }
+}
+
+/// Writing.
+impl Blobs {
+    /// Writes a small chunk in the writer's transaction, and returns the value for the column `packed`. A failure of the disk
+    /// is the inner error, because it leaves the transaction intact.
+    pub fn write_small(&self, db: &Connection, bytes: &[u8]) -> rusqlite::Result<Result<i64, DiskError>> {
+        let place = if bytes.len() > IN_DATABASE { self.packs.append(bytes) } else { Ok(None) };
+        match place.transpose() {
+            Some(place) => Ok(place),
+            None => {
+                db.prepare_cached("INSERT INTO packed_chunks (bytes) VALUES (?1)")?.insert([bytes]).map(Ok)
+            }
+        }
+    }
+
+    /// Starts a chunk's file. Its bytes are hashed as they are written, unless they are already `verified`.
+    pub fn create(
+        &self,
+        claim: Claim,
+        id: ChunkId,
+        size: u64,
+        verified: bool,
+        room: Arriving,
+    ) -> Result<Sink, WriteError> {
+        Sink::create(claim, id, size, verified, room)
+    }
+
+    /// Checks a file's size and hash, and makes it durable under the chunk's name.
+    pub fn finish(&self, sink: Sink) -> Result<Written, WriteError> {
+        let (begun, id) = (Instant::now(), sink.id());
+        let written = sink.keep()?;
+        // It may have replaced a file.
+        self.open_files.forget(&id);
+        self.sync_seconds.observe(begun.elapsed().as_secs_f64());
+        Ok(written)
+    }
+}
+
+/// Reading.
+impl Blobs {
+    /// Reads a chunk and verifies it against its CID.
+    pub fn read(&self, id: ChunkId, stored: &Stored) -> Result<Chunk, ReadError> {
+        match stored {
+            Stored::File(disk, size) => {
+                let stalled =
+                    |why: Stalled| DiskError::when("read", Layout::relative(&id).as_ref())(why.into());
+                let (layout, _turn) =
+                    self.disks.enter(*disk).map_err(stalled)?.ok_or(ReadError::Missing(id))?;
+                #[cfg(test)]
+                self.files_hashed.fetch_add(1, std::sync::atomic::Ordering::Relaxed);
+                let read = files::read(&layout, id, *size).inspect_err(|_| self.hashed.forget(&id));
+                match (&read, self.disks.get(*disk)) {
+                    (Err(ReadError::Io(_)), Some(disk)) => disk.suspect(),
+                    (Err(ReadError::Missing(_)), Some(disk)) => _ = disk.confirm_mounted(),
+                    _ => {}
+                }
+                read
+            }
+            Stored::Pack(place, size) => {
+                Ok(Chunk::verify(id, packs::read(&self.layout, *place, *size)?.into())?)
+            }
+            Stored::Row(Some(bytes)) => Ok(Chunk::verify(id, bytes.clone())?),
+            Stored::Row(None) => Err(ReadError::Missing(id)),
+        }
+    }
+
+    /// Reads `part` of a chunk's file, verified by its block checksums. `None` means that the whole chunk has to be read.
+    pub async fn read_part(
+        self: &Arc<Self>,
+        db: &Database,
+        id: ChunkId,
+        size: u64,
+        part: Range<u64>,
+    ) -> Option<Vec<Vec<u8>>> {
+        if size <= SMALL_BYTES as u64 {
+            return None;
+        }
+        // Copying one block out of the page cache is quicker than handing the work to another thread.
+        if part.end.saturating_sub(part.start) <= blocks::BLOCK as u64
+            && let Some(open) = self.open_files.find(&id)
+            && let Ok(Some(pieces)) =
+                blocks::read(&open.file, size, part.clone(), &open.sums, blocks::read_cached)
+        {
+            return Some(pieces);
+        }
+        let (this, db) = (self.clone(), db.clone());
+        self.run(move || {
+            let read = |open: &OpenChunk| {
+                blocks::read(&open.file, size, part.clone(), &open.sums, blocks::read_at).ok()?
+            };
+            if let Some(open) = this.open_files.find(&id) {
+                let _turn = this.disks.enter(open.disk).ok()?;
+                if let Some(pieces) = read(&open) {
+                    return Some(pieces);
+                }
+                this.open_files.forget(&id);
+            }
+            let (sums, disk) = db.read_now(|db| blocks::load(db, &id, size)).ok()??;
+            let (layout, _turn) = this.disks.enter(disk).ok()??;
+            let file = File::open(layout.chunk(&id)).ok()?;
+            let open = Arc::new(OpenChunk { id, disk, file, sums });
+            let pieces = read(&open)?;
+            this.open_files.keep(&open);
+            Some(pieces)
+        })
+        .await
+    }
+
+    /// Whether the small chunk stored under `packed` has exactly these bytes. An unreadable one does not.
+    pub fn is_same_small(&self, db: &Connection, packed: i64, bytes: &[u8]) -> rusqlite::Result<bool> {
+        if packed >= FIRST {
+            return Ok(
+                packs::read(&self.layout, packed, bytes.len() as u64).is_ok_and(|found| found == bytes)
+            );
+        }
+        db.prepare_cached("SELECT 1 FROM packed_chunks WHERE number = ?1 AND bytes = ?2")?
+            .exists(params![packed, bytes])
+    }
+
+    /// Whether the chunk's file has exactly its bytes. An unreadable one does not.
+    pub fn is_same_file(&self, chunk: &Chunk, disk: DiskId) -> bool {
+        let Ok(Some((layout, _turn))) = self.disks.enter(disk) else { return false };
+        files::is_same(&layout, chunk).unwrap_or(false)
+    }
+
+    /// Whether a chunk's file or pack is known to exist and to be long enough, without reading it.
+    pub fn exists(&self, id: &ChunkId, packed: Option<i64>, disk: DiskId, size: u64) -> bool {
+        match packed {
+            None => self.file_size(id, disk).is_ok_and(|found| found == Some(size)),
+            Some(place) if place >= FIRST => packs::has(&self.layout, place, size),
+            Some(_) => true,
+        }
+    }
+
+    /// The state of a chunk's file; `None` if it is missing or its disk does not respond.
+    pub fn file_state(&self, id: &ChunkId, disk: DiskId) -> Option<FileState> {
+        let (layout, _turn) = self.disks.enter(disk).ok()??;
+        fs::metadata(layout.chunk(id)).ok().map(FileState::from)
+    }
+
+    fn file_size(&self, id: &ChunkId, disk: DiskId) -> Result<Option<u64>, Stalled> {
+        let Some((layout, _turn)) = self.disks.enter(disk)? else { return Ok(None) };
+        Ok(fs::metadata(layout.chunk(id)).ok().map(|found| found.len()))
+    }
+
+    /// Those of these chunks whose file exists. A stalled disk is awaited, without a slot, until it responds or has failed.
+    pub async fn files_present(self: &Arc<Self>, files: Vec<(ChunkId, DiskId)>) -> HashSet<ChunkId> {
+        let mut present = HashSet::new();
+        let disks = by_disk(files);
+        let batches = |(disk, ids): (&DiskId, &Vec<ChunkId>)| -> Vec<(DiskId, Arc<[ChunkId]>)> {
+            let most = if *disk == DiskId::DATA_DIR { ids.len() } else { LOOKED_UP_AT_ONCE };
+            ids.chunks(most).map(|ids| (*disk, ids.into())).collect()
+        };
+        let batches: Vec<_> = disks.iter().flat_map(batches).collect();
+        for (disk, ids) in batches {
+            loop {
+                let (this, ids) = (self.clone(), ids.clone());
+                if let Ok(found) = self.run(move || this.present_on(disk, &ids)).await {
+                    present.extend(found);
+                    break;
+                }
+                tokio::time::sleep(ASK_AGAIN_AFTER).await;
+            }
+        }
+        present
+    }
+
+    fn present_on(&self, disk: DiskId, ids: &[ChunkId]) -> Result<HashSet<ChunkId>, Stalled> {
+        let Some((layout, turn)) = self.disks.enter(disk)? else { return Ok(HashSet::new()) };
+        let mut present = files::present(&layout, ids);
+        if let Some(disk) = self.disks.get(disk).filter(|_| present.len() < ids.len()) {
+            disk.confirm_mounted();
+        }
+        drop(turn);
+        if self.disks.get(disk).is_some_and(|disk| disk.state().is_being_emptied()) {
+            // A file may have moved since its row was read.
+            for other in self.disks.all() {
+                for id in ids {
+                    if !present.contains(id) && self.file_size(id, other.id)?.is_some() {
+                        present.insert(*id);
+                    }
+                }
+            }
+        }
+        Ok(present)
+    }
+
+    /// Closes the files that are kept open for range reads.
+    pub fn close_files(&self) {
+        self.open_files.clear();
+    }
+}
+
+/// Removing and recovering.
+impl Blobs {
+    /// Unlinks chunk files durably. The bytes of small chunks go with [`forget_bytes`].
+    pub fn unlink(&self, files: &[(ChunkId, DiskId)]) -> io::Result<()> {
+        let unlinked = by_disk(files.iter().copied()).into_iter().try_for_each(|(disk, ids)| {
+            self.remove_from(disk, |layout| {
+                let kept = keep_inherited(layout, &ids)?;
+                self.disks
+                    .update(disk, |state| state.adoption.iter_mut().for_each(|folder| folder.bytes += kept));
+                files::unlink(layout, &ids)
+            })
+        });
+        files.iter().for_each(|(id, _)| self.open_files.forget(id));
+        unlinked
+    }
+
+    /// Unlinks a file whose chunk the database places elsewhere. If that fails, the disk's next scan tries again.
+    pub fn remove_second_file(&self, id: ChunkId, disk: DiskId) {
+        let unlinked = match self.shares_folder(&id, disk) {
+            Ok(true) => {
+                return warn!(chunk = %id, %disk, "a link or bind mount gives two disks the same folder of chunks");
+            }
+            Ok(false) => self.unlink(&[(id, disk)]),
+            Err(stalled) => Err(stalled.into()),
+        };
+        if let Err(error) = unlinked {
+            if Stalled::is_cause_of(&error) {
+                self.disks.update(disk, |state| state.needs_scan = true);
+            }
+            warn!(chunk = %id, %disk, %error, "could not unlink a second file of a chunk");
+        }
+    }
+
+    /// Whether a chunk's folder on `disk` is also its folder on another readable one. Its two files are then one.
+    fn shares_folder(&self, id: &ChunkId, disk: DiskId) -> Result<bool, Stalled> {
+        let inode = |disk: DiskId| -> Result<_, Stalled> {
+            let Some((layout, _turn)) = self.disks.enter(disk)? else { return Ok(None) };
+            Ok(fs::metadata(layout.folder(id)).ok().map(|found| (found.dev(), found.ino())))
+        };
+        let Some(own) = inode(disk)? else { return Ok(false) };
+        for other in self.disks.all() {
+            if other.id != disk && inode(other.id)? == Some(own) {
+                return Ok(true);
+            }
+        }
+        Ok(false)
+    }
+
+    /// Takes files away from a disk. One that cannot be written keeps them, and is scanned once it can.
+    fn remove_from(&self, disk: DiskId, remove: impl FnOnce(&Layout) -> io::Result<()>) -> io::Result<()> {
+        let Some(disk) = self.disks.get(disk) else { return Ok(()) };
+        let state = disk.state();
+        if state.is_writable() {
+            let _turn = disk.enter()?;
+            remove(&state.layout).inspect_err(|_| disk.suspect())?;
+            disk.confirm_mounted();
+        }
+        Ok(())
+    }
+
+    /// Copies a small chunk's bytes into the quarantine, if they can be read. Returns `false` if they turn out to be intact.
+    pub fn quarantine_small(&self, id: ChunkId, stored: &Stored) -> Result<bool, DiskError> {
+        let bytes = match stored {
+            Stored::File(..) => None,
+            Stored::Pack(place, size) => packs::read(&self.layout, *place, *size).ok().map(Bytes::from),
+            Stored::Row(bytes) => bytes.clone(),
+        };
+        let Some(bytes) = bytes else { return Ok(true) };
+        if id.matches(&bytes) {
+            return Ok(false);
+        }
+        files::quarantine_bytes(&self.layout, id, &bytes)
+            .map_err(DiskError::when("quarantine", &self.layout.chunk(&id)))?;
+        Ok(true)
+    }
+
+    /// Moves a chunk's file into the quarantine of its disk, if it has one.
+    pub fn quarantine_file(&self, id: ChunkId, disk: DiskId) -> Result<(), DiskError> {
+        let path = self.disks.readable(disk).map(|layout| layout.chunk(&id)).unwrap_or_default();
+        self.remove_from(disk, |layout| files::quarantine_file(layout, id))
+            .map_err(DiskError::when("quarantine", &path))?;
+        self.open_files.forget(&id);
+        Ok(())
+    }
+
+    /// The files in the quarantines of all disks that respond, each with the piece that it should hold.
+    pub fn quarantined(&self) -> impl Iterator<Item = (ChunkId, DiskId, PathBuf)> {
+        let of_disk = |disk: Arc<Disk>| {
+            let (layout, _turn) = self.disks.enter(disk.id).ok()??;
+            Some(files::quarantined(&layout).ok()?.map(move |(id, path)| (id, disk.id, path)))
+        };
+        self.disks.all().into_iter().filter_map(of_disk).flatten()
+    }
+
+    /// Reads one of those files, if it is intact.
+    pub fn read_quarantined(&self, id: ChunkId, disk: DiskId, path: &Path) -> Option<Chunk> {
+        let _turn = self.disks.enter(disk).ok()??;
+        files::read_path(path, id, fs::metadata(path).ok()?.len()).ok()
+    }
+
+    /// Visits the chunk files of a disk, each with a function that looks up its size.
+    pub fn scan(
+        &self,
+        disk: DiskId,
+        visit: impl FnMut(ChunkId, &dyn Fn() -> Option<u64>) -> Result<(), OpenError>,
+    ) -> Result<(), OpenError> {
+        self.disks.readable(disk).map_or(Ok(()), |layout| files::scan(&layout, visit))
+    }
+
+    /// The size of a file that has no row, once its name is durable. Its bytes were synced before it got that name.
+    pub fn durable_size(&self, id: &ChunkId, disk: DiskId) -> Option<u64> {
+        let state = self.disks.get(disk)?.state();
+        if state.is_writable() {
+            sync_folder(&state.layout.folder(id)).ok()?;
+        }
+        fs::metadata(self.disks.readable(disk)?.chunk(id)).ok().map(|found| found.len())
+    }
+
+    /// Verifies a file that a crash left in the data directory without a row, and makes its name durable. Returns whether it may get a row.
+    pub fn recover_file(&self, id: ChunkId, size: u64) -> bool {
+        files::read(&self.layout, id, size).is_ok() && sync_folder(&self.layout.folder(&id)).is_ok()
+    }
+
+    /// Makes a small chunk that the damaged database `old` knew readable through `new`, under the same `packed`. Returns its
+    /// size, or `None` if its bytes are not intact.
+    pub fn recover_small(
+        &self,
+        old: &Connection,
+        new: &Connection,
+        id: ChunkId,
+        packed: i64,
+        size: u64,
+    ) -> rusqlite::Result<Option<u64>> {
+        let sql = "SELECT bytes FROM packed_chunks WHERE number = ?1";
+        let stored = match packed >= FIRST {
+            true => Stored::Pack(packed, size),
+            false => Stored::Row(
+                one(old, sql, [packed], |row| Ok(row.get::<_, Vec<u8>>(0)?.into())).ok().flatten(),
+            ),
+        };
+        let Ok(chunk) = self.read(id, &stored) else { return Ok(None) };
+        if let Stored::Row(bytes) = stored {
+            let sql = "INSERT INTO packed_chunks (number, bytes) VALUES (?1, ?2) ON CONFLICT DO NOTHING";
+            new.prepare_cached(sql)?.execute(params![packed, bytes.as_deref()])?;
+        }
+        Ok(Some(chunk.bytes().len() as u64))
+    }
+}

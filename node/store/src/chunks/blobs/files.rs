@@ -1,0 +1,328 @@
+//! Chunks that have a file of their own.
+//!
+//! A file is written under a temporary name on the disk that it stays on, synced and renamed, and then its folder is synced. So a file under a chunk's
+//! name is complete after any crash. After a failed fsync the file is removed, because the kernel may have dropped its pages
+//! and forgotten the error.
+
+use std::collections::{BTreeSet, HashMap, HashSet};
+use std::ffi::{OsStr, OsString};
+use std::fs::{self, File, OpenOptions};
+use std::io::{self, ErrorKind, Read as _, Write as _};
+use std::os::unix::fs::OpenOptionsExt as _;
+use std::path::{Path, PathBuf};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+
+use kepler_api::DiskId;
+use kepler_types::chunk::{Chunk, ChunkId, MAX_CHUNK_BYTES, Verifier};
+
+use super::blocks::{Summing, read_at};
+use super::direct::Appender;
+use crate::disks::gate::Turn;
+use crate::disks::set::Claim;
+use crate::disks::space::capacity::Arriving;
+use crate::error::{DiskError, OpenError, ReadError, WriteError};
+use crate::layout::{Layout, if_there, sync_folder};
+
+/// A folder is listed where it holds at least so many of the chunks looked for; else each is looked up.
+const LIST_FOLDER_FROM: usize = 4;
+
+/// Tells temporary files of one process apart.
+static COUNTER: AtomicU64 = AtomicU64::new(0);
+
+/// A chunk on its way to the disk. Dropped before [`Sink::keep`], it leaves nothing.
+pub struct Sink {
+    id: ChunkId,
+    expected: u64,
+    written: u64,
+    appender: Appender,
+    path: PathBuf,
+    kept: bool,
+    /// `None` if the bytes are already verified.
+    verifier: Option<Verifier>,
+    /// Whether the file stays in the page cache.
+    is_cached: bool,
+    blocks: Summing,
+    room: Arriving,
+    claim: Arc<Claim>,
+}
+
+/// A durable file. It holds its share of `CAPACITY`, so keep it until the chunk's row is committed.
+pub struct Written {
+    /// The disk that it is on.
+    pub disk: DiskId,
+    /// The checksums of its blocks; empty if the file already existed.
+    pub sums: Vec<u8>,
+    _held: Option<(Arriving, Arc<Claim>)>,
+}
+
+impl Written {
+    /// A file that already existed.
+    pub const fn earlier(disk: DiskId) -> Self {
+        Self { disk, sums: Vec::new(), _held: None }
+    }
+}
+
+impl Sink {
+    pub(super) const fn id(&self) -> ChunkId {
+        self.id
+    }
+
+    /// The disk that the file is on.
+    pub fn disk(&self) -> DiskId {
+        self.claim.disk.id
+    }
+
+    /// Counts a write to this file among the operations on its disk.
+    pub(crate) fn turn(&self) -> Turn {
+        self.claim.disk.join()
+    }
+
+    /// Begins a file of `expected` bytes, for which there is `room`, to be checked as it is written unless they are `verified`.
+    pub(super) fn create(
+        claim: Claim,
+        id: ChunkId,
+        expected: u64,
+        verified: bool,
+        room: Arriving,
+    ) -> Result<Self, WriteError> {
+        let path = claim.layout.chunks().join(format!("{}.tmp", COUNTER.fetch_add(1, Ordering::Relaxed)));
+        let file = OpenOptions::new()
+            .write(true)
+            .create_new(true)
+            .mode(0o600)
+            .open(&path)
+            .inspect_err(|_| claim.disk.suspect())
+            .map_err(DiskError::when("create", &path))?;
+        let (verifier, is_cached) = ((!verified).then(|| Verifier::new(id, expected, None)), verified);
+        let appender = if verified { Appender::buffered(file) } else { Appender::direct(file) };
+        let (blocks, claim) = (Summing::default(), Arc::new(claim));
+        Ok(Self {
+            id,
+            expected,
+            written: 0,
+            appender,
+            path,
+            kept: false,
+            verifier,
+            is_cached,
+            blocks,
+            room,
+            claim,
+        })
+    }
+
+    /// Checks the bytes by the sender's checksum instead of hashing them. It has no effect after the first byte.
+    pub fn expect_checksum(&mut self, checksum: Option<u64>) {
+        if self.written == 0 && checksum.is_some() {
+            self.verifier = Some(Verifier::new(self.id, self.expected, checksum));
+        }
+    }
+
+    /// Drops the file from the page cache once it is durable.
+    pub const fn leave_uncached(&mut self) {
+        self.is_cached = false;
+    }
+
+    /// Appends bytes.
+    pub fn write(&mut self, pieces: &[impl AsRef<[u8]>]) -> Result<(), WriteError> {
+        for bytes in pieces.iter().map(AsRef::as_ref) {
+            self.written = self.written.saturating_add(bytes.len() as u64);
+            if self.written > self.expected {
+                return Err(self.wrong_size());
+            }
+            match &mut self.verifier {
+                Some(verifier) => self.blocks.update_with(verifier, bytes),
+                None => self.blocks.update(bytes),
+            }
+        }
+        let appended = self.appender.append(pieces).inspect_err(|_| self.claim.disk.suspect());
+        Ok(appended.map_err(DiskError::when("write", &self.path))?)
+    }
+
+    /// Checks size and hash, and makes the file durable under the chunk's name.
+    pub(super) fn keep(mut self) -> Result<Written, WriteError> {
+        if self.written != self.expected {
+            return Err(self.wrong_size());
+        }
+        self.verifier.take().map_or(Ok(()), Verifier::finish)?;
+        self.make_durable().inspect_err(|_| self.claim.disk.suspect())?;
+        let (sums, room) = (std::mem::take(&mut self.blocks).finish(), std::mem::take(&mut self.room));
+        Ok(Written { disk: self.claim.disk.id, sums, _held: Some((room, self.claim.clone())) })
+    }
+
+    fn make_durable(&mut self) -> Result<(), DiskError> {
+        self.appender.file.sync_all().map_err(DiskError::when("sync", &self.path))?;
+        if !self.is_cached {
+            // Drop the pages that were not written directly. Reusing them at once costs a third of the CPU time of fresh
+            // pages, and evicts none that readers need.
+            let _ = rustix::fs::fadvise(&self.appender.file, 0, None, rustix::fs::Advice::DontNeed);
+        }
+        let (folder, path) = (self.claim.layout.folder(&self.id), self.claim.layout.chunk(&self.id));
+        let has_predecessor = path.exists();
+        // An unreadable predecessor is quarantined, so that its bad sectors are not used again.
+        if has_predecessor && matches!(read_path(&path, self.id, self.expected), Err(ReadError::Io(_))) {
+            quarantine_file(&self.claim.layout, self.id).map_err(DiskError::when("quarantine", &path))?;
+        }
+        match fs::rename(&self.path, &path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                create_folder(&folder)?;
+                fs::rename(&self.path, &path)
+            }
+            other => other,
+        }
+        .map_err(DiskError::when("rename", &path))?;
+        self.kept = true;
+        let synced = sync_folder(&folder);
+        if synced.is_err() && !has_predecessor {
+            // Whether the entry will survive is unknown, and a second sync may wrongly say yes. A file that has replaced
+            // another one stays, because it may be the last copy.
+            let _ = fs::remove_file(&path);
+        }
+        synced.map_err(DiskError::when("sync", &folder))
+    }
+
+    fn wrong_size(&self) -> WriteError {
+        WriteError::Size { id: self.id, expected: self.expected, actual: self.written }
+    }
+}
+
+impl Drop for Sink {
+    fn drop(&mut self) {
+        if !self.kept {
+            // What cannot be removed now is swept at the next start.
+            let _ = fs::remove_file(&self.path);
+        }
+    }
+}
+
+/// Creates `chunks/ab/cd` and makes both entries durable.
+fn create_folder(folder: &Path) -> Result<(), DiskError> {
+    let outer = folder.parent().expect("a chunk's folder has a parent");
+    let chunks = outer.parent().expect("it lies in chunks/");
+    for (path, parent) in [(outer, chunks), (folder, outer)] {
+        match fs::create_dir(path) {
+            Err(error) if error.kind() != ErrorKind::AlreadyExists => {
+                return Err(DiskError::when("create", path)(error));
+            }
+            // Also if it existed: the thread that made it may not have synced it yet.
+            _ => sync_folder(parent).map_err(DiskError::when("sync", parent))?,
+        }
+    }
+    Ok(())
+}
+
+/// Reads a chunk and verifies it.
+pub(super) fn read(layout: &Layout, id: ChunkId, size: u64) -> Result<Chunk, ReadError> {
+    read_path(&layout.chunk(&id), id, size)
+}
+
+/// Reads a file that should hold a chunk of `size` bytes, and verifies it.
+pub(super) fn read_path(path: &Path, id: ChunkId, size: u64) -> Result<Chunk, ReadError> {
+    // A file that grew is corrupt: one byte more than the row says is enough to see it.
+    let limit = usize::try_from(size).unwrap_or(MAX_CHUNK_BYTES).min(MAX_CHUNK_BYTES) + 1;
+    match File::open(path).and_then(|file| read_at(&file, 0, limit)) {
+        Ok(bytes) => Ok(Chunk::verify(id, bytes.into())?),
+        Err(error) if error.kind() == ErrorKind::NotFound => Err(ReadError::Missing(id)),
+        Err(error) => Err(DiskError::when("read", path)(error).into()),
+    }
+}
+
+/// Whether the chunk's file has exactly these bytes.
+pub(super) fn is_same(layout: &Layout, chunk: &Chunk) -> io::Result<bool> {
+    let Some(file) = if_there(File::open(layout.chunk(&chunk.id())))? else { return Ok(false) };
+    let mut expected = chunk.bytes().as_ref();
+    let mut piece = vec![0; expected.len().clamp(1, 256 << 10)];
+    let mut file = file.take(expected.len() as u64 + 1);
+    loop {
+        let read = file.read(&mut piece)?;
+        let Some(rest) = expected.strip_prefix(&piece[..read]) else { return Ok(false) };
+        expected = rest;
+        if read == 0 {
+            return Ok(expected.is_empty());
+        }
+    }
+}
+
+/// Those of `ids` whose file exists.
+pub(super) fn present(layout: &Layout, ids: &[ChunkId]) -> HashSet<ChunkId> {
+    let mut folders: HashMap<PathBuf, Vec<ChunkId>> = HashMap::new();
+    for id in ids {
+        folders.entry(layout.folder(id)).or_default().push(*id);
+    }
+    let mut present = HashSet::new();
+    for (folder, ids) in folders {
+        if ids.len() < LIST_FOLDER_FROM {
+            present.extend(ids.into_iter().filter(|id| layout.chunk(id).exists()));
+            continue;
+        }
+        // A folder that cannot be read is as good as empty: each chunk in it is looked up again
+        // before anything is done about it.
+        let names = fs::read_dir(&folder).into_iter().flatten().flatten();
+        let names: HashSet<OsString> = names.map(|entry| entry.file_name()).collect();
+        present.extend(ids.into_iter().filter(|id| names.contains(OsStr::new(&id.to_string()))));
+    }
+    present
+}
+
+/// Unlinks the files of chunks durably. A missing file is no error.
+pub(super) fn unlink(layout: &Layout, ids: &[ChunkId]) -> io::Result<()> {
+    let mut folders = BTreeSet::new();
+    for id in ids {
+        if if_there(fs::remove_file(layout.chunk(id)))?.is_some() {
+            folders.insert(layout.folder(id));
+        }
+    }
+    folders.iter().try_for_each(|folder| sync_folder(folder))
+}
+
+/// Visits the chunk files. A file's size is looked up only on demand, and is `None` if it was removed meanwhile.
+pub(super) fn scan(
+    layout: &Layout,
+    mut visit: impl FnMut(ChunkId, &dyn Fn() -> Option<u64>) -> Result<(), OpenError>,
+) -> Result<(), OpenError> {
+    let mut folders = vec![layout.chunks()];
+    while let Some(folder) = folders.pop() {
+        for entry in fs::read_dir(&folder).map_err(DiskError::when("read", &folder))? {
+            let entry = entry.map_err(DiskError::when("read", &folder))?;
+            let path = entry.path();
+            let kind = entry.file_type().map_err(DiskError::when("look at", &path))?;
+            if kind.is_dir() {
+                folders.push(path);
+            } else if let Some(id) = layout.parse(&path).filter(|_| kind.is_file()) {
+                visit(id, &|| Some(entry.metadata().ok()?.len()))?;
+            }
+        }
+    }
+    Ok(())
+}
+
+/// Moves a chunk's file into the quarantine, if it exists.
+pub(super) fn quarantine_file(layout: &Layout, id: ChunkId) -> io::Result<()> {
+    if if_there(fs::rename(layout.chunk(&id), free_in_quarantine(layout, id)?))?.is_some() {
+        sync_folder(&layout.quarantine())?;
+        sync_folder(&layout.folder(&id))?;
+    }
+    Ok(())
+}
+
+/// Writes the bad bytes of a small chunk into the quarantine.
+pub(super) fn quarantine_bytes(layout: &Layout, id: ChunkId, bytes: &[u8]) -> io::Result<()> {
+    let path = free_in_quarantine(layout, id)?;
+    let mut file = OpenOptions::new().write(true).create_new(true).mode(0o600).open(path)?;
+    file.write_all(bytes)?;
+    file.sync_all()?;
+    sync_folder(&layout.quarantine())
+}
+
+/// The files in the quarantine, each with the piece that it should hold.
+pub(super) fn quarantined(layout: &Layout) -> io::Result<impl Iterator<Item = (ChunkId, PathBuf)> + use<>> {
+    let parse = |path: PathBuf| Some((ChunkId::parse_piece(path.file_stem()?.to_str()?).ok()?, path));
+    Ok(fs::read_dir(layout.quarantine())?.map_while(Result::ok).map(|entry| entry.path()).filter_map(parse))
+}
+
+/// A name that nothing in the quarantine has.
+fn free_in_quarantine(layout: &Layout, id: ChunkId) -> io::Result<PathBuf> {
+    let mut names = (0..u32::MAX).map(|number| layout.quarantine().join(format!("{id}.{number}")));
+    names.find(|path| !path.exists()).ok_or_else(|| io::Error::other("the quarantine is full"))
+}

@@ -1,0 +1,126 @@
+//! Finds out whether the database is older than the files around it, even if no other member can tell.
+//!
+//! - The lock file repeats the epoch and the catalog's mark. A database that is behind them was put back from a copy.
+//! - The database records the periods in which it was not in use. If the whole data directory was put back, the chunks on
+//!   the other disks have times from such a period.
+
+use std::fs::File;
+use std::io;
+use std::os::unix::fs::FileExt as _;
+use std::time::Duration;
+
+use kepler_base::clock::{to_millis, wall_millis};
+use kepler_catalog::roster::council::stored_mark;
+use kepler_chunks::unclaimed::Restored;
+use kepler_types::identity::DatabaseId;
+use rusqlite::Connection;
+
+use crate::catalog::{Journal, SqlStorage};
+use crate::database::columns::{decode, encode, meta, one, set_meta};
+use crate::error::DatabaseError;
+
+/// Where the mark begins in the lock file. Earlier releases read only the bytes before it.
+pub(crate) const MARK_OFFSET: u64 = 64;
+
+/// The database to which the references are complete.
+pub(crate) const REFERENCES_OF: &str = "references_of";
+
+/// Exists from the start on an old database until that was acted on; holds what [`REFERENCES_OF`] was then.
+const RESTORED: &str = "restored";
+
+/// The wall clock when running time was last saved.
+const IN_USE_AT: &str = "in_use_at";
+
+/// The latest periods in which the database was not in use, by the wall clock.
+const GAPS: &str = "gaps";
+
+/// The most periods that are remembered. Beyond that two are merged, which errs towards keeping chunks.
+pub(crate) const MAX_GAPS: usize = 16;
+
+/// How long after the last use of the database a chunk file may still have been written.
+const LATE_WRITES: Duration = Duration::from_secs(10);
+
+/// What the lock file says of the last process.
+#[derive(Clone, Copy, Debug)]
+pub(crate) struct Noted {
+    /// 0 if there was none.
+    pub epoch: u64,
+    /// Earlier releases note none.
+    pub mark: Option<u64>,
+}
+
+/// The mark in the lock file.
+pub(crate) fn noted_mark(lock: &File) -> Option<u64> {
+    let mut bytes = [0; 32];
+    let length = lock.read_at(&mut bytes, MARK_OFFSET).ok()?;
+    str::from_utf8(&bytes[..length]).ok()?.strip_prefix("mark ")?.trim_end().parse().ok()
+}
+
+/// Notes a mark after its commit. It is not synced: a mark that a power cut takes back only weakens the evidence.
+pub(crate) fn note_mark(lock: &File, mark: u64) -> io::Result<()> {
+    lock.write_all_at(format!("mark {mark}\n").as_bytes(), MARK_OFFSET)
+}
+
+/// Notes that the database is in use now.
+pub(crate) fn note_use(db: &Connection) -> rusqlite::Result<()> {
+    set_meta(db, IN_USE_AT, wall_millis())
+}
+
+/// Records the evidence at a start, before the new epoch is written. `unnoted`: for how long the last process may have run
+/// after [`note_use`]. Returns whether the database is older than the data directory.
+pub(crate) fn examine(db: &Connection, noted: Noted, unnoted: Duration) -> Result<bool, DatabaseError> {
+    let now = wall_millis();
+    let stopped = meta::<i64>(db, IN_USE_AT)?.map(|at| at.saturating_add(to_millis(unnoted + LATE_WRITES)));
+    if let Some(stopped) = stopped.filter(|stopped| *stopped < now) {
+        let mut gaps = gaps(db)?;
+        gaps.insert(0, (stopped, now));
+        if gaps.len() > MAX_GAPS {
+            merge_closest(&mut gaps);
+        }
+        set_meta(db, GAPS, encode(&gaps))?;
+    }
+    note_use(db)?;
+    let epoch = meta::<i64>(db, "epoch")?;
+    let is_older = match (epoch, noted.mark) {
+        (None, _) => db.prepare("SELECT 1 FROM chunks")?.exists([])?,
+        (Some(_), Some(mark)) => {
+            let mut journal = Journal::default();
+            let storage = SqlStorage::new(db, &mut journal);
+            stored_mark(&storage).map_err(|error| storage.cause(error))? < mark
+        }
+        (Some(epoch), None) => epoch.unsigned_abs() < noted.epoch,
+    };
+    if is_older {
+        set_meta(db, RESTORED, meta::<Vec<u8>>(db, REFERENCES_OF)?.unwrap_or_default())?;
+    }
+    Ok(is_older)
+}
+
+/// Merges the two successive periods with the least time in use between them. The latest period is the first.
+fn merge_closest(gaps: &mut Vec<(i64, i64)>) {
+    if let Some(at) = (1..gaps.len()).min_by_key(|at| gaps[at - 1].0.saturating_sub(gaps[*at].1)) {
+        let (earlier, later) = (gaps.remove(at), gaps[at - 1]);
+        gaps[at - 1] = (earlier.0.min(later.0), earlier.1.max(later.1));
+    }
+}
+
+/// The evidence of an old database that has not been acted on.
+pub(crate) fn pending(db: &Connection) -> Result<Option<Restored>, DatabaseError> {
+    let id = meta::<Vec<u8>>(db, RESTORED)?;
+    Ok(id.map(|id| Restored { database: id.try_into().ok().map(DatabaseId) }))
+}
+
+/// That evidence was acted on.
+pub(crate) fn forget_pending(db: &Connection) -> Result<(), DatabaseError> {
+    Ok(db.execute("DELETE FROM meta WHERE key = ?1", [RESTORED]).map(drop)?)
+}
+
+/// The periods in which the database was not in use, as milliseconds of the wall clock.
+pub(crate) fn gaps(db: &Connection) -> Result<Vec<(i64, i64)>, DatabaseError> {
+    Ok(one(db, "SELECT value FROM meta WHERE key = ?1", [GAPS], |row| decode(row, 0))?.unwrap_or_default())
+}
+
+/// The other members have replaced this database, so it gets the names that were written during those periods.
+pub(crate) fn forget_gaps(db: &Connection) -> Result<(), DatabaseError> {
+    Ok(db.execute("DELETE FROM meta WHERE key = ?1", [GAPS]).map(drop)?)
+}

@@ -1,0 +1,122 @@
+//! Reads failed pieces again: those that are marked as unreadable, and quarantined ones that are needed and missing.
+
+use std::collections::BTreeMap;
+use std::path::PathBuf;
+
+use kepler_api::DiskId;
+use kepler_chunks::replicator::Rechecked;
+use kepler_types::chunk::ChunkId;
+use rusqlite::params;
+use tracing::{info, warn};
+
+use super::{Scrubber, Unreadable};
+use crate::chunks::references::is_needed;
+use crate::chunks::{UNREADABLE, find};
+use crate::database::columns::{all, chunk_at, saturate};
+use crate::error::{DatabaseError, ReadError, WriteError};
+
+/// Pieces that are tried in one step.
+const STEP: usize = 64;
+
+/// The failed pieces of one step, in the order of their printed ids.
+type Failed = BTreeMap<String, Piece>;
+
+struct Piece {
+    id: ChunkId,
+    /// Its files in the quarantines of the disks.
+    quarantined: Vec<(DiskId, PathBuf)>,
+}
+
+/// The result of trying one piece.
+#[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+enum Tried {
+    Gone,
+    Corrupt,
+    Unreadable,
+    Recovered,
+}
+
+impl Scrubber {
+    /// Tries the next failed pieces after `after`. An intact one loses its mark, or is copied back from the quarantine.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn recheck(&self, after: Option<ChunkId>) -> Result<Rechecked, WriteError> {
+        let (this, after) = (self.clone(), after.map_or_else(String::new, |id| id.to_string()));
+        let failed = self.blobs.run(move || this.failed_after(&after)).await?;
+        let next = failed.values().nth(STEP - 1).map(|piece| piece.id);
+        let mut step = Rechecked { next, ..Rechecked::default() };
+        for Piece { id, quarantined } in failed.into_values() {
+            let mut tried = self.try_in_place(id).await?;
+            for (disk, path) in quarantined {
+                if tried != Tried::Recovered {
+                    tried = tried.max(self.try_quarantined(id, disk, path).await);
+                }
+            }
+            match tried {
+                Tried::Recovered => step.recovered.push(id),
+                Tried::Unreadable => step.unreadable += 1,
+                Tried::Corrupt => step.corrupt += 1,
+                Tried::Gone => {}
+            }
+        }
+        Ok(step)
+    }
+
+    /// The first [`STEP`] failed pieces after `after`. Blocks.
+    fn failed_after(&self, after: &str) -> Result<Failed, DatabaseError> {
+        let marked = self.db.read_now(|db| {
+            let sql =
+                "SELECT id FROM chunks WHERE id > ?1 AND verified_at = ?2 AND gone = 0 ORDER BY id LIMIT ?3";
+            all(db, sql, params![after, UNREADABLE, saturate(STEP)], |row| chunk_at(row, 0))
+        })?;
+        let piece = |id| Piece { id, quarantined: Vec::new() };
+        let mut failed: Failed = marked.into_iter().map(|id| (id.to_string(), piece(id))).collect();
+        for (id, disk, path) in self.blobs.quarantined() {
+            let text = id.to_string();
+            let is_missing =
+                |db: &_| Ok(find(db, &id)?.is_none_or(|held| held.is_unreadable) && is_needed(db, &id)?);
+            if text.as_str() > after && self.db.read_now(is_missing)? {
+                failed.entry(text).or_insert_with(|| piece(id)).quarantined.push((disk, path));
+                if failed.len() > STEP {
+                    failed.pop_last();
+                }
+            }
+        }
+        Ok(failed)
+    }
+
+    async fn try_in_place(&self, id: ChunkId) -> Result<Tried, WriteError> {
+        match self.chunks.adopt(id, &[]).await {
+            Ok(true) => Ok(Tried::Recovered),
+            Err(ReadError::Io(_)) => Ok(Tried::Unreadable),
+            Err(ReadError::Database(error)) => Err(error.into()),
+            Err(ReadError::Corrupt(_)) => {
+                self.quarantine(id, Unreadable::Stays).await.map(|_| Tried::Corrupt)
+            }
+            Ok(false) | Err(ReadError::Missing(_)) => {
+                self.quarantine(id, Unreadable::Stays).await.map(|_| Tried::Gone)
+            }
+        }
+    }
+
+    async fn try_quarantined(&self, id: ChunkId, disk: DiskId, path: PathBuf) -> Tried {
+        let blobs = self.blobs.clone();
+        // A file that fails here has failed before, so a read error gets no quicker retry than a wrong checksum.
+        let Some(chunk) = self.blobs.run(move || blobs.read_quarantined(id, disk, &path)).await else {
+            return Tried::Corrupt;
+        };
+        // These may be the last bytes of a file, so they do not wait for a missing disk.
+        let chunks = self.chunks.for_repair(&id).unwrap_or_else(|_| self.chunks.clone());
+        match chunks.put(chunk, &[]).await {
+            Ok(()) => {
+                info!(chunk = %id, "restored an intact chunk from the quarantine");
+                Tried::Recovered
+            }
+            Err(error) => {
+                warn!(chunk = %id, %error, "could not restore an intact chunk from the quarantine");
+                Tried::Unreadable
+            }
+        }
+    }
+}

@@ -1,0 +1,391 @@
+//! The database's tables and how a connection to it is set up.
+//!
+//! Migrations are numbered by their place in [`MIGRATIONS`]; `user_version` says how many were
+//! applied. A published migration is never edited, only followed by another.
+//!
+//! Dots are kept as their token (`id`, `dot`) or as (node, generation, sequence). The generation is
+//! 16 hex digits and the sequence an integer, or 8 big-endian bytes where it is beyond an SQLite
+//! integer: SQLite sorts every blob after every integer, so the order of rows is the order of dots.
+
+use std::path::Path;
+use std::time::Duration;
+
+use rusqlite::config::DbConfig;
+use rusqlite::{Connection, OpenFlags};
+
+use crate::error::DatabaseError;
+
+/// Bytes to which the write-ahead log is cut back after a checkpoint.
+pub(crate) const WAL_LIMIT: u64 = 64 << 20;
+
+/// Pages in the write-ahead log after which the writer checkpoints.
+const CHECKPOINT_PAGES: u32 = 1_000;
+
+/// The writer's cache. SQLite looks at every page in it at the end of each commit that has balanced a tree, and the system still
+/// has what is not in it.
+const WRITER_CACHE_KIB: u32 = 8_192;
+
+const MIGRATIONS: &[&str] = &["
+    CREATE TABLE meta (key TEXT PRIMARY KEY, value) WITHOUT ROWID;
+
+    -- Surviving versions. `chunk_ids` is a JSON list of the root's direct links, null until they are known.
+    CREATE TABLE files (
+        id TEXT NOT NULL, name TEXT NOT NULL, size INTEGER, chunk_ids TEXT, owner_node TEXT NOT NULL,
+        created_at INTEGER NOT NULL,
+        generation TEXT NOT NULL, sequence NOT NULL,
+        deleted INTEGER NOT NULL, published INTEGER NOT NULL, record BLOB NOT NULL,
+        PRIMARY KEY (owner_node, generation, sequence)
+    ) WITHOUT ROWID;
+    -- One index for both: the live versions of listings, and all versions of a name.
+    CREATE INDEX files_by_name ON files (deleted, name);
+    CREATE INDEX files_unpublished ON files (owner_node, generation, sequence) WHERE published = 0;
+
+    CREATE TABLE stubs (
+        owner_node TEXT NOT NULL, generation TEXT NOT NULL, sequence NOT NULL,
+        name TEXT, superseded_by TEXT,
+        PRIMARY KEY (owner_node, generation, sequence)
+    ) WITHOUT ROWID;
+    CREATE INDEX stubs_by_name ON stubs (name) WHERE name IS NOT NULL;
+    CREATE INDEX stubs_closed ON stubs (owner_node, generation, sequence) WHERE name IS NULL;
+
+    CREATE TABLE seen (
+        owner_node TEXT NOT NULL, generation TEXT NOT NULL, record BLOB NOT NULL,
+        PRIMARY KEY (owner_node, generation)
+    ) WITHOUT ROWID;
+
+    CREATE TABLE records (tab INTEGER NOT NULL, key BLOB NOT NULL, value BLOB NOT NULL, PRIMARY KEY (tab, key))
+        WITHOUT ROWID;
+
+    -- `gone`: being deleted, no longer vouched for. `recovered`: found on disk after the database was
+    -- lost, so its references are not known and it is never collected for want of one.
+    CREATE TABLE chunks (
+        id TEXT PRIMARY KEY, file_id TEXT, \"index\" INTEGER, size INTEGER NOT NULL, path TEXT NOT NULL,
+        created_at INTEGER NOT NULL,
+        verified_at INTEGER, gone INTEGER NOT NULL DEFAULT 0, recovered INTEGER NOT NULL DEFAULT 0
+    ) WITHOUT ROWID;
+    CREATE TABLE chunk_references (chunk_id TEXT NOT NULL, dot TEXT NOT NULL, PRIMARY KEY (chunk_id, dot))
+        WITHOUT ROWID;
+
+    CREATE TABLE peers (
+        id TEXT PRIMARY KEY, addr TEXT NOT NULL, gossip_port INTEGER NOT NULL, transfer_port INTEGER NOT NULL,
+        last_seen INTEGER, status TEXT NOT NULL, record BLOB NOT NULL
+    ) WITHOUT ROWID;
+
+    -- `last_attempt` is for people; `enqueued` and `due` are milliseconds of running time, 0 for at once.
+    CREATE TABLE replication_queue (
+        chunk_id TEXT NOT NULL, target_node_id TEXT NOT NULL, attempts INTEGER NOT NULL DEFAULT 0,
+        last_attempt INTEGER, enqueued INTEGER NOT NULL, due INTEGER NOT NULL,
+        PRIMARY KEY (chunk_id, target_node_id)
+    ) WITHOUT ROWID;
+    CREATE INDEX queue_by_target ON replication_queue (target_node_id, due);
+    CREATE INDEX queue_by_age ON replication_queue (enqueued);
+    CREATE TABLE replication_queue_dots (
+        chunk_id TEXT NOT NULL, target_node_id TEXT NOT NULL, dot TEXT NOT NULL,
+        PRIMARY KEY (chunk_id, target_node_id, dot)
+    ) WITHOUT ROWID;
+    CREATE INDEX queue_by_dot ON replication_queue_dots (dot);
+", "
+    -- Times are milliseconds of running time.
+    CREATE INDEX chunks_gone ON chunks (id) WHERE gone = 1;
+    -- Chunks that this node promised to keep.
+    CREATE TABLE promises (chunk_id TEXT PRIMARY KEY, until INTEGER NOT NULL) WITHOUT ROWID;
+    -- Copies that belong elsewhere: who owned them when their grace began. `owners` is a list with commas.
+    CREATE TABLE surplus (chunk_id TEXT PRIMARY KEY, owners TEXT NOT NULL, since INTEGER NOT NULL) WITHOUT ROWID;
+    -- Chunks all of whose references have ended.
+    CREATE TABLE unreferenced (chunk_id TEXT PRIMARY KEY, since INTEGER NOT NULL) WITHOUT ROWID;
+    -- Chunks without a row for now whose references may have been lost with a database.
+    CREATE TABLE lost_references (chunk_id TEXT PRIMARY KEY) WITHOUT ROWID;
+    -- Logs of databases that the roster dropped: what was not seen of them never comes.
+    CREATE TABLE ended_origins (owner_node TEXT NOT NULL, generation TEXT NOT NULL, PRIMARY KEY (owner_node, generation))
+        WITHOUT ROWID;
+", "
+    -- Bytes of chunks too small for a file of their own, in the order in which they came, so that new ones
+    -- are appended. `chunks.packed` says which row has a chunk's bytes; null where it has a file.
+    CREATE TABLE packed_chunks (number INTEGER PRIMARY KEY, bytes BLOB NOT NULL);
+    ALTER TABLE chunks ADD COLUMN packed INTEGER;
+", "
+    -- Which databases were dropped is kept in `meta`; whether a log is of one can be told from its generation.
+    DROP TABLE ended_origins;
+", "
+    -- What versions had that do not survive, the latest of them, in the order in which they went: for people, who
+    -- may read one or bring it back while its chunks are there. It keeps no chunk.
+    CREATE TABLE replaced (number INTEGER PRIMARY KEY, name TEXT NOT NULL, gone_at INTEGER NOT NULL, record BLOB NOT NULL);
+    CREATE INDEX replaced_by_name ON replaced (name, number);
+", "
+    -- One row, so that nobody counts a million others: chunks that have a row, their bytes, and names with a live
+    -- version. The triggers keep it in the transactions that change what it counts; the size of a chunk never does.
+    CREATE TABLE totals (chunks INTEGER NOT NULL, bytes INTEGER NOT NULL, names INTEGER NOT NULL);
+    INSERT INTO totals SELECT count(*), coalesce(sum(size), 0),
+        (SELECT count(DISTINCT name) FROM files WHERE deleted = 0) FROM chunks;
+    CREATE TRIGGER chunk_entered AFTER INSERT ON chunks BEGIN
+        UPDATE totals SET chunks = chunks + 1, bytes = bytes + new.size;
+    END;
+    CREATE TRIGGER chunk_dropped AFTER DELETE ON chunks BEGIN
+        UPDATE totals SET chunks = chunks - 1, bytes = bytes - old.size;
+    END;
+    -- A name in conflict has several live versions and counts once.
+    CREATE TRIGGER version_entered AFTER INSERT ON files WHEN new.deleted = 0 BEGIN
+        UPDATE totals SET names = names + 1 WHERE 1 =
+            (SELECT count(*) FROM (SELECT 1 FROM files WHERE deleted = 0 AND name = new.name LIMIT 2));
+    END;
+    CREATE TRIGGER version_dropped AFTER DELETE ON files WHEN old.deleted = 0 BEGIN
+        UPDATE totals SET names = names - 1
+            WHERE NOT EXISTS (SELECT 1 FROM files WHERE deleted = 0 AND name = old.name);
+    END;
+    CREATE TRIGGER version_changed AFTER UPDATE OF name, deleted ON files
+    WHEN old.name <> new.name OR old.deleted <> new.deleted BEGIN
+        UPDATE totals SET names = names - 1 WHERE old.deleted = 0
+            AND NOT EXISTS (SELECT 1 FROM files WHERE deleted = 0 AND name = old.name);
+        UPDATE totals SET names = names + 1 WHERE new.deleted = 0 AND 1 =
+            (SELECT count(*) FROM (SELECT 1 FROM files WHERE deleted = 0 AND name = new.name LIMIT 2));
+    END;
+", "
+    -- Records have a checksum from here on, and earlier versions of this software cannot read those.
+", "
+    -- Versions may have attributes, names may end in a slash (folders) or begin with U+0001 (the store's own), and earlier
+    -- versions of this software cannot read those. Neither kind of name is counted as a file.
+    DROP TRIGGER version_entered;
+    CREATE TRIGGER version_entered AFTER INSERT ON files
+    WHEN new.deleted = 0 AND new.name >= ' ' AND new.name NOT LIKE '%/' BEGIN
+        UPDATE totals SET names = names + 1 WHERE 1 =
+            (SELECT count(*) FROM (SELECT 1 FROM files WHERE deleted = 0 AND name = new.name LIMIT 2));
+    END;
+    DROP TRIGGER version_dropped;
+    CREATE TRIGGER version_dropped AFTER DELETE ON files
+    WHEN old.deleted = 0 AND old.name >= ' ' AND old.name NOT LIKE '%/' BEGIN
+        UPDATE totals SET names = names - 1
+            WHERE NOT EXISTS (SELECT 1 FROM files WHERE deleted = 0 AND name = old.name);
+    END;
+    DROP TRIGGER version_changed;
+    CREATE TRIGGER version_changed AFTER UPDATE OF name, deleted ON files
+    WHEN old.name <> new.name OR old.deleted <> new.deleted BEGIN
+        UPDATE totals SET names = names - 1
+            WHERE old.deleted = 0 AND old.name >= ' ' AND old.name NOT LIKE '%/'
+            AND NOT EXISTS (SELECT 1 FROM files WHERE deleted = 0 AND name = old.name);
+        UPDATE totals SET names = names + 1
+            WHERE new.deleted = 0 AND new.name >= ' ' AND new.name NOT LIKE '%/' AND 1 =
+            (SELECT count(*) FROM (SELECT 1 FROM files WHERE deleted = 0 AND name = new.name LIMIT 2));
+    END;
+", "
+    -- How many bytes the files in a folder may have, and how many those have whose names are before `counted_to`. It follows
+    -- what is set under names of the store's own, and is made anew where it is lost.
+    CREATE TABLE quotas (
+        folder TEXT PRIMARY KEY, bytes INTEGER NOT NULL, used INTEGER NOT NULL, counted_to TEXT NOT NULL
+    ) WITHOUT ROWID;
+", "
+    -- From 2^40 on `chunks.packed` is no row but a place in the packs. Of deleted chunks the places are written down until the
+    -- disk has them back.
+    CREATE INDEX chunks_in_packs ON chunks (packed) WHERE packed >= 1099511627776;
+    CREATE TABLE holes (place INTEGER PRIMARY KEY, size INTEGER NOT NULL);
+", "
+    -- Checksums of the blocks of chunks that have a file, one after another.
+    CREATE TABLE blocks (chunk_id TEXT PRIMARY KEY, sums BLOB NOT NULL) WITHOUT ROWID;
+", "
+    -- `chunks.file_id` is the dot under which a chunk came, most often its only reference, so that entering it changes one
+    -- tree and not two. `chunk_references` has the others, and takes that one over if the row goes before its references end.
+    DROP TRIGGER chunk_dropped;
+    CREATE TRIGGER chunk_dropped AFTER DELETE ON chunks BEGIN
+        UPDATE totals SET chunks = chunks - 1, bytes = bytes - old.size;
+        INSERT OR IGNORE INTO chunk_references SELECT old.id, old.file_id WHERE old.file_id NOT NULL;
+    END;
+", "
+    -- Past versions: superseded versions that keep their chunks. `learned_at` is this node's wall clock when it stored one,
+    -- `moved_to` the new name of a moved file, and `size` 0 for a moved file or a delete marker.
+    CREATE TABLE past (
+        owner_node TEXT NOT NULL, generation TEXT NOT NULL, sequence NOT NULL, name TEXT NOT NULL,
+        created_at INTEGER NOT NULL, ended_at INTEGER NOT NULL, learned_at INTEGER NOT NULL, size INTEGER NOT NULL,
+        moved_to TEXT, record BLOB NOT NULL,
+        PRIMARY KEY (owner_node, generation, sequence)
+    ) WITHOUT ROWID;
+    CREATE INDEX past_by_name ON past (name);
+    CREATE INDEX past_by_time ON past (name, created_at, owner_node, generation, sequence, ended_at);
+    CREATE INDEX past_by_age ON past (ended_at);
+    CREATE INDEX past_moved ON past (moved_to) WHERE moved_to IS NOT NULL;
+    CREATE TABLE past_totals (records INTEGER NOT NULL, bytes INTEGER NOT NULL);
+    INSERT INTO past_totals VALUES (0, 0);
+    CREATE TRIGGER past_entered AFTER INSERT ON past BEGIN
+        UPDATE past_totals SET records = records + 1, bytes = bytes + new.size;
+    END;
+    CREATE TRIGGER past_dropped AFTER DELETE ON past BEGIN
+        UPDATE past_totals SET records = records - 1, bytes = bytes - old.size;
+    END;
+    CREATE TRIGGER past_changed AFTER UPDATE OF size ON past BEGIN
+        UPDATE past_totals SET bytes = bytes - old.size + new.size;
+    END;
+    -- A purge finds a replaced version by its dot. Rows of earlier releases have none.
+    ALTER TABLE replaced ADD COLUMN dot TEXT;
+", "
+    -- The same counts as before. With a subquery in an UPDATE, SQLite opens a temporary table each time the trigger runs.
+    DROP TRIGGER version_entered;
+    CREATE TRIGGER version_entered AFTER INSERT ON files
+    WHEN new.deleted = 0 AND new.name >= ' ' AND new.name NOT LIKE '%/'
+        AND NOT EXISTS (SELECT 1 FROM files WHERE deleted = 0 AND name = new.name LIMIT 1 OFFSET 1) BEGIN
+        UPDATE totals SET names = names + 1;
+    END;
+    DROP TRIGGER version_dropped;
+    CREATE TRIGGER version_dropped AFTER DELETE ON files
+    WHEN old.deleted = 0 AND old.name >= ' ' AND old.name NOT LIKE '%/'
+        AND NOT EXISTS (SELECT 1 FROM files WHERE deleted = 0 AND name = old.name) BEGIN
+        UPDATE totals SET names = names - 1;
+    END;
+", "
+    -- The disk that has a chunk's file, by the id in its marker; 0 for the data directory. `path` is relative to that disk.
+    -- A row is inserted with 0 and then updated, so a node with one disk runs no further trigger for it.
+    ALTER TABLE chunks ADD COLUMN disk INTEGER NOT NULL DEFAULT 0;
+    CREATE INDEX chunks_on_disks ON chunks (disk) WHERE disk > 0;
+    CREATE TABLE disks (id INTEGER PRIMARY KEY, chunks INTEGER NOT NULL, bytes INTEGER NOT NULL);
+    CREATE TRIGGER chunk_moved AFTER UPDATE OF disk ON chunks BEGIN
+        UPDATE disks SET chunks = chunks - 1, bytes = bytes - old.size WHERE id = old.disk;
+        INSERT INTO disks SELECT new.disk, 1, new.size WHERE new.disk > 0
+            ON CONFLICT DO UPDATE SET chunks = chunks + 1, bytes = bytes + excluded.bytes;
+    END;
+    CREATE TRIGGER chunk_left_disk AFTER DELETE ON chunks WHEN old.disk > 0 BEGIN
+        UPDATE disks SET chunks = chunks - 1, bytes = bytes - old.size WHERE id = old.disk;
+    END;
+", "
+    -- The bytes of all past versions that ever entered the folder. Only differences of it are used.
+    ALTER TABLE quotas ADD COLUMN retired INTEGER NOT NULL DEFAULT 0;
+", "
+    -- The change feed. It has no index, so a write only appends. `tag` is random, `at` is in seconds of the wall clock, and
+    -- `tombstone` is the record of a delete. The first row gives a cursor something to name.
+    CREATE TABLE changes (
+        number INTEGER PRIMARY KEY, tag INTEGER NOT NULL, at INTEGER NOT NULL, name TEXT NOT NULL, tombstone BLOB
+    );
+    INSERT INTO changes VALUES (NULL, random(), unixepoch(), '', NULL);
+    CREATE TRIGGER change_entered AFTER INSERT ON files WHEN new.name >= ' ' BEGIN
+        INSERT INTO changes VALUES (NULL, random(), unixepoch(), new.name, iif(new.deleted, new.record, NULL));
+    END;
+    CREATE TRIGGER change_dropped AFTER DELETE ON files WHEN old.deleted = 0 AND old.name >= ' ' BEGIN
+        INSERT INTO changes VALUES (NULL, random(), unixepoch(), old.name, NULL);
+    END;
+    CREATE TRIGGER change_repaired AFTER UPDATE OF name, deleted ON files
+    WHEN old.name <> new.name OR old.deleted <> new.deleted BEGIN
+        INSERT INTO changes SELECT NULL, random(), unixepoch(), old.name, NULL WHERE old.name >= ' ';
+        INSERT INTO changes SELECT NULL, random(), unixepoch(), new.name, NULL WHERE new.name >= ' ';
+    END;
+", "
+    -- What stays of the stubs of users' names once they are collected. `name_key` is a hash of the name.
+    CREATE TABLE superseded (
+        number INTEGER PRIMARY KEY, generation TEXT NOT NULL, sequence NOT NULL, name_key INTEGER NOT NULL
+    );
+    CREATE INDEX superseded_by_dot ON superseded (generation, sequence);
+"];
+
+/// The newest schema this version knows.
+pub(crate) const NEWEST: i64 = MIGRATIONS.len() as i64;
+
+/// Opens the writer's connection, creating the database if there is none.
+pub(crate) fn open_writer(path: &Path) -> rusqlite::Result<Connection> {
+    let flags = OpenFlags::SQLITE_OPEN_READ_WRITE
+        | OpenFlags::SQLITE_OPEN_CREATE
+        | OpenFlags::SQLITE_OPEN_NO_MUTEX
+        | OpenFlags::SQLITE_OPEN_PRIVATE_CACHE;
+    let mut connection = Connection::open_with_flags(path, flags)?;
+    set_up(&mut connection)?;
+    if connection.query_row("PRAGMA page_count", [], |row| row.get::<_, i64>(0))? == 0 {
+        // Only a database without a table can be told to keep what giving pages back to the disk takes.
+        connection.execute_batch("PRAGMA auto_vacuum = INCREMENTAL")?;
+    }
+    let mode: String = connection.query_row("PRAGMA journal_mode = WAL", [], |row| row.get(0))?;
+    debug_assert!(mode == "wal" || mode == "memory");
+    connection.execute_batch(&format!(
+        "PRAGMA synchronous = FULL;
+         PRAGMA journal_size_limit = {WAL_LIMIT};
+         PRAGMA wal_autocheckpoint = {CHECKPOINT_PAGES};
+         PRAGMA cache_size = -{WRITER_CACHE_KIB};"
+    ))?;
+    Ok(connection)
+}
+
+/// Opens a connection that can only read.
+pub(crate) fn open_reader(path: &Path) -> rusqlite::Result<Connection> {
+    let flags = OpenFlags::SQLITE_OPEN_READ_ONLY
+        | OpenFlags::SQLITE_OPEN_NO_MUTEX
+        | OpenFlags::SQLITE_OPEN_PRIVATE_CACHE;
+    let mut connection = Connection::open_with_flags(path, flags)?;
+    set_up(&mut connection)?;
+    connection.execute_batch("PRAGMA query_only = ON; PRAGMA cache_size = -8192;")?;
+    Ok(connection)
+}
+
+/// Runs many queries on one snapshot, which also costs less than one for each of them.
+pub(crate) fn in_snapshot<T>(
+    db: &Connection,
+    work: impl FnOnce(&Connection) -> Result<T, DatabaseError>,
+) -> Result<T, DatabaseError> {
+    let snapshot = db.unchecked_transaction()?;
+    let done = work(&snapshot);
+    snapshot.finish()?;
+    done
+}
+
+fn set_up(connection: &mut Connection) -> rusqlite::Result<()> {
+    connection.busy_timeout(Duration::from_secs(10))?;
+    // Plans do not depend on what is bound: else SQLite compiles many statements anew each time they are run.
+    connection.set_db_config(DbConfig::SQLITE_DBCONFIG_ENABLE_QPSG, true)?;
+    connection.set_prepared_statement_cache_capacity(128);
+    crate::database::steps::count(connection)?;
+    connection.execute_batch("PRAGMA temp_store = MEMORY; PRAGMA trusted_schema = OFF;")
+}
+
+/// The number of migrations that were applied.
+pub(crate) fn version(connection: &Connection) -> rusqlite::Result<i64> {
+    connection.query_row("PRAGMA user_version", [], |row| row.get(0))
+}
+
+/// Applies what is missing, each migration in a transaction of its own. The caller has checked that
+/// the schema is not newer than [`NEWEST`].
+pub(crate) fn migrate(connection: &mut Connection) -> rusqlite::Result<()> {
+    let applied = usize::try_from(version(connection)?).unwrap_or(0);
+    for (number, sql) in MIGRATIONS.iter().enumerate().skip(applied) {
+        let transaction = connection.transaction()?;
+        transaction.execute_batch(sql)?;
+        transaction.pragma_update(None, "user_version", number as i64 + 1)?;
+        transaction.commit()?;
+    }
+    Ok(())
+}
+
+#[cfg(test)]
+#[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn what_a_database_of_an_earlier_version_holds_is_counted() {
+        let mut db = open_writer(Path::new(":memory:")).unwrap();
+        MIGRATIONS[..5].iter().for_each(|sql| db.execute_batch(sql).unwrap());
+        db.execute_batch(
+            "PRAGMA user_version = 5;
+             INSERT INTO chunks (id, size, path, created_at) VALUES ('a', 5, '', 0), ('b', 7, '', 0);
+             INSERT INTO files (id, name, owner_node, created_at, generation, sequence, deleted, published, record)
+             VALUES ('', 'one', 'n', 0, '', 1, 0, 1, ''), ('', 'one', 'n', 0, '', 2, 0, 1, ''),
+                    ('', 'two', 'n', 0, '', 3, 0, 1, ''), ('', 'gone', 'n', 0, '', 4, 1, 1, '');",
+        )
+        .unwrap();
+        migrate(&mut db).unwrap();
+        let totals = db.query_row("SELECT chunks, bytes, names FROM totals", [], |row| {
+            Ok([row.get::<_, i64>(0)?, row.get(1)?, row.get(2)?])
+        });
+        assert_eq!(totals.unwrap(), [2, 12, 2]);
+        let elsewhere =
+            db.query_row("SELECT count(*) FROM chunks WHERE disk <> 0", [], |row| row.get::<_, i64>(0));
+        assert_eq!(elsewhere.unwrap(), 0, "all are in the data directory");
+        db.execute("DELETE FROM files WHERE name <> 'one'", []).unwrap();
+        let changed = db.query_row("SELECT group_concat(name) FROM changes", [], |row| row.get(0));
+        assert_eq!(changed, Ok(",two".to_owned()), "the feed starts at the migration");
+    }
+
+    #[test]
+    fn a_database_from_before_history_keeps_its_replaced_versions_and_has_no_past() {
+        let mut db = open_writer(Path::new(":memory:")).unwrap();
+        MIGRATIONS[..12].iter().for_each(|sql| db.execute_batch(sql).unwrap());
+        db.execute_batch("PRAGMA user_version = 12; INSERT INTO replaced VALUES (1, 'a', 5, x'01');")
+            .unwrap();
+        migrate(&mut db).unwrap();
+        let sql = "SELECT (SELECT count(*) FROM replaced WHERE name = 'a' AND record = x'01'), records, bytes
+             FROM past_totals";
+        let found = db.query_row(sql, [], |row| Ok([row.get::<_, i64>(0)?, row.get(1)?, row.get(2)?]));
+        assert_eq!(found.unwrap(), [1, 0, 0]);
+    }
+}

@@ -1,0 +1,298 @@
+//! Free and used space, the choice of a disk for a chunk, and the checks that refuse one for lack of space.
+
+pub(crate) mod ballast;
+pub(crate) mod capacity;
+
+use std::collections::BTreeSet;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use kepler_base::machine;
+use kepler_chunks::disks;
+use kepler_chunks::disks::reserve::{Floor, WriteClass};
+use kepler_chunks::disks::{LITTLE, Volume};
+use kepler_types::chunk::ChunkId;
+use kepler_types::wire::Load;
+use rusqlite::Connection;
+
+use self::ballast::{ENOUGH_BYTES, space, spare_bytes};
+use self::capacity::{Arriving, Capacity};
+use crate::chunks::blobs::IN_DATABASE;
+use crate::database::columns::unsigned_at;
+use crate::database::{Database, Room};
+use crate::disks::file_system::FileSystem;
+use crate::disks::set::{Claim, Disk, DiskSet};
+use crate::error::{DiskError, WriteError};
+use crate::threads::blocking;
+
+/// Disk use.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct Usage {
+    /// Chunks stored.
+    pub chunks: u64,
+    /// Their bytes.
+    pub bytes: u64,
+    /// Live names.
+    pub files: u64,
+    /// Bytes free on the disks that take chunks, and in the database; or below the node's `CAPACITY`, where that is less.
+    pub free: u64,
+    /// Bytes kept free.
+    pub reserve: u64,
+    /// Bytes of those disks.
+    pub capacity: u64,
+    /// Whether `CAPACITY` limits the free space, and not the disks.
+    pub is_capped: bool,
+}
+
+impl Usage {
+    /// Limits the free space to the bytes `left` below `CAPACITY`, which needs no reserve.
+    fn limited(self, left: Option<u64>) -> Self {
+        match left {
+            Some(left) if left < self.room() => Self { free: left, reserve: 0, is_capped: true, ..self },
+            _ => self,
+        }
+    }
+
+    /// The bytes that can still be stored.
+    pub const fn room(&self) -> u64 {
+        self.free.saturating_sub(self.reserve)
+    }
+
+    /// The same, if the node is almost full.
+    pub fn room_left(&self) -> Option<u64> {
+        Some(self.room()).filter(|room| *room < LITTLE)
+    }
+}
+
+/// What a small chunk takes of the database at most, beside its bytes: a page in each tree that gets a row, and
+/// those that are split for it.
+const ROWS_OF_A_CHUNK: u64 = 64 << 10;
+
+/// The space of all disks; cheap to clone.
+#[derive(Clone)]
+pub struct Space {
+    db: Database,
+    root: Arc<PathBuf>,
+    disks: Arc<DiskSet>,
+    file_system: FileSystem,
+    /// `MIN_FREE_MB`, in bytes.
+    min_free: u64,
+    capacity: Capacity,
+    /// For which writes this clone checks the space.
+    class: WriteClass,
+}
+
+impl Space {
+    pub(crate) fn new(
+        db: Database,
+        root: PathBuf,
+        disks: Arc<DiskSet>,
+        file_system: FileSystem,
+        min_free: u64,
+        capacity: Capacity,
+    ) -> Self {
+        Self { db, root: Arc::new(root), disks, file_system, min_free, capacity, class: WriteClass::Client }
+    }
+
+    /// The same space as writes of another class may use it.
+    pub(crate) fn for_class(&self, class: WriteClass) -> Self {
+        Self { class, ..self.clone() }
+    }
+
+    /// The same space as background work may use it without the reserve.
+    pub(crate) fn outside_reserve(&self) -> Self {
+        self.for_class(if self.disks.has_outage() { WriteClass::Copy } else { WriteClass::Client })
+    }
+
+    /// `CAPACITY`, if it is set.
+    pub fn capacity(&self) -> Option<u64> {
+        self.capacity.most()
+    }
+
+    /// Used and free space.
+    ///
+    /// # Errors
+    /// The disk or the database failed.
+    pub async fn usage(&self) -> Result<Usage, WriteError> {
+        let this = self.clone();
+        let mut volumes = vec![blocking(move || this.measure()).await?];
+        volumes.extend(self.other_volumes());
+        let total = disks::total(&volumes, self.reserve());
+        let (free, capacity) = (total.free, total.size);
+        let reserve = if volumes.len() == 1 { self.reserve() } else { free - total.room };
+        // Under a user quota the disk reports free space that this node may not use. And no disk helps a database without room.
+        let free = if self.db.room() == Room::Enough { free } else { free.min(reserve) };
+        let usage = self.db.query(move |db| {
+            let free = free.saturating_add(spare_bytes(db)?);
+            let mut totals = db.prepare_cached("SELECT chunks, bytes, names FROM totals")?;
+            Ok(totals.query_row([], |row| {
+                let (chunks, bytes, files) =
+                    (unsigned_at(row, 0)?, unsigned_at(row, 1)?, unsigned_at(row, 2)?);
+                Ok(Usage { chunks, bytes, files, free, reserve, capacity, is_capped: false })
+            })?)
+        });
+        Ok(usage.await?.limited(self.capacity.left()))
+    }
+
+    /// What members need to compute the cluster's free space.
+    ///
+    /// # Errors
+    /// The disk or the database failed.
+    pub async fn load(&self) -> Result<Load, WriteError> {
+        let usage = self.usage().await?;
+        let room = usage.room();
+        // Nodes on the same set of file systems report the same number.
+        let devices: BTreeSet<u64> =
+            self.other_volumes().map(|other| other.device).chain([self.file_system.device]).collect();
+        let devices =
+            devices.into_iter().fold(0_u64, |all, device| all.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ device);
+        let disk = machine::kernel().map(|kernel| kernel ^ devices);
+        let is_disk_the_limit = self.capacity.left().is_none_or(|left| left > room + LITTLE);
+        Ok(Load { used: usage.bytes, room: Some(room), disk: disk.filter(|_| is_disk_the_limit) })
+    }
+
+    /// The file system of the data directory.
+    pub fn file_system(&self) -> FileSystem {
+        self.file_system
+    }
+
+    /// Measures the data directory. Blocks.
+    pub(crate) fn measure(&self) -> Result<Volume, DiskError> {
+        let root = &self.root;
+        let (free, size) = space(root).map_err(DiskError::when("measure the disk of", root))?;
+        Ok(Volume { device: self.file_system.device, free, size })
+    }
+
+    /// The other disks that take chunks, as last measured: one that hangs must not hold up a report.
+    fn other_volumes(&self) -> impl Iterator<Item = Volume> + use<> {
+        let states = self.disks.others().into_iter().map(|disk| disk.state());
+        states.filter(|state| state.takes_chunks()).map(|state| state.volume)
+    }
+
+    /// Bytes that are kept free on each disk.
+    pub(crate) fn reserve(&self) -> u64 {
+        match self.db.room() {
+            Room::Enough => self.min_free,
+            // The space of the deleted ballast is for the database alone.
+            Room::Low | Room::Nothing => self.min_free.max(ENOUGH_BYTES),
+        }
+    }
+
+    /// What a piece of `bytes` has to leave on each disk, if the data directory is as measured.
+    fn floor(&self, data_dir: Volume, bytes: u64) -> Floor {
+        // A database that is short of room gets all of the reserve.
+        let class = if self.db.room() == Room::Enough { self.class } else { WriteClass::Client };
+        let disks: Vec<Volume> = self.other_volumes().chain([data_dir]).collect();
+        Floor::of(class, self.reserve(), self.disks.has_outage(), &disks, bytes)
+    }
+
+    /// Takes room within `CAPACITY` for a chunk's file.
+    pub(crate) fn reserve_file(&self, bytes: u64) -> Result<Arriving, WriteError> {
+        self.capacity.reserve(bytes)
+    }
+
+    /// Calls `write` with a disk that has room for a chunk's file, and with the next one as long as it fails for a fault of
+    /// the disk. Blocks.
+    pub(crate) fn on_a_disk<T>(
+        &self,
+        id: &ChunkId,
+        bytes: u64,
+        mut write: impl FnMut(Claim) -> Result<T, WriteError>,
+    ) -> Result<T, WriteError> {
+        if !self.disks.has_others() || self.db.room() != Room::Enough {
+            self.check_reserve(bytes)?;
+            return write(self.disks.data_dir().claim().expect("the data directory always takes chunks"));
+        }
+        let data_dir = self.measure()?;
+        let floor = self.floor(data_dir, bytes);
+        let (mut trusted, mut suspect) = (vec![(self.disks.data_dir().clone(), data_dir)], Vec::new());
+        for disk in self.disks.others() {
+            match disk.state() {
+                state if !state.takes_chunks() => {}
+                state if state.is_suspect => suspect.push((disk, state.volume)),
+                state => trusted.push((disk, state.volume)),
+            }
+        }
+        let best =
+            trusted.iter().map(|(_, volume)| *volume).max_by_key(|volume| volume.free).unwrap_or(data_dir);
+        let mut failure = WriteError::DiskFull { free: best.free, reserve: floor.on(best.size) };
+        for mut candidates in [trusted, suspect] {
+            loop {
+                let volumes: Vec<Volume> = candidates.iter().map(|(_, volume)| floor.above(volume)).collect();
+                let Some(chosen) = disks::choose(&volumes, 0, id, bytes) else { break };
+                let disk = candidates.swap_remove(chosen).0;
+                let _turn = match disk.enter() {
+                    Ok(turn) => turn,
+                    Err(stalled) => {
+                        failure =
+                            DiskError::when("write to", &disk.state().layout.root)(stalled.into()).into();
+                        continue;
+                    }
+                };
+                let Some(claim) = self.claim(&disk, floor, bytes) else { continue };
+                match write(claim) {
+                    Err(error @ (WriteError::Io(_) | WriteError::DiskFull { .. })) => failure = error,
+                    written => return written,
+                }
+            }
+        }
+        Err(failure)
+    }
+
+    /// Claims a disk, if it is still mounted and still has the room that was last measured. Blocks.
+    fn claim(&self, disk: &Arc<Disk>, floor: Floor, bytes: u64) -> Option<Claim> {
+        let claim = disk.claim()?;
+        if !disk.confirm_mounted() {
+            return None;
+        }
+        let (free, size) = space(&claim.layout.root).inspect_err(|_| disk.suspect()).ok()?;
+        disk.update(|state| state.volume.free = free);
+        (free >= floor.on(size).saturating_add(bytes)).then_some(claim)
+    }
+
+    /// Whether a chunk that the data directory has no room for can get a file on another disk.
+    pub(crate) fn has_room_elsewhere(&self, bytes: u64) -> bool {
+        // The data directory has no room, so it needs no measuring.
+        let floor = self.floor(Volume::default(), bytes);
+        self.db.room() == Room::Enough && self.other_volumes().any(|other| floor.above(&other).free >= bytes)
+    }
+
+    /// Whether repair could store a chunk's file of this size now without the reserve. Unlike [`Space::usage`], it leaves out
+    /// the database's free pages.
+    pub async fn has_room_for(&self, bytes: u64) -> bool {
+        let this = self.outside_reserve();
+        // Under a user quota only the database notices that the disk is full.
+        self.db.room() == Room::Enough
+            && self.capacity.left().is_none_or(|left| left >= bytes)
+            && blocking(move || this.has_room_elsewhere(bytes) || this.check_reserve(bytes).is_ok()).await
+    }
+
+    /// Counts a small chunk against `CAPACITY`, in the transaction that stores it.
+    pub(crate) fn hold(&self, bytes: u64) -> Result<(), WriteError> {
+        self.capacity.hold(bytes)
+    }
+
+    /// Fails if writing `bytes` would leave less than its floor in the data directory.
+    fn check_reserve(&self, bytes: u64) -> Result<(), WriteError> {
+        let data_dir = self.measure()?;
+        let (free, reserve) = (data_dir.free, self.floor(data_dir, bytes).on(data_dir.size));
+        if free < reserve.saturating_add(bytes) {
+            return Err(WriteError::DiskFull { free, reserve });
+        }
+        Ok(())
+    }
+
+    /// Checks the reserve for a small chunk, which can fill the database's free pages without using disk space.
+    pub(crate) fn check_reserve_in(
+        &self,
+        db: &Connection,
+        bytes: u64,
+    ) -> rusqlite::Result<Result<(), WriteError>> {
+        // Records refer to the one empty chunk, and a full disk must not refuse a policy or a purge.
+        let refused = if bytes == 0 { Ok(()) } else { self.check_reserve(bytes) };
+        if refused.is_err() && bytes <= IN_DATABASE as u64 && spare_bytes(db)? >= bytes + ROWS_OF_A_CHUNK {
+            return Ok(Ok(()));
+        }
+        Ok(refused)
+    }
+}

@@ -1,0 +1,197 @@
+//! Keeps a copy of the database on each chunk disk, so that the disk's chunks still have names when the data directory is lost.
+//!
+//! When each disk got its copy, and of what, is recorded in the database: deciding that nothing is due touches no chunk disk.
+//! An earlier copy is deleted only after a durable new one has every write that it had. So the copy of a lost database
+//! outlasts the fresh or restored one that took its place, and the copies of other nodes are never deleted. Of the others,
+//! [`kepler_chunks::disks::copies`] decides which stay.
+
+mod snapshot;
+
+use std::fs::{self, DirBuilder};
+use std::io::ErrorKind;
+use std::os::unix::fs::DirBuilderExt as _;
+use std::path::{Path, PathBuf};
+use std::time::Duration;
+
+use anyhow::{Context as _, Result, ensure};
+use aws_lc_rs::digest::{SHA256, digest};
+use bytesize::ByteSize;
+use kepler_api::DiskId;
+use kepler_base::clock::wall_millis;
+use kepler_catalog::seen::Seen;
+use kepler_chunks::disks::copies::{Superseded, retained};
+use kepler_types::time::UnixMillis;
+use rusqlite::Connection;
+use tracing::{info, warn};
+
+use self::snapshot::Snapshot;
+use crate::catalog;
+use crate::database::columns::{all, dot_at, encode, meta, saturate, set_meta, unsigned_at};
+use crate::disks::set::{Disk, Failure};
+use crate::disks::space::ballast::volume;
+use crate::error::DatabaseError;
+use crate::layout::{Layout, sync_folder};
+use crate::recovery::offline::{OfflineDatabase, database_copies};
+use crate::recovery::upkeep::Disks;
+use crate::threads::blocking;
+
+/// How soon a copy that failed is tried again, unless copies are made more often.
+const RETRY_AFTER: Duration = Duration::from_secs(3_000);
+
+impl Disks {
+    /// Renews each copy that is outdated and at least `every` old. A failure shows in the disk's status, and leaves the
+    /// earlier copies.
+    ///
+    /// # Errors
+    /// The node's own database failed.
+    pub async fn renew_database_copies(&self, every: Duration) -> Result<(), DatabaseError> {
+        for disk in self.blobs.disks().others().into_iter().filter(|disk| disk.state().takes_chunks()) {
+            let (id, before) = (disk.id, disk.state());
+            if before.copy_failure.is_some_and(|failure| self.blobs.disks().now() < failure.retry_at) {
+                continue;
+            }
+            let Some(state) = self.db.query(move |db| due(db, id, every)).await? else {
+                disk.update(|state| state.copy_failure = None);
+                continue;
+            };
+            let (this, target) = (self.clone(), disk.clone());
+            let failure = match blocking(move || this.write_copy(&target)).await {
+                Ok(path) => {
+                    info!(path = %path.display(), "copied the database to a chunk disk");
+                    let record = move |db: &Connection| -> Result<(), DatabaseError> {
+                        set_meta(db, &time_key(id), wall_millis())?;
+                        Ok(set_meta(db, &state_key(id), state)?)
+                    };
+                    self.db.execute(record).await?;
+                    None
+                }
+                Err(error) => {
+                    let path = before.layout.root.display();
+                    warn!(%path, "could not copy the database to a chunk disk: {error:#}");
+                    let retry_at = self.blobs.disks().now() + every.min(RETRY_AFTER);
+                    Some(Failure { cause: format!("{error:#}"), retry_at })
+                }
+            };
+            disk.update(|state| state.copy_failure = failure);
+        }
+        Ok(())
+    }
+
+    /// Writes a new copy, and deletes those that it supersedes. Blocks.
+    fn write_copy(&self, disk: &Disk) -> Result<PathBuf> {
+        let (state, reserve) = (disk.state(), self.space.reserve());
+        let (layout, room) = (&state.layout, state.volume.room(reserve));
+        let size = self.db.read_now(snapshot::size)?;
+        ensure!(
+            size <= room,
+            "it takes {}, and only {} are free above MIN_FREE_MB",
+            ByteSize(size),
+            ByteSize(room)
+        );
+        // Each step counts as one operation, so a disk that hangs is noticed and a long copy is not taken for a hang.
+        let step = || {
+            ensure!(self.db.failure().is_none(), "the node is stopping");
+            let turn = disk.enter()?;
+            ensure!(disk.confirm_mounted(), "the disk is no longer mounted");
+            ensure!(volume(&layout.root)?.room(reserve) > 0, "the disk has reached MIN_FREE_MB");
+            Ok(turn)
+        };
+        let snapshot = Snapshot::take(self.blobs.layout(), &self.chunks, layout, &step)?;
+        let node: String = meta(snapshot.connection(), "node")?.context("the database names no node")?;
+        let writes = known_writes(snapshot.connection())?;
+        let (mut paths, mut superseded) = (Vec::new(), Vec::new());
+        for path in database_copies(layout)? {
+            match take_over(&path, &node, &writes, &snapshot) {
+                Ok(Some(copy)) => {
+                    paths.push(path);
+                    superseded.push(copy);
+                }
+                Ok(None) => {
+                    info!(path = %path.display(), "keeping a database copy that may know other files")
+                }
+                Err(error) => {
+                    warn!(path = %path.display(), "keeping a database copy that cannot be read: {error:#}")
+                }
+            }
+        }
+        drop(step()?);
+        let path = free_name(layout, &node)?;
+        let retained = retained(&superseded, names(snapshot.connection())?);
+        snapshot.finish(&path)?;
+        for (_, old) in paths.iter().enumerate().filter(|(at, _)| !retained.contains(at)) {
+            fs::remove_file(old).with_context(|| format!("remove {}", old.display()))?;
+        }
+        sync_folder(&layout.database_copies())?;
+        Ok(path)
+    }
+}
+
+fn time_key(disk: DiskId) -> String {
+    format!("copied_at_{disk}")
+}
+
+fn state_key(disk: DiskId) -> String {
+    format!("copy_of_{disk}")
+}
+
+/// A digest of the database's names and chunks, if a disk needs a new copy. The counters that change on an idle node are
+/// left out.
+fn due(db: &Connection, disk: DiskId, every: Duration) -> Result<Option<Vec<u8>>, DatabaseError> {
+    let age = meta::<i64>(db, &time_key(disk))?.map(|at| wall_millis().saturating_sub(at));
+    // A negative age means that the clock was set back.
+    if age.is_some_and(|age| (0..saturate(every.as_millis())).contains(&age)) {
+        return Ok(None);
+    }
+    let totals: [i64; 3] = db.query_row("SELECT names, chunks, bytes FROM totals", [], |row| {
+        Ok([row.get(0)?, row.get(1)?, row.get(2)?])
+    })?;
+    let state = digest(&SHA256, &encode(&(known_writes(db)?, totals))).as_ref().to_vec();
+    let copied: Option<Vec<u8>> = meta(db, &state_key(disk))?;
+    // A first copy without files would only delay a useful one.
+    let is_due = copied.map_or(totals[0] > 0, |copied| copied != state);
+    Ok(is_due.then_some(state))
+}
+
+/// The writes that a database has seen, and its own that are not published yet.
+fn known_writes(db: &Connection) -> Result<Seen, DatabaseError> {
+    let mut writes = catalog::seen(db)?;
+    let sql = "SELECT owner_node, generation, sequence FROM files WHERE published = 0";
+    for dot in all(db, sql, [], |row| dot_at(row, 0))? {
+        writes.insert(dot);
+    }
+    Ok(writes)
+}
+
+fn names(db: &Connection) -> rusqlite::Result<u64> {
+    db.query_row("SELECT names FROM totals", [], |row| unsigned_at(row, 0))
+}
+
+/// Describes an earlier copy if the new one, which knows `writes`, supersedes it. The new one then has the small chunks that
+/// it needs of that one: a database that was rebuilt from its peers knows all names before it has their bytes.
+fn take_over(earlier: &Path, node: &str, writes: &Seen, new: &Snapshot<'_>) -> Result<Option<Superseded>> {
+    let earlier = OfflineDatabase::open(earlier)?;
+    if earlier.node().as_deref() != Some(node) {
+        return Ok(None);
+    }
+    let copy =
+        Superseded { writes: known_writes(earlier.connection())?, names: names(earlier.connection())? };
+    if !writes.is_superset(&copy.writes) {
+        return Ok(None);
+    }
+    new.add_small_chunks_of(earlier.connection())?;
+    Ok(Some(copy))
+}
+
+/// Creates the folder of copies, and returns a name in it that has the node and the time.
+fn free_name(layout: &Layout, node: &str) -> Result<PathBuf> {
+    let folder = layout.database_copies();
+    match DirBuilder::new().mode(0o700).create(&folder) {
+        Err(error) if error.kind() == ErrorKind::AlreadyExists => {}
+        created => created.with_context(|| format!("create {}", folder.display()))?,
+    }
+    sync_folder(&layout.root)?;
+    let time = UnixMillis(wall_millis().unsigned_abs()).to_string().replace([':', '-'], "");
+    let path = folder.join(format!("{node}-{time}.db"));
+    ensure!(!fs::exists(&path)?, "{} exists already", path.display());
+    Ok(path)
+}
