@@ -42,7 +42,8 @@ const MODULES: [(&str, &[&str]); 17] = [
     ("replication::healer", &["kepler_replication::replicator"]),
     ("replication", &["kepler_replication"]),
     ("store::mounts", &["kepler_store::disks::watch"]),
-    ("store", &["kepler_store"]),
+    // A filter may leave out the group of a module, as in `store::scrub`.
+    ("store", &["kepler_store", "kepler_store::catalog", "kepler_store::chunks", "kepler_store::recovery"]),
     ("swarm", &["kepler_net::swarm"]),
     ("gossip", &["kepler_net::gossip"]),
     ("machine", &["kepler_base::machine"]),
