@@ -3,9 +3,10 @@
 pub(crate) mod activity;
 pub(crate) mod columns;
 pub(crate) mod commit_times;
-pub(crate) mod disk_quota;
+pub(crate) mod page_copy;
 pub(crate) mod schema;
 pub mod steps;
+pub(crate) mod system_calls;
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};
@@ -125,6 +126,10 @@ impl Database {
             checking: Mutex::new(Some(checking)),
         };
         Self { inner: Arc::new(inner) }
+    }
+
+    pub(crate) fn path(&self) -> &Path {
+        &self.inner.path
     }
 
     pub(crate) fn clock(&self) -> Clock {

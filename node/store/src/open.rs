@@ -25,7 +25,7 @@ use crate::chunks::insert_row;
 use crate::chunks::release::finish_deletions;
 use crate::chunks::restored::{self, Noted};
 use crate::database::columns::{meta, saturate, set_meta};
-use crate::database::{Database, disk_quota, open_readers, schema};
+use crate::database::{Database, open_readers, schema, system_calls};
 use crate::disks::file_system::FileSystem;
 use crate::disks::probe::Marker;
 use crate::disks::set::DiskSet;
@@ -102,7 +102,7 @@ pub(crate) fn directory(config: Config, meters: &Meters) -> Result<Directory, Op
         remove_temporary_files(&folder).map_err(DiskError::when("remove temporary files from", &folder))?;
     }
     ballast::make_way(&layout);
-    disk_quota::treat_as_full_disk();
+    system_calls::install();
     let file_system = FileSystem::of(&layout)?;
     let identity = identity(&layout, file_system)?;
     let noted = Noted { epoch: noted_epoch(&lock), mark: restored::noted_mark(&lock) };
