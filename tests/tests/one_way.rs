@@ -165,6 +165,11 @@ fn no_part_of_the_simulator_imports_itself_by_a_detour() {
 }
 
 #[test]
+fn no_subject_of_the_store_imports_itself_by_a_detour() {
+    assert_eq!(circle(&of_parts(&imports(&modules("node/store")))), None, "subjects in a circle");
+}
+
+#[test]
 fn the_command_line_calls_unix_only_in_its_platform_module_and_the_mount() {
     let mut callers = Vec::new();
     for package in crates_in("cli") {

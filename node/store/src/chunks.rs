@@ -226,7 +226,7 @@ impl StoredChunks {
                 let size = bytes.len() as u64;
                 // A chunk that is rewritten is already counted.
                 let hold = || if before.is_none() { self.space.hold(size) } else { Ok(()) };
-                let room = self.space.check_reserve_in(db, size)?;
+                let room = self.space.check_reserve_in(db, size, bytes.len() <= blobs::IN_DATABASE)?;
                 if room.is_err() && before.is_none() && self.space.has_room_elsewhere(size) {
                     return Ok(Ok(false));
                 }

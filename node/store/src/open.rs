@@ -30,7 +30,7 @@ use crate::disks::file_system::FileSystem;
 use crate::disks::probe::Marker;
 use crate::disks::set::DiskSet;
 use crate::disks::space::capacity::Capacity;
-use crate::disks::space::{Space, ballast};
+use crate::disks::space::{Space, ballast, measure};
 use crate::disks::watch::DiskWatch;
 use crate::error::{DatabaseError, DiskError, OpenError};
 use crate::layout::{Layout, create_folders, if_there, remove_temporary_files, replace_file, sync_folder};
@@ -126,7 +126,7 @@ pub(crate) fn directory(config: Config, meters: &Meters) -> Result<Directory, Op
     let (readers, clock) = (open_readers(&layout.database())?, taken.clock);
     let (checking, open) = std::sync::mpsc::channel();
     let has_quotas = quotas::any(&taken.connection)?;
-    let capacity = Capacity::new(config.capacity, ballast::held_bytes(&taken.connection)?);
+    let capacity = Capacity::new(config.capacity, measure::held_bytes(&taken.connection)?);
     blobs.packs().recover(&taken.connection, taken.anew)?;
     let parts = Parts {
         layout: layout.clone(),

@@ -31,8 +31,10 @@ use crate::chunks::blobs::Packs;
 use crate::chunks::restored;
 use crate::database::columns::set_meta;
 use crate::database::{CLOSED, Job, Message, Outputs, Room, Stopped, WriterLink};
-use crate::disks::space::ballast::{held_bytes, restore_ballast};
+use crate::disks::space::ballast::restore_ballast;
 use crate::disks::space::capacity::Capacity;
+use crate::disks::space::measure::held_bytes;
+use crate::disks::space::spare::Spare;
 use crate::error::DatabaseError;
 use crate::layout::Layout;
 
@@ -55,7 +57,7 @@ pub(crate) struct Writer {
     unmarked_since: Option<Instant>,
     parts: Parts,
     room: watch::Sender<Room>,
-    spare: room::Spare,
+    spare: Spare,
     // On the data directory: released when the thread ends, after the last write.
     lock: File,
     /// The mark that the lock file has.
@@ -95,7 +97,7 @@ impl Writer {
             unmarked_since: None,
             parts,
             room,
-            spare: room::Spare::new(),
+            spare: Spare::new(),
             lock,
             noted_mark: None,
         };

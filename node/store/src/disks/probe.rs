@@ -15,7 +15,7 @@ use kepler_types::node_id::NodeId;
 use rustix::fs::{Access, access};
 use serde::{Deserialize, Serialize};
 
-use crate::disks::space::ballast::volume;
+use crate::disks::space::measure::volume;
 use crate::error::{is_full, is_transient};
 use crate::layout::{
     Layout, if_there, open_without_atime, remove_temporary_files, replace_file, sync_folder,

@@ -1,7 +1,16 @@
 //! Free and used space, the choice of a disk for a chunk, and the checks that refuse one for lack of space.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | `measure` | what the file systems and the database report |
+//! | `capacity` | the limit of `CAPACITY` |
+//! | `ballast` | the last room of the database on a full disk |
+//! | `spare` | returning the database's free pages |
 
 pub(crate) mod ballast;
 pub(crate) mod capacity;
+pub(crate) mod measure;
+pub(crate) mod spare;
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -9,15 +18,15 @@ use std::sync::Arc;
 
 use kepler_base::machine;
 use kepler_chunks::disks;
-use kepler_chunks::disks::reserve::{Floor, WriteClass};
+use kepler_chunks::disks::reserve::{Floor, WriteClass, for_growth, is_crowded};
 use kepler_chunks::disks::{LITTLE, Volume};
 use kepler_types::chunk::ChunkId;
 use kepler_types::wire::Load;
 use rusqlite::Connection;
 
-use self::ballast::{ENOUGH_BYTES, space, spare_bytes};
+use self::ballast::ENOUGH_BYTES;
 use self::capacity::{Arriving, Capacity};
-use crate::chunks::blobs::IN_DATABASE;
+use self::measure::{space, spare_bytes};
 use crate::database::columns::unsigned_at;
 use crate::database::{Database, Room};
 use crate::disks::file_system::FileSystem;
@@ -68,6 +77,17 @@ impl Usage {
 /// those that are split for it.
 const ROWS_OF_A_CHUNK: u64 = 64 << 10;
 
+/// With less room in the data directory, small chunks go to the other disks at once.
+const NEARLY_FULL: u64 = 16 << 20;
+
+/// When the data directory gets a new file.
+#[derive(Clone, Copy)]
+enum DataDirUse {
+    LikeOthers,
+    First,
+    Never,
+}
+
 /// The space of all disks; cheap to clone.
 #[derive(Clone)]
 pub struct Space {
@@ -101,7 +121,11 @@ impl Space {
 
     /// The same space as background work may use it without the reserve.
     pub(crate) fn outside_reserve(&self) -> Self {
-        self.for_class(if self.disks.has_outage() { WriteClass::Copy } else { WriteClass::Client })
+        self.for_class(self.class_outside_reserve())
+    }
+
+    pub(crate) fn class_outside_reserve(&self) -> WriteClass {
+        if self.disks.has_outage() { WriteClass::Copy } else { WriteClass::Client }
     }
 
     /// `CAPACITY`, if it is set.
@@ -156,11 +180,41 @@ impl Space {
         self.file_system
     }
 
-    /// Measures the data directory. Blocks.
+    /// A folder for temporary files that are small beside the database. Those named `*.tmp` are removed at each start.
+    pub fn scratch_dir(&self) -> PathBuf {
+        self.root.to_path_buf()
+    }
+
+    /// Measures the data directory. What is kept for the database's growth does not count as free. Blocks.
     pub(crate) fn measure(&self) -> Result<Volume, DiskError> {
         let root = &self.root;
         let (free, size) = space(root).map_err(DiskError::when("measure the disk of", root))?;
+        let free = free.saturating_sub(for_growth(self.database_bytes(), self.min_free));
         Ok(Volume { device: self.file_system.device, free, size })
+    }
+
+    /// The length of the database's file. Blocks.
+    pub(crate) fn database_bytes(&self) -> u64 {
+        std::fs::metadata(self.db.path()).map_or(0, |file| file.len())
+    }
+
+    /// Whether small chunks should move from the data directory to another file system that has room. Blocks.
+    pub(crate) fn is_crowded(&self) -> bool {
+        let is_short = |data_dir: Volume| {
+            self.db.room() != Room::Enough || is_crowded(&data_dir, self.min_free, self.database_bytes())
+        };
+        self.has_other_file_system() && self.measure().is_ok_and(is_short)
+    }
+
+    /// Whether they arrive faster than they move, so that new ones should not even enter the data directory. Blocks.
+    pub(crate) fn is_nearly_full(&self) -> bool {
+        self.has_other_file_system()
+            && self.measure().is_ok_and(|data_dir| data_dir.room(self.min_free) < NEARLY_FULL)
+    }
+
+    fn has_other_file_system(&self) -> bool {
+        self.other_volumes()
+            .any(|other| other.device != self.file_system.device && other.room(self.reserve()) >= NEARLY_FULL)
     }
 
     /// The other disks that take chunks, as last measured: one that hangs must not hold up a report.
@@ -203,6 +257,27 @@ impl Space {
             self.check_reserve(bytes)?;
             return write(self.disks.data_dir().claim().expect("the data directory always takes chunks"));
         }
+        self.try_disks(DataDirUse::LikeOthers, id, bytes, write)
+    }
+
+    /// The same for a sealed pack. It prefers the data directory, which is often the fastest disk, unless that is crowded.
+    pub(crate) fn on_a_disk_for_pack<T>(
+        &self,
+        name: &ChunkId,
+        bytes: u64,
+        write: impl FnMut(Claim) -> Result<T, WriteError>,
+    ) -> Result<T, WriteError> {
+        let data_dir_use = if self.is_crowded() { DataDirUse::Never } else { DataDirUse::First };
+        self.try_disks(data_dir_use, name, bytes, write)
+    }
+
+    fn try_disks<T>(
+        &self,
+        data_dir_use: DataDirUse,
+        id: &ChunkId,
+        bytes: u64,
+        mut write: impl FnMut(Claim) -> Result<T, WriteError>,
+    ) -> Result<T, WriteError> {
         let data_dir = self.measure()?;
         let floor = self.floor(data_dir, bytes);
         let (mut trusted, mut suspect) = (vec![(self.disks.data_dir().clone(), data_dir)], Vec::new());
@@ -216,7 +291,13 @@ impl Space {
         let best =
             trusted.iter().map(|(_, volume)| *volume).max_by_key(|volume| volume.free).unwrap_or(data_dir);
         let mut failure = WriteError::DiskFull { free: best.free, reserve: floor.on(best.size) };
-        for mut candidates in [trusted, suspect] {
+        let mut first = Vec::new();
+        match data_dir_use {
+            DataDirUse::LikeOthers => {}
+            DataDirUse::First => first.push(trusted.remove(0)),
+            DataDirUse::Never => trusted.retain(|(_, volume)| volume.device != data_dir.device),
+        }
+        for mut candidates in [first, trusted, suspect] {
             loop {
                 let volumes: Vec<Volume> = candidates.iter().map(|(_, volume)| floor.above(volume)).collect();
                 let Some(chosen) = disks::choose(&volumes, 0, id, bytes) else { break };
@@ -282,15 +363,16 @@ impl Space {
         Ok(())
     }
 
-    /// Checks the reserve for a small chunk, which can fill the database's free pages without using disk space.
+    /// Checks the reserve for a small chunk. One that `gets_row` can fill the database's free pages without using disk space.
     pub(crate) fn check_reserve_in(
         &self,
         db: &Connection,
         bytes: u64,
+        gets_row: bool,
     ) -> rusqlite::Result<Result<(), WriteError>> {
         // Records refer to the one empty chunk, and a full disk must not refuse a policy or a purge.
         let refused = if bytes == 0 { Ok(()) } else { self.check_reserve(bytes) };
-        if refused.is_err() && bytes <= IN_DATABASE as u64 && spare_bytes(db)? >= bytes + ROWS_OF_A_CHUNK {
+        if refused.is_err() && gets_row && spare_bytes(db)? >= bytes + ROWS_OF_A_CHUNK {
             return Ok(Ok(()));
         }
         Ok(refused)

@@ -21,7 +21,7 @@ use tracing::{error, info, warn};
 use super::probe::{self, Depth, Owner, Probed};
 use super::set::{Disk, DiskSet};
 use crate::disks::file_system::FileSystem;
-use crate::disks::space::ballast::volume;
+use crate::disks::space::measure::volume;
 use crate::error::{DiskCommandError, DiskError, OpenError};
 use crate::layout::{Layout, if_there, replace_file};
 

@@ -13,6 +13,17 @@ use super::Volume;
 /// The part of the reserve that only the database may use.
 pub const DATABASE_BYTES: u64 = 32 << 20;
 
+/// The bytes that the data directory keeps free beyond `reserve`, so that a database of this size can grow by an eighth.
+pub const fn for_growth(database: u64, reserve: u64) -> u64 {
+    (database / 8).saturating_sub(reserve)
+}
+
+/// Whether small chunks should leave the data directory. They stay while it has room for a rebuild of the database, and
+/// for 4 GiB or half of a smaller disk.
+pub fn is_crowded(data_dir: &Volume, reserve: u64, database: u64) -> bool {
+    data_dir.room(reserve) < database.max((data_dir.size / 2).min(4 << 30))
+}
+
 /// Why a piece is written.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum WriteClass {
@@ -74,6 +85,15 @@ mod tests {
         let disks: Vec<Volume> = free.iter().map(disk).collect();
         [WriteClass::Client, WriteClass::Copy, WriteClass::Shard]
             .map(|class| Floor::of(class, reserve * MIB, has_outage, &disks, 4 * MIB).on(10_000 * MIB) / MIB)
+    }
+
+    #[test]
+    fn a_larger_database_keeps_more_room() {
+        assert_eq!([100, 16_000].map(|size| for_growth(size * MIB, 1_000 * MIB) / MIB), [0, 1_000]);
+        let card = |free: u64| Volume { device: 1, free: free * MIB, size: 32_000 * MIB };
+        assert!(is_crowded(&card(5_000), 1_000 * MIB, MIB));
+        assert!(!is_crowded(&card(6_000), 1_000 * MIB, MIB));
+        assert!(is_crowded(&card(6_000), 1_000 * MIB, 5_001 * MIB));
     }
 
     #[test]

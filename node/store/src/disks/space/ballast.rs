@@ -5,29 +5,14 @@
 //! space is started: deletes and garbage collection.
 
 use std::fs::{self, OpenOptions};
-use std::io;
-use std::os::unix::fs::{MetadataExt as _, OpenOptionsExt as _};
-use std::path::Path;
+use std::os::unix::fs::OpenOptionsExt as _;
 
-use kepler_chunks::disks::{LITTLE, Volume};
-use rusqlite::Connection;
-use rustix::fs::{FallocateFlags, fallocate, statvfs};
+use kepler_chunks::disks::LITTLE;
+use rustix::fs::{FallocateFlags, fallocate};
 
-use crate::database::columns::unsigned_at;
+use super::measure::space;
 use crate::error::is_full;
 use crate::layout::Layout;
-
-/// Bytes free on the disk of a folder, and in all.
-pub(crate) fn space(folder: &Path) -> io::Result<(u64, u64)> {
-    let disk = statvfs(folder)?;
-    Ok((disk.f_bavail.saturating_mul(disk.f_frsize), disk.f_blocks.saturating_mul(disk.f_frsize)))
-}
-
-/// The file system of a folder.
-pub(crate) fn volume(folder: &Path) -> io::Result<Volume> {
-    let (free, size) = space(folder)?;
-    Ok(Volume { device: fs::metadata(folder)?.dev(), free, size })
-}
 
 /// More than one transaction writes.
 const BALLAST_BYTES: u64 = 16 << 20;
@@ -90,16 +75,4 @@ pub(crate) fn restore_ballast(layout: &Layout) -> bool {
         give_up_ballast(layout);
     }
     taken.is_ok()
-}
-
-/// Bytes of all chunks that have a row.
-pub(crate) fn held_bytes(db: &Connection) -> rusqlite::Result<u64> {
-    db.prepare_cached("SELECT bytes FROM totals")?.query_row([], |row| unsigned_at(row, 0))
-}
-
-/// Bytes of the free pages of the database.
-pub(crate) fn spare_bytes(db: &Connection) -> rusqlite::Result<u64> {
-    let number = |pragma: &str| db.prepare_cached(pragma)?.query_row([], |row| row.get::<_, i64>(0));
-    let bytes = number("PRAGMA freelist_count")? * number("PRAGMA page_size")?;
-    Ok(u64::try_from(bytes).unwrap_or(0))
 }
