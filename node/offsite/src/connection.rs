@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::TryFutureExt as _;
 use futures::future::LocalBoxFuture;
 use kepler_api::S3Credentials;
-use kepler_backup::io::{Error, Folder, Io, Listed, Result};
+use kepler_backup::io::{BlobMap, Error, Folder, Io, Listed, Result};
 use kepler_backup::target::Target;
 use kepler_base::clock::wall_clock;
 use kepler_base::throttle::Throttle;
@@ -20,6 +20,7 @@ use kepler_types::time::UnixMillis;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 
+use crate::blob_map::FileBlobMap;
 use crate::disk::Disk;
 use crate::s3::{Address, S3};
 use crate::storage::{Archived, Meter, Progress, Storage};
@@ -28,6 +29,8 @@ use crate::storage::{Archived, Meter, Progress, Storage};
 pub struct Options {
     /// `BACKUP_DIRS`.
     pub backup_dirs: Vec<PathBuf>,
+    /// A local folder for temporary files.
+    pub scratch_dir: PathBuf,
     /// Required for a bucket.
     pub credentials: Option<S3Credentials>,
     /// Whether a missing folder or bucket is created.
@@ -43,6 +46,7 @@ pub struct Options {
 /// A target that is in use.
 pub struct Connection {
     storage: Arc<dyn Storage>,
+    scratch_dir: PathBuf,
     progress: Arc<Progress>,
     cancel: CancellationToken,
 }
@@ -53,7 +57,8 @@ impl Connection {
     /// # Errors
     /// A disk is missing or outside `BACKUP_DIRS`, or a bucket has no credentials.
     pub async fn open(target: &Target, options: Options) -> Result<Self> {
-        let Options { backup_dirs, credentials, may_create, throttle, progress, cancel } = options;
+        let Options { backup_dirs, scratch_dir, credentials, may_create, throttle, progress, cancel } =
+            options;
         let meter = Meter { throttle, progress: progress.clone() };
         let storage: Arc<dyn Storage> = match target {
             Target::Disk { path, .. } => {
@@ -66,7 +71,7 @@ impl Connection {
                 Arc::new(S3::new(address, prefix, credentials, may_create, meter).map_err(failed)?)
             }
         };
-        Ok(Self { storage, progress, cancel })
+        Ok(Self { storage, scratch_dir, progress, cancel })
     }
 }
 
@@ -98,6 +103,12 @@ impl Io for Connection {
 
     async fn delete(&self, path: &str) -> Result<()> {
         self.storage.delete(path).await.map_err(failed)
+    }
+
+    fn blob_map(&self) -> Result<Box<dyn BlobMap>> {
+        let map = FileBlobMap::create(&self.scratch_dir)
+            .with_context(|| format!("create a temporary index in {}", self.scratch_dir.display()));
+        Ok(Box::new(map.map_err(failed)?))
     }
 
     async fn sleep(&self, time: Duration) {

@@ -4,6 +4,7 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `connection` | a target as the procedures of [`kepler_backup`] use it |
+//! | `blob_map` | the index of a repository, in a temporary file |
 //! | `storage` | what the two kinds of target share: their operations, the bandwidth limit and the stall timeout |
 //! | `disk`, `s3` | a folder below `BACKUP_DIRS`; a bucket |
 //! | `http`, [`webhook`] | the HTTP client; delivering an alert to ntfy, Gotify, Slack, Discord, healthchecks or Uptime Kuma |
@@ -13,6 +14,7 @@
 //! This crate is internal to KeplerFS: any release may change it.
 
 pub mod acme;
+mod blob_map;
 mod connection;
 mod disk;
 mod http;

@@ -1,5 +1,6 @@
 //! What the procedures need of the world, and how they fail.
 
+use std::collections::BTreeMap;
 use std::ops::Range;
 use std::time::Duration;
 
@@ -76,7 +77,36 @@ pub struct Listed {
     pub written_at: Option<UnixMillis>,
 }
 
-/// The target's files, the clock and randomness.
+/// A blob's id, followed by its kind.
+pub type BlobKey = [u8; 33];
+
+/// A temporary map with an entry for each blob, which may be too large for memory.
+pub trait BlobMap {
+    /// The value of a key.
+    ///
+    /// # Errors
+    /// The local disk failed.
+    fn load(&self, key: &BlobKey) -> Result<Option<Vec<u8>>>;
+
+    /// Sets the value of a key.
+    ///
+    /// # Errors
+    /// The local disk failed or is full.
+    fn store(&mut self, key: &BlobKey, value: &[u8]) -> Result<()>;
+}
+
+impl BlobMap for BTreeMap<BlobKey, Vec<u8>> {
+    fn load(&self, key: &BlobKey) -> Result<Option<Vec<u8>>> {
+        Ok(self.get(key).cloned())
+    }
+
+    fn store(&mut self, key: &BlobKey, value: &[u8]) -> Result<()> {
+        self.insert(*key, value.to_vec());
+        Ok(())
+    }
+}
+
+/// The target's files, temporary space, the clock and randomness.
 #[async_trait(?Send)]
 pub trait Io {
     /// All files in and below a folder that are named by an id.
@@ -90,6 +120,14 @@ pub trait Io {
 
     /// Deletes a file durably, if it exists.
     async fn delete(&self, path: &str) -> Result<()>;
+
+    /// An empty map. The default is in memory, which suits only small repositories.
+    ///
+    /// # Errors
+    /// The local disk failed.
+    fn blob_map(&self) -> Result<Box<dyn BlobMap>> {
+        Ok(Box::new(BTreeMap::new()))
+    }
 
     /// Waits.
     async fn sleep(&self, time: Duration);

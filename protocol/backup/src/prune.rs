@@ -55,7 +55,7 @@ pub async fn prune(
         }
         delete(lock, Folder::Snapshots, expired).await?;
 
-        let writer = Writer::new(lock);
+        let writer = Writer::new(lock)?;
         let mut prune = Prune { lock, index, writer, damage, now: plan.time, is_run_unfinished };
         prune.delete_retired().await?;
         // Unused packs go first, because a full target has no room for copies.
@@ -86,7 +86,7 @@ async fn mark_leaves(
             lock.renew().await?;
             // A run leaves an unreadable file out, and reports it.
             for (leaf, _) in source.leaves(entry).await.unwrap_or_default() {
-                index.mark_leaf(Id(*leaf.digest()));
+                index.mark_leaf(Id(*leaf.digest()))?;
             }
         }
     }
@@ -200,9 +200,13 @@ impl Prune<'_> {
 
     /// Copies the needed blobs of a pack that is damaged or mostly unused. Returns whether the pack is no longer needed.
     async fn empty(&mut self, pack: &IndexedPack, may_copy: bool) -> Result<bool> {
-        let used: Vec<&Blob> =
-            pack.blobs.iter().filter(|blob| self.index.is_used(blob.kind, blob.id)).collect();
-        if self.is_worth_keeping(pack, &used) || !may_copy && !used.is_empty() {
+        let mut used = Vec::new();
+        for blob in &pack.blobs {
+            if self.index.is_used(blob.kind, blob.id)? {
+                used.push(blob);
+            }
+        }
+        if self.is_worth_keeping(pack, &used)? || !may_copy && !used.is_empty() {
             return Ok(false);
         }
         let to_copy = match self.without_other_copy(pack.id, used).await {
@@ -216,17 +220,21 @@ impl Prune<'_> {
         Ok(true)
     }
 
-    fn is_worth_keeping(&self, pack: &IndexedPack, used: &[&Blob]) -> bool {
+    fn is_worth_keeping(&self, pack: &IndexedPack, used: &[&Blob]) -> Result<bool> {
         if self.index.unsound.contains(&pack.id) {
-            return false;
+            return Ok(false);
         }
         // Which trees the run needs is known only once it builds them.
         if self.is_run_unfinished && pack.blobs.iter().any(|blob| blob.kind == Kind::Tree) {
-            return true;
+            return Ok(true);
         }
-        let first_copies = used.iter().filter(|blob| self.other_pack(pack.id, blob).is_none());
-        let needed_bytes: u64 = first_copies.map(|blob| u64::from(blob.length)).sum();
-        needed_bytes * 2 >= pack.blobs.iter().map(|blob| u64::from(blob.length)).sum()
+        let mut needed_bytes = 0;
+        for blob in used {
+            if self.other_pack(pack.id, blob)?.is_none() {
+                needed_bytes += u64::from(blob.length);
+            }
+        }
+        Ok(needed_bytes * 2 >= pack.blobs.iter().map(|blob| u64::from(blob.length)).sum::<u64>())
     }
 
     /// The blobs of a pack that no other pack has intact. All are read before any is copied, so that a pack that has to stay
@@ -234,7 +242,7 @@ impl Prune<'_> {
     async fn without_other_copy<'b>(&mut self, pack: Id, blobs: Vec<&'b Blob>) -> Result<Vec<&'b Blob>> {
         let mut alone = Vec::new();
         for blob in blobs {
-            if let Some(other) = self.other_pack(pack, blob) {
+            if let Some(other) = self.other_pack(pack, blob)? {
                 match self.index.read_first(blob.kind, blob.id).await {
                     Ok(_) => continue,
                     Err(Error::Damaged(_)) => {
@@ -251,8 +259,8 @@ impl Prune<'_> {
     }
 
     /// The pack with the first copy of a blob, unless that is `pack`.
-    fn other_pack(&self, pack: Id, blob: &Blob) -> Option<Id> {
-        self.index.locate(blob.kind, blob.id).map(|first| first.pack).filter(|first| *first != pack)
+    fn other_pack(&self, pack: Id, blob: &Blob) -> Result<Option<Id>> {
+        Ok(self.index.locate(blob.kind, blob.id)?.map(|first| first.pack).filter(|first| *first != pack))
     }
 }
 

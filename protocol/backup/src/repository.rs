@@ -3,6 +3,7 @@
 mod headers;
 pub(crate) mod index;
 pub(crate) mod lock;
+mod places;
 pub(crate) mod snapshots;
 pub(crate) mod writer;
 

@@ -103,7 +103,10 @@ impl<'a> Reading<'a> {
     }
 
     /// The length of one of a file's blobs; `None` if the repository lacks it.
-    pub fn length(&self, id: Id) -> Option<u64> {
+    ///
+    /// # Errors
+    /// The temporary index failed.
+    pub fn length(&self, id: Id) -> Result<Option<u64>> {
         self.blobs.index.length(Kind::Data, id)
     }
 
@@ -118,7 +121,8 @@ impl<'a> Reading<'a> {
     /// Queues a file's blobs for the read-ahead. The caller must [read](Self::read_queued) or [skip](Self::skip_queued) each.
     pub fn queue(&mut self, file: &File) {
         for id in &file.content {
-            self.ahead.push(*id, self.blobs.index.locate(Kind::Data, *id));
+            // A blob without a location is read directly in its turn, which reports a failure of the index.
+            self.ahead.push(*id, self.blobs.index.locate(Kind::Data, *id).unwrap_or(None));
         }
     }
 

@@ -115,7 +115,7 @@ pub async fn run(
             index = Index::load(repository, &damage.corrupt).await?;
         }
         damage.note_files(&snapshots, &index);
-        let mut writer = Writer::new(lock);
+        let mut writer = Writer::new(lock)?;
         if plan.is_retry {
             writer.start_small();
         }
@@ -170,14 +170,17 @@ impl Run<'_> {
         for batch in packs.chunks(repository.client.limits.index_packs) {
             self.lock.renew().await?;
             for pack in repository.headers(batch).await? {
-                let known = pack.blobs.iter().filter(|blob| self.index.has(blob.kind, blob.id)).count();
+                let mut known = 0;
+                for blob in &pack.blobs {
+                    known += usize::from(self.index.has(blob.kind, blob.id)?);
+                }
                 // A pack that shares blobs with the index may have been replaced because it is corrupt.
                 if known == pack.blobs.len()
                     || known > 0 && is_found_damaged(self.lock, pack.id, damage).await?
                 {
                     continue;
                 }
-                self.index.add(&pack, false);
+                self.index.add(&pack, false)?;
                 self.writer.list(pack).await?;
             }
         }
@@ -188,7 +191,7 @@ impl Run<'_> {
         let leaves = if entry.content.size == 0 { Ok(Vec::new()) } else { source.leaves(&entry).await };
         for &(leaf, size) in leaves.iter().flatten() {
             let id = Id(*leaf.digest());
-            if !self.index.has(Kind::Data, id) && !self.writer.has(Kind::Data, id) {
+            if !self.index.has(Kind::Data, id)? && !self.writer.has(Kind::Data, id)? {
                 self.steps.push_back(Step::Leaf(id, size, source.read(leaf, size, entry.dot)));
                 self.settle(AHEAD_STEPS).await?;
             }
@@ -240,7 +243,7 @@ impl Run<'_> {
 
     async fn store_trees(&mut self) -> Result<()> {
         for (kind, id, bytes) in self.trees.blobs.drain(..) {
-            if !self.index.has(kind, id) {
+            if !self.index.has(kind, id)? {
                 self.writer.add(kind, id, bytes).await?;
             }
         }

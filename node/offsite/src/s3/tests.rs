@@ -155,6 +155,7 @@ async fn reads_run_at_once_and_an_archived_file_has_an_error_of_its_own() {
     let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
     let target = format!("s3:http://{}/bucket", listener.local_addr().unwrap()).parse().unwrap();
     let options = Options {
+        scratch_dir: std::env::temp_dir(),
         backup_dirs: Vec::new(),
         credentials: Some(credentials()),
         may_create: false,

@@ -33,6 +33,7 @@ impl Backups {
         };
         let options = Options {
             backup_dirs: self.backup_dirs.clone(),
+            scratch_dir: self.handles.store.space().scratch_dir(),
             credentials: secrets.s3.clone(),
             may_create,
             throttle: Some(throttle),

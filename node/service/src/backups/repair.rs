@@ -252,7 +252,7 @@ fn blobs_of(reading: &Reading<'_>, file: &File, stored: &[(ChunkId, u64)]) -> Re
         let id = ChunkId::from_digest(Codec::Raw, blob.0);
         let length = match stored.get(number) {
             Some((leaf, length)) if *leaf == id => *length,
-            _ => reading.length(*blob).ok_or_else(wrong_index)?,
+            _ => reading.length(*blob)?.ok_or_else(wrong_index)?,
         };
         blobs.push((id, length));
     }

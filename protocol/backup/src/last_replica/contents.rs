@@ -51,7 +51,7 @@ impl<'a> Contents<'a> {
         // An empty file has no blob.
         let mut bytes = Vec::new();
         if !id.matches(&bytes) {
-            let Some(location) = self.index().await?.locate(Kind::Data, blob) else { return Ok(None) };
+            let Some(location) = self.index().await?.locate(Kind::Data, blob)? else { return Ok(None) };
             bytes = match self.read_alone(blob, location).await {
                 Ok(Some(bytes)) => bytes,
                 // The index tries every copy, and names the fault.
@@ -88,11 +88,9 @@ impl<'a> Contents<'a> {
         loop {
             while let Some(Links { size, content, subtree }) = search.nodes.pop() {
                 search.trees.extend(subtree);
-                let leaf = |blob: Id| {
-                    Some((ChunkId::from_digest(Codec::Raw, blob.0), index.length(Kind::Data, blob)?))
-                };
                 if sizes.contains(&size)
-                    && let Some(leaves) = content.and_then(|blobs| blobs.into_iter().map(leaf).collect())
+                    && let Some(blobs) = content
+                    && let Some(leaves) = leaves(index, blobs)?
                 {
                     return Ok(Some(leaves));
                 }
@@ -126,4 +124,14 @@ impl<'a> Contents<'a> {
         index.adopt_unindexed().await?;
         Ok(index)
     }
+}
+
+/// The leaves of a file with their lengths; `None` if the index lacks one.
+fn leaves(index: &Index<'_>, blobs: Vec<Id>) -> Result<Option<Vec<(ChunkId, u64)>>> {
+    let mut leaves = Vec::with_capacity(blobs.len());
+    for blob in blobs {
+        let Some(length) = index.length(Kind::Data, blob)? else { return Ok(None) };
+        leaves.push((ChunkId::from_digest(Codec::Raw, blob.0), length));
+    }
+    Ok(Some(leaves))
 }

@@ -1,4 +1,4 @@
-//! Finds and reads blobs. It takes about 90 bytes of memory for each blob of the repository.
+//! Finds and reads blobs. Only the lists of packs and index files are in memory.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::pin::pin;
@@ -11,6 +11,7 @@ use serde::de::DeserializeOwned;
 
 use super::Repository;
 use super::lock::Held;
+use super::places::{Place, Places};
 use crate::format::Id;
 use crate::format::documents::{IndexFile, IndexedPack};
 use crate::format::pack::{self, Kind};
@@ -22,19 +23,6 @@ const BLOCK: u64 = 1 << 20;
 
 /// The most blocks that are cached.
 const BLOCKS: usize = 16;
-
-#[derive(Clone, Copy)]
-struct Place {
-    /// Its position in [`Index::packs`].
-    pack: u32,
-    offset: u32,
-    length: u32,
-    plain_length: u32,
-    is_compressed: bool,
-    /// Whether its pack is there, and not known to be damaged.
-    is_sound: bool,
-    is_used: bool,
-}
 
 /// Where a blob is stored.
 #[derive(Clone, Copy, Debug)]
@@ -60,9 +48,7 @@ pub struct Index<'a> {
     pub unsound: BTreeSet<Id>,
     /// The packs that the target has.
     pub stored: BTreeMap<Id, Listed>,
-    places: BTreeMap<(Kind, Id), Place>,
-    /// The further places of blobs that are stored more than once.
-    spares: BTreeMap<(Kind, Id), Vec<Place>>,
+    places: Places,
     blocks: VecDeque<((Id, u64), Bytes)>,
 }
 
@@ -79,29 +65,29 @@ impl<'a> Index<'a> {
             packs: Vec::new(),
             unsound: BTreeSet::new(),
             stored: stored.into_iter().map(|file| (file.id, file)).collect(),
-            places: BTreeMap::new(),
-            spares: BTreeMap::new(),
+            places: Places(repository.io.blob_map()?),
             blocks: VecDeque::new(),
         };
         let mut loading = pin!(repository.load_each::<IndexFile>(Folder::Index, files));
         while let Some((id, loaded)) = loading.next().await {
             match loaded {
                 Err(Error::Damaged(_)) => index.damaged_files.push(id),
-                file => index.add_file(id, file?, damaged),
+                file => index.add_file(id, file?, damaged)?,
             }
         }
         Ok(index)
     }
 
-    fn add_file(&mut self, id: Id, file: IndexFile, damaged: &BTreeSet<Id>) {
+    fn add_file(&mut self, id: Id, file: IndexFile, damaged: &BTreeSet<Id>) -> Result<()> {
         self.files.push(id);
         for pack in file.packs {
-            self.add(&pack, damaged.contains(&pack.id));
+            self.add(&pack, damaged.contains(&pack.id))?;
         }
         for (pack, time) in file.retired {
             let latest = self.retired.entry(pack).or_default();
             *latest = time.max(*latest);
         }
+        Ok(())
     }
 
     /// The stored packs that are not in the index.
@@ -115,63 +101,58 @@ impl<'a> Index<'a> {
         let repository = self.repository;
         for batch in self.unindexed().chunks(repository.client.limits.index_packs) {
             for pack in repository.headers(batch).await? {
-                self.add(&pack, false);
+                self.add(&pack, false)?;
             }
         }
         Ok(())
     }
 
-    pub fn add(&mut self, IndexedPack { id, blobs }: &IndexedPack, is_damaged: bool) {
+    pub fn add(&mut self, IndexedPack { id, blobs }: &IndexedPack, is_damaged: bool) -> Result<()> {
         let bytes: u64 = blobs.iter().map(|blob| u64::from(blob.length)).sum();
         let is_sound = !is_damaged && self.stored.get(id).is_some_and(|file| file.size > bytes);
         let pack = self.packs.len() as u32;
         self.packs.push(*id);
         self.unsound.extend((!is_sound).then_some(*id));
         for blob in blobs {
-            let (key, is_compressed) = ((blob.kind, blob.id), blob.uncompressed_length.is_some());
             let place = Place {
                 pack,
                 offset: blob.offset,
                 length: blob.length,
                 plain_length: blob.plain_length(),
-                is_compressed,
+                is_compressed: blob.uncompressed_length.is_some(),
                 is_sound,
                 is_used: false,
             };
-            let spare =
-                if self.has(blob.kind, blob.id) { Some(place) } else { self.places.insert(key, place) };
-            if let Some(spare) = spare {
-                self.spares.entry(key).or_default().push(spare);
-            }
+            self.places.add(blob.kind, blob.id, place)?;
         }
+        Ok(())
     }
 
     /// Whether a new snapshot may rely on this blob.
-    pub fn has(&self, kind: Kind, id: Id) -> bool {
-        self.places.get(&(kind, id)).is_some_and(|place| place.is_sound)
+    pub fn has(&self, kind: Kind, id: Id) -> Result<bool> {
+        Ok(self.places.first(kind, id)?.is_some_and(|place| place.is_sound))
     }
 
     /// The copy of a blob that is read first.
-    pub fn locate(&self, kind: Kind, id: Id) -> Option<Location> {
-        let Place { pack, offset, length, is_compressed, .. } = *self.places.get(&(kind, id))?;
-        Some(Location { pack: self.packs[pack as usize], offset, length, is_compressed })
+    pub fn locate(&self, kind: Kind, id: Id) -> Result<Option<Location>> {
+        let Some(place) = self.places.first(kind, id)? else { return Ok(None) };
+        let Place { pack, offset, length, is_compressed, .. } = place;
+        Ok(Some(Location { pack: self.packs[pack as usize], offset, length, is_compressed }))
     }
 
     /// The length of a blob's plaintext.
-    pub fn length(&self, kind: Kind, id: Id) -> Option<u64> {
-        self.places.get(&(kind, id)).map(|place| place.plain_length.into())
+    pub fn length(&self, kind: Kind, id: Id) -> Result<Option<u64>> {
+        Ok(self.places.first(kind, id)?.map(|place| place.plain_length.into()))
     }
 
     /// Whether [`Index::mark`] has reached it.
-    pub fn is_used(&self, kind: Kind, id: Id) -> bool {
-        self.places.get(&(kind, id)).is_some_and(|place| place.is_used)
+    pub fn is_used(&self, kind: Kind, id: Id) -> Result<bool> {
+        Ok(self.places.first(kind, id)?.is_some_and(|place| place.is_used))
     }
 
     /// Marks a leaf as used, if the index has it.
-    pub fn mark_leaf(&mut self, id: Id) {
-        if let Some(place) = self.places.get_mut(&(Kind::Data, id)) {
-            place.is_used = true;
-        }
+    pub fn mark_leaf(&mut self, id: Id) -> Result<()> {
+        self.places.mark(Kind::Data, id).map(drop)
     }
 
     /// Marks every blob below a tree as used. Fails if one is not in the index.
@@ -183,14 +164,14 @@ impl<'a> Index<'a> {
         }
         let mut open = vec![root];
         while let Some(tree) = open.pop() {
-            if std::mem::replace(&mut self.place(Kind::Tree, tree)?.is_used, true) {
+            if self.places.mark(Kind::Tree, tree)?.ok_or_else(|| unlisted(tree))? {
                 continue;
             }
             lock.renew().await?;
             for Links { content, subtree } in self.tree(tree).await? {
                 open.extend(subtree);
                 for id in content.into_iter().flatten() {
-                    self.place(Kind::Data, id)?.is_used = true;
+                    self.places.mark(Kind::Data, id)?.ok_or_else(|| unlisted(id))?;
                 }
             }
         }
@@ -207,9 +188,10 @@ impl<'a> Index<'a> {
 
     /// The verified plaintext of a blob, from any place that has it.
     pub async fn read(&mut self, kind: Kind, id: Id) -> Result<Vec<u8>> {
-        let first = *self.place(kind, id)?;
+        let mut places = self.places.all(kind, id)?.into_iter();
+        let first = places.next().ok_or_else(|| unlisted(id))?;
         let mut result = self.read_at(first, id).await;
-        for spare in self.spares.get(&(kind, id)).cloned().unwrap_or_default() {
+        for spare in places {
             if matches!(result, Err(Error::Damaged(_) | Error::Archived(_))) {
                 result = self.read_at(spare, id).await;
             }
@@ -219,7 +201,7 @@ impl<'a> Index<'a> {
 
     /// The verified plaintext of the copy that [`Index::locate`] names.
     pub async fn read_first(&mut self, kind: Kind, id: Id) -> Result<Vec<u8>> {
-        let first = *self.place(kind, id)?;
+        let first = self.places.first(kind, id)?.ok_or_else(|| unlisted(id))?;
         self.read_at(first, id).await
     }
 
@@ -229,12 +211,6 @@ impl<'a> Index<'a> {
             let pack = self.packs[place.pack as usize].short();
             Error::Damaged(format!("the pack {pack} is unreadable, corrupt or missing"))
         })
-    }
-
-    fn place(&mut self, kind: Kind, id: Id) -> Result<&mut Place> {
-        self.places
-            .get_mut(&(kind, id))
-            .ok_or_else(|| Error::Damaged(format!("no index has the blob {}", id.short())))
     }
 
     /// As many of a blob's bytes as its pack has.
@@ -259,4 +235,8 @@ impl<'a> Index<'a> {
         let within = |at: u64| ((at - start) as usize).min(block.len());
         Ok(block.slice(within(offset)..within(offset + length)))
     }
+}
+
+fn unlisted(blob: Id) -> Error {
+    Error::Damaged(format!("no index has the blob {}", blob.short()))
 }

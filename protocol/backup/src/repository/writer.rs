@@ -1,17 +1,15 @@
 //! Writes blobs. An index file lists only packs that are durable, so an interruption at any point leaves a valid repository.
 
-use std::collections::BTreeSet;
-
 use futures::future::LocalBoxFuture;
 use kepler_types::planted::Bug;
 use kepler_types::time::UnixMillis;
 
 use super::lock::Held;
-use super::{Repository, random};
+use super::{Repository, places, random};
 use crate::format::Id;
 use crate::format::documents::{IndexFile, IndexedPack};
 use crate::format::pack::{Kind, Packer};
-use crate::io::{Folder, Result};
+use crate::io::{BlobMap, Folder, Result};
 
 /// Fills packs, and sends one while it fills the next.
 pub struct Writer<'a> {
@@ -22,7 +20,7 @@ pub struct Writer<'a> {
     pack_bytes: usize,
     upload: Option<LocalBoxFuture<'static, Result<()>>>,
     unindexed: IndexFile,
-    added: BTreeSet<(Kind, Id)>,
+    added: Box<dyn BlobMap>,
     /// The packs that it has written.
     pub packs: Vec<Id>,
     /// Their size.
@@ -30,17 +28,17 @@ pub struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    pub fn new(lock: &'a Held<'a>) -> Self {
-        Self {
+    pub fn new(lock: &'a Held<'a>) -> Result<Self> {
+        Ok(Self {
             lock,
             packers: Default::default(),
             pack_bytes: lock.repository.client.limits.pack_bytes,
             upload: None,
             unindexed: IndexFile::default(),
-            added: BTreeSet::new(),
+            added: lock.repository.io.blob_map()?,
             packs: Vec::new(),
             bytes: 0,
-        }
+        })
     }
 
     /// Begins with a small pack and doubles the size from there, for a line that may not last for a whole pack.
@@ -48,15 +46,16 @@ impl<'a> Writer<'a> {
         self.pack_bytes /= 16;
     }
 
-    pub fn has(&self, kind: Kind, id: Id) -> bool {
-        self.added.contains(&(kind, id))
+    pub fn has(&self, kind: Kind, id: Id) -> Result<bool> {
+        Ok(self.added.load(&places::key(kind, id))?.is_some())
     }
 
     /// Adds a blob unless it has done so before. `id` must be the SHA-256 of `plain`.
     pub async fn add(&mut self, kind: Kind, id: Id, plain: impl AsRef<[u8]>) -> Result<()> {
-        if !self.added.insert((kind, id)) {
+        if self.has(kind, id)? {
             return Ok(());
         }
+        self.added.store(&places::key(kind, id), &[])?;
         let (Repository { io, key, client, .. }, packer) =
             (self.lock.repository, &mut self.packers[kind as usize]);
         packer.add(key, random(*io), kind, id, plain.as_ref());

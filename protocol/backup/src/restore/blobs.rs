@@ -23,8 +23,10 @@ impl<'a> Blobs<'a> {
 
     /// Makes the index list these blobs, if any pack has them.
     pub async fn find(&mut self, kind: Kind, ids: &[Id]) -> Result<()> {
-        if !self.has_adopted && !ids.iter().all(|id| self.index.has(kind, *id)) {
-            self.adopt().await?;
+        for id in ids {
+            if !self.has_adopted && !self.index.has(kind, *id)? {
+                self.adopt().await?;
+            }
         }
         Ok(())
     }
@@ -56,7 +58,7 @@ impl<'a> Blobs<'a> {
         self.find(Kind::Tree, ids).await?;
         let mut ahead = ReadAhead::new(self.repository.io);
         for id in ids {
-            ahead.push(*id, self.index.locate(Kind::Tree, *id));
+            ahead.push(*id, self.index.locate(Kind::Tree, *id)?);
         }
         let mut trees = Vec::with_capacity(ids.len());
         for id in ids {

@@ -106,7 +106,7 @@ impl Walk {
                 && bytes < AHEAD_TREE_BYTES
             {
                 ids.push(*id);
-                bytes += blobs.index.length(Kind::Tree, *id).unwrap_or(AHEAD_TREE_BYTES);
+                bytes += blobs.index.length(Kind::Tree, *id)?.unwrap_or(AHEAD_TREE_BYTES);
                 end = at + 1;
             }
         }

@@ -180,12 +180,17 @@ impl<'a, 'r> Files<'a, 'r> {
         if !self.rules.dry_run {
             self.reading.queue(file);
             self.steps.push_back(step);
-        } else if file.content.iter().all(|id| self.reading.length(*id).is_some()) {
-            self.report.advance(file.size);
-            self.report.changed(file.name.clone(), action).await;
-        } else {
-            self.report.fail(&file.name, "the repository lacks a part of it").await;
+            return;
         }
+        for id in &file.content {
+            match self.reading.length(*id) {
+                Ok(Some(_)) => {}
+                Ok(None) => return self.report.fail(&file.name, "the repository lacks a part of it").await,
+                Err(error) => return self.report.fail(&file.name, error).await,
+            }
+        }
+        self.report.advance(file.size);
+        self.report.changed(file.name.clone(), action).await;
     }
 
     async fn write(&mut self, file: File, precondition: Precondition) -> Result<()> {

@@ -75,6 +75,7 @@ impl NamedRepository {
     /// Connects without a bandwidth limit, because a person is waiting.
     pub async fn connect(&self, backups: &Backups) -> io::Result<Connection> {
         let options = Options {
+            scratch_dir: backups.handles.store.space().scratch_dir(),
             backup_dirs: backups.backup_dirs.clone(),
             credentials: self.secrets.s3.clone(),
             may_create: false,
