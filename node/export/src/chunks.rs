@@ -21,7 +21,7 @@ impl Chunks<'_> {
     /// Reads pieces until they give the chunk. A piece that cannot be read is reported and skipped.
     pub fn read(&self, id: ChunkId, report: &Report) -> Result<Option<Chunk>> {
         let files = self.index.use_files(&id)?;
-        let files = files.iter().map(|(piece, path)| Ok(vec![(*piece, read_chunk_file(path)?)]));
+        let files = files.iter().map(|(piece, path)| Ok(vec![(*piece, read_chunk_file(piece, path)?)]));
         let small = self.databases.iter().map(|database| anyhow::Ok(database.small_pieces(&id)?));
         let pieces = files.chain(small).filter_map(|read| read.inspect_err(|error| report.warn(error)).ok());
         let verified = pieces.flatten().filter_map(|(piece, bytes)| Chunk::verify(piece, bytes.into()).ok());

@@ -21,7 +21,7 @@ const SCAN_WITHIN: Duration = Duration::from_secs(24 * 3_600);
 pub(super) fn keep(Handles { store, tasks, .. }: &Handles, replicator: &replicator::Handle) {
     let disks = store.disks();
     tasks.spawn_worker(Checks { disks: disks.clone(), replicator: replicator.clone(), has_changed: false });
-    if disks.has_several() {
+    if disks.needs_work() {
         tasks.spawn_worker(Work { disks: disks.clone(), replicator: replicator.clone() });
     }
 }
@@ -65,7 +65,8 @@ struct Work {
 
 impl Worker for Work {
     fn spec(&self) -> Spec {
-        Spec::new("disk-work", "scans, adopts and drains disks").overdue_after(SCAN_WITHIN)
+        Spec::new("disk-work", "scans, adopts and drains disks, and moves small chunks")
+            .overdue_after(SCAN_WITHIN)
     }
 
     async fn step(&mut self) -> anyhow::Result<Step> {
@@ -80,7 +81,7 @@ impl Worker for Work {
     }
 
     async fn wait(&mut self) {
-        if !self.disks.has_several() {
+        if !self.disks.needs_work() {
             std::future::pending::<()>().await;
         }
         sleep(CHECK_EVERY).await;

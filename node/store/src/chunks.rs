@@ -14,6 +14,7 @@ pub(crate) mod pieces;
 pub(crate) mod queue;
 pub(crate) mod references;
 pub(crate) mod release;
+pub(crate) mod repack;
 mod repair;
 pub(crate) mod restored;
 pub(crate) mod scrub;
@@ -34,6 +35,7 @@ use rusqlite::{Connection, Row, params};
 use tokio::sync::OwnedMutexGuard;
 use tracing::warn;
 
+use self::blobs::sealed::table::SEALED;
 use self::blobs::{Blobs, Sink, Stored, Written, stored};
 use self::caching::Caching;
 pub use self::incoming::Incoming;
@@ -153,6 +155,24 @@ pub(crate) fn delete_row(db: &Connection, id: &ChunkId) -> rusqlite::Result<()> 
     db.prepare_cached("DELETE FROM chunks WHERE id = ?1")?.execute([id.to_string()]).map(drop)
 }
 
+/// What became of a chunk in the transaction for small ones.
+enum Packed {
+    Done,
+    /// It is large, already has a file that must be checked, or fits only on another disk.
+    NeedsFile,
+    /// It is in a sealed pack, which the writer's thread must not read.
+    NeedsCheck,
+    Refused(WriteError),
+}
+
+/// What is known of a chunk's copy in a sealed pack, if it has one.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum SealedCopy {
+    Unread,
+    Intact,
+    Failed,
+}
+
 /// The chunks on this node; cheap to clone.
 #[derive(Clone)]
 pub struct StoredChunks {
@@ -184,61 +204,86 @@ impl StoredChunks {
 
     /// Stores several chunks, the small ones in one transaction. Returns a result for each, in order.
     pub async fn put_all(&self, entries: Vec<Entry>) -> Vec<Result<(), WriteError>> {
-        let packed = match self.pack_all(entries.clone()).await {
+        let packed = match self.pack_all(&entries).await {
             Ok(packed) => packed,
             Err(error) => return entries.iter().map(|_| Err(error.clone().into())).collect(),
         };
         let mut stored = Vec::with_capacity(entries.len());
         for (entry, packed) in entries.into_iter().zip(packed) {
             stored.push(match packed {
-                Ok(true) => Ok(()),
-                Ok(false) => self.put_file(entry).await,
-                Err(error) => Err(error),
+                Packed::Done => Ok(()),
+                Packed::NeedsFile => self.put_file(entry).await,
+                Packed::Refused(error) => Err(error),
+                Packed::NeedsCheck => unreachable!("its sealed copy was checked"),
             });
         }
         stored
     }
 
-    /// Stores small chunks in one transaction; `false` for each chunk that needs a file.
-    async fn pack_all(&self, entries: Vec<Entry>) -> Result<Vec<Result<bool, WriteError>>, DatabaseError> {
+    /// Stores small chunks in one transaction. Those that are in sealed packs take a second one, once they have been read.
+    async fn pack_all(&self, entries: &[Entry]) -> Result<Vec<Packed>, DatabaseError> {
         if entries.iter().all(|entry| entry.chunk.bytes().len() > SMALL_BYTES) {
-            return Ok(entries.iter().map(|_| Ok(false)).collect());
+            return Ok(entries.iter().map(|_| Packed::NeedsFile).collect());
         }
-        let store = self.clone();
-        self.db.execute(move |db| entries.iter().map(|entry| store.pack(db, entry)).collect()).await
+        let unread = entries.iter().map(|entry| (entry.clone(), SealedCopy::Unread)).collect();
+        let mut packed = self.pack_each(unread).await?;
+        let sealed: Vec<usize> =
+            (0..entries.len()).filter(|at| matches!(packed[*at], Packed::NeedsCheck)).collect();
+        if sealed.is_empty() {
+            return Ok(packed);
+        }
+        let mut checked = Vec::with_capacity(sealed.len());
+        for &at in &sealed {
+            let is_intact = self.read(entries[at].chunk.id()).await.is_ok();
+            checked
+                .push((entries[at].clone(), if is_intact { SealedCopy::Intact } else { SealedCopy::Failed }));
+        }
+        for (at, outcome) in sealed.into_iter().zip(self.pack_each(checked).await?) {
+            packed[at] = outcome;
+        }
+        Ok(packed)
     }
 
-    /// Stores a small chunk with its references. `false` if it is large, already has a file that must be checked, or fits
-    /// only on another disk.
-    fn pack(&self, db: &Connection, entry: &Entry) -> Result<Result<bool, WriteError>, DatabaseError> {
+    async fn pack_each(&self, entries: Vec<(Entry, SealedCopy)>) -> Result<Vec<Packed>, DatabaseError> {
+        let store = self.clone();
+        self.db
+            .execute(move |db| entries.iter().map(|(entry, sealed)| store.pack(db, entry, *sealed)).collect())
+            .await
+    }
+
+    /// Stores a small chunk with its references.
+    fn pack(&self, db: &Connection, entry: &Entry, sealed: SealedCopy) -> Result<Packed, DatabaseError> {
         let (id, bytes) = (entry.chunk.id(), entry.chunk.bytes().as_ref());
         if bytes.len() > SMALL_BYTES {
-            return Ok(Ok(false));
+            return Ok(Packed::NeedsFile);
         }
         let sql = "SELECT packed FROM chunks WHERE id = ?1";
         let before = match one(db, sql, [id.to_string()], |row| Ok(row.get::<_, Option<i64>>(0)?))? {
-            Some(None) => return Ok(Ok(false)),
+            Some(None) => return Ok(Packed::NeedsFile),
             found => found.flatten(),
         };
         let number = match before {
-            Some(number) if self.blobs.is_same_small(db, number, bytes)? => number,
+            Some(SEALED..) if sealed == SealedCopy::Unread => return Ok(Packed::NeedsCheck),
+            Some(place @ SEALED..) if sealed == SealedCopy::Intact => place,
+            Some(number) if number < SEALED && self.blobs.is_same_small(db, number, bytes)? => number,
             _ => {
                 let size = bytes.len() as u64;
                 // A chunk that is rewritten is already counted.
                 let hold = || if before.is_none() { self.space.hold(size) } else { Ok(()) };
                 let room = self.space.check_reserve_in(db, size, bytes.len() <= blobs::IN_DATABASE)?;
-                if room.is_err() && before.is_none() && self.space.has_room_elsewhere(size) {
-                    return Ok(Ok(false));
+                let is_short = room.is_err() || size > 0 && self.space.is_nearly_full();
+                if is_short && before.is_none() && self.space.has_room_elsewhere(size) {
+                    return Ok(Packed::NeedsFile);
                 }
                 if let Err(refused) = room.and_then(|()| hold()) {
-                    return Ok(Err(refused));
+                    return Ok(Packed::Refused(refused));
                 }
                 if before.is_some() {
                     blobs::forget_bytes(db, &id)?;
                 }
                 match self.blobs.write_small(db, bytes)? {
                     Ok(number) => number,
-                    Err(error) => return Ok(Err(error.into())),
+                    Err(error) => return Ok(Packed::Refused(error.into())),
                 }
             }
         };
@@ -246,7 +291,7 @@ impl StoredChunks {
         if entry.recovered {
             self.references.doubt(db, &id)?;
         }
-        Ok(Ok(true))
+        Ok(Packed::Done)
     }
 
     /// Stores a chunk as a file of its own.
@@ -355,14 +400,13 @@ impl StoredChunks {
     /// The database failed; no reference is recorded.
     pub async fn refer_known(&self, ids: Vec<ChunkId>, dot: Dot) -> Result<Vec<bool>, DatabaseError> {
         let since = UnixMillis(wall_clock().0.saturating_sub(TRUSTED_FOR.as_millis() as u64));
-        let (db, blobs) = (self.db.clone(), self.blobs.clone());
+        let store = self.clone();
         let look = move || -> Result<_, DatabaseError> {
             let held: Vec<Option<Held>> =
-                db.read_now(|db| in_snapshot(db, |db| ids.iter().map(|id| find(db, id)).collect()))?;
+                store.db.read_now(|db| in_snapshot(db, |db| ids.iter().map(|id| find(db, id)).collect()))?;
             let is_known = |(id, held): (&ChunkId, &Option<Held>)| {
                 held.is_some_and(|held| {
-                    held.verified_at.is_some_and(|at| at > since)
-                        && blobs.exists(id, held.packed, held.disk, held.size)
+                    held.verified_at.is_some_and(|at| at > since) && store.exists(id, &held)
                 })
             };
             let known = ids.iter().zip(&held).map(is_known).collect::<Vec<bool>>();
@@ -381,6 +425,15 @@ impl StoredChunks {
                 Ok(known)
             })
             .await
+    }
+
+    /// Whether a chunk's file or pack is known to exist and to be long enough. Blocks.
+    fn exists(&self, id: &ChunkId, held: &Held) -> bool {
+        if held.packed < Some(SEALED) {
+            return self.blobs.exists(id, held.packed, held.disk, held.size);
+        }
+        let Ok(Some(Stored::Sealed(place))) = self.db.read_now(|db| stored(db, id)) else { return false };
+        self.blobs.pack_metadata(&place).is_some_and(|file| file.len() >= place.offset + place.size)
     }
 
     /// Like [`StoredChunks::refer_known`] for every shard of these chunks that is here under `scheme`. Returns for each chunk
@@ -466,21 +519,24 @@ impl StoredChunks {
     }
 
     fn verify(&self, id: ChunkId, found: Option<Stored>) -> Result<Chunk, ReadError> {
-        let found = found.ok_or(ReadError::Missing(id))?;
-        match self.blobs.read(id, &found) {
-            // It may have been deleted since it was looked up, and its place in the pack emptied.
-            Err(ReadError::Corrupt(_))
-                if matches!(found, Stored::Pack(..))
-                    && self.db.read_now(|db| stored(db, &id))?.as_ref() != Some(&found) =>
-            {
-                Err(ReadError::Missing(id))
+        let mut found = found.ok_or(ReadError::Missing(id))?;
+        loop {
+            let read = self.blobs.read(id, &found);
+            let may_have_moved = match found {
+                Stored::Pack(..) | Stored::Sealed(_) => read.is_err(),
+                Stored::File(..) => {
+                    matches!(read, Err(ReadError::Missing(_))) && self.blobs.disks().has_others()
+                }
+                Stored::Row(_) => false,
+            };
+            if !may_have_moved {
+                return read;
             }
-            // Or its file may have moved to another disk.
-            Err(ReadError::Missing(_)) if self.blobs.disks().has_others() => {
-                let moved = self.db.read_now(|db| stored(db, &id))?.filter(|now| *now != found);
-                self.blobs.read(id, &moved.ok_or(ReadError::Missing(id))?)
+            match self.db.read_now(|db| stored(db, &id))? {
+                None => return Err(ReadError::Missing(id)),
+                Some(now) if now == found => return read,
+                Some(now) => found = now,
             }
-            read => read,
         }
     }
 

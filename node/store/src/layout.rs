@@ -12,7 +12,7 @@ use std::path::{Path, PathBuf};
 use kepler_base::staged::StagedFile;
 use kepler_types::chunk::ChunkId;
 
-/// The paths of one data directory. A folder of `CHUNK_DIRS` has only the marker, chunks and database copies.
+/// The paths of one data directory. A folder of `CHUNK_DIRS` has only the marker, chunks, sealed packs and database copies.
 #[derive(Clone, Debug)]
 pub(crate) struct Layout {
     pub(crate) root: PathBuf,
@@ -87,6 +87,19 @@ impl Layout {
     /// Its path below the data directory.
     pub(crate) fn relative_pack(number: i64) -> String {
         format!("packs/{number}")
+    }
+
+    pub(crate) fn sealed_packs(&self) -> PathBuf {
+        self.root.join("sealed-packs")
+    }
+
+    pub(crate) fn sealed_pack(&self, name: &ChunkId) -> PathBuf {
+        self.sealed_packs().join(format!("{name}.pack"))
+    }
+
+    /// The folder of the database copies, which has the sealed packs that they need.
+    pub(crate) fn of_copies(&self) -> Self {
+        Self { root: self.database_copies() }
     }
 
     pub(crate) fn quarantine(&self) -> PathBuf {

@@ -68,6 +68,7 @@ pub use self::error::{DatabaseError, DiskCommandError, DiskError, OpenError, Rea
 pub use self::layout::replace_file;
 pub use self::open::{Config, Opened};
 pub use self::recovery::offline;
+use self::recovery::upkeep::PackWork;
 pub use self::recovery::upkeep::{Disks, Worked};
 
 /// A data directory in use; cheap to clone. The directory is released by [`Store::close`], or some time after the last
@@ -114,6 +115,7 @@ impl Store {
             space: space.clone(),
             chunks: chunks.clone(),
             references: references.clone(),
+            packs: Arc::new(PackWork::new(&database, &blobs)?),
         };
         // Several disks are scanned after every start.
         if was_unclean && !blobs.disks().has_others() {

@@ -34,7 +34,7 @@ use crate::disks::space::{Space, ballast, measure};
 use crate::disks::watch::DiskWatch;
 use crate::error::{DatabaseError, DiskError, OpenError};
 use crate::layout::{Layout, create_folders, if_there, remove_temporary_files, replace_file, sync_folder};
-use crate::recovery::upkeep::index_unknown_disks;
+use crate::recovery::upkeep::{index_packs, index_unknown_disks};
 use crate::recovery::{check, rescue};
 use crate::writer::{IDLE_TICK, Parts, Writer};
 use crate::{Meters, catalog};
@@ -265,6 +265,9 @@ fn take_over(
         rebuild(blobs, &transaction)?;
     }
     index_unknown_disks(&transaction, blobs)?;
+    if found != Found::Whole {
+        index_packs(&transaction, blobs)?;
+    }
     // A disk that is away may bring chunks of the cluster that is on record.
     let awaits_chunks = !watch.report().absent.is_empty() && layout.cluster().exists();
     if fresh && !awaits_chunks {

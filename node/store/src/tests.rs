@@ -22,6 +22,7 @@ mod races;
 mod replica;
 mod restored;
 mod rows;
+mod sealed;
 mod shards;
 mod spare;
 mod unreadable;

@@ -26,9 +26,10 @@ const DISK_MARKER: &str = "kepler-disk.json";
 
 /// What a node creates in its folders, beside the side files of the database. `adopted/` stays, since it may hold files
 /// that the cluster does not know.
-const NODE_FILES: [&str; 14] = [
+const NODE_FILES: [&str; 15] = [
     "chunks",
     "packs",
+    "sealed-packs",
     "quarantine",
     "database-copies",
     "thumbnail-cache",
@@ -44,7 +45,7 @@ const NODE_FILES: [&str; 14] = [
 ];
 
 /// What stays beside `adopted/`, because the lost member's chunks and database copies may still be in it.
-const INHERITED: [&str; 3] = ["chunks", "quarantine", "database-copies"];
+const INHERITED: [&str; 4] = ["chunks", "sealed-packs", "quarantine", "database-copies"];
 
 /// Settings that name files with secrets. The administrator made those, and other programs may use them.
 const SECRET_FILES: [&str; 3] = ["CLUSTER_KEY_FILE", "API_TOKEN_FILE", "TLS_KEY_FILE"];

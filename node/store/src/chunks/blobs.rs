@@ -3,13 +3,14 @@
 //! | size | stored in | module |
 //! | --- | --- | --- |
 //! | up to 16 KiB | a row of `packed_chunks` | this one |
-//! | up to [`SMALL_BYTES`] | a pack | `packs` |
+//! | up to [`SMALL_BYTES`] | an open pack | `packs` |
+//! | either, once it has settled on a node with chunk disks | a sealed pack | `sealed` |
 //! | larger | a file of its own | `files`, `direct`, `blocks`, `open_files`, `hashed` |
 //!
 //! Callers pass and get plain bytes that match the id of a chunk or shard, and never open its path. So another stored form, such as
 //! ciphertext, concerns only this module and its children. The `chunks` table belongs to the callers; its column
 //! `packed` holds the number that [`Blobs::write_small`] returns, or NULL for a file, and its column `disk`
-//! says on which disk that file is. Rows and packs are always in the data directory. A file on a disk that cannot be read is
+//! says on which disk that file is. Rows and open packs are always in the data directory. A file on a disk that cannot be read is
 //! missing.
 
 mod blocks;
@@ -18,6 +19,7 @@ mod files;
 mod hashed;
 mod open_files;
 mod packs;
+pub(crate) mod sealed;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 use std::fs::{self, File};
@@ -26,6 +28,7 @@ use std::ops::Range;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::{Duration, Instant};
 
 use bytes::Bytes;
@@ -41,6 +44,8 @@ pub(crate) use self::files::{Sink, Written};
 use self::hashed::{FileState, Hashed};
 use self::open_files::{OpenChunk, OpenFiles};
 pub(crate) use self::packs::{FIRST, IN_DATABASE, Packs, forget_bytes, read_packed};
+use self::sealed::SealedPlace;
+use self::sealed::table::{SEALED, SealedPack, offset_of};
 use crate::database::Database;
 use crate::database::columns::{one, unsigned_at};
 use crate::disks::inherited::keep_inherited;
@@ -67,8 +72,10 @@ const STRIPES: usize = 1_024;
 pub(crate) enum Stored {
     /// In a file on this disk, with this size.
     File(DiskId, u64),
-    /// At this place in the packs, with this size.
+    /// At this place in the open packs, with this size.
     Pack(i64, u64),
+    /// In a sealed pack.
+    Sealed(SealedPlace),
     /// In a row, which was read; `None` if the row is lost.
     Row(Option<Bytes>),
 }
@@ -81,6 +88,15 @@ pub(crate) fn stored(db: &Connection, id: &ChunkId) -> Result<Option<Stored>, Da
         let size = unsigned_at(row, 0)?;
         Ok(match row.get::<_, Option<i64>>(1)? {
             None => Stored::File(DiskId(row.get(3)?), size),
+            Some(place) if place >= SEALED => match SealedPack::at(db, place)? {
+                Some(pack) => Stored::Sealed(SealedPlace {
+                    disk: pack.disk,
+                    pack: pack.name,
+                    offset: offset_of(place),
+                    size,
+                }),
+                None => Stored::Row(None),
+            },
             Some(place) if place >= packs::FIRST => Stored::Pack(place, size),
             Some(_) => Stored::Row(row.get::<_, Option<Vec<u8>>>(2)?.map(Bytes::from)),
         })
@@ -91,6 +107,7 @@ pub(crate) fn stored(db: &Connection, id: &ChunkId) -> Result<Option<Stored>, Da
 pub(crate) fn path_of(id: &ChunkId, packed: Option<i64>) -> String {
     match packed {
         None => Layout::relative(id),
+        Some(place) if place >= SEALED => "sealed-packs".to_owned(),
         Some(place) if place >= FIRST => packs::relative(place),
         Some(_) => "kepler.db".to_owned(),
     }
@@ -112,6 +129,8 @@ pub(crate) struct Blobs {
     layout: Layout,
     disks: Arc<DiskSet>,
     packs: Packs,
+    /// A read did not find the file of a sealed pack.
+    misses_pack: AtomicBool,
     open_files: OpenFiles,
     hashed: Hashed,
     #[cfg(test)]
@@ -126,6 +145,7 @@ impl Blobs {
     pub fn new(layout: Layout, disks: Arc<DiskSet>, sync_seconds: Histogram) -> Self {
         Self {
             packs: Packs::new(&layout),
+            misses_pack: false.into(),
             layout,
             disks,
             open_files: OpenFiles::default(),
@@ -244,6 +264,7 @@ impl Blobs {
             Stored::Pack(place, size) => {
                 Ok(Chunk::verify(id, packs::read(&self.layout, *place, *size)?.into())?)
             }
+            Stored::Sealed(place) => Ok(Chunk::verify(id, self.read_sealed(&id, place)?.into())?),
             Stored::Row(Some(bytes)) => Ok(Chunk::verify(id, bytes.clone())?),
             Stored::Row(None) => Err(ReadError::Missing(id)),
         }
@@ -291,7 +312,7 @@ impl Blobs {
         .await
     }
 
-    /// Whether the small chunk stored under `packed` has exactly these bytes. An unreadable one does not.
+    /// Whether the row or open pack at `packed` has exactly these bytes. An unreadable one does not.
     pub fn is_same_small(&self, db: &Connection, packed: i64, bytes: &[u8]) -> rusqlite::Result<bool> {
         if packed >= FIRST {
             return Ok(
@@ -308,7 +329,7 @@ impl Blobs {
         files::is_same(&layout, chunk).unwrap_or(false)
     }
 
-    /// Whether a chunk's file or pack is known to exist and to be long enough, without reading it.
+    /// Whether a chunk's file or open pack is known to exist and to be long enough, without reading it.
     pub fn exists(&self, id: &ChunkId, packed: Option<i64>, disk: DiskId, size: u64) -> bool {
         match packed {
             None => self.file_size(id, disk).is_ok_and(|found| found == Some(size)),
@@ -321,6 +342,12 @@ impl Blobs {
     pub fn file_state(&self, id: &ChunkId, disk: DiskId) -> Option<FileState> {
         let (layout, _turn) = self.disks.enter(disk).ok()??;
         fs::metadata(layout.chunk(id)).ok().map(FileState::from)
+    }
+
+    /// The same of the sealed pack that has a chunk.
+    pub fn pack_state(&self, db: &Database, id: &ChunkId) -> Option<FileState> {
+        let Stored::Sealed(place) = db.read_now(|db| stored(db, id)).ok()?? else { return None };
+        self.pack_metadata(&place).map(FileState::from)
     }
 
     fn file_size(&self, id: &ChunkId, disk: DiskId) -> Result<Option<u64>, Stalled> {
@@ -394,7 +421,7 @@ impl Blobs {
 
     /// Unlinks a file whose chunk the database places elsewhere. If that fails, the disk's next scan tries again.
     pub fn remove_second_file(&self, id: ChunkId, disk: DiskId) {
-        let unlinked = match self.shares_folder(&id, disk) {
+        let unlinked = match self.shares_folder(disk, |layout| layout.folder(&id)) {
             Ok(true) => {
                 return warn!(chunk = %id, %disk, "a link or bind mount gives two disks the same folder of chunks");
             }
@@ -409,11 +436,11 @@ impl Blobs {
         }
     }
 
-    /// Whether a chunk's folder on `disk` is also its folder on another readable one. Its two files are then one.
-    fn shares_folder(&self, id: &ChunkId, disk: DiskId) -> Result<bool, Stalled> {
+    /// Whether a folder on `disk` is also that folder on another readable one. Two files in them are then one.
+    fn shares_folder(&self, disk: DiskId, folder: impl Fn(&Layout) -> PathBuf) -> Result<bool, Stalled> {
         let inode = |disk: DiskId| -> Result<_, Stalled> {
             let Some((layout, _turn)) = self.disks.enter(disk)? else { return Ok(None) };
-            Ok(fs::metadata(layout.folder(id)).ok().map(|found| (found.dev(), found.ino())))
+            Ok(fs::metadata(folder(&layout)).ok().map(|found| (found.dev(), found.ino())))
         };
         let Some(own) = inode(disk)? else { return Ok(false) };
         for other in self.disks.all() {
@@ -441,6 +468,10 @@ impl Blobs {
         let bytes = match stored {
             Stored::File(..) => None,
             Stored::Pack(place, size) => packs::read(&self.layout, *place, *size).ok().map(Bytes::from),
+            Stored::Sealed(place) => match self.read_sealed(&id, place) {
+                Err(error) if error.is_transient() => return Err(error),
+                read => read.ok().map(Bytes::from),
+            },
             Stored::Row(bytes) => bytes.clone(),
         };
         let Some(bytes) = bytes else { return Ok(true) };
@@ -500,7 +531,7 @@ impl Blobs {
     }
 
     /// Makes a small chunk that the damaged database `old` knew readable through `new`, under the same `packed`. Returns its
-    /// size, or `None` if its bytes are not intact.
+    /// size, or `None` if its bytes are not intact. Sealed packs are indexed from their files instead.
     pub fn recover_small(
         &self,
         old: &Connection,
@@ -509,6 +540,9 @@ impl Blobs {
         packed: i64,
         size: u64,
     ) -> rusqlite::Result<Option<u64>> {
+        if packed >= SEALED {
+            return Ok(None);
+        }
         let sql = "SELECT bytes FROM packed_chunks WHERE number = ?1";
         let stored = match packed >= FIRST {
             true => Stored::Pack(packed, size),

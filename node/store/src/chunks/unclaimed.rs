@@ -125,9 +125,11 @@ impl Unclaimed {
             if !page.is_empty() {
                 found = Orphans::Some;
                 let (blobs, gaps) = (self.blobs.clone(), gaps.clone());
+                let db = self.db.clone();
                 let is_newer = move |unnamed: &Unnamed| {
-                    let written =
-                        blobs.file_state(&unnamed.chunk, unnamed.disk).map(|file| file.modified_millis());
+                    let file = blobs.file_state(&unnamed.chunk, unnamed.disk);
+                    let file = file.or_else(|| blobs.pack_state(&db, &unnamed.chunk));
+                    let written = file.map(|file| file.modified_millis());
                     written.is_some_and(|at| gaps.iter().any(|(from, to)| (*from..*to).contains(&at)))
                 };
                 if has_gaps && self.blobs.run(move || page.iter().any(is_newer)).await {

@@ -269,6 +269,33 @@ const MIGRATIONS: &[&str] = &["
         number INTEGER PRIMARY KEY, generation TEXT NOT NULL, sequence NOT NULL, name_key INTEGER NOT NULL
     );
     CREATE INDEX superseded_by_dot ON superseded (generation, sequence);
+", "
+    -- From 2^62 on `chunks.packed` is a place in a sealed pack: its `number`, then 23 bits of offset. `chunks.disk` stays 0.
+    -- `total` is the bytes of all chunks in the file, while `chunks` and `bytes` count those that are in use. `due_at` is when
+    -- it is rewritten without the others, in seconds of the wall clock: at once if they are half of it, or else in 30 days.
+    CREATE TABLE sealed_packs (
+        number INTEGER PRIMARY KEY, disk INTEGER NOT NULL, name TEXT NOT NULL, total INTEGER NOT NULL,
+        was_found INTEGER NOT NULL, is_damaged INTEGER NOT NULL,
+        chunks INTEGER NOT NULL DEFAULT 0, bytes INTEGER NOT NULL DEFAULT 0, due_at INTEGER
+    );
+    CREATE UNIQUE INDEX sealed_by_name ON sealed_packs (name, disk);
+    CREATE INDEX sealed_by_disk ON sealed_packs (disk);
+    CREATE INDEX sealed_due ON sealed_packs (due_at) WHERE due_at NOT NULL;
+    CREATE TRIGGER sealed_chunk_dropped AFTER DELETE ON chunks WHEN old.packed >= 4611686018427387904 BEGIN
+        UPDATE sealed_packs SET chunks = chunks - 1, bytes = bytes - old.size WHERE number = old.packed >> 23;
+    END;
+    CREATE TRIGGER sealed_chunk_moved AFTER UPDATE OF packed ON chunks
+    WHEN old.packed >= 4611686018427387904 AND new.packed IS NOT old.packed BEGIN
+        UPDATE sealed_packs SET chunks = chunks - 1, bytes = bytes - old.size WHERE number = old.packed >> 23;
+    END;
+    CREATE TRIGGER sealed_pack_counted AFTER UPDATE OF bytes ON sealed_packs BEGIN
+        UPDATE sealed_packs SET due_at = CASE
+            WHEN bytes * 2 <= total THEN 0
+            WHEN bytes < total THEN coalesce(due_at, unixepoch() + 30 * 86400)
+        END WHERE number = new.number;
+        INSERT INTO disks SELECT new.disk, new.chunks - old.chunks, new.bytes - old.bytes WHERE new.disk > 0
+            ON CONFLICT DO UPDATE SET chunks = chunks + excluded.chunks, bytes = bytes + excluded.bytes;
+    END;
 "];
 
 /// The newest schema this version knows.

@@ -185,6 +185,8 @@ pub(crate) struct Failure {
 pub(crate) struct DrainPass {
     /// The last chunk that was tried.
     pub after: Option<ChunkId>,
+    /// The number of the last sealed pack that was tried, or 0. Packs follow the files.
+    pub after_pack: i64,
     /// Chunks that could not be read, and stay for the next pass.
     pub unreadable: u64,
     /// When it begins.

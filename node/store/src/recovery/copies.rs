@@ -5,6 +5,7 @@
 //! outlasts the fresh or restored one that took its place, and the copies of other nodes are never deleted. Of the others,
 //! [`kepler_chunks::disks::copies`] decides which stay.
 
+pub(crate) mod mirrors;
 mod snapshot;
 
 use std::fs::{self, DirBuilder};
@@ -19,14 +20,16 @@ use bytesize::ByteSize;
 use kepler_api::DiskId;
 use kepler_base::clock::wall_millis;
 use kepler_catalog::seen::Seen;
-use kepler_chunks::disks::copies::{Superseded, retained};
+use kepler_chunks::disks::copies::{Superseded, renewal_age, retained};
 use kepler_types::time::UnixMillis;
 use rusqlite::Connection;
 use tracing::{info, warn};
 
+use self::mirrors::Mirrors;
 use self::snapshot::Snapshot;
 use crate::catalog;
 use crate::database::columns::{all, dot_at, encode, meta, saturate, set_meta, unsigned_at};
+use crate::disks::gate::Turn;
 use crate::disks::set::{Disk, Failure};
 use crate::disks::space::measure::volume;
 use crate::error::{DatabaseError, WriteError};
@@ -38,9 +41,12 @@ use crate::threads::blocking;
 /// How soon a copy that failed is tried again, unless copies are made more often.
 const RETRY_AFTER: Duration = Duration::from_secs(3_000);
 
+/// Called before each step of a copy. It ends the copy with an error, or gives it a turn on the disk.
+type Step<'a> = &'a dyn Fn() -> Result<Turn>;
+
 impl Disks {
-    /// Renews each copy that is outdated and at least `every` old. A failure shows in the disk's status, and leaves the
-    /// earlier copies.
+    /// Renews each copy that is outdated and at least `every` old, or older if it is large and little has changed. A failure
+    /// shows in the disk's status, and leaves the earlier copies.
     ///
     /// # Errors
     /// The node's own database failed.
@@ -50,19 +56,18 @@ impl Disks {
             if before.copy_failure.is_some_and(|failure| self.blobs.disks().now() < failure.retry_at) {
                 continue;
             }
-            let Some(state) = self.db.query(move |db| due(db, id, every)).await? else {
+            let space = self.space.clone();
+            let Some(due) =
+                self.db.query(move |db| DueCopy::of(db, id, every, space.database_bytes())).await?
+            else {
                 disk.update(|state| state.copy_failure = None);
                 continue;
             };
             let (this, target) = (self.clone(), disk.clone());
-            let failure = match blocking(move || this.write_copy(&target)).await {
+            let failure = match blocking(move || this.write_copy(&target, due.round)).await {
                 Ok(path) => {
                     info!(path = %path.display(), "copied the database to a chunk disk");
-                    let record = move |db: &Connection| -> Result<(), DatabaseError> {
-                        set_meta(db, &time_key(id), wall_millis())?;
-                        Ok(set_meta(db, &state_key(id), state)?)
-                    };
-                    self.db.execute(record).await?;
+                    self.db.execute(move |db| due.record(db, id)).await?;
                     None
                 }
                 Err(error) => {
@@ -77,17 +82,25 @@ impl Disks {
         Ok(())
     }
 
+    /// Moves the small chunks into sealed packs, which later copies need not write again. Blocks.
+    fn seal_all(&self) -> Result<(), WriteError> {
+        let mut cursor = 0;
+        while let Some(next) = self.chunks.seal_after(cursor)? {
+            cursor = next;
+        }
+        Ok(())
+    }
+
     /// Writes a new copy, and deletes those that it supersedes. Blocks.
-    fn write_copy(&self, disk: &Disk) -> Result<PathBuf> {
+    fn write_copy(&self, disk: &Disk, round: u8) -> Result<PathBuf> {
+        if let Err(error) = self.seal_all() {
+            warn!(
+                "could not seal small chunks, so the database copy includes them: {:#}",
+                anyhow::Error::new(error)
+            );
+        }
         let (state, reserve) = (disk.state(), self.space.reserve());
         let (layout, room) = (&state.layout, state.volume.room(reserve));
-        let size = self.db.read_now(snapshot::size)?;
-        ensure!(
-            size <= room,
-            "it takes {}, and only {} are free above MIN_FREE_MB",
-            ByteSize(size),
-            ByteSize(room)
-        );
         // Each step counts as one operation, so a disk that hangs is noticed and a long copy is not taken for a hang.
         let step = || {
             ensure!(self.db.failure().is_none(), "the node is stopping");
@@ -96,7 +109,15 @@ impl Disks {
             ensure!(volume(&layout.root)?.room(reserve) > 0, "the disk has reached MIN_FREE_MB");
             Ok(turn)
         };
-        let snapshot = Snapshot::take(self.blobs.layout(), &self.chunks, layout, &step)?;
+        let mirrors = Mirrors::list(layout, round, &step)?;
+        let size = self.db.read_now(|db| Ok(snapshot::size(db)? + mirrors.lacking_bytes(db)?))?;
+        ensure!(
+            size <= room,
+            "it takes {}, and only {} are free above MIN_FREE_MB",
+            ByteSize(size),
+            ByteSize(room)
+        );
+        let snapshot = Snapshot::take(&self.blobs, &self.chunks, layout, &mirrors, &step)?;
         let node: String = meta(snapshot.connection(), "node")?.context("the database names no node")?;
         let writes = known_writes(snapshot.connection())?;
         let (mut paths, mut superseded) = (Vec::new(), Vec::new());
@@ -122,6 +143,9 @@ impl Disks {
             fs::remove_file(old).with_context(|| format!("remove {}", old.display()))?;
         }
         sync_folder(&layout.database_copies())?;
+        if let Err(error) = mirrors.remove_unused() {
+            warn!("keeping mirrors of packs that may be unused: {error:#}");
+        }
         Ok(path)
     }
 }
@@ -134,22 +158,61 @@ fn state_key(disk: DiskId) -> String {
     format!("copy_of_{disk}")
 }
 
-/// A digest of the database's names and chunks, if a disk needs a new copy. The counters that change on an idle node are
-/// left out.
-fn due(db: &Connection, disk: DiskId, every: Duration) -> Result<Option<Vec<u8>>, DatabaseError> {
-    let age = meta::<i64>(db, &time_key(disk))?.map(|at| wall_millis().saturating_sub(at));
-    // A negative age means that the clock was set back.
-    if age.is_some_and(|age| (0..saturate(every.as_millis())).contains(&age)) {
-        return Ok(None);
+fn changes_key(disk: DiskId) -> String {
+    format!("changes_copied_to_{disk}")
+}
+
+fn chunks_key(disk: DiskId) -> String {
+    format!("chunks_copied_to_{disk}")
+}
+
+fn round_key(disk: DiskId) -> String {
+    format!("copies_to_{disk}")
+}
+
+/// The state of the database that a disk is about to get.
+struct DueCopy {
+    /// Of its names and chunks. The counters that change on an idle node are left out.
+    digest: Vec<u8>,
+    /// The position of the change feed.
+    changes: i64,
+    chunks: i64,
+    /// Counts the disk's copies, and wraps around.
+    round: u8,
+}
+
+impl DueCopy {
+    /// `None` if a disk needs no new copy of a database of `bytes`.
+    fn of(db: &Connection, disk: DiskId, every: Duration, bytes: u64) -> Result<Option<Self>, DatabaseError> {
+        let totals: [i64; 3] = db.query_row("SELECT names, chunks, bytes FROM totals", [], |row| {
+            Ok([row.get(0)?, row.get(1)?, row.get(2)?])
+        })?;
+        let [names, chunks, _] = totals;
+        let changes: i64 =
+            db.query_row("SELECT coalesce(max(number), 0) FROM changes", [], |row| row.get(0))?;
+        let changed_names = changes.abs_diff(meta(db, &changes_key(disk))?.unwrap_or(0));
+        let changed_chunks = chunks.abs_diff(meta(db, &chunks_key(disk))?.unwrap_or(0));
+        let wait = renewal_age(every, bytes, changed_names.max(changed_chunks));
+        let age = meta::<i64>(db, &time_key(disk))?.map(|at| wall_millis().saturating_sub(at));
+        // A negative age means that the clock was set back.
+        if age.is_some_and(|age| (0..saturate(wait.as_millis())).contains(&age)) {
+            return Ok(None);
+        }
+        let digest = digest(&SHA256, &encode(&(known_writes(db)?, totals))).as_ref().to_vec();
+        let copied: Option<Vec<u8>> = meta(db, &state_key(disk))?;
+        // A first copy without files would only delay a useful one.
+        let is_due = copied.map_or(names > 0, |copied| copied != digest);
+        let round = meta::<u8>(db, &round_key(disk))?.unwrap_or(0).wrapping_add(1);
+        Ok(is_due.then_some(Self { digest, changes, chunks, round }))
     }
-    let totals: [i64; 3] = db.query_row("SELECT names, chunks, bytes FROM totals", [], |row| {
-        Ok([row.get(0)?, row.get(1)?, row.get(2)?])
-    })?;
-    let state = digest(&SHA256, &encode(&(known_writes(db)?, totals))).as_ref().to_vec();
-    let copied: Option<Vec<u8>> = meta(db, &state_key(disk))?;
-    // A first copy without files would only delay a useful one.
-    let is_due = copied.map_or(totals[0] > 0, |copied| copied != state);
-    Ok(is_due.then_some(state))
+
+    fn record(&self, db: &Connection, disk: DiskId) -> Result<(), DatabaseError> {
+        set_meta(db, &time_key(disk), wall_millis())?;
+        set_meta(db, &state_key(disk), &self.digest)?;
+        set_meta(db, &changes_key(disk), self.changes)?;
+        set_meta(db, &chunks_key(disk), self.chunks)?;
+        Ok(set_meta(db, &round_key(disk), self.round)?)
+    }
 }
 
 /// The writes that a database has seen, and its own that are not published yet.
@@ -178,7 +241,7 @@ fn take_over(earlier: &Path, node: &str, writes: &Seen, new: &Snapshot<'_>) -> R
     if !writes.is_superset(&copy.writes) {
         return Ok(None);
     }
-    new.add_small_chunks_of(earlier.connection())?;
+    new.add_small_chunks_of(&earlier)?;
     Ok(Some(copy))
 }
 

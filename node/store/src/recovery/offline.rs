@@ -12,6 +12,7 @@ use std::path::{Path, PathBuf};
 use kepler_types::chunk::{ChunkId, MAX_CHUNK_BYTES};
 
 pub use self::database::{Entry, OfflineDatabase};
+use crate::chunks::blobs::sealed::file as sealed;
 use crate::error::{DiskError, OpenError};
 use crate::layout::{Layout, if_there};
 
@@ -93,8 +94,8 @@ impl Remains {
         found
     }
 
-    /// Visits each file that is named after a chunk or shard, quarantined ones last. A folder that cannot be listed is
-    /// visited as an error, and the others are still listed.
+    /// Visits each file that is named after a chunk or shard, and each piece of a sealed pack, quarantined ones last. A
+    /// folder that cannot be listed is visited as an error, and the others are still listed.
     ///
     /// # Errors
     /// The first error of `visit`.
@@ -105,7 +106,12 @@ impl Remains {
         if self.only.is_some() {
             return Ok(());
         }
-        let mut folders = vec![self.layout.quarantine(), self.layout.adopted(), self.layout.chunks()];
+        let mut folders = vec![
+            self.layout.quarantine(),
+            self.layout.adopted(),
+            self.layout.sealed_packs(),
+            self.layout.chunks(),
+        ];
         while let Some(folder) = folders.pop() {
             let failed = |error| DiskError::when("list", &folder)(error);
             let entries = match if_there(fs::read_dir(&folder)) {
@@ -118,6 +124,12 @@ impl Remains {
             for entry in entries.into_iter().flatten() {
                 match entry.and_then(|entry| Ok((entry.file_type()?, entry.path()))) {
                     Ok((kind, path)) if kind.is_dir() => folders.push(path),
+                    Ok((kind, path)) if kind.is_file() && sealed::name_of(&path).is_some() => {
+                        match sealed::slots(&path, "") {
+                            Ok(slots) => slots.iter().try_for_each(|slot| visit(Ok((slot.id, &path))))?,
+                            Err(error) => visit(Err(DiskError::when("read", &path)(error)))?,
+                        }
+                    }
                     Ok((kind, path)) if kind.is_file() => {
                         piece_of(&path).map_or(Ok(()), |id| visit(Ok((id, &path))))?;
                     }
@@ -130,12 +142,16 @@ impl Remains {
     }
 }
 
-/// Reads the file of a chunk or shard.
+/// Reads a chunk or shard from the file in which it was visited.
 ///
 /// # Errors
 /// The disk failed.
-pub fn read_chunk_file(path: &Path) -> Result<Vec<u8>, DiskError> {
+pub fn read_chunk_file(piece: &ChunkId, path: &Path) -> Result<Vec<u8>, DiskError> {
     let read = || -> io::Result<_> {
+        if sealed::name_of(path).is_some() {
+            let slot = sealed::slots(path, &format!("{piece} "))?.pop().ok_or(io::ErrorKind::NotFound)?;
+            return sealed::read_slot(path, slot.offset, slot.size);
+        }
         let file = File::open(path)?;
         let size = file.metadata()?.len().min(MAX_CHUNK_BYTES as u64);
         let mut bytes = Vec::with_capacity(size as usize);

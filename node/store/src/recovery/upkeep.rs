@@ -11,7 +11,9 @@
 
 mod adopt;
 mod drain;
+mod packs;
 mod scan;
+mod survey;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -25,7 +27,9 @@ use kepler_types::chunk::ChunkId;
 use rusqlite::{Connection, params};
 use tracing::{info, warn};
 
+pub(crate) use self::packs::PackWork;
 pub(crate) use self::scan::index_unknown_disks;
+pub(crate) use self::survey::index_packs;
 use crate::chunks::blobs::Blobs;
 use crate::chunks::references::References;
 use crate::chunks::{StoredChunks, forget_lost};
@@ -42,7 +46,7 @@ use crate::threads::blocking;
 /// Rows of a lost disk that are dropped in one transaction.
 const DROPPED_AT_ONCE: usize = 500;
 
-/// The chunks that have their file on one disk.
+/// The chunks that have their file or sealed pack on one disk.
 #[derive(Clone, Copy, Debug, Default)]
 struct Stock {
     chunks: u64,
@@ -69,12 +73,18 @@ pub struct Disks {
     pub(crate) space: Space,
     pub(crate) chunks: StoredChunks,
     pub(crate) references: References,
+    pub(crate) packs: Arc<PackWork>,
 }
 
 impl Disks {
     /// Whether there is any disk or listed folder beside the data directory.
     pub fn has_several(&self) -> bool {
         !self.watch.report().conditions.is_empty()
+    }
+
+    /// Whether [`Disks::work`] can have anything to do.
+    pub fn needs_work(&self) -> bool {
+        self.has_several() || self.packs.is_needed
     }
 
     /// Whether a disk that is not drained cannot be read or written. The node then has less space than it is meant to.
@@ -131,6 +141,9 @@ impl Disks {
             has_changed
         };
         let mut has_changed = blocking(check).await;
+        if has_changed {
+            self.packs.ask_for_survey();
+        }
         for disk in self.db.query(stocks).await?.into_keys() {
             let mut dropped = 0;
             while self.blobs.disks().readable(disk).is_none() {
@@ -150,7 +163,7 @@ impl Disks {
     }
 
     /// Takes one step of the background work: scans a disk that needs it, completes an adoption, or moves a few chunks off
-    /// the disks that are being emptied.
+    /// the disks that are being emptied. If there is none of that, it moves small chunks.
     ///
     /// # Errors
     /// The database or the data directory failed; a later call tries again.
@@ -171,6 +184,8 @@ impl Disks {
                         .await;
                 worked.holdings_changed |=
                     found.inspect_err(|_| disk.update(|state| state.needs_scan = true))? > 0;
+                self.packs.ask_for_survey();
+                worked.holdings_changed |= self.survey_if_due().await?;
                 disk.update(|state| {
                     if !state.needs_scan {
                         state.outage.handle_scan()
@@ -187,7 +202,8 @@ impl Disks {
                 self.drain_step(&disk, &mut worked).await?;
             }
         }
-        Ok(worked)
+        worked.holdings_changed |= self.survey_if_due().await?;
+        if worked == Worked::default() { self.pack_step().await } else { Ok(worked) }
     }
 
     /// The state of each disk as of the last check, the data directory first.
@@ -290,6 +306,7 @@ impl Disks {
                 blocking(move || watch.set_role(id, Role::InUse, |_| true)).await?
             }
         }
+        self.packs.ask_for_survey();
         info!(path = disk.path, action = ?request.action, "an operator changed a disk");
         Ok(())
     }
@@ -338,9 +355,13 @@ fn chunks_on(
 /// Drops some rows of a disk, and returns how many.
 fn drop_rows(db: &Connection, disk: DiskId) -> Result<usize, DatabaseError> {
     let ids = chunks_on(db, disk, None, DROPPED_AT_ONCE)?;
-    for id in &ids {
-        forget_lost(db, id)?;
-        ["surplus", "unreferenced"].iter().try_for_each(|table| forget_chunk(db, table, id))?;
-    }
+    ids.iter().try_for_each(|id| drop_row(db, id))?;
     Ok(ids.len())
+}
+
+/// Drops the row of a chunk whose disk or pack is lost.
+fn drop_row(db: &Connection, id: &ChunkId) -> Result<(), DatabaseError> {
+    forget_lost(db, id)?;
+    ["surplus", "unreferenced"].iter().try_for_each(|table| forget_chunk(db, table, id))?;
+    Ok(())
 }

@@ -17,7 +17,7 @@ fn content(name: &str, size: usize) -> Chunk {
 }
 
 /// Makes a name known and seen, without its bytes.
-async fn learn(store: &Store, name: &str, sequence: u64) {
+pub(super) async fn learn(store: &Store, name: &str, sequence: u64) {
     keep(store, vec![survivor(name, sequence, 1, true)]).await;
     let see = move |db: &Connection| {
         let mut seen = catalog::seen_of(db, &dot(1).origin)?.unwrap_or_default();

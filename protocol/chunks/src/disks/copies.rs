@@ -1,8 +1,25 @@
-//! Which earlier copies of a database stay on a disk beside a new one.
+//! When a disk gets a new copy of the database, and which earlier copies stay beside it.
 //!
 //! A database can have seen every write and still be wrong: a fault or a mistaken purge may have removed its files.
 
+use std::time::Duration;
+
 use kepler_catalog::seen::Seen;
+
+/// The bytes that may be copied in each interval, however little has changed.
+const ALWAYS_WORTH: u64 = 64 << 20;
+
+/// The further bytes that each change justifies.
+const WORTH_OF_A_CHANGE: u64 = 4 << 20;
+
+/// The most intervals that a change waits for its copy.
+const MAX_INTERVALS: u64 = 7;
+
+/// The age at which an outdated copy of `bytes` is renewed, after so many `changes` of names and chunks.
+pub fn renewal_age(interval: Duration, bytes: u64, changes: u64) -> Duration {
+    let worth = changes.saturating_mul(WORTH_OF_A_CHANGE).saturating_add(ALWAYS_WORTH);
+    interval.saturating_mul(bytes.div_ceil(worth).clamp(1, MAX_INTERVALS) as u32)
+}
 
 /// An earlier copy, all of whose writes the new one has seen.
 #[derive(Clone, Debug)]
@@ -33,6 +50,13 @@ mod tests {
             seen.insert(format!("a.0123456789abcdef.{sequence}").parse().unwrap());
         }
         Superseded { writes: seen, names }
+    }
+
+    #[test]
+    fn only_a_large_database_with_few_changes_is_copied_less_often() {
+        let intervals = |mib: u64, changes| renewal_age(Duration::from_secs(1), mib << 20, changes).as_secs();
+        assert_eq!(intervals(64, 0), 1);
+        assert_eq!([1, 100, 250].map(|changes| intervals(1_000, changes)), [7, 3, 1]);
     }
 
     #[test]

@@ -1,4 +1,4 @@
-//! Packs: files that hold many small chunks, one after another.
+//! Open packs: files in the data directory that hold many small chunks, one after another.
 //!
 //! A database row is written twice, to the log and then to the database, and a file of its own costs three syncs. In a pack a
 //! chunk costs one write, and shares one sync with all chunks of its transaction, which commits after that sync.
@@ -77,8 +77,8 @@ impl Packs {
     pub fn recover(&self, db: &Connection, anew: bool) -> Result<(), DatabaseError> {
         let layout = &self.layout;
         forget_missing(layout, db)?;
-        let last =
-            "SELECT packed + size FROM chunks WHERE packed >= 1099511627776 ORDER BY packed DESC LIMIT 1";
+        let last = "SELECT packed + size FROM chunks WHERE packed >= 1099511627776 AND packed < 1 << 62
+             ORDER BY packed DESC LIMIT 1";
         let hole = "SELECT place + size FROM holes ORDER BY place DESC LIMIT 1";
         let mut end = FIRST;
         for sql in [last, hole] {
@@ -221,14 +221,15 @@ impl Packs {
 /// Whether there is a chunk in a pack, or a hole that is still to be given back.
 fn has_any(db: &Connection, pack: i64) -> Result<bool, DatabaseError> {
     let range = params![pack * PACK, (pack + 1) * PACK];
-    let chunk = "SELECT 1 FROM chunks WHERE packed >= 1099511627776 AND packed >= ?1 AND packed < ?2 LIMIT 1";
+    let chunk = "SELECT 1 FROM chunks WHERE packed >= ?1 AND packed < ?2 AND packed >= 1099511627776 LIMIT 1";
     let hole = "SELECT 1 FROM holes WHERE place >= ?1 AND place < ?2 LIMIT 1";
     Ok(db.prepare_cached(chunk)?.exists(range)? || db.prepare_cached(hole)?.exists(range)?)
 }
 
-/// Drops the bytes of a chunk, unless they are in a file of its own.
+/// Drops the bytes of a chunk, if they are in a row or an open pack.
 pub fn forget_bytes(db: &Connection, id: &ChunkId) -> rusqlite::Result<()> {
-    let hole = "INSERT INTO holes SELECT packed, size FROM chunks WHERE id = ?1 AND packed >= 1099511627776";
+    let hole = "INSERT INTO holes SELECT packed, size FROM chunks
+         WHERE id = ?1 AND packed >= 1099511627776 AND packed < 1 << 62";
     db.prepare_cached(hole)?.execute([id.to_string()])?;
     let row = "DELETE FROM packed_chunks WHERE number = (SELECT packed FROM chunks WHERE id = ?1)";
     db.prepare_cached(row)?.execute([id.to_string()]).map(drop)
@@ -279,8 +280,8 @@ fn create(layout: &Layout, pack: i64) -> io::Result<Option<File>> {
 /// Forgets chunks whose pack is gone or ends before them, as where a database is brought back without its packs. They are lacking
 /// then, and come from others; their references stay.
 fn forget_missing(layout: &Layout, db: &Connection) -> Result<(), DatabaseError> {
-    let next =
-        "SELECT packed FROM chunks WHERE packed >= 1099511627776 AND packed >= ?1 ORDER BY packed LIMIT 1";
+    let next = "SELECT packed FROM chunks WHERE packed >= ?1 AND packed < 1 << 62 AND packed >= 1099511627776
+         ORDER BY packed LIMIT 1";
     let mut from = FIRST;
     while let Some(place) = one(db, next, [from], |row| Ok(row.get::<_, i64>(0)?))? {
         let (pack, path) = (place / PACK, layout.pack(place / PACK));
@@ -290,9 +291,9 @@ fn forget_missing(layout: &Layout, db: &Connection) -> Result<(), DatabaseError>
         let missing = [pack * PACK + length, from];
         // References that were lost with a database are still lost once the chunk is fetched anew.
         let lost = "INSERT INTO lost_references SELECT id FROM chunks
-             WHERE packed >= 1099511627776 AND packed >= ?1 AND packed < ?2 AND recovered = 1 ON CONFLICT DO NOTHING";
+             WHERE packed >= ?1 AND packed < ?2 AND packed >= 1099511627776 AND recovered = 1 ON CONFLICT DO NOTHING";
         db.prepare_cached(lost)?.execute(missing)?;
-        let gone = "DELETE FROM chunks WHERE packed >= 1099511627776 AND packed >= ?1 AND packed < ?2";
+        let gone = "DELETE FROM chunks WHERE packed >= ?1 AND packed < ?2 AND packed >= 1099511627776";
         let chunks = db.prepare_cached(gone)?.execute(missing)?;
         if chunks > 0 {
             warn!(path = %path.display(), chunks, "a pack is missing chunks: refetching them from other nodes");

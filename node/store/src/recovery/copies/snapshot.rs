@@ -1,37 +1,35 @@
 //! Writes one consistent copy of the running database.
 //!
-//! The copy is a single file that is a complete `kepler.db`: the chunks of the packs become rows in it. Every small chunk in
-//! it was verified, or is marked as unreadable.
+//! The copy is a `kepler.db` that needs only the mirrors of its sealed packs: all other small chunks become rows in it. Each
+//! of those was verified, or is marked as unreadable.
 
 use std::path::Path;
 
-use anyhow::{Context as _, Result, bail, ensure};
+use anyhow::{Context as _, Result, ensure};
 use kepler_base::staged::StagedFile;
 use kepler_types::chunk::ChunkId;
 use kepler_types::version::Dot;
-use rusqlite::backup::{Backup, StepResult};
 use rusqlite::{Connection, params};
 
+use super::Step;
+use super::mirrors::Mirrors;
 use crate::catalog;
-use crate::chunks::blobs::{FIRST, read_packed};
+use crate::chunks::blobs::sealed::table::{SEALED, SealedPack};
+use crate::chunks::blobs::{Blobs, FIRST, Stored, read_packed, stored};
 use crate::chunks::{StoredChunks, UNREADABLE, insert_row};
 use crate::database::columns::{all, chunk_at, one, parse, unsigned_at};
-use crate::database::schema;
-use crate::disks::gate::Turn;
+use crate::database::page_copy;
 use crate::error::{DatabaseError, ReadError};
 use crate::layout::{Layout, sync_folder};
+use crate::recovery::offline::OfflineDatabase;
 
-/// The pages of 4 KiB, and the small chunks, that one step copies.
-const PAGES_AT_ONCE: i32 = 256;
-const CHUNKS_AT_ONCE: i64 = 16;
+/// The chunks that one step looks at.
+const CHUNKS_AT_ONCE: i64 = 64;
 
-/// Called before each step. It ends the copy with an error, or gives it a turn on the disk.
-type Step<'a> = &'a dyn Fn() -> Result<Turn>;
-
-/// The bytes that a copy takes, with a tenth more for the rows of packed chunks.
+/// The bytes that a copy takes without its mirrors, with a tenth more for the rows of packed chunks.
 pub(super) fn size(db: &Connection) -> Result<u64, DatabaseError> {
     let sql = "SELECT (SELECT page_count * page_size FROM pragma_page_count, pragma_page_size)
-         + (SELECT coalesce(sum(size), 0) * 11 / 10 FROM chunks WHERE packed >= 1099511627776)";
+         + (SELECT coalesce(sum(size), 0) * 11 / 10 FROM chunks WHERE packed >= 1099511627776 AND packed < 1 << 62)";
     Ok(db.query_row(sql, [], |row| unsigned_at(row, 0))?)
 }
 
@@ -51,15 +49,20 @@ enum Gap {
 }
 
 impl<'a> Snapshot<'a> {
-    /// Copies the database of `data_dir`, whose chunks are `live`, to a temporary file on `disk`.
-    pub fn take(data_dir: &Layout, live: &StoredChunks, disk: &Layout, step: Step<'a>) -> Result<Self> {
+    /// Copies the running database, whose chunks are `live`, to a temporary file on `disk`.
+    pub fn take(
+        blobs: &Blobs,
+        live: &StoredChunks,
+        disk: &Layout,
+        mirrors: &Mirrors<'_>,
+        step: Step<'a>,
+    ) -> Result<Self> {
         drop(step()?);
         // After a crash it is swept with the other temporary files.
         let temporary = disk.chunks().join("database.tmp");
         let file = StagedFile::create(&temporary, 0o600)
             .with_context(|| format!("create {}", temporary.display()))?;
-        copy_pages(&data_dir.database(), &mut open(file.path())?, step)?;
-        // The copied header asks for a write-ahead log, which only a new connection notices and turns off.
+        page_copy::copy(&blobs.layout().database(), file.file(), step)?;
         let snapshot = Self { db: open(file.path())?, file, step };
         let verdict: String = snapshot.db.query_row("PRAGMA quick_check(1)", [], |row| row.get(0))?;
         ensure!(verdict == "ok", "the copy is damaged: {verdict}");
@@ -67,7 +70,8 @@ impl<'a> Snapshot<'a> {
             table.check(&snapshot.db)?;
         }
         snapshot.db.execute_batch("BEGIN; DELETE FROM holes")?;
-        snapshot.inline_small_chunks(data_dir, live)?;
+        snapshot.inline_loose_chunks(blobs.layout(), live)?;
+        snapshot.mirror_packs(blobs, live, mirrors)?;
         Ok(snapshot)
     }
 
@@ -75,41 +79,68 @@ impl<'a> Snapshot<'a> {
         &self.db
     }
 
-    /// Turns packed chunks into rows. One that fails its checksum is read again from the running store, where it may have
-    /// moved or been deleted. If it is damaged there too, its bytes stay, marked as unreadable.
-    fn inline_small_chunks(&self, data_dir: &Layout, live: &StoredChunks) -> Result<()> {
-        each_small_chunk(&self.db, self.step, |id, packed, size| {
-            let bytes =
-                if packed >= FIRST { read_packed(data_dir, packed, size)? } else { row(&self.db, packed)? };
-            if id.matches(&bytes) {
-                return if packed >= FIRST { self.replace_bytes(id, packed, &bytes) } else { Ok(()) };
+    /// Mirrors the sealed packs. The chunks of one that cannot be mirrored become rows.
+    fn mirror_packs(&self, blobs: &Blobs, live: &StoredChunks, mirrors: &Mirrors<'_>) -> Result<()> {
+        let mut after = 0;
+        while let Some(pack) = SealedPack::after(&self.db, after)? {
+            after = pack.number;
+            if pack.chunks > 0 && mirrors.provide(&pack, blobs)? {
+                continue;
             }
-            match live.read_verified(id) {
-                Ok(chunk) => self.replace_bytes(id, packed, chunk.bytes())?,
-                Err(ReadError::Missing(_)) => {
-                    self.db.execute("DELETE FROM packed_chunks WHERE number = ?1", [packed])?;
-                    self.db.execute("DELETE FROM chunks WHERE id = ?1", [id.to_string()])?;
-                }
-                Err(ReadError::Corrupt(_)) => {
-                    self.replace_bytes(id, packed, &bytes)?;
-                    let sql = "UPDATE chunks SET verified_at = ?2 WHERE id = ?1";
-                    self.db.execute(sql, params![id.to_string(), UNREADABLE])?;
-                }
-                Err(error) => return Err(error.into()),
+            for id in pack.members(&self.db)? {
+                drop((self.step)()?);
+                let Some(Stored::Sealed(place)) = stored(&self.db, &id)? else { continue };
+                // If this read fails, so does the second one, unless the chunk has moved.
+                let bytes = blobs.read_sealed(&id, &place).unwrap_or_default();
+                self.inline(id, pack.place(place.offset), &bytes, live)?;
             }
-            Ok(())
+            pack.delete(&self.db)?;
+        }
+        Ok(())
+    }
+
+    /// Verifies the chunks in rows, and turns those of the open packs into rows.
+    fn inline_loose_chunks(&self, data_dir: &Layout, live: &StoredChunks) -> Result<()> {
+        each_small_chunk(&self.db, self.step, |id, packed, size| match packed {
+            SEALED.. => Ok(()),
+            FIRST..SEALED => self.inline(id, packed, &read_packed(data_dir, packed, size)?, live),
+            _ => self.inline(id, packed, &row(&self.db, packed)?, live),
         })
+    }
+
+    /// Gives a chunk a row. If `bytes` fail their checksum, it is read again from the running store, where it may have moved
+    /// or been deleted. If it is damaged there too, the bytes stay, marked as unreadable.
+    fn inline(&self, id: ChunkId, packed: i64, bytes: &[u8], live: &StoredChunks) -> Result<()> {
+        if id.matches(bytes) {
+            return if packed >= FIRST { self.replace_bytes(id, packed, bytes) } else { Ok(()) };
+        }
+        match live.read_verified(id) {
+            Ok(chunk) => self.replace_bytes(id, packed, chunk.bytes())?,
+            Err(ReadError::Missing(_)) => {
+                self.db.execute("DELETE FROM packed_chunks WHERE number = ?1", [packed])?;
+                self.db.execute("DELETE FROM chunks WHERE id = ?1", [id.to_string()])?;
+            }
+            Err(ReadError::Corrupt(_)) => {
+                self.replace_bytes(id, packed, bytes)?;
+                let sql = "UPDATE chunks SET verified_at = ?2 WHERE id = ?1";
+                self.db.execute(sql, params![id.to_string(), UNREADABLE])?;
+            }
+            Err(error) => return Err(error.into()),
+        }
+        Ok(())
     }
 
     /// Adds the small chunks of an earlier copy that are damaged in this one, or that it lacks and may need.
     ///
     /// # Errors
     /// One of them has changed since that copy verified it. It may be read correctly next time, so keep that copy.
-    pub fn add_small_chunks_of(&self, earlier: &Connection) -> Result<()> {
+    pub fn add_small_chunks_of(&self, copy: &OfflineDatabase) -> Result<()> {
+        let earlier = copy.connection();
         let mut changed = 0;
         each_small_chunk(earlier, self.step, |id, packed, size| {
             let Some(gap) = self.gap(id, earlier)? else { return Ok(()) };
-            let bytes = row(earlier, packed)?;
+            let bytes =
+                if packed >= SEALED { copy.read_sealed(packed, size)? } else { row(earlier, packed)? };
             match gap {
                 _ if !id.matches(&bytes) => {
                     let sql = "SELECT 1 FROM chunks WHERE id = ?1 AND verified_at IS NOT ?2";
@@ -189,22 +220,6 @@ fn open(path: &Path) -> rusqlite::Result<Connection> {
         "PRAGMA locking_mode = EXCLUSIVE; PRAGMA synchronous = OFF; PRAGMA journal_mode = OFF; PRAGMA temp_store = MEMORY;",
     )?;
     Ok(db)
-}
-
-fn copy_pages(from: &Path, to: &mut Connection, step: Step<'_>) -> Result<()> {
-    let source = schema::open_reader(from)?;
-    // Within one read transaction, the node's writes neither show nor restart the backup.
-    let reading = source.unchecked_transaction()?;
-    schema::version(&reading)?;
-    let backup = Backup::new(&reading, to)?;
-    loop {
-        let _turn = step()?;
-        match backup.step(PAGES_AT_ONCE)? {
-            StepResult::Done => return Ok(()),
-            StepResult::More => {}
-            other => bail!("the database is locked: {other:?}"),
-        }
-    }
 }
 
 /// Visits the id, the column `packed` and the size of each small chunk. `visit` may change that chunk's row.

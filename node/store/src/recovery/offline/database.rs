@@ -14,13 +14,15 @@ use rusqlite::config::DbConfig;
 use rusqlite::{Connection, OpenFlags, Row, params};
 
 use crate::catalog;
+use crate::chunks::blobs::sealed::file::read_slot;
+use crate::chunks::blobs::sealed::table::{SEALED, SealedPack, offset_of};
 use crate::chunks::blobs::{FIRST, read_packed};
 use crate::database::columns::{
     all, chunk_at, damaged, decode, dot_at, dot_params, meta, saturate, unsigned_at, value_of,
 };
 use crate::database::schema;
 use crate::error::{DatabaseError, DiskError, OpenError};
-use crate::layout::Layout;
+use crate::layout::{Layout, if_there};
 use crate::recovery::rescue;
 
 /// The first schemas with chunks in rows, and with past versions.
@@ -177,9 +179,26 @@ impl OfflineDatabase {
         all(&self.db, sql, params![after, saturate(limit)], |row| Ok((chunk_at(row, 0)?, self.bytes_of(row))))
     }
 
+    /// The names of the sealed packs that it needs.
+    pub(crate) fn sealed_packs(&self) -> Result<Vec<ChunkId>, DatabaseError> {
+        if !self.db.prepare("SELECT 1 FROM sqlite_schema WHERE name = 'sealed_packs'")?.exists([])? {
+            return Ok(Vec::new());
+        }
+        all(&self.db, "SELECT name FROM sealed_packs WHERE chunks > 0", [], |row| chunk_at(row, 0))
+    }
+
+    /// The bytes at a place in a sealed pack; none unless that pack is beside the database.
+    pub(crate) fn read_sealed(&self, place: i64, size: u64) -> Read {
+        let Some(pack) = SealedPack::at(&self.db, place)? else { return Ok(Vec::new()) };
+        let path = self.layout.sealed_pack(&pack.name);
+        let bytes = if_there(read_slot(&path, offset_of(place), size));
+        Ok(bytes.map_err(DiskError::when("read", &path))?.unwrap_or_default())
+    }
+
     /// The bytes of a piece, by the columns `packed`, `size` and `bytes` that follow its id.
     fn bytes_of(&self, row: &Row<'_>) -> Read {
         Ok(match row.get(1)? {
+            place if place >= SEALED => self.read_sealed(place, unsigned_at(row, 2)?)?,
             place if place >= FIRST => read_packed(&self.layout, place, unsigned_at(row, 2)?)?,
             _ => row.get::<_, Option<Vec<u8>>>(3)?.unwrap_or_default(),
         })

@@ -19,6 +19,7 @@ use tracing::info;
 
 use super::{Disks, Worked, chunks_on, stocks};
 use crate::chunks::blobs::Stored;
+use crate::chunks::blobs::sealed::table::SealedPack;
 use crate::chunks::{find, set_disk};
 use crate::disks::set::{Disk, DrainPass};
 use crate::disks::space::capacity::Arriving;
@@ -68,7 +69,14 @@ impl Disks {
             return Ok(());
         }
         let ids = self.db.query(move |db| chunks_on(db, from, pass.after, MOVED_AT_ONCE)).await?;
-        let is_empty = ids.is_empty() && pass.after.is_none();
+        if ids.is_empty()
+            && let Some(pack) =
+                self.db.query(move |db| SealedPack::next_on(db, from, pass.after_pack)).await?
+        {
+            self.drain_pack(disk, pack, worked).await;
+            return Ok(());
+        }
+        let is_empty = ids.is_empty() && pass.after.is_none() && pass.after_pack == 0;
         let mut stalled = None;
         for id in ids.iter().copied() {
             if !disk.state().is_being_emptied() {
@@ -82,10 +90,7 @@ impl Disks {
                     pass.unreadable += 1;
                     worked.unreadable.push(id);
                 }
-                Ok(Err(WriteError::DiskFull { .. })) => {
-                    stalled = Some("the other disks have no room for its chunks".to_owned())
-                }
-                Ok(Err(error)) => stalled = Some(format!("{:#}", anyhow::Error::new(error))),
+                Ok(Err(error)) => stalled = Some(cause_of_stall(error)),
                 // It hangs. The next step goes on with the chunk after it.
                 Err(_) => {
                     (pass.after, pass.unreadable) = (Some(id), pass.unreadable + 1);
@@ -122,6 +127,30 @@ impl Disks {
             info!(path = %before.layout.root.display(), "a disk is drained");
         }
         Ok(())
+    }
+
+    /// Moves the chunks of one sealed pack to another disk.
+    async fn drain_pack(&self, disk: &Disk, pack: SealedPack, worked: &mut Worked) {
+        let chunks = self.chunks.clone();
+        let class = self.space.class_outside_reserve();
+        let moving = blocking(move || chunks.rewrite_pack(pack, class));
+        let left = match tokio::time::timeout(FAILED_AFTER, moving).await {
+            Ok(Ok(repacked)) => {
+                worked.unreadable.extend(&repacked.unreadable);
+                repacked.unreadable.len() as u64
+            }
+            Ok(Err(error)) => return disk.update(|state| state.stalled = Some(cause_of_stall(error))),
+            // It hangs. The next step goes on with the pack after it.
+            Err(_) => pack.chunks,
+        };
+        worked.has_more |= left == 0;
+        disk.update(|state| {
+            state.pass.after_pack = pack.number;
+            state.pass.unreadable += left;
+            if state.pass.unreadable == 0 {
+                state.stalled = None;
+            }
+        });
     }
 
     /// Moves one chunk's file to another disk. Blocks. The caller holds the chunk's lock.
@@ -168,5 +197,12 @@ impl Disks {
             }
         }
         Ok(Moved::Away)
+    }
+}
+
+fn cause_of_stall(error: WriteError) -> String {
+    match error {
+        WriteError::DiskFull { .. } => "the other disks have no room for its chunks".to_owned(),
+        error => format!("{:#}", anyhow::Error::new(error)),
     }
 }

@@ -53,7 +53,11 @@ async fn copy_from(mut database: OfflineDatabase, chunks: &StoredChunks) -> Resu
             match bytes.map(|bytes| Chunk::verify(id, bytes.into())) {
                 // Its references are unknown, so a new piece is kept until they have been counted.
                 Ok(Ok(chunk)) => entries.push(Entry { chunk, dots: Vec::new(), recovered: held.is_none() }),
-                Ok(Err(error)) => warn!(chunk = %id, %error, "skipping a damaged chunk of an adopted disk"),
+                // Sealed packs are not beside their database. The survey has indexed those of this disk.
+                Ok(Err(_)) if held.is_some() => {}
+                Ok(Err(error)) => {
+                    warn!(chunk = %id, %error, "skipping a damaged or absent chunk of an adopted disk")
+                }
                 Err(error) => outcome = outcome.and(Err(error.into())),
             }
         }

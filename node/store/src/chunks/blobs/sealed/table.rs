@@ -1,0 +1,137 @@
+//! The table `sealed_packs`, which has a row for each file. Triggers count the chunks that leave a pack.
+
+use kepler_api::DiskId;
+use kepler_types::chunk::ChunkId;
+use rusqlite::{Connection, Params, params};
+
+use super::file::{MAX_BYTES, PackFile};
+use crate::database::columns::{all, chunk_at, one, saturate, unsigned_at};
+use crate::error::DatabaseError;
+
+/// The first value of `chunks.packed` that is a place in a sealed pack.
+pub const SEALED: i64 = 1 << 62;
+
+/// The places of one pack.
+const PLACES: i64 = MAX_BYTES as i64;
+
+/// The chunks from the place `?1` to before `?2`. The last term lets SQLite use the partial index.
+pub const BETWEEN_PLACES: &str = "FROM chunks WHERE packed >= ?1 AND packed < ?2 AND packed >= 1099511627776";
+
+/// How a pack came to be known, which decides whether its file may be deleted.
+#[derive(Clone, Copy, Debug, Default)]
+pub struct Provenance {
+    /// It was found on a disk, so it may be from another node.
+    pub was_found: bool,
+    /// It may have a needed chunk that could not be indexed.
+    pub is_damaged: bool,
+}
+
+/// One row.
+#[derive(Clone, Copy, Debug)]
+pub struct SealedPack {
+    pub number: i64,
+    pub disk: DiskId,
+    pub name: ChunkId,
+    /// The bytes of all chunks in its file.
+    pub total: u64,
+    /// The chunks that are in use.
+    pub chunks: u64,
+    pub provenance: Provenance,
+}
+
+/// The offset of a place in its pack.
+pub const fn offset_of(place: i64) -> u64 {
+    (place % PLACES).unsigned_abs()
+}
+
+impl SealedPack {
+    /// The pack that has a place.
+    pub fn at(db: &Connection, place: i64) -> Result<Option<Self>, DatabaseError> {
+        Self::first(db, "number = ?1", [place / PLACES])
+    }
+
+    pub fn named(db: &Connection, disk: DiskId, name: ChunkId) -> Result<Option<Self>, DatabaseError> {
+        Self::first(db, "name = ?1 AND disk = ?2", params![name.to_string(), disk.0])
+    }
+
+    /// The next pack after a number. Older packs have lower numbers.
+    pub fn after(db: &Connection, number: i64) -> Result<Option<Self>, DatabaseError> {
+        Self::first(db, "number > ?1 ORDER BY number", [number])
+    }
+
+    /// The same, of the packs on a disk that are in use.
+    pub fn next_on(db: &Connection, disk: DiskId, number: i64) -> Result<Option<Self>, DatabaseError> {
+        Self::first(db, "disk = ?1 AND number > ?2 AND chunks > 0 ORDER BY number", params![disk.0, number])
+    }
+
+    /// A pack whose deleted chunks are to be dropped now.
+    pub fn due(db: &Connection) -> Result<Option<Self>, DatabaseError> {
+        Self::first(db, "due_at <= unixepoch() ORDER BY due_at", [])
+    }
+
+    fn first(db: &Connection, condition: &str, params: impl Params) -> Result<Option<Self>, DatabaseError> {
+        let columns = "number, disk, name, total, chunks, was_found, is_damaged";
+        one(db, &format!("SELECT {columns} FROM sealed_packs WHERE {condition} LIMIT 1"), params, |row| {
+            Ok(Self {
+                number: row.get(0)?,
+                disk: DiskId(row.get(1)?),
+                name: chunk_at(row, 2)?,
+                total: unsigned_at(row, 3)?,
+                chunks: unsigned_at(row, 4)?,
+                provenance: Provenance { was_found: row.get(5)?, is_damaged: row.get(6)? },
+            })
+        })
+    }
+
+    /// The row of a durable file. Call [`SealedPack::count`] once chunks have their places in it.
+    pub fn insert(
+        db: &Connection,
+        disk: DiskId,
+        file: &PackFile,
+        provenance: Provenance,
+    ) -> Result<Self, DatabaseError> {
+        if let Some(known) = Self::named(db, disk, file.name)? {
+            return Ok(known);
+        }
+        let total: u64 = file.slots.iter().map(|slot| slot.size).sum();
+        let Provenance { was_found, is_damaged } = provenance;
+        let sql = "INSERT INTO sealed_packs (number, disk, name, total, was_found, is_damaged)
+             VALUES (coalesce((SELECT max(number) FROM sealed_packs) + 1, ?1), ?2, ?3, ?4, ?5, ?6)";
+        let row =
+            params![SEALED / PLACES, disk.0, file.name.to_string(), saturate(total), was_found, is_damaged];
+        let number = db.prepare_cached(sql)?.insert(row)?;
+        Ok(Self { number, disk, name: file.name, total, chunks: 0, provenance })
+    }
+
+    /// The value of `chunks.packed` for an offset.
+    pub const fn place(&self, offset: u64) -> i64 {
+        self.number * PLACES + offset as i64
+    }
+
+    /// The chunks that are in use, in the order of the file.
+    pub fn members(&self, db: &Connection) -> Result<Vec<ChunkId>, DatabaseError> {
+        let sql = format!("SELECT id {BETWEEN_PLACES} ORDER BY packed");
+        all(db, &sql, [self.place(0), self.place(MAX_BYTES)], |row| chunk_at(row, 0))
+    }
+
+    /// Counts those chunks anew.
+    pub fn count(&self, db: &Connection) -> rusqlite::Result<()> {
+        let sql = format!(
+            "UPDATE sealed_packs SET (chunks, bytes) = (SELECT count(*), coalesce(sum(size), 0) {BETWEEN_PLACES})
+             WHERE number = ?3"
+        );
+        db.prepare_cached(&sql)?.execute([self.place(0), self.place(MAX_BYTES), self.number]).map(drop)
+    }
+
+    /// If it is due, makes it so only in an hour.
+    pub fn postpone(&self, db: &Connection) -> rusqlite::Result<()> {
+        let sql =
+            "UPDATE sealed_packs SET due_at = unixepoch() + 3600 WHERE number = ?1 AND due_at <= unixepoch()";
+        db.execute(sql, [self.number]).map(drop)
+    }
+
+    /// Drops the row of a pack without members.
+    pub fn delete(&self, db: &Connection) -> rusqlite::Result<()> {
+        db.execute("DELETE FROM sealed_packs WHERE number = ?1", [self.number]).map(drop)
+    }
+}

@@ -1,0 +1,198 @@
+//! Moves small chunks into a new sealed pack. This one operation seals them, takes them to another disk, and frees the space
+//! of deleted ones. Every method blocks.
+//!
+//! The new file is durable and was read back before a row names it. An old file goes only when no row names it. A pack's name
+//! is locked during both, because the same chunks give the same name.
+
+use kepler_api::DiskId;
+use kepler_chunks::disks::reserve::WriteClass;
+use kepler_types::chunk::{ChunkId, Codec};
+use rusqlite::{Connection, params};
+
+use super::blobs::sealed::file::{PackFile, Slot};
+use super::blobs::sealed::table::{BETWEEN_PLACES, Provenance, SEALED, SealedPack};
+use super::blobs::{FIRST, forget_bytes, path_of};
+use super::{StoredChunks, find, insert_row};
+use crate::database::columns::{chunk_at, unsigned_at};
+use crate::error::{DatabaseError, DiskError, ReadError, WriteError};
+
+/// The most chunks of a pack. Each changes a page of the database, in one transaction.
+pub(crate) const PACK_CHUNKS: usize = 512;
+
+/// A pack takes no further chunk once it has this many bytes.
+const PACK_BYTES: u64 = 4 << 20;
+
+/// Fewer bytes are not worth a pack, unless they fill it with chunks.
+pub(crate) const WORTH_SEALING: u64 = 1 << 20;
+
+/// The result of moving chunks.
+#[derive(Default)]
+pub(crate) struct Repacked {
+    /// The number of the pack that has them now.
+    pub number: Option<i64>,
+    /// Those that could not be read, and stay where they were.
+    pub unreadable: Vec<ChunkId>,
+}
+
+/// Chunks in rows and open packs that are sealed together.
+#[derive(Default)]
+struct Loose {
+    ids: Vec<ChunkId>,
+    bytes: u64,
+    /// The column `packed` of the last one.
+    last: i64,
+}
+
+impl Loose {
+    fn after(db: &Connection, packed: i64) -> Result<Self, DatabaseError> {
+        let mut loose = Self::default();
+        // The empty chunk stays in the database, because records need it.
+        let sql =
+            "SELECT number, bytes FROM packed_chunks WHERE number > ?1 AND length(bytes) > 0 ORDER BY number";
+        let mut statement = db.prepare_cached(sql)?;
+        let mut rows = statement.query([packed])?;
+        while !loose.is_full()
+            && let Some(row) = rows.next()?
+        {
+            let number = row.get(0)?;
+            let bytes: Vec<u8> = row.get(1)?;
+            // Its hash leads from a row to its chunk, which saves every write an index. The scrub finds a rotten row.
+            let leaf = ChunkId::of(Codec::Raw, &bytes);
+            for id in [leaf, ChunkId::from_digest(Codec::DagPb, *leaf.digest())] {
+                if find(db, &id)?.is_some_and(|held| held.packed == Some(number)) {
+                    loose.push(id, bytes.len() as u64, number);
+                    break;
+                }
+            }
+        }
+        let mut statement =
+            db.prepare_cached(&format!("SELECT id, size, packed {BETWEEN_PLACES} ORDER BY packed"))?;
+        let mut rows = statement.query([FIRST.max(packed + 1), SEALED])?;
+        while !loose.is_full()
+            && let Some(row) = rows.next()?
+        {
+            loose.push(chunk_at(row, 0)?, unsigned_at(row, 1)?, row.get(2)?);
+        }
+        Ok(loose)
+    }
+
+    fn push(&mut self, id: ChunkId, size: u64, packed: i64) {
+        self.ids.push(id);
+        self.bytes += size;
+        self.last = packed;
+    }
+
+    fn is_full(&self) -> bool {
+        self.ids.len() >= PACK_CHUNKS || self.bytes >= PACK_BYTES
+    }
+}
+
+impl StoredChunks {
+    /// Seals the next chunks of the rows and open packs, beginning with the cursor 0. Returns the next cursor, or `None` if too
+    /// few are left.
+    pub(crate) fn seal_after(&self, cursor: i64) -> Result<Option<i64>, WriteError> {
+        let loose = self.db.read_now(|db| Loose::after(db, cursor))?;
+        if !loose.is_full() && loose.bytes < WORTH_SEALING {
+            return Ok(None);
+        }
+        self.repack(loose.ids, WriteClass::Client)?;
+        Ok(Some(loose.last))
+    }
+
+    /// Moves the chunks of a pack into a new one, and removes it if it is then empty.
+    pub(crate) fn rewrite_pack(&self, pack: SealedPack, class: WriteClass) -> Result<Repacked, WriteError> {
+        let repacked = self.repack(self.db.read_now(|db| pack.members(db))?, class)?;
+        let _lock = self.blobs.lock_all(&[pack.name]);
+        let is_empty = self.db.execute_now(move |db| {
+            let known = SealedPack::named(db, pack.disk, pack.name)?;
+            Ok(known.is_some_and(|known| known.number == pack.number) && pack.members(db)?.is_empty())
+        })?;
+        let failed = DiskError::when("remove the pack", pack.name.to_string().as_ref());
+        if is_empty && self.blobs.remove_pack(&pack).map_err(failed)? {
+            self.db.execute_now(move |db| Ok(pack.delete(db)?))?;
+        }
+        Ok(repacked)
+    }
+
+    fn repack(&self, ids: Vec<ChunkId>, class: WriteClass) -> Result<Repacked, WriteError> {
+        let mut repacked = Repacked::default();
+        let mut chunks = Vec::with_capacity(ids.len());
+        for id in ids {
+            match self.read_verified(id) {
+                Ok(chunk) => chunks.push(chunk),
+                // It was deleted meanwhile.
+                Err(ReadError::Missing(_)) => {}
+                Err(ReadError::Database(error)) => return Err(error.into()),
+                Err(ReadError::Io(error)) if error.is_transient() => return Err(WriteError::Io(error)),
+                Err(ReadError::Io(_) | ReadError::Corrupt(_)) => repacked.unreadable.push(id),
+            }
+        }
+        if chunks.is_empty() {
+            return Ok(repacked);
+        }
+        let file = PackFile::of(chunks);
+        let _lock = self.blobs.lock_all(&[file.name]);
+        let space = self.space.for_class(class);
+        let claim = space.on_a_disk_for_pack(&file.name, file.bytes.len() as u64, |claim| {
+            let temporary = claim.layout.chunks().join(format!("{}.pack.tmp", file.name));
+            let written = file.write(&temporary, &claim.layout).inspect_err(|_| claim.disk.suspect());
+            written.map_err(DiskError::when("write", &claim.layout.sealed_pack(&file.name)))?;
+            Ok(claim)
+        })?;
+        let disk = claim.disk.id;
+        repacked.number = Some(self.db.execute_now(move |db| {
+            let pack = SealedPack::insert(db, disk, &file, Provenance::default())?;
+            file.slots.iter().try_for_each(|slot| point_at(db, &pack, slot))?;
+            pack.count(db)?;
+            Ok(pack.number)
+        })?);
+        Ok(repacked)
+    }
+}
+
+/// A durable pack that the database does not know.
+pub(crate) struct FoundPack {
+    disk: DiskId,
+    file: PackFile,
+    is_damaged: bool,
+    /// The intact chunks that are to be read from it.
+    pub wanted: Vec<Slot>,
+}
+
+impl FoundPack {
+    pub fn verify(disk: DiskId, file: PackFile) -> Self {
+        let is_damaged = !file.is_intact();
+        let wanted = file.slots.iter().filter(|slot| !is_damaged || file.has(slot)).copied().collect();
+        Self { disk, file, is_damaged, wanted }
+    }
+
+    /// Indexes it, and returns how many chunks are new. Their references are unknown.
+    pub fn enter(&self, db: &Connection) -> Result<u64, DatabaseError> {
+        let mut provenance = Provenance { was_found: true, is_damaged: self.is_damaged };
+        for slot in &self.wanted {
+            // The row of a file cannot be pointed at a pack.
+            provenance.is_damaged |= find(db, &slot.id)?.is_some_and(|held| held.in_file);
+        }
+        let pack = SealedPack::insert(db, self.disk, &self.file, provenance)?;
+        let mut new = 0;
+        for slot in &self.wanted {
+            if insert_row(db, &slot.id, slot.size, Some(pack.place(slot.offset)), true, &[])? {
+                new += 1;
+            } else {
+                point_at(db, &pack, slot)?;
+            }
+        }
+        pack.count(db)?;
+        Ok(new)
+    }
+}
+
+/// Gives a small chunk its place in a pack, and drops its earlier bytes.
+fn point_at(db: &Connection, pack: &SealedPack, slot: &Slot) -> rusqlite::Result<()> {
+    forget_bytes(db, &slot.id)?;
+    let place = pack.place(slot.offset);
+    let sql = "UPDATE chunks SET packed = ?2, path = ?3 WHERE id = ?1 AND packed NOT NULL";
+    db.prepare_cached(sql)?
+        .execute(params![slot.id.to_string(), place, path_of(&slot.id, Some(place))])
+        .map(drop)
+}

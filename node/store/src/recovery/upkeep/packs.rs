@@ -1,0 +1,129 @@
+//! Schedules the work on sealed packs: their survey, freeing the space of deleted chunks, and making way for the database.
+
+use std::time::Duration;
+
+use anyhow::{Context as _, Result};
+use kepler_api::DiskId;
+use kepler_chunks::disks::reserve::WriteClass;
+use kepler_chunks::disks::traffic::FAILED_AFTER;
+use kepler_types::time::Instant;
+use parking_lot::Mutex;
+
+use super::{Disks, Worked};
+use crate::chunks::blobs::Blobs;
+use crate::chunks::blobs::sealed::table::SealedPack;
+use crate::chunks::repack::WORTH_SEALING;
+use crate::database::Database;
+use crate::disks::space::measure::held_bytes;
+use crate::error::{DatabaseError, WriteError};
+use crate::threads::blocking;
+
+/// The pause after a survey that has left work.
+const SURVEY_AGAIN_AFTER: Duration = Duration::from_secs(60);
+
+/// The progress of that work. A restart begins it anew.
+pub(crate) struct PackWork {
+    /// Whether this node has sealed packs, or may get some.
+    pub(super) is_needed: bool,
+    survey_at: Mutex<Option<Instant>>,
+    /// Locked for a whole step, so that no second step joins one that hangs.
+    pass: Mutex<MovingPass>,
+}
+
+/// One pass over the small chunks of the data directory: its sealed packs, the oldest first, and then the others.
+#[derive(Default)]
+struct MovingPass {
+    after_pack: i64,
+    after_loose: i64,
+    /// The bytes that the node held when the last pass ended. The next waits for new chunks.
+    ended_with: Option<u64>,
+}
+
+impl PackWork {
+    pub fn new(db: &Database, blobs: &Blobs) -> Result<Self, DatabaseError> {
+        let is_needed = blobs.disks().has_others()
+            || blobs.layout().sealed_packs().exists()
+            || db.read_now(|db| SealedPack::after(db, 0))?.is_some();
+        Ok(Self { is_needed, survey_at: Mutex::new(Some(Instant::ZERO)), pass: Mutex::default() })
+    }
+
+    pub(super) fn ask_for_survey(&self) {
+        *self.survey_at.lock() = Some(Instant::ZERO);
+    }
+}
+
+impl Disks {
+    /// Runs the survey if it is due. Returns whether chunks were found or lost.
+    pub(super) async fn survey_if_due(&self) -> Result<bool, DatabaseError> {
+        if self.blobs.take_missed_pack() {
+            self.packs.survey_at.lock().get_or_insert(Instant::ZERO);
+        }
+        let now = self.blobs.disks().now();
+        if self.packs.survey_at.lock().take_if(|at| *at <= now).is_none() {
+            return Ok(false);
+        }
+        let this = self.clone();
+        let surveyed = blocking(move || this.survey()).await.inspect_err(|_| self.packs.ask_for_survey())?;
+        if surveyed.is_unfinished {
+            self.packs.survey_at.lock().get_or_insert(self.blobs.disks().now() + SURVEY_AGAIN_AFTER);
+        }
+        Ok(surveyed.has_changed)
+    }
+
+    /// Writes one pack, if there is a reason to.
+    pub(super) async fn pack_step(&self) -> Result<Worked> {
+        let this = self.clone();
+        let step = blocking(move || -> Result<Worked> {
+            // The state of the disk that hangs shows the fault.
+            let Some(mut pass) = this.packs.pass.try_lock() else { return Ok(Worked::default()) };
+            match this.make_way(&mut pass).context("move small chunks out of the data directory")? {
+                Some(worked) => Ok(worked),
+                None => this.compact().context("free the space of deleted small chunks"),
+            }
+        });
+        tokio::time::timeout(FAILED_AFTER, step).await.context("write a sealed pack")?
+    }
+
+    /// Moves one pack's worth of chunks out of a crowded data directory; `None` if there is nothing to do.
+    fn make_way(&self, pass: &mut MovingPass) -> Result<Option<Worked>, WriteError> {
+        if !self.space.is_crowded() {
+            *pass = MovingPass::default();
+            return Ok(None);
+        }
+        let held = self.db.read_now(|db| Ok(held_bytes(db)?))?;
+        if pass.ended_with.is_some_and(|before| before.abs_diff(held) < WORTH_SEALING) {
+            return Ok(None);
+        }
+        let mut worked = Worked { has_more: true, ..Worked::default() };
+        if let Some(pack) =
+            self.db.read_now(|db| SealedPack::next_on(db, DiskId::DATA_DIR, pass.after_pack))?
+        {
+            worked.unreadable = self.chunks.rewrite_pack(pack, WriteClass::Client)?.unreadable;
+            pass.after_pack = pack.number;
+        } else if let Some(cursor) = self.chunks.seal_after(pass.after_loose)? {
+            pass.after_loose = cursor;
+        } else {
+            // Chunks may have arrived behind the cursor, so only a pass that sealed nothing is the last.
+            *pass =
+                MovingPass { ended_with: (pass.after_loose == 0).then_some(held), ..MovingPass::default() };
+            return Ok(None);
+        }
+        Ok(Some(worked))
+    }
+
+    /// Rewrites a pack without its deleted chunks. That frees space, so it may use the reserve.
+    fn compact(&self) -> Result<Worked, WriteError> {
+        let Some(pack) = self.db.read_now(SealedPack::due)? else { return Ok(Worked::default()) };
+        let rewritten = self.chunks.rewrite_pack(pack, WriteClass::Shard);
+        // A pack that is still there must not hold up the others.
+        self.db.execute_now(move |db| Ok(pack.postpone(db)?))?;
+        match rewritten {
+            Ok(repacked) => {
+                Ok(Worked { has_more: true, unreadable: repacked.unreadable, ..Worked::default() })
+            }
+            // Health reports a full node.
+            Err(WriteError::DiskFull { .. }) => Ok(Worked::default()),
+            Err(error) => Err(error),
+        }
+    }
+}
