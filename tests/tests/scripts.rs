@@ -5,6 +5,7 @@
 //! | `make::verbs` | `tests/verbs`: the recipes of the Makefile |
 //! | `browser::NAME` | `tests/browser/NAME.test.mjs`, which has a cluster and a browser of its own |
 //! | `family::NAME` | `tests/family/NAME.sh`: users and https, with the test CA pebble |
+//! | `disks::NAME` | `tests/disks/NAME.sh`: a node on full file systems, and in power cuts |
 //! | `offsite::NAME` | `tests/offsite/NAME.sh`: backups and alerts, with restic and MinIO |
 //! | `packaging::NAME` | `tests/packaging/NAME.sh`; those in `full/` only with `FULL=1` |
 //! | `sync::NAME` | `tests/sync/NAME.sh`: the change feed and two-way sync; in `full/`, Windows and macOS |
@@ -26,7 +27,7 @@ fn main() -> ExitCode {
         let command = format!("node --test --test-reporter=spec tests/browser/{name}.test.mjs");
         trials.push(trial(format!("browser::{name}"), command, &[NPM, CHROMIUM]));
     }
-    for kind in ["family", "offsite", "packaging", "sync"] {
+    for kind in ["disks", "family", "offsite", "packaging", "sync"] {
         for name in names(&format!("tests/{kind}"), ".sh").into_iter().filter(|name| name != "lib") {
             trials.push(trial(format!("{kind}::{name}"), format!("tests/{kind}/{name}.sh"), &[]));
         }
