@@ -26,7 +26,7 @@ use tracing::{error, warn};
 use self::batch::{Batch, Failure};
 use self::inbox::{Inbox, Next};
 use crate::Meters;
-use crate::catalog::SqlStorage;
+use crate::catalog::{Journal, SqlStorage};
 use crate::chunks::blobs::Packs;
 use crate::chunks::restored;
 use crate::database::columns::set_meta;
@@ -381,9 +381,21 @@ impl Writer {
         DatabaseError::Stopped(reason)
     }
 
+    fn store_marks(&mut self) -> Result<(), DatabaseError> {
+        let Some((replica, _)) = &mut self.replica else { return Ok(()) };
+        let transaction = self.connection.transaction()?;
+        let mut journal = Journal::default();
+        let mut storage = SqlStorage::new(&transaction, &mut journal);
+        replica.before_stop(&mut storage).map_err(|error| storage.cause(error))?;
+        Ok(transaction.commit()?)
+    }
+
     fn close(&mut self) {
         if self.stopped.borrow().is_some() {
             return;
+        }
+        if let Err(error) = self.store_marks() {
+            warn!(%error, "the latest progress of the other members was not stored");
         }
         let closed = set_meta(&self.connection, "running_millis", self.clock.running_millis())
             .and_then(|()| restored::note_use(&self.connection))

@@ -177,6 +177,14 @@ impl Replica {
         self.council.note_commit(storage)
     }
 
+    /// Stores what was waiting for a later commit. Call it in the last transaction before a clean stop.
+    ///
+    /// # Errors
+    /// The storage failed: throw the replica away.
+    pub fn before_stop(&mut self, storage: &mut dyn Storage) -> Result<()> {
+        self.council.store_marks(storage)
+    }
+
     /// The next thing to be done; to be asked only after the commit.
     pub fn poll_output(&mut self) -> Option<Output> {
         if let Some(output) = self.outputs.pop_front() {

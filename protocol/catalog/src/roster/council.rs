@@ -20,6 +20,7 @@
 //! | [`propose`] | which change is proposed, an operator's word among them, and getting it decided |
 //! | [`answer`], [`tell`] | what is made of requests, and of answers; whom to ask and tell |
 //! | [`proof`] | whether the database of a restarted node is the latest |
+//! | [`marks`] | when the other members' marks are stored |
 //! | [`held`] | the roster held, whether this node may answer for it, and what is written down |
 //!
 //! Invariant: a node whose [`standing`](Council::standing) is good has seen everything that was
@@ -29,6 +30,7 @@
 mod answer;
 mod drive;
 mod held;
+mod marks;
 mod proof;
 mod propose;
 mod tell;
@@ -47,6 +49,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 use kepler_types::view::View;
 use kepler_types::wire::Unreachable;
+use marks::Marks;
 use proof::Proof;
 use propose::Proposing;
 pub use propose::{OperatorRefused, RECODE_TRIES};
@@ -57,7 +60,7 @@ use super::message::{Mark, Request, Response};
 use super::paxos::Acceptor;
 use super::{Change, Constants, Decided, DefaultHistory, Entry, Reason, Roster};
 use crate::command::Electorate;
-use crate::storage::{Result, Storage, Table};
+use crate::storage::{Result, Storage};
 
 /// How this node comes by its first roster; a roster on disk goes before.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -143,7 +146,7 @@ pub struct Council {
     acceptor: Acceptor,
     confirmation: Option<Confirmation>,
     caught_up: Option<CaughtUp>,
-    remembered: BTreeMap<NodeId, Mark>,
+    remembered: Marks,
     /// How many marks of other members the open transaction has written.
     remembered_writes: usize,
     proof: Proof,
@@ -168,13 +171,6 @@ impl Council {
         let mut rng = fastrand::Rng::with_seed(config.seed);
         let stored: Option<DatabaseId> = load(storage, DATABASE)?;
         let decided: Option<Decided> = load(storage, DECIDED)?;
-        let mut remembered = BTreeMap::new();
-        for (key, value) in storage.records(Table::Mark)? {
-            let node = std::str::from_utf8(&key).ok().and_then(|text| text.parse().ok());
-            if let (Some(node), Ok(mark)) = (node, minicbor::decode(&value)) {
-                remembered.insert(node, mark);
-            }
-        }
         let nonce = rng.u64(..);
         let mut council = Self {
             presence: Presence::new(config.node, config.forget_after, now),
@@ -185,7 +181,7 @@ impl Council {
             acceptor: load(storage, ACCEPTOR)?.unwrap_or_default(),
             confirmation: load(storage, CONFIRMATION)?,
             caught_up: load(storage, CAUGHT_UP)?,
-            remembered,
+            remembered: Marks::load(storage)?,
             remembered_writes: 0,
             proof: Proof::new(nonce, now),
             contact: Contact::default(),
@@ -356,6 +352,12 @@ impl Council {
     pub fn note_commit(&mut self, storage: &mut dyn Storage) -> Result<()> {
         self.marked = true;
         self.commit_mark(storage)
+    }
+
+    /// Stores the marks of other members that wait for a commit.
+    pub fn store_marks(&mut self, storage: &mut dyn Storage) -> Result<()> {
+        self.remembered_writes += self.remembered.store(storage)?;
+        Ok(())
     }
 
     /// How many marks of other members were written since the last call.

@@ -16,7 +16,7 @@ use crate::roster::message::{Answer, Mark, Question, RING_VERSION, Request, Resp
 use crate::roster::paxos::{Acceptor, Ballot};
 use crate::roster::{Change, Decided, Entry, Phase, Reason, Roster};
 use crate::seen::Seen;
-use crate::storage::{Result, Storage, Table, to_record};
+use crate::storage::{Result, Storage};
 
 impl Council {
     pub(super) fn response(&self, answer: Answer) -> Response {
@@ -299,9 +299,8 @@ impl Council {
             None => true,
         };
         if bound && newer {
-            self.remembered.insert(from, mark);
-            self.remembered_writes += 1;
-            storage.put_record(Table::Mark, from.as_str().as_bytes(), Some(&to_record(mark)))?;
+            self.remembered.insert(self.now, from, mark, held.roster().members.len());
+            self.remembered_writes += self.remembered.store_if_due(storage, self.now)?;
         }
         Ok(())
     }

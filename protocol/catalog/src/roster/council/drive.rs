@@ -12,7 +12,7 @@ use super::{Council, Event, Founding};
 use crate::roster::paxos::Acceptor;
 use crate::roster::{Change, Constants, Decided, Reason};
 use crate::seen::Seen;
-use crate::storage::{Result, Storage, Table};
+use crate::storage::{Result, Storage};
 
 /// Between two comparisons of all that is seen with the floor.
 const COVER_INTERVAL: Duration = Duration::from_millis(50);
@@ -43,6 +43,7 @@ impl Council {
         {
             self.wake = self.wake.min(until);
         }
+        self.remembered_writes += self.remembered.store_if_due(storage, self.now)?;
         self.commit_mark(storage)
     }
 
@@ -92,10 +93,7 @@ impl Council {
             self.presence.handle_heard(self.now, decided.changed, entry.database, true);
         }
         self.contact.retain(|id| held.knows(id));
-        for node in self.remembered.keys().filter(|id| !held.knows(id)) {
-            storage.put_record(Table::Mark, node.as_str().as_bytes(), None)?;
-        }
-        self.remembered.retain(|id, _| held.knows(id));
+        self.remembered.retain(storage, |id| held.knows(id))?;
         let phase = held.phase();
         self.events.push_back(Event::Adopted(held.roster().clone()));
         // A redundancy that was granted must not be proposed again over a later operator's choice.

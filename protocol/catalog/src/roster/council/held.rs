@@ -333,6 +333,7 @@ impl Council {
         if std::mem::take(&mut self.marked) {
             self.mark = self.mark.saturating_add(if self.is_past_start() { MARK_STEP } else { 1 });
             storage.put_record(Table::Council, MARK, Some(&to_record(self.mark)))?;
+            self.remembered.store(storage)?;
         }
         Ok(())
     }

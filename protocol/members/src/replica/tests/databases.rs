@@ -3,7 +3,8 @@
 use std::time::Duration;
 
 use kepler_catalog::roster::council::stored_mark;
-use kepler_catalog::storage::Storage;
+use kepler_catalog::roster::message::Mark;
+use kepler_catalog::storage::{Storage, Table};
 use kepler_testkit::memory::MemoryStorage;
 use kepler_types::planted::{Bug, Bugs};
 use kepler_types::version::Dot;
@@ -217,4 +218,22 @@ fn the_marks_of_an_idle_cluster_stand_still() {
         Vec::from_iter(world.nodes.iter().map(|node| stored_mark(&node.disk).unwrap()))
     };
     assert_eq!(marks_after(60), marks_after(120));
+}
+
+#[test]
+fn one_write_costs_each_of_many_members_a_few_commits_and_its_mark_is_stored() {
+    const MEMBERS: usize = 10;
+    let mut world = World::new(0, MEMBERS);
+    let has_mark_of_writer = |world: &World, node: usize| {
+        let record = world.nodes[node].disk.record(Table::Mark, b"n0").unwrap().unwrap();
+        minicbor::decode::<Mark>(&record).unwrap().count == stored_mark(&world.nodes[0].disk).unwrap()
+    };
+    world.run_for(Duration::from_secs(40));
+    world.commits = 0;
+    world.put(0, "file", 1).unwrap();
+    world.run_for(Duration::from_secs(5));
+    world.stop_cleanly(1);
+    world.run_for(Duration::from_secs(35));
+    assert!((1..MEMBERS).all(|node| has_mark_of_writer(&world, node)));
+    assert!(world.commits <= 3 * MEMBERS, "{} commits", world.commits);
 }

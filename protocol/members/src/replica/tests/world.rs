@@ -72,6 +72,8 @@ pub(super) struct World {
     /// How many members there are.
     count: usize,
     pub nodes: Vec<Node>,
+    /// The transactions of all nodes that have changed something.
+    pub commits: usize,
     /// By node the name of a row that it would find damaged as soon as it reads it, and set its database aside.
     pub damaged: BTreeMap<usize, &'static str>,
     queue: ClockHeap<Item>,
@@ -101,6 +103,7 @@ impl World {
             nodes: (0..count).map(node).collect(),
             damaged: BTreeMap::new(),
             queue: ClockHeap::starting_at(Instant::from_micros(1_000_000)),
+            commits: 0,
             serial: 0,
             answers: BTreeMap::new(),
             outcomes: BTreeMap::new(),
@@ -148,6 +151,11 @@ impl World {
     pub fn stop(&mut self, node: usize) {
         (self.nodes[node].replica, self.nodes[node].announcement) = (None, None);
         self.look_around();
+    }
+
+    pub fn stop_cleanly(&mut self, node: usize) {
+        self.step(node, |replica, disk, _| replica.before_stop(disk));
+        self.stop(node);
     }
 
     pub fn restart(&mut self, node: usize) {
@@ -224,6 +232,7 @@ impl World {
         let Some(replica) = &mut this.replica else { return };
         this.disk.begin();
         verb(replica, &mut this.disk, now).unwrap();
+        self.commits += usize::from(this.disk.changes() > 0);
         if replica.raises_mark(this.disk.changes()) {
             replica.before_commit(&mut this.disk).unwrap();
         }
