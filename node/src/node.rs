@@ -334,7 +334,11 @@ fn replica_config(config: &Config, disk: &Disk, founding: Founding) -> Result<re
     };
     Ok(replica::Config {
         council,
-        catalog: kepler_catalog::Config { ack_grace, ..kepler_catalog::Config::new(id) },
+        catalog: kepler_catalog::Config {
+            ack_grace,
+            audit_rest: config.timing.scrub_interval,
+            ..kepler_catalog::Config::new(id)
+        },
         seed: random_u64()?,
         generation: random_u64()?,
     })

@@ -18,7 +18,7 @@ pub(crate) use history::by_dot as past_by_dot;
 pub use history::{HistoryPage, NameHistory, PastUsage, Select};
 use kepler_catalog::history::{PastVersion, Why};
 use kepler_catalog::seen::{Seen, SeenSet};
-use kepler_catalog::storage::{Result, Storage, StorageError, Stub, Survivor, Table};
+use kepler_catalog::storage::{NamedDot, Result, Storage, StorageError, Stub, Survivor, Table};
 use kepler_types::name::Name;
 use kepler_types::quota::folders_of;
 use kepler_types::time::UnixMillis;
@@ -195,10 +195,15 @@ impl Storage for SqlStorage<'_> {
         self.read(|db| all(db, sql, params![node, generation, sequence, saturate(limit)], survivor_of))
     }
 
-    fn stubs(&self, name: &Name) -> Result<Vec<Stub>> {
-        let sql = "SELECT owner_node, generation, sequence, name, superseded_by FROM stubs WHERE name = ?1
-             ORDER BY owner_node, generation, sequence";
-        self.read(|db| all(db, sql, [name.as_str()], stub_of))
+    fn stubs(&self, name: &Name, after: Option<&Dot>, limit: usize) -> Result<Vec<Stub>> {
+        let sql =
+            "SELECT owner_node, generation, sequence, name, superseded_by FROM stubs INDEXED BY stubs_by_name
+             WHERE name = ?1 AND (owner_node, generation, sequence) > (?2, ?3, ?4)
+             ORDER BY owner_node, generation, sequence LIMIT ?5";
+        let (node, generation, sequence) = after_params(after);
+        self.read(|db| {
+            all(db, sql, params![name.as_str(), node, generation, sequence, saturate(limit)], stub_of)
+        })
     }
 
     fn stub(&self, dot: &Dot) -> Result<Option<Stub>> {
@@ -315,8 +320,18 @@ impl Storage for SqlStorage<'_> {
         self.read(|db| all(db, sql, params![after, saturate(limit)], |row| name_at(row, 0)))
     }
 
-    fn names_unseen_by(&self, theirs: &Seen, after: Option<&Name>, limit: usize) -> Result<Vec<Name>> {
-        self.read(|db| unseen::names(db, theirs, after, limit))
+    fn deleted_names(&self, after: Option<&Name>, limit: usize) -> Result<Vec<Name>> {
+        let sql = "SELECT DISTINCT name FROM files WHERE deleted = 1 AND name > ?1 ORDER BY name LIMIT ?2";
+        let after = after.map_or("", Name::as_str);
+        self.read(|db| all(db, sql, params![after, saturate(limit)], |row| name_at(row, 0)))
+    }
+
+    fn rows_by_name(&self, after: Option<&Name>, limit: usize) -> Result<Vec<NamedDot>> {
+        self.read(|db| unseen::rows_by_name(db, after, limit))
+    }
+
+    fn rows_by_dot(&self, first: &Dot, last: u64, limit: usize) -> Result<Vec<NamedDot>> {
+        self.read(|db| unseen::rows_by_dot(db, first, last, limit))
     }
 
     fn closed_unseen_by(&self, theirs: &Seen, after: Option<&Dot>, limit: usize) -> Result<Vec<Dot>> {

@@ -68,7 +68,8 @@ pub(crate) enum Message {
     /// Background jobs have no permit, so that they do not wait behind clients.
     Job(Job, Answer, Option<OwnedSemaphorePermit>),
     Replica(Box<replica::Config>, Outputs, Answer),
-    Input(Box<Input>, OwnedSemaphorePermit),
+    /// With the time at which it was queued.
+    Input(Box<Input>, Instant, OwnedSemaphorePermit),
     Close(oneshot::Sender<()>),
 }
 
@@ -243,7 +244,7 @@ impl Database {
     /// The writer has stopped. An input that was taken just before is dropped without an output.
     pub async fn tell_replica(&self, input: Input) -> Result<(), DatabaseError> {
         let permit = self.inner.inputs.clone().acquire_owned().await.expect("never closed");
-        self.send(Message::Input(Box::new(input), permit))
+        self.send(Message::Input(Box::new(input), self.now(), permit))
     }
 
     /// Hands the replica an input without waiting; whether there was room for it.
@@ -252,7 +253,7 @@ impl Database {
     /// The writer has stopped.
     pub fn try_tell_replica(&self, input: Input) -> Result<bool, DatabaseError> {
         let Ok(permit) = self.inner.inputs.clone().try_acquire_owned() else { return Ok(false) };
-        self.send(Message::Input(Box::new(input), permit)).map(|()| true)
+        self.send(Message::Input(Box::new(input), self.now(), permit)).map(|()| true)
     }
 
     /// How much room the database has now.

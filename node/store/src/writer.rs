@@ -21,7 +21,7 @@ use kepler_members::replica::{Output, Replica};
 use kepler_types::time::Instant;
 use rusqlite::Connection;
 use tokio::sync::{oneshot, watch};
-use tracing::{error, warn};
+use tracing::{debug, error, warn};
 
 use self::batch::{Batch, Failure};
 use self::inbox::{Inbox, Next};
@@ -43,6 +43,9 @@ pub(crate) const IDLE_TICK: Duration = Duration::from_secs(300);
 
 /// How often running time is kept on disk while other things are written.
 const BUSY_TICK: Duration = Duration::from_secs(1);
+
+/// A transaction takes no further message after this time, so that slow reads do not add up before anything is answered.
+const LONGEST_BATCH: Duration = Duration::from_millis(250);
 
 /// The state of the thread.
 pub(crate) struct Writer {
@@ -200,6 +203,9 @@ impl Writer {
         {
             self.take(message, batch)?;
             taken += 1;
+            if self.clock.now().since(started) >= LONGEST_BATCH {
+                break;
+            }
         }
         // What becomes due meanwhile waits for the next transaction: what the replica has said by then leaves first.
         if self.replica_due().is_some_and(|at| at <= started) {
@@ -303,8 +309,12 @@ impl Writer {
                 batch.stepped = true;
                 Ok(())
             }
-            Message::Input(input, permit) => {
+            Message::Input(input, queued_at, permit) => {
                 batch.permits.push(permit);
+                if input.is_expired(self.clock.now().since(queued_at)) {
+                    debug!("dropped a request whose sender has given up");
+                    return Ok(());
+                }
                 self.step(batch, |replica, storage, now| replica.handle(storage, now, *input))
             }
             Message::Close(answer) => {

@@ -26,8 +26,9 @@ use crate::message::{
     Audit, Check, MAX_CHECKED, MAX_RANGES, NamePart, Range, Recall, Recalled, Request, Response, Survivors,
     Testimony, encoded_len,
 };
+use crate::pace::Pace;
 use crate::storage::{Result, Storage};
-use crate::{Catalog, Event, Purpose, REQUEST_TIMEOUT, Step, Unreachable};
+use crate::{Catalog, Config, Event, Purpose, REQUEST_TIMEOUT, Step, Unreachable};
 
 /// Names in one window.
 const WINDOW: usize = 512;
@@ -75,21 +76,20 @@ struct Round {
 /// How far the pass came.
 #[derive(Debug)]
 pub(crate) struct Auditor {
-    after: Option<Name>,
-    next: Instant,
+    pace: Pace<Name>,
     round: Option<Round>,
     /// How often it was completed.
     pub passes: u64,
 }
 
 impl Auditor {
-    pub const fn new(next: Instant) -> Self {
-        Self { after: None, next, round: None, passes: 0 }
+    pub fn open(step: &Step<'_>, config: &Config) -> Result<Self> {
+        Ok(Self { pace: Pace::open(b"audit", step, config)?, round: None, passes: 0 })
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
         // While a round is under way the driver reports every request at its deadline.
-        self.round.is_none().then_some(self.next)
+        self.round.is_none().then_some(self.pace.poll_timeout())
     }
 }
 
@@ -135,20 +135,19 @@ fn names_of(storage: &dyn Storage, (after, until): &Span, limit: usize) -> Resul
 }
 
 impl Catalog {
-    pub(crate) fn audit_timeout(&mut self, step: &Step<'_>) -> Result<()> {
-        if self.audit.round.is_some() || self.audit.next > step.now {
+    pub(crate) fn audit_timeout(&mut self, step: &mut Step<'_>) -> Result<()> {
+        if self.audit.round.is_some() || !self.audit.pace.handle_timeout(step)? {
             return Ok(());
         }
-        self.audit.next = step.now + self.config.audit_interval;
         let ours = self.knowledge.digest();
         let alike = self.collect.who_announced(ours).filter(|node| self.is_reachable(node)).collect();
         let Some(peer) = self.rng.choice::<Vec<NodeId>>(alike).filter(|_| step.electorate.is_intact) else {
             return Ok(());
         };
-        let names = step.storage.names(self.audit.after.as_ref(), WINDOW)?;
+        let names = step.storage.names(self.audit.pace.after(), WINDOW)?;
         let is_last = names.len() < WINDOW;
         let salt = self.rng.u64(..);
-        let mut after = self.audit.after.clone();
+        let mut after = self.audit.pace.after().cloned();
         let (mut ranges, mut spans) = (Vec::new(), Vec::new());
         let mut pieces: Vec<&[Name]> = names.chunks(names.len().div_ceil(MAX_RANGES).max(1)).collect();
         if pieces.is_empty() {
@@ -161,9 +160,7 @@ impl Catalog {
             ranges.push(Range { until: until.clone(), digest });
             spans.push((std::mem::replace(&mut after, until.clone()), until));
         }
-        let question = Audit { salt, seen: ours, after: self.audit.after.take(), ranges };
-        self.audit.after = names.last().filter(|_| !is_last).cloned();
-        self.audit.passes += u64::from(is_last);
+        let question = Audit { salt, seen: ours, after: self.audit.pace.after().cloned(), ranges };
         self.audit.round = Some(Round {
             peer,
             requests: BTreeSet::new(),
@@ -215,6 +212,9 @@ impl Catalog {
         };
         match (response, std::mem::replace(&mut round.phase, Phase::Hearing)) {
             (Ok(Response::Audited(differ)), Phase::Comparing(spans)) => {
+                let last = spans.last().and_then(|(_, until)| until.clone());
+                self.audit.passes += u64::from(last.is_none());
+                self.audit.pace.advance(step, last)?;
                 let differ: BTreeSet<usize> = differ.into_iter().map(usize::from).collect();
                 let spans = spans.into_iter().enumerate().filter(|(index, _)| differ.contains(index));
                 self.recall(step, round, spans.map(|(_, span)| span).collect())
@@ -325,6 +325,7 @@ impl Catalog {
             }
         }
         if repaired > 0 {
+            self.audit.pace.hurry(step.now);
             self.events.push_back(Event::Repaired(repaired));
         }
         Ok(())

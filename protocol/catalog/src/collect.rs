@@ -33,6 +33,9 @@ const INTERVAL: Duration = Duration::from_secs(10);
 /// How many stubs are looked at in one step.
 const BATCH: usize = 1000;
 
+/// How many stubs of one name are read at a time.
+const STUBS_OF_NAME: usize = 16;
+
 /// Names looked at for forgotten tombstones each time.
 const NAMES: usize = 250;
 
@@ -223,7 +226,7 @@ impl Catalog {
         self.collect.cursor = None;
         if stubs.len() == BATCH {
             self.collect.cursor = stubs.last().map(|stub| stub.dot);
-            self.collect.next = step.now + BETWEEN_BATCHES;
+            self.hurry_collection(step.now + BETWEEN_BATCHES);
         }
         for stub in stubs {
             if !self.is_seen_by_all(&stub.dot) || !stub.by.is_none_or(|by| self.is_seen_by_all(&by)) {
@@ -252,6 +255,13 @@ impl Catalog {
         self.collect_tombstones(step)
     }
 
+    /// Takes the next batch early, unless a member is away: all that it has missed stays, and would be read again and again.
+    fn hurry_collection(&mut self, at: Instant) {
+        if self.collect.members.keys().all(|member| self.is_reachable(member)) {
+            self.collect.next = at;
+        }
+    }
+
     /// Removes the endings that can bar nothing any more: every member has seen them and their dots, and none of those
     /// survives here.
     fn collect_endings(&mut self, step: &mut Step<'_>) -> Result<()> {
@@ -261,7 +271,7 @@ impl Catalog {
         names.retain(|name| name.as_str().starts_with(prefix.as_str()));
         self.collect.endings = names.last().filter(|_| names.len() == ENDINGS).cloned();
         if self.collect.endings.is_some() {
-            self.collect.next = step.now + BETWEEN_ENDINGS;
+            self.hurry_collection(step.now + BETWEEN_ENDINGS);
         }
         for name in &names {
             for Survivor { version, .. } in step.storage.survivors(name)? {
@@ -287,9 +297,9 @@ impl Catalog {
     }
 
     /// A stub names one version that supersedes its dot. Where two did, the stub of the one that
-    /// came first is gone and would never lead to it: a slow pass over all names finds it.
+    /// came first is gone and would never lead to it: a slow pass over all tombstones finds it.
     fn collect_tombstones(&mut self, step: &mut Step<'_>) -> Result<()> {
-        let names = step.storage.names(self.collect.names.as_ref(), NAMES)?;
+        let names = step.storage.deleted_names(self.collect.names.as_ref(), NAMES)?;
         self.collect.names = names.last().filter(|_| names.len() == NAMES).cloned();
         for name in &names {
             if self.is_still_needed(step, name)? {
@@ -313,9 +323,16 @@ impl Catalog {
     /// Whether the tombstones of a name have to stay, although all have seen them.
     fn is_still_needed(&self, step: &Step<'_>, name: &Name) -> Result<bool> {
         // A member that has not seen an earlier end would find the name empty, and take that for a lost row.
-        let stubs = step.storage.stubs(name)?;
         let is_unseen = |stub: &Stub| self.knowledge.contains(&stub.dot) && !self.is_seen_by_all(&stub.dot);
-        Ok(stubs.iter().any(is_unseen) && !Bug::TombstoneGoesFirst.is_planted())
+        let mut after = None;
+        loop {
+            let stubs = step.storage.stubs(name, after.as_ref(), STUBS_OF_NAME)?;
+            if stubs.iter().any(is_unseen) {
+                return Ok(!Bug::TombstoneGoesFirst.is_planted());
+            }
+            let Some(last) = stubs.get(STUBS_OF_NAME - 1) else { return Ok(false) };
+            after = Some(last.dot);
+        }
     }
 
     fn is_seen_by_all(&self, dot: &Dot) -> bool {

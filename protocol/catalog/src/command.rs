@@ -28,6 +28,8 @@ pub struct Config {
     pub ack_grace: Duration,
     /// The least time between two windows of names that this node compares by fingerprints.
     pub audit_interval: Duration,
+    /// The pause between two such passes over a large catalog (`SCRUB_INTERVAL_SECS`).
+    pub audit_rest: Duration,
     /// The sizes of batches.
     pub limits: Limits,
 }
@@ -39,25 +41,39 @@ impl Config {
             node,
             ack_grace: Duration::from_millis(500),
             audit_interval: Duration::from_secs(2),
+            audit_rest: Duration::from_secs(7 * 86_400),
             limits: Limits::default(),
         }
     }
 }
 
-/// How many past versions a catalog handles at a time. Nodes use the defaults; tests lower them to need several batches.
+/// How much a catalog handles at a time. Nodes use the defaults; tests lower them to need several batches.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// In one request that asks a peer which of them have ended.
+    /// Past versions in one request that asks a peer which of them have ended.
     pub past_per_check: usize,
-    /// In one part of a name, in a page of an exchange.
+    /// Past versions in one part of a name, in a page of an exchange.
     pub past_per_part: usize,
-    /// In one window of a review.
+    /// Past versions in one window of a review.
     pub review_window: usize,
+    /// Names in one page of an exchange, and the rows that are scanned by name for it.
+    pub page_names: usize,
+    /// Missed rows that are read by dot for one page.
+    pub search_rows: usize,
+    /// The memory for the names that one peer has missed.
+    pub search_bytes: usize,
 }
 
 impl Default for Limits {
     fn default() -> Self {
-        Self { past_per_check: 1024, past_per_part: 2048, review_window: 512 }
+        Self {
+            past_per_check: 1024,
+            past_per_part: 2048,
+            review_window: 512,
+            page_names: 1000,
+            search_rows: 2048,
+            search_bytes: 8 << 20,
+        }
     }
 }
 

@@ -17,6 +17,7 @@
 //! peer held it after it had seen all that is merged.
 
 mod difference;
+mod search;
 mod sync;
 
 use std::collections::BTreeSet;
@@ -31,6 +32,7 @@ use kepler_types::time::Instant;
 use kepler_types::version::{Dot, Version};
 
 use self::difference::Comparison;
+use self::search::Searches;
 pub(crate) use self::sync::Rounds;
 use crate::collect::{EXCHANGE_INTERVAL, Peers};
 use crate::command::Ends;
@@ -39,10 +41,7 @@ use crate::merge::is_lost_there;
 use crate::message::{Check, CheckPast, Cursor, MAX_CHECKED, NamePart, Page, Pull, Request, Response};
 use crate::seen::Seen;
 use crate::storage::Result;
-use crate::{Catalog, Event, Purpose, REQUEST_TIMEOUT, Step, Unreachable, relocation, tombstones};
-
-/// How many names one page looks up.
-const PAGE_NAMES: usize = 1000;
+use crate::{Catalog, Event, LONGEST_REQUEST, Purpose, Step, Unreachable, relocation, tombstones};
 
 /// A page is merged so much after it came: in another transaction, so that the request for the next one leaves first.
 const ASKED_FIRST: Duration = Duration::from_millis(1);
@@ -85,6 +84,8 @@ enum Phase {
 #[derive(Debug)]
 pub(crate) struct Exchange {
     pub peers: Peers,
+    /// For the pages that peers pull from this node.
+    searches: Searches,
     current: Option<Current>,
     /// What the peer sent, and from when on it is merged.
     received: Option<(Instant, Page)>,
@@ -93,7 +94,13 @@ pub(crate) struct Exchange {
 
 impl Exchange {
     pub fn new(now: Instant) -> Self {
-        Self { peers: Peers::default(), current: None, received: None, next: now }
+        Self {
+            peers: Peers::default(),
+            searches: Searches::default(),
+            current: None,
+            received: None,
+            next: now,
+        }
     }
 
     /// Begins an exchange with one of `peers` at the next timeout: this node has to catch up with
@@ -116,6 +123,7 @@ impl Exchange {
 
 impl Catalog {
     pub(crate) fn exchange_timeout(&mut self, step: &mut Step<'_>) -> Result<()> {
+        self.exchange.searches.expire(step.now);
         if self.exchange.received.as_ref().is_some_and(|(at, _)| *at <= step.now) {
             self.merge_received(step)?;
         }
@@ -185,7 +193,7 @@ impl Catalog {
     }
 
     fn send_exchange(&mut self, step: &Step<'_>, mut current: Current, request: Request) {
-        let deadline = step.now + REQUEST_TIMEOUT * 5;
+        let deadline = step.now + LONGEST_REQUEST;
         current.request = self.request(current.peer, request, deadline, Purpose::Exchange);
         self.exchange.current = Some(current);
     }
@@ -299,7 +307,7 @@ impl Catalog {
         }
         let mut dots = Vec::new();
         while dots.len() < MAX_CHECKED / 2 {
-            let names = step.storage.names(checked.as_ref(), PAGE_NAMES)?;
+            let names = step.storage.names(checked.as_ref(), self.config.limits.page_names)?;
             if names.is_empty() {
                 break;
             }

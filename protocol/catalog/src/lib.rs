@@ -33,6 +33,7 @@
 //! | `exchange`, `census` | anti-entropy for versions that a push missed; fingerprints of the seen dots |
 //! | `collect` | tracking what each member has seen, to garbage-collect stubs |
 //! | `audit`, `history::review` | slow comparisons of fingerprints that find lost rows of versions and of past versions |
+//! | `pace` | when those two run, and where they go on after a restart |
 //! | `internals` | private parts for this crate's integration tests, behind a feature |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
@@ -58,6 +59,7 @@ mod exchange;
 mod fence;
 mod merge;
 mod operation;
+mod pace;
 mod publish;
 mod read;
 mod reserve;
@@ -83,6 +85,9 @@ use self::storage::{Result, Storage};
 
 /// How long one request waits for its answer before it is sent again.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
+
+/// No member waits longer than this for an answer.
+pub const LONGEST_REQUEST: Duration = Duration::from_secs(10);
 
 /// What a verb works with.
 pub struct Step<'a> {
@@ -171,8 +176,8 @@ impl Catalog {
             exchange: exchange::Exchange::new(now),
             rounds: exchange::Rounds::default(),
             collect: collect::Collector::new(now),
-            audit: audit::Auditor::new(now + config.audit_interval),
-            review: history::review::Reviewer::new(now + config.audit_interval),
+            audit: audit::Auditor::open(step, &config)?,
+            review: history::review::Reviewer::open(step, &config)?,
             reachable: None,
             lagging: BTreeSet::new(),
             standing: Ok(()),

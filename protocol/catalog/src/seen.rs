@@ -63,6 +63,20 @@ impl SeenSet {
         })
     }
 
+    /// The first run from `from` on that is seen here and not in `other`: its first and last numbers.
+    pub(crate) fn run_beyond(&self, other: &Self, mut from: u64) -> Option<(u64, u64)> {
+        loop {
+            if let Some(end) = other.end_of(from) {
+                from = end.checked_add(1)?;
+            } else if let Some(end) = self.end_of(from) {
+                let next = other.runs.range(from.saturating_add(1)..).next();
+                return Some((from, next.map_or(end, |(first, _)| end.min(first - 1))));
+            } else {
+                from = *self.runs.range(from.checked_add(1)?..).next()?.0;
+            }
+        }
+    }
+
     /// The same with its `most` longest runs only: less than is seen, and never more.
     pub fn abridged(&self, most: usize) -> Self {
         let mut runs: Vec<(u64, u64)> = self.runs().collect();
@@ -119,7 +133,7 @@ impl SeenSet {
     }
 
     /// Marks `first` to `last`, both included.
-    fn insert_run(&mut self, mut first: u64, mut last: u64) {
+    pub(crate) fn insert_run(&mut self, mut first: u64, mut last: u64) {
         if last <= self.prefix {
             return;
         }
@@ -212,6 +226,8 @@ mod tests {
             prop_assert!((1..50).all(|n| a.contains(n) == ours.contains(&n)));
             prop_assert_eq!(a.is_superset(&b), ours.is_superset(&theirs));
             prop_assert!(a.beyond(&b).eq(ours.difference(&theirs).copied()));
+            let runs = std::iter::successors(a.run_beyond(&b, 1), |(_, last)| a.run_beyond(&b, last + 1));
+            prop_assert!(runs.flat_map(|(first, last)| first..=last).eq(a.beyond(&b)));
             for most in 0..4 {
                 let less = a.abridged(most);
                 prop_assert!(a.is_superset(&less) && less.runs().count() == most.min(a.runs().count()));

@@ -40,6 +40,15 @@ pub struct Stub {
     pub by: Option<Dot>,
 }
 
+/// The name and the dot of a survivor, a stub or a past version.
+#[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
+pub struct NamedDot {
+    /// The name.
+    pub name: Name,
+    /// The dot.
+    pub dot: Dot,
+}
+
 /// Small records that only the machines interpret, grouped so that each group is one ordered map.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
@@ -96,8 +105,8 @@ pub trait Storage {
     /// Survivors that are not published, by dot, after `after`, at most `limit`.
     fn unpublished(&self, after: Option<&Dot>, limit: usize) -> Result<Vec<Survivor>>;
 
-    /// The stubs of `name`, by dot.
-    fn stubs(&self, name: &Name) -> Result<Vec<Stub>>;
+    /// The stubs of `name`, by dot, after `after`, at most `limit`.
+    fn stubs(&self, name: &Name, after: Option<&Dot>, limit: usize) -> Result<Vec<Stub>>;
     /// The stub of this dot.
     fn stub(&self, dot: &Dot) -> Result<Option<Stub>>;
     /// Inserts a stub or replaces the one with its dot.
@@ -132,9 +141,12 @@ pub trait Storage {
 
     /// Names, in order, after `after`, at most `limit`, that have a survivor or a stub.
     fn names(&self, after: Option<&Name>, limit: usize) -> Result<Vec<Name>>;
-    /// Names, in order, after `after`, at most `limit`, that have a survivor (published or not),
-    /// a stub or a past version whose dot is not in `theirs`.
-    fn names_unseen_by(&self, theirs: &Seen, after: Option<&Name>, limit: usize) -> Result<Vec<Name>>;
+    /// Names, in order, after `after`, at most `limit`, that have a surviving tombstone.
+    fn deleted_names(&self, after: Option<&Name>, limit: usize) -> Result<Vec<Name>>;
+    /// The survivors, named stubs and past versions of the names after `after`, by name, at most `limit`.
+    fn rows_by_name(&self, after: Option<&Name>, limit: usize) -> Result<Vec<NamedDot>>;
+    /// The same rows of one origin, from `first` to the sequence number `last`, by dot, at most `limit`.
+    fn rows_by_dot(&self, first: &Dot, last: u64, limit: usize) -> Result<Vec<NamedDot>>;
     /// Closed dots (stubs without a name), in order, after `after`, at most `limit`, not in `theirs`.
     fn closed_unseen_by(&self, theirs: &Seen, after: Option<&Dot>, limit: usize) -> Result<Vec<Dot>>;
 

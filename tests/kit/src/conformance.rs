@@ -3,6 +3,7 @@
 //!
 //! The tests of each implementation call it.
 
+use std::collections::BTreeSet;
 use std::fmt::Debug;
 
 use fastrand::Rng;
@@ -95,7 +96,6 @@ pub fn compare(storage: &dyn Storage, memory: &MemoryStorage, rng: &mut Rng) {
     let both: [&dyn Storage; 2] = [storage, memory];
     let name = name(rng);
     same(both, "survivors of a name", |s| s.survivors(&name));
-    same(both, "stubs of a name", |s| s.stubs(&name));
     for dot in [survivor_in(memory, rng), stub_in(memory, rng), past_in(memory, rng), dot(rng)] {
         same(both, "a past version", |s| s.past(&dot));
         same(both, "a survivor", |s| s.survivor(&dot));
@@ -103,6 +103,7 @@ pub fn compare(storage: &dyn Storage, memory: &MemoryStorage, rng: &mut Rng) {
     }
 
     let (after, limit, theirs) = (rng.bool().then(|| dot(rng)), rng.usize(..12), seen(memory, rng));
+    same(both, "stubs of a name", |s| s.stubs(&name, after.as_ref(), limit));
     same(both, "unpublished", |s| s.unpublished(after.as_ref(), limit));
     same(both, "stubs", |s| s.stubs_after(after.as_ref(), limit));
     same(both, "past versions", |s| s.past_after(after.as_ref(), limit));
@@ -114,12 +115,21 @@ pub fn compare(storage: &dyn Storage, memory: &MemoryStorage, rng: &mut Rng) {
 
     let (after, page) = (rng.bool().then(|| self::name(rng)), limit.max(1));
     same(both, "names", |s| s.names(after.as_ref(), limit));
-    same(both, "unseen names", |s| s.names_unseen_by(&theirs, after.as_ref(), limit));
+    same(both, "deleted names", |s| s.deleted_names(after.as_ref(), limit));
     let names = pages(page, |after| storage.names(after, page).expect("names"));
     assert_eq!(names, memory.names(None, usize::MAX).expect("names"), "all pages of names");
-    let names = pages(page, |after| storage.names_unseen_by(&theirs, after, page).expect("names"));
-    let all = memory.names_unseen_by(&theirs, None, usize::MAX).expect("names");
-    assert_eq!(names, all, "all pages of unseen names");
+
+    // Rows with the same name, or with the same dot, come in any order.
+    let first = survivor_in(memory, rng);
+    let last = first.sequence.saturating_add(if rng.bool() { rng.u64(..20) } else { u64::MAX });
+    same(both, "rows by name", |s| s.rows_by_name(after.as_ref(), usize::MAX).map(BTreeSet::from_iter));
+    same(both, "rows by dot", |s| s.rows_by_dot(&first, last, usize::MAX).map(BTreeSet::from_iter));
+    same(both, "the order by name", |s| {
+        Ok(Vec::from_iter(s.rows_by_name(after.as_ref(), limit)?.into_iter().map(|row| row.name)))
+    });
+    same(both, "the order by dot", |s| {
+        Ok(Vec::from_iter(s.rows_by_dot(&first, last, limit)?.into_iter().map(|row| row.dot)))
+    });
 
     same(both, "seen", |s| s.seen());
     for table in TABLES {

@@ -4,12 +4,13 @@
 //! [`MemoryStorage::rollback`] undoes it; a crash is a rollback, since only what was committed
 //! survives. Clones copy the whole image: a backup that may be restored.
 
+use std::cell::Cell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound;
 
 use kepler_catalog::history::PastVersion;
 use kepler_catalog::seen::{Seen, SeenSet};
-use kepler_catalog::storage::{Result, Storage, StorageError, Stub, Survivor, Table};
+use kepler_catalog::storage::{NamedDot, Result, Storage, StorageError, Stub, Survivor, Table};
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Origin, Version};
@@ -45,6 +46,7 @@ pub struct MemoryStorage {
     /// What undoes the open transaction, the last change last.
     undo: Vec<Change>,
     fail: bool,
+    rows_read: Cell<u64>,
 }
 
 impl MemoryStorage {
@@ -80,6 +82,11 @@ impl MemoryStorage {
         self.undo.len()
     }
 
+    /// How many versions, stubs and names were read through [`Storage`] so far. A query that finds none counts as one.
+    pub const fn rows_read(&self) -> u64 {
+        self.rows_read.get()
+    }
+
     /// All survivors, by dot: for checks.
     pub fn all_survivors(&self) -> impl Iterator<Item = &Survivor> {
         self.survivors.values()
@@ -103,6 +110,13 @@ impl MemoryStorage {
     /// All stubs, by dot: for checks.
     pub fn all_stubs(&self) -> impl Iterator<Item = &Stub> {
         self.stubs.values()
+    }
+
+    /// Collects and counts the rows of a query.
+    fn read<T>(&self, rows: impl IntoIterator<Item = T>) -> Vec<T> {
+        let rows = Vec::from_iter(rows);
+        self.rows_read.set(self.rows_read.get() + rows.len().max(1) as u64);
+        rows
     }
 
     fn change(&mut self, change: Change) -> Result<()> {
@@ -200,11 +214,11 @@ fn after<T>(cursor: Option<&T>) -> (Bound<&T>, Bound<&T>) {
 impl Storage for MemoryStorage {
     fn survivors(&self, name: &Name) -> Result<Vec<Survivor>> {
         let dots = self.names.get(name).into_iter().flat_map(|d| &d.survivors);
-        Ok(dots.filter_map(|dot| self.survivors.get(dot).cloned()).collect())
+        Ok(self.read(dots.filter_map(|dot| self.survivors.get(dot).cloned())))
     }
 
     fn survivor(&self, dot: &Dot) -> Result<Option<Survivor>> {
-        Ok(self.survivors.get(dot).cloned())
+        Ok(self.read(self.survivors.get(dot)).pop().cloned())
     }
 
     fn put_survivor(&mut self, survivor: &Survivor) -> Result<()> {
@@ -217,16 +231,17 @@ impl Storage for MemoryStorage {
 
     fn unpublished(&self, cursor: Option<&Dot>, limit: usize) -> Result<Vec<Survivor>> {
         let dots = self.unpublished.range::<Dot, _>(after(cursor)).take(limit);
-        Ok(dots.filter_map(|dot| self.survivors.get(dot).cloned()).collect())
+        Ok(self.read(dots.filter_map(|dot| self.survivors.get(dot).cloned())))
     }
 
-    fn stubs(&self, name: &Name) -> Result<Vec<Stub>> {
-        let dots = self.names.get(name).into_iter().flat_map(|d| &d.stubs);
-        Ok(dots.filter_map(|dot| self.stubs.get(dot).cloned()).collect())
+    fn stubs(&self, name: &Name, cursor: Option<&Dot>, limit: usize) -> Result<Vec<Stub>> {
+        let dots =
+            self.names.get(name).into_iter().flat_map(|d| d.stubs.range::<Dot, _>(after(cursor))).take(limit);
+        Ok(self.read(dots.filter_map(|dot| self.stubs.get(dot).cloned())))
     }
 
     fn stub(&self, dot: &Dot) -> Result<Option<Stub>> {
-        Ok(self.stubs.get(dot).cloned())
+        Ok(self.read(self.stubs.get(dot)).pop().cloned())
     }
 
     fn put_stub(&mut self, stub: &Stub) -> Result<()> {
@@ -238,11 +253,11 @@ impl Storage for MemoryStorage {
     }
 
     fn stubs_after(&self, cursor: Option<&Dot>, limit: usize) -> Result<Vec<Stub>> {
-        Ok(self.stubs.range::<Dot, _>(after(cursor)).take(limit).map(|(_, s)| s.clone()).collect())
+        Ok(self.read(self.stubs.range::<Dot, _>(after(cursor)).take(limit).map(|(_, s)| s.clone())))
     }
 
     fn past(&self, dot: &Dot) -> Result<Option<PastVersion>> {
-        Ok(self.past.get(dot).cloned())
+        Ok(self.read(self.past.get(dot)).pop().cloned())
     }
 
     fn put_past(&mut self, past_version: &PastVersion) -> Result<()> {
@@ -254,12 +269,12 @@ impl Storage for MemoryStorage {
     }
 
     fn past_after(&self, cursor: Option<&Dot>, limit: usize) -> Result<Vec<PastVersion>> {
-        Ok(self
-            .past
-            .range::<Dot, _>(after(cursor))
-            .take(limit)
-            .map(|(_, past_version)| past_version.clone())
-            .collect())
+        Ok(self.read(
+            self.past
+                .range::<Dot, _>(after(cursor))
+                .take(limit)
+                .map(|(_, past_version)| past_version.clone()),
+        ))
     }
 
     fn past_unseen_by(
@@ -270,7 +285,7 @@ impl Storage for MemoryStorage {
         limit: usize,
     ) -> Result<Vec<Dot>> {
         let dots = self.names.get(name).into_iter().flat_map(|dots| dots.past.range::<Dot, _>(after(cursor)));
-        Ok(dots.filter(|dot| !theirs.contains(dot)).take(limit).copied().collect())
+        Ok(self.read(dots.filter(|dot| !theirs.contains(dot)).take(limit).copied()))
     }
 
     fn note_replaced(&mut self, _: &Version, _: Option<UnixMillis>) -> Result<()> {
@@ -284,20 +299,39 @@ impl Storage for MemoryStorage {
     fn names(&self, cursor: Option<&Name>, limit: usize) -> Result<Vec<Name>> {
         let names = self.names.range::<Name, _>(after(cursor));
         let current = names.filter(|(_, dots)| !dots.survivors.is_empty() || !dots.stubs.is_empty());
-        Ok(current.take(limit).map(|(name, _)| name.clone()).collect())
+        Ok(self.read(current.take(limit).map(|(name, _)| name.clone())))
     }
 
-    fn names_unseen_by(&self, theirs: &Seen, cursor: Option<&Name>, limit: usize) -> Result<Vec<Name>> {
-        let unseen = |dots: &Dots| {
-            dots.survivors.iter().chain(&dots.stubs).chain(&dots.past).any(|dot| !theirs.contains(dot))
-        };
-        let names = self.names.range::<Name, _>(after(cursor)).filter(|(_, dots)| unseen(dots));
-        Ok(names.take(limit).map(|(name, _)| name.clone()).collect())
+    fn deleted_names(&self, cursor: Option<&Name>, limit: usize) -> Result<Vec<Name>> {
+        let is_tombstone = |dot: &Dot| self.survivors[dot].version.is_tombstone();
+        let names = self.names.range::<Name, _>(after(cursor));
+        let deleted = names.filter(|(_, dots)| dots.survivors.iter().any(is_tombstone));
+        Ok(self.read(deleted.take(limit).map(|(name, _)| name.clone())))
+    }
+
+    fn rows_by_name(&self, cursor: Option<&Name>, limit: usize) -> Result<Vec<NamedDot>> {
+        let rows = self.names.range::<Name, _>(after(cursor)).flat_map(|(name, dots)| {
+            let dots = dots.survivors.iter().chain(&dots.stubs).chain(&dots.past);
+            dots.map(|dot| NamedDot { name: name.clone(), dot: *dot })
+        });
+        Ok(self.read(rows.take(limit)))
+    }
+
+    fn rows_by_dot(&self, first: &Dot, last: u64, limit: usize) -> Result<Vec<NamedDot>> {
+        let range = *first..=Dot { sequence: last, ..*first };
+        let survivors = self.survivors.range(range.clone()).map(|(dot, row)| (dot, &row.version.name));
+        let stubs = self.stubs.range(range.clone()).filter_map(|(dot, row)| Some((dot, row.name.as_ref()?)));
+        let past = self.past.range(range).map(|(dot, row)| (dot, &row.version.name));
+        let mut rows: Vec<_> =
+            survivors.take(limit).chain(stubs.take(limit)).chain(past.take(limit)).collect();
+        rows.sort();
+        Ok(self
+            .read(rows.into_iter().take(limit).map(|(dot, name)| NamedDot { name: name.clone(), dot: *dot })))
     }
 
     fn closed_unseen_by(&self, theirs: &Seen, cursor: Option<&Dot>, limit: usize) -> Result<Vec<Dot>> {
         let dots = self.closed.range::<Dot, _>(after(cursor)).filter(|dot| !theirs.contains(dot));
-        Ok(dots.take(limit).copied().collect())
+        Ok(self.read(dots.take(limit).copied()))
     }
 
     fn seen(&self) -> Result<Seen> {

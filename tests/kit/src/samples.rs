@@ -47,8 +47,17 @@ pub fn metadata(key: [u8; 32], level: Level) -> Metadata {
 
 /// The settings of a catalog whose batches are so small that a few past versions need several.
 pub fn small_catalog(node: NodeId) -> kepler_catalog::Config {
-    let limits = kepler_catalog::Limits { past_per_check: 4, past_per_part: 64, review_window: 8 };
-    kepler_catalog::Config { limits, ..kepler_catalog::Config::new(node) }
+    let limits = kepler_catalog::Limits {
+        past_per_check: 4,
+        past_per_part: 64,
+        review_window: 8,
+        ..Default::default()
+    };
+    kepler_catalog::Config {
+        limits,
+        audit_rest: std::time::Duration::ZERO,
+        ..kepler_catalog::Config::new(node)
+    }
 }
 
 /// The replica of `node-a`, which founds a cluster.

@@ -59,11 +59,9 @@ fn no_query_of_a_page_sorts_or_scans() {
         queries::LIVE,
         "SELECT record FROM files WHERE published = 0 AND (owner_node, generation, sequence) > (?1, ?2, ?3)
          ORDER BY owner_node, generation, sequence LIMIT ?4",
-        unseen::FILES,
-        unseen::STUBS,
         unseen::CLOSED,
         unseen::BY_NAME,
-        unseen::PAST,
+        unseen::BY_DOT,
         unseen::PAST_OF_NAME,
         history::BY_DOT,
         history::AFTER,

@@ -1,69 +1,34 @@
-//! What a peer has not seen, found without reading what it has.
+//! The queries that find what a peer has not seen.
 //!
 //! A walk by dot seeks over each run of an origin that the peer has, so it costs what is unseen, plus
-//! a seek a run: there is one for each upload that is open while others end. Where very much is unseen, names are
-//! read in their order instead: then a page is full after a few rows. A peer that asks for a second page probably lacks
-//! much, so that is tried first.
-
-use std::collections::BTreeSet;
-use std::ops::ControlFlow;
+//! a seek a run: there is one for each upload that is open while others end.
 
 use kepler_catalog::seen::Seen;
+use kepler_catalog::storage::NamedDot;
 use kepler_types::name::Name;
 use kepler_types::version::Dot;
-use rusqlite::{Connection, params};
+use rusqlite::{Connection, Row, params};
 
-use crate::database::columns::{after_params, damaged, dot_at, name_at, name_if_any};
+use crate::database::columns::{after_params, all, dot_at, dot_params, name_at, saturate};
 use crate::error::DatabaseError;
 
 type Result<T> = std::result::Result<T, DatabaseError>;
 
-/// Rows that a walk by dot reads before the walk by name is tried.
-const SPARSE: usize = 16_384;
-
 /// So many sequence numbers are passed over by seeking; fewer are read.
 const SEEK_OVER: u64 = 32;
 
-/// Rows by name for each name of a page that are read before the walk by dot is tried.
-const DENSE: usize = 4;
-
-/// Names after `after`, in order, at most `limit`, with a survivor, a stub or a past version that `theirs` lacks.
-pub(super) fn names(db: &Connection, theirs: &Seen, after: Option<&Name>, limit: usize) -> Result<Vec<Name>> {
-    if after.is_some()
-        && let Some(found) = by_name(db, theirs, after, limit, DENSE * limit)?
-    {
-        return Ok(found);
-    }
-    names_within(db, theirs, after, limit, SPARSE)
+pub(super) fn rows_by_name(db: &Connection, after: Option<&Name>, limit: usize) -> Result<Vec<NamedDot>> {
+    all(db, BY_NAME, params![after.map_or("", Name::as_str), saturate(limit)], named_dot)
 }
 
-fn names_within(
-    db: &Connection,
-    theirs: &Seen,
-    after: Option<&Name>,
-    limit: usize,
-    sparse: usize,
-) -> Result<Vec<Name>> {
-    let mut found = BTreeSet::new();
-    let mut read = 0;
-    for sql in [FILES, STUBS, PAST] {
-        let done = walk(db, sql, None, theirs, None, |name, _| {
-            read += 1;
-            if let Some(name) = name
-                && after.is_none_or(|after| name > *after)
-            {
-                found.insert(name);
-                if found.len() > limit {
-                    found.pop_last();
-                }
-            }
-            if read > sparse { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-        })?;
-        if done.is_break() {
-            return Ok(by_name(db, theirs, after, limit, usize::MAX)?.unwrap_or_default());
-        }
-    }
-    Ok(found.into_iter().collect())
+pub(super) fn rows_by_dot(db: &Connection, first: &Dot, last: u64, limit: usize) -> Result<Vec<NamedDot>> {
+    let (node, generation, from) = dot_params(first);
+    let (_, _, to) = dot_params(&Dot { sequence: last, ..*first });
+    all(db, BY_DOT, params![node, generation, from, to, saturate(limit)], named_dot)
+}
+
+fn named_dot(row: &Row<'_>) -> Result<NamedDot> {
+    Ok(NamedDot { name: name_at(row, 0)?, dot: dot_at(row, 1)? })
 }
 
 /// Closed dots after `after`, in order, at most `limit`, that `theirs` lacks.
@@ -82,6 +47,28 @@ pub(super) fn past(
     dots(db, PAST_OF_NAME, Some(name), theirs, after, limit)
 }
 
+pub(super) const PAST_OF_NAME: &str = "SELECT owner_node, generation, sequence FROM past INDEXED BY past_by_name
+    WHERE name = ?4 AND (owner_node, generation, sequence) > (?1, ?2, ?3) ORDER BY owner_node, generation, sequence";
+pub(super) const CLOSED: &str = "SELECT owner_node, generation, sequence FROM stubs
+    WHERE name IS NULL AND (owner_node, generation, sequence) > (?1, ?2, ?3)
+    ORDER BY owner_node, generation, sequence";
+
+pub(super) const BY_NAME: &str =
+    "SELECT name, owner_node, generation, sequence FROM files WHERE deleted = 0 AND name > ?1
+         UNION ALL SELECT name, owner_node, generation, sequence FROM files WHERE deleted = 1 AND name > ?1
+         UNION ALL SELECT name, owner_node, generation, sequence FROM stubs WHERE name > ?1
+         UNION ALL SELECT name, owner_node, generation, sequence FROM past WHERE name > ?1
+         ORDER BY 1 LIMIT ?2";
+
+pub(super) const BY_DOT: &str = "SELECT name, owner_node, generation, sequence FROM files
+        WHERE owner_node = ?1 AND generation = ?2 AND sequence BETWEEN ?3 AND ?4
+    UNION ALL SELECT name, owner_node, generation, sequence FROM stubs
+        WHERE owner_node = ?1 AND generation = ?2 AND sequence BETWEEN ?3 AND ?4 AND name NOT NULL
+    UNION ALL SELECT name, owner_node, generation, sequence FROM past
+        WHERE owner_node = ?1 AND generation = ?2 AND sequence BETWEEN ?3 AND ?4
+    ORDER BY 4 LIMIT ?5";
+
+/// The dots that `theirs` lacks, in order. `name` is the fourth parameter of `sql`, if it has one.
 fn dots(
     db: &Connection,
     sql: &str,
@@ -91,44 +78,6 @@ fn dots(
     limit: usize,
 ) -> Result<Vec<Dot>> {
     let mut found = Vec::new();
-    if limit == 0 {
-        return Ok(found);
-    }
-    let _full = walk(db, sql, name, theirs, after, |_, dot| {
-        found.push(dot);
-        if found.len() == limit { ControlFlow::Break(()) } else { ControlFlow::Continue(()) }
-    })?;
-    Ok(found)
-}
-
-pub(super) const FILES: &str = "SELECT owner_node, generation, sequence, name FROM files
-    WHERE (owner_node, generation, sequence) > (?1, ?2, ?3) ORDER BY owner_node, generation, sequence";
-pub(super) const STUBS: &str = "SELECT owner_node, generation, sequence, name FROM stubs
-    WHERE (owner_node, generation, sequence) > (?1, ?2, ?3) ORDER BY owner_node, generation, sequence";
-pub(super) const PAST: &str = "SELECT owner_node, generation, sequence, name FROM past
-    WHERE (owner_node, generation, sequence) > (?1, ?2, ?3) ORDER BY owner_node, generation, sequence";
-pub(super) const PAST_OF_NAME: &str = "SELECT owner_node, generation, sequence, NULL FROM past INDEXED BY past_by_name
-    WHERE name = ?4 AND (owner_node, generation, sequence) > (?1, ?2, ?3) ORDER BY owner_node, generation, sequence";
-pub(super) const CLOSED: &str = "SELECT owner_node, generation, sequence, NULL FROM stubs
-    WHERE name IS NULL AND (owner_node, generation, sequence) > (?1, ?2, ?3)
-    ORDER BY owner_node, generation, sequence";
-
-pub(super) const BY_NAME: &str =
-    "SELECT name, owner_node, generation, sequence FROM files WHERE deleted = 0 AND name > ?1
-         UNION ALL SELECT name, owner_node, generation, sequence FROM files WHERE deleted = 1 AND name > ?1
-         UNION ALL SELECT name, owner_node, generation, sequence FROM stubs WHERE name > ?1
-         UNION ALL SELECT name, owner_node, generation, sequence FROM past WHERE name > ?1
-         ORDER BY 1";
-
-/// Visits what `theirs` lacks, by dot. `name` is the fourth parameter of `sql`, if it has one.
-fn walk(
-    db: &Connection,
-    sql: &str,
-    name: Option<&Name>,
-    theirs: &Seen,
-    after: Option<&Dot>,
-    mut visit: impl FnMut(Option<Name>, Dot) -> ControlFlow<()>,
-) -> Result<ControlFlow<()>> {
     let mut statement = db.prepare_cached(sql)?;
     let mut cursor = after.copied();
     'seek: loop {
@@ -137,49 +86,21 @@ fn walk(
             Some(name) => statement.query(params![node, generation, sequence, name.as_str()])?,
             None => statement.query(params![node, generation, sequence])?,
         };
-        while let Some(row) = rows.next()? {
+        while found.len() < limit
+            && let Some(row) = rows.next()?
+        {
             let dot = dot_at(row, 0)?;
             match theirs.origin(&dot.origin).and_then(|set| set.end_of(dot.sequence)) {
                 Some(end) if end - dot.sequence >= SEEK_OVER => {
                     cursor = Some(Dot { origin: dot.origin, sequence: end });
                     continue 'seek;
                 }
-                Some(_) => continue,
-                None => {}
-            }
-            if visit(name_if_any(row, 3)?, dot).is_break() {
-                return Ok(ControlFlow::Break(()));
+                Some(_) => {}
+                None => found.push(dot),
             }
         }
-        return Ok(ControlFlow::Continue(()));
+        return Ok(found);
     }
-}
-
-/// The same as [`names`], by reading names after `after` in order; nothing if `most` rows are not enough.
-fn by_name(
-    db: &Connection,
-    theirs: &Seen,
-    after: Option<&Name>,
-    limit: usize,
-    most: usize,
-) -> Result<Option<Vec<Name>>> {
-    let mut statement = db.prepare_cached(BY_NAME)?;
-    let mut rows = statement.query([after.map_or("", Name::as_str)])?;
-    let mut found: Vec<Name> = Vec::new();
-    let mut read = 0;
-    while found.len() < limit {
-        let Some(row) = rows.next()? else { break };
-        read += 1;
-        if read > most {
-            return Ok(None);
-        }
-        let text = row.get_ref(0)?.as_str().map_err(|_| damaged("a name"))?;
-        if found.last().is_some_and(|last| last.as_str() == text) || theirs.contains(&dot_at(row, 1)?) {
-            continue;
-        }
-        found.push(name_at(row, 0)?);
-    }
-    Ok(Some(found))
 }
 
 #[cfg(test)]
@@ -223,44 +144,10 @@ mod tests {
             }
         }
         let effort = effort(&mut db, |db| {
-            assert_eq!(names(db, &theirs, None, 100).unwrap(), ["n5000".parse().unwrap()]);
+            assert_eq!(rows_by_dot(db, &Dot { origin, sequence: 5_000 }, u64::MAX, 1).unwrap().len(), 1);
+            assert_eq!(rows_by_name(db, None, 1).unwrap().len(), 1);
             assert!(closed(db, &theirs, None, 100).unwrap().is_empty());
         });
         assert!(effort < 20, "a page with one name took {effort} hundred steps");
-    }
-
-    #[test]
-    fn both_walks_find_the_same_names() {
-        let mut db = schema::open_writer(std::path::Path::new(":memory:")).unwrap();
-        schema::migrate(&mut db).unwrap();
-        let mut theirs = Seen::default();
-        let mut journal = Journal::default();
-        let mut storage = SqlStorage::new(&db, &mut journal);
-        for number in 0..400_u64 {
-            let origin = Origin {
-                node: ["a", "a-b", "c"][number as usize % 3].parse().unwrap(),
-                generation: number % 2,
-            };
-            let dot = Dot { origin, sequence: number / 6 + 1 };
-            let name = Some(format!("n{:03}", number * 7 % 300).parse().unwrap());
-            storage.put_stub(&Stub { dot, name, by: None }).unwrap();
-            if number % 5 < 3 || number < 150 {
-                theirs.insert(dot);
-            }
-        }
-        for limit in [1, 10, 1000] {
-            let after: Name = "n100".parse().unwrap();
-            for after in [None, Some(&after)] {
-                let sparse = names_within(&db, &theirs, after, limit, usize::MAX).unwrap();
-                let dense = names_within(&db, &theirs, after, limit, 0).unwrap();
-                assert!(!sparse.is_empty());
-                assert_eq!(sparse, dense, "limit {limit} after {after:?}");
-                assert_eq!(
-                    sparse,
-                    names(&db, &theirs, after, limit).unwrap(),
-                    "limit {limit} after {after:?}"
-                );
-            }
-        }
     }
 }

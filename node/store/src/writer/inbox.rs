@@ -43,7 +43,7 @@ impl Inbox {
     }
 
     fn sort(&mut self, message: Message, opened: bool) {
-        let reads = opened && matches!(&message, Message::Input(input, _) if input.only_reads());
+        let reads = opened && matches!(&message, Message::Input(input, ..) if input.only_reads());
         if reads { &mut self.reading } else { &mut self.others }.push_back(message);
     }
 
@@ -84,6 +84,7 @@ mod tests {
 
     use kepler_catalog::command::{Command, CommandId, Consistency};
     use kepler_members::replica::Input;
+    use kepler_types::time::Instant;
     use kepler_types::version::Dot;
     use tokio::sync::Semaphore;
 
@@ -96,7 +97,9 @@ mod tests {
         for id in 0..MOST as u64 + 3 {
             let read = Command::Read { name: "x".parse().unwrap(), least: Consistency::Local };
             let permit = permits.clone().try_acquire_owned().unwrap();
-            sender.send(Message::Input(Box::new(Input::Command(CommandId(id), read)), permit)).unwrap();
+            sender
+                .send(Message::Input(Box::new(Input::Command(CommandId(id), read)), Instant::ZERO, permit))
+                .unwrap();
         }
         let mut inbox = Inbox::new(receiver);
         assert!(inbox.wait(Duration::ZERO, true));
@@ -121,11 +124,15 @@ mod tests {
         {
             let permit = permits.clone().try_acquire_owned().unwrap();
             sender
-                .send(Message::Input(Box::new(Input::Command(CommandId(id as u64), command)), permit))
+                .send(Message::Input(
+                    Box::new(Input::Command(CommandId(id as u64), command)),
+                    Instant::ZERO,
+                    permit,
+                ))
                 .unwrap();
         }
         let id = |message: Option<Message>| match message {
-            Some(Message::Input(input, _)) => match *input {
+            Some(Message::Input(input, ..)) => match *input {
                 Input::Command(CommandId(id), _) => Some(id),
                 _ => None,
             },
@@ -140,7 +147,9 @@ mod tests {
         assert_eq!([id(inbox.next()), id(inbox.next()), id(inbox.next())], [Some(0), Some(2), None]);
         // Without a replica nobody could answer.
         let permit = permits.clone().try_acquire_owned().unwrap();
-        sender.send(Message::Input(Box::new(Input::Command(CommandId(4), read())), permit)).unwrap();
+        sender
+            .send(Message::Input(Box::new(Input::Command(CommandId(4), read())), Instant::ZERO, permit))
+            .unwrap();
         assert!(inbox.wait(Duration::ZERO, false));
         assert!(!inbox.has_reading() && inbox.has_others());
         drop(sender);

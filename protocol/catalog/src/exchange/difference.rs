@@ -17,7 +17,7 @@ use kepler_types::name::Name;
 use kepler_types::planted::Bug;
 use kepler_types::version::{Dot, Origin};
 
-use super::PAGE_NAMES;
+use super::search::{Missed, Search};
 use crate::census::{Bucket, Census, Fingerprint, SPLIT};
 use crate::merge::published;
 use crate::message::{
@@ -51,6 +51,9 @@ const PAGE_BYTES: usize = 384 << 10;
 
 /// How many closed dots one page carries.
 const PAGE_CLOSED: usize = 2000;
+
+/// How many stubs of a name are read for one page. A busy file has one for each write that a member has missed.
+const PAGE_STUBS: usize = 2048;
 
 /// What this node had seen, what the peer has, and what is still to be compared.
 #[derive(Debug)]
@@ -244,7 +247,7 @@ impl Catalog {
     }
 
     /// The page of names and closed dots after `pull.after` that the asker wants.
-    pub(crate) fn page(&self, step: &Step<'_>, pull: Pull) -> Result<Page> {
+    pub(crate) fn page(&mut self, step: &Step<'_>, pull: Pull) -> Result<Page> {
         let mut theirs = Seen::clone(self.knowledge.seen());
         pull.wanted.iter().for_each(|(origin, set)| theirs.set_origin(*origin, set.clone()));
         let asker = Asker { theirs, wanted: pull.wanted };
@@ -256,7 +259,12 @@ impl Catalog {
             ready: step.electorate.is_intact || Bug::AnswerBeforeReady.is_planted(),
             history: self.keeps_history().then_some(true),
         };
-        page.next = self.fill(step, &mut page, &asker, pull.after)?;
+        let mut search =
+            self.exchange.searches.resume(&asker.wanted, pull.after.as_ref().and_then(Cursor::name));
+        page.next = self.fill(step, &mut page, &asker, &mut search, pull.after)?;
+        if let Some(last) = page.next.as_ref().and_then(Cursor::name) {
+            self.exchange.searches.suspend(step.now, search, last);
+        }
         Ok(page)
     }
 
@@ -266,6 +274,7 @@ impl Catalog {
         step: &Step<'_>,
         page: &mut Page,
         asker: &Asker,
+        search: &mut Search,
         after: Option<Cursor>,
     ) -> Result<Option<Cursor>> {
         let mut room = PAGE_BYTES;
@@ -290,8 +299,8 @@ impl Catalog {
                 return Ok(page.closed.last().copied().map(Cursor::Closed));
             }
         }
-        let names = step.storage.names_unseen_by(&asker.theirs, last_name.as_ref(), PAGE_NAMES)?;
-        let is_full = names.len() == PAGE_NAMES;
+        let Missed { names, has_more } =
+            search.next_names(&*step.storage, self.knowledge.seen(), &asker.wanted, self.config.limits)?;
         for name in names {
             let before = room;
             let part = self.part(step, asker, &name, None, &mut room)?;
@@ -309,7 +318,7 @@ impl Catalog {
                 page.names.push(part);
             }
         }
-        Ok(last_name.filter(|_| is_full).map(Cursor::Name))
+        Ok(if has_more { last_name.map(Cursor::Name) } else { None })
     }
 
     /// What the asker may lack of a name. `went_on`: this is not the first part of it, and goes on
@@ -355,12 +364,12 @@ impl Catalog {
             true => step.storage.past_unseen_by(&asker.theirs, &part.name, after, limit)?,
             false => Vec::new(),
         };
-        let cut = unseen.last().copied().filter(|_| unseen.len() == limit);
+        let stubs = step.storage.stubs(&part.name, after, PAGE_STUBS)?;
+        let cuts = [unseen.get(limit - 1).copied(), stubs.get(PAGE_STUBS - 1).map(|stub| stub.dot)];
+        let cut = cuts.into_iter().flatten().min();
         let mut superseded: BTreeMap<Dot, Option<Stub>> = unseen.into_iter().map(|dot| (dot, None)).collect();
-        let stubs = step.storage.stubs(&part.name)?.into_iter();
-        let stubs =
-            stubs.filter(|s| after.is_none_or(|dot| s.dot > *dot) && cut.is_none_or(|dot| s.dot <= dot));
-        superseded.extend(stubs.map(|stub| (stub.dot, Some(stub))));
+        superseded.extend(stubs.into_iter().map(|stub| (stub.dot, Some(stub))));
+        superseded.retain(|dot, _| cut.is_none_or(|cut| *dot <= cut));
         for (dot, stub) in superseded {
             let successor = stub.as_ref().and_then(|stub| stub.by);
             let is_known =

@@ -169,7 +169,7 @@ impl Catalog {
     }
 
     /// What this node has seen of its own writes, and of those of others who do not answer, that the asker has not.
-    pub(crate) fn answer_sync(&self, step: &Step<'_>, Sync { known, of }: &Sync) -> Result<Response> {
+    pub(crate) fn answer_sync(&mut self, step: &Step<'_>, Sync { known, of }: &Sync) -> Result<Response> {
         let (mut seen, mut wanted) = (Seen::default(), Seen::default());
         let is_meant = |origin: &Origin| origin.node == self.config.node || of.contains(&origin.node);
         for (origin, set) in self.knowledge.seen().iter().filter(|(origin, _)| is_meant(origin)) {

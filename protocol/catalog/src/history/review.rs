@@ -14,14 +14,14 @@ use sha2::{Digest, Sha256};
 
 use super::{PastVersion, changes};
 use crate::message::{Request, Response, Review, Reviewed, cut_to_size};
+use crate::pace::Pace;
 use crate::storage::{Result, Storage, to_record};
-use crate::{Catalog, Event, Purpose, REQUEST_TIMEOUT, Step, Unreachable};
+use crate::{Catalog, Config, Event, Purpose, REQUEST_TIMEOUT, Step, Unreachable};
 
 /// How far the pass came.
 #[derive(Debug)]
 pub(crate) struct Reviewer {
-    after: Option<Dot>,
-    next: Instant,
+    pace: Pace<Dot>,
     round: Option<Round>,
 }
 
@@ -41,13 +41,13 @@ struct Round {
 }
 
 impl Reviewer {
-    pub const fn new(next: Instant) -> Self {
-        Self { after: None, next, round: None }
+    pub fn open(step: &Step<'_>, config: &Config) -> Result<Self> {
+        Ok(Self { pace: Pace::open(b"review", step, config)?, round: None })
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
         // While a round is under way the driver reports every request at its deadline.
-        self.round.is_none().then_some(self.next)
+        self.round.is_none().then_some(self.pace.poll_timeout())
     }
 }
 
@@ -75,20 +75,19 @@ impl Catalog {
         Ok((past_versions, last.filter(|last| until.is_none_or(|until| *last < until))))
     }
 
-    pub(crate) fn review_timeout(&mut self, step: &Step<'_>) -> Result<()> {
-        if !self.keeps_history() || self.review.round.is_some() || self.review.next > step.now {
+    pub(crate) fn review_timeout(&mut self, step: &mut Step<'_>) -> Result<()> {
+        if !self.keeps_history() || self.review.round.is_some() || !self.review.pace.handle_timeout(step)? {
             return Ok(());
         }
-        self.review.next = step.now + self.config.audit_interval;
         let seen = self.knowledge.digest();
         let mut others: Vec<NodeId> =
             self.collect.who_announced(seen).filter(|node| self.is_reachable(node)).collect();
         self.rng.shuffle(&mut others);
         let Some(peer) = others.pop().filter(|_| step.electorate.is_intact) else { return Ok(()) };
-        let after = self.review.after;
+        let after = self.review.pace.after().copied();
         let (past_versions, until) =
             self.window(&*step.storage, (after, None), self.config.limits.review_window)?;
-        self.review.after = until;
+        self.review.pace.advance(step, until)?;
         let question = Review { seen, after, until, digest: fingerprint(&past_versions) };
         let (requests, theirs) = Default::default();
         let round = Round { question, requests, others, differing: 0, theirs, cut: None };
@@ -153,8 +152,8 @@ impl Catalog {
 
     fn repair_window(&mut self, step: &mut Step<'_>, round: Round) -> Result<()> {
         let Round { question: Review { after, until, .. }, differing, theirs, cut, .. } = round;
-        if cut.is_some() {
-            self.review.after = cut;
+        if let Some(cut) = cut {
+            self.review.pace.rewind(cut);
         }
         let (until, members) = (cut.or(until), step.electorate.members.len());
         let mut repaired = 0;
@@ -174,6 +173,7 @@ impl Catalog {
             }
         }
         if repaired > 0 {
+            self.review.pace.hurry(step.now);
             self.events.push_back(Event::Repaired(repaired));
         }
         Ok(())

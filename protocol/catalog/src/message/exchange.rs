@@ -102,6 +102,16 @@ pub enum Cursor {
     Within(#[n(0)] Name, #[n(1)] Option<Dot>),
 }
 
+impl Cursor {
+    /// The last name that was sent, whole or in part.
+    pub(crate) const fn name(&self) -> Option<&Name> {
+        match self {
+            Self::Closed(_) => None,
+            Self::Name(name) | Self::Within(name, _) => Some(name),
+        }
+    }
+}
+
 /// Asks for a page.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]

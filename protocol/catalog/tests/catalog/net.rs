@@ -105,6 +105,10 @@ pub(super) struct Net {
     pub conflicts: Vec<usize>,
     /// From the next start of a node on.
     pub audit_interval: Duration,
+    /// Changes the settings of each node that starts.
+    pub configure: fn(&mut Config),
+    /// The most rows that one step has read.
+    pub most_rows: u64,
     /// Bytes of requests and responses, and of the longest of them.
     pub bytes: usize,
     pub longest: usize,
@@ -145,6 +149,8 @@ impl Net {
             sent: 0,
             conflicts: Vec::new(),
             audit_interval: Config::new(ids[0]).audit_interval,
+            configure: |_| {},
+            most_rows: 0,
             bytes: 0,
             longest: 0,
             spin: (0, 0),
@@ -174,7 +180,8 @@ impl Net {
         this.epoch += 1;
         this.pending.clear();
         this.wake = None;
-        let config = Config { audit_interval: self.audit_interval, ..small_catalog(this.id) };
+        let mut config = Config { audit_interval: self.audit_interval, ..small_catalog(this.id) };
+        (self.configure)(&mut config);
         this.storage.begin();
         let step = &mut Step { storage: &mut this.storage, now, electorate: &this.electorate };
         let catalog = Catalog::open(config, step, seed, generation).unwrap();
@@ -248,9 +255,11 @@ impl Net {
         let now = self.now;
         let this = &mut self.nodes[node];
         let Some(mut catalog) = this.catalog.take() else { return };
+        let rows_before = this.storage.rows_read();
         this.storage.begin();
         let step = &mut Step { storage: &mut this.storage, now, electorate: &this.electorate };
         verb(&mut catalog, step).unwrap();
+        self.most_rows = self.most_rows.max(this.storage.rows_read() - rows_before);
         let crash = self.rng.f64() < self.crashes;
         if crash && self.rng.bool() {
             this.storage.rollback();

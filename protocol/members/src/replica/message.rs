@@ -93,6 +93,14 @@ pub enum Input {
 }
 
 impl Input {
+    /// Whether it is a peer's question that has `waited` for longer than the peer does. A request that brings a version or
+    /// ends a reservation is of use at any time.
+    pub fn is_expired(&self, waited: Duration) -> bool {
+        use catalog::message::Request::{Push, Relay, Release, Vote};
+        let Self::Request { request: Request::Catalog(request), .. } = self else { return false };
+        waited > catalog::LONGEST_REQUEST && !matches!(request, Push(_) | Relay(_) | Vote(_) | Release(_))
+    }
+
     /// Whether as a rule nothing is written for it, so that what it leads to need not wait for what others write: a name is
     /// read, or a version has been kept. A read may all the same bring versions, and be what a delete has waited for.
     pub const fn only_reads(&self) -> bool {

@@ -130,3 +130,20 @@ fn the_entry_point_refuses_what_catalog_and_council_would() {
     long.push(0);
     assert!(request(&long).is_none());
 }
+
+#[test]
+fn a_question_expires_with_its_sender_and_a_push_does_not() {
+    let is_expired = |request, secs| {
+        let from = council::Peer { node: "a".parse().unwrap(), key: [1; 32] };
+        Input::Request { from, token: 0, request: Request::Catalog(request) }
+            .is_expired(Duration::from_secs(secs))
+    };
+    let pull =
+        catalog::message::Request::Pull(catalog::message::Pull { wanted: Seen::default(), after: None });
+    assert!(!is_expired(pull.clone(), 10));
+    assert!(is_expired(pull, 11));
+    assert!(!is_expired(
+        catalog::message::Request::Push(Push { roster: None, versions: vec![version(1)] }),
+        11
+    ));
+}

@@ -25,7 +25,7 @@ use crate::history::PastVersion;
 use crate::roster::Roster;
 use crate::roster::council::{Config, Council, Event, Founding, Peer};
 use crate::seen::{Seen, SeenSet};
-use crate::storage::{Result, Storage, Stub, Survivor, Table};
+use crate::storage::{NamedDot, Result, Storage, Stub, Survivor, Table};
 
 /// What a council needs of a storage; versions are not kept, only that they are seen.
 #[derive(Clone, Debug, Default)]
@@ -68,7 +68,7 @@ impl Storage for Disk {
     fn unpublished(&self, _: Option<&Dot>, _: usize) -> Result<Vec<Survivor>> {
         Ok(Vec::new())
     }
-    fn stubs(&self, _: &Name) -> Result<Vec<Stub>> {
+    fn stubs(&self, _: &Name, _: Option<&Dot>, _: usize) -> Result<Vec<Stub>> {
         Ok(Vec::new())
     }
     fn stub(&self, _: &Dot) -> Result<Option<Stub>> {
@@ -107,7 +107,13 @@ impl Storage for Disk {
     fn names(&self, _: Option<&Name>, _: usize) -> Result<Vec<Name>> {
         Ok(Vec::new())
     }
-    fn names_unseen_by(&self, _: &Seen, _: Option<&Name>, _: usize) -> Result<Vec<Name>> {
+    fn deleted_names(&self, _: Option<&Name>, _: usize) -> Result<Vec<Name>> {
+        Ok(Vec::new())
+    }
+    fn rows_by_name(&self, _: Option<&Name>, _: usize) -> Result<Vec<NamedDot>> {
+        Ok(Vec::new())
+    }
+    fn rows_by_dot(&self, _: &Dot, _: u64, _: usize) -> Result<Vec<NamedDot>> {
         Ok(Vec::new())
     }
     fn closed_unseen_by(&self, _: &Seen, _: Option<&Dot>, _: usize) -> Result<Vec<Dot>> {
