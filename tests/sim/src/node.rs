@@ -69,6 +69,9 @@ use super::network::Place;
 use super::process::{Broken, Clocks, Input, Output, Process, Seat};
 use super::trace::Trace;
 
+/// The time that reading one row of the catalog takes.
+const ROW_MICROS: u64 = 5;
+
 /// A running node.
 pub struct Node {
     setup: Setup,
@@ -92,6 +95,10 @@ pub struct Node {
     requests: Requests,
     commands: Commands,
     uploads: Uploads,
+    /// When the rows of all steps so far are read. A step waits for those before it, as on the writer thread.
+    busy_until: Instant,
+    /// How long that delays the outputs of the last step.
+    read_time: Duration,
     outputs: VecDeque<Output<Node>>,
 }
 
@@ -136,6 +143,7 @@ impl Process for Node {
     fn handle(&mut self, room: &mut Room, clocks: Clocks, input: Input<Self>) -> Result<(), Broken> {
         room.witness.tick(clocks.now, clocks.wall.0);
         room.db.begin();
+        let rows_before = room.db.rows_read();
         let done = self.input(room, clocks, input).and_then(|()| self.settle(room, clocks)).and_then(|()| {
             let raises_mark = self.replica.raises_mark(room.db.changes());
             if raises_mark { self.replica.before_commit(&mut room.db) } else { Ok(()) }
@@ -146,6 +154,9 @@ impl Process for Node {
             return Err(Broken);
         }
         room.db.commit();
+        let reading = Duration::from_micros(ROW_MICROS * (room.db.rows_read() - rows_before));
+        self.busy_until = self.busy_until.max(clocks.now) + reading;
+        self.read_time = self.busy_until.since(clocks.now);
         Ok(())
     }
 
@@ -166,7 +177,7 @@ impl Process for Node {
     }
 
     fn commit_time(&self, room: &Room) -> Duration {
-        room.commit
+        self.read_time + room.commit
     }
 
     fn ready(&self) -> Result<(), String> {

@@ -132,6 +132,8 @@ impl Node {
             requests: Requests::default(),
             commands: Commands::default(),
             uploads: Uploads::default(),
+            busy_until: clocks.now,
+            read_time: std::time::Duration::ZERO,
             outputs: VecDeque::new(),
             seat,
         };
