@@ -364,6 +364,8 @@ pub struct HistoryMetrics {
     pub evicted: Counter,
     /// Passes of the sweep that failed.
     pub failed_sweeps: Counter,
+    /// Due times, sums and rows of the trash that a check found wrong.
+    pub corrections: Counter,
 }
 
 impl HistoryMetrics {
@@ -379,6 +381,11 @@ impl HistoryMetrics {
                 "Past versions that this node ended for lack of space",
             ),
             failed_sweeps: zero(registry, "history_failed_sweeps", "Passes of the history sweep that failed"),
+            corrections: zero(
+                registry,
+                "history_corrections",
+                "Errors that a check found in the indexes of history",
+            ),
         }
     }
 

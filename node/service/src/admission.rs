@@ -27,9 +27,8 @@ pub struct Admission {
     asked: tokio::sync::Mutex<mpsc::Receiver<Recount>>,
 }
 
-/// A request to count the history of some folders. The write that made it goes on when it is dropped.
+/// A request to count history. The write that made it goes on when it is dropped.
 pub struct Recount {
-    pub folders: Vec<Name>,
     _waiting: oneshot::Sender<()>,
 }
 
@@ -52,14 +51,11 @@ impl Admission {
         std::iter::from_fn(|| asked.try_recv().ok()).take(MAX_RECOUNTS).collect()
     }
 
-    /// Has the history counted again under those `quotas` that could refuse a write because of it. Returns whether there were
-    /// any.
+    /// Has the history counted again if one of the `quotas` could refuse a write because of it. Returns whether it did.
     pub async fn recount(&self, mut quotas: Vec<Quota>) -> bool {
         quotas.retain(|quota| quota.is_full_of_history() || self.store.quotas().can_pin(&quota.folder));
-        let folders: Vec<Name> = quotas.into_iter().map(|quota| quota.folder).collect();
         let (waiting, counted) = oneshot::channel();
-        let is_asked =
-            !folders.is_empty() && self.ask.try_send(Recount { folders, _waiting: waiting }).is_ok();
+        let is_asked = !quotas.is_empty() && self.ask.try_send(Recount { _waiting: waiting }).is_ok();
         is_asked && tokio::time::timeout(RECOUNT_WITHIN, counted).await.is_ok()
     }
 

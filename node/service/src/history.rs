@@ -9,6 +9,7 @@
 //! | `chains`, `object_versions` | reading and changing S3's versions, delete markers and object locks |
 //! | `sweeper`, `purges` | what ends past versions: the background sweep, and an admin's purge |
 //! | `counter`, `clock_watch` | counting the history under quotas; noticing a clock that has jumped |
+//! | `drift` | checking the index of the trash, and reporting what any check has corrected |
 //!
 //! None of them checks permissions. [`Guarded`](crate::Guarded) does.
 
@@ -17,6 +18,7 @@ mod buckets;
 pub(crate) mod chains;
 mod clock_watch;
 mod counter;
+mod drift;
 pub(crate) mod leases;
 pub(crate) mod object_versions;
 pub(crate) mod past_versions;

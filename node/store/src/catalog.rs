@@ -10,6 +10,8 @@ mod history;
 mod queries;
 pub(crate) mod quotas;
 mod superseded;
+mod touched;
+mod trash;
 mod unseen;
 
 use std::cell::RefCell;
@@ -26,6 +28,7 @@ use kepler_types::version::{Dot, Origin, Version};
 pub use queries::{CatalogTables, Listed, Page};
 use rusqlite::types::Value;
 use rusqlite::{Connection, Row, ToSql, params, params_from_iter};
+pub use touched::Touched;
 
 use crate::database::columns::{
     after_params, all, damaged, decode, dot_at, dot_params, encode, generation, name_at, name_if_any, one,
@@ -79,6 +82,8 @@ const FORGET_REPLACED: &str = "DELETE FROM replaced WHERE number <= (SELECT max(
 pub(crate) struct SqlStorage<'a> {
     connection: &'a Connection,
     journal: &'a mut Journal,
+    /// The names whose live or past versions were changed.
+    pub(crate) touched: Vec<Name>,
     // The last error in full: `StorageError` has only its text, and the writer needs to know its kind.
     failure: RefCell<Option<DatabaseError>>,
 }
@@ -86,7 +91,7 @@ pub(crate) struct SqlStorage<'a> {
 impl<'a> SqlStorage<'a> {
     /// `journal` remembers every write.
     pub(crate) fn new(connection: &'a Connection, journal: &'a mut Journal) -> Self {
-        Self { connection, journal, failure: RefCell::new(None) }
+        Self { connection, journal, touched: Vec::new(), failure: RefCell::new(None) }
     }
 
     /// What was behind an error that a machine returned.
@@ -153,6 +158,9 @@ impl Storage for SqlStorage<'_> {
         let (node, generation, sequence) = dot_params(&version.dot);
         let content = version.content.as_ref();
         self.count_bytes(&version.dot, Some(&version.name), content.map_or(0, |c| saturate(c.size)))?;
+        if content.is_some() {
+            self.touched.push(version.name.clone());
+        }
         // The root of a file of one chunk is that chunk; other links are noted once they are known.
         let links = content.filter(|c| c.chunks <= 1).map(|c| format!("[\"{}\"]", c.root));
         self.write(
@@ -180,6 +188,9 @@ impl Storage for SqlStorage<'_> {
 
     fn remove_survivor(&mut self, dot: &Dot) -> Result<()> {
         let (node, generation, sequence) = dot_params(dot);
+        if let Some((name, _)) = self.read(|db| quotas::size_of(db, dot))? {
+            self.touched.push(name);
+        }
         self.count_bytes(dot, None, 0)?;
         self.write(
             "DELETE FROM files WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3",
@@ -246,6 +257,7 @@ impl Storage for SqlStorage<'_> {
     fn put_past(&mut self, record: &PastVersion) -> Result<()> {
         let version = &record.version;
         let (node, generation, sequence) = dot_params(&version.dot);
+        self.touched.push(version.name.clone());
         let moved_to = record.ends.iter().rev().find_map(|end| match &end.why {
             Why::Moved { name, .. } => Some(name.as_str()),
             Why::Replaced | Why::Deleted => None,
@@ -277,6 +289,9 @@ impl Storage for SqlStorage<'_> {
     }
 
     fn remove_past(&mut self, dot: &Dot) -> Result<()> {
+        let sql = "SELECT name FROM past WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3";
+        let name = self.read(|db| one(db, sql, dot_params(dot), |row| name_at(row, 0)))?;
+        self.touched.extend(name);
         let (node, generation, sequence) = dot_params(dot);
         self.write(
             "DELETE FROM past WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3",

@@ -52,7 +52,7 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 pub use self::catalog::cluster::ClusterState;
 pub use self::catalog::quotas::{BeforeCount, Quotas};
-pub use self::catalog::{CatalogTables, HistoryPage, Listed, NameHistory, Page, PastUsage, Select};
+pub use self::catalog::{CatalogTables, HistoryPage, Listed, NameHistory, Page, PastUsage, Select, Touched};
 pub use self::chunks::holdings::Holdings;
 pub use self::chunks::queue::{DueRow, Queue, QueueState};
 pub use self::chunks::references::{Kept, References};
@@ -258,6 +258,8 @@ pub struct Meters {
     pub commit_times: Arc<parking_lot::Mutex<database::commit_times::CommitTimes>>,
     /// When the database last changed.
     activity: Activity,
+    /// The names that it has changed lately.
+    pub touched: Touched,
     /// The number of commits that a test makes fail with a full disk.
     #[cfg(any(test, feature = "planted"))]
     planted: Arc<std::sync::atomic::AtomicU64>,
@@ -270,6 +272,7 @@ impl Default for Meters {
             sync_seconds: Histogram::new(exponential_buckets(0.0001, 2.0, 18)),
             commit_times: Arc::default(),
             activity: Activity::default(),
+            touched: Touched::default(),
             #[cfg(any(test, feature = "planted"))]
             planted: Arc::default(),
         }

@@ -154,6 +154,7 @@ impl Writer {
         };
         // What the replica has to say may leave.
         let committed = matches!(outcome, Ok(()) | Err(Failure::Jobs(_)));
+        self.parts.meters.touched.extend(batch.touched);
         let outcome = outcome.map_err(|failure| {
             // What cannot be rolled back is never committed either: the connection is not used again.
             self.roll_back();
@@ -262,6 +263,7 @@ impl Writer {
         batch.stepped = true;
         let mut storage = SqlStorage::new(&self.connection, &mut batch.journal);
         let stepped = step(replica, &mut storage, self.clock.now());
+        batch.touched.append(&mut storage.touched);
         stepped.map_err(|error| Failure::Fatal(storage.cause(error)))
     }
 

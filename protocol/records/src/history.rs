@@ -12,6 +12,7 @@
 //! | [`object_lock`] | who may change a version's retention or legal hold, or remove the version |
 //! | [`rules`] | the fate of each past version under all of the above |
 //! | [`sweep`], [`schedule`] | the passes that end past versions, and when they run |
+//! | [`agenda`], `ledger` | which names a pass or a count has to read again |
 //! | [`space`] | what a folder's history takes, what that counts against its quota, and whose history goes first |
 //! | [`steady_clock`] | when the sweep believes a clock that has jumped |
 //! | [`purge`] | what an admin's purge destroys |
@@ -23,10 +24,12 @@
 //! | [`refusal`] | why history refuses a change |
 //! | [`calls`] | the steps that these procedures share |
 
+pub mod agenda;
 pub mod as_of;
 pub mod bucket;
 pub mod calls;
 pub mod folders;
+mod ledger;
 pub mod lifecycle;
 pub mod object_lock;
 pub mod object_version;

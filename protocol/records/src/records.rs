@@ -12,7 +12,7 @@ use crate::history::Refused;
 use crate::procedure::{Call, Calls, Failure, Reply, Stop};
 
 /// Records that are read at a time.
-const PAGE: usize = 1_000;
+pub(crate) const PAGE: usize = 1_000;
 
 /// How long an update keeps losing to others before it gives up.
 const RETRY_FOR: Duration = Duration::from_secs(10);
@@ -38,7 +38,7 @@ pub(crate) async fn get_all<R: Record>(calls: &Calls, key: &R::Key) -> Result<Ve
 pub(crate) async fn scan<R: Record>(calls: &Calls, key_prefix: &str) -> Result<Scan<R>, Stop> {
     let (mut scan, mut after) = (Scan::default(), None);
     loop {
-        after = scan_page(calls, &mut scan, key_prefix, after).await?;
+        after = scan_page(calls, &mut scan, key_prefix, after, PAGE).await?;
         if after.is_none() {
             return Ok(scan);
         }
@@ -51,10 +51,11 @@ pub(crate) async fn scan_page<R: Record>(
     scan: &mut Scan<R>,
     key_prefix: &str,
     after: Option<String>,
+    limit: usize,
 ) -> Result<Option<String>, Stop> {
     let prefix = record::prefix_of::<R>() + key_prefix;
     let Reply::Scanned(heads, next) =
-        calls.perform(Call::Scan { prefix, suffix: R::SUFFIX, after, limit: PAGE }).await?
+        calls.perform(Call::Scan { prefix, suffix: R::SUFFIX, after, limit }).await?
     else {
         unreachable!("records were asked for")
     };

@@ -1,56 +1,78 @@
 //! Counts the history in the folders with quotas: after changes, and at once when a write depends on the count.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
-use kepler_catalog::seen::Seen;
-use kepler_records::history::{schedule, space};
-use kepler_types::name::Name;
+use kepler_records::history::schedule::Effort;
+use kepler_records::history::space::{self, Counted};
 use kepler_types::time::Instant;
+use tokio::sync::Mutex;
 
-use super::{Base, CHECK_EVERY, History, OVERDUE_AFTER};
+use super::{Base, CHECK_EVERY, History, OVERDUE_AFTER, drift};
 use crate::WriteError;
 use crate::admission::Recount;
 use crate::chores::step_after;
 
-/// History is counted again after this time even if nothing was written, because minimums and retentions end.
-const RECOUNT_EVERY: Duration = Duration::from_secs(3_600);
+/// With more changed names than this, everything is counted again.
+const MAX_CHANGED: usize = 65_536;
 
 /// A write does not wait for a count that could begin only after this time.
 const LONGEST_WAIT: Duration = Duration::from_secs(2);
+
+/// The last count, which both workers bring up to date.
+#[derive(Default)]
+pub struct RunningCount {
+    counted: Counted,
+    /// Up to where the changed names are known to the agenda.
+    position: u64,
+    effort: Effort,
+    not_before: Instant,
+}
+
+impl RunningCount {
+    async fn refresh(&mut self, base: &Base) -> Result<(), WriteError> {
+        let store = &base.handles.store;
+        if !store.quotas().any() {
+            self.counted = Counted::default();
+            return Ok(());
+        }
+        let before = store.quotas().before_count().await?;
+        let mut position = self.position;
+        let changed = match store.meters().touched.since(&mut position) {
+            Some(names) => store.catalog().with_former_names(names, MAX_CHANGED).await?,
+            None => None,
+        };
+        drift::update(&base.handles, "quotas", &mut self.counted.agenda, changed);
+        self.position = position;
+
+        let now = wall_clock();
+        let folders = before.folders();
+        let is_due = self.counted.next_due.is_some_and(|due| due <= now);
+        if is_due || self.counted.agenda.has_changes() || !self.counted.folders.keys().eq(&folders) {
+            if store.now() < self.not_before {
+                return Ok(());
+            }
+            self.counted =
+                base.procedures.run(space::count(self.counted.agenda.clone(), folders, now), None).await?;
+            self.not_before = self.effort.spend(store.now(), self.counted.examined);
+        }
+        store.quotas().set_history(&before, self.counted.folders.clone());
+        Ok(())
+    }
+}
 
 /// The periodic count, which also sets the metrics of history.
 pub struct Counter {
     base: Base,
     history: Arc<History>,
-    /// What the node had seen before the last count, and the folders that had quotas.
-    basis: Option<(Seen, Vec<Name>)>,
-    at: Instant,
-    pause: Duration,
+    count: Arc<Mutex<RunningCount>>,
 }
 
 impl Counter {
-    pub fn new(base: Base, history: Arc<History>) -> Self {
-        Self { base, history, basis: None, at: Instant::ZERO, pause: Duration::ZERO }
-    }
-
-    async fn count_if_due(&mut self) -> Result<(), WriteError> {
-        let store = &self.base.handles.store;
-        let waited = store.now().since(self.at);
-        if waited < self.pause || !store.quotas().any() {
-            return Ok(());
-        }
-        let basis = Some((store.catalog().seen().await?, store.quotas().before_count().await?.folders()));
-        if basis != self.basis || waited >= RECOUNT_EVERY {
-            let at = store.now();
-            self.pause = schedule::pause(count(&self.base, |_| true).await?);
-            self.basis = basis;
-            self.at = at;
-        }
-        Ok(())
+    pub const fn new(base: Base, history: Arc<History>, count: Arc<Mutex<RunningCount>>) -> Self {
+        Self { base, history, count }
     }
 
     async fn set_metrics(&self) -> Result<(), WriteError> {
@@ -77,7 +99,7 @@ impl Worker for Counter {
         if !self.base.past.is_on().await? {
             return Ok(Step::Skipped);
         }
-        let counted = self.count_if_due().await;
+        let counted = self.count.lock().await.refresh(&self.base).await;
         step_after(counted.and(self.set_metrics().await))
     }
 
@@ -92,12 +114,12 @@ impl Worker for Counter {
 pub struct Recounter {
     base: Base,
     requests: Vec<Recount>,
-    rest_until: Instant,
+    count: Arc<Mutex<RunningCount>>,
 }
 
 impl Recounter {
-    pub const fn new(base: Base) -> Self {
-        Self { base, requests: Vec::new(), rest_until: Instant::ZERO }
+    pub const fn new(base: Base, count: Arc<Mutex<RunningCount>>) -> Self {
+        Self { base, requests: Vec::new(), count }
     }
 }
 
@@ -110,28 +132,17 @@ impl Worker for Recounter {
         // Dropping a request lets its write continue.
         let mut requests = std::mem::take(&mut self.requests);
         let store = &self.base.handles.store;
-        let rest = self.rest_until.since(store.now());
+        let mut count = self.count.lock().await;
+        let rest = count.not_before.since(store.now());
         if requests.is_empty() || rest > LONGEST_WAIT {
             return Ok(Step::Skipped);
         }
         tokio::time::sleep(rest).await;
         requests.extend(self.base.admission.more_recounts().await);
-        let folders: BTreeSet<&Name> = requests.iter().flat_map(|request| &request.folders).collect();
-        let counted = count(&self.base, |folder| folders.contains(folder)).await;
-        step_after(counted.map(|examined| self.rest_until = store.now() + schedule::rest(examined)))
+        step_after(count.refresh(&self.base).await)
     }
 
     async fn wait(&mut self) {
         self.requests = self.base.admission.recounts().await;
     }
-}
-
-/// Counts some folders, and returns how many versions that has read.
-async fn count(base: &Base, is_meant: impl Fn(&Name) -> bool) -> Result<u64, WriteError> {
-    let quotas = base.handles.store.quotas();
-    let before = quotas.before_count().await?;
-    let folders = before.folders().into_iter().filter(is_meant).collect();
-    let counted = base.procedures.run(space::count(folders, wall_clock()), None).await?;
-    quotas.set_history(&before, counted.folders);
-    Ok(counted.examined)
 }

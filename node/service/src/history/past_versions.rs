@@ -139,8 +139,18 @@ impl Past {
     /// # Errors
     /// The database failed.
     pub async fn list(&self, query: ListQuery, select: Select) -> Result<HistoryPage, ReadError> {
+        self.list_until(query, None, select).await
+    }
+
+    /// The same without the names after `until`.
+    pub(crate) async fn list_until(
+        &self,
+        query: ListQuery,
+        until: Option<String>,
+        select: Select,
+    ) -> Result<HistoryPage, ReadError> {
         let ListQuery { prefix, delimiter, after, limit } = query;
-        Ok(self.store.catalog().list_history(prefix, delimiter, after, limit, select).await?)
+        Ok(self.store.catalog().list_history(prefix, delimiter, after, until, limit, select).await?)
     }
 
     /// The past version of a version of `name`.

@@ -7,11 +7,12 @@ use std::time::Duration;
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_chunks::eviction;
+use kepler_records::history::agenda::Agenda;
 use kepler_records::history::calls::agreed_time;
 use kepler_records::history::home;
 use kepler_records::history::schedule::{Schedule, Situation, Space};
 use kepler_records::history::steady_clock::Believed;
-use kepler_records::history::sweep::{Conditions, Pass, Report, sweep_under};
+use kepler_records::history::sweep::{Conditions, Pass, Report, sweep_by};
 use kepler_store::DatabaseError;
 use kepler_types::level;
 use kepler_types::quota::Quota;
@@ -20,6 +21,7 @@ use tracing::{debug, info, warn};
 
 use super::clock_watch::ClockWatch;
 use super::counter::{Counter, Recounter};
+use super::drift::{self, TrashCheck};
 use super::object_versions::ObjectVersions;
 use super::{Base, CHECK_EVERY, History, OVERDUE_AFTER};
 use crate::chores::step_after;
@@ -58,9 +60,17 @@ impl Sweeper {
         // clock that cannot be read.
         tasks.spawn(async move { sweeper.is_clock_steady().await });
         let schedule = Schedule::new(self.frees_after);
-        tasks.spawn_worker(Sweep { sweeper: self.clone(), schedule, failed: FailedPasses::default() });
-        tasks.spawn_worker(Counter::new(self.base.clone(), self.history.clone()));
-        tasks.spawn_worker(Recounter::new(self.base.clone()));
+        tasks.spawn_worker(Sweep {
+            sweeper: self.clone(),
+            schedule,
+            agenda: Agenda::default(),
+            position: 0,
+            failed: FailedPasses::default(),
+        });
+        let count = Arc::default();
+        tasks.spawn_worker(Counter::new(self.base.clone(), self.history.clone(), Arc::clone(&count)));
+        tasks.spawn_worker(Recounter::new(self.base.clone(), count));
+        tasks.spawn_worker(TrashCheck::new(self.base.handles.clone()));
     }
 
     /// Whether this node's clock may end what has a date. It may not for a while after it has jumped ahead.
@@ -84,6 +94,7 @@ impl Sweeper {
     async fn sweep_if_due(
         &self,
         schedule: &mut Schedule,
+        agenda: &mut Agenda,
         failed: &mut FailedPasses,
     ) -> Result<(), WriteError> {
         let store = &self.base.handles.store;
@@ -100,11 +111,18 @@ impl Sweeper {
         let seen = store.catalog().seen().await?;
         let versions = usage.files + self.base.past.usage("").await?.records;
         let is_over_quota = store.quotas().all().await?.iter().any(Quota::has_history_to_evict);
-        let situation =
-            Situation { is_sweeper, seen: &seen, versions, shortage, is_over_quota, wall: wall_clock() };
+        let situation = Situation {
+            is_sweeper,
+            seen: &seen,
+            has_changes: agenda.has_changes(),
+            versions,
+            shortage,
+            is_over_quota,
+            wall: wall_clock(),
+        };
         failed.forget_unneeded(situation);
         let Some(pass) = schedule.next(store.now(), situation) else { return Ok(()) };
-        let report = self.run(pass, believed).await;
+        let report = self.run(pass, believed, agenda).await;
         schedule.finished(store.now(), pass, situation, report.as_ref().ok());
         let result = match report {
             Ok(report) => self.follow_up(pass, report).await,
@@ -117,7 +135,7 @@ impl Sweeper {
         result
     }
 
-    async fn run(&self, pass: Pass, believed: Believed) -> Result<Report, WriteError> {
+    async fn run(&self, pass: Pass, believed: Believed, agenda: &mut Agenda) -> Result<Report, WriteError> {
         let has_old_member =
             self.base.names.announced_levels().iter().any(|level| *level < Some(level::FOLDER_EVICTIONS));
         let mut conditions = Conditions { believed: Some(believed), has_old_member, least_evictable: 0 };
@@ -132,7 +150,10 @@ impl Sweeper {
                 }
             }
         }
-        self.base.procedures.run(sweep_under(conditions, pass), None).await
+        let (report, next) =
+            self.base.procedures.run(sweep_by(agenda.clone(), conditions, pass), None).await?;
+        *agenda = next;
+        Ok(report)
     }
 
     /// See [`eviction::least_evictable`].
@@ -163,7 +184,7 @@ impl Sweeper {
         }
         match pass {
             Pass::Evict(_) | Pass::Trim => metrics.evicted.inc_by(ended),
-            Pass::Full | Pass::Since(_) => metrics.expired.inc_by(ended),
+            Pass::Full => metrics.expired.inc_by(ended),
         };
         if expired_objects > 0 {
             info!(objects = expired_objects, "lifecycle rules expired objects");
@@ -184,6 +205,9 @@ impl Sweeper {
 struct Sweep {
     sweeper: Arc<Sweeper>,
     schedule: Schedule,
+    agenda: Agenda,
+    /// Up to where the changed names are known to the agenda.
+    position: u64,
     failed: FailedPasses,
 }
 
@@ -202,7 +226,10 @@ impl Worker for Sweep {
         if !self.sweeper.base.past.is_on().await? {
             return Ok(Step::Skipped);
         }
-        match self.sweeper.sweep_if_due(&mut self.schedule, &mut self.failed).await {
+        let handles = &self.sweeper.base.handles;
+        let changed = handles.store.meters().touched.since(&mut self.position);
+        drift::update(handles, "sweep", &mut self.agenda, changed);
+        match self.sweeper.sweep_if_due(&mut self.schedule, &mut self.agenda, &mut self.failed).await {
             Ok(()) if !self.failed.0.is_empty() => Ok(Step::NotDue),
             result => step_after(result),
         }
@@ -213,16 +240,13 @@ impl Worker for Sweep {
     }
 }
 
-/// The last pass of each kind, if it failed. Short passes that succeed must not hide a full one that never does.
+/// The last pass of each kind, if it failed. Evictions that succeed must not hide a full pass that never does.
 #[derive(Default)]
 struct FailedPasses(Vec<Pass>);
 
 impl FailedPasses {
     fn record(&mut self, pass: Pass, has_failed: bool) {
-        self.0.retain(|earlier| match (earlier, pass) {
-            (Pass::Since(_), Pass::Full) => false,
-            _ => discriminant(earlier) != discriminant(&pass),
-        });
+        self.0.retain(|earlier| discriminant(earlier) != discriminant(&pass));
         if has_failed {
             self.0.push(pass);
         }
@@ -233,7 +257,7 @@ impl FailedPasses {
         self.0.retain(|pass| match pass {
             Pass::Evict(_) => situation.shortage > 0,
             Pass::Trim => situation.is_sweeper && situation.is_over_quota,
-            Pass::Full | Pass::Since(_) => situation.is_sweeper,
+            Pass::Full => situation.is_sweeper,
         });
     }
 }
@@ -247,12 +271,10 @@ mod tests {
 
     #[test]
     fn a_failed_pass_counts_until_its_work_is_done_or_no_longer_needed() {
-        let short = Pass::Since(UnixMillis(0));
         let mut failed = FailedPasses::default();
         failed.record(Pass::Full, true);
-        failed.record(short, false);
+        failed.record(Pass::Trim, false);
         assert_eq!(failed.0, [Pass::Full]);
-        failed.record(short, true);
         failed.record(Pass::Evict(1), true);
         failed.record(Pass::Evict(2), true);
         failed.record(Pass::Full, false);
@@ -263,6 +285,7 @@ mod tests {
         failed.forget_unneeded(Situation {
             is_sweeper: true,
             seen: &seen,
+            has_changes: false,
             versions: 0,
             shortage: 0,
             is_over_quota: false,

@@ -12,13 +12,14 @@ const PAGE: usize = 1_000;
 
 /// The timelines for a query, and the `after` of the next page.
 pub async fn timelines(past: &Past, query: Query) -> Result<(Vec<Timeline>, Option<String>), ReadError> {
-    let (prefix, after, with_live) = match query {
+    let (prefix, after, until, with_live) = match query {
         Query::Name(name) => return Ok((vec![read(past, &name, None).await?], None)),
         Query::Older(name, before) => return Ok((vec![read(past, &name, Some(before)).await?], None)),
-        Query::Page { prefix, after, with_live } => (prefix, after, with_live),
+        Query::Page { prefix, after, until, with_live } => (prefix, after, until, with_live),
     };
     let select = if with_live { Select::All } else { Select::WithPast };
-    let page = past.list(ListQuery { prefix, delimiter: None, after, limit: PAGE }, select).await?;
+    let page =
+        past.list_until(ListQuery { prefix, delimiter: None, after, limit: PAGE }, until, select).await?;
     let mut timelines = Vec::with_capacity(page.names.len());
     for history in page.names {
         if history.more {

@@ -102,6 +102,8 @@ pub(super) const MOVED_TO: &str = "SELECT record FROM past WHERE moved_to = ?1";
 
 pub(super) const NEXT_PAST: &str = "SELECT name FROM past WHERE name >= ?1 ORDER BY name LIMIT 1";
 
+const NEXT_DELETED: &str = "SELECT name FROM trash WHERE name >= ?1 ORDER BY name LIMIT 1";
+
 pub(super) const NEXT_LIVE: &str =
     "SELECT name FROM files WHERE deleted = 0 AND name >= ?1 ORDER BY name LIMIT 1";
 
@@ -182,6 +184,18 @@ impl CatalogTables {
         self.db.query(move |db| all(db, MOVED_TO, [name.as_str()], record_of)).await
     }
 
+    /// These names, and those from which files were moved to them; `None` if that makes more than `most`.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn with_former_names(
+        &self,
+        names: Vec<Name>,
+        most: usize,
+    ) -> Result<Option<Vec<Name>>, DatabaseError> {
+        self.db.query(move |db| with_former_names(db, names, most)).await
+    }
+
     /// Of [`CatalogTables::past_moved_to`], the `limit` that were current longest.
     ///
     /// # Errors
@@ -252,7 +266,7 @@ impl CatalogTables {
     }
 
     /// A page of the selected names, folded and continued like [`CatalogTables::list`]. It may be short and still have a
-    /// next page.
+    /// next page. No name after `until` is read.
     ///
     /// # Errors
     /// The database failed.
@@ -261,16 +275,35 @@ impl CatalogTables {
         prefix: String,
         delimiter: Option<String>,
         after: Option<String>,
+        until: Option<String>,
         limit: usize,
         select: Select,
     ) -> Result<HistoryPage, DatabaseError> {
-        let mut listing = Listing::new(prefix, delimiter, after.as_deref(), limit, select);
+        let mut listing =
+            Listing { until, ..Listing::new(prefix, delimiter, after.as_deref(), limit, select) };
         // Few names may be selected, and a long transaction would keep the write-ahead log from being reused.
         while listing.from.is_some() {
             listing = self.db.query(move |db| in_snapshot(db, |db| listing.step(db))).await?;
         }
         Ok(listing.page)
     }
+}
+
+pub(super) fn with_former_names(
+    db: &Connection,
+    mut names: Vec<Name>,
+    most: usize,
+) -> Result<Option<Vec<Name>>, DatabaseError> {
+    names.sort_unstable();
+    names.dedup();
+    let sql = "SELECT name FROM past WHERE moved_to = ?1 LIMIT ?2";
+    for to in names.clone() {
+        names.extend(all(db, sql, params![to.as_str(), saturate(most)], |row| name_at(row, 0))?);
+        if names.len() > most {
+            return Ok(None);
+        }
+    }
+    Ok(Some(names))
 }
 
 pub(super) fn history_of(
@@ -343,6 +376,8 @@ pub(super) struct Listing {
     select: Select,
     /// Where to look next; `None` once the page is complete.
     from: Option<String>,
+    /// The last name to look at.
+    until: Option<String>,
     /// The last entry of the page.
     last: Option<String>,
     records: usize,
@@ -368,18 +403,22 @@ impl Listing {
         // The store's own names have no history.
         let from = from.filter(|from| from.as_str() >= name::FIRST);
         let (limit, page) = (limit.max(1), HistoryPage::default());
-        Self { prefix, delimiter, limit, select, from, last: None, records: 0, page }
+        Self { prefix, delimiter, limit, select, from, until: None, last: None, records: 0, page }
     }
 
     fn next_name(&self, db: &Connection, from: &str) -> Result<Option<Name>, DatabaseError> {
-        let past = one(db, NEXT_PAST, [from], |row| name_at(row, 0))?;
+        let sql = if matches!(self.select, Select::Deleted) { NEXT_DELETED } else { NEXT_PAST };
+        let past = one(db, sql, [from], |row| name_at(row, 0))?;
         let live = match self.select {
             Select::WithPast | Select::Deleted => None,
             Select::All | Select::At(_) | Select::Under(_) => {
                 one(db, NEXT_LIVE, [from], |row| name_at(row, 0))?
             }
         };
-        Ok(past.into_iter().chain(live).min().filter(|name| name.as_str().starts_with(&self.prefix)))
+        let is_within = |name: &str| {
+            name.starts_with(&self.prefix) && self.until.as_deref().is_none_or(|until| name <= until)
+        };
+        Ok(past.into_iter().chain(live).min().filter(|name| is_within(name.as_str())))
     }
 
     /// Examines some more names.

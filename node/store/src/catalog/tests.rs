@@ -244,3 +244,13 @@ fn a_past_version_keeps_its_chunks_and_a_damaged_one_is_learned_again() {
     let seen = seen_of(&db, &dots[0].origin).unwrap().unwrap();
     assert_eq!([1, 2, 3].map(|sequence| seen.contains(sequence)), [true, false, true]);
 }
+
+#[test]
+fn a_changed_name_brings_its_former_names_up_to_a_limit() {
+    let db = database();
+    SqlStorage::new(&db, &mut Journal::default()).put_past(&past_version("old", 1, 2, true)).unwrap();
+    db.execute("UPDATE past SET moved_to = 'new'", []).unwrap();
+    let names = |most| history::with_former_names(&db, vec!["new".parse().unwrap()], most).unwrap();
+    assert_eq!(names(2).unwrap()[1].as_str(), "old");
+    assert_eq!(names(1), None);
+}

@@ -296,6 +296,43 @@ const MIGRATIONS: &[&str] = &["
         INSERT INTO disks SELECT new.disk, new.chunks - old.chunks, new.bytes - old.bytes WHERE new.disk > 0
             ON CONFLICT DO UPDATE SET chunks = chunks + excluded.chunks, bytes = bytes + excluded.bytes;
     END;
+", "
+    -- An index of the trash: the names without a live version whose newest past version was not moved. Inserting a name into
+    -- the view brings its row up to date.
+    CREATE TABLE trash (name TEXT PRIMARY KEY) WITHOUT ROWID;
+    CREATE VIEW trash_updates AS SELECT NULL AS name;
+    CREATE TRIGGER trash_updated INSTEAD OF INSERT ON trash_updates
+    WHEN EXISTS (SELECT 1 FROM trash WHERE name = new.name) <> (
+        NOT EXISTS (SELECT 1 FROM files WHERE deleted = 0 AND name = new.name)
+        AND 1 IS (SELECT moved_to IS NULL FROM past WHERE name = new.name
+            ORDER BY created_at DESC, owner_node DESC, generation DESC, sequence DESC LIMIT 1)
+    ) BEGIN
+        DELETE FROM trash WHERE name = new.name;
+        INSERT INTO trash SELECT new.name WHERE changes() = 0;
+    END;
+    INSERT OR IGNORE INTO trash SELECT name FROM past AS p INDEXED BY past_by_name
+    WHERE NOT EXISTS (SELECT 1 FROM files WHERE deleted = 0 AND name = p.name)
+        AND (SELECT moved_to IS NULL FROM past WHERE name = p.name
+            ORDER BY created_at DESC, owner_node DESC, generation DESC, sequence DESC LIMIT 1);
+    CREATE TRIGGER trash_file_entered AFTER INSERT ON files WHEN new.deleted = 0 BEGIN
+        DELETE FROM trash WHERE name = new.name;
+    END;
+    CREATE TRIGGER trash_file_dropped AFTER DELETE ON files WHEN old.deleted = 0 BEGIN
+        INSERT INTO trash_updates VALUES (old.name);
+    END;
+    CREATE TRIGGER trash_file_changed AFTER UPDATE OF name, deleted ON files
+    WHEN old.name <> new.name OR old.deleted <> new.deleted BEGIN
+        INSERT INTO trash_updates VALUES (old.name), (new.name);
+    END;
+    CREATE TRIGGER trash_past_entered AFTER INSERT ON past BEGIN
+        INSERT INTO trash_updates VALUES (new.name);
+    END;
+    CREATE TRIGGER trash_past_dropped AFTER DELETE ON past BEGIN
+        INSERT INTO trash_updates VALUES (old.name);
+    END;
+    CREATE TRIGGER trash_past_changed AFTER UPDATE OF name, created_at, moved_to ON past BEGIN
+        INSERT INTO trash_updates VALUES (old.name), (new.name);
+    END;
 "];
 
 /// The newest schema this version knows.
@@ -401,6 +438,22 @@ mod tests {
         db.execute("DELETE FROM files WHERE name <> 'one'", []).unwrap();
         let changed = db.query_row("SELECT group_concat(name) FROM changes", [], |row| row.get(0));
         assert_eq!(changed, Ok(",two".to_owned()), "the feed starts at the migration");
+    }
+
+    #[test]
+    fn the_trash_of_an_earlier_release_is_indexed() {
+        let mut db = open_writer(Path::new(":memory:")).unwrap();
+        MIGRATIONS[..17].iter().for_each(|sql| db.execute_batch(sql).unwrap());
+        db.execute_batch(
+            "PRAGMA user_version = 17;
+             INSERT INTO files VALUES ('', 'live', 0, NULL, 'n', 0, '', 9, 0, 1, '');
+             INSERT INTO past SELECT 'n', '', column1, column2, column1, 0, 0, 0, column3, '' FROM (VALUES
+                 (1, 'live', NULL), (2, 'moved', NULL), (3, 'moved', 'x'), (4, 'deleted', 'x'), (5, 'deleted', NULL));",
+        )
+        .unwrap();
+        migrate(&mut db).unwrap();
+        let names = db.query_row("SELECT group_concat(name) FROM trash", [], |row| row.get(0));
+        assert_eq!(names, Ok("deleted".to_owned()));
     }
 
     #[test]

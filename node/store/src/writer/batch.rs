@@ -1,5 +1,6 @@
 //! What one transaction has taken, and how it may fail.
 
+use kepler_types::name::Name;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
 use crate::catalog::Journal;
@@ -12,6 +13,8 @@ pub(super) struct Batch {
     pub(super) jobs: Vec<(Answer, Result<(), DatabaseError>)>,
     pub(super) opened: Vec<Answer>,
     pub(super) journal: Journal,
+    /// The names whose live or past versions it has changed.
+    pub(super) touched: Vec<Name>,
     /// The replica has moved on.
     pub(super) stepped: bool,
     pub(super) permits: Vec<OwnedSemaphorePermit>,

@@ -42,7 +42,8 @@ pub fn prepare_move(from: Folder, to: Folder, is_admin: bool) -> Procedure<bool>
             let target: Folder =
                 format!("{}{}", to.as_str(), &folder.as_str()[from.as_str().len()..]).parse()?;
             let there = rules.policies.effective(target.as_str(), now)?.keep;
-            let query = Query::Page { prefix: target.as_str().to_owned(), after: None, with_live: true };
+            let query =
+                Query::Page { prefix: target.as_str().to_owned(), after: None, until: None, with_live: true };
             if keep.keep >= there.keep && keep.minimum >= there.minimum
                 || is_admin && timelines(&calls, query).await?.0.is_empty()
             {

@@ -19,7 +19,7 @@ use super::policy::{Keep, Policies};
 use super::snapshot::Snapshot;
 use super::thinning::{Cause, PER_DAY, RestorePoint, Span, kept_until, surplus};
 use super::timeline::Timeline;
-use super::{DAY, Folder, SKEW, ancestors, floor, later};
+use super::{DAY, Folder, SKEW, ancestors, earlier, floor, later};
 use crate::procedure::{Calls, Stop};
 use crate::records::scan;
 
@@ -242,6 +242,22 @@ impl Case<'_> {
             })
         };
         past.iter().map(verdict).collect()
+    }
+
+    /// When the passing of time next changes one of the `verdicts`, or how readily its version goes.
+    pub fn next_change(&self, verdicts: &[Verdict], time: Time) -> Option<UnixMillis> {
+        let mut times = Vec::new();
+        for (past_version, verdict) in self.timeline.past.iter().zip(verdicts) {
+            times.push(earlier(past_version.ended_at(), SKEW));
+            match *verdict {
+                Verdict::Pinned { until } => times.extend(until),
+                Verdict::InBackup => {}
+                Verdict::Ordinary { until, evictable_from, .. } => {
+                    times.extend([until, evictable_from, self.safe_until(past_version, time)]);
+                }
+            }
+        }
+        times.into_iter().filter(|at| *at > time.agreed).min()
     }
 
     /// The end of the day, if this is the first version of a file on a busy day. Such versions show that other files of that

@@ -1,16 +1,15 @@
 //! When a node runs which pass of the sweep.
 //!
 //! An idle cluster runs no pass until something is due. Otherwise a pass is followed by a pause that grows with the versions
-//! that it has read, so the sweep takes a small share of one core however long the history is. During the pause after a
-//! full pass, short passes look at the names that have just changed.
+//! that it has read, so the sweep takes a small share of one core however long the history is.
 
 use std::time::Duration;
 
 use kepler_catalog::seen::Seen;
 use kepler_types::time::{Instant, UnixMillis};
 
+use super::MINUTE;
 use super::sweep::{Pass, Report};
-use super::{MINUTE, earlier};
 
 /// The pause for each version that a pass has read.
 const PAUSE_PER_VERSION: Duration = Duration::from_micros(500);
@@ -29,13 +28,29 @@ const TRIM_EVERY: Duration = Duration::from_secs(10);
 const FULL_EVERY: Duration = Duration::from_secs(6 * 3_600);
 
 /// The pause after a pass that has read `examined` versions.
-pub fn pause(examined: u64) -> Duration {
+fn pause(examined: u64) -> Duration {
     rest(examined).max(SHORTEST_PAUSE)
 }
 
-/// The same after work that a client waits for.
-pub fn rest(examined: u64) -> Duration {
+/// The same without a minimum.
+fn rest(examined: u64) -> Duration {
     (PAUSE_PER_VERSION * u32::try_from(examined).unwrap_or(u32::MAX)).min(LONGEST_PAUSE)
+}
+
+/// Spaces passes by what they have read. The largest pass is on credit, so the small ones after it need not wait.
+#[derive(Debug, Default)]
+pub struct Effort {
+    paid_at: Instant,
+    credit: Duration,
+}
+
+impl Effort {
+    /// Takes a pass that has read `examined` versions, and returns when the next may begin.
+    pub fn spend(&mut self, now: Instant, examined: u64) -> Instant {
+        self.credit = self.credit.max(rest(examined));
+        self.paid_at = self.paid_at.max(now) + rest(examined);
+        now + self.paid_at.since(now).saturating_sub(self.credit)
+    }
 }
 
 /// The space of a node.
@@ -71,6 +86,8 @@ pub struct Situation<'a> {
     pub is_sweeper: bool,
     /// What it has seen.
     pub seen: &'a Seen,
+    /// Whether its agenda [has changes](super::agenda::Agenda::has_changes).
+    pub has_changes: bool,
     /// The live and past versions that it has.
     pub versions: u64,
     /// Its [`Space::shortage`].
@@ -86,29 +103,18 @@ pub struct Situation<'a> {
 pub struct Schedule {
     /// How long the space of an evicted version takes to return.
     frees_after: Duration,
-    full: Timer,
-    recent: Timer,
+    full_at: Instant,
+    effort: Effort,
+    /// What the node had seen before the last full pass.
+    seen: Option<Seen>,
     evict_at: Instant,
     trim_at: Instant,
     /// When a full pass is due although nothing was written, by the running time and by this node's wall clock.
     due: (Instant, UnixMillis),
-    /// When the last pass began that has left nothing out. If the first full pass fails, short ones begin from then.
-    covered_to: Option<UnixMillis>,
+    /// When the last full pass began.
+    began: Instant,
     /// Evicted bytes whose space has not returned yet, with the time when it will have.
     pending: Vec<(Instant, u64)>,
-}
-
-#[derive(Debug, Default)]
-struct Timer {
-    not_before: Instant,
-    /// What the node had seen before the last pass.
-    seen: Option<Seen>,
-}
-
-impl Timer {
-    fn has_news(&self, seen: &Seen) -> bool {
-        self.seen.as_ref() != Some(seen)
-    }
 }
 
 impl Schedule {
@@ -116,12 +122,13 @@ impl Schedule {
     pub fn new(frees_after: Duration) -> Self {
         Self {
             frees_after,
-            full: Timer::default(),
-            recent: Timer::default(),
+            full_at: Instant::ZERO,
+            effort: Effort::default(),
+            seen: None,
             evict_at: Instant::ZERO,
             trim_at: Instant::ZERO,
             due: (Instant::ZERO, UnixMillis(0)),
-            covered_to: None,
+            began: Instant::ZERO,
             pending: Vec::new(),
         }
     }
@@ -141,22 +148,22 @@ impl Schedule {
             return Some(Pass::Trim);
         }
         let is_due = now >= self.due.0 || situation.wall >= self.due.1;
-        if now >= self.full.not_before && (is_due || self.full.has_news(situation.seen)) {
-            return Some(Pass::Full);
-        }
-        let has_news = self.recent.has_news(situation.seen);
-        let since = earlier(*self.covered_to.get_or_insert(situation.wall), MINUTE);
-        (now >= self.recent.not_before && has_news).then_some(Pass::Since(since))
+        let has_news = situation.has_changes || self.seen.as_ref() != Some(situation.seen);
+        self.began = now;
+        (now >= self.full_at && (is_due || has_news)).then_some(Pass::Full)
     }
 
     /// Takes the report of a pass that began in `situation`; `None` if it failed.
     pub fn finished(&mut self, now: Instant, pass: Pass, situation: Situation<'_>, report: Option<&Report>) {
-        // A full pass may have read everything before it failed.
-        let retry = if pass == Pass::Full { pause(situation.versions).max(RETRY_AFTER) } else { RETRY_AFTER };
-        let resume_at = now + report.map_or(retry, |report| pause(report.examined));
+        let resume_at = now + report.map_or(RETRY_AFTER, |report| pause(report.examined));
         match pass {
-            Pass::Full => (self.full.not_before, self.recent.not_before) = (resume_at, now + SHORTEST_PAUSE),
-            Pass::Since(_) => self.recent.not_before = resume_at,
+            Pass::Full => {
+                self.full_at = match report {
+                    Some(report) => self.effort.spend(now, report.examined).max(now + SHORTEST_PAUSE),
+                    // A long pass may have read everything before it failed.
+                    None => resume_at.max(now + pause(situation.versions).min(now.since(self.began) * 10)),
+                };
+            }
             // A disk can stay full for months with nothing to evict.
             Pass::Evict(_) => self.evict_at = resume_at.max(now + MINUTE),
             // The other passes get their turns in between.
@@ -169,12 +176,8 @@ impl Schedule {
         }
         let wait = report.next_due.map(|due| Duration::from_millis(due.0.saturating_sub(report.began.0)));
         let wait = wait.unwrap_or(FULL_EVERY).min(FULL_EVERY);
-        let due = (now + wait, super::later(situation.wall, wait));
-        if pass == Pass::Full {
-            (self.full.seen, self.due) = (Some(situation.seen.clone()), due);
-        }
-        self.due = (self.due.0.min(due.0), self.due.1.min(due.1));
-        (self.recent.seen, self.covered_to) = (Some(situation.seen.clone()), Some(report.began));
+        self.due = (now + wait, super::later(situation.wall, wait));
+        self.seen = Some(situation.seen.clone());
     }
 }
 
@@ -192,6 +195,7 @@ mod tests {
         Situation {
             is_sweeper: true,
             seen,
+            has_changes: false,
             versions: 0,
             shortage: 0,
             is_over_quota: false,
@@ -227,22 +231,30 @@ mod tests {
     }
 
     #[test]
-    fn beside_a_million_records_a_write_is_followed_by_a_short_pass() {
-        let (mut schedule, busy) = (after_a_full_pass(1_000_000, 1), after_a_write());
-        let short = Pass::Since(UnixMillis(NOON - 60_000));
-        assert_eq!(schedule.next(second(2), situation(&busy, 2)), Some(short));
-        schedule.finished(second(2), short, situation(&busy, 2), Some(&Report::default()));
-        assert_eq!(schedule.next(second(499), situation(&busy, 499)), None);
-        assert_eq!(schedule.next(second(500), situation(&busy, 500)), Some(Pass::Full));
+    fn a_large_pass_delays_the_next_only_if_it_is_repeated() {
+        let mut schedule = after_a_full_pass(1_000_000, 1);
+        let seen = Seen::default();
+        let changed = Situation { has_changes: true, ..situation(&seen, 0) };
+        for (at, examined) in [(2, 30), (4, 1_000_000)] {
+            assert_eq!(schedule.next(second(at), changed), Some(Pass::Full));
+            schedule.finished(
+                second(at),
+                Pass::Full,
+                changed,
+                Some(&Report { examined, ..Report::default() }),
+            );
+        }
+        assert_eq!(schedule.next(second(499), changed), None);
+        assert_eq!(schedule.next(second(501), changed), Some(Pass::Full));
     }
 
     #[test]
     fn a_full_pass_that_fails_beside_a_million_records_is_not_repeated_at_once() {
         let (mut schedule, seen) = (Schedule::new(Duration::ZERO), Seen::default());
         let large = |seconds| Situation { versions: 1_000_000, ..situation(&seen, seconds) };
-        schedule.finished(second(0), Pass::Full, large(0), None);
-        assert_eq!(schedule.next(second(499), large(499)), Some(Pass::Since(UnixMillis(NOON + 439_000))));
-        assert_eq!(schedule.next(second(500), large(500)), Some(Pass::Full));
+        schedule.finished(second(60), Pass::Full, large(0), None);
+        assert_eq!(schedule.next(second(559), large(559)), None);
+        assert_eq!(schedule.next(second(560), large(560)), Some(Pass::Full));
     }
 
     #[test]

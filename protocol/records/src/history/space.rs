@@ -13,55 +13,89 @@ use kepler_types::quota::{HistoryBytes, Quota, folders_of};
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Content, Version, head};
 
-use super::Folder;
+use super::agenda::Agenda;
 use super::calls::{Time, timeline};
+use super::ledger::{Finding, earliest};
 use super::policy::Policies;
 use super::rules::{COST_OF_QUERY, Case, Rules, Verdict};
 use super::timeline::Timeline;
 use super::walk::Walk;
+use super::{Folder, MINUTE, later};
 use crate::procedure::{Calls, Procedure, Stop};
 
 /// The history in folders with quotas.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, Default)]
 pub struct Counted {
     /// By folder.
     pub folders: BTreeMap<Name, HistoryBytes>,
     /// The versions that were read, as a measure of the cost.
     pub examined: u64,
+    /// When a figure may change although nothing is written.
+    pub next_due: Option<UnixMillis>,
+    /// For the next count.
+    pub agenda: Agenda,
 }
 
-/// Counts the history in `folders` from the local catalog, by this node's clock.
-pub fn count(folders: Vec<Name>, now: UnixMillis) -> Procedure<Counted> {
+/// Counts the history in `folders` from the local catalog, by this node's clock. It reads only what is changed or due in the
+/// `agenda`. A moved file depends on its new name, so a change of that must be reported for the old name too.
+pub fn count(mut agenda: Agenda, folders: Vec<Name>, now: UnixMillis) -> Procedure<Counted> {
     Procedure::new(async move |calls| {
         let rules = Rules::read(&calls).await?;
-        let mut counted = Counted { examined: rules.cost(), ..Counted::default() };
-        for name in folders {
-            let (mut scales, mut walk) = (Scales::new(Folder::of(&name)), Walk::folder(name.as_str(), false));
-            let (mut pinned, mut load) = (0_u64, Load::default());
-            while let Some(timeline) = walk.next(&calls).await? {
-                counted.examined += rules.cost_of(&timeline);
-                let Ok(case) = walk.case(&calls, &rules, &timeline).await? else {
-                    // Whatever an undecodable record may protect is kept.
-                    load.total = sum(timeline.past.iter().map(|past| size(&past.version)), load.total);
-                    continue;
-                };
-                let verdicts = case.verdicts(Time { agreed: now, own: now });
-                for (verdict, bytes) in verdicts.iter().zip(scales.weigh(&calls, &timeline, &verdicts).await?)
-                {
-                    match Urgency::of(*verdict, now) {
-                        Some(urgency) => load.add(urgency, bytes),
-                        None if *verdict == Verdict::InBackup => {}
-                        None => pinned = pinned.saturating_add(bytes),
-                    }
+        agenda.begin_pass(now);
+        let mut ledgers = std::mem::take(&mut agenda.past);
+        let mut counted = Counted { examined: rules.cost(), agenda, ..Counted::default() };
+        for name in &folders {
+            let mut scales = Scales::new(Folder::of(name));
+            let mut revision = ledgers.remove(&scales.folder).unwrap_or_default().revise(now, folders.len());
+            while let Some(range) = revision.next_range() {
+                let mut walk = Walk::range(name.as_str(), range, false);
+                while let Some(timeline) = walk.next(&calls).await? {
+                    let finding = match walk.case(&calls, &rules, &timeline).await? {
+                        Ok(case) => count_case(&calls, &case, &mut scales, now).await?,
+                        Err(_) => count_undecided(&timeline, now),
+                    };
+                    let cost = rules.cost_of(&timeline);
+                    counted.examined += cost;
+                    revision.add(timeline.name.as_str(), Finding { cost, ..finding });
                 }
             }
-            counted.examined += scales.examined;
+            let ledger = revision.finish();
+            let Finding { due, pinned, ordinary, protected, .. } = ledger.total();
             let pinned = can_pin(&rules, &scales.folder).then_some(pinned);
-            let protected = load.total.saturating_sub(load.surplus).saturating_sub(load.evictable);
-            counted.folders.insert(name, HistoryBytes { pinned, ordinary: load.total, protected });
+            counted.folders.insert(name.clone(), HistoryBytes { pinned, ordinary, protected });
+            counted.examined += scales.examined;
+            counted.next_due = earliest(counted.next_due, due);
+            counted.agenda.past.insert(scales.folder, ledger);
         }
         Ok(counted)
     })
+}
+
+async fn count_case(
+    calls: &Calls,
+    case: &Case<'_>,
+    scales: &mut Scales,
+    now: UnixMillis,
+) -> Result<Finding, Stop> {
+    let time = Time { agreed: now, own: now };
+    let verdicts = case.verdicts(time);
+    let mut pinned = 0_u64;
+    let mut load = Load::default();
+    for (verdict, bytes) in verdicts.iter().zip(scales.weigh(calls, case.timeline, &verdicts).await?) {
+        match Urgency::of(*verdict, now) {
+            Some(urgency) => load.add(urgency, bytes),
+            None if *verdict == Verdict::InBackup => {}
+            None => pinned = pinned.saturating_add(bytes),
+        }
+    }
+    let protected = load.total.saturating_sub(load.surplus).saturating_sub(load.evictable);
+    Ok(Finding { cost: 0, due: case.next_change(&verdicts, time), pinned, ordinary: load.total, protected })
+}
+
+/// Whatever an undecodable record may protect is kept. The record may be readable again soon.
+fn count_undecided(timeline: &Timeline, now: UnixMillis) -> Finding {
+    let bytes = sum(timeline.past.iter().map(|past| size(&past.version)), 0);
+    Finding { due: Some(later(now, MINUTE)), ordinary: bytes, protected: bytes, ..Finding::default() }
 }
 
 fn can_pin(rules: &Rules, folder: &Folder) -> bool {

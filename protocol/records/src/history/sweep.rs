@@ -11,12 +11,13 @@ use std::time::Duration;
 use kepler_catalog::command::Precondition;
 use kepler_catalog::history::{Fate, MAX_ENDED};
 use kepler_types::name::Name;
-use kepler_types::record::{Scan, Stored, Undecodable};
+use kepler_types::record::{self, Scan, Stored, Undecodable};
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, head};
 
+use super::agenda::Agenda;
 use super::bucket::bucket_of;
-use super::calls::past_versions;
+use super::ledger::{AT_ONCE, Finding, Ledger, NameRange, Revision, earliest};
 use super::lifecycle::{Action, Lifecycle};
 use super::object_lock::{
     self, Edit, VersionKey, VersionState, identities, identity_of, identity_of_past, initial_protection,
@@ -28,13 +29,13 @@ use super::snapshot::Snapshot;
 use super::space::{Scales, Urgency};
 use super::steady_clock::Believed;
 use super::thinning::{RestorePoint, restore_point_lifetime};
-use super::timeline::{PastQuery, Query, Timeline};
+use super::timeline::Timeline;
 use super::walk::Walk;
-use super::{HOUR, MINUTE, later};
+use super::{Folder, HOUR, MINUTE, later};
 use crate::multipart::{UploadId, UploadRecord};
 use crate::procedure::{Call, ErrorKind, Failure};
 use crate::procedure::{Calls, Procedure, Stop};
-use crate::records::{delete_if_unchanged, scan, scan_page};
+use crate::records::{PAGE, delete_if_unchanged, scan, scan_page};
 
 /// A long pass reads the rules again after this time.
 const MANDATE_LASTS: Duration = Duration::from_secs(10);
@@ -51,13 +52,14 @@ const MAX_INTERRUPTED: usize = 1_000;
 /// The most undecodable records in a report.
 const MAX_REPORTED: usize = 20;
 
+/// The states of versions that are read first, since most ranges have few.
+const STATES_AT_ONCE: usize = 32;
+
 /// What a pass looks at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pass {
-    /// Everything.
+    /// Everything that its [`Agenda`] has as changed or due.
     Full,
-    /// The names that have a version which ended after this time.
-    Since(UnixMillis),
     /// The folders with the most ordinary history, of which it evicts this many bytes if the policies allow it.
     Evict(u64),
     /// The folders whose ordinary history exceeds their quotas.
@@ -103,27 +105,34 @@ pub fn sweep(pass: Pass) -> Procedure<Report> {
     sweep_under(Conditions::default(), pass)
 }
 
-/// One pass.
+/// One pass that remembers nothing of earlier ones.
 pub fn sweep_under(conditions: Conditions, pass: Pass) -> Procedure<Report> {
-    Procedure::new(async move |calls| {
-        let mandate = conditions.mandate(&calls).await?;
-        let report =
-            Report { began: mandate.time.agreed, examined: mandate.rules.cost(), ..Report::default() };
-        let mut sweep = Sweep { calls, conditions, mandate, report };
-        match pass {
-            Pass::Full => {
-                sweep.expire_all().await?;
-                sweep.apply_lifecycles().await?;
-                sweep.delete_leftovers().await?;
-            }
-            Pass::Since(time) => sweep.expire_since(time).await?,
-            Pass::Evict(bytes) => sweep.evict(bytes).await?,
-            Pass::Trim => sweep.trim().await?,
+    Procedure::new(async move |calls| run(calls, conditions, pass, &mut Agenda::default()).await)
+}
+
+/// One pass, which returns the agenda for the next.
+pub fn sweep_by(mut agenda: Agenda, conditions: Conditions, pass: Pass) -> Procedure<(Report, Agenda)> {
+    Procedure::new(async move |calls| Ok((run(calls, conditions, pass, &mut agenda).await?, agenda)))
+}
+
+async fn run(calls: Calls, conditions: Conditions, pass: Pass, agenda: &mut Agenda) -> Result<Report, Stop> {
+    let mandate = conditions.mandate(&calls).await?;
+    let report = Report { began: mandate.time.agreed, examined: mandate.rules.cost(), ..Report::default() };
+    let mut sweep = Sweep { calls, conditions, mandate, report };
+    match pass {
+        Pass::Full => {
+            agenda.begin_pass(sweep.now());
+            sweep.expire(agenda.past.entry(Folder::ROOT).or_default()).await?;
+            sweep.apply_lifecycles(&mut agenda.objects).await?;
+            sweep.delete_leftovers().await?;
+            sweep.delete_states(&mut agenda.states).await?;
         }
-        let Sweep { mandate, mut report, .. } = sweep;
-        mandate.rules.undecodable().for_each(|record| report.note(record.clone()));
-        Ok(report)
-    })
+        Pass::Evict(bytes) => sweep.evict(bytes).await?,
+        Pass::Trim => sweep.trim().await?,
+    }
+    let Sweep { mandate, mut report, .. } = sweep;
+    mandate.rules.undecodable().for_each(|record| report.note(record.clone()));
+    Ok(report)
 }
 
 impl Conditions {
@@ -137,6 +146,23 @@ impl Conditions {
 }
 
 impl Report {
+    /// Sets the cost and the due time so far aside, so that those of the next name can be told apart.
+    fn begin_name(&mut self) -> Finding {
+        Finding { cost: self.examined, due: self.next_due.take(), ..Finding::default() }
+    }
+
+    /// What was found since [`Report::begin_name`]. A name with work that may still fail is read again by the next pass.
+    fn end_name(&mut self, before: Finding, has_work: bool) -> Finding {
+        let due = if has_work { AT_ONCE } else { self.next_due };
+        self.next_due = earliest(self.next_due, before.due);
+        Finding { cost: self.examined - before.cost, due, ..Finding::default() }
+    }
+
+    fn finish(&mut self, revision: Revision) -> Ledger {
+        self.next_due = earliest(self.next_due, revision.next_due);
+        revision.finish()
+    }
+
     /// Whether `time` has come; if not, the next pass is due then at the latest.
     fn is_due(&mut self, time: UnixMillis, now: UnixMillis) -> bool {
         if time > now {
@@ -201,39 +227,24 @@ impl Sweep {
         Ok(is_old)
     }
 
-    async fn expire_all(&mut self) -> Result<(), Stop> {
-        let (mut walk, mut due) = (Walk::folder("", false), Vec::new());
-        while let Some(timeline) = walk.next(&self.calls).await? {
-            due.extend(self.expired(&mut walk, &timeline).await?);
-            if due.len() >= MAX_ENDED || self.is_mandate_old() {
-                self.end(std::mem::take(&mut due)).await?;
-                self.renew_mandate().await?;
-            }
-        }
-        self.end(due).await
-    }
-
-    /// Looks only at the newest timeline of each name, which has the versions that have just ended.
-    async fn expire_since(&mut self, time: UnixMillis) -> Result<(), Stop> {
-        let mut query = PastQuery::EndedSince(time);
-        loop {
-            self.renew_mandate().await?;
-            let page = past_versions(&self.calls, query).await?;
-            let Some(last) = page.last() else { return Ok(()) };
-            query = PastQuery::EndedAfter(last.ended_at(), last.dot());
-            let mut due = Vec::new();
-            for name in page.into_iter().map(|past| past.version.name).collect::<BTreeSet<_>>() {
-                let mut walk = Walk::name(&name);
-                self.report.examined += COST_OF_QUERY;
-                if let Some(timeline) = walk.next(&self.calls).await? {
-                    due.extend(self.expired(&mut walk, &timeline).await?);
-                }
-                if due.len() >= MAX_ENDED {
+    async fn expire(&mut self, ledger: &mut Ledger) -> Result<(), Stop> {
+        let mut revision = std::mem::take(ledger).revise(self.now(), 1);
+        let mut due = Vec::new();
+        while let Some(range) = revision.next_range() {
+            let mut walk = Walk::range("", range, false);
+            while let Some(timeline) = walk.next(&self.calls).await? {
+                let before = self.report.begin_name();
+                let expired = self.expired(&mut walk, &timeline).await?;
+                revision.add(timeline.name.as_str(), self.report.end_name(before, !expired.is_empty()));
+                due.extend(expired);
+                if due.len() >= MAX_ENDED || self.is_mandate_old() {
                     self.end(std::mem::take(&mut due)).await?;
+                    self.renew_mandate().await?;
                 }
             }
-            self.end(due).await?;
         }
+        *ledger = self.report.finish(revision);
+        self.end(due).await
     }
 
     async fn expired(&mut self, walk: &mut Walk, timeline: &Timeline) -> Result<Vec<Candidate>, Stop> {
@@ -251,7 +262,10 @@ impl Sweep {
     ) -> Result<Vec<Candidate>, Stop> {
         self.report.examined += self.mandate.rules.cost_of(timeline);
         let case = walk.case(&self.calls, &self.mandate.rules, timeline).await?;
-        let Ok(case) = case.map_err(|record| self.report.note(record)) else { return Ok(Vec::new()) };
+        let Ok(case) = case.map_err(|record| self.report.note(record)) else {
+            self.postpone();
+            return Ok(Vec::new());
+        };
         let (verdicts, mut weights) = (case.verdicts(self.mandate.time), Vec::new());
         if let Some(scales) = scales {
             weights = scales.weigh(&self.calls, timeline, &verdicts).await?;
@@ -334,20 +348,28 @@ impl Sweep {
         Ok(active.map(|stored| (stored.key, stored.value)).collect())
     }
 
-    async fn apply_lifecycles(&mut self) -> Result<(), Stop> {
+    async fn apply_lifecycles(&mut self, ledgers: &mut BTreeMap<Folder, Ledger>) -> Result<(), Stop> {
         let mut lifecycles = self.lifecycles().await?;
-        for bucket in lifecycles.keys().cloned().collect::<Vec<_>>() {
-            // The bucket's own marker is no object.
-            let (prefix, after) = (bucket.to_string(), Some(bucket.to_string()));
-            let mut walk = Walk::of(Query::Page { prefix, after, with_live: true });
-            while let Some(timeline) = walk.next(&self.calls).await? {
-                if self.renew_mandate().await? {
-                    lifecycles = self.lifecycles().await?;
+        let mut earlier = std::mem::take(ledgers);
+        'buckets: for bucket in lifecycles.keys().cloned().collect::<Vec<_>>() {
+            let mut revision =
+                earlier.remove(bucket.as_str()).unwrap_or_default().revise(self.now(), lifecycles.len());
+            while let Some(mut range) = revision.next_range() {
+                // The bucket's own marker is no object.
+                range.after.get_or_insert_with(|| bucket.to_string());
+                let mut walk = Walk::range(bucket.as_str(), range, true);
+                while let Some(timeline) = walk.next(&self.calls).await? {
+                    if self.renew_mandate().await? {
+                        lifecycles = self.lifecycles().await?;
+                    }
+                    let Some(lifecycle) = lifecycles.get(&bucket) else { continue 'buckets };
+                    let key = &timeline.name.as_str()[bucket.as_str().len()..];
+                    let before = self.report.begin_name();
+                    self.apply_lifecycle(lifecycle, key, &mut walk, &timeline).await?;
+                    revision.add(timeline.name.as_str(), self.report.end_name(before, false));
                 }
-                let Some(lifecycle) = lifecycles.get(&bucket) else { break };
-                let key = &timeline.name.as_str()[bucket.as_str().len()..];
-                self.apply_lifecycle(lifecycle, key, &mut walk, &timeline).await?;
             }
+            ledgers.insert(Folder::of(&bucket), self.report.finish(revision));
         }
         if !lifecycles
             .values()
@@ -377,7 +399,10 @@ impl Sweep {
         timeline: &Timeline,
     ) -> Result<(), Stop> {
         self.report.examined += self.mandate.rules.cost_of(timeline);
-        let Ok(case) = walk.case(&self.calls, &self.mandate.rules, timeline).await? else { return Ok(()) };
+        let Ok(case) = walk.case(&self.calls, &self.mandate.rules, timeline).await? else {
+            self.postpone();
+            return Ok(());
+        };
         let now = self.now();
         let actions = match &case.chain {
             Some(chain) => decided(lifecycle.actions(key, chain, &case.states, now), &case, chain),
@@ -392,6 +417,7 @@ impl Sweep {
             }
             // The remaining actions were planned on the assumption that this one succeeds.
             if !self.perform(action, timeline).await? {
+                self.postpone();
                 break;
             }
             self.report.expired_objects += 1;
@@ -419,8 +445,7 @@ impl Sweep {
         }
     }
 
-    /// Deletes abandoned announcements of snapshots, old restore points and evictions, and the states of versions that have
-    /// ended.
+    /// Deletes abandoned announcements of snapshots, and old restore points and evictions.
     async fn delete_leftovers(&mut self) -> Result<(), Stop> {
         let Self { calls, mandate, report, .. } = self;
         let (rules, now) = (&mandate.rules, mandate.time.agreed);
@@ -440,18 +465,39 @@ impl Sweep {
                 delete_if_unchanged::<FolderEviction>(calls, &evicted.key, evicted.version).await?;
             }
         }
-        let mut after = None;
+        Ok(())
+    }
+
+    /// Deletes the states of versions that have ended.
+    async fn delete_states(&mut self, ledger: &mut Ledger) -> Result<(), Stop> {
+        let mut revision = std::mem::take(ledger).revise(self.now(), 1);
+        while let Some(range) = revision.next_range() {
+            self.delete_states_in(&range, &mut revision).await?;
+        }
+        *ledger = self.report.finish(revision);
+        Ok(())
+    }
+
+    async fn delete_states_in(&mut self, range: &NameRange, revision: &mut Revision) -> Result<(), Stop> {
+        let name_of =
+            |state: &Stored<VersionState>| format!("{}{}", record::prefix_of::<VersionState>(), state.key);
+        let mut after = range.after.clone();
+        let mut limit = STATES_AT_ONCE;
         loop {
             let mut page = Scan::<VersionState>::default();
-            after = scan_page(&self.calls, &mut page, "", after).await?;
-            // A version is written before its state, so the sync has brought the versions of the states known before it.
-            page.records.retain(|state| self.mandate.known.contains(&state.version));
+            after = scan_page(&self.calls, &mut page, "", after, limit).await?;
+            page.records.retain(|state| !range.ends_before(&name_of(state)));
             for states in page.records.chunk_by(|one, other| one.key.name == other.key.name) {
+                let before = self.report.begin_name();
+                let interrupted = self.report.interrupted.len();
                 self.delete_unneeded(states).await?;
+                let has_work = self.report.interrupted.len() > interrupted || interrupted == MAX_INTERRUPTED;
+                revision.add(&name_of(&states[states.len() - 1]), self.report.end_name(before, has_work));
             }
-            if after.is_none() {
+            if after.as_deref().is_none_or(|after| range.ends_before(after)) {
                 return Ok(());
             }
+            limit = PAGE.min(4 * limit);
         }
     }
 
@@ -460,6 +506,11 @@ impl Sweep {
         let Self { calls, mandate, report, .. } = self;
         let mut unneeded: BTreeMap<Dot, _> = states.iter().map(|state| (state.key.identity, state)).collect();
         let (mut walk, now) = (Walk::name(&states[0].key.name), mandate.time.agreed);
+        // A version is written before its state, so the sync has brought the versions of the states known before it.
+        unneeded.retain(|_, state| mandate.known.contains(&state.version));
+        if unneeded.len() < states.len() {
+            report.next_due = Some(now);
+        }
         while !unneeded.is_empty()
             && let Some(timeline) = walk.next(calls).await?
         {

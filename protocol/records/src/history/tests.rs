@@ -1,5 +1,6 @@
 //! The procedures of history over days and years. The simulator runs them under faults.
 
+mod agenda;
 mod credentials;
 mod household;
 mod long_history;
@@ -142,11 +143,10 @@ fn a_policy_is_inherited_downward_and_a_longer_one_brings_nothing_back() {
 }
 
 #[test]
-fn without_a_policy_history_ends_at_once_also_in_a_short_pass() {
+fn without_a_policy_history_ends_at_once() {
     let mut world = World::new(0);
-    let began = world.now;
     let dots = ["a", "b", "c", "d", "e"].map(|file| world.trash(file));
-    assert_eq!(world.run(sweep(Pass::Since(began))).unwrap().ended, 5);
+    assert_eq!(world.sweep().ended, 5);
     assert!(!dots.iter().any(|dot| world.has(*dot)));
     assert_eq!(world.policy("").reach, world.now);
 }

@@ -67,6 +67,8 @@ pub enum Query {
         prefix: String,
         /// Only names after this one.
         after: Option<String>,
+        /// Only names up to this one.
+        until: Option<String>,
         /// Whether names without past versions are included.
         with_live: bool,
     },

@@ -10,6 +10,7 @@ use kepler_types::name::Name;
 use kepler_types::record::Undecodable;
 
 use super::calls::timelines;
+use super::ledger::NameRange;
 use super::object_version::{Entry, VersionId, Versioning, Write};
 use super::rules::{Case, Rules};
 use super::timeline::{Query, Timeline};
@@ -31,7 +32,12 @@ pub(super) struct Walk {
 impl Walk {
     /// Over the names below `prefix` that have past versions or, `with_live`, any version.
     pub fn folder(prefix: &str, with_live: bool) -> Self {
-        Self::of(Query::Page { prefix: prefix.to_owned(), after: None, with_live })
+        Self::range(prefix, NameRange::default(), with_live)
+    }
+
+    /// Over those of them that are in a range.
+    pub fn range(prefix: &str, NameRange { after, until }: NameRange, with_live: bool) -> Self {
+        Self::of(Query::Page { prefix: prefix.to_owned(), after, until, with_live })
     }
 
     /// Over one name.
@@ -68,8 +74,8 @@ impl Walk {
         {
             let (page, after) = timelines(calls, query.clone()).await?;
             self.page = page.into();
-            if let Query::Page { prefix, with_live, .. } = query {
-                self.query = after.is_some().then_some(Query::Page { prefix, after, with_live });
+            if let Query::Page { prefix, until, with_live, .. } = query {
+                self.query = after.is_some().then_some(Query::Page { prefix, after, until, with_live });
             }
         }
         Ok(self.page.pop_front())

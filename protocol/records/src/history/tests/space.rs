@@ -17,7 +17,7 @@ impl World {
 
     /// The pinned, ordinary and protected history of a folder, in files.
     fn counted(&mut self, path: &str) -> (Option<u64>, u64, u64) {
-        let counted = self.run(count(vec![name(path)], self.now)).unwrap();
+        let counted = self.run(count(Default::default(), vec![name(path)], self.now)).unwrap();
         let HistoryBytes { pinned, ordinary, protected } = counted.folders[&name(path)];
         (pinned.map(|bytes| bytes / SIZE), ordinary / SIZE, protected / SIZE)
     }
@@ -262,7 +262,7 @@ fn nothing_ends_while_all_clocks_are_ahead_of_the_believed_time() {
         "the majority is right"
     );
     world.wait(DAY * 365);
-    for pass in [Pass::Full, Pass::Since(right), Pass::Evict(u64::MAX), Pass::Trim] {
+    for pass in [Pass::Full, Pass::Evict(u64::MAX), Pass::Trim] {
         assert_eq!(world.run(sweep_under(believing(right), pass)), Err(Failure::ClockJumped.into()));
     }
     assert!(world.has(dot));

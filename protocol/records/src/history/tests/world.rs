@@ -73,6 +73,8 @@ pub struct World {
     pub caller: Option<CallerId>,
     bodies: BTreeMap<Dot, Vec<u8>>,
     pub seen: Seen,
+    /// The names whose live or past versions have changed.
+    pub touched: Vec<Name>,
     sequence: u64,
 }
 
@@ -97,6 +99,7 @@ impl World {
             caller: None,
             bodies: BTreeMap::new(),
             seen: Seen::default(),
+            touched: Vec::new(),
             sequence: 0,
         }
     }
@@ -264,7 +267,8 @@ impl World {
             Call::Timelines(query) => self.timelines(query),
             Call::Past(query) => Reply::Past(self.past_versions_for(&query)),
             Call::End { dots, .. } => {
-                dots.iter().for_each(|dot| drop(self.past.remove(dot)));
+                let ended = dots.iter().filter_map(|dot| self.past.remove(dot));
+                self.touched.extend(ended.map(|(past, _)| past.version.name));
                 Reply::Done
             }
             Call::Put { name, encoded, precondition } => {
@@ -313,6 +317,7 @@ impl World {
         moved: Option<Moved>,
         created_at: UnixMillis,
     ) -> Dot {
+        self.touched.push(name.clone());
         let (dot, replaced) = (self.next_dot(), self.live.remove(&name).unwrap_or_default());
         let count = replaced.iter().map(|version| version.count).max().unwrap_or(0) + 1;
         let ended =
@@ -370,12 +375,13 @@ impl World {
                 learned_at,
             }
         };
-        let (prefix, after, with_live) = match query {
+        let (prefix, after, until, with_live) = match query {
             Query::Name(name) | Query::Older(name, _) => return Reply::Timelines(vec![timeline(name)], None),
-            Query::Page { prefix, after, with_live } => (prefix, after, with_live),
+            Query::Page { prefix, after, until, with_live } => (prefix, after, until, with_live),
         };
         let live = self.live.keys().filter(|name| with_live && !name.is_system());
         let names = self.past.values().map(|(past_version, _)| &past_version.version.name).chain(live);
+        let names = names.filter(|name| until.as_deref().is_none_or(|until| name.as_str() <= until));
         let names: std::collections::BTreeSet<&Name> =
             names.filter(|name| is_listed(name, &prefix, after.as_deref())).collect();
         let page: Vec<Timeline> = names.into_iter().take(self.limits.1).cloned().map(timeline).collect();
@@ -383,7 +389,7 @@ impl World {
         Reply::Timelines(page, next)
     }
 
-    fn past_versions_for(&self, query: &PastQuery) -> Vec<PastVersion> {
+    pub fn past_versions_for(&self, query: &PastQuery) -> Vec<PastVersion> {
         let is_meant = |past_version: &&PastVersion| match query {
             PastQuery::EndedSince(time) => past_version.ended_at() >= *time,
             PastQuery::EndedAfter(time, dot) => (past_version.ended_at(), past_version.dot()) > (*time, *dot),

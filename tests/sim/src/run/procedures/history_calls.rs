@@ -22,10 +22,11 @@ impl<P: Process> Run<P> {
     pub(super) fn timelines(&self, host: Host, query: &Query) -> Vec<Timeline> {
         let is_meant = |name: &Name| match query {
             Query::Name(wanted) | Query::Older(wanted, _) => name == wanted,
-            Query::Page { prefix, after, .. } => {
+            Query::Page { prefix, after, until, .. } => {
                 !name.is_system()
                     && name.as_str().starts_with(prefix)
                     && after.as_deref() < Some(name.as_str())
+                    && until.as_deref().is_none_or(|until| name.as_str() <= until)
             }
         };
         let (durable, mut found) = (&self.world.nodes[host.place].durable, BTreeMap::new());

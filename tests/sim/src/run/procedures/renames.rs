@@ -97,7 +97,8 @@ impl<P: Process> Run<P> {
     fn restore(&mut self, host: Host, folder: Folder, snapshot: Seen) {
         self.perform(host, Call::Sync, move |run, synced| {
             let Ok(Reply::Synced(Consistency::Majority)) = synced else { return };
-            let query = Query::Page { prefix: folder.as_str().to_owned(), after: None, with_live: true };
+            let query =
+                Query::Page { prefix: folder.as_str().to_owned(), after: None, until: None, with_live: true };
             let point = Point::Snapshot(Arc::new(snapshot));
             let changes = run.timelines(host, &query).into_iter().filter_map(|timeline| {
                 Change::plan(

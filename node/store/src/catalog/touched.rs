@@ -1,0 +1,60 @@
+//! The latest names whose live or past versions have changed, for background work that follows changes.
+//!
+//! Unlike the change feed, it is in memory, and includes records and past versions.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use kepler_types::name::Name;
+use parking_lot::Mutex;
+
+const MAX_NAMES: usize = 16_384;
+
+/// The names of committed changes; clones share them.
+#[derive(Clone, Debug, Default)]
+pub struct Touched(Arc<Mutex<Latest>>);
+
+#[derive(Debug, Default)]
+struct Latest {
+    names: VecDeque<Name>,
+    /// How many names were dropped from the front.
+    dropped: u64,
+}
+
+impl Touched {
+    /// The names from `position` on, which starts at 0 and is advanced. `None` if some of them were dropped already.
+    pub fn since(&self, position: &mut u64) -> Option<Vec<Name>> {
+        let latest = self.0.lock();
+        let first = std::mem::replace(position, latest.dropped + latest.names.len() as u64);
+        let skipped = usize::try_from(first.checked_sub(latest.dropped)?).ok()?;
+        Some(latest.names.iter().skip(skipped).cloned().collect())
+    }
+
+    pub(crate) fn extend(&self, mut names: Vec<Name>) {
+        names.dedup();
+        let mut latest = self.0.lock();
+        for name in names {
+            if latest.names.len() == MAX_NAMES {
+                latest.names.pop_front();
+                latest.dropped += 1;
+            }
+            latest.names.push_back(name);
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_reader_that_falls_behind_is_told_so_once() {
+        let touched = Touched::default();
+        let mut position = 0;
+        for count in [2, MAX_NAMES, MAX_NAMES + 1, 1, 0] {
+            let names: Vec<Name> = (0..count).map(|number| number.to_string().parse().unwrap()).collect();
+            touched.extend(names.clone());
+            assert_eq!(touched.since(&mut position), (count <= MAX_NAMES).then_some(names));
+        }
+    }
+}
