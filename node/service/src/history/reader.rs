@@ -7,7 +7,7 @@ use std::pin::pin;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::{Stream, TryStreamExt as _, stream};
+use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use kepler_api as api;
 use kepler_api::AsOf;
 use kepler_base::clock::wall_clock;
@@ -36,6 +36,12 @@ const CLOCK_SKEW: Duration = Duration::from_secs(60);
 /// A scan reads few names first, because a lookup needs only one, and more with each step.
 const FIRST_BATCH: usize = 4;
 const MAX_BATCH: usize = 512;
+
+/// A page of the past may end early only if its limit is at least this. A mount takes an empty small page for a missing name.
+const LEAST_SHORT_PAGE: usize = 100;
+
+/// Ends a cursor within a folder that is not listed yet. It sorts before every character of a name.
+const UNFINISHED: char = '\u{1}';
 
 /// Requests that sum up the space of history at the same time. Each holds its whole answer.
 const SUMS_AT_ONCE: usize = 2;
@@ -123,6 +129,14 @@ impl Entry {
             Self::Folded(prefix) => prefix,
         }
     }
+}
+
+/// Whether a folder had names at some moment.
+enum Probed {
+    Found,
+    Nothing,
+    /// None up to this name, at which the budget was used up.
+    Stopped(Name),
 }
 
 /// The read side of history.
@@ -366,27 +380,40 @@ impl HistoryReader {
     }
 
     /// A page of the names that existed at `moment`, and those in its range whose state is in doubt.
+    ///
+    /// It ends early after many names that did not exist then, possibly within a folder. The next page goes on there.
     pub async fn list(
         &self,
         query: ListQuery,
         moment: &Moment,
     ) -> Result<(Page, Vec<(Name, Doubt)>), ReadError> {
         let ListQuery { prefix, delimiter, after, limit } = query;
-        let mut entries = pin!(self.entries(prefix, delimiter, after, Select::All));
+        let unfinished = unfinished_folder(&prefix, delimiter.as_deref(), after.as_deref());
+        let unfinished = stream::iter(unfinished.map(Entry::Folded).map(Ok));
+        let mut entries = pin!(unfinished.chain(self.entries(prefix, delimiter, after.clone(), Select::All)));
+        let mut budget = if limit >= LEAST_SHORT_PAGE { self.limits.names_examined } else { usize::MAX };
         let (mut page, mut doubts) = (Page::default(), Vec::new());
         while let Some(entry) = entries.try_next().await? {
             match &entry {
                 Entry::Name(history) => {
                     let State { version, doubt } = self.select(history, moment).await?;
+                    budget -= usize::from(version.is_none());
                     page.files.extend(version.map(|head| Listed { head, conflicts: 0 }));
                     doubts.extend(doubt.map(|doubt| (history.name.clone(), doubt)));
                 }
-                Entry::Folded(prefix) if self.had_names(prefix, moment).await? => {
-                    page.prefixes.push(prefix.clone())
+                Entry::Folded(prefix) => {
+                    match self.probe(prefix, after.clone(), moment, &mut budget).await? {
+                        Probed::Found => page.prefixes.push(prefix.clone()),
+                        Probed::Nothing => {}
+                        Probed::Stopped(name) => {
+                            page.next = Some(format!("{name}{UNFINISHED}"));
+                            break;
+                        }
+                    }
                 }
-                Entry::Folded(_) => {}
             }
-            if page.files.len() + page.prefixes.len() >= limit || doubts.len() >= self.limits.inexact_names {
+            let is_full = page.files.len() + page.prefixes.len() >= limit;
+            if is_full || budget == 0 || doubts.len() >= self.limits.inexact_names {
                 page.next = entries.try_next().await?.map(|_| entry.key().to_owned());
                 break;
             }
@@ -396,13 +423,29 @@ impl HistoryReader {
 
     /// Whether a name with this prefix existed at `moment`, or may have.
     pub async fn had_names(&self, prefix: &str, moment: &Moment) -> Result<bool, ReadError> {
-        let mut names = pin!(self.names(prefix, None, Select::All));
+        let mut budget = usize::MAX;
+        Ok(matches!(self.probe(prefix, None, moment, &mut budget).await?, Probed::Found))
+    }
+
+    /// The same for the names after `after`. Each that did not exist is taken from the `budget`, which is not 0.
+    async fn probe(
+        &self,
+        prefix: &str,
+        after: Option<String>,
+        moment: &Moment,
+        budget: &mut usize,
+    ) -> Result<Probed, ReadError> {
+        let mut names = pin!(self.names(prefix, after, Select::All));
         while let Some(history) = names.try_next().await? {
             if !self.select(&history, moment).await?.is_absent() {
-                return Ok(true);
+                return Ok(Probed::Found);
+            }
+            *budget -= 1;
+            if *budget == 0 {
+                return Ok(Probed::Stopped(history.name));
             }
         }
-        Ok(false)
+        Ok(Probed::Nothing)
     }
 
     /// Whether history reaches back to `since`, and has no name in this folder.
@@ -529,6 +572,13 @@ impl HistoryReader {
         });
         batches.try_flatten()
     }
+}
+
+/// The common prefix within which the previous page has ended.
+fn unfinished_folder(prefix: &str, delimiter: Option<&str>, after: Option<&str>) -> Option<String> {
+    let delimiter = delimiter?;
+    let (folder, _) = after?.strip_suffix(UNFINISHED)?.strip_prefix(prefix)?.split_once(delimiter)?;
+    Some(format!("{prefix}{folder}{delimiter}"))
 }
 
 /// A version for clients; `None` for an S3 delete marker.

@@ -136,3 +136,29 @@ async fn the_purge_of_many_versions_reports_its_progress() {
     assert_eq!(lines.last(), Some(&json!({ "type": "total", "done": 1, "failed": 0 })));
     assert_eq!(api.get("/v1/versions/b/f").await.status, 404);
 }
+
+#[tokio::test]
+async fn a_page_of_the_past_ends_among_many_later_names_and_the_next_goes_on_there() {
+    let gateway = gateway(Anonymous::None).await;
+    let api = Api::root(&gateway);
+    api.put("d/z", "old").await;
+    api.put("z", "old").await;
+    assert!(api.post("/v1/snapshots", json!({ "folder": "/", "name": "then" })).await.status < 300);
+    for number in 0..25 {
+        for stem in ["a", "d/", "new/"] {
+            api.put(&format!("{stem}{number}"), "new").await;
+        }
+    }
+    let mut pages = Vec::new();
+    let mut next = Some(String::new());
+    while let Some(after) = next {
+        let after = kepler_http::url::encode(&after);
+        let page = api.get(&format!("/v1/files?as_of=then&delimiter=/&after={after}")).await.json();
+        let files = items(&page["files"]).iter().map(|file| &file["name"]);
+        pages.push(items(&page["prefixes"]).iter().chain(files).map(text).collect::<String>());
+        next = page["next"].as_str().map(str::to_owned);
+    }
+    assert_eq!(pages, ["", "", "d/", "z"]);
+    let lookup = api.get("/v1/files?as_of=then&prefix=d/&limit=1").await.json();
+    assert_eq!(lookup["files"][0]["name"], "d/z");
+}
