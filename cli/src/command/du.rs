@@ -5,29 +5,24 @@ use std::pin::pin;
 
 use anyhow::Result;
 use futures::TryStreamExt as _;
-use kepler_protocol::api::FolderUsage;
+use kepler_protocol::api::endpoint::ListFolderSizes;
+use kepler_protocol::api::{FolderSize, FolderSizes, FolderUsage};
 use kepler_requests::given::{in_folder, no_such};
-use kepler_requests::{Client, ErrorExt as _};
+use kepler_requests::{Client, ErrorExt as _, paged};
 use kepler_terminal::output::{Output, size};
 use serde::Serialize;
 
 use super::folders::is_granted;
 use super::history::policy;
 
-/// What a folder holds, with all folders in it.
-#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize)]
-struct Usage {
-    /// With its slash; empty for the whole store.
-    folder: String,
-    bytes: u64,
-    files: u64,
-}
+/// The names on a page of an earlier release.
+const PAGE: u16 = 1000;
 
 /// A line of the output.
 #[derive(Serialize)]
 struct Line<'a> {
     #[serde(flatten)]
-    live: &'a Usage,
+    live: &'a FolderSize,
     #[serde(skip_serializing_if = "Option::is_none")]
     history_bytes: Option<u64>,
     #[serde(skip_serializing_if = "Option::is_none")]
@@ -37,17 +32,18 @@ struct Line<'a> {
 /// Folders whose names are still coming, the outermost first.
 struct Open {
     depth: usize,
-    folders: Vec<Usage>,
+    folders: Vec<FolderSize>,
 }
 
 impl Open {
     /// Within `root`, folders down to `depth` below it have sums of their own.
     fn new(root: &str, depth: usize) -> Self {
-        Self { depth, folders: vec![Usage { folder: root.to_owned(), ..Usage::default() }] }
+        Self { depth, folders: vec![FolderSize { folder: root.to_owned(), ..FolderSize::default() }] }
     }
 
-    /// Counts the next name, and returns the folders that are over.
-    fn add(&mut self, name: &str, bytes: u64) -> Vec<Usage> {
+    /// Counts the next names, and returns the folders that are over.
+    fn add(&mut self, next: &FolderSize) -> Vec<FolderSize> {
+        let name = &next.folder;
         let mut over = Vec::new();
         while self.folders.len() > 1
             && self.folders.last().is_some_and(|last| !name.starts_with(&last.folder))
@@ -57,18 +53,17 @@ impl Open {
         while let Some(last) = self.folders.last().filter(|_| self.folders.len() <= self.depth) {
             let Some(length) = name[last.folder.len()..].find('/') else { break };
             let folder = name[..=last.folder.len() + length].to_owned();
-            self.folders.push(Usage { folder, ..Usage::default() });
+            self.folders.push(FolderSize { folder, ..FolderSize::default() });
         }
         if let Some(last) = self.folders.last_mut() {
-            last.bytes += bytes;
-            // A folder's marker is no file.
-            last.files += u64::from(!name.ends_with('/'));
+            last.bytes += next.bytes;
+            last.files += next.files;
         }
         over
     }
 
     /// Ends the innermost folder: what it holds, the one around it holds too.
-    fn close(&mut self) -> Option<Usage> {
+    fn close(&mut self) -> Option<FolderSize> {
         let last = self.folders.pop()?;
         if let Some(outer) = self.folders.last_mut() {
             outer.bytes += last.bytes;
@@ -108,10 +103,12 @@ pub async fn run(
     let mut found = prefix.is_empty() || with_history && !history.is_empty();
     let mut printer = Printer { output, history, with_history };
     let mut open = Open::new(&prefix, depth);
-    let mut names = pin!(client.files(&prefix));
-    while let Some(file) = names.try_next().await? {
-        found = true;
-        open.add(file.name.as_str(), file.size).iter().try_for_each(|usage| printer.print(usage))?;
+    let mut pages = pin!(paged(|after| sizes(client, &prefix, depth, after)));
+    while let Some(page) = pages.try_next().await? {
+        for next in page.folders.iter().filter(|next| next.folder.starts_with(&prefix)) {
+            found = true;
+            open.add(next).iter().try_for_each(|usage| printer.print(usage))?;
+        }
     }
     found = found || is_granted(client, folder).await?;
     while found && let Some(usage) = open.close() {
@@ -124,6 +121,26 @@ pub async fn run(
     if found { Ok(()) } else { Err(no_such(folder)) }
 }
 
+/// A page of sums. A node of an earlier release cannot sum, so a page of its names stands in. Both have the same cursors.
+async fn sizes(client: &Client, prefix: &str, depth: usize, after: Option<String>) -> Result<FolderSizes> {
+    let request =
+        ListFolderSizes { folder: Some(prefix.to_owned()), depth: Some(depth), after: after.clone() };
+    match client.call(request).send().await {
+        // An invalid name is left to the listing too, which finds no such folder.
+        Err(error) if matches!(error.status(), Some(400 | 401 | 403 | 404)) => {}
+        page => return page,
+    }
+    let (page, _) = client.page(prefix, None, after.as_deref(), PAGE).await?;
+    let folders = page.files.iter().map(|file| single(file.name.as_str(), file.size)).collect();
+    Ok(FolderSizes { folders, next: page.next })
+}
+
+/// The sum of one name. A folder's marker is no file.
+fn single(name: &str, bytes: u64) -> FolderSize {
+    let folder = &name[..name.rfind('/').map_or(0, |at| at + 1)];
+    FolderSize { folder: folder.to_owned(), bytes, files: u64::from(folder != name) }
+}
+
 /// Prints folders together with their history.
 struct Printer<'a> {
     output: &'a Output,
@@ -134,13 +151,13 @@ struct Printer<'a> {
 
 impl Printer<'_> {
     /// Prints a folder. With `--history`, its subfolders that hold nothing but history come first.
-    fn print(&mut self, live: &Usage) -> Result<()> {
+    fn print(&mut self, live: &FolderSize) -> Result<()> {
         let own = self.history.remove(&live.folder);
         while self.with_history
             && let Some((folder, _)) = self.history.range(live.folder.clone()..).next()
             && folder.starts_with(&live.folder)
         {
-            let deleted = Usage { folder: folder.clone(), ..Usage::default() };
+            let deleted = FolderSize { folder: folder.clone(), ..FolderSize::default() };
             self.print(&deleted)?;
         }
         let (history_bytes, history_versions) = own.map(|usage| (usage.bytes, usage.versions)).unzip();
@@ -160,7 +177,8 @@ mod tests {
 
     fn usage(root: &str, depth: usize, names: &[(&str, u64)]) -> Vec<(String, u64, u64)> {
         let mut open = Open::new(root, depth);
-        let mut over: Vec<Usage> = names.iter().flat_map(|(name, bytes)| open.add(name, *bytes)).collect();
+        let mut over: Vec<FolderSize> =
+            names.iter().flat_map(|(name, bytes)| open.add(&single(name, *bytes))).collect();
         over.extend(std::iter::from_fn(|| open.close()));
         over.into_iter().map(|usage| (usage.folder, usage.bytes, usage.files)).collect()
     }

@@ -14,7 +14,7 @@
 //! | [`files`], `recipes`, `folders`, `uploads`, `multipart`, `history`, `chunks` | the handlers for files |
 //! | `changes`, `pollers`, `sync` | the change feed; the slots of its waiting requests; the handlers for two-way sync |
 //! | `cluster`, `keys`, `users`, `invitations`, `quotas`, `offsite`, `records` | the handlers for operators |
-//! | `archives`, `search`, `thumbnails`, `signins` | the handlers for people in a browser |
+//! | `archives`, `search`, `sizes`, `thumbnails`, `signins` | the handlers for people in a browser |
 //! | `openapi`, `assets` | the OpenAPI document; the web UI, or a plain page where it was not built |
 //! | [`body`], `json_body`, [`headers`], `conditions`, [`places`] | bodies, headers, preconditions and ranges |
 //! | [`error`] | errors as RFC 9457 problems |
@@ -56,6 +56,7 @@ pub mod routes;
 mod search;
 mod settings;
 mod signins;
+mod sizes;
 mod sync;
 mod thumbnails;
 pub mod ticket;

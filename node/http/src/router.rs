@@ -20,8 +20,8 @@ use crate::filter::{Handler, handle, handle_json, page};
 use crate::routes::Resource;
 use crate::{
     Asked, Call, answer, archives, assets, changes, chunks, cluster, files, folders, handover, history,
-    https, invitations, keys, multipart, offsite, openapi, quotas, recipes, records, search, signins, sync,
-    thumbnails, uploads, users,
+    https, invitations, keys, multipart, offsite, openapi, quotas, recipes, records, search, signins, sizes,
+    sync, thumbnails, uploads, users,
 };
 
 /// The handler of each operation. The type of a handler's second argument says which operation it serves.
@@ -38,6 +38,7 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle(multipart::post),
         handle(changes::get),
         handle(search::get),
+        handle(sizes::get),
         handle(thumbnails::get),
         handle(archives::get),
         handle_json(archives::link),

@@ -10,7 +10,7 @@
 //! | `changes`, `change_log` | the change feed; this node's own part of it |
 //! | `approvals`, `syncs` | approved deletions; the state of each device's two-way sync |
 //! | `history` | past versions, the trash, snapshots, restores, S3 versions, and the sweep |
-//! | `archives`, `search`, `thumbnails` | folders as ZIP files, search by name, small versions of images |
+//! | `archives`, `search`, `sizes`, `thumbnails` | folders as ZIP files, search by name, the sizes of folders, small versions of images |
 //! | `keys`, `quotas`, `locks`, `invitations` | access keys and users, quota settings, WebDAV locks, invitations for new machines |
 //! | `cluster`, `recoder`, `operations`, `inspection` | status, health and membership; changing the redundancy; locate, scrub, repair and verify |
 //! | `backups`, `alerts`, `https` | off-site backups; messages about health; the certificate |
@@ -60,6 +60,7 @@ mod requests;
 mod responder;
 mod scope;
 mod search;
+mod sizes;
 mod syncs;
 mod thumbnails;
 mod writer;
@@ -191,6 +192,7 @@ pub struct Services {
     files: Files,
     archives: Archives,
     search: Search,
+    sizes: sizes::Sizes,
     thumbnails: Thumbnails,
     folders: Arc<Folders>,
     chains: Arc<Chains>,
@@ -366,6 +368,7 @@ impl Services {
                 procedures.clone(),
             ),
             archives: Archives::new(handles, names.clone(), reader.clone()),
+            sizes: sizes::Sizes::new(handles.store.clone(), names.clone(), config.limits),
             search: Search::new(handles.store.clone(), names.clone()),
             thumbnails: Thumbnails::new(
                 handles,

@@ -15,7 +15,7 @@ pub struct Limits {
     pub purged_quietly: u64,
     /// Multipart uploads that their sweep lists at a time.
     pub uploads_at_once: usize,
-    /// A page of S3 versions ends early after this many names, so that ordinary history cannot keep a client waiting.
+    /// A page of S3 versions, of sizes or of the past ends early after this many names, so that no client is kept waiting.
     pub names_examined: usize,
     /// A page of the past ends early at this many names whose state is not known exactly.
     pub inexact_names: usize,

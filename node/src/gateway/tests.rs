@@ -28,6 +28,7 @@ mod s3_versions;
 mod search;
 mod security;
 mod signins;
+mod sizes;
 mod sync;
 mod tasks;
 mod thumbnails;

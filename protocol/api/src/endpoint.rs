@@ -151,7 +151,7 @@ macro_rules! operations {
 
 operations! {
     ListFiles, GetFile, PutFile, PatchFile, DeleteFile, UploadForm, StatFile, ListEarlierVersions, GetChanges,
-    SearchFiles, GetThumbnail, GetArchive, CreateArchiveLink, CreateLink, GetChunk, GetIpfsBlock,
+    SearchFiles, ListFolderSizes, GetThumbnail, GetArchive, CreateArchiveLink, CreateLink, GetChunk, GetIpfsBlock,
 
     CopyFile, MoveFile, ComposeFile, CreateFolder, MoveFolder, CopyFolder, DeleteFolder, ListUploads,
     CreateUpload, GetUpload, UploadPart, CompleteUpload, AbortUpload,

@@ -4,7 +4,7 @@ use anyhow::Result;
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use kepler_protocol::access::KeyId;
 use kepler_protocol::api::endpoint::ListFiles;
-use kepler_protocol::api::{FileEntry, Keys, Listing, Trash};
+use kepler_protocol::api::{FileEntry, FolderSizes, Keys, Listing, Trash};
 use reqwest::header::HeaderMap;
 
 use super::Client;
@@ -115,6 +115,14 @@ impl Page for Listing {
 }
 
 impl Page for Trash {
+    type Cursor = String;
+
+    fn next(&self) -> Option<String> {
+        self.next.clone()
+    }
+}
+
+impl Page for FolderSizes {
     type Cursor = String;
 
     fn next(&self) -> Option<String> {

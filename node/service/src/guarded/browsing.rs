@@ -1,5 +1,6 @@
-//! Search, thumbnails and archives, limited to what the caller may read.
+//! Search, sizes, thumbnails and archives, limited to what the caller may read.
 
+use kepler_api::FolderSizes;
 use kepler_catalog::command::Consistency;
 use kepler_types::name::Name;
 
@@ -14,6 +15,14 @@ impl Guarded {
         let found = self.services.search.find(query, &scopes).await?;
         self.confirm_link(None).await?;
         Ok(found)
+    }
+
+    /// A page of the sizes in a folder, and in its subfolders down to `depth`.
+    pub async fn sizes(&self, folder: &str, depth: usize, after: String) -> Result<FolderSizes, ReadError> {
+        let scopes = Scope::readable(&self.caller, folder);
+        let page = self.services.sizes.page(folder, depth, after, &scopes).await?;
+        self.confirm_link(None).await?;
+        Ok(page)
     }
 
     /// The thumbnail of a file that [`Guarded::open`] has returned.

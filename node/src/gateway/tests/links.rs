@@ -30,6 +30,7 @@ async fn reads(gateway: &Gateway, link: &str, ticket_url: &str) -> usize {
         "/v1/stat/d/a",
         "/v1/files?prefix=d/",
         "/v1/search?q=a",
+        "/v1/sizes",
         "/v1/archive/d/",
         "/dav/d/a",
     ] {

@@ -147,6 +147,19 @@ impl CatalogTables {
         self.db.query(move |db| name_lines(db, &prefix, &after)).await
     }
 
+    /// The next live names with `prefix` after `after`, each with the size of its head; at most `limit`.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn sizes(
+        &self,
+        prefix: String,
+        after: String,
+        limit: usize,
+    ) -> Result<Vec<(Name, u64)>, DatabaseError> {
+        self.db.query(move |db| sizes(db, &prefix, &after, limit)).await
+    }
+
     /// A page of live names in the order of their bytes. With `delimiter`, names that hold it after
     /// `prefix` are folded into one entry that ends with it. Only entries after `after`; `limit` counts folded ones too.
     /// The store's own names are listed by a prefix of theirs alone.
@@ -229,6 +242,27 @@ pub(super) fn list(
         }
     }
     Ok(page)
+}
+
+fn sizes(
+    db: &Connection,
+    prefix: &str,
+    after: &str,
+    limit: usize,
+) -> Result<Vec<(Name, u64)>, DatabaseError> {
+    // A blob sorts after every text.
+    let sql = "SELECT name, size, count(*) FROM files
+         WHERE deleted = 0 AND name >= ?1 AND name < coalesce(?2, x'') AND name <> ?3 GROUP BY name ORDER BY name LIMIT ?4";
+    let first = after.max(prefix).max(name::FIRST);
+    all(db, sql, params![first, successor(prefix), after, saturate(limit)], |row| {
+        let name = name_at(row, 0)?;
+        if unsigned_at(row, 2)? == 1 {
+            return Ok((name, unsigned_at(row, 1)?));
+        }
+        let conflicts = survivors(db, &name)?;
+        let head = head(conflicts.iter().map(|survivor| &survivor.version));
+        Ok((name, head.and_then(|head| head.content.as_ref()).map_or(0, |content| content.size)))
+    })
 }
 
 fn name_lines(db: &Connection, prefix: &str, after: &str) -> Result<String, DatabaseError> {

@@ -175,6 +175,24 @@ endpoint! {
 }
 
 endpoint! {
+    /// Sums the sizes of files by folder.
+    ///
+    /// Each entry covers consecutive names, so a folder can have several. Add them up over all pages.
+    #[derive(Default)]
+    pub struct ListFolderSizes {
+        /// The folder, with its final slash. The default is the whole store.
+        pub folder: Option<String>,
+        /// Subfolders down to this depth get entries of their own. The default is 0.
+        #[error = "the parameter depth is not a number of levels"]
+        pub depth: Option<usize>,
+        /// Continues after the previous page: its `next`.
+        pub after: Option<String>,
+    }
+    Get "/v1/sizes": Nothing => Json<api::FolderSizes>,
+    success: "One page of sums.",
+}
+
+endpoint! {
     /// Finds files and folders by words in their names.
     ///
     /// Case, accents and Unicode form are ignored.
