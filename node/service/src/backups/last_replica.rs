@@ -37,7 +37,7 @@ use crate::members::Members;
 use crate::records::Records;
 use crate::{Limits, WriteError};
 
-/// How often the members are asked for their losses.
+/// How often the members are asked for their losses, unless all is [calm](LossWatch::is_calm).
 const LOOK_EVERY: Duration = Duration::from_secs(5);
 
 /// The pause is at least this long for each member, so that the rate of questions does not grow with the cluster.
@@ -194,6 +194,9 @@ impl Worker for LastReplica {
         self.pacings.retain(|id, _| own.iter().any(|own| own.backup.id == *id));
         if own.is_empty() {
             self.watch.forget_absences();
+            return Ok(Step::Idle);
+        }
+        if self.watch.is_calm().await {
             return Ok(Step::Idle);
         }
         self.search_due(own).await

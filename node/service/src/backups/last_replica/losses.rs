@@ -2,15 +2,21 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::time::Duration;
 
 use kepler_api::NodeHealth;
 use kepler_api::wire::{Answer, Question};
 use kepler_backup::last_replica::Absences;
 use kepler_replication::replicator::DISK_SCAN;
 use kepler_types::chunk::ChunkId;
+use kepler_types::node_id::NodeId;
+use kepler_types::time::Instant;
 
 use crate::backups::Backups;
 use crate::members::Members;
+
+/// How often the members are asked while nothing suggests a loss.
+const ASK_EVERY: Duration = Duration::from_secs(120);
 
 /// The lost chunks of all members.
 #[derive(Default)]
@@ -26,11 +32,25 @@ pub(super) struct LossWatch {
     backups: Arc<Backups>,
     members: Arc<Members>,
     absences: Absences,
+    /// When the members last reported no loss, and which of them were reachable.
+    calm: Option<(Instant, BTreeSet<NodeId>)>,
 }
 
 impl LossWatch {
     pub fn new(backups: Arc<Backups>, members: Arc<Members>) -> Self {
-        Self { backups, members, absences: Absences::default() }
+        Self { backups, members, absences: Absences::default(), calm: None }
+    }
+
+    /// Whether the members need not be asked: they have lately reported nothing, and this node has noticed nothing since.
+    pub async fn is_calm(&self) -> bool {
+        let handles = &self.backups.handles;
+        let Some((since, reachable)) = &self.calm else { return false };
+        if handles.store.now().since(*since) >= ASK_EVERY || *reachable != self.members.reachable() {
+            return false;
+        }
+        let own =
+            self.members.ask([handles.me].into(), &Question::Health).await.remove(&handles.me).flatten();
+        matches!(own, Some(Answer::Health(health)) if !may_have_losses(&health) && !lacks_a_disk(&health))
     }
 
     /// `None` while this node's repair is paused, or a member or disk has not been away for long.
@@ -39,17 +59,21 @@ impl LossWatch {
         let mut losses = Losses::default();
         let mut absent = names.voters();
         let mut is_paused = false;
-        for (node, answer) in self.members.ask(self.members.reachable(), &Question::Health).await {
+        let mut is_calm = true;
+        let reachable = self.members.reachable();
+        for (node, answer) in self.members.ask(reachable.clone(), &Question::Health).await {
             let Some(Answer::Health(health)) = answer else { continue };
             if !lacks_a_disk(&health) {
                 absent.remove(&node);
             }
+            is_calm &= !may_have_losses(&health);
             is_paused |= node == handles.me && health.paused;
             losses.listed.extend(health.lost.iter().map(|piece| piece.whole()));
             losses.unlisted =
                 losses.unlisted.saturating_add(health.missing.saturating_sub(health.lost.len() as u64));
         }
         let is_awaited = self.absences.are_awaited(handles.store.now(), &absent);
+        self.calm = (is_calm && !is_awaited && !is_paused).then(|| (handles.store.now(), reachable));
         if is_awaited || is_paused { None } else { Some(losses) }
     }
 
@@ -57,6 +81,10 @@ impl LossWatch {
     pub fn forget_absences(&mut self) {
         self.absences = Absences::default();
     }
+}
+
+fn may_have_losses(health: &NodeHealth) -> bool {
+    health.missing > 0 || !health.lost.is_empty() || health.comparing
 }
 
 fn lacks_a_disk(health: &NodeHealth) -> bool {
