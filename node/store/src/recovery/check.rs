@@ -5,6 +5,8 @@
 //! that is found in use. It leaves out the bytes of small chunks: they are hashed whenever they are read, and by the
 //! scrub.
 //!
+//! Each table is due a week after its last check, whose time is stored. A small database is checked at every start instead.
+//!
 //! While a table is read, the write-ahead log cannot begin anew. Where it grows too long meanwhile, the table is left
 //! for later.
 
@@ -14,11 +16,13 @@ use std::sync::Arc;
 use std::sync::mpsc::{Receiver, RecvTimeoutError};
 use std::time::{Duration, Instant};
 
+use kepler_base::clock::{elapsed, wall_millis};
 use parking_lot::Mutex;
 use rusqlite::{Connection, ErrorCode};
 use tracing::info;
 
 use crate::catalog;
+use crate::database::columns::{meta, set_meta};
 use crate::database::{Database, schema};
 use crate::error::DatabaseError;
 use crate::threads::in_background;
@@ -40,6 +44,12 @@ const TOO_LONG_LOG: u64 = 2 * LONG_LOG;
 
 /// How much later.
 const LATER: Duration = Duration::from_secs(600);
+
+/// The time between two checks of a table.
+const INTERVAL: Duration = Duration::from_secs(7 * 86_400);
+
+/// A database of up to this many bytes is checked in a moment, so no times are stored for it.
+const SMALL_DATABASE: i64 = 8 << 20;
 
 /// Checks what the node cannot begin without.
 pub(crate) fn at_the_start(db: &Connection) -> Result<(), DatabaseError> {
@@ -68,7 +78,11 @@ fn pages(db: &Connection, sql: &str) -> Result<(), DatabaseError> {
 pub(crate) fn afterwards(database: &Database, path: PathBuf, open: Receiver<Infallible>) {
     let upgrade = database.downgrade();
     in_background("store-check", "the database could not be checked", move || {
-        match rest(&path, &Arc::new(Mutex::new(open))) {
+        let note = |key: String| match upgrade() {
+            Some(database) => database.execute_now(move |db| Ok(set_meta(db, &key, wall_millis())?)),
+            None => Ok(()),
+        };
+        match periodically(&path, &Arc::new(Mutex::new(open)), &note) {
             Err(error) if error.is_damage() => {
                 if let Some(database) = upgrade() {
                     database.condemn(error);
@@ -80,17 +94,53 @@ pub(crate) fn afterwards(database: &Database, path: PathBuf, open: Receiver<Infa
     });
 }
 
-/// Checks all tables that were not checked at the start; ends early where the store closes.
-fn rest(path: &Path, open: &Arc<Mutex<Receiver<Infallible>>>) -> Result<(), DatabaseError> {
+/// Checks each table when it is due, until the store closes.
+fn periodically(
+    path: &Path,
+    open: &Arc<Mutex<Receiver<Infallible>>>,
+    note: &impl Fn(String) -> Result<(), DatabaseError>,
+) -> Result<(), DatabaseError> {
+    while let Some(rest) = due_tables(path, open, note)?
+        && wait(open, rest.max(LATER))
+    {}
+    Ok(())
+}
+
+/// The time until a table is due that was last checked at `checked`. A time in the future counts as unknown.
+fn due_in(checked: Option<i64>, now: i64) -> Duration {
+    checked.filter(|at| *at <= now).map_or(Duration::ZERO, |at| INTERVAL.saturating_sub(elapsed(now, at)))
+}
+
+/// Checks the tables that are due, and has `note` store the time under each one's key. Returns the time until the next is due,
+/// or `None` if the store has closed.
+fn due_tables(
+    path: &Path,
+    open: &Arc<Mutex<Receiver<Infallible>>>,
+    note: &impl Fn(String) -> Result<(), DatabaseError>,
+) -> Result<Option<Duration>, DatabaseError> {
     let mut db = schema::open_reader(path)?;
+    let size = "SELECT page_count * page_size FROM pragma_page_count, pragma_page_size";
+    let is_small = db.query_row(size, [], |row| row.get::<_, i64>(0))? <= SMALL_DATABASE;
     let tables = db
         .prepare(
             "SELECT name FROM sqlite_schema WHERE type = 'table' AND name <> 'packed_chunks' ORDER BY name",
         )?
         .query_map([], |row| row.get(0))?
         .collect::<rusqlite::Result<Vec<String>>>()?;
-    let begun = Instant::now();
+    let mut due = Vec::new();
+    let mut rest = INTERVAL;
     for name in tables.iter().filter(|name| !AT_THE_START.contains(&name.as_str())) {
+        let key = format!("checked_{name}");
+        match due_in(meta(&db, &key)?, wall_millis()) {
+            Duration::ZERO => due.push((name, key)),
+            later => rest = rest.min(later),
+        }
+    }
+    if due.is_empty() {
+        return Ok(Some(rest));
+    }
+    let begun = Instant::now();
+    for (name, key) in due {
         loop {
             db.progress_handler(STEPS, Some(pace(path, open.clone())))?;
             match table(&db, name) {
@@ -98,12 +148,19 @@ fn rest(path: &Path, open: &Arc<Mutex<Receiver<Infallible>>>) -> Result<(), Data
                 checked => break checked?,
             }
             if !wait(open, LATER) {
-                return Ok(());
+                return Ok(None);
+            }
+        }
+        if !is_small {
+            match note(key) {
+                // The next start checks the table again.
+                Err(DatabaseError::Full | DatabaseError::Stopped(_)) => {}
+                noted => noted?,
             }
         }
     }
     info!(elapsed_ms = begun.elapsed().as_millis(), "the database is intact");
-    Ok(())
+    Ok(Some(rest))
 }
 
 /// Makes pauses, and says when a table is to be left.
@@ -140,6 +197,32 @@ fn wait(open: &Mutex<Receiver<Infallible>>, time: Duration) -> bool {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_table_of_a_large_database_is_checked_only_when_its_stored_time_says_so() -> anyhow::Result<()> {
+        let dir = tempfile::tempdir()?;
+        let path = dir.path().join("db");
+        let mut db = schema::open_writer(&path)?;
+        schema::migrate(&mut db)?;
+        db.execute("INSERT INTO packed_chunks (bytes) VALUES (zeroblob(?1))", [SMALL_DATABASE])?;
+        let (_store, open) = std::sync::mpsc::channel();
+        let open = Arc::new(Mutex::new(open));
+        let start = || -> Result<Vec<String>, DatabaseError> {
+            let checked = Mutex::new(Vec::new());
+            due_tables(&path, &open, &|key| {
+                set_meta(&db, &key, wall_millis())?;
+                checked.lock().push(key);
+                Ok(())
+            })?;
+            Ok(checked.into_inner())
+        };
+        assert!(start()?.len() > 10);
+        assert!(start()?.is_empty());
+        set_meta(&db, "checked_chunks", wall_millis() - INTERVAL.as_millis() as i64)?;
+        set_meta(&db, "checked_files", i64::MAX)?;
+        assert_eq!(start()?, ["checked_chunks", "checked_files"]);
+        Ok(())
+    }
 
     #[test]
     fn a_long_log_ends_the_pauses_and_then_the_reading() {
