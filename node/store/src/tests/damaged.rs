@@ -85,6 +85,10 @@ async fn whatever_pages_are_damaged_few_names_are_lost_and_the_node_knows_which(
     let chunks =
         (0..100).map(|n| Entry { chunk: chunk(&"x".repeat(n)), dots: vec![dot(1)], recovered: false });
     assert!(store.chunks().put_all(chunks.collect()).await.iter().all(Result::is_ok));
+    // SQLite reads no table without its schema, which grows with the migrations.
+    let sql = "SELECT count(*) FROM dbstat WHERE name = 'sqlite_schema'";
+    let count = move |db: &Connection| Ok(db.query_row(sql, [], |row| row.get::<_, u16>(0))?);
+    let schema_pages = usize::from(store.database().query(count).await.unwrap());
     store.close().await;
     let path = dir.path().join("data/kepler.db");
     let good = std::fs::read(&path).unwrap();
@@ -115,7 +119,7 @@ async fn whatever_pages_are_damaged_few_names_are_lost_and_the_node_knows_which(
         }
         store.close().await;
     }
-    assert!(anew < 20, "{anew} of {pages} cost all names");
+    assert!(anew < 16 + schema_pages, "{anew} of {pages} cost all names");
     assert!(chunks > 85 * pages as u64, "{chunks} chunks are left with {pages} single pages");
 }
 
