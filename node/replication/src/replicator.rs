@@ -29,6 +29,7 @@ use kepler_chunks::replicator::{Action, Input, Replicator};
 use kepler_net::swarm::{Inbound, Reply};
 use kepler_types::chunk::ChunkId;
 use kepler_types::wire::Message;
+use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
@@ -193,6 +194,14 @@ impl Driver {
     ) -> Self {
         let (me, handles) = (handles.me, handles.clone());
         let (sender, inputs) = mpsc::unbounded_channel();
+        let drifted = Counter::default();
+        handles.metrics.register(|registry| {
+            registry.register(
+                "scrub_inventory_errors",
+                "Wrong inventory entries corrected by scrubbing",
+                drifted.clone(),
+            );
+        });
         Self {
             machine: Replicator::new(handles.store.now(), config),
             handle,
@@ -204,6 +213,7 @@ impl Driver {
                 gc_grace: config.gc_grace,
                 inputs: sender,
                 is_recount_blocked: Arc::default(),
+                drifted,
                 inventory: handles.tasks.reporter(Spec::new(
                     "inventory",
                     "lists the local chunks for repair and garbage collection",
@@ -237,6 +247,11 @@ impl Driver {
             self.leaves().await;
         }
         self.handles.tasks.spawn_worker(Deletions::new(&self.handles));
+        match self.handles.store.scrubber().last_scrub().await {
+            Ok(Some(last)) => self.machine.handle(self.handles.store.now(), Input::LastScrub(last)),
+            Ok(None) => {}
+            Err(error) => self.worker.scrubs.failed(&error),
+        }
         self.tell_view();
         self.tell_roster().await;
         let mut reports = self.worker.chunks.reports();
@@ -363,7 +378,10 @@ impl Driver {
                     // Whether or not a page is asked for next.
                     self.handles.tasks.spawn(self.noted.clone());
                 }
-                Action::Page { id, after } => self.worker.page(id, after, self.noted.clone()),
+                Action::Sum { id, cuts, may_prune } => {
+                    self.worker.sum(id, cuts, may_prune, self.noted.clone())
+                }
+                Action::Page { id, scope, after } => self.worker.page(id, scope, after, self.noted.clone()),
                 Action::Answer { token, answer } => {
                     if let Some(reply) = self.replies.remove(&token) {
                         reply.send(answer.to_bytes().into());

@@ -25,6 +25,7 @@ mod rows;
 mod sealed;
 mod shards;
 mod spare;
+mod sums;
 mod unreadable;
 
 use std::path::{Path, PathBuf};
@@ -33,6 +34,7 @@ use std::sync::atomic::Ordering;
 use bytes::Bytes;
 use kepler_catalog::storage::{Storage as _, Survivor};
 use kepler_chunks::replicator::rules::PROMISE;
+use kepler_chunks::replicator::sums::PassScope;
 use kepler_members::swim::{Record, SigningKey, Statement};
 use kepler_types::chunk::{Chunk, ChunkId, Codec, SMALL_BYTES};
 use kepler_types::node_id::NodeId;

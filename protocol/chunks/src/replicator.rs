@@ -11,13 +11,15 @@
 //! either call, drain [`Replicator::poll_action`] and report the events from [`Replicator::poll_event`].
 //!
 //! Actions may run concurrently and in any order, with one exception: an [`Action::Note`] must be durable before a later
-//! [`Action::Page`] is read. Answer every action that has an id with one [`Input::Done`] ([`Input::Answer`] for
+//! [`Action::Sum`] or [`Action::Page`] begins.
+//! Answer every action that has an id with one [`Input::Done`] ([`Input::Answer`] for
 //! [`Action::Ask`]), even if it failed. Duplicate answers are ignored. The replicator limits the number of actions in flight.
 //!
 //! | action | answered by | the executor |
 //! | --- | --- | --- |
-//! | [`Action::Page`] | [`Done::Page`] | reads the rows after a chunk in the store's own order, except those marked gone |
-//! | [`Action::Note`] | nothing | writes grace marks in one transaction |
+//! | [`Action::Sum`] | [`Done::Summed`] | makes the chunks pending that have changed or are due, and reads the sums of the others. Deletes ended references, checking [`rules::prune`] |
+//! | [`Action::Page`] | [`Done::Page`] | reads the rows after a chunk that are pending or in scope, in the store's own order, except those marked gone |
+//! | [`Action::Note`] | nothing | writes grace marks in one transaction, and settles the chunks that have not changed since the last [`Action::Sum`] |
 //! | [`Action::Ask`] | [`Input::Answer`] | sends a [`Question`] to a peer, and reports [`Unreachable`] after the deadline |
 //! | [`Action::Answer`] | nothing | answers a peer's question |
 //! | [`Action::Look`] | [`Done::Looked`] | looks up chunks and the digests of their references |
@@ -43,6 +45,7 @@
 //! | --- | --- |
 //! | [`rings`] | placement for repair: a ring that still includes the members that died recently |
 //! | [`rounds`] | when the disk is scanned, and with which peers the inventory is compared |
+//! | [`sums`], [`settling`] | which chunks a scan reads, and the stored fingerprints of the others |
 //! | [`pass`] | what to do with each chunk that a scan finds |
 //! | [`survey`] | which owners lack a local chunk, and which holder sends it first |
 //! | [`plan`] | what is sent next |
@@ -90,8 +93,10 @@ mod rings;
 mod rounds;
 pub mod rules;
 mod scrub;
+mod settling;
 mod stand_in;
 mod stripes;
+pub mod sums;
 mod survey;
 #[cfg(test)]
 mod tests;
@@ -99,7 +104,9 @@ mod tests;
 use std::collections::VecDeque;
 use std::time::Duration;
 
-pub use action::{Action, ActionId, Config, Done, Event, Input, Rechecked, Scrubbed, Sent, Unreachable};
+pub use action::{
+    Action, ActionId, Config, Done, Event, Input, LastScrub, Rechecked, Scrubbed, Sent, Unreachable,
+};
 use calls::{Call, Calls};
 use deletion::{Collection, Releases};
 use doubts::Doubts;
@@ -233,6 +240,7 @@ impl Replicator {
                 // A disk that is back may have what was looked for in vain. The next pass finds the rest again.
                 self.fetches = Fetches::new(self.config.limits);
                 self.pass.outdate();
+                self.pass.must_read_all = true;
                 self.doubts.outdate();
                 self.resume = Resume::default();
                 self.rounds.restart(now);
@@ -241,11 +249,13 @@ impl Replicator {
             Input::Repair(action) => {
                 self.paused = action == api::Action::Pause;
                 if action == api::Action::Start {
+                    self.pass.must_read_all = true;
                     self.resume = Resume::default();
                     self.rounds.sooner(now);
                     self.rechecks.hurry(now);
                 }
             }
+            Input::LastScrub(last) => self.scrub.rest_after(now, last),
             Input::Scrub(api::Action::Start) => self.scrub.hurry(now),
             Input::Scrub(action) => self.scrub.health.paused = action == api::Action::Pause,
         }
@@ -343,10 +353,11 @@ impl Replicator {
         }
         self.rounds.held = self.resume.copies_go_on();
         if self.stripes.is_idle() && self.rounds.begin(now, self.rings.epoch()) {
-            self.stripes.begin_round(now, self.rings.epoch());
+            self.stripes.begin_round(self.rings.placement());
             self.plan.overflow.begin_round();
             self.begin_pass();
         }
+        self.ask_for_sums();
         while let Some((peer, compare)) = self.rounds.ask(now) {
             self.ask(peer, Question::Compare(compare), DEADLINE, Call::Compare(peer));
         }

@@ -201,7 +201,9 @@ impl World {
 
     fn act(&mut self, at: usize, action: Action) {
         match action {
-            Action::Page { id, after } => {
+            // These stores keep no sums, which is the costliest case.
+            Action::Sum { id, .. } => self.done(READING, at, id, Done::Summed(None)),
+            Action::Page { id, after, .. } => {
                 let page = self.page(at, after.map_or(0, |after| number(&after) + 1));
                 self.done(READING, at, id, Done::Page(Some(page)));
             }
@@ -262,6 +264,8 @@ impl World {
             recovered: false,
             lost: false,
             live: true,
+            unseen: false,
+            pending: false,
             age: Duration::MAX,
             references: 1,
             unreferenced_for: None,

@@ -11,6 +11,7 @@ use kepler_chunks::replicator;
 use kepler_chunks::replicator::holding::Need;
 use kepler_chunks::replicator::message::{Answer, Inspected, Vouch};
 use kepler_chunks::replicator::rules::{GcGrace, Kept};
+use kepler_chunks::replicator::sums::{Cuts, PassScope};
 use kepler_chunks::replicator::{
     Action, ActionId, Done, Input, Rechecked, Scrubbed, Sent, Unreachable, rules,
 };
@@ -19,6 +20,7 @@ use kepler_store::{Looked, ReadError, Unreadable};
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::wire::Message;
+use prometheus_client::metrics::counter::Counter;
 use tokio::sync::mpsc;
 use tracing::warn;
 
@@ -41,6 +43,8 @@ pub(super) struct Worker {
     pub(super) inventory: Reporter,
     /// The steps of the scrub.
     pub(super) scrubs: Reporter,
+    /// The entries of the inventory's incremental state that the scrub found wrong.
+    pub(super) drifted: Counter,
 }
 
 impl Worker {
@@ -55,8 +59,31 @@ impl Worker {
         self.handles.roster_status.borrow().standing().is_ok()
     }
 
+    /// Reads the sums once the marks before them are on disk.
+    pub(super) fn sum(
+        &self,
+        id: ActionId,
+        cuts: Cuts,
+        may_prune: bool,
+        noted: Shared<BoxFuture<'static, ()>>,
+    ) {
+        let worker = self.clone();
+        self.start(id, async move {
+            noted.await;
+            let may_prune = may_prune && worker.ready() && !worker.breaker();
+            let sums = worker.handles.store.holdings().sums(cuts, worker.gc_grace, may_prune).await;
+            Done::Summed(or_warn(sums.map(Some), "could not update the inventory: reading all chunks", None))
+        });
+    }
+
     /// Reads a page once the marks before it are on disk.
-    pub(super) fn page(&self, id: ActionId, after: Option<ChunkId>, noted: Shared<BoxFuture<'static, ()>>) {
+    pub(super) fn page(
+        &self,
+        id: ActionId,
+        scope: PassScope,
+        after: Option<ChunkId>,
+        noted: Shared<BoxFuture<'static, ()>>,
+    ) {
         let worker = self.clone();
         self.start(id, async move {
             noted.await;
@@ -64,7 +91,7 @@ impl Worker {
                 .handles
                 .swarm
                 .throttle()
-                .beside_clients(worker.handles.store.holdings().page(after))
+                .beside_clients(worker.handles.store.holdings().page(scope, after))
                 .await;
             worker.inventory.report(page.as_ref().map(drop));
             Done::Page(page.ok())
@@ -169,7 +196,7 @@ impl Worker {
                 Done::Mended(mended.sent)
             }),
             // Carried out by who owns the machine.
-            Action::Page { .. } | Action::Note(_) | Action::Answer { .. } => {}
+            Action::Sum { .. } | Action::Page { .. } | Action::Note(_) | Action::Answer { .. } => {}
         }
     }
 
@@ -237,6 +264,13 @@ impl Worker {
                     self.chunks.note_quarantined(*id);
                 }
                 step.unreadable.into_iter().for_each(|id| self.report_unreadable(id));
+                if step.drifted > 0 {
+                    warn!(
+                        entries = step.drifted,
+                        "the scrub corrected the chunk inventory, which differed from the database"
+                    );
+                    self.drifted.inc_by(step.drifted);
+                }
                 self.scrubs.succeeded();
                 Scrubbed {
                     checked: step.checked,

@@ -3,41 +3,41 @@
 //! Reading is in pages, in the order of CIDs, each from one snapshot of the database. Marks are
 //! running time, so no downtime and no wall clock shortens a grace.
 
+mod pages;
 mod rest;
+mod summing;
 pub(crate) mod tally;
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashSet;
 use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_api::DiskId;
 use kepler_api::wire::Forms;
-use kepler_base::clock::{elapsed, wall_millis};
-use kepler_catalog::hold;
-use kepler_catalog::seen::Seen;
 use kepler_chunks::coding::stripe::Piece;
 use kepler_chunks::coding::{MIN_CODED_BYTES, is_codable};
-use kepler_chunks::replicator::holding::{Holding, Note, PAGE, Page, Surplus, digest_of};
+use kepler_chunks::replicator::holding::{Note, PAGE, Page, digest_of};
 use kepler_chunks::replicator::message::{Holds, Item};
-use kepler_chunks::replicator::rules::Reference;
+use kepler_chunks::replicator::sums::{Cuts, PassScope};
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
-use kepler_types::version::Dot;
 use kepler_types::wire::Load;
 use parking_lot::Mutex;
-use rusqlite::{Connection, Row, params};
+use rusqlite::{Connection, params};
 
+use self::pages::{Premises, Read};
 use self::rest::Rest;
 use self::tally::{Tally, Unnamed};
-use crate::chunks::UNREADABLE;
 use crate::chunks::blobs::Blobs;
 use crate::chunks::pieces::Pieces;
 use crate::chunks::references::{Judge, Kept, References};
 use crate::chunks::release::promise_end;
+use crate::chunks::sums::leaves::LeafCache;
+use crate::chunks::sums::{self, ended};
 use crate::database::Database;
-use crate::database::columns::{all, chunk_at, damaged, forget_chunk, parse, saturate, unsigned_at};
+use crate::database::columns::{chunk_at, forget_chunk, unsigned_at};
 use crate::database::schema::in_snapshot;
 use crate::error::DatabaseError;
 use crate::{catalog, chunks};
@@ -50,8 +50,15 @@ pub struct Holdings {
     db: Database,
     blobs: Arc<Blobs>,
     references: References,
-    /// The versions that survived when the current pass over the pages began.
-    live: Mutex<Option<Arc<Seen>>>,
+    /// Those of the replicator's pass.
+    premises: Mutex<Arc<Premises>>,
+    /// Those of the walk over the unnamed chunks, which trusts no sum.
+    unnamed_premises: Mutex<Arc<Premises>>,
+    /// The cuts of the last pass.
+    cuts: Mutex<Cuts>,
+    leaves: Arc<Mutex<LeafCache>>,
+    /// The id after which the next sample of files begins; `None` before the first.
+    sampled: Mutex<Option<String>>,
     pub(crate) tally: Mutex<Tally>,
     rest: Mutex<Rest>,
     /// See [`Config::promise`](crate::Config::promise).
@@ -64,20 +71,34 @@ impl Holdings {
             db,
             blobs,
             references,
-            live: Mutex::default(),
+            premises: Mutex::default(),
+            unnamed_premises: Mutex::default(),
+            cuts: Mutex::default(),
+            leaves: Arc::default(),
+            sampled: Mutex::default(),
             tally: Mutex::default(),
             rest: Mutex::default(),
             promise,
         }
     }
 
-    /// The chunks after `after`, with what is known of each; at most [`PAGE`]. A version that was deleted since the first
-    /// page was read may still count.
+    /// A page of the chunks after `after` that are pending or in `scope`. A version that was deleted since
+    /// [`Holdings::sums`] may still count.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn page(&self, after: Option<ChunkId>) -> Result<Page, DatabaseError> {
-        let Read { mut page, files, over, .. } = self.read(after).await?;
+    pub async fn page(&self, scope: PassScope, after: Option<ChunkId>) -> Result<Page, DatabaseError> {
+        let Read { mut page, files, over, ended, .. } = self.read(scope, after, &self.premises).await?;
+        let ended = Vec::from_iter(ended);
+        for some in ended.chunks(PAGE).map(<[_]>::to_vec) {
+            let now = self.db.clock().running_millis();
+            let noted =
+                self.db.execute(move |db| some.iter().try_for_each(|dot| ended::note(db, dot, now))).await;
+            // A full disk must not stop repair. The references stay until their chunk changes again.
+            if !matches!(noted, Err(DatabaseError::Full)) {
+                noted?;
+            }
+        }
         if !over.is_empty() {
             // Where that fails, the next reader finds them again.
             let _ = self.references.forget_ended(over).await;
@@ -117,24 +138,33 @@ impl Holdings {
         &self,
         after: Option<ChunkId>,
     ) -> Result<(Vec<Unnamed>, Option<ChunkId>), DatabaseError> {
-        let read = self.read(after).await?;
+        if after.is_none() {
+            let live = self.db.query(catalog::live).await?;
+            *self.unnamed_premises.lock() = Arc::new(Premises { trusts_sums: false, live });
+        }
+        let read = self.read(PassScope::all(), after, &self.unnamed_premises).await?;
         Ok((read.unnamed, read.next))
     }
 
-    async fn read(&self, after: Option<ChunkId>) -> Result<Read, DatabaseError> {
-        let (now, era) = (self.db.clock().running_millis(), self.tally.lock().era);
-        let live = || self.live.lock();
-        let known = after.and_then(|_| live().clone());
-        let is_new = known.is_none();
-        let read = self.db.query(move |db| {
-            let live = known.map_or_else(|| catalog::live(db).map(Arc::new), Ok)?;
-            Ok((in_snapshot(db, |db| read_page(db, after, now, &live))?, live))
-        });
-        let (read, known) = read.await?;
-        // Another reader may have begun since, and know better.
-        if is_new || !read.page.more {
-            *live() = read.page.more.then_some(known);
+    async fn read(
+        &self,
+        scope: PassScope,
+        after: Option<ChunkId>,
+        premises: &Mutex<Arc<Premises>>,
+    ) -> Result<Read, DatabaseError> {
+        let now = self.db.clock().running_millis();
+        let era = self.tally.lock().era;
+        let known = premises.lock().clone();
+        let read = self
+            .db
+            .query(move |db| in_snapshot(db, |db| pages::read(db, &scope, after, now, &known)))
+            .await?;
+        if !read.page.more {
+            // Frees the list of versions.
+            let mut premises = premises.lock();
+            *premises = Arc::new(Premises { trusts_sums: premises.trusts_sums, ..Premises::default() });
         }
+        // Chunks under a hold or in doubt are pending, so every scope has them.
         self.tally.lock().add(era, after, read.next, &read.unnamed);
         Ok(read)
     }
@@ -151,6 +181,9 @@ impl Holdings {
                 let Some(held) = held else { return Ok(Holds::Lacks) };
                 if held.in_file {
                     files.push((at, (item.chunk, held.disk)));
+                }
+                if sums::counted(db, &item.chunk)? == Some(item.references) {
+                    return Ok(Holds::Same);
                 }
                 let kept = judge.references(&item.chunk)?;
                 let kept = kept.iter().filter(|(_, worth)| !worth.has_ended());
@@ -265,6 +298,7 @@ impl Holdings {
     /// # Errors
     /// The database failed; none is kept.
     pub async fn note(&self, note: Note) -> Result<(), DatabaseError> {
+        let cuts = self.cuts.lock().clone();
         let clock = self.db.clock();
         self.db
             .execute(move |db| {
@@ -290,162 +324,8 @@ impl Holdings {
                 for chunk in &note.referenced {
                     forget_chunk(db, "unreferenced", chunk)?;
                 }
-                Ok(())
+                sums::note(db, &cuts, &note)
             })
             .await
     }
-}
-
-/// A page as the database gives it.
-struct Read {
-    page: Page,
-    /// Chunks on it that are to have files, which are not looked for yet.
-    files: Vec<File>,
-    /// Chunks that are not here and that nothing needs any more.
-    over: Vec<ChunkId>,
-    /// Chunks on it that no version refers to.
-    unnamed: Vec<Unnamed>,
-    /// Its last chunk, if there may be more.
-    next: Option<ChunkId>,
-}
-
-/// Sorts after every chunk id.
-const AFTER_ALL: &str = "~";
-
-fn read_page(db: &Connection, after: Option<ChunkId>, now: i64, live: &Seen) -> Result<Read, DatabaseError> {
-    let after = after.map_or_else(String::new, |id| id.to_string());
-    let sql =
-        "SELECT id, size, recovered, packed NOTNULL, unreferenced.since, surplus.since, owners, created_at, disk,
-             verified_at
-         FROM chunks
-         LEFT JOIN unreferenced ON unreferenced.chunk_id = id LEFT JOIN surplus ON surplus.chunk_id = id
-         WHERE id > ?1 AND gone = 0 ORDER BY id LIMIT ?2";
-    let rows = all(db, sql, params![after, saturate(PAGE)], |row| {
-        Ok((holding(row, now)?, DiskId(row.get("disk")?)))
-    })?;
-    let files = rows
-        .iter()
-        .filter(|(holding, _)| !holding.file && !holding.unreadable)
-        .map(|(holding, disk)| (holding.chunk, *disk))
-        .collect();
-    let (mut holdings, disks): (Vec<Holding>, Vec<DiskId>) = rows.into_iter().unzip();
-    let more = holdings.len() == PAGE;
-    // On the last page come those too that are beyond the last row.
-    let next = holdings.last().filter(|_| more).map(|last| last.chunk);
-    let last = next.map(|last| last.to_string());
-    let mut references = references_in(db, &after, last.as_deref().unwrap_or(AFTER_ALL), live)?;
-    let mut unnamed = Vec::new();
-    for (holding, disk) in holdings.iter_mut().zip(disks) {
-        let Referrers { kept, lost, live } = references.remove(&holding.chunk).unwrap_or_default();
-        if !live {
-            let holds = kept.iter().copied().filter(hold::is_hold).collect();
-            let Holding { chunk, size, recovered, .. } = *holding;
-            unnamed.push(Unnamed { chunk, size, disk, is_in_doubt: recovered, holds });
-        }
-        holding.kept |= !kept.is_empty();
-        holding.live = live;
-        (holding.lost, holding.references) = (lost, digest_of(&kept));
-    }
-    // References without a row: the chunk was lost here, and is not back yet. One that is being deleted
-    // still has its row.
-    let mut deleting = db.prepare_cached("SELECT 1 FROM chunks WHERE id = ?1")?;
-    let (with_row, mut over) = (holdings.len(), Vec::new());
-    for (chunk, Referrers { kept, lost, live }) in references {
-        if deleting.exists([chunk.to_string()])? {
-            continue;
-        }
-        if kept.is_empty() {
-            over.extend((!lost && over.len() < PAGE).then_some(chunk));
-            continue;
-        }
-        holdings.push(Holding {
-            chunk,
-            size: 0,
-            file: false,
-            unreadable: false,
-            kept: true,
-            recovered: false,
-            lost: false,
-            live,
-            age: Duration::MAX,
-            references: digest_of(&kept),
-            unreferenced_for: None,
-            surplus: None,
-        });
-    }
-    if holdings.len() > with_row {
-        holdings.sort_by_cached_key(|holding| holding.chunk.to_string());
-    }
-    Ok(Read { page: Page { more, holdings }, files, over, unnamed, next })
-}
-
-/// What the row of a chunk says, and its marks; nothing of its references yet.
-fn holding(row: &Row<'_>, now: i64) -> Result<Holding, DatabaseError> {
-    let since = |column: usize| -> rusqlite::Result<Option<Duration>> {
-        let at: Option<i64> = row.get(column)?;
-        Ok(at.map(|at| elapsed(now, at)))
-    };
-    let surplus = match since(5)? {
-        Some(held_for) => {
-            let owners: String = row.get(6)?;
-            let owners = owners.split(',').filter(|id| !id.is_empty()).map(str::parse);
-            let owners = owners.collect::<Result<_, _>>().map_err(|_| damaged("a node id"))?;
-            Some(Surplus { owners, held_for })
-        }
-        None => None,
-    };
-    let recovered = row.get(2)?;
-    let unreadable = row.get::<_, Option<i64>>("verified_at")? == Some(UNREADABLE);
-    Ok(Holding {
-        chunk: chunk_at(row, 0)?,
-        size: unsigned_at(row, 1)?,
-        file: row.get(3)? && !unreadable,
-        unreadable,
-        kept: recovered,
-        recovered,
-        lost: false,
-        live: false,
-        age: elapsed(wall_millis(), row.get(7)?),
-        references: 0,
-        unreferenced_for: since(4)?,
-        surplus,
-    })
-}
-
-/// The references of a chunk that have not ended.
-#[derive(Default)]
-struct Referrers {
-    kept: Vec<Dot>,
-    /// Whether there is one that is lost.
-    lost: bool,
-    /// Whether a version has one of them.
-    live: bool,
-}
-
-fn references_in(
-    db: &Connection,
-    after: &str,
-    last: &str,
-    live: &Seen,
-) -> Result<HashMap<ChunkId, Referrers>, DatabaseError> {
-    let mut judge = Judge::knowing(db, live);
-    let mut found: HashMap<_, Referrers> = HashMap::new();
-    let mut statement = db.prepare_cached(
-        "SELECT id, file_id FROM chunks WHERE id > ?1 AND id <= ?2 AND file_id NOT NULL
-         UNION SELECT chunk_id, dot FROM chunk_references WHERE chunk_id > ?1 AND chunk_id <= ?2 ORDER BY 1, 2",
-    )?;
-    let mut rows = statement.query([after, last])?;
-    while let Some(row) = rows.next()? {
-        let dot = parse(row, 1, "a dot")?;
-        let of_chunk = found.entry(chunk_at(row, 0)?).or_default();
-        match judge.judge(&dot)? {
-            worth @ (Reference::Live | Reference::Unseen) => {
-                of_chunk.live |= worth == Reference::Live;
-                of_chunk.kept.push(dot);
-            }
-            Reference::Lost => of_chunk.lost = true,
-            Reference::Ended => {}
-        }
-    }
-    Ok(found)
 }

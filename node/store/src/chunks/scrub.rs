@@ -8,7 +8,8 @@ mod recheck;
 use std::sync::Arc;
 
 use kepler_api::DiskId;
-use kepler_base::clock::wall_millis;
+use kepler_base::clock::{elapsed, wall_millis};
+use kepler_chunks::replicator::LastScrub;
 use kepler_types::chunk::ChunkId;
 use kepler_types::time::UnixMillis;
 use rusqlite::params;
@@ -16,10 +17,12 @@ use tracing::info;
 
 use crate::chunks::blobs::{Blobs, Stored, block_sums, note_block_sums, stored};
 use crate::chunks::references::References;
+use crate::chunks::sums::verify::Drift;
 use crate::chunks::unclaimed::has_open_hold;
 use crate::chunks::{StoredChunks, UNREADABLE, forget_lost, insert_row};
 use crate::database::Database;
 use crate::database::columns::{meta, set_meta};
+use crate::database::schema::in_snapshot;
 use crate::error::{DatabaseError, ReadError, WriteError};
 
 /// What to do with a chunk that has a read error.
@@ -50,6 +53,9 @@ const CURSOR: &str = "scrub_cursor";
 /// How many chunks before the cursor it could not try.
 const UNTRIED: &str = "scrub_untried";
 
+/// When it last began a pass, by the wall clock.
+const BEGAN: &str = "scrub_began";
+
 /// When it last ended a pass that tried every chunk, by the wall clock.
 const ENDED: &str = "scrub_ended";
 
@@ -64,6 +70,8 @@ pub struct ScrubStep {
     pub unreadable: Vec<ChunkId>,
     /// Chunks that could not be tried since the pass began, also before a restart of the node.
     pub untried: u64,
+    /// Entries of the inventory's incremental state that were wrong. They were corrected.
+    pub drifted: u64,
     /// Whether there are no more.
     pub finished: bool,
 }
@@ -154,6 +162,7 @@ impl Scrubber {
             Some(_) => self.db.query(|db| meta(db, UNTRIED)).await?.unwrap_or(0),
             None => 0,
         };
+        let began = wall_millis();
         let limit = limit.max(1);
         let page = self.chunks.after(after, limit).await?;
         let finished = page.len() < limit;
@@ -179,8 +188,16 @@ impl Scrubber {
         step.untried = untried.into();
         // The next pass begins at the first chunk.
         let last = page.last().filter(|_| !finished).map_or_else(String::new, |(id, _)| id.to_string());
+        let from = after.map_or_else(String::new, |id| id.to_string());
+        let to = if finished { "~".to_owned() } else { last.clone() };
+        let drift = self.db.query(move |db| in_snapshot(db, |db| Drift::find(db, &from, &to))).await?;
+        step.drifted = drift.count();
         self.db
             .execute(move |db| {
+                drift.correct(db)?;
+                if after.is_none() {
+                    set_meta(db, BEGAN, began)?;
+                }
                 let mut verified = db.prepare_cached("UPDATE chunks SET verified_at = ?2 WHERE id = ?1")?;
                 for (id, sums) in &intact {
                     verified.execute(params![id.to_string(), wall_millis()])?;
@@ -195,6 +212,23 @@ impl Scrubber {
             })
             .await?;
         Ok(step)
+    }
+
+    /// When the last pass ran, if it was complete and no other has begun. A time in the future counts as unknown.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn last_scrub(&self) -> Result<Option<LastScrub>, DatabaseError> {
+        self.db
+            .query(|db| {
+                let Some(ended) = meta::<i64>(db, ENDED)? else { return Ok(None) };
+                let began = meta(db, BEGAN)?.unwrap_or(ended);
+                let is_between_passes = meta::<String>(db, CURSOR)?.is_none_or(|cursor| cursor.is_empty());
+                let now = wall_millis();
+                let last = LastScrub { began_ago: elapsed(now, began), ended_ago: elapsed(now, ended) };
+                Ok((is_between_passes && (began..=now).contains(&ended)).then_some(last))
+            })
+            .await
     }
 
     /// When everything was last hashed once, by the wall clock.

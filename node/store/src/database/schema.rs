@@ -270,32 +270,64 @@ const MIGRATIONS: &[&str] = &["
     );
     CREATE INDEX superseded_by_dot ON superseded (generation, sequence);
 ", "
-    -- From 2^62 on `chunks.packed` is a place in a sealed pack: its `number`, then 23 bits of offset. `chunks.disk` stays 0.
-    -- `total` is the bytes of all chunks in the file, while `chunks` and `bytes` count those that are in use. `due_at` is when
-    -- it is rewritten without the others, in seconds of the wall clock: at once if they are half of it, or else in 30 days.
-    CREATE TABLE sealed_packs (
-        number INTEGER PRIMARY KEY, disk INTEGER NOT NULL, name TEXT NOT NULL, total INTEGER NOT NULL,
-        was_found INTEGER NOT NULL, is_damaged INTEGER NOT NULL,
-        chunks INTEGER NOT NULL DEFAULT 0, bytes INTEGER NOT NULL DEFAULT 0, due_at INTEGER
-    );
-    CREATE UNIQUE INDEX sealed_by_name ON sealed_packs (name, disk);
-    CREATE INDEX sealed_by_disk ON sealed_packs (disk);
-    CREATE INDEX sealed_due ON sealed_packs (due_at) WHERE due_at NOT NULL;
-    CREATE TRIGGER sealed_chunk_dropped AFTER DELETE ON chunks WHEN old.packed >= 4611686018427387904 BEGIN
-        UPDATE sealed_packs SET chunks = chunks - 1, bytes = bytes - old.size WHERE number = old.packed >> 23;
-    END;
-    CREATE TRIGGER sealed_chunk_moved AFTER UPDATE OF packed ON chunks
-    WHEN old.packed >= 4611686018427387904 AND new.packed IS NOT old.packed BEGIN
-        UPDATE sealed_packs SET chunks = chunks - 1, bytes = bytes - old.size WHERE number = old.packed >> 23;
-    END;
-    CREATE TRIGGER sealed_pack_counted AFTER UPDATE OF bytes ON sealed_packs BEGIN
-        UPDATE sealed_packs SET due_at = CASE
-            WHEN bytes * 2 <= total THEN 0
-            WHEN bytes < total THEN coalesce(due_at, unixepoch() + 30 * 86400)
-        END WHERE number = new.number;
-        INSERT INTO disks SELECT new.disk, new.chunks - old.chunks, new.bytes - old.bytes WHERE new.disk > 0
-            ON CONFLICT DO UPDATE SET chunks = chunks + excluded.chunks, bytes = bytes + excluded.bytes;
-    END;
+-- The inventory's incremental state, which `chunks/sums.rs` explains. `counted` is the digest of references with which a chunk
+-- is in `chunk_sums`. A deleted row leaves it in `pending_chunks`, with its size.
+ALTER TABLE chunks ADD COLUMN counted INTEGER;
+CREATE TABLE chunk_sums (number INTEGER PRIMARY KEY AUTOINCREMENT, leaf INTEGER NOT NULL UNIQUE, record BLOB NOT NULL);
+CREATE TABLE pending_chunks (
+    chunk_id TEXT PRIMARY KEY, changed INTEGER NOT NULL DEFAULT 1, was_counted INTEGER, had_size INTEGER
+) WITHOUT ROWID;
+INSERT INTO pending_chunks (chunk_id, changed) SELECT id, 0 FROM chunks;
+INSERT OR IGNORE INTO pending_chunks (chunk_id, changed) SELECT DISTINCT chunk_id, 0 FROM chunk_references;
+CREATE INDEX unreferenced_by_age ON unreferenced (since);
+CREATE INDEX chunks_by_dot ON chunks (file_id);
+CREATE INDEX references_by_dot ON chunk_references (dot);
+CREATE TRIGGER pending_entered AFTER INSERT ON chunks BEGIN
+    INSERT INTO pending_chunks (chunk_id) VALUES (new.id) ON CONFLICT DO UPDATE SET changed = 1;
+END;
+CREATE TRIGGER pending_changed AFTER UPDATE OF file_id, gone, recovered, verified_at ON chunks
+WHEN old.file_id IS NOT new.file_id OR old.gone <> new.gone OR old.recovered <> new.recovered OR new.verified_at = 0 BEGIN
+    INSERT INTO pending_chunks (chunk_id) VALUES (new.id) ON CONFLICT DO UPDATE SET changed = 1;
+END;
+CREATE TRIGGER pending_dropped AFTER DELETE ON chunks BEGIN
+    INSERT INTO pending_chunks (chunk_id) VALUES (old.id) ON CONFLICT DO UPDATE SET changed = 1;
+    UPDATE pending_chunks SET was_counted = old.counted, had_size = old.size WHERE chunk_id = old.id AND old.counted NOT NULL;
+END;
+CREATE TRIGGER pending_referred AFTER INSERT ON chunk_references BEGIN
+    INSERT INTO pending_chunks (chunk_id) VALUES (new.chunk_id) ON CONFLICT DO UPDATE SET changed = 1;
+END;
+CREATE TRIGGER pending_unreferred AFTER DELETE ON chunk_references BEGIN
+    INSERT INTO pending_chunks (chunk_id) VALUES (old.chunk_id) ON CONFLICT DO UPDATE SET changed = 1;
+END;
+CREATE TRIGGER pending_surplus AFTER INSERT ON surplus BEGIN
+    INSERT INTO pending_chunks (chunk_id) VALUES (new.chunk_id) ON CONFLICT DO UPDATE SET changed = 1;
+END;
+CREATE TRIGGER pending_unqueued AFTER DELETE ON unreferenced BEGIN
+    INSERT INTO pending_chunks (chunk_id) VALUES (old.chunk_id) ON CONFLICT DO UPDATE SET changed = 1;
+END;
+-- Dots of references that have ended, and since when. `since` is null where the version has just gone or come back.
+CREATE TABLE ended_dots (dot TEXT PRIMARY KEY, since INTEGER) WITHOUT ROWID;
+CREATE INDEX ended_by_age ON ended_dots (since);
+CREATE TRIGGER version_ended AFTER DELETE ON files
+WHEN EXISTS (SELECT 1 FROM chunks WHERE file_id = old.owner_node || '.' || old.generation || '.' || old.sequence)
+    OR EXISTS (SELECT 1 FROM chunk_references WHERE dot = old.owner_node || '.' || old.generation || '.' || old.sequence) BEGIN
+    INSERT INTO ended_dots VALUES (old.owner_node || '.' || old.generation || '.' || old.sequence, NULL)
+    ON CONFLICT DO UPDATE SET since = NULL;
+END;
+CREATE TRIGGER version_revived AFTER INSERT ON files
+WHEN EXISTS (SELECT 1 FROM ended_dots WHERE dot = new.owner_node || '.' || new.generation || '.' || new.sequence) BEGIN
+    UPDATE ended_dots SET since = NULL WHERE dot = new.owner_node || '.' || new.generation || '.' || new.sequence;
+END;
+CREATE TRIGGER past_ended AFTER DELETE ON past
+WHEN EXISTS (SELECT 1 FROM chunks WHERE file_id = old.owner_node || '.' || old.generation || '.' || old.sequence)
+    OR EXISTS (SELECT 1 FROM chunk_references WHERE dot = old.owner_node || '.' || old.generation || '.' || old.sequence) BEGIN
+    INSERT INTO ended_dots VALUES (old.owner_node || '.' || old.generation || '.' || old.sequence, NULL)
+    ON CONFLICT DO UPDATE SET since = NULL;
+END;
+CREATE TRIGGER past_revived AFTER INSERT ON past
+WHEN EXISTS (SELECT 1 FROM ended_dots WHERE dot = new.owner_node || '.' || new.generation || '.' || new.sequence) BEGIN
+    UPDATE ended_dots SET since = NULL WHERE dot = new.owner_node || '.' || new.generation || '.' || new.sequence;
+END;
 ", "
     -- An index of the trash: the names without a live version whose newest past version was not moved. Inserting a name into
     -- the view brings its row up to date.
@@ -332,6 +364,33 @@ const MIGRATIONS: &[&str] = &["
     END;
     CREATE TRIGGER trash_past_changed AFTER UPDATE OF name, created_at, moved_to ON past BEGIN
         INSERT INTO trash_updates VALUES (old.name), (new.name);
+    END;
+", "
+    -- From 2^62 on `chunks.packed` is a place in a sealed pack: its `number`, then 23 bits of offset. `chunks.disk` stays 0.
+    -- `total` is the bytes of all chunks in the file, while `chunks` and `bytes` count those that are in use. `due_at` is when
+    -- it is rewritten without the others, in seconds of the wall clock: at once if they are half of it, or else in 30 days.
+    CREATE TABLE sealed_packs (
+        number INTEGER PRIMARY KEY, disk INTEGER NOT NULL, name TEXT NOT NULL, total INTEGER NOT NULL,
+        was_found INTEGER NOT NULL, is_damaged INTEGER NOT NULL,
+        chunks INTEGER NOT NULL DEFAULT 0, bytes INTEGER NOT NULL DEFAULT 0, due_at INTEGER
+    );
+    CREATE UNIQUE INDEX sealed_by_name ON sealed_packs (name, disk);
+    CREATE INDEX sealed_by_disk ON sealed_packs (disk);
+    CREATE INDEX sealed_due ON sealed_packs (due_at) WHERE due_at NOT NULL;
+    CREATE TRIGGER sealed_chunk_dropped AFTER DELETE ON chunks WHEN old.packed >= 4611686018427387904 BEGIN
+        UPDATE sealed_packs SET chunks = chunks - 1, bytes = bytes - old.size WHERE number = old.packed >> 23;
+    END;
+    CREATE TRIGGER sealed_chunk_moved AFTER UPDATE OF packed ON chunks
+    WHEN old.packed >= 4611686018427387904 AND new.packed IS NOT old.packed BEGIN
+        UPDATE sealed_packs SET chunks = chunks - 1, bytes = bytes - old.size WHERE number = old.packed >> 23;
+    END;
+    CREATE TRIGGER sealed_pack_counted AFTER UPDATE OF bytes ON sealed_packs BEGIN
+        UPDATE sealed_packs SET due_at = CASE
+            WHEN bytes * 2 <= total THEN 0
+            WHEN bytes < total THEN coalesce(due_at, unixepoch() + 30 * 86400)
+        END WHERE number = new.number;
+        INSERT INTO disks SELECT new.disk, new.chunks - old.chunks, new.bytes - old.bytes WHERE new.disk > 0
+            ON CONFLICT DO UPDATE SET chunks = chunks + excluded.chunks, bytes = bytes + excluded.bytes;
     END;
 "];
 
@@ -401,13 +460,25 @@ pub(crate) fn version(connection: &Connection) -> rusqlite::Result<i64> {
 /// the schema is not newer than [`NEWEST`].
 pub(crate) fn migrate(connection: &mut Connection) -> rusqlite::Result<()> {
     let applied = usize::try_from(version(connection)?).unwrap_or(0);
+    if (1..MIGRATIONS.len()).contains(&applied) {
+        sort_on_disk(connection)?;
+    }
     for (number, sql) in MIGRATIONS.iter().enumerate().skip(applied) {
         let transaction = connection.transaction()?;
         transaction.execute_batch(sql)?;
         transaction.pragma_update(None, "user_version", number as i64 + 1)?;
         transaction.commit()?;
     }
-    Ok(())
+    connection.pragma_update(None, "temp_store", "MEMORY")
+}
+
+/// Has new indexes sorted in files beside the database, because they may not fit in memory or in the system's temporary folder.
+fn sort_on_disk(connection: &Connection) -> rusqlite::Result<()> {
+    let folder = connection.path().and_then(|path| Path::new(path).parent()?.to_str());
+    if let Some(folder) = folder {
+        connection.pragma_update(None, "temp_store_directory", folder)?;
+    }
+    connection.pragma_update(None, "temp_store", "FILE")
 }
 
 #[cfg(test)]

@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kepler_catalog::seen::SeenSet;
-use kepler_chunks::replicator::holding::{Note, PAGE, Page, digest_of};
+use kepler_chunks::replicator::holding::{Note, digest_of};
 use kepler_chunks::replicator::message::{Holds, Item};
 use kepler_chunks::replicator::rules;
 use kepler_chunks::replicator::rules::{Bound, Claim, GcGrace, Kept};
@@ -110,7 +110,7 @@ async fn a_release_takes_file_row_references_and_marks_along() {
         assert!(matches!(store.chunks().read(id).await, Err(ReadError::Missing(_))));
         // It can come back, and is not surplus then by what was noted before.
         store.chunks().put(chunk.clone(), &[dot(2)]).await.unwrap();
-        let page = store.holdings().page(None).await.unwrap();
+        let page = store.holdings().page(PassScope::all(), None).await.unwrap();
         assert!(page.holdings.iter().all(|holding| holding.surplus.is_none() && holding.file));
         store.release_claim(claim(&store, id, &[dot(2)]), CALM).await.unwrap().unwrap();
     }
@@ -234,27 +234,6 @@ async fn a_deletion_that_a_crash_cut_short_is_finished_at_the_start() {
 }
 
 #[tokio::test]
-async fn what_was_deleted_counts_until_the_disk_is_read_from_its_beginning() {
-    let dir = tempfile::tempdir().unwrap();
-    let (store, _) = open(dir.path());
-    keep(&store, vec![survivor("all", 1, 1, true)]).await;
-    end(&store, 1).await;
-    let dots = [dot(1)];
-    let puts = (0..=PAGE).map(|number| store.chunks().put(chunk(&number.to_string()), &dots));
-    futures::future::try_join_all(puts).await.unwrap();
-    let kept = |page: &Page| page.holdings.iter().filter(|holding| holding.kept).count();
-
-    let first = store.holdings().page(None).await.unwrap();
-    assert_eq!((kept(&first), first.more), (PAGE, true));
-    let last = first.holdings.last().map(|holding| holding.chunk);
-    let delete = |db: &Connection| Ok(db.execute("DELETE FROM files", [])?);
-    assert_eq!(store.database().execute(delete).await.unwrap(), 1);
-    assert_eq!(kept(&store.holdings().page(last).await.unwrap()), 1, "of the rest of that reading");
-    assert_eq!(kept(&store.holdings().page(None).await.unwrap()), 0);
-    assert_eq!(kept(&store.holdings().page(last).await.unwrap()), 0);
-}
-
-#[tokio::test]
 async fn a_page_tells_of_files_references_and_graces() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
@@ -272,7 +251,7 @@ async fn a_page_tells_of_files_references_and_graces() {
         ..Note::default()
     };
     store.holdings().note(note).await.unwrap();
-    let page = store.holdings().page(None).await.unwrap();
+    let page = store.holdings().page(PassScope::all(), None).await.unwrap();
     assert_eq!((page.holdings.len(), page.more), (chunks.len(), false));
     assert!(page.holdings.is_sorted_by_key(|holding| holding.chunk.to_string()));
     for holding in &page.holdings {
@@ -284,7 +263,10 @@ async fn a_page_tells_of_files_references_and_graces() {
         assert_eq!(holding.unreferenced_for.is_some(), holding.chunk == chunks[2].id());
     }
     let after = page.holdings[9].chunk;
-    assert_eq!(store.holdings().page(Some(after)).await.unwrap().holdings[0].chunk, page.holdings[10].chunk);
+    assert_eq!(
+        store.holdings().page(PassScope::all(), Some(after)).await.unwrap().holdings[0].chunk,
+        page.holdings[10].chunk
+    );
 
     let item = |chunk: &Chunk, dots: &[Dot]| Item { chunk: chunk.id(), references: digest_of(dots) };
     let asked = vec![
@@ -327,13 +309,13 @@ async fn the_scrub_goes_on_where_it_was_and_finds_what_is_rotten_or_gone() {
     assert!(store.scrubber().scrubbed_at().await.unwrap().is_some());
     assert!(!is_here(&store, chunks[0].id()).await);
     assert_eq!(store.dots_of(chunks[0].id()).await.unwrap(), [dot(1)], "they hold again once it is back");
-    let page = store.holdings().page(None).await.unwrap();
+    let page = store.holdings().page(PassScope::all(), None).await.unwrap();
     let lost: BTreeSet<_> = page.holdings.iter().filter(|h| !h.file && h.kept).map(|h| h.chunk).collect();
     assert_eq!(lost, bad, "each pass finds them lacking until they are back");
     let listed: Vec<String> = page.holdings.iter().map(|h| h.chunk.to_string()).collect();
     assert!(listed.is_sorted() && listed.len() == chunks.len(), "{listed:?}");
     store.chunks().put(chunks[0].clone(), &[]).await.unwrap();
-    let back = store.holdings().page(None).await.unwrap().holdings;
+    let back = store.holdings().page(PassScope::all(), None).await.unwrap().holdings;
     assert!(back.iter().any(|h| h.chunk == chunks[0].id() && h.file && h.kept));
 }
 

@@ -148,7 +148,15 @@ async fn states(store: &Store) -> Vec<DiskState> {
 
 /// The chunks that the replicator would fetch.
 async fn lacking(store: &Store) -> usize {
-    store.holdings().page(None).await.unwrap().holdings.iter().filter(|held| held.kept && !held.file).count()
+    store
+        .holdings()
+        .page(PassScope::all(), None)
+        .await
+        .unwrap()
+        .holdings
+        .iter()
+        .filter(|held| held.kept && !held.file)
+        .count()
 }
 
 const OK: DiskState = DiskState::Ok;

@@ -105,7 +105,7 @@ impl Both {
                 let owners = vec!["b".parse().unwrap()];
                 let surplus = some(rng, &ids).into_iter().map(|id| (id, owners.clone())).collect();
                 let (wanted, unreferenced, referenced) = (some(rng, &ids), some(rng, &ids), some(rng, &ids));
-                let note = Note { surplus, wanted, unreferenced, referenced };
+                let note = Note { surplus, wanted, unreferenced, referenced, ..Note::default() };
                 self.store.holdings().note(note.clone()).await.unwrap();
                 self.rows.note(self.store.now(), note);
             }
@@ -159,9 +159,9 @@ impl Both {
     }
 
     async fn compare(&mut self) {
-        let page = self.store.holdings().page(None).await.unwrap();
+        let page = self.store.holdings().page(PassScope::all(), None).await.unwrap();
         let judge = self.judge();
-        let expected = self.rows.page(&judge, None, |_| true);
+        let expected = self.rows.page(&judge, &PassScope::all(), None, |_| true);
         let [found, expected] =
             [page, expected].map(|page| page.holdings.into_iter().map(timeless).collect::<BTreeMap<_, _>>());
         assert_eq!(found, expected);

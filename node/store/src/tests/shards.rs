@@ -38,7 +38,7 @@ async fn the_pieces_of_a_chunk_are_found_and_referred_to_by_its_cid() {
     assert_eq!(referred, [vec![], vec![filed.id().shard().unwrap()]]);
     let all = vec![piece(&whole, &[dot(3)]), piece(&filed, &[dot(1), dot(2)]), piece(&packed, &[])];
     assert_eq!(store.holdings().pieces(ids.clone()).await.unwrap(), [vec![], all.clone()]);
-    let page = store.holdings().page(Some(whole.id())).await.unwrap();
+    let page = store.holdings().page(PassScope::all(), Some(whole.id())).await.unwrap();
     let listed: Vec<ChunkId> = page.holdings.iter().map(|holding| holding.chunk).collect();
     assert_eq!(listed, [filed.id(), packed.id()]);
 

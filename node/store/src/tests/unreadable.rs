@@ -36,7 +36,7 @@ async fn what_the_disk_fails_to_give_stays_until_it_is_given_up_and_is_then_fetc
     assert_eq!(store.scrubber().quarantine(good.id(), Unreadable::SetAside).await.unwrap(), Looked::Intact);
     assert_eq!(store.scrubber().quarantine(bad.id(), Unreadable::SetAside).await.unwrap(), Looked::SetAside);
     assert!(store.chunks().held(vec![bad.id()]).await.unwrap()[0].is_none());
-    let lost = store.holdings().page(None).await.unwrap().holdings;
+    let lost = store.holdings().page(PassScope::all(), None).await.unwrap().holdings;
     let lost = lost.iter().find(|holding| holding.chunk == bad.id()).unwrap();
     assert!(lost.kept && !lost.file, "each pass finds it lacking until it is back");
     store.chunks().put(bad.clone(), &[]).await.unwrap();
@@ -86,7 +86,7 @@ async fn what_nobody_has_is_missed_until_its_version_ends_and_is_then_forgotten(
     deleting::end(&store, 2).await;
     store.references().miss(vec![(lost, dot(1)), (other, dot(1)), (other, dot(2))]).await.unwrap();
     let missed = async || {
-        let page = store.holdings().page(None).await.unwrap();
+        let page = store.holdings().page(PassScope::all(), None).await.unwrap();
         page.holdings.iter().map(|holding| holding.chunk).collect::<std::collections::BTreeSet<_>>()
     };
     assert_eq!(missed().await, [lost, other].into());

@@ -15,6 +15,7 @@ use super::holding::{Need, Note, Page};
 use super::limits::Limits;
 use super::message::{Answer, Holds, Inspected, Item, Question, Vouch};
 use super::rules::{Claim, Databases, GcGrace, Kept, PROMISE};
+use super::sums::{Cuts, PassScope, Sums};
 use crate::throttle::Pace;
 
 /// Settings; durations are running time.
@@ -106,15 +107,28 @@ pub enum Input {
     Repair(api::Action),
     /// The same of the scrub. Paused, nothing is hashed; to start it hashes all chunks now, as fast as the disk gives.
     Scrub(api::Action),
+    /// At the start: an earlier process completed a scrub, and no other has begun since.
+    LastScrub(LastScrub),
 }
 
 /// What a replicator wants done; see the table in the [module](super).
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
+    /// Bring the sums of the settled chunks up to date, and read them.
+    Sum {
+        /// The action.
+        id: ActionId,
+        /// Where ranges must end.
+        cuts: Cuts,
+        /// Whether ended references may be deleted.
+        may_prune: bool,
+    },
     /// Read what the disk holds.
     Page {
         /// The action.
         id: ActionId,
+        /// Where settled chunks are read too.
+        scope: PassScope,
         /// The last chunk of the page before; none for the first.
         after: Option<ChunkId>,
     },
@@ -262,6 +276,8 @@ pub enum Action {
 /// What came of an action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Done {
+    /// Of [`Action::Sum`]; `None` if the store failed.
+    Summed(Option<Sums>),
     /// Of [`Action::Page`]; `None` if the store failed.
     Page(Option<Page>),
     /// Of [`Action::Look`]: one for each, [`Holds::Lacks`] where the chunk is not here, is marked gone,
@@ -327,6 +343,15 @@ pub enum Sent {
     NotHere,
     /// It did not get there.
     Failed,
+}
+
+/// When the last complete scrub ran.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct LastScrub {
+    /// The time since it began.
+    pub began_ago: Duration,
+    /// The time since it ended.
+    pub ended_ago: Duration,
 }
 
 /// What a step of the scrub found.

@@ -27,6 +27,8 @@ pub(super) type SheetId = u64;
 /// What an action was given out for.
 #[derive(Debug)]
 pub(super) enum Call {
+    /// For the pass that begins.
+    Sum,
     /// For the pass under way.
     Page,
     /// For copies that owners lack and that there was no room to remember.
@@ -156,6 +158,7 @@ impl Replicator {
     pub(super) fn done(&mut self, now: Instant, id: ActionId, done: Done) {
         let Some(call) = self.calls.under_way.remove(&id) else { return };
         match (call, done) {
+            (Call::Sum, Done::Summed(sums)) => self.summed(now, sums),
             (Call::Page, Done::Page(page)) => self.page(now, page),
             (Call::LeftOut, Done::Page(page)) => self.resumed_copies(now, page),
             (Call::Resumed(list), Done::Page(page)) => self.resumed(now, list, page),
@@ -244,6 +247,9 @@ impl Replicator {
     pub(super) fn question(&mut self, now: Instant, from: NodeId, token: u64, question: Question) {
         let epoch = self.rings.epoch();
         let refusal = match question {
+            Question::Compare(_) if !self.rings.has_place(&from) && self.rounds.awaits_return(now, from) => {
+                Answer::Later
+            }
             Question::Compare(compare) => self.rounds.compare(now, epoch, &from, &compare),
             Question::Held(Held { chunks }) => {
                 if self.serving < MAX_SERVING && chunks.len() <= MAX_CHUNKS {

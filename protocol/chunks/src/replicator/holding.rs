@@ -43,6 +43,10 @@ pub struct Holding {
     pub lost: bool,
     /// Whether a version that this node knows has a reference to it. Only then is its absence a loss.
     pub live: bool,
+    /// Whether one of its references is [unseen](super::rules::Reference::Unseen).
+    pub unseen: bool,
+    /// Whether it is neither in the [sums](super::sums) nor in the queue of garbage.
+    pub pending: bool,
     /// How long ago it was stored. A wall clock may tell, so no deletion rests on it.
     pub age: Duration,
     /// [`digest_of`] its references that have not ended.
@@ -51,6 +55,18 @@ pub struct Holding {
     pub unreferenced_for: Option<Duration>,
     /// Whether it is noted as [`Note::surplus`].
     pub surplus: Option<Surplus>,
+}
+
+/// A chunk with a digest of the references that its holder knows.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
+#[cbor(map)]
+pub struct Item {
+    /// The chunk.
+    #[n(0)]
+    pub chunk: ChunkId,
+    /// [`digest_of`] its references that have not ended.
+    #[n(1)]
+    pub references: u64,
 }
 
 /// What needs a chunk, as far as the references on this node show.
@@ -93,6 +109,15 @@ pub struct Note {
     pub unreferenced: Vec<ChunkId>,
     /// Chunks with a reference again. (Whoever records a reference clears the mark too.)
     pub referenced: Vec<ChunkId>,
+    /// Chunks that enter the [sums](super::sums). One that has changed since the pass began stays pending, and so do
+    /// several pieces of one chunk.
+    pub settled: Vec<Item>,
+    /// Garbage that no pass needs to read before its grace ends, unless it changes.
+    pub queued: Vec<ChunkId>,
+    /// Settled chunks that passes must read again.
+    pub pending: Vec<ChunkId>,
+    /// A digest of the placement under which all stripes have been surveyed.
+    pub surveyed: Option<u64>,
 }
 
 impl Note {
@@ -154,7 +179,7 @@ pub struct Fingerprint {
 }
 
 impl Fingerprint {
-    fn add(&mut self, count: u64, hash: u128) {
+    pub(super) fn add(&mut self, count: u64, hash: u128) {
         let sum = self.sum().wrapping_add(hash);
         (self.high, self.low) = ((sum >> 64) as u64, sum as u64);
         self.count = self.count.wrapping_add(count);
@@ -165,12 +190,13 @@ impl Fingerprint {
     }
 }
 
-fn hash_of(chunk: &ChunkId, references: u64) -> u128 {
+/// All shards of a stripe have the same hash, so that their owners can compare them.
+pub(super) fn hash_of(chunk: &ChunkId, references: u64) -> u128 {
     let mut hash = Sha256::new()
         .chain_update([chunk.codec() as u8])
         .chain_update(chunk.digest())
         .chain_update(references.to_be_bytes());
-    if let Some(shard) = chunk.shard() {
+    if let Some(shard) = chunk.shard().and_then(|shard| shard.scheme().shard(0)) {
         hash.update(shard.to_bytes());
     }
     let hash = hash.finalize();
@@ -189,6 +215,12 @@ impl Summary {
     pub fn add(&mut self, chunk: &ChunkId, references: u64) {
         let leaf = Prefix::of(chunk.key(), MAX_DEPTH);
         self.leaves.entry(leaf.digits.into()).or_default().add(1, hash_of(chunk, references));
+    }
+
+    /// Counts chunks of the leaf of `key` by their fingerprint.
+    pub(super) fn add_all(&mut self, key: u64, chunks: Fingerprint) {
+        let leaf = Prefix::of(key, MAX_DEPTH);
+        self.leaves.entry(leaf.digits.into()).or_default().add(chunks.count, chunks.sum());
     }
 
     /// What is held under a prefix.

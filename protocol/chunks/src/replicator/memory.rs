@@ -3,6 +3,8 @@
 //!
 //! Files are the caller's: a chunk marked gone is to be unlinked and then [`ChunkRows::forget`]-ed.
 
+mod summing;
+
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
@@ -12,11 +14,21 @@ use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 
-use super::Scrubbed;
 use super::holding::{Holding, Need, Note, PAGE, Page, Surplus, digest_of};
 use super::message::{Holds, Item};
 use super::rules::{self, Claim, Facts, GcGrace, Kept, PROMISE, Reference};
+use super::sums::PassScope;
+use super::{LastScrub, Scrubbed};
 use crate::coding::stripe::Piece;
+
+/// Why passes need not read a chunk.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Settled {
+    /// It is in the sums, with this digest of its references.
+    Counted(u64),
+    /// It is in the queue of garbage.
+    Queued,
+}
 
 /// A chunk's row.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -44,6 +56,8 @@ pub struct Row {
     pub still_held: bool,
     /// Whether it was promised, and the promise not yet found to be over.
     pub promised: bool,
+    /// `None` while it is pending.
+    pub settled: Option<Settled>,
 }
 
 impl Row {
@@ -86,6 +100,14 @@ pub struct ChunkRows {
     before: Duration,
     told: Instant,
     cursor: Option<ChunkId>,
+    /// When the last scrub began, and when it ended, in running time.
+    scrub_began: Duration,
+    scrub_ended: Option<Duration>,
+    /// Since when references have ended.
+    ended: BTreeMap<Dot, Duration>,
+    /// The last chunk whose file was sampled.
+    sampled: Option<ChunkId>,
+    surveyed: Option<u64>,
     /// Of this process: until when chunks are promised.
     promised_until: BTreeMap<ChunkId, Instant>,
 }
@@ -168,6 +190,7 @@ impl ChunkRows {
         let row = self.rows.entry(chunk).or_default();
         if row.aside || row.size == 0 {
             row.entered = self.before;
+            row.settled = None;
         }
         (row.size, row.aside, row.still_held, row.unreadable) = (size, false, false, false);
         row.recovered |= recovered;
@@ -196,10 +219,11 @@ impl ChunkRows {
     pub fn page(
         &mut self,
         judge: &Judge<'_>,
+        scope: &PassScope,
         after: Option<ChunkId>,
         file: impl Fn(&ChunkId) -> bool,
     ) -> Page {
-        self.page_up_to(PAGE, judge, after, file)
+        self.page_up_to(PAGE, judge, scope, after, file)
     }
 
     /// As [`ChunkRows::page`], with at most `limit` holdings.
@@ -207,12 +231,14 @@ impl ChunkRows {
         &mut self,
         limit: usize,
         judge: &Judge<'_>,
+        scope: &PassScope,
         after: Option<ChunkId>,
         file: impl Fn(&ChunkId) -> bool,
     ) -> Page {
         let running = self.running(judge.now);
         let rows = self.rows.range(after.unwrap_or(ChunkId::LEAST)..);
         let rows = rows.filter(|(chunk, row)| Some(**chunk) != after && !row.gone);
+        let rows = rows.filter(|(chunk, row)| row.settled.is_none() || scope.contains(chunk.key()));
         let rows = rows.filter_map(|(chunk, row)| {
             let alive = row.alive(judge.worth);
             // What was set aside is looked for only where something needs it.
@@ -233,6 +259,8 @@ impl ChunkRows {
                     recovered: here && row.recovered,
                     lost: here && row.dots.iter().any(|dot| (judge.worth)(dot) == Reference::Lost),
                     live: alive.iter().any(|dot| (judge.worth)(dot) == Reference::Live),
+                    unseen: alive.iter().any(|dot| (judge.worth)(dot) == Reference::Unseen),
+                    pending: row.settled.is_none(),
                     age: running.saturating_sub(row.entered),
                     references: digest_of(alive),
                     unreferenced_for: unreferenced
@@ -268,6 +296,16 @@ impl ChunkRows {
                 row.unreferenced.get_or_insert(running);
             }
         }
+        for item in note.settled {
+            self.set_settled(&item.chunk, Some(Settled::Counted(item.references)));
+        }
+        for chunk in note.queued {
+            self.set_settled(&chunk, Some(Settled::Queued));
+        }
+        for chunk in note.pending {
+            self.set_settled(&chunk, None);
+        }
+        self.surveyed = note.surveyed.or(self.surveyed);
         for chunk in note.referenced {
             if let Some(row) = self.rows.get_mut(&chunk) {
                 row.unreferenced = None;
@@ -407,6 +445,12 @@ impl ChunkRows {
         self.rows.values_mut().for_each(|row| row.recovered = false);
     }
 
+    /// For [`Input::LastScrub`](super::Input::LastScrub).
+    pub fn last_scrub(&self) -> Option<LastScrub> {
+        let ended_ago = self.before.saturating_sub(self.scrub_ended?);
+        Some(LastScrub { began_ago: self.before.saturating_sub(self.scrub_began), ended_ago })
+    }
+
     /// Carries out [`Action::Scrub`](super::Action::Scrub); `whole` hashes a file. What is bad is to be
     /// set aside by the caller: [`ChunkRows::set_aside`].
     pub fn scrub(&mut self, restart: bool, limit: usize, whole: impl Fn(&ChunkId) -> bool) -> Scrubbed {
@@ -418,6 +462,10 @@ impl ChunkRows {
             .take(limit)
             .collect();
         let finished = some.len() < limit;
+        if after.is_none() {
+            self.scrub_began = self.before;
+        }
+        self.scrub_ended = finished.then_some(self.before);
         self.cursor = if finished { None } else { some.last().copied() };
         let bad = some.iter().filter(|chunk| !whole(chunk)).copied().collect();
         Scrubbed { checked: some.len() as u64, bad, untried: 0, finished }

@@ -10,6 +10,7 @@ use kepler_types::version::Dot;
 use kepler_types::wire::Message;
 use minicbor::{Decode, Encode};
 
+pub use super::holding::Item;
 use super::holding::{Fingerprint, MAX_DEPTH, Prefix};
 use super::rules::PROMISE;
 use crate::coding::stripe::{MAX_PIECES, Piece};
@@ -87,18 +88,6 @@ pub struct Held {
     /// At most [`MAX_CHUNKS`].
     #[n(0)]
     pub chunks: Vec<Item>,
-}
-
-/// A chunk with a digest of the references that its holder knows.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
-#[cbor(map)]
-pub struct Item {
-    /// The chunk.
-    #[n(0)]
-    pub chunk: ChunkId,
-    /// [`digest_of`](super::holding::digest_of) its references that have not ended.
-    #[n(1)]
-    pub references: u64,
 }
 
 /// Asks only whether they are there.

@@ -13,13 +13,13 @@ use kepler_types::time::Instant;
 use super::calls::{Call, List};
 use super::holding::{Holding, Note, Page, Surplus};
 use super::message::Item;
+use super::sums::PassScope;
 use super::survey::Sheet;
 use super::{Action, Event, Replicator};
 
 /// What a pass over the disk has counted.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Counts {
-    pub(super) chunks: u64,
     pub(super) kept: u64,
     pub(super) surplus: u64,
     /// Pieces that are needed and marked as unreadable.
@@ -40,6 +40,14 @@ pub(super) struct Counts {
 pub(super) struct Pass {
     pub(super) counting: Counts,
     pub(super) counted: Counts,
+    /// Whether it has begun, and has yet to ask for the sums.
+    pub(super) needs_sums: bool,
+    /// Where it reads settled chunks too.
+    pub(super) scope: PassScope,
+    /// Whether it looks for the files of all chunks.
+    pub(super) reads_all: bool,
+    /// Whether the next pass must do so.
+    pub(super) must_read_all: bool,
     /// What owners are to be asked about next.
     sheet: Sheet,
     /// The last chunk that was looked at.
@@ -75,12 +83,16 @@ impl Replicator {
         if !self.rounds.is_counting() {
             self.resume.listing();
         }
-        self.read(Call::Page, None);
+        self.pass.needs_sums = true;
     }
 
     /// Reads a page of what the disk holds.
     pub(super) fn read(&mut self, purpose: Call, after: Option<ChunkId>) {
-        self.act(purpose, |id| Action::Page { id, after });
+        let mut scope = self.pass.scope.clone();
+        if matches!(purpose, Call::LeftOut) {
+            scope.widen(self.rounds.listed());
+        }
+        self.act(purpose, |id| Action::Page { id, scope, after });
     }
 
     /// Goes on with the pass, if it waited for answers.
@@ -97,10 +109,17 @@ impl Replicator {
     }
 
     pub(super) fn page(&mut self, now: Instant, page: Option<Page>) {
-        let Some(page) = page else { return self.rounds.fail(now) };
+        let Some(page) = page else {
+            self.pass.must_read_all |= self.pass.reads_all;
+            return self.rounds.fail(now);
+        };
         let mut note = Note::default();
         for holding in &page.holdings {
-            self.holding(now, holding, &mut note);
+            // A chunk that has changed during the pass is on the page, but was counted with its range.
+            if holding.pending || self.pass.scope.contains(holding.chunk.key()) {
+                self.holding(now, holding, &mut note);
+                self.settle(holding, &mut note);
+            }
             self.pass.last = Some(holding.chunk);
             if self.pass.sheet.is_full(self.config.limits.chunks_per_question) {
                 let sheet = std::mem::take(&mut self.pass.sheet);
@@ -125,7 +144,6 @@ impl Replicator {
 
     fn holding(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
         let Holding { chunk, size, kept, .. } = *holding;
-        self.pass.counting.chunks += 1;
         self.pass.counting.recovered |= holding.recovered;
         self.pass.counting.unreadable += u64::from(kept && holding.unreadable);
         self.pass.counting.has_missing |= kept && !holding.file;
@@ -151,7 +169,9 @@ impl Replicator {
             }
             (true, None) => {}
         }
-        self.count_awaited(holding);
+        if kept && holding.file {
+            self.count_awaited(&chunk, 1, size);
+        }
         self.count_unconverted(holding);
         if self.rings.is_striped(holding) {
             return self.piece(now, holding, note);
@@ -174,9 +194,9 @@ impl Replicator {
             return;
         }
         self.pass.counting.kept += 1;
-        for owner in self.rings.reachable_owners(&chunk) {
+        for owner in self.rings.other_owners(&chunk) {
             let asked = if mine { self.rounds.count(owner, &item) } else { self.rounds.is_counting() };
-            if asked {
+            if asked && self.rings.is_reachable(&owner) {
                 self.pass.sheet.add(owner, item, size);
             }
         }
@@ -186,21 +206,20 @@ impl Replicator {
         }
     }
 
-    /// Counts a chunk with an owner that is away and keeps its place, if this node is the first owner that is not.
-    fn count_awaited(&mut self, holding: &Holding) {
-        let Holding { chunk, size, kept, file, .. } = *holding;
-        if !kept || !file || !self.rings.awaits_any() || !self.rings.leads(&chunk) {
+    /// Counts `chunks` with the owners of `chunk`, if one is away and keeps its place, and this node is the first that is not.
+    pub(super) fn count_awaited(&mut self, chunk: &ChunkId, chunks: u64, bytes: u64) {
+        if !self.rings.awaits_any() || !self.rings.leads(chunk) {
             return;
         }
-        let present = self.rings.reachable_owners(&chunk).len() + 1;
-        let absent = self.rings.owners(&chunk).len() - present;
+        let present = self.rings.reachable_owners(chunk).len() + 1;
+        let absent = self.rings.owners(chunk).len() - present;
         let needed = chunk.shard().map_or(1, |shard| shard.scheme().data());
         // With fewer it is unreadable, and counted as missing.
         if absent > 0 && present >= needed {
             let awaited = &mut self.pass.counting.awaited;
-            awaited.chunks += 1;
-            awaited.single_copy += u64::from(present == needed);
-            awaited.bytes += size * absent as u64;
+            awaited.chunks += chunks;
+            awaited.single_copy += if present == needed { chunks } else { 0 };
+            awaited.bytes += bytes * absent as u64;
         }
     }
 
@@ -210,7 +229,7 @@ impl Replicator {
     }
 
     /// Whether nothing has referred to a chunk for as long as it is kept then.
-    fn is_over(&self, holding: &Holding) -> bool {
+    pub(super) fn is_over(&self, holding: &Holding) -> bool {
         let grace = self.config.gc_grace.of(holding.lost);
         holding.unreferenced_for.is_some_and(|waited| waited >= grace || Bug::NoGcGrace.is_planted())
     }
@@ -218,6 +237,8 @@ impl Replicator {
     /// A chunk that should be here was found to be gone; if there is no room for it, the next round finds it again.
     pub(super) fn lost(&mut self, now: Instant, chunk: ChunkId) {
         self.rechecks.hurry(now);
+        // Files seldom vanish alone.
+        self.pass.must_read_all = true;
         if chunk.shard().is_some() {
             // Only a round shows what is left of the stripe, and health must not rest on the last one.
             self.rounds.invalidate(now);
@@ -269,7 +290,7 @@ impl Replicator {
     }
 
     /// Something that was seen in this pass may go after so long.
-    fn grace(&mut self, now: Instant, wait: Duration) {
+    pub(super) fn grace(&mut self, now: Instant, wait: Duration) {
         let at = now + wait;
         if !self.rounds.is_reading() {
             // Read for the list of those to be released: no pass will say when to look again.
@@ -291,7 +312,6 @@ impl Replicator {
     fn end_of_pass(&mut self, now: Instant) {
         self.pass.counted = self.pass.counting;
         self.fetches.end_of_pass();
-        self.scrub.counted(now, self.pass.counted.chunks);
         if self.pass.counted.recovered {
             self.recount(now);
         }

@@ -23,6 +23,7 @@ use kepler_types::time::Instant;
 use kepler_types::view::{Member, State, View};
 
 use super::holding::Holding;
+use super::sums::Cuts;
 use super::{rules, stand_in};
 use crate::coding::stripe::{Layout, Stripe};
 use crate::coding::{FORMER_OWNERS, is_codable};
@@ -272,6 +273,23 @@ impl Rings {
         self.epoch
     }
 
+    /// Where the owners of keys may differ, on either ring.
+    pub fn cuts(&self) -> Cuts {
+        Cuts::of(&self.repair)
+    }
+
+    /// A digest of all that decides where shards belong; `None` in a cluster of copies.
+    pub fn placement(&self) -> Option<u64> {
+        let roster = self.roster.as_ref().filter(|roster| roster.redundancy().scheme().is_some())?;
+        let ring = u64::from_be_bytes(*self.repair.digest().first_chunk()?);
+        Some(ring.wrapping_add(roster.number))
+    }
+
+    /// For how long this process has run.
+    pub fn age(&self, now: Instant) -> Duration {
+        now.since(self.opened)
+    }
+
     /// The number of copies, by the roster.
     pub fn replicas(&self) -> usize {
         self.roster.as_ref().map_or(0, Roster::copies)
@@ -344,6 +362,16 @@ impl Rings {
     /// Those of them that can be asked: not this node.
     pub fn reachable_owners(&self, chunk: &ChunkId) -> Vec<NodeId> {
         self.owners(chunk).into_iter().filter(|owner| self.is_reachable(owner)).collect()
+    }
+
+    /// The owners other than this node. An absent one may compare its inventory before this node hears of its return.
+    pub fn other_owners(&self, chunk: &ChunkId) -> Vec<NodeId> {
+        self.owners(chunk).into_iter().filter(|owner| *owner != self.me).collect()
+    }
+
+    /// Whether a member owns chunks, for healing.
+    pub fn has_place(&self, node: &NodeId) -> bool {
+        self.repair.contains(node)
     }
 
     /// Who owns a chunk now, in order.

@@ -1,6 +1,6 @@
 //! Rounds: when the disk is read through, and with whom the count is compared.
 //!
-//! A round is a pass over all that is held, which counts it for every peer; a comparison with each of
+//! A round is a pass over the sums and the pending chunks, which counts them for every peer; a comparison with each of
 //! them, level by level of the tree where something differs; and, if anything does, a second pass that
 //! lists the chunks of the leaves that differ. A round begins at each interval, after each change of
 //! the rings, and sooner where something was left undone.
@@ -14,6 +14,7 @@ use kepler_types::time::Instant;
 
 use super::holding::{Fingerprint, MAX_DEPTH, Prefix, Summary};
 use super::message::{Answer, Compare, Item, MAX_FINGERPRINTS, Range};
+use super::sums::KeyRange;
 
 /// A range that differs and has at most so many chunks is listed at once, without comparing its parts.
 const SMALL: u64 = 16;
@@ -21,6 +22,9 @@ const SMALL: u64 = 16;
 /// How often a peer that is still counting is asked again, and how long after.
 const PATIENCE: u8 = 15;
 const LATER: Duration = Duration::from_secs(1);
+
+/// For how long a peer that is not on the ring is told to ask again. Less than its patience.
+const RETURN_WITHIN: Duration = Duration::from_secs(10);
 
 /// Peers compared with at a time.
 const MAX_DESCENTS: usize = 64;
@@ -89,6 +93,8 @@ pub(super) struct Rounds {
     backoff: Duration,
     /// Who got copies from this node and has not compared since with all that it should have.
     pub(super) filled: BTreeSet<NodeId>,
+    /// When peers that are not on the ring first asked to compare.
+    returning: BTreeMap<NodeId, Instant>,
     /// Who did not answer in this round.
     missed: BTreeSet<NodeId>,
     /// The last round went to its end, and there is none since.
@@ -117,6 +123,7 @@ impl Rounds {
 
     /// The rings are others: what was counted is void.
     pub fn restart(&mut self, now: Instant) {
+        self.returning.clear();
         self.descents.clear();
         self.peers.clear();
         self.differing.clear();
@@ -234,6 +241,24 @@ impl Rounds {
         pass.list.as_ref().is_some_and(|list| contains(list, &peer, &item.chunk))
     }
 
+    /// Counts a range of settled chunks that this node and `peer` both should hold.
+    pub fn count_range(&mut self, peer: NodeId, range: &KeyRange) {
+        if let Some(pass) = &mut self.pass {
+            pass.summaries.entry(peer).or_default().add_all(range.first, range.fingerprint);
+        }
+    }
+
+    /// The prefixes that the pass under way lists for any peer.
+    pub fn being_listed(&self) -> impl Iterator<Item = Prefix> {
+        let list = self.pass.as_ref().and_then(|pass| pass.list.as_ref());
+        list.into_iter().flat_map(|list| list.values().flatten().copied())
+    }
+
+    /// The prefixes that the last list had for any peer.
+    pub fn listed(&self) -> impl Iterator<Item = Prefix> {
+        self.listed.values().flatten().copied()
+    }
+
     /// Whether the last list had this chunk for `peer`.
     pub fn is_listed(&self, peer: &NodeId, chunk: &ChunkId) -> bool {
         contains(&self.listed, peer, chunk)
@@ -346,6 +371,11 @@ impl Rounds {
         let list = std::mem::take(&mut self.differing);
         self.open(now, epoch, Some(list));
         true
+    }
+
+    /// Whether a peer that is not on the ring is to ask again. It is probably about to return, and until then every range differs.
+    pub fn awaits_return(&mut self, now: Instant, peer: NodeId) -> bool {
+        now.since(*self.returning.entry(peer).or_insert(now)) < RETURN_WITHIN
     }
 
     /// Answers a peer's question.

@@ -296,6 +296,12 @@ pub fn collect(
     Ok(())
 }
 
+/// Whether a reference may be deleted from a chunk that others keep. It waits as long as an unshared chunk would, because a
+/// version can look ended until its history arrives. Garbage keeps its references until it is collected.
+pub fn prune(worth: Reference, ended_for: Duration, gc_grace: GcGrace) -> bool {
+    worth == Reference::Ended && ended_for >= gc_grace.ended
+}
+
 /// Whether a promise may be recorded: the chunk is here, not marked gone. The caller has verified
 /// the file, and adopts the references in the same transaction.
 pub fn promise(here: bool, gone: bool) -> bool {

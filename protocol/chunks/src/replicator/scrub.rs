@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use kepler_types::time::Instant;
 
-use super::action::{Event, Scrubbed};
+use super::action::{Event, LastScrub, Scrubbed};
 use super::health::Scrub as Health;
 use super::rules::Databases;
 
@@ -49,6 +49,14 @@ impl Scrub {
         Self { interval, next: now + gap, pass_began: now, gap, health, ..Self::default() }
     }
 
+    /// Waits until the pass after `last` is due.
+    pub fn rest_after(&mut self, now: Instant, last: LastScrub) {
+        let rest = (self.interval / RESTING_SHARE).max(Duration::from_secs(1));
+        self.next =
+            now + self.interval.saturating_sub(last.began_ago).max(rest.saturating_sub(last.ended_ago));
+        self.health.running = false;
+    }
+
     /// So many chunks are held.
     pub fn counted(&mut self, now: Instant, total: u64) {
         let steps = (total / STEP as u64 + 1).min(u64::from(u32::MAX));
@@ -79,10 +87,8 @@ impl Scrub {
             self.next = now + if self.hurried && step.checked > 0 { Duration::ZERO } else { self.gap };
             return None;
         }
-        self.health.running = false;
         self.hurried = false;
-        let rest = (self.interval / RESTING_SHARE).max(Duration::from_secs(1));
-        self.next = (self.pass_began + self.interval).max(now + rest);
+        self.rest_after(now, LastScrub { began_ago: now.since(self.pass_began), ended_ago: Duration::ZERO });
         let Health { checked, bad, .. } = self.health;
         Some(match step.untried {
             0 => Event::Scrubbed { checked, bad },

@@ -1,9 +1,9 @@
 //! The pass over coded chunks: which stripes are surveyed in a round, and what health is told of them.
 //!
 //! Comparing summaries shows that an owner lacks a shard or a reference, but not that two owners hold the same index. That
-//! can happen only when a shard is stored or owners change. So beside what differs, a round surveys new shards and pieces
-//! that are out of place. After a change of the rings, and until a round has found all in order, the first reachable owner
-//! of each stripe surveys it too.
+//! can happen only when a shard is stored or owners change. So beside what differs, a round surveys the pending pieces. A
+//! shard is pending until a survey finds its stripe in order with all members present. After a change of the placement, the
+//! first reachable owner of each stripe surveys it too.
 //!
 //! A stripe with a stand-in is surveyed in every round: by the stand-in, whose shard is out of place, and by the owners, whose
 //! summaries differ from the full owner's. So references reach the stand-in, and the owner gets its shard once it has room.
@@ -20,6 +20,7 @@ use super::calls::{Asked, Call, SheetId};
 use super::health::Health;
 use super::holding::{Holding, Note};
 use super::message::{Inspected, Item, Question};
+use super::sums::Sums;
 use super::{Action, DEADLINE, Replicator};
 use crate::coding::is_codable;
 use crate::coding::stripe::{Stripe, Verdict};
@@ -30,8 +31,8 @@ const MAX_OPEN: usize = 4;
 /// A piece that no version refers to yet is left alone for this long: its upload is still storing the others.
 const SETTLING: Duration = Duration::from_secs(60);
 
-/// All stripes are surveyed at least this often, since the age of a piece comes from a wall clock.
-const ALL_EVERY: Duration = Duration::from_secs(86_400);
+/// For this long after its start, a node may not have heard of members that are up.
+const STARTING: Duration = Duration::from_secs(5);
 
 /// How often the stripes that health reports as unreadable are surveyed again, because an upload may have replaced them.
 const LOSSES_EVERY: Duration = Duration::from_secs(10);
@@ -54,6 +55,10 @@ pub(super) struct Subject {
     form: Redundancy,
     /// A piece here that is marked as unreadable.
     unreadable: Option<ChunkId>,
+    /// The only piece here, if only the survey decides whether it settles.
+    at_rest: Option<Item>,
+    /// Whether that piece is pending.
+    is_pending: bool,
 }
 
 impl Subject {
@@ -69,6 +74,8 @@ impl Subject {
             handed_off: false,
             form,
             unreadable: None,
+            at_rest: None,
+            is_pending: false,
         }
     }
 
@@ -81,6 +88,7 @@ impl Subject {
         self.handed_off |= other.handed_off;
         self.form = self.form.max(other.form);
         self.unreadable = self.unreadable.or(other.unreadable);
+        self.at_rest = None;
     }
 }
 
@@ -120,15 +128,14 @@ struct Tally {
     /// Pieces here in another form than the cluster's.
     unconverted: u64,
     unconverted_bytes: u64,
-    /// Whether any stripe was not in order.
-    troubled: bool,
 }
 
 #[derive(Debug)]
 struct Round {
-    began: Instant,
-    epoch: u64,
+    placement: Option<u64>,
     surveys_all: bool,
+    /// Whether the store has no record of a survey of all stripes under this placement.
+    is_placement_new: bool,
     tally: Tally,
 }
 
@@ -142,14 +149,10 @@ pub(super) struct Stripes {
     round: Option<Round>,
     /// Of the last round that ended.
     tally: Tally,
-    /// The epoch and start of the last round that surveyed all stripes, while every round since has found all in order.
-    in_order: Option<(u64, Instant)>,
     /// Whether the last round found unreadable chunks.
     had_losses: bool,
     /// When those are surveyed again.
     losses_due: Instant,
-    /// Pieces that were stored before this have been found in order.
-    checked_to: Instant,
 }
 
 impl Stripes {
@@ -172,10 +175,10 @@ impl Stripes {
         (!self.tally.unreadable.is_empty()).then_some(self.losses_due)
     }
 
-    pub(super) fn begin_round(&mut self, now: Instant, epoch: u64) {
-        let in_order = self.in_order.is_some_and(|(of, at)| of == epoch && now.since(at) < ALL_EVERY);
+    pub(super) fn begin_round(&mut self, placement: Option<u64>) {
         self.sheet.clear();
-        self.round = Some(Round { began: now, epoch, surveys_all: !in_order, tally: Tally::default() });
+        self.round =
+            Some(Round { placement, surveys_all: false, is_placement_new: false, tally: Tally::default() });
     }
 
     /// A piece in another form than the cluster's was released.
@@ -200,6 +203,27 @@ impl Stripes {
 }
 
 impl Replicator {
+    /// Notes the margin of the settled shards whose owners are not all reachable. Returns whether the round surveys all stripes.
+    pub(super) fn survey_ranges(&mut self, now: Instant, sums: &Sums) -> bool {
+        let Some(round) = &mut self.stripes.round else { return false };
+        let goal = self.rings.redundancy();
+        let Some(scheme) = goal.scheme() else { return false };
+        let shards = sums.ranges.iter().filter(|range| range.form == Some(goal)).map(|range| range.example());
+        let owned = shards.filter(|shard| self.rings.is_mine(shard));
+        let fewest = owned.map(|shard| self.rings.reachable_owners(&shard).len() + 1).min();
+        round.is_placement_new = sums.surveyed != round.placement;
+        round.surveys_all = round.is_placement_new;
+        if let Some(present) = fewest.filter(|present| *present < scheme.width()) {
+            match present.checked_sub(scheme.data()) {
+                Some(margin) => round.tally.margin = Some(margin as i8),
+                None if self.rings.age(now) < STARTING => self.rounds.invalidate(now),
+                // Health names the unreadable chunks.
+                None => round.surveys_all = true,
+            }
+        }
+        round.surveys_all
+    }
+
     /// Counts a holding that is not in the cluster's form, also if too few nodes are up to convert it.
     pub(super) fn count_unconverted(&mut self, holding: &Holding) {
         let Holding { chunk, size, file, kept, .. } = *holding;
@@ -235,8 +259,8 @@ impl Replicator {
         }
         let handed_off = is_converted && !is_in_place && file && self.is_past_grace(now, holding, note);
         let Some(round) = &self.stripes.round else { return };
-        let is_new = age <= now.since(self.stripes.checked_to) + 2 * SETTLING;
-        let is_suspect = is_surplus || !file || is_new || (round.surveys_all && self.rings.leads(&chunk));
+        let is_suspect =
+            is_surplus || !file || holding.pending || (round.surveys_all && self.rings.leads(&chunk));
         // The pass that lists differences leaves out what the pass that counted has surveyed.
         let is_due = if self.rounds.is_counting() { is_suspect } else { is_listed && !is_suspect };
         let is_settled = live || in_doubt || age >= SETTLING;
@@ -245,8 +269,19 @@ impl Replicator {
             return;
         }
         let unreadable = holding.unreadable.then_some(chunk);
-        let subject =
-            Subject { size, live, in_doubt, is_settled, handed_off, unreadable, ..Subject::of(chunk) };
+        let at_rest = self.is_at_rest(holding).then_some(Item { chunk, references });
+        let is_pending = holding.pending;
+        let subject = Subject {
+            size,
+            live,
+            in_doubt,
+            is_settled,
+            handed_off,
+            unreadable,
+            at_rest,
+            is_pending,
+            ..Subject::of(chunk)
+        };
         if let Some(last) = self.stripes.sheet.last_mut().filter(|last| last.stripe.chunk() == chunk.whole())
         {
             return last.merge(&subject);
@@ -257,12 +292,11 @@ impl Replicator {
         self.stripes.sheet.push(subject);
     }
 
-    /// Counts a shard for the other owners, under one id for all indexes. Whether it is listed for any of them.
+    /// Counts a shard for the other owners. Whether it is listed for any of them.
     fn count_shard(&mut self, shard: ChunkId, references: u64) -> bool {
-        let first = shard.shard().and_then(|shard| shard.scheme().shard(0));
-        let item = Item { chunk: shard.piece(first), references };
+        let item = Item { chunk: shard, references };
         let mut is_listed = false;
-        for owner in self.rings.reachable_owners(&shard) {
+        for owner in self.rings.other_owners(&shard) {
             is_listed |= self.rounds.count(owner, &item);
         }
         is_listed
@@ -324,7 +358,11 @@ impl Replicator {
         let Survey { purpose, mut subjects, all_answered, .. } = survey;
         match purpose {
             Purpose::Round => {
-                subjects.iter().for_each(|subject| self.surveyed_stripe(now, subject));
+                let mut note = Note::default();
+                subjects.iter().for_each(|subject| self.surveyed_stripe(now, subject, &mut note));
+                if !note.is_empty() {
+                    self.actions.push_back(Action::Note(note));
+                }
                 self.read_on();
             }
             Purpose::Job(job) => self.job_surveyed(now, job, &subjects.remove(0).stripe),
@@ -378,7 +416,7 @@ impl Replicator {
         stripe.judge(me, goal, fall_back, layout)
     }
 
-    fn surveyed_stripe(&mut self, now: Instant, subject: &Subject) {
+    fn surveyed_stripe(&mut self, now: Instant, subject: &Subject, note: &mut Note) {
         let (stripe, me) = (&subject.stripe, self.config.node);
         let (chunk, margin, verdict) =
             (stripe.chunk(), stripe.margin(), self.judge_stripe(subject, stripe, false));
@@ -388,9 +426,17 @@ impl Replicator {
             self.actions.push_back(Action::SetAside { chunk });
             self.rounds.undone(now);
         }
+        if let Some(item) = subject.at_rest {
+            let is_part = verdict.complete.iter().any(|slot| slot.node == me && slot.piece == item.chunk);
+            let is_in_order = is_part && !has_work;
+            // An absent member may return with the same index.
+            if is_in_order && subject.is_pending && self.rings.is_whole_for(now, Duration::ZERO) {
+                note.settled.push(item);
+            } else if !is_in_order && !subject.is_pending {
+                note.pending.push(item.chunk);
+            }
+        }
         let Some(Round { tally, .. }) = &mut self.stripes.round else { return };
-        let is_needed = stripe.pieces().any(|(_, piece)| piece.kept);
-        tally.troubled |= has_work || (is_needed && verdict.complete.is_empty());
         if !subject.live && !subject.in_doubt {
             return;
         }
@@ -412,7 +458,9 @@ impl Replicator {
 
     /// The round has all its answers: its results replace those of the last one.
     pub(super) fn end_stripe_round(&mut self, now: Instant) {
-        let Some(Round { began, epoch, surveys_all, mut tally }) = self.stripes.round.take() else { return };
+        let Some(Round { placement, is_placement_new, mut tally, .. }) = self.stripes.round.take() else {
+            return;
+        };
         let had_losses = std::mem::replace(&mut self.stripes.had_losses, !tally.unreadable.is_empty());
         if !had_losses && !tally.unreadable.is_empty() {
             // Nodes answer at different times, so a stripe that is being converted can look unreadable once.
@@ -420,13 +468,8 @@ impl Replicator {
             self.rounds.incomplete.get_or_insert(now);
             self.rounds.unsure(now);
         }
-        if tally.troubled || !self.rounds.is_sure() {
-            self.stripes.in_order = None;
-        } else {
-            self.stripes.checked_to = began;
-            if surveys_all {
-                self.stripes.in_order = Some((epoch, began));
-            }
+        if is_placement_new && self.rounds.is_sure() && placement == self.rings.placement() {
+            self.actions.push_back(Action::Note(Note { surveyed: placement, ..Note::default() }));
         }
         (self.stripes.tally, self.stripes.losses_due) = (tally, now + LOSSES_EVERY);
     }

@@ -92,8 +92,12 @@ impl Healing {
         };
         let throttle = Throttle::new(Instant::ZERO, setup.cap);
         room.witness.cap(Instant::ZERO, setup.cap);
+        let mut machine = Replicator::new(Instant::ZERO, config);
+        if let Some(last) = room.rows.last_scrub() {
+            machine.handle(Instant::ZERO, Told::LastScrub(last));
+        }
         Self {
-            machine: Replicator::new(Instant::ZERO, config),
+            machine,
             config,
             database,
             unlinks,

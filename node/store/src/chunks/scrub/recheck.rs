@@ -66,8 +66,8 @@ impl Scrubber {
     /// The first [`STEP`] failed pieces after `after`. Blocks.
     fn failed_after(&self, after: &str) -> Result<Failed, DatabaseError> {
         let marked = self.db.read_now(|db| {
-            let sql =
-                "SELECT id FROM chunks WHERE id > ?1 AND verified_at = ?2 AND gone = 0 ORDER BY id LIMIT ?3";
+            let sql = "SELECT id FROM pending_chunks CROSS JOIN chunks ON id = chunk_id
+                 WHERE chunk_id > ?1 AND verified_at = ?2 AND gone = 0 ORDER BY chunk_id LIMIT ?3";
             all(db, sql, params![after, UNREADABLE, saturate(STEP)], |row| chunk_at(row, 0))
         })?;
         let piece = |id| Piece { id, quarantined: Vec::new() };

@@ -186,12 +186,14 @@ fn a_conversion_that_is_redirected_halfway_ends_in_the_last_form() {
 #[test]
 fn a_healthy_coded_cluster_surveys_and_sends_nothing() {
     let mut world = World::coded(2, 7, 30, FOUR);
-    // The first round after the shards have aged is the last that looks at them.
+    // The first round that finds the shards in order is the last that looks at them.
     world.start_rounds();
     world.run(LONG);
     (world.inspected, world.shown) = (0, 0);
     world.run(Duration::from_secs(3 * 3600));
-    assert!(world.shown >= 3 * 30 * 6, "rounds went on: {}", world.shown);
+    world.restart(0);
+    world.run(LONG);
+    assert_eq!(world.shown, 0, "neither a round nor a restart reads a settled shard");
     assert_eq!((world.inspected, world.sent, world.reported_margin()), (0, 0, None));
 }
 

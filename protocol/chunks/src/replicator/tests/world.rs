@@ -104,6 +104,10 @@ pub struct World {
     /// Whose store fails to give pages, and how often it was asked for one since.
     pub unreadable: Option<usize>,
     pub refused: u64,
+    /// The node whose store has no sums, so that it reads every chunk as earlier releases do.
+    pub without_sums: Option<usize>,
+    /// Chunks that peers asked the stores about.
+    pub looked: usize,
     /// Holdings that were shown to the machines.
     pub shown: usize,
     /// By dot: what became of it; and which chunks it keeps.
@@ -194,6 +198,8 @@ impl World {
             stalled: None,
             unreadable: None,
             refused: 0,
+            without_sums: None,
+            looked: 0,
             shown: 0,
             fates: BTreeMap::new(),
             chunks: BTreeMap::new(),
@@ -237,6 +243,9 @@ impl World {
         }
         let config = (self.config)(node.id);
         node.machine = Some(Replicator::new(Instant::ZERO, config));
+        if let Some(last) = node.rows.last_scrub() {
+            self.input(at, Input::LastScrub(last));
+        }
         self.nodes[at].believes[at] = State::Alive;
         let roster = self.roster.clone();
         self.input(at, Input::Roster(roster));
@@ -475,9 +484,14 @@ impl World {
                 self.refused += 1;
                 (id, Done::Page(None), 5)
             }
-            Action::Page { id, after } => {
+            Action::Sum { id, .. } if self.without_sums == Some(at) => (id, Done::Summed(None), 1),
+            Action::Sum { id, cuts, may_prune } => {
+                let sums = node.rows.sums(&judge, &cuts, may_prune, |chunk| node.files.contains(chunk));
+                (id, Done::Summed(Some(sums)), 1)
+            }
+            Action::Page { id, scope, after } => {
                 let files = &node.files;
-                let page = node.rows.page_up_to(PAGE, &judge, after, |chunk| files.contains(chunk));
+                let page = node.rows.page_up_to(PAGE, &judge, &scope, after, |chunk| files.contains(chunk));
                 self.shown += page.holdings.len();
                 (id, Done::Page(Some(page)), 5)
             }
@@ -512,6 +526,7 @@ impl World {
                 return;
             }
             Action::Look { id, items } => {
+                self.looked += items.len();
                 let files = &node.files;
                 let holds = node.rows.look(&worth, &items, |chunk| files.contains(chunk));
                 (id, Done::Looked(holds), 2)

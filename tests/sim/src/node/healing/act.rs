@@ -44,10 +44,18 @@ impl Node {
 
     fn act(&mut self, room: &mut Room, now: Instant, action: Action) -> Option<(ActionId, Done)> {
         Some(match action {
-            Action::Page { id, after } => {
+            Action::Sum { id, cuts, may_prune } => {
                 let mut rows = std::mem::take(&mut room.rows);
                 let worth = |dot: &Dot| room.worth(self.replica.catalog().seen(), dot);
-                let page = rows.page(&self.judge(now, &worth), after, |chunk| room.is_named(chunk));
+                let sums =
+                    rows.sums(&self.judge(now, &worth), &cuts, may_prune, |chunk| room.is_named(chunk));
+                room.rows = rows;
+                (id, Done::Summed(Some(sums)))
+            }
+            Action::Page { id, scope, after } => {
+                let mut rows = std::mem::take(&mut room.rows);
+                let worth = |dot: &Dot| room.worth(self.replica.catalog().seen(), dot);
+                let page = rows.page(&self.judge(now, &worth), &scope, after, |chunk| room.is_named(chunk));
                 room.rows = rows;
                 (id, Done::Page(Some(page)))
             }
