@@ -50,10 +50,10 @@ async fn survives(gateway: &Gateway, target: &str, steps: &[Step<'_>]) -> bool {
     let link = gateway.grant("link", "read", &[target]).await;
     let ticket = gateway.by(&link, "POST /v1/links", r#"{"name": "d/a"}"#).await.json();
     let ticket_url = ticket["url"].as_str().unwrap();
-    assert_eq!(reads(gateway, &link, ticket_url).await, 7);
+    assert_eq!(reads(gateway, &link, ticket_url).await, 8);
     run(gateway, steps).await;
     let is_listed = gateway.by(OWNER, "GET /v1/keys", "").await.json().to_string().contains(id_of(&link));
-    assert_eq!(reads(gateway, &link, ticket_url).await, if is_listed { 7 } else { 0 }, "{steps:?}");
+    assert_eq!(reads(gateway, &link, ticket_url).await, if is_listed { 8 } else { 0 }, "{steps:?}");
     is_listed
 }
 
