@@ -13,7 +13,7 @@ use rusqlite::{Connection, Row, params};
 
 use super::queries::{CatalogTables, listed};
 use super::survivors;
-use crate::database::columns::{damaged, decode, name_at, one};
+use crate::database::columns::{damaged, decode, name_at, one, saturate};
 use crate::database::schema::in_snapshot;
 use crate::error::DatabaseError;
 
@@ -25,6 +25,9 @@ const KEPT_ROWS: i64 = 2_000_000;
 
 /// The most rows that one page examines, or one transaction deletes.
 const ROWS_AT_ONCE: i64 = 10_000;
+
+/// The oldest rows, which show whether there is anything to delete.
+const ROWS_AT_FIRST: i64 = 100;
 
 impl CatalogTables {
     /// Up to `limit` wanted names that changed after a cursor, or `None` if that is not valid. Without a cursor, an empty
@@ -108,7 +111,10 @@ fn trim(db: &Connection, kept_rows: i64) -> Result<usize, DatabaseError> {
     let sql = "DELETE FROM changes WHERE number < (
          SELECT max(number) FROM (SELECT number, at FROM changes ORDER BY number LIMIT ?1)
          WHERE at < unixepoch() - ?2 OR number <= (SELECT max(number) FROM changes) - ?3 + 1)";
-    Ok(db.prepare_cached(sql)?.execute(params![ROWS_AT_ONCE, KEPT_SECS, kept_rows])?)
+    let delete_among = |rows: i64| db.prepare_cached(sql)?.execute(params![rows, KEPT_SECS, kept_rows]);
+    let deleted = delete_among(ROWS_AT_FIRST)?;
+    let may_have_more = saturate(deleted) == ROWS_AT_FIRST - 1;
+    Ok(if may_have_more { deleted + delete_among(ROWS_AT_ONCE)? } else { deleted })
 }
 
 #[cfg(test)]
