@@ -1,6 +1,7 @@
 //! The gateway over real sockets, on a one-node cluster in the same process.
 
 mod accounts;
+mod ageing;
 mod archives;
 mod bodies;
 mod callers;

@@ -1,23 +1,39 @@
 //! Lets a test wake the workers, and make those fail that no fault of a disk or the network can reach.
 
+use std::collections::BTreeMap;
+
 use tokio::sync::watch;
 
 use super::{Spec, Step, Tasks, Worker};
 
 /// The names of the workers that must fail.
 #[derive(Clone, Debug, Default)]
-pub(super) struct Failures(watch::Sender<Vec<String>>);
+pub(super) struct Failures {
+    failing: watch::Sender<Vec<String>>,
+    /// How often each worker has begun to wait.
+    waits: watch::Sender<BTreeMap<&'static str, u64>>,
+}
 
 impl Failures {
     pub fn wrap<W: Worker>(&self, worker: W) -> Planted<W> {
-        Planted { worker, failing: self.0.subscribe() }
+        self.waits.send_modify(|waits| _ = waits.insert(worker.spec().name, 0));
+        Planted { worker, failing: self.failing.subscribe(), waits: self.waits.clone() }
     }
 }
 
 impl Tasks {
     /// Makes every step of exactly these workers fail from now on, and ends the waits of all workers.
     pub fn plant_failures(&self, names: Vec<String>) {
-        self.planted.0.send_replace(names);
+        self.planted.failing.send_replace(names);
+    }
+
+    /// Ends the waits of all workers, and returns their names once each has done its work and waits again.
+    pub async fn run_workers(&self) -> Vec<&'static str> {
+        let mut waits = self.planted.waits.subscribe();
+        let before = waits.borrow().clone();
+        self.planted.failing.send_modify(|_| {});
+        let _ = waits.wait_for(|waits| before.iter().all(|(name, count)| waits[name] > *count)).await;
+        before.into_keys().collect()
     }
 }
 
@@ -25,6 +41,7 @@ impl Tasks {
 pub(super) struct Planted<W> {
     worker: W,
     failing: watch::Receiver<Vec<String>>,
+    waits: watch::Sender<BTreeMap<&'static str, u64>>,
 }
 
 impl<W: Worker> Planted<W> {
@@ -48,6 +65,7 @@ impl<W: Worker> Worker for Planted<W> {
     }
 
     async fn wait(&mut self) {
+        self.waits.send_modify(|waits| *waits.entry(self.worker.spec().name).or_default() += 1);
         tokio::select! {
             () = self.worker.wait() => {}
             Ok(()) = self.failing.changed() => {}
