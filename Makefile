@@ -90,7 +90,7 @@ browser: ## The browser UI in Chromium, against real clusters
 	tests/install
 	tests/all browser
 
-bench: ## Measure throughput (T=rivals), nodes and browsing into target/bench; T=history, mounts, homes, backup, sync or photos for other pages
+bench: ## Measure throughput (T=rivals), nodes and browsing into target/bench; T=history, mounts, homes, backup, sync, ageing or photos for other pages
 	tests/bench
 
 fmt: ## Format all code
