@@ -51,7 +51,7 @@
 			<input data-first onfocus={select} class="input" bind:value spellcheck="false" autocomplete="off" aria-describedby="{id}-said" aria-invalid={!!wrong} />
 		</label>
 		<p id="{id}-said" class={wrong || error ? 'error' : 'hint'} role={error ? 'alert' : undefined}>
-			{wrong ?? error ?? (name === '' ? 'Use slashes for subfolders.' : `Use slashes for subfolders, or start with one for a full path. ${verb === 'Rename' ? 'Share links to it stop working, and its history stays under the old name.' : 'No data is transferred.'}`)}
+			{wrong ?? error ?? (name === '' ? 'Use slashes for subfolders.' : `Use slashes for subfolders, or start with one for a full path. ${verb === 'Rename' ? 'Share links to it stop working. Files keep their earlier versions.' : 'No data is transferred.'}`)}
 		</p>
 	</form>
 	{#snippet actions()}
