@@ -58,6 +58,8 @@ pub(super) struct Pass {
     held_back: Option<ChunkId>,
     /// The last pass found nothing that who leaves has still to hand over.
     pub(super) drained: bool,
+    /// The store gave no sums, so only this pass can tell the scrub how many chunks there are.
+    pub(super) lacks_sums: bool,
 }
 
 impl Pass {
@@ -311,6 +313,9 @@ impl Replicator {
 
     fn end_of_pass(&mut self, now: Instant) {
         self.pass.counted = self.pass.counting;
+        if self.pass.lacks_sums {
+            self.scrub.counted(now, self.pass.counted.kept);
+        }
         self.fetches.end_of_pass();
         if self.pass.counted.recovered {
             self.recount(now);

@@ -30,6 +30,7 @@ impl Replicator {
         if let Some(sums) = &sums {
             self.scrub.counted(now, sums.chunks);
         }
+        self.pass.lacks_sums = sums.is_none();
         let lacks_files = sums.as_ref().is_none_or(|sums| sums.lacks_files);
         let sums = sums.unwrap_or_default();
         if let Some(wait) = sums.next_due {
