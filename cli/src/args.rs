@@ -359,7 +359,7 @@ In /etc/fstab:
   kepler mv docs/a.txt archive/a.txt --durability all
   kepler mv photos/2026 archive/           it becomes archive/2026")]
     Mv(Copy),
-    /// Show or remove members, or set the redundancy (erasure coding).
+    /// Show or remove members, or set the redundancy (copies, erasure coding).
     #[command(subcommand)]
     Cluster(Cluster),
     /// Show which nodes own and hold a file's chunks.

@@ -192,6 +192,7 @@ pub enum Request {
 
 /// What it answers.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
+#[allow(clippy::large_enum_variant, reason = "an answer is encoded at once, and few are held at a time")]
 pub enum Response {
     /// About names.
     #[n(0)]
