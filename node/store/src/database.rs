@@ -4,6 +4,7 @@ pub(crate) mod activity;
 pub(crate) mod columns;
 pub(crate) mod commit_times;
 pub(crate) mod page_copy;
+pub(crate) mod positions;
 pub(crate) mod schema;
 pub mod steps;
 pub(crate) mod system_calls;
@@ -21,6 +22,7 @@ use parking_lot::Mutex;
 use rusqlite::Connection;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, oneshot, watch};
 
+use self::positions::Positions;
 use crate::error::DatabaseError;
 use crate::threads::Slots;
 
@@ -78,6 +80,7 @@ pub(crate) struct WriterLink {
     pub sender: Sender<Message>,
     pub stopped: watch::Receiver<Stopped>,
     pub room: watch::Receiver<Room>,
+    pub positions: Positions,
 }
 
 /// The node's SQLite database; cheap to clone.
@@ -94,6 +97,7 @@ struct Inner {
     inputs: Arc<Semaphore>,
     stopped: watch::Receiver<Stopped>,
     room: watch::Receiver<Room>,
+    positions: Positions,
     /// Idle read-only connections; `None` once the database is closed.
     readers: Mutex<Option<Vec<Connection>>>,
     queries: Slots,
@@ -111,7 +115,7 @@ impl Database {
         path: PathBuf,
         clock: Clock,
         readers: Vec<Connection>,
-        WriterLink { sender, stopped, room }: WriterLink,
+        WriterLink { sender, stopped, room, positions }: WriterLink,
         checking: Sender<Infallible>,
     ) -> Self {
         let inner = Inner {
@@ -122,6 +126,7 @@ impl Database {
             inputs: Arc::new(Semaphore::new(MAX_INPUTS)),
             stopped,
             room,
+            positions,
             readers: Mutex::new(Some(readers)),
             queries: Slots::new(READERS),
             checking: Mutex::new(Some(checking)),
@@ -195,6 +200,10 @@ impl Database {
     ) -> Result<T, DatabaseError> {
         let permit = self.inner.jobs.clone().acquire_owned().await.expect("never closed");
         self.submit(work, Some(permit)).await
+    }
+
+    pub(crate) fn positions(&self) -> &Positions {
+        &self.inner.positions
     }
 
     async fn submit<T: Send + 'static>(

@@ -30,6 +30,7 @@ use crate::catalog::{Journal, SqlStorage};
 use crate::chunks::blobs::Packs;
 use crate::chunks::restored;
 use crate::database::columns::set_meta;
+use crate::database::positions::Positions;
 use crate::database::{CLOSED, Job, Message, Outputs, Room, Stopped, WriterLink};
 use crate::disks::space::ballast::restore_ballast;
 use crate::disks::space::capacity::Capacity;
@@ -60,6 +61,7 @@ pub(crate) struct Writer {
     unmarked_since: Option<Instant>,
     parts: Parts,
     room: watch::Sender<Room>,
+    positions: Positions,
     spare: Spare,
     // On the data directory: released when the thread ends, after the last write.
     lock: File,
@@ -90,6 +92,7 @@ impl Writer {
             warn!("the disk is full: accepting only deletes until space is freed");
             room.send_replace(Room::Low);
         }
+        let positions = Positions::default();
         let writer = Self {
             connection,
             clock,
@@ -100,12 +103,13 @@ impl Writer {
             unmarked_since: None,
             parts,
             room,
+            positions: positions.clone(),
             spare: Spare::new(),
             lock,
             noted_mark: None,
         };
         std::thread::Builder::new().name("store-writer".into()).spawn(move || writer.run())?;
-        Ok(WriterLink { sender, stopped: watched, room: watched_room })
+        Ok(WriterLink { sender, stopped: watched, room: watched_room, positions })
     }
 
     fn run(mut self) {
@@ -357,6 +361,7 @@ impl Writer {
         }
         self.ticked = running;
         set_meta(&self.connection, "running_millis", self.clock.running_millis())?;
+        self.positions.store(&self.connection)?;
         Ok(restored::note_use(&self.connection)?)
     }
 
@@ -411,6 +416,7 @@ impl Writer {
         }
         let closed = set_meta(&self.connection, "running_millis", self.clock.running_millis())
             .and_then(|()| restored::note_use(&self.connection))
+            .and_then(|()| self.positions.store(&self.connection))
             .and_then(|()| set_meta(&self.connection, "clean", 1))
             .and_then(|()| self.connection.query_row("PRAGMA wal_checkpoint(TRUNCATE)", [], |_| Ok(())));
         if let Err(error) = closed {

@@ -30,12 +30,11 @@ fn report(handles: &Handles, index: &str, corrections: u64) {
 /// Checks the index of the trash.
 pub struct TrashCheck {
     handles: Handles,
-    position: String,
 }
 
 impl TrashCheck {
     pub const fn new(handles: Handles) -> Self {
-        Self { handles, position: String::new() }
+        Self { handles }
     }
 }
 
@@ -45,7 +44,7 @@ impl Worker for TrashCheck {
     }
 
     async fn step(&mut self) -> anyhow::Result<Step> {
-        let corrections = self.handles.store.catalog().check_trash(&mut self.position, NAMES_AT_ONCE).await?;
+        let corrections = self.handles.store.catalog().check_trash(NAMES_AT_ONCE).await?;
         report(&self.handles, "trash", corrections);
         Ok(Step::Idle)
     }

@@ -6,15 +6,17 @@ use super::queries::CatalogTables;
 use crate::database::columns::{all, saturate};
 use crate::error::DatabaseError;
 
+const POSITION: &str = "trash_checked_to";
+
 impl CatalogTables {
-    /// Checks up to `limit` names after `position`, which is advanced and wraps around. Returns how many rows it has corrected.
+    /// Checks the next `limit` names, also across restarts, and wraps around. Returns how many rows it has corrected.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn check_trash(&self, position: &mut String, limit: usize) -> Result<u64, DatabaseError> {
-        let after = position.clone();
-        let names = self.db.query(move |db| names_after(db, &after, limit)).await?;
-        *position = names.get(limit - 1).cloned().unwrap_or_default();
+    pub async fn check_trash(&self, limit: usize) -> Result<u64, DatabaseError> {
+        let positions = self.db.positions().clone();
+        let names = self.db.query(move |db| names_after(db, &positions.get(db, POSITION)?, limit)).await?;
+        self.db.positions().set(POSITION, names.get(limit - 1).cloned().unwrap_or_default());
         self.db.execute(move |db| correct(db, &names)).await
     }
 }

@@ -82,3 +82,19 @@ async fn an_identity_that_others_can_read_is_refused() {
     std::fs::write(&key, "not a key").unwrap();
     assert!(matches!(Store::open(config(dir.path())), Err(OpenError::Identity(_))));
 }
+
+#[tokio::test]
+async fn the_check_of_the_trash_goes_on_after_a_restart() {
+    let dir = tempfile::tempdir().unwrap();
+    // The second wrong row lies before the position.
+    for (name, corrections) in [("b", 1), ("a", 0)] {
+        let (store, _) = open(dir.path());
+        store
+            .database()
+            .execute(move |db| Ok(db.execute("INSERT INTO trash VALUES (?1)", [name])?))
+            .await
+            .unwrap();
+        assert_eq!(store.catalog().check_trash(1).await.unwrap(), corrections);
+        store.close().await;
+    }
+}
