@@ -77,7 +77,8 @@ for ((flush = 1; ; flush++)); do
   [ "${schemas[-1]}" != "$(schema)" ] || break
 done
 [ "${schemas[0]}" = 17 ]
-ok "a power cut at each commit of the migration, which left the schemas ${schemas[*]}"
+[ "${schemas[-2]}" = 17 ] || fail "a power cut left a schema between two releases: ${schemas[*]}"
+ok "a power cut at each flush of the migration, which left the schemas ${schemas[*]}"
 
 # keep_writing NAME: saves files of all kinds. One enters the folder `acknowledged` once the node has answered.
 keep_writing() {

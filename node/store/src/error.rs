@@ -28,6 +28,18 @@ pub enum OpenError {
         /// The newest schema known.
         known: i64,
     },
+    /// The migrations did not fit, and were rolled back.
+    #[error(
+        "the disk is too full to upgrade the database {path}: free about {} on it and start again. \
+         The database is unchanged, so the previous release still starts",
+        ByteSize(*needed)
+    )]
+    NoRoomToUpgrade {
+        /// The database.
+        path: PathBuf,
+        /// An estimate of the bytes that the upgrade takes.
+        needed: u64,
+    },
     /// It was made for a node of another name.
     #[error(
         "the data directory {path} belongs to node {theirs}, not to {ours}: set another DATA_DIR or NODE_ID"

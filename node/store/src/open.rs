@@ -24,7 +24,7 @@ use crate::chunks::blobs::Blobs;
 use crate::chunks::insert_row;
 use crate::chunks::release::finish_deletions;
 use crate::chunks::restored::{self, Noted};
-use crate::database::columns::{meta, saturate, set_meta};
+use crate::database::columns::{meta, saturate, set_meta, unsigned_at};
 use crate::database::{Database, open_readers, schema, system_calls};
 use crate::disks::file_system::FileSystem;
 use crate::disks::probe::Marker;
@@ -38,6 +38,10 @@ use crate::recovery::upkeep::{index_packs, index_unknown_disks};
 use crate::recovery::{check, rescue};
 use crate::writer::{IDLE_TICK, Parts, Writer};
 use crate::{Meters, catalog};
+
+/// About how much free space an upgrade takes: this much for each chunk, and the rest for the ballast and the log.
+const UPGRADE_BYTES_PER_CHUNK: u64 = 500;
+const UPGRADE_BASE_BYTES: u64 = 32 << 20;
 
 /// Settings of the store.
 #[derive(Clone, Debug)]
@@ -364,8 +368,21 @@ fn existing(path: PathBuf) -> Result<Connection, OpenError> {
         return Err(DatabaseError::Damaged("it has no schema".into()).into());
     }
     check::at_the_start(&connection)?;
-    schema::migrate(&mut connection)?;
-    Ok(connection)
+    if found < schema::NEWEST {
+        info!(from = found, to = schema::NEWEST, "upgrading the database: the node serves when that is done");
+    }
+    match schema::migrate(&mut connection).map_err(DatabaseError::from) {
+        Ok(()) => Ok(connection),
+        Err(DatabaseError::Full) => {
+            let chunks =
+                connection.query_row("SELECT count(*) FROM chunks", [], |row| unsigned_at(row, 0))?;
+            Err(OpenError::NoRoomToUpgrade {
+                path,
+                needed: UPGRADE_BASE_BYTES + chunks * UPGRADE_BYTES_PER_CHUNK,
+            })
+        }
+        Err(error) => Err(error.into()),
+    }
 }
 
 /// What is wrong with the database, if that is why it was not taken over.

@@ -377,6 +377,7 @@ END;
     CREATE UNIQUE INDEX sealed_by_name ON sealed_packs (name, disk);
     CREATE INDEX sealed_by_disk ON sealed_packs (disk);
     CREATE INDEX sealed_due ON sealed_packs (due_at) WHERE due_at NOT NULL;
+    CREATE INDEX sealed_found ON sealed_packs (was_found) WHERE was_found = 1 AND due_at NOT NULL;
     CREATE TRIGGER sealed_chunk_dropped AFTER DELETE ON chunks WHEN old.packed >= 4611686018427387904 BEGIN
         UPDATE sealed_packs SET chunks = chunks - 1, bytes = bytes - old.size WHERE number = old.packed >> 23;
     END;
@@ -456,19 +457,19 @@ pub(crate) fn version(connection: &Connection) -> rusqlite::Result<i64> {
     connection.query_row("PRAGMA user_version", [], |row| row.get(0))
 }
 
-/// Applies what is missing, each migration in a transaction of its own. The caller has checked that
-/// the schema is not newer than [`NEWEST`].
+/// Applies what is missing in one transaction, so that the previous release still starts after a failure. The caller has
+/// checked that the schema is not newer than [`NEWEST`].
 pub(crate) fn migrate(connection: &mut Connection) -> rusqlite::Result<()> {
     let applied = usize::try_from(version(connection)?).unwrap_or(0);
     if (1..MIGRATIONS.len()).contains(&applied) {
         sort_on_disk(connection)?;
     }
+    let transaction = connection.transaction()?;
     for (number, sql) in MIGRATIONS.iter().enumerate().skip(applied) {
-        let transaction = connection.transaction()?;
         transaction.execute_batch(sql)?;
         transaction.pragma_update(None, "user_version", number as i64 + 1)?;
-        transaction.commit()?;
     }
+    transaction.commit()?;
     connection.pragma_update(None, "temp_store", "MEMORY")
 }
 
@@ -509,6 +510,15 @@ mod tests {
         db.execute("DELETE FROM files WHERE name <> 'one'", []).unwrap();
         let changed = db.query_row("SELECT group_concat(name) FROM changes", [], |row| row.get(0));
         assert_eq!(changed, Ok(",two".to_owned()), "the feed starts at the migration");
+    }
+
+    #[test]
+    fn a_failure_in_the_last_migration_leaves_the_released_schema() {
+        let mut db = open_writer(Path::new(":memory:")).unwrap();
+        MIGRATIONS[..17].iter().for_each(|sql| db.execute_batch(sql).unwrap());
+        db.execute_batch("PRAGMA user_version = 17; CREATE TABLE sealed_packs (obstacle);").unwrap();
+        migrate(&mut db).unwrap_err();
+        assert_eq!(version(&db), Ok(17));
     }
 
     #[test]
