@@ -131,6 +131,8 @@ pub(crate) struct Blobs {
     packs: Packs,
     /// A read did not find the file of a sealed pack.
     misses_pack: AtomicBool,
+    /// Sealed packs that failed a read which a mirror then served.
+    rotten_packs: parking_lot::Mutex<BTreeSet<(DiskId, ChunkId)>>,
     open_files: OpenFiles,
     hashed: Hashed,
     #[cfg(test)]
@@ -145,6 +147,7 @@ impl Blobs {
     pub fn new(layout: Layout, disks: Arc<DiskSet>, sync_seconds: Histogram) -> Self {
         Self {
             packs: Packs::new(&layout),
+            rotten_packs: parking_lot::Mutex::default(),
             misses_pack: false.into(),
             layout,
             disks,
@@ -264,7 +267,7 @@ impl Blobs {
             Stored::Pack(place, size) => {
                 Ok(Chunk::verify(id, packs::read(&self.layout, *place, *size)?.into())?)
             }
-            Stored::Sealed(place) => Ok(Chunk::verify(id, self.read_sealed(&id, place)?.into())?),
+            Stored::Sealed(place) => self.verify_sealed(id, place),
             Stored::Row(Some(bytes)) => Ok(Chunk::verify(id, bytes.clone())?),
             Stored::Row(None) => Err(ReadError::Missing(id)),
         }

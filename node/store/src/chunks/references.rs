@@ -106,6 +106,17 @@ impl<'a> Judge<'a> {
         Ok(Some(Kept { size, dots, recovered }))
     }
 
+    /// Whether a chunk is not here although it is referenced, or may be.
+    pub(crate) fn is_missed(&mut self, id: &ChunkId) -> Result<bool, DatabaseError> {
+        let db = self.db;
+        let has_row = |sql: &str| db.prepare_cached(sql)?.exists([id.to_string()]);
+        if has_row("SELECT 1 FROM chunks WHERE id = ?1")? {
+            return Ok(false);
+        }
+        Ok(has_row("SELECT 1 FROM lost_references WHERE chunk_id = ?1")?
+            || self.references(id)?.into_values().any(|worth| !worth.has_ended()))
+    }
+
     /// The references of a chunk, judged.
     pub(crate) fn references(&mut self, id: &ChunkId) -> Result<BTreeMap<Dot, Reference>, DatabaseError> {
         let dots: Vec<Dot> = all(self.db, OF_CHUNK, [id.to_string()], |row| parse(row, 0, "a dot"))?;

@@ -6,14 +6,15 @@
 
 use kepler_api::DiskId;
 use kepler_chunks::disks::reserve::WriteClass;
-use kepler_types::chunk::{ChunkId, Codec};
+use kepler_types::chunk::{Chunk, ChunkId, Codec};
 use rusqlite::{Connection, params};
 
-use super::blobs::sealed::file::{PackFile, Slot};
+use super::blobs::sealed::file::{PackFile, Slot, salvage};
 use super::blobs::sealed::table::{BETWEEN_PLACES, Provenance, SEALED, SealedPack};
 use super::blobs::{FIRST, forget_bytes, path_of};
 use super::{StoredChunks, find, insert_row};
 use crate::database::columns::{chunk_at, unsigned_at};
+use crate::disks::set::Claim;
 use crate::error::{DatabaseError, DiskError, ReadError, WriteError};
 
 /// The most chunks of a pack. Each changes a page of the database, in one transaction.
@@ -95,13 +96,45 @@ impl StoredChunks {
         if !loose.is_full() && loose.bytes < WORTH_SEALING {
             return Ok(None);
         }
-        self.repack(loose.ids, WriteClass::Client)?;
+        self.repack(loose.ids, WriteClass::Client, None)?;
         Ok(Some(loose.last))
     }
 
     /// Moves the chunks of a pack into a new one, and removes it if it is then empty.
     pub(crate) fn rewrite_pack(&self, pack: SealedPack, class: WriteClass) -> Result<Repacked, WriteError> {
-        let repacked = self.repack(self.db.read_now(|db| pack.members(db))?, class)?;
+        let repacked = self.repack(self.db.read_now(|db| pack.members(db))?, class, None)?;
+        self.remove_if_empty(pack)?;
+        Ok(repacked)
+    }
+
+    /// The same in order to free space, which works on a full disk too.
+    pub(crate) fn compact_pack(&self, pack: SealedPack) -> Result<Repacked, WriteError> {
+        let freed_on = self.blobs.is_deletable(&pack).then_some(pack.disk);
+        let repacked = self.repack(self.db.read_now(|db| pack.members(db))?, WriteClass::Shard, freed_on)?;
+        self.remove_if_empty(pack)?;
+        Ok(repacked)
+    }
+
+    /// Stores chunks that have lost their rows in a new pack.
+    pub(crate) fn restore(&self, chunks: Vec<Chunk>) -> Result<(), WriteError> {
+        let file = PackFile::of(chunks);
+        let _lock = self.blobs.lock_all(&[file.name]);
+        let claim = self.write_pack(&file, WriteClass::Copy, None)?;
+        Ok(self.enter_found(FoundPack::verify(claim.disk.id, file))?)
+    }
+
+    /// Indexes a pack whose name is locked.
+    pub(crate) fn enter_found(&self, found: FoundPack) -> Result<(), DatabaseError> {
+        let references = self.references.clone();
+        self.db.execute_now(move |db| {
+            if found.enter(db)? > 0 {
+                references.count_doubt();
+            }
+            Ok(())
+        })
+    }
+
+    fn remove_if_empty(&self, pack: SealedPack) -> Result<(), WriteError> {
         let _lock = self.blobs.lock_all(&[pack.name]);
         let is_empty = self.db.execute_now(move |db| {
             let known = SealedPack::named(db, pack.disk, pack.name)?;
@@ -111,10 +144,37 @@ impl StoredChunks {
         if is_empty && self.blobs.remove_pack(&pack).map_err(failed)? {
             self.db.execute_now(move |db| Ok(pack.delete(db)?))?;
         }
-        Ok(repacked)
+        Ok(())
     }
 
-    fn repack(&self, ids: Vec<ChunkId>, class: WriteClass) -> Result<Repacked, WriteError> {
+    /// `freed_on` is the disk that gets at least as much space back afterwards.
+    fn write_pack(
+        &self,
+        file: &PackFile,
+        class: WriteClass,
+        freed_on: Option<DiskId>,
+    ) -> Result<Claim, WriteError> {
+        let bytes = file.bytes.len() as u64;
+        let write = |claim: Claim| -> Result<Claim, WriteError> {
+            let temporary = claim.layout.chunks().join(format!("{}.pack.tmp", file.name));
+            let written = file.write(&temporary, &claim.layout).inspect_err(|_| claim.disk.suspect());
+            written.map_err(DiskError::when("write", &claim.layout.sealed_pack(&file.name)))?;
+            Ok(claim)
+        };
+        match self.space.for_class(class).on_a_disk_for_pack(&file.name, bytes, write) {
+            full @ Err(WriteError::DiskFull { .. }) => {
+                freed_on.and_then(|disk| self.space.in_reserve_of(disk, bytes, write)).unwrap_or(full)
+            }
+            written => written,
+        }
+    }
+
+    fn repack(
+        &self,
+        ids: Vec<ChunkId>,
+        class: WriteClass,
+        freed_on: Option<DiskId>,
+    ) -> Result<Repacked, WriteError> {
         let mut repacked = Repacked::default();
         let mut chunks = Vec::with_capacity(ids.len());
         for id in ids {
@@ -132,16 +192,12 @@ impl StoredChunks {
         }
         let file = PackFile::of(chunks);
         let _lock = self.blobs.lock_all(&[file.name]);
-        let space = self.space.for_class(class);
-        let claim = space.on_a_disk_for_pack(&file.name, file.bytes.len() as u64, |claim| {
-            let temporary = claim.layout.chunks().join(format!("{}.pack.tmp", file.name));
-            let written = file.write(&temporary, &claim.layout).inspect_err(|_| claim.disk.suspect());
-            written.map_err(DiskError::when("write", &claim.layout.sealed_pack(&file.name)))?;
-            Ok(claim)
-        })?;
+        // An unreadable chunk keeps its old pack.
+        let claim = self.write_pack(&file, class, freed_on.filter(|_| repacked.unreadable.is_empty()))?;
         let disk = claim.disk.id;
         repacked.number = Some(self.db.execute_now(move |db| {
             let pack = SealedPack::insert(db, disk, &file, Provenance::default())?;
+            pack.mark_intact(db)?;
             file.slots.iter().try_for_each(|slot| point_at(db, &pack, slot))?;
             pack.count(db)?;
             Ok(pack.number)
@@ -154,16 +210,23 @@ impl StoredChunks {
 pub(crate) struct FoundPack {
     disk: DiskId,
     file: PackFile,
-    is_damaged: bool,
+    pub is_damaged: bool,
     /// The intact chunks that are to be read from it.
     pub wanted: Vec<Slot>,
 }
 
 impl FoundPack {
-    pub fn verify(disk: DiskId, file: PackFile) -> Self {
+    pub fn verify(disk: DiskId, mut file: PackFile) -> Self {
         let is_damaged = !file.is_intact();
-        let wanted = file.slots.iter().filter(|slot| !is_damaged || file.has(slot)).copied().collect();
-        Self { disk, file, is_damaged, wanted }
+        if is_damaged {
+            file.slots = salvage(&file.bytes);
+        }
+        Self { disk, wanted: file.slots.clone(), file, is_damaged }
+    }
+
+    /// A damaged pack with all chunks of its intact mirror, to which reads fall back.
+    pub fn mirrored(disk: DiskId, mirror: PackFile) -> Self {
+        Self { disk, wanted: mirror.slots.clone(), file: mirror, is_damaged: true }
     }
 
     /// Indexes it, and returns how many chunks are new. Their references are unknown.
@@ -183,6 +246,9 @@ impl FoundPack {
             }
         }
         pack.count(db)?;
+        if self.is_damaged {
+            pack.make_due(db)?;
+        }
         Ok(new)
     }
 }

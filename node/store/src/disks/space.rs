@@ -16,6 +16,7 @@ use std::collections::BTreeSet;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use kepler_api::{DiskId, headroom};
 use kepler_base::machine;
 use kepler_chunks::disks;
 use kepler_chunks::disks::reserve::{Floor, WriteClass, for_growth, is_crowded};
@@ -79,6 +80,9 @@ const ROWS_OF_A_CHUNK: u64 = 64 << 10;
 
 /// With less room in the data directory, small chunks go to the other disks at once.
 const NEARLY_FULL: u64 = 16 << 20;
+
+/// What the rewrite of a pack leaves to the database, for the commit that frees the old pack.
+const FOR_A_COMMIT: u64 = 4 << 20;
 
 /// When the data directory gets a new file.
 #[derive(Clone, Copy)]
@@ -212,6 +216,13 @@ impl Space {
             && self.measure().is_ok_and(|data_dir| data_dir.room(self.min_free) < NEARLY_FULL)
     }
 
+    /// Whether the disks have so little room that history is evicted. Blocks.
+    pub(crate) fn lacks_headroom(&self) -> Result<bool, DiskError> {
+        let volumes: Vec<Volume> = [self.measure()?].into_iter().chain(self.other_volumes()).collect();
+        let total = disks::total(&volumes, self.reserve());
+        Ok(self.db.room() != Room::Enough || total.room < headroom(total.size))
+    }
+
     fn has_other_file_system(&self) -> bool {
         self.other_volumes()
             .any(|other| other.device != self.file_system.device && other.room(self.reserve()) >= NEARLY_FULL)
@@ -269,6 +280,22 @@ impl Space {
     ) -> Result<T, WriteError> {
         let data_dir_use = if self.is_crowded() { DataDirUse::Never } else { DataDirUse::First };
         self.try_disks(data_dir_use, name, bytes, write)
+    }
+
+    /// Calls `write` for a file that replaces a larger one on `disk`, and so may use all of the reserve. `None` if even that
+    /// is too little. Blocks.
+    pub(crate) fn in_reserve_of<T>(
+        &self,
+        disk: DiskId,
+        bytes: u64,
+        write: impl FnOnce(Claim) -> T,
+    ) -> Option<T> {
+        let has_database =
+            |other: &Disk| disk == DiskId::DATA_DIR || other.state().volume.device == self.file_system.device;
+        let disk = self.disks.get(disk)?;
+        let kept = if has_database(&disk) { FOR_A_COMMIT } else { 0 };
+        let _turn = disk.enter().ok()?;
+        self.claim(&disk, Floor::of(WriteClass::Client, kept, false, &[], bytes), bytes).map(write)
     }
 
     fn try_disks<T>(

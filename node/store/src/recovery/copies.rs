@@ -91,6 +91,15 @@ impl Disks {
         Ok(())
     }
 
+    /// Blocks.
+    fn remove_unused_mirrors(&self, disk: &Disk) {
+        if disk.enter().is_ok_and(|_turn| disk.confirm_mounted())
+            && let Err(error) = mirrors::remove_unused(&self.db, &disk.state().layout)
+        {
+            warn!("keeping mirrors of packs that may be unused: {error:#}");
+        }
+    }
+
     /// Writes a new copy, and deletes those that it supersedes. Blocks.
     fn write_copy(&self, disk: &Disk, round: u8) -> Result<PathBuf> {
         if let Err(error) = self.seal_all() {
@@ -100,7 +109,7 @@ impl Disks {
             );
         }
         let (state, reserve) = (disk.state(), self.space.reserve());
-        let (layout, room) = (&state.layout, state.volume.room(reserve));
+        let layout = &state.layout;
         // Each step counts as one operation, so a disk that hangs is noticed and a long copy is not taken for a hang.
         let step = || {
             ensure!(self.db.failure().is_none(), "the node is stopping");
@@ -109,7 +118,9 @@ impl Disks {
             ensure!(volume(&layout.root)?.room(reserve) > 0, "the disk has reached MIN_FREE_MB");
             Ok(turn)
         };
+        self.remove_unused_mirrors(disk);
         let mirrors = Mirrors::list(layout, round, &step)?;
+        let room = volume(&layout.root)?.room(reserve);
         let size = self.db.read_now(|db| Ok(snapshot::size(db)? + mirrors.lacking_bytes(db)?))?;
         ensure!(
             size <= room,
@@ -143,9 +154,7 @@ impl Disks {
             fs::remove_file(old).with_context(|| format!("remove {}", old.display()))?;
         }
         sync_folder(&layout.database_copies())?;
-        if let Err(error) = mirrors.remove_unused() {
-            warn!("keeping mirrors of packs that may be unused: {error:#}");
-        }
+        self.remove_unused_mirrors(disk);
         Ok(path)
     }
 }

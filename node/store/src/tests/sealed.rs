@@ -54,7 +54,7 @@ impl Node {
         let mut node = Self::new().await;
         node.store.close().await;
         node.rename("data/sealed-packs", "a/sealed-packs");
-        ["a/database-copies", "b/database-copies"].iter().for_each(|name| node.remove(name));
+        node.remove_mirrors();
         node.start().await;
         assert_eq!(node.counts().await, [0, 20, 0]);
         node
@@ -70,6 +70,19 @@ impl Node {
 
     fn remove(&self, folder: &str) {
         fs::remove_dir_all(self.path(folder)).unwrap();
+    }
+
+    fn remove_mirrors(&self) {
+        ["a/database-copies", "b/database-copies"].iter().for_each(|name| self.remove(name));
+    }
+
+    /// Takes `a` away until its rows are dropped, and brings it back.
+    async fn interrupt_a(&self) {
+        self.rename("a", "away");
+        self.settle().await;
+        assert_eq!(self.counts().await, [0, 0, 0]);
+        self.rename("away", "a");
+        self.settle().await;
     }
 
     fn packs(&self, folder: &str) -> Vec<PathBuf> {
@@ -177,6 +190,7 @@ async fn a_rotten_mirror_is_written_again_and_a_rotten_pack_is_not_mirrored() {
 #[tokio::test]
 async fn a_sealed_chunk_is_stored_again_only_if_it_is_rotten() {
     let mut node = Node::new().await;
+    node.remove_mirrors();
     let first = node.chunks[0].clone();
     node.store.chunks().put(first.clone(), &[dot(2)]).await.unwrap();
     assert_eq!(node.store.chunks().refer_known(vec![first.id()], dot(3)).await.unwrap(), [true]);
@@ -188,7 +202,10 @@ async fn a_sealed_chunk_is_stored_again_only_if_it_is_rotten() {
 
     node = Node::new().await;
     rot(&node.packs("data")[0]);
+    node.remove("a/database-copies");
+    node.rename("b/database-copies", "away");
     assert_eq!(node.store.scrubber().scrub(true, 100).await.unwrap().bad, [first.id()]);
+    node.rename("away", "b/database-copies");
     let copy = node.copy().await;
     node.assert_in(&copy);
 }
@@ -305,4 +322,89 @@ async fn the_packs_of_an_adopted_disk_are_used_in_place_and_never_deleted() {
     let pack = node.packs("a").remove(0);
     node.keep_only(0).await;
     assert!(node.path("a/adopted").join(pack.file_name().unwrap()).exists());
+}
+
+#[tokio::test]
+async fn a_pack_returns_whole_with_a_damaged_trailer() {
+    for wrong in [b'x', b'9'] {
+        let node = Node::on_a().await;
+        let pack = node.packs("a").remove(0);
+        let mut bytes = fs::read(&pack).unwrap();
+        bytes.last_chunk_mut::<8>().unwrap()[0] = wrong;
+        fs::write(&pack, bytes).unwrap();
+        assert_eq!(read_chunk_file(&node.chunks[0].id(), &pack).unwrap(), b"row"[..]);
+        node.interrupt_a().await;
+        node.assert_readable().await;
+    }
+}
+
+#[tokio::test]
+async fn a_pack_that_returns_ruined_is_written_again_from_its_mirror() {
+    let mut node = Node::on_a().await;
+    node.copy().await;
+    node.remove("b/database-copies");
+    fs::write(&node.packs("a")[0], "ruined").unwrap();
+    node.interrupt_a().await;
+    node.remove("a/database-copies");
+    node.assert_readable().await;
+}
+
+#[tokio::test]
+async fn a_mirror_that_returns_alone_restores_the_chunks_that_are_referenced() {
+    let mut node = Node::new().await;
+    node.keep_only(15).await;
+    node.remove("b/database-copies");
+    node.remove("data/sealed-packs");
+    node.store.close().await;
+    node.rename("a/database-copies", "away");
+    node.start().await;
+    assert_eq!(node.counts().await, [0, 0, 0]);
+    node.store.close().await;
+    node.rename("away", "a/database-copies");
+    node.start().await;
+    assert_eq!(node.counts().await, [15, 0, 0]);
+    node.assert_readable().await;
+}
+
+#[tokio::test]
+async fn a_full_node_frees_deleted_chunks_and_unused_mirrors_at_once() {
+    let mut node = Node::new().await;
+    let before = node.packs("data");
+    node.keep_only(19).await;
+    node.store.close().await;
+    fs::remove_file(&database_copies(&Layout { root: node.path("b") }).unwrap()[0]).unwrap();
+    node.store = Store::open(Config { min_free: 1 << 60, ..settings(node.dir.path()) }).unwrap().0;
+    node.settle().await;
+    assert!(!before[0].exists());
+    node.assert_readable().await;
+    node.store.disks().renew_database_copies(Duration::ZERO).await.unwrap();
+    assert!(node.packs("b/database-copies").is_empty());
+    assert_eq!(node.packs("a/database-copies").len(), 1);
+}
+
+#[tokio::test]
+async fn a_rotten_chunk_is_read_and_repaired_from_any_intact_mirror() {
+    for rotten in ["a/database-copies", "b/database-copies"] {
+        let node = Node::new().await;
+        rot(&node.packs("data")[0]);
+        rot(&node.packs(rotten)[0]);
+        assert!(node.store.scrubber().scrub(true, 100).await.unwrap().bad.is_empty());
+        node.settle().await;
+        node.remove_mirrors();
+        node.assert_readable().await;
+    }
+}
+
+#[tokio::test]
+async fn a_found_pack_drops_its_deleted_chunks_once_all_are_judged() {
+    let mut node = Node::on_a().await;
+    node.interrupt_a().await;
+    node.keep_only(19).await;
+    assert_eq!(node.packs("a").len(), 1);
+    node.store.database().execute(|db| Ok(db.execute("UPDATE chunks SET recovered = 0", [])?)).await.unwrap();
+    // The first step may only wrap around.
+    node.settle().await;
+    node.settle().await;
+    assert!(node.packs("a").is_empty());
+    node.assert_readable().await;
 }

@@ -10,10 +10,12 @@ use tracing::warn;
 
 use super::Step;
 use crate::chunks::blobs::Blobs;
-use crate::chunks::blobs::sealed::file::{self, PackFile};
+use crate::chunks::blobs::sealed::file::{self, PackFile, Slot};
 use crate::chunks::blobs::sealed::table::SealedPack;
+use crate::chunks::references::Judge;
+use crate::database::Database;
 use crate::error::DatabaseError;
-use crate::layout::Layout;
+use crate::layout::{Layout, if_there};
 use crate::recovery::offline::{OfflineDatabase, database_copies};
 
 /// Each mirror is verified with one of so many copies.
@@ -72,19 +74,44 @@ impl<'a> Mirrors<'a> {
         file.write(&temporary, &mirrors).with_context(|| format!("write {}", path.display()))?;
         Ok(true)
     }
+}
 
-    /// Deletes the mirrors that no copy on the disk needs. A copy that cannot be read may need any.
-    pub fn remove_unused(mut self) -> Result<()> {
-        for path in database_copies(self.disk)? {
-            let needed = || anyhow::Ok(OfflineDatabase::open(&path)?.sealed_packs()?);
-            for name in needed().with_context(|| format!("read {}", path.display()))? {
-                self.present.remove(&name);
+/// The chunks in a mirror on `disk` that the node needs and lacks.
+pub(crate) fn missed_slots(db: &Database, disk: &Layout, name: &ChunkId) -> Result<Vec<Slot>> {
+    let slots = if_there(file::slots(&disk.of_copies().sealed_pack(name), ""))?.unwrap_or_default();
+    Ok(db.read_now(|db| {
+        let mut judge = Judge::new(db);
+        let mut missed = Vec::new();
+        for slot in &slots {
+            if judge.is_missed(&slot.id)? {
+                missed.push(*slot);
             }
         }
-        for name in &self.present {
-            let path = self.disk.of_copies().sealed_pack(name);
-            fs::remove_file(&path).with_context(|| format!("remove {}", path.display()))?;
+        Ok(missed)
+    })?)
+}
+
+/// Deletes the mirrors that neither the node nor a copy on the disk needs. A copy that cannot be read may need any.
+pub(super) fn remove_unused(db: &Database, disk: &Layout) -> Result<()> {
+    let mut unused = file::list(&disk.of_copies())?;
+    for path in database_copies(disk)? {
+        let needed = || anyhow::Ok(OfflineDatabase::open(&path)?.sealed_packs()?);
+        for name in needed().with_context(|| format!("read {}", path.display()))? {
+            unused.remove(&name);
         }
-        Ok(())
     }
+    let mut outcome = Ok(());
+    for name in unused {
+        let path = disk.of_copies().sealed_pack(&name);
+        let remove = || {
+            if !db.read_now(|db| SealedPack::is_in_use(db, name))?
+                && missed_slots(db, disk, &name)?.is_empty()
+            {
+                fs::remove_file(&path)?;
+            }
+            anyhow::Ok(())
+        };
+        outcome = outcome.and(remove().with_context(|| format!("remove {}", path.display())));
+    }
+    outcome
 }

@@ -8,10 +8,13 @@ use kepler_chunks::disks::reserve::WriteClass;
 use kepler_chunks::disks::traffic::FAILED_AFTER;
 use kepler_types::time::Instant;
 use parking_lot::Mutex;
+use rusqlite::Connection;
+use tracing::warn;
 
 use super::{Disks, Worked};
 use crate::chunks::blobs::Blobs;
 use crate::chunks::blobs::sealed::table::SealedPack;
+use crate::chunks::references::Judge;
 use crate::chunks::repack::WORTH_SEALING;
 use crate::database::Database;
 use crate::disks::space::measure::held_bytes;
@@ -26,6 +29,8 @@ pub(crate) struct PackWork {
     /// Whether this node has sealed packs, or may get some.
     pub(super) is_needed: bool,
     survey_at: Mutex<Option<Instant>>,
+    /// The number of the found pack that was last considered for a rewrite.
+    after_found: Mutex<i64>,
     /// Locked for a whole step, so that no second step joins one that hangs.
     pass: Mutex<MovingPass>,
 }
@@ -35,6 +40,8 @@ pub(crate) struct PackWork {
 struct MovingPass {
     after_pack: i64,
     after_loose: i64,
+    /// A pack could not be moved, so another pass follows.
+    has_failed: bool,
     /// The bytes that the node held when the last pass ended. The next waits for new chunks.
     ended_with: Option<u64>,
 }
@@ -44,7 +51,12 @@ impl PackWork {
         let is_needed = blobs.disks().has_others()
             || blobs.layout().sealed_packs().exists()
             || db.read_now(|db| SealedPack::after(db, 0))?.is_some();
-        Ok(Self { is_needed, survey_at: Mutex::new(Some(Instant::ZERO)), pass: Mutex::default() })
+        Ok(Self {
+            is_needed,
+            survey_at: Mutex::new(Some(Instant::ZERO)),
+            after_found: Mutex::default(),
+            pass: Mutex::default(),
+        })
     }
 
     pub(super) fn ask_for_survey(&self) {
@@ -76,10 +88,18 @@ impl Disks {
         let step = blocking(move || -> Result<Worked> {
             // The state of the disk that hangs shows the fault.
             let Some(mut pass) = this.packs.pass.try_lock() else { return Ok(Worked::default()) };
-            match this.make_way(&mut pass).context("move small chunks out of the data directory")? {
-                Some(worked) => Ok(worked),
-                None => this.compact().context("free the space of deleted small chunks"),
+            let moved = this.make_way(&mut pass).context("move small chunks out of the data directory");
+            if let Ok(Some(worked)) = moved {
+                return Ok(worked);
             }
+            let compacted = this.compact().context("free the space of deleted small chunks");
+            match moved {
+                Err(error) if compacted.as_ref().is_ok_and(|worked| !worked.has_more) => return Err(error),
+                // Returning it would slow down the compaction and drop its result.
+                Err(error) => warn!("could not {error:#}"),
+                Ok(_) => {}
+            }
+            compacted
         });
         tokio::time::timeout(FAILED_AFTER, step).await.context("write a sealed pack")?
     }
@@ -98,23 +118,51 @@ impl Disks {
         if let Some(pack) =
             self.db.read_now(|db| SealedPack::next_on(db, DiskId::DATA_DIR, pass.after_pack))?
         {
-            worked.unreadable = self.chunks.rewrite_pack(pack, WriteClass::Client)?.unreadable;
+            // A pack that fails must not hold up the others.
             pass.after_pack = pack.number;
+            let moved = self.chunks.rewrite_pack(pack, WriteClass::Client);
+            pass.has_failed |= moved.is_err();
+            worked.unreadable = moved?.unreadable;
         } else if let Some(cursor) = self.chunks.seal_after(pass.after_loose)? {
             pass.after_loose = cursor;
         } else {
             // Chunks may have arrived behind the cursor, so only a pass that sealed nothing is the last.
-            *pass =
-                MovingPass { ended_with: (pass.after_loose == 0).then_some(held), ..MovingPass::default() };
+            let is_last = pass.after_loose == 0 && !pass.has_failed;
+            *pass = MovingPass { ended_with: is_last.then_some(held), ..MovingPass::default() };
             return Ok(None);
         }
         Ok(Some(worked))
     }
 
-    /// Rewrites a pack without its deleted chunks. That frees space, so it may use the reserve.
+    fn next_to_compact(&self) -> Result<Option<SealedPack>, WriteError> {
+        if let Some((disk, name)) = self.blobs.take_rotten_pack()
+            && let Some(pack) = self.db.read_now(|db| SealedPack::named(db, disk, name))?
+            && self.db.execute_now(move |db| Ok(pack.make_due(db)?))?
+        {
+            warn!(pack = %name, %disk, "a sealed pack is damaged: writing it again from its mirror");
+            return Ok(Some(pack));
+        }
+        if self.space.lacks_headroom()?
+            && let Some(pack) = self.db.read_now(SealedPack::most_wasteful)?
+        {
+            return Ok(Some(pack));
+        }
+        if let Some(pack) = self.db.read_now(SealedPack::due)? {
+            return Ok(Some(pack));
+        }
+        // A found pack has lost its due time, which must not begin anew with each absence of its disk.
+        let mut after = self.packs.after_found.lock();
+        let found = self.db.read_now(|db| SealedPack::next_found(db, *after))?;
+        *after = found.map_or(0, |pack| pack.number);
+        let Some(pack) = found else { return Ok(None) };
+        Ok(self.db.read_now(|db| is_judged(db, &pack))?.then_some(pack))
+    }
+
+    /// Rewrites a pack without its deleted chunks or its damage.
     fn compact(&self) -> Result<Worked, WriteError> {
-        let Some(pack) = self.db.read_now(SealedPack::due)? else { return Ok(Worked::default()) };
-        let rewritten = self.chunks.rewrite_pack(pack, WriteClass::Shard);
+        let Some(pack) = self.next_to_compact()? else { return Ok(Worked::default()) };
+        let rewritten = self.chunks.compact_pack(pack);
+        self.blobs.forget_rotten_pack(&pack);
         // A pack that is still there must not hold up the others.
         self.db.execute_now(move |db| Ok(pack.postpone(db)?))?;
         match rewritten {
@@ -126,4 +174,15 @@ impl Disks {
             Err(error) => Err(error),
         }
     }
+}
+
+/// Whether all members of a pack are known to be needed. Until then, a rewrite could take deleted chunks along.
+fn is_judged(db: &Connection, pack: &SealedPack) -> Result<bool, DatabaseError> {
+    let mut judge = Judge::new(db);
+    for id in pack.members(db)? {
+        if judge.kept(&id)?.is_none_or(|kept| kept.recovered || kept.dots.is_empty()) {
+            return Ok(false);
+        }
+    }
+    Ok(true)
 }

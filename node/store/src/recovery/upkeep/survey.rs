@@ -1,14 +1,14 @@
 //! Compares the sealed packs on all disks with the database, after a start and whenever a disk comes or goes.
 //!
 //! An unknown pack is indexed. A pack that is away is written anew from a mirror once repair no longer waits for its disk.
-//! Without a mirror its chunks count as lost, until it is found again.
+//! Without a mirror its chunks count as lost, until the pack or a mirror is found again.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_api::DiskId;
 use kepler_chunks::disks::reserve::WriteClass;
-use kepler_types::chunk::ChunkId;
+use kepler_types::chunk::{Chunk, ChunkId};
 use rusqlite::Connection;
 use tracing::warn;
 
@@ -19,6 +19,7 @@ use crate::chunks::blobs::sealed::table::SealedPack;
 use crate::chunks::repack::FoundPack;
 use crate::disks::set::Disk;
 use crate::error::DatabaseError;
+use crate::recovery::copies::mirrors::missed_slots;
 
 /// The result of a survey.
 #[derive(Default)]
@@ -33,7 +34,7 @@ pub(super) struct Surveyed {
 pub fn index_packs(db: &Connection, blobs: &Blobs) -> Result<(), DatabaseError> {
     for disk in blobs.disks().all().iter().filter(|disk| disk.state().condition.is_readable()) {
         for name in list(disk).unwrap_or_default() {
-            if let Ok(found) = read(disk, name) {
+            if let Ok(found) = read(blobs, disk, name) {
                 found.enter(db)?;
             }
         }
@@ -49,7 +50,22 @@ fn list(disk: &Disk) -> Result<BTreeSet<ChunkId>> {
     Ok(names)
 }
 
-fn read(disk: &Disk, name: ChunkId) -> Result<FoundPack> {
+/// Reads an unknown pack, or its mirror if it is damaged.
+fn read(blobs: &Blobs, disk: &Disk, name: ChunkId) -> Result<FoundPack> {
+    let found = read_file(disk, name);
+    if found.as_ref().is_ok_and(|found| !found.is_damaged) {
+        return found;
+    }
+    if let Some(mirror) = blobs.intact_mirror(name) {
+        warn!(pack = %name, disk = %disk.id, "a sealed pack is damaged or unreadable: using its mirror");
+        return Ok(FoundPack::mirrored(disk.id, mirror));
+    }
+    let found = found?;
+    warn!(pack = %name, disk = %disk.id, chunks = found.wanted.len(), "a sealed pack is damaged: using its intact chunks");
+    Ok(found)
+}
+
+fn read_file(disk: &Disk, name: ChunkId) -> Result<FoundPack> {
     let _turn = disk.enter()?;
     let state = disk.state();
     if state.is_writable() {
@@ -86,6 +102,9 @@ impl Disks {
                 failure = replaced.with_context(|| format!("replace {}", pack.name)).err().or(failure);
             }
         }
+        for disk in self.blobs.disks().others().iter().filter(|disk| disk.state().condition.is_readable()) {
+            failure = self.search_mirrors(disk, &mut surveyed).err().or(failure);
+        }
         if let Some(error) = failure {
             warn!("could not check all sealed packs: {error:#}");
             surveyed.is_unfinished = true;
@@ -98,16 +117,50 @@ impl Disks {
         if self.db.read_now(|db| SealedPack::named(db, disk.id, name))?.is_some() {
             return Ok(());
         }
-        let mut found = read(disk, name)?;
+        let mut found = read(&self.blobs, disk, name)?;
         found.wanted.retain(|slot| self.chunks.read_verified(slot.id).is_err());
         surveyed.has_changed |= !found.wanted.is_empty();
-        let references = self.references.clone();
-        Ok(self.db.execute_now(move |db| {
-            if found.enter(db)? > 0 {
-                references.count_doubt();
+        Ok(self.chunks.enter_found(found)?)
+    }
+
+    /// Restores lost chunks from the mirrors on a disk.
+    fn search_mirrors(&self, disk: &Disk, surveyed: &mut Surveyed) -> Result<()> {
+        let mirrors = disk.state().layout.of_copies();
+        ensure!(!disk.has_hung_operation(), "{} does not respond", mirrors.root.display());
+        let turn = disk.enter()?;
+        let names =
+            file::list(&mirrors).with_context(|| format!("list those of {}", mirrors.root.display()))?;
+        drop(turn);
+        let mut outcome = Ok(());
+        for name in names {
+            if !self.db.read_now(|db| SealedPack::is_indexed(db, name))? {
+                let restored = self.restore_from_mirror(disk, name, surveyed);
+                outcome = outcome
+                    .and(restored.with_context(|| format!("restore {name} from {}", mirrors.root.display())));
             }
-            Ok(())
-        })?)
+        }
+        outcome
+    }
+
+    fn restore_from_mirror(&self, disk: &Disk, name: ChunkId, surveyed: &mut Surveyed) -> Result<()> {
+        let layout = disk.state().layout;
+        let path = layout.of_copies().sealed_pack(&name);
+        let turn = disk.enter()?;
+        let mut chunks = Vec::new();
+        let mut outcome = Ok(());
+        for slot in missed_slots(&self.db, &layout, &name)? {
+            match file::read_slot(&path, slot.offset, slot.size) {
+                Ok(bytes) => chunks.extend(Chunk::verify(slot.id, bytes.into())),
+                Err(error) => outcome = Err(error.into()),
+            }
+        }
+        drop(turn);
+        if !chunks.is_empty() {
+            warn!(path = %path.display(), chunks = chunks.len(), "restoring lost chunks from the mirror of a sealed pack");
+            self.chunks.restore(chunks)?;
+            surveyed.has_changed = true;
+        }
+        outcome
     }
 
     /// Deals with a pack that was not listed.

@@ -3,7 +3,7 @@
 //! The chunks come first, without gaps. Then follows a line `ID OFFSET SIZE` for each, and last the offset of those lines in
 //! eight digits. So a pack can be read without a database, and a damaged line costs one chunk.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::{self, File};
 use std::io::{self, Write as _};
 use std::path::Path;
@@ -19,6 +19,12 @@ use crate::layout::{Layout, create_folders, if_there, sync_folder};
 pub const MAX_BYTES: u64 = 1 << 23;
 
 const TRAILER_BYTES: usize = 8;
+
+/// No line is longer.
+const LINE_BYTES: usize = 100;
+
+/// The lines and the trailer are within so many bytes of the end.
+const TAIL_BYTES: usize = 64 << 10;
 
 /// A chunk in a pack.
 #[derive(Clone, Copy, Debug)]
@@ -66,12 +72,6 @@ impl PackFile {
         self.name.matches(&self.bytes)
     }
 
-    /// Whether a slot has the bytes of its chunk.
-    pub fn has(&self, slot: &Slot) -> bool {
-        let range = slot.offset as usize..(slot.offset + slot.size) as usize;
-        self.bytes.get(range).is_some_and(|bytes| slot.id.matches(bytes))
-    }
-
     /// Stores it durably in `layout`, once it was read back from the disk under the name `temporary`.
     pub fn write(&self, temporary: &Path, layout: &Layout) -> io::Result<()> {
         let staged = StagedFile::create(temporary, 0o600)?;
@@ -112,15 +112,38 @@ pub fn read_slot(path: &Path, offset: u64, size: u64) -> io::Result<Vec<u8>> {
     read_at(&File::open(path)?, offset, size.min(SMALL_BYTES as u64) as usize)
 }
 
-/// The slots whose id begins with `prefix`. No chunk is read.
+/// The slots whose id begins with `prefix`. No chunk is read, unless the trailer is damaged.
 pub fn slots(path: &Path, prefix: &str) -> io::Result<Vec<Slot>> {
     let file = File::open(path)?;
     let end = file.metadata()?.len().min(MAX_BYTES).saturating_sub(TRAILER_BYTES as u64);
     let start = parse_trailer(&read_at(&file, end, TRAILER_BYTES)?).filter(|start| *start < end);
-    let start = start.ok_or_else(|| io::Error::other("its list of chunks is damaged"))?;
+    let Some(start) = start else {
+        let slots = salvage(&read_at(&file, 0, end as usize)?);
+        if slots.is_empty() {
+            return Err(io::Error::other("its list of chunks is damaged"));
+        }
+        return Ok(slots.into_iter().filter(|slot| format!("{} ", slot.id).starts_with(prefix)).collect());
+    };
     let lines = read_at(&file, start, (end - start) as usize)?;
     let lines = String::from_utf8_lossy(&lines);
     Ok(lines.lines().filter(|line| line.starts_with(prefix)).filter_map(parse_slot).collect())
+}
+
+/// The intact chunks of a damaged pack, found without its trailer.
+pub fn salvage(bytes: &[u8]) -> Vec<Slot> {
+    let lines = bytes[bytes.len().saturating_sub(TAIL_BYTES)..].split(|byte| *byte == b'\n');
+    let slots = lines.filter_map(|line| {
+        // Nothing separates the first line from the last chunk.
+        let mut starts = line.len().saturating_sub(LINE_BYTES)..line.len();
+        starts.find_map(|start| parse_slot(str::from_utf8(&line[start..]).ok()?))
+    });
+    let is_intact = |slot: &Slot| {
+        let range = slot.offset as usize..(slot.offset + slot.size) as usize;
+        bytes.get(range).is_some_and(|bytes| slot.id.matches(bytes))
+    };
+    // A chunk may contain such lines too. The real ones come later, and replace them.
+    let by_offset: BTreeMap<u64, Slot> = slots.filter(is_intact).map(|slot| (slot.offset, slot)).collect();
+    by_offset.into_values().collect()
 }
 
 fn parse_trailer(trailer: &[u8]) -> Option<u64> {

@@ -17,6 +17,9 @@ const PLACES: i64 = MAX_BYTES as i64;
 /// The chunks from the place `?1` to before `?2`. The last term lets SQLite use the partial index.
 pub const BETWEEN_PLACES: &str = "FROM chunks WHERE packed >= ?1 AND packed < ?2 AND packed >= 1099511627776";
 
+/// Leaves out the packs that wait after [`SealedPack::postpone`].
+const NOT_POSTPONED: &str = "coalesce(due_at, 0) NOT BETWEEN unixepoch() + 1 AND unixepoch() + 3600";
+
 /// How a pack came to be known, which decides whether its file may be deleted.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Provenance {
@@ -67,6 +70,32 @@ impl SealedPack {
     /// A pack whose deleted chunks are to be dropped now.
     pub fn due(db: &Connection) -> Result<Option<Self>, DatabaseError> {
         Self::first(db, "due_at <= unixepoch() ORDER BY due_at", [])
+    }
+
+    /// The pack with the most bytes of deleted chunks.
+    pub fn most_wasteful(db: &Connection) -> Result<Option<Self>, DatabaseError> {
+        Self::first(
+            db,
+            &format!("due_at >= 0 AND bytes < total AND {NOT_POSTPONED} ORDER BY bytes - total"),
+            [],
+        )
+    }
+
+    /// The next pack after a number that was found on a disk and has deleted chunks.
+    pub fn next_found(db: &Connection, number: i64) -> Result<Option<Self>, DatabaseError> {
+        let condition =
+            format!("was_found = 1 AND due_at NOT NULL AND {NOT_POSTPONED} AND number > ?1 ORDER BY number");
+        Self::first(db, &condition, [number])
+    }
+
+    /// Whether any disk has a pack of this name that was fully indexed.
+    pub fn is_indexed(db: &Connection, name: ChunkId) -> Result<bool, DatabaseError> {
+        Ok(Self::first(db, "name = ?1 AND is_damaged = 0", [name.to_string()])?.is_some())
+    }
+
+    /// Whether any disk has a pack of this name with members.
+    pub fn is_in_use(db: &Connection, name: ChunkId) -> Result<bool, DatabaseError> {
+        Ok(Self::first(db, "name = ?1 AND chunks > 0", [name.to_string()])?.is_some())
     }
 
     fn first(db: &Connection, condition: &str, params: impl Params) -> Result<Option<Self>, DatabaseError> {
@@ -123,10 +152,22 @@ impl SealedPack {
         db.prepare_cached(&sql)?.execute([self.place(0), self.place(MAX_BYTES), self.number]).map(drop)
     }
 
-    /// If it is due, makes it so only in an hour.
+    /// Makes it due, unless it was postponed. Returns whether that changed anything.
+    pub fn make_due(&self, db: &Connection) -> rusqlite::Result<bool> {
+        let sql = format!(
+            "UPDATE sealed_packs SET due_at = 0 WHERE number = ?1 AND due_at IS NOT 0 AND {NOT_POSTPONED}"
+        );
+        Ok(db.execute(&sql, [self.number])? > 0)
+    }
+
+    /// Records that its file was written, which may have replaced a damaged one.
+    pub fn mark_intact(&self, db: &Connection) -> rusqlite::Result<()> {
+        db.execute("UPDATE sealed_packs SET is_damaged = 0 WHERE number = ?1", [self.number]).map(drop)
+    }
+
+    /// If it still needs a rewrite, makes that due in an hour.
     pub fn postpone(&self, db: &Connection) -> rusqlite::Result<()> {
-        let sql =
-            "UPDATE sealed_packs SET due_at = unixepoch() + 3600 WHERE number = ?1 AND due_at <= unixepoch()";
+        let sql = "UPDATE sealed_packs SET due_at = unixepoch() + 3600 WHERE number = ?1 AND due_at NOT NULL";
         db.execute(sql, [self.number]).map(drop)
     }
 
