@@ -200,8 +200,9 @@ async fn only_an_admin_changes_the_redundancy_or_releases_chunks() {
     let caller = Caller { id: CallerId::Anyone, grants, knows_cluster: true };
     let user = Guarded::new(node.services.clone(), caller, CancellationToken::new());
     let copies = kepler_types::shard::Redundancy::Copies;
-    assert!(user.redundancy(None).await.is_ok());
-    assert!(matches!(user.redundancy(Some(copies)).await, Err(OperatorError::Denied(_))));
+    assert!(user.redundancy(&Default::default()).await.is_ok());
+    let plan = kepler_api::endpoint::GetRedundancy { copies: Some(2), ..Default::default() };
+    assert!(matches!(user.redundancy(&plan).await, Err(OperatorError::Denied(_))));
     assert!(matches!(user.recode(copies, Default::default()).await, Err(OperatorError::Denied(_))));
     assert!(node.root.recode(copies, Default::default()).await.is_ok());
     assert!(matches!(user.plan_release().await, Err(OperatorError::Denied(_))));

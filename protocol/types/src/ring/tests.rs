@@ -314,8 +314,9 @@ fn tokens_at_one_position_are_ordered_by_node_id_and_the_walk_wraps() {
     assert_eq!(order, [(5, 0), (5, 1), (5, 2), (9, 0), (far, 1), (far, 2)]);
     let (buckets, shift) = index(&tokens);
     let nodes = ["a", "b", "c"].map(|name| Weighted { id: id(name), zone: None, capacity: 0 });
-    let (nodes, zones) = number_zones(1, nodes);
-    let inner = Inner { nodes, zones, tokens, buckets, shift, digest: OnceLock::new() };
+    let nodes = number_zones(1, &FittedTokens::new(), nodes);
+    let inner =
+        Inner { nodes, zones: 3, witnesses: Vec::new(), tokens, buckets, shift, digest: OnceLock::new() };
     for (key, first) in [(0, 0), (5, 0), (6, 3), (9, 3), (10, 4), (far, 4), (far + 1, 0), (u64::MAX, 0)] {
         assert_eq!(inner.first_at(key), first, "{key}");
     }

@@ -79,7 +79,7 @@ fn a_pass_over_everything_finds_nothing_that_the_agenda_has_missed() {
         let mut follower = Follower::default();
         for step in 0..300 {
             act(&mut world, &mut rng);
-            follower.now = follower.now + MINUTE * 10;
+            follower.now += MINUTE * 10;
             follower.settle(&mut world);
             world.sweep();
             assert_eq!(world.touched, [], "seed {seed}, step {step}");
@@ -116,7 +116,7 @@ fn the_hourly_check_corrects_and_reports_a_change_that_was_missed() {
     world.trash("a/7");
     world.touched.clear();
     for _ in 0..CHECKS_A_ROUND {
-        follower.now = follower.now + HOUR;
+        follower.now += HOUR;
         follower.settle(&mut world);
     }
     assert_eq!(follower.counted.folders[&name("a/")].ordinary, 11 * SIZE);
