@@ -310,8 +310,8 @@ fn missed_in(
     let _planted = Bugs::from([bug]).plant();
     // The search begins with a seed that is known to find the bug.
     let known = match bug {
-        Bug::AllLeave => 35,
-        Bug::LeavesUndrained => 15,
+        Bug::LostIsEnded => 15,
+        Bug::LeavesUndrained => 21,
         Bug::LeavesUnshared => 9,
         Bug::StalePromises => 6,
         Bug::VouchesUnhashed => 5,
@@ -370,7 +370,6 @@ fn planted_bugs_of_leaving_are_found() {
     let missed: Vec<String> = [
         missed("leaving undrained", &["I8"], Bug::LeavesUndrained),
         missed("references left behind", &["I7"], Bug::ReferencesLeftBehind),
-        missed_in("all leave", &["I17"], changing_setup(), deserted, Bug::AllLeave),
         missed("breaker ignored with changing rosters", &["I20"], Bug::BreakerIgnored),
         missed("what was given up never waited for", &["I7"], Bug::LostIsEnded),
         missed_in(
@@ -385,6 +384,19 @@ fn planted_bugs_of_leaving_are_found() {
     .flatten()
     .collect();
     assert!(missed.is_empty(), "{missed:#?}");
+}
+
+/// Of three members, each leave is confirmed, so none gives way to another. Random plans seldom have that.
+#[test]
+fn members_that_all_leave_and_wait_for_each_other_are_found() {
+    let mut plan = Plan::new(Options { nodes: 3, chaos: Duration::from_secs(30), ..deserted(0) });
+    let at = Instant::ZERO + Duration::from_secs(20);
+    let leave = |place| (at, Fault::Leave { place, away: Duration::from_secs(1) });
+    plan.faults = (0..plan.options.nodes).map(leave).collect();
+    let sound = run(&plan, changing_setup()).violations;
+    assert!(sound.is_empty(), "{sound:#?}");
+    let _planted = Bugs::from([Bug::AllLeave]).plant();
+    assert!(run(&plan, changing_setup()).violations.iter().any(|violation| violation.invariant == "I17"));
 }
 
 /// Schedules that once broke an invariant.
