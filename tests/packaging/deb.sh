@@ -98,15 +98,15 @@ ok "the package and the tarball install a unit that passes systemd-analyze verif
 
 on attic useradd --create-home --home-dir /var/visitor visitor
 as_visitor() { on attic setpriv --reuid visitor --regid visitor --clear-groups env -C / HOME=/var/visitor "$@"; }
-follow nas INSTALL "Set up three machines" 1 >/dev/null
-invitation=$(follow nas INSTALL "Set up three machines" 2 2>/dev/null)
+follow nas INSTALL "Set up the first machine" 1 >/dev/null
+invitation=$(follow nas INSTALL "Add a machine" 1 2>/dev/null)
 [[ $(as_visitor kepler join "$invitation" 2>&1) == *"with sudo"* ]] || fail "a join without root was not refused"
 [[ $(on attic kepler join "$invitation" --data-dir /home/data 2>&1) == *"may not write below /home"* ]] || fail "the unit cannot use /home"
 on attic env SUDO_USER=visitor kepler join "$invitation" --data-dir /var/disk/kepler >/dev/null
 [ "$(on attic stat -c '%U %a' /etc/kepler/kepler.env /var/disk/kepler | xargs)" = "root 600 kepler 700" ] || fail "wrong owners or modes"
 on attic grep -q 'RequiresMountsFor="/var/disk/kepler"' /etc/systemd/system/kepler-node.service.d/data-dir.conf
 as_visitor kepler put -q /etc/hosts first/hosts
-follow attic INSTALL "Set up three machines" 3 <<<"$invitation" >/dev/null
+follow attic INSTALL "Add a machine" 2 <<<"$invitation" >/dev/null
 secret() { on nas sed -n "s/^$1=//p" /etc/kepler/kepler.env; }
 follow pi DEPLOYMENT "Set up by hand" 1 "cluster_key=$(secret CLUSTER_KEY)" "api_token=$(secret API_TOKEN)"
 eventually alive 3 on nas kepler

@@ -94,7 +94,7 @@ async fn a_second_machine_takes_no_files_from_the_first_until_one_copy_is_chosen
     choose(first, "1").await?;
     try_eventually("the files are spread", async || Ok(held(first).await? < 20_000)).await?;
     cluster.nodes[1].kill();
-    until_it_says(&cluster.nodes[0], 1, "health", "whose only copy is on node-b cannot be read")
+    until_it_says(&cluster.nodes[0], 5, "health", "whose only copy is on node-b cannot be read")
         .await
         .map(drop)
 }
@@ -182,14 +182,14 @@ async fn an_invitation_says_what_a_machine_of_that_size_brings() -> Result<()> {
 async fn unequal_disks_fill_to_nine_tenths_of_the_reported_space_and_keep_their_history() -> Result<()> {
     // The disks are in TB, and scaled down so that each still has enough chunks to get about its share.
     let shapes: [(&[f64], &str, usize); 5] = [
-        (&[4.0, 4.0, 0.032], "2", 500_000),
+        (&[4.0, 4.0, 0.032], "2", 1_000_000),
         (&[0.04, 4.0, 4.0, 4.0], "3", 1_000_000),
         (&[8.0, 8.0, 4.0, 4.0], "3", 400_000),
         (&[12.0, 8.0, 4.0, 4.0, 1.0], "3", 100_000),
         (&[8.0, 8.0, 4.0, 4.0], "2+1", SIZE),
     ];
     // A node with less than 4 MiB of room counts as full.
-    let capacity = |terabytes: f64| (terabytes * full_or(64.0, 16.0)).max(5.0) * MIB as f64;
+    let capacity = |terabytes: f64| (terabytes * full_or(64.0, 32.0)).max(4.5) * MIB as f64;
     for (disks, setting, file_size) in shapes.into_iter().take(full_or(5, 1)) {
         let mut cluster = Cluster::start_with(0, &with(&[("HISTORY_DAYS", "7")])).await?;
         for terabytes in disks {
