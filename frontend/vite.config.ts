@@ -1,5 +1,6 @@
 import { sveltekit } from '@sveltejs/kit/vite';
 import { defineConfig } from 'vitest/config';
+import { OLDEST_SAFARI } from './scripts/safari.js';
 
 // The node that the development server talks to. The Host header is left as it is, so that the node
 // sees the page and the request as one origin.
@@ -12,6 +13,6 @@ export default defineConfig({
 	plugins: [sveltekit()],
 	server: { port: 5173, strictPort: true, proxy },
 	preview: { port: 5173, strictPort: true, proxy },
-	build: { target: 'es2022', assetsInlineLimit: 0 },
-	test: { include: ['src/**/*.test.ts'] }
+	build: { target: ['es2022', `safari${OLDEST_SAFARI}`, `ios${OLDEST_SAFARI}`], assetsInlineLimit: 0 },
+	test: { include: ['src/**/*.test.ts', 'scripts/*.test.js'] }
 });

@@ -3,12 +3,14 @@
  *
  * The node's content security policy allows scripts from files alone, so the few lines that start the
  * app move into a file of their own, hashed like the others. Fails if the first page load, which contains
- * every screen, or the libraries that are loaded on demand have grown beyond their budgets.
+ * every screen, or the libraries that are loaded on demand have grown beyond their budgets, or if the build
+ * uses something that the oldest supported Safari lacks.
  */
 import { createHash } from 'node:crypto';
 import { readFileSync, readdirSync, utimesSync, writeFileSync } from 'node:fs';
 import { join } from 'node:path';
 import { brotliCompressSync, constants, gzipSync } from 'node:zlib';
+import { missingInScript, missingInStyles, OLDEST_SAFARI } from './safari.js';
 
 const BUILD = new URL('../build/', import.meta.url).pathname;
 /** Bytes after compression. */
@@ -27,7 +29,9 @@ const page = join(BUILD, 'index.html');
 let html = readFileSync(page, 'utf8');
 const scripts = [...html.matchAll(/<script>([\s\S]*?)<\/script>/g)];
 if (scripts.length !== 1) throw new Error(`index.html has ${scripts.length} inline scripts, not one`);
-const [whole, code = ''] = /** @type {RegExpMatchArray} */ (scripts[0]);
+const [whole, start = ''] = /** @type {RegExpMatchArray} */ (scripts[0]);
+const tooOld = `This browser is too old for this page. Update it, or on an iPhone or iPad, install iOS ${OLDEST_SAFARI} or later.`;
+const code = `if (window.HTMLDialogElement) {${start}} else document.body.textContent = ${JSON.stringify(tooOld)};`;
 const hash = createHash('sha256').update(code).digest('base64url').slice(0, 8);
 writeFileSync(join(BUILD, `_app/immutable/boot.${hash}.js`), code.trim());
 html = html.replace(whole, () => `<script src="/_app/immutable/boot.${hash}.js"></script>`);
@@ -53,6 +57,8 @@ let [firstLoad, onDemand] = [0, 0];
 for (const path of walk(BUILD)) {
 	if (!COMPRESSED.test(path)) continue;
 	const bytes = readFileSync(path);
+	const missing = /\.m?js$/.test(path) ? missingInScript(String(bytes)) : path.endsWith('.css') ? missingInStyles(String(bytes)) : [];
+	if (missing.length > 0) throw new Error(`Safari ${OLDEST_SAFARI} lacks what ${path} uses: ${missing.join(', ')}. See scripts/safari.js`);
 	const br = brotliCompressSync(bytes, { params: { [constants.BROTLI_PARAM_QUALITY]: 11 } });
 	const gz = gzipSync(bytes, { level: 9 });
 	if (br.length < bytes.length) writeFileSync(`${path}.br`, br);

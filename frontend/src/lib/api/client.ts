@@ -1,6 +1,7 @@
 /** Every call of the HTTP API that this app makes, by name. */
 import { encodeName } from '$lib/format/names';
 import { ApiError, currentToken, json, request } from './http';
+import { timeoutSignal } from './signals';
 import type { Accepted, Cluster, Health, Link, Listing, Located, NodeStatus, Receipt, Recent, Ring, Stat, Durability } from './types';
 
 export { encodeName };
@@ -229,7 +230,7 @@ export async function answers(origin: string): Promise<boolean> {
 			mode: 'no-cors',
 			cache: 'no-store',
 			credentials: 'omit',
-			signal: AbortSignal.timeout(3000)
+			signal: timeoutSignal(3000)
 		});
 		return true;
 	} catch {

@@ -2,6 +2,7 @@
  * `GET /v1/events` by streaming fetch: unlike EventSource it can carry the token, and says why it failed.
  */
 import { request, Unreachable } from './http';
+import { anySignal } from './signals';
 import type { ClusterEvent, EventKind } from './types';
 
 /** No byte for this long, heartbeats included, and the connection is taken for lost. */
@@ -58,7 +59,7 @@ export async function follow(
 	signal: AbortSignal
 ): Promise<never> {
 	const silence = new AbortController();
-	const response = await request('/v1/events', { signal: AbortSignal.any([signal, silence.signal]) });
+	const response = await request('/v1/events', { signal: anySignal([signal, silence.signal]) });
 	if (!response.body) throw new Unreachable();
 	onOpen();
 	const reader = response.body.pipeThrough(new TextDecoderStream()).getReader();

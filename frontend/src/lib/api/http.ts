@@ -3,6 +3,7 @@
  *
  * The rest of `lib/api` goes through here; nothing else in the app fetches.
  */
+import { anySignal } from './signals';
 import type { Problem } from './types';
 
 /** The node answered that it did not work, and why. */
@@ -82,14 +83,14 @@ export async function request(path: string, options: RequestOptions = {}): Promi
 	const deadlineMs = options.deadlineMs ?? (reading ? READ_DEADLINE_MS : WRITE_DEADLINE_MS);
 	const deadline = new AbortController();
 	const timer = deadlineMs > 0 ? setTimeout(() => deadline.abort(), deadlineMs) : null;
-	const signals = options.signal ? [options.signal, deadline.signal] : [deadline.signal];
+	const signal = options.signal ? anySignal([options.signal, deadline.signal]) : deadline.signal;
 	let response: Response;
 	try {
 		response = await fetch(path, {
 			method,
 			headers: { ...authHeaders(options.anonymous ? null : token), ...options.headers },
 			body: options.body ?? null,
-			signal: AbortSignal.any(signals),
+			signal,
 			cache: options.cache ?? 'no-store',
 			credentials: 'omit',
 			redirect: 'error'

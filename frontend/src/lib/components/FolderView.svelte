@@ -199,7 +199,7 @@
 			{#if session.may('add', prefix)}<UploadZone {prefix} />{/if}
 			{#if pageActions.length > 0}
 				<span class="narrow-only">
-					<Menu label="More actions for this folder" small={false} items={() => [...pageActions.toReversed(), { label: 'Trash', icon: 'trash', may: session.seesHistory, href: trashHref(prefix) }]} />
+					<Menu label="More actions for this folder" small={false} items={() => [...pageActions.slice().reverse(), { label: 'Trash', icon: 'trash', may: session.seesHistory, href: trashHref(prefix) }]} />
 				</span>
 			{/if}
 		</div>

@@ -46,8 +46,17 @@
 	}
 
 	const shown = (menu: HTMLElement) => {
-		menu.showPopover();
+		// A list would clip and displace the menu, and Safari has popovers only from version 17.
+		menu.closest('dialog, main')?.append(menu);
 		menu.querySelector<HTMLElement>('[role=menuitem]')?.focus();
+		const hideIfOutside = ({ target }: Event) => {
+			if (target instanceof Node && !menu.contains(target) && !button?.contains(target)) hide(false);
+		};
+		document.addEventListener('pointerdown', hideIfOutside, true);
+		return () => {
+			document.removeEventListener('pointerdown', hideIfOutside, true);
+			menu.remove();
+		};
 	};
 
 	function keys(event: KeyboardEvent) {
@@ -79,7 +88,6 @@
 {#if open}
 	<div
 		{@attach shown}
-		popover="auto"
 		role="menu"
 		tabindex="-1"
 		aria-label={label}
@@ -87,9 +95,6 @@
 		style:left="{place.left}px"
 		style:width="{WIDTH}px"
 		onkeydown={keys}
-		ontoggle={(e) => {
-			if (e.newState === 'closed') open = false;
-		}}
 	>
 		{#each offered() as item (item.label)}
 			{#if item.href}
@@ -116,8 +121,7 @@
 <style>
 	[role='menu'] {
 		position: fixed;
-		inset: auto;
-		margin: 0;
+		z-index: 70;
 		padding: 6px;
 		border: 1px solid var(--line);
 		border-radius: var(--radius);

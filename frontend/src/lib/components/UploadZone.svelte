@@ -42,7 +42,8 @@
 		inset: 0;
 		display: grid;
 		padding: 18px;
-		background: color-mix(in srgb, var(--bg) 82%, transparent);
+		background: var(--bg);
+		opacity: 0.9;
 		pointer-events: none;
 	}
 	.target > div {

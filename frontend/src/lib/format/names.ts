@@ -29,7 +29,7 @@ export function refuse(name: string): string | null {
 	if (name === '') return 'Give it a name.';
 	if (ENCODER.encode(name).length > 1024) return 'The name is longer than 1,024 bytes.';
 	if (/\p{Cc}/u.test(name)) return 'The name has control characters.';
-	if (!name.isWellFormed()) return 'The name is not valid text.';
+	if (/\p{Surrogate}/u.test(name)) return 'The name is not valid text.';
 	const segments = name.split('/');
 	if (segments.includes('')) return 'A name must not begin or end with a slash, or have two in a row.';
 	if (segments.includes('.') || segments.includes('..')) return 'A name must not have “.” or “..” between slashes.';
