@@ -13,7 +13,8 @@ export class ApiError extends Error {
 		readonly status: number,
 		detail: string,
 		readonly title = '',
-		readonly retryAfter: number | null = null
+		readonly retryAfter: number | null = null,
+		readonly facts: Pick<Problem, 'reason' | 'quota'> = {}
 	) {
 		super(detail);
 		this.name = 'ApiError';
@@ -119,8 +120,8 @@ function readProblem(status: number, body: string, retryAfter: string | null): A
 	const seconds = retryAfter === null ? null : Number(retryAfter);
 	const after = seconds !== null && Number.isFinite(seconds) ? seconds : null;
 	try {
-		const { type, detail, title }: Partial<Problem> = JSON.parse(body);
-		if (typeof type === 'string' && typeof detail === 'string') return new ApiError(type, status, detail, title, after);
+		const { type, detail, title, reason, quota }: Partial<Problem> = JSON.parse(body);
+		if (typeof type === 'string' && typeof detail === 'string') return new ApiError(type, status, detail, title, after, { reason, quota });
 	} catch {
 		// A proxy's error page is not JSON.
 	}

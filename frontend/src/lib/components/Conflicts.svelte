@@ -4,6 +4,7 @@
 	import { bytes, dateTime, shortId } from '$lib/format/format';
 	import { beside, nodeOf, visible } from '$lib/format/names';
 	import { download } from '$lib/state/download';
+	import { explain } from '$lib/state/explain';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
@@ -19,7 +20,7 @@
 	$effect(() => {
 		api.stat(name).then(
 			(found) => (stat = found),
-			(e: unknown) => (error = e instanceof Error ? e.message : String(e))
+			(e: unknown) => (error = explain(e))
 		);
 	});
 
@@ -56,7 +57,7 @@
 		try {
 			await what();
 		} catch (e) {
-			error = e instanceof Error ? e.message : String(e);
+			error = explain(e);
 		}
 		busy = false;
 	}

@@ -8,6 +8,7 @@
 	import FilePicker from './FilePicker.svelte';
 	import Icon, { type IconName } from './Icon.svelte';
 	import ReplaceDialog from './ReplaceDialog.svelte';
+	import UploadErrors from './UploadErrors.svelte';
 	import VirtualList from './VirtualList.svelte';
 
 	const { prefix }: { prefix: string } = $props();
@@ -70,6 +71,7 @@
 			{#if sums.failed > 0}<button class="button small" onclick={() => uploads.retryFailed()}>Try again</button>{/if}
 		</header>
 		{#if sums.unfinished > 0}<progress max="1" value={sums.total > 0 ? sums.sent / sums.total : 0} aria-label="All files"></progress>{/if}
+		<UploadErrors />
 		<VirtualList items={uploads.ordered} height={60} key={(item) => item.id} role="list" label="Files that you send">
 			{#snippet row(item)}
 				{@const [icon, tone] = sign(item)}

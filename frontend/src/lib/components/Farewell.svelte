@@ -3,6 +3,7 @@
 	import { onMount } from 'svelte';
 	import { api, type Member, type NodeHealth } from '$lib/api';
 	import { bytes, count, duration, plural } from '$lib/format/format';
+	import { explain } from '$lib/state/explain';
 	import { originOf } from '$lib/state/failover.svelte';
 	import { live } from '$lib/state/live.svelte';
 	import { settings } from '$lib/state/settings.svelte';
@@ -60,7 +61,7 @@
 			toasts.show(what === 'leave' ? `${member.id} is leaving` : `${member.id} is being removed from the roster`, 'good');
 			await live.refresh();
 		} catch (e) {
-			error = e instanceof Error ? e.message : String(e);
+			error = explain(e);
 		}
 		busy = false;
 	}

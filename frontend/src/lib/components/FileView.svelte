@@ -9,6 +9,7 @@
 	import { base, fileHref, folder, folderHref, visible } from '$lib/format/names';
 	import { download } from '$lib/state/download';
 	import { drafts } from '$lib/state/drafts.svelte';
+	import { explain } from '$lib/state/explain';
 	import { live } from '$lib/state/live.svelte';
 	import { place, type How } from '$lib/state/placing';
 	import { settings } from '$lib/state/settings.svelte';
@@ -127,12 +128,12 @@
 	{:else if error && !stat}
 		<div class="card empty">
 			<Icon name="warn" size={32} /><strong>This file is unavailable</strong>
-			<p>{error instanceof Error ? error.message : String(error)}</p>
+			<p>{explain(error)}</p>
 			<button class="button" onclick={() => void load()}>Try again</button>
 		</div>
 	{:else if stat && head}
 		{#if stat.consistency === 'local'}
-			<p class="notice tone-warn"><Icon name="warn" />Too few members answered, so this information may be out of date.</p>
+			<p class="notice tone-warn"><Icon name="warn" />Too few machines answered, so this information may be out of date.</p>
 		{/if}
 		{#if stat.versions.length > 1}
 			<section class="card">

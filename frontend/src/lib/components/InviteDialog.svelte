@@ -2,6 +2,7 @@
 <script lang="ts">
 	import { api, type CreatedInvitation } from '$lib/api';
 	import { dateTime } from '$lib/format/format';
+	import { explain } from '$lib/state/explain';
 	import Dialog from './Dialog.svelte';
 	import Icon from './Icon.svelte';
 	import NodeText from './NodeText.svelte';
@@ -19,7 +20,7 @@
 		try {
 			made = await api.access.invite();
 		} catch (e) {
-			error = e instanceof Error ? e.message : String(e);
+			error = explain(e);
 		}
 		busy = false;
 	}

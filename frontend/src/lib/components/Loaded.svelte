@@ -1,6 +1,7 @@
 <!-- Shows a remote value once it has arrived, and otherwise that it is loading or why it failed. -->
 <script lang="ts" generics="T">
 	import type { Snippet } from 'svelte';
+	import { explain } from '$lib/state/explain';
 	import type { Remote } from '$lib/state/remote.svelte';
 	import Icon from './Icon.svelte';
 
@@ -12,7 +13,7 @@
 	<div class="empty" role="alert">
 		<Icon name="warn" size={28} />
 		<strong>This could not be loaded</strong>
-		<p class="break">{remote.error.message}</p>
+		<p class="break">{explain(remote.error)}</p>
 		<button class="button" disabled={remote.loading} onclick={() => void remote.load()}>Try again</button>
 	</div>
 {:else if remote.value === null}

@@ -3,6 +3,7 @@
 	import { api, ApiError } from '$lib/api';
 	import { plural } from '$lib/format/format';
 	import { crumbs, folder, refuse, shortName, visible } from '$lib/format/names';
+	import { explain } from '$lib/state/explain';
 	import { into } from '$lib/state/placing';
 	import Dialog from './Dialog.svelte';
 	import Icon from './Icon.svelte';
@@ -43,7 +44,7 @@
 			}
 			said = after !== null ? 'There may be more.' : folders.length ? null : 'No folders in here.';
 		} catch (error) {
-			if (!signal.aborted) said = error instanceof Error ? error.message : String(error);
+			if (!signal.aborted) said = explain(error);
 		}
 	}
 
@@ -56,7 +57,7 @@
 		} catch (error) {
 			// It is there already: that is as good.
 			if (!(error instanceof ApiError && error.status === 412)) {
-				said = error instanceof Error ? error.message : String(error);
+				said = explain(error);
 				return;
 			}
 		}

@@ -1,6 +1,7 @@
 <!-- Asks for a name. -->
 <script lang="ts">
 	import { base, folder, refuse } from '$lib/format/names';
+	import { explain } from '$lib/state/explain';
 	import Dialog from './Dialog.svelte';
 
 	interface Props {
@@ -31,7 +32,7 @@
 		try {
 			await onname(chosen);
 		} catch (e) {
-			error = e instanceof Error ? e.message : String(e);
+			error = explain(e);
 		}
 		busy = false;
 	}

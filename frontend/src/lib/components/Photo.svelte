@@ -3,6 +3,7 @@
 	import { api, type FileEntry } from '$lib/api';
 	import { isHeif, typeOfStored } from '$lib/format/kind';
 	import { shortName } from '$lib/format/names';
+	import { explain } from '$lib/state/explain';
 	import { largeThumbnailUrl, mayHaveThumbnail } from '$lib/state/thumbnails';
 	import Icon from './Icon.svelte';
 	import Thumbnail from './Thumbnail.svelte';
@@ -40,7 +41,7 @@
 				url = thumbnail ?? (await api.address(name, {}, abort.signal));
 			})
 			.catch((error: unknown) => {
-				if (!abort.signal.aborted) failure = error instanceof Error ? error.message : String(error);
+				if (!abort.signal.aborted) failure = explain(error);
 			});
 		return () => abort.abort();
 	});

@@ -9,6 +9,7 @@
 	import { api } from '$lib/api';
 	import { bytes } from '$lib/format/format';
 	import { isHeif, isMarkdown, kindOf } from '$lib/format/kind';
+	import { explain } from '$lib/state/explain';
 	import { settings } from '$lib/state/settings.svelte';
 	import { largeThumbnailUrl } from '$lib/state/thumbnails';
 	import Icon from './Icon.svelte';
@@ -54,7 +55,7 @@
 				if (!abort.signal.aborted) shown = result;
 			})
 			.catch((error: unknown) => {
-				if (!abort.signal.aborted) failed = error instanceof Error ? error.message : String(error);
+				if (!abort.signal.aborted) failed = explain(error);
 			});
 		return () => {
 			abort.abort();

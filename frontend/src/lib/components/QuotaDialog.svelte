@@ -1,8 +1,9 @@
 <!-- Sets how many bytes a folder may hold. -->
 <script lang="ts">
 	import { onMount } from 'svelte';
-	import { bytes, inUnits, unitsOf } from '$lib/format/format';
+	import { bytes, unitsOf } from '$lib/format/format';
 	import { shortName } from '$lib/format/names';
+	import { explain } from '$lib/state/explain';
 	import { quotas } from '$lib/state/quotas.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import Dialog from './Dialog.svelte';
@@ -32,7 +33,7 @@
 			await quotas.set(folder, limit);
 			onclose();
 		} catch (e) {
-			error = inUnits(e instanceof Error ? e.message : String(e), settings.units);
+			error = explain(e);
 		}
 		busy = false;
 	}

@@ -7,6 +7,7 @@
 	import { hasPreview, iconOf, kindOf } from '$lib/format/kind';
 	import { shortName } from '$lib/format/names';
 	import { download } from '$lib/state/download';
+	import { explain } from '$lib/state/explain';
 	import { settings } from '$lib/state/settings.svelte';
 	import Icon from './Icon.svelte';
 	import Preview from './Preview.svelte';
@@ -23,7 +24,7 @@
 		try {
 			head = await api.head(name);
 		} catch (e) {
-			error = e instanceof Error ? e.message : String(e);
+			error = explain(e);
 		}
 	}
 	onMount(() => void load());

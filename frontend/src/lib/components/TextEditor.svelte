@@ -6,6 +6,7 @@
 	import { fileHref, shortName } from '$lib/format/names';
 	import { downloadBytes } from '$lib/state/download';
 	import { drafts, type Draft } from '$lib/state/drafts.svelte';
+	import { explain } from '$lib/state/explain';
 	import { toasts } from '$lib/state/toasts.svelte';
 	import Dialog from './Dialog.svelte';
 	import Icon from './Icon.svelte';
@@ -34,7 +35,7 @@
 		try {
 			await action();
 		} catch (e) {
-			error = e instanceof Error ? e.message : String(e);
+			error = explain(e);
 		}
 		busy = false;
 	}

@@ -1,6 +1,6 @@
 <!-- Files on their way in, at the corner of every screen. -->
 <script lang="ts">
-	import { bytes, count, duration, inUnits, plural, rate, timeLeft } from '$lib/format/format';
+	import { bytes, count, duration, plural, rate, timeLeft } from '$lib/format/format';
 	import { base, visible } from '$lib/format/names';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
@@ -8,6 +8,7 @@
 	import Icon, { type IconName } from './Icon.svelte';
 	import ReceiptDialog from './ReceiptDialog.svelte';
 	import ReplaceDialog from './ReplaceDialog.svelte';
+	import UploadErrors from './UploadErrors.svelte';
 	import VirtualList from './VirtualList.svelte';
 
 	let receiptOf = $state.raw<Upload | null>(null);
@@ -53,7 +54,7 @@
 				return `${item.skipped ? 'Already stored; not uploaded again' : bytes(item.file.size, settings.units)}, ${copies}`;
 			}
 			case 'failed':
-				return inUnits(item.error ?? 'Failed', settings.units);
+				return item.error ?? 'Failed';
 			case 'cancelled':
 				return 'Cancelled';
 		}
@@ -107,6 +108,7 @@
 			<progress max="1" value={share} aria-label="All uploads"></progress>
 		{/if}
 		{#if !folded}
+			<UploadErrors />
 			<!-- svelte-ignore a11y_no_noninteractive_tabindex -->
 			<div class="items" tabindex="0" role="group" aria-label="Uploads, one by one">
 				<VirtualList items={uploads.ordered} height={56} key={(u) => u.id} role="list" label="Uploads" within>

@@ -3,6 +3,7 @@ import { api, type FileEntry } from '$lib/api';
 import { modified } from '$lib/format/meta';
 import { isVisual, kindOf } from '$lib/format/kind';
 import { base, folded, folder as parentOf, isFolder, NAMES } from '$lib/format/names';
+import { explain } from './explain';
 import { Search } from './search.svelte';
 import { settings, type Layout, type SortKey } from './settings.svelte';
 import { Sums, type Sum } from './sums.svelte';
@@ -118,7 +119,7 @@ export class Folder {
 			if (prefixes.length > 0) void this.#sums.read();
 		} catch (error) {
 			if (abort.signal.aborted) return;
-			this.error = error instanceof Error ? error.message : String(error);
+			this.error = explain(error);
 		}
 		if (this.#abort === abort) {
 			this.#abort = null;

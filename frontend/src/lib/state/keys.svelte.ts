@@ -1,5 +1,6 @@
 /** Keys and links that may be managed, read page after page. */
 import { api, type KeyInfo } from '$lib/api';
+import { explain } from './explain';
 
 /** Ids begin with what they are for, and are listed in order: after this come the keys, before it what may be thousands of links. */
 const LAST_LINK = `KL${'Z'.repeat(18)}`;
@@ -73,7 +74,7 @@ export class KeyList {
 			this.error = null;
 		} catch (error) {
 			if (abort.signal.aborted) return;
-			this.error = error instanceof Error ? error.message : String(error);
+			this.error = explain(error);
 		}
 		this.loading = false;
 	}

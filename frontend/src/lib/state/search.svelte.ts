@@ -1,5 +1,6 @@
 /** A search of all names below a folder, which the node runs. */
 import { api, type FileEntry } from '$lib/api';
+import { explain } from './explain';
 
 /** The search starts once typing has paused for this long. */
 const PAUSE_MS = 200;
@@ -59,7 +60,7 @@ export class Search {
 			this.found = { files: [...before.files, ...page.files], prefixes: [...before.prefixes, ...(page.prefixes ?? [])], next: page.next ?? null };
 		} catch (error) {
 			if (signal.aborted) return;
-			this.error = error instanceof Error ? error.message : String(error);
+			this.error = explain(error);
 		}
 		this.running = false;
 	}

@@ -29,6 +29,8 @@ export class Session {
 	signedIn = $state(false);
 	/** The token is kept after the last tab is closed. */
 	stays = $state(false);
+	/** This is the page of a share link. */
+	isVisitor = $state(false);
 	/** Who asks, as the node says; null until it has said so. */
 	me = $state.raw<Me | null>(null);
 	/** Whether keys for anything may be made. */
@@ -150,6 +152,7 @@ export class Session {
 	/** Uses a key for as long as this page is open: it is kept nowhere else, and no other tab is told. */
 	visit(key: string): void {
 		this.#tabs.close();
+		this.isVisitor = true;
 		this.#token = null;
 		this.needed = false;
 		this.me = null;

@@ -1,6 +1,7 @@
 /** The request behind a form: whether it is running, and why it failed. */
 import { ApiError } from '$lib/api';
 import { duration } from '$lib/format/format';
+import { explain } from './explain';
 
 export class Submission {
 	busy = $state(false);
@@ -28,8 +29,8 @@ export class Submission {
 	}
 
 	#explain(error: unknown): string {
-		if (!(error instanceof ApiError)) return error instanceof Error ? error.message : String(error);
+		if (!(error instanceof ApiError)) return explain(error);
 		if (error.status === 429) return `Too many attempts. Try again in ${duration(error.retryAfter ?? 60)}.`;
-		return this.messages[error.kind] ?? error.message;
+		return this.messages[error.kind] ?? explain(error);
 	}
 }

@@ -2,6 +2,7 @@
 
 import { count } from '$lib/format/format';
 import { shortName } from '$lib/format/names';
+import { explain } from './explain';
 
 export interface Toast {
 	id: number;
@@ -14,7 +15,8 @@ export interface Toast {
 }
 
 const STAY_MS = 6_000;
-const STAY_WITH_ACTION_MS = 15_000;
+/** For an error, or a message with a button. */
+const STAY_LONG_MS = 15_000;
 const MOST = 4;
 /** What is done sooner than this is not said to be under way. */
 const SOON_MS = 150;
@@ -34,7 +36,7 @@ class Toasts {
 		const passing = this.items.filter((other) => other.tone !== 'busy');
 		const left = new Set(passing.slice(0, Math.max(0, passing.length + 1 - MOST)));
 		this.items = [...this.items.filter((other) => !left.has(other)), toast];
-		setTimeout(() => this.dismiss(toast.id), action ? STAY_WITH_ACTION_MS : STAY_MS);
+		setTimeout(() => this.dismiss(toast.id), action || tone === 'bad' ? STAY_LONG_MS : STAY_MS);
 	}
 
 	/** Shows that something is being done, until it has ended; `act` may tell how far it is, as often as it likes. */
@@ -58,9 +60,9 @@ class Toasts {
 		}
 	}
 
-	/** Shows what went wrong, in the node's words. */
+	/** Shows what went wrong. */
 	fail(doing: string, error: unknown): void {
-		this.show(`${doing}: ${error instanceof Error ? error.message : String(error)}`, 'bad');
+		this.show(`${doing}: ${explain(error)}`, 'bad');
 	}
 
 	/** Shows what went wrong with the first of many, and how many more there are. */

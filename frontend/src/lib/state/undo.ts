@@ -41,7 +41,7 @@ async function bringBack({ name, cid, content_type, attributes }: Deleted): Prom
 			if (isFolder(name)) return;
 			throw new Error('there is a new file of that name already', { cause: error });
 		}
-		if (error.status === 404) throw new Error('its chunks were garbage collected, so it cannot be restored', { cause: error });
+		if (error.status === 404) throw new Error('its content is no longer stored, so it cannot be restored', { cause: error });
 		throw error;
 	}
 }

@@ -10,6 +10,7 @@ import { cidOf } from '$lib/content/cid';
 import { dateAttributes } from '$lib/format/meta';
 import { isVisual, kindOf, typeOf } from '$lib/format/kind';
 import { Batch, type Answer } from './batch';
+import { explain } from './explain';
 import { settings } from './settings.svelte';
 
 /** `taken`: another file has the name, and the user is asked. `kept`: that file stays. `present`: this very file was stored before. */
@@ -316,7 +317,7 @@ class Uploads {
 				item.state = 'cancelled';
 				return;
 			}
-			item.error = error instanceof Error ? error.message : String(error);
+			item.error = explain(error);
 			item.state = 'failed';
 		}
 	}

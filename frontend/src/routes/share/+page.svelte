@@ -16,6 +16,7 @@
 	import { may, sharedBy } from '$lib/format/grants';
 	import { fragment, readFragment } from '$lib/format/links';
 	import { crumbs, isFolder, shortName, visible } from '$lib/format/names';
+	import { explain } from '$lib/state/explain';
 	import { session } from '$lib/state/session.svelte';
 	import { load, save } from '$lib/state/stored';
 
@@ -41,7 +42,7 @@
 		} catch (e) {
 			// Any other 401 means that the link has ended, and sets `session.needed`.
 			if (e instanceof ApiError && e.status === 401) locked = e.kind === 'password-required';
-			else error = e instanceof Error ? e.message : String(e);
+			else error = explain(e);
 		}
 		opening = false;
 	}

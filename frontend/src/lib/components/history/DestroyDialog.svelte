@@ -2,6 +2,7 @@
 <script lang="ts">
 	import type { Snippet } from 'svelte';
 	import type { Outcome, Progress } from '$lib/api';
+	import { explain } from '$lib/state/explain';
 	import Dialog from '../Dialog.svelte';
 	import Icon from '../Icon.svelte';
 	import Problems from './Problems.svelte';
@@ -24,7 +25,7 @@
 		try {
 			outcome = (await destroy((now) => (progress = now))) ?? null;
 		} catch (e) {
-			error = e instanceof Error ? e.message : String(e);
+			error = explain(e);
 		}
 		progress = null;
 		onchange();

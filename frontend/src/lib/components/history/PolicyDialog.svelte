@@ -3,6 +3,7 @@
 	import { untrack } from 'svelte';
 	import { api, type FolderHistory, type NewPolicy } from '$lib/api';
 	import { DAY_SECS, folderTitle, isKept } from '$lib/format/history';
+	import { explain } from '$lib/state/explain';
 	import Dialog from '../Dialog.svelte';
 
 	interface Props {
@@ -32,7 +33,7 @@
 			onchange();
 			onclose();
 		} catch (e) {
-			error = e instanceof Error ? e.message : String(e);
+			error = explain(e);
 		}
 		busy = false;
 	}

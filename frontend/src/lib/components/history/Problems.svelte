@@ -2,6 +2,7 @@
 <script lang="ts">
 	import { count, plural } from '$lib/format/format';
 	import { visible } from '$lib/format/names';
+	import { explain } from '$lib/state/explain';
 
 	const { problems, failed, verb }: { problems: Map<string, string>; failed: number; verb: string } = $props();
 	const first = $derived([...problems].slice(0, 5));
@@ -11,7 +12,7 @@
 	<div class="break">
 		<strong>{plural(failed, 'item')} could not be {verb}.</strong>
 		<ul>
-			{#each first as [name, problem] (name)}<li>{visible(name)}: {visible(problem)}</li>{/each}
+			{#each first as [name, problem] (name)}<li>{visible(name)}: {visible(explain(problem))}</li>{/each}
 			{#if failed > first.length}<li>and {count(failed - first.length)} more</li>{/if}
 		</ul>
 	</div>

@@ -5,6 +5,7 @@
 	import { count, dateTime, plural } from '$lib/format/format';
 	import { copyName, filesAndFolders, folderTitle, minute, pastHref } from '$lib/format/history';
 	import { fileHref, folderHref, isFolder, shortName, visible } from '$lib/format/names';
+	import { explain } from '$lib/state/explain';
 	import { Remote } from '$lib/state/remote.svelte';
 	import { MOST_EXAMPLES, plan } from '$lib/state/restoring';
 	import { session } from '$lib/state/session.svelte';
@@ -60,7 +61,7 @@
 			restored = await api.restore.run(request, (now) => (progress = now), abort.signal);
 		} catch (e) {
 			if (abort.signal.aborted) toasts.show('The restore was stopped. The files that were restored so far stay restored.');
-			else error = e instanceof Error ? e.message : String(e);
+			else error = explain(e);
 		}
 		progress = null;
 	}
@@ -92,7 +93,7 @@
 			</fieldset>
 		{/if}
 		{#if preview.error}
-			<p class="error break" role="alert">{preview.error.message} <button class="link" onclick={() => void preview.load()}>Try again</button></p>
+			<p class="error break" role="alert">{explain(preview.error)} <button class="link" onclick={() => void preview.load()}>Try again</button></p>
 		{:else if !preview.value}
 			<div>
 				<p role="status">Checking what will change…</p>
@@ -112,7 +113,7 @@
 			{:else}
 				{#if !failure}<p role="status">Nothing would change.</p>{/if}
 			{/each}
-			{#if failure}<p class="notice tone-warn break">{plural(failure.count, 'item')} cannot be restored{asOf ? ' exactly' : ''}. {visible(`${failure.name}: ${failure.problem}`)}</p>{/if}
+			{#if failure}<p class="notice tone-warn break">{plural(failure.count, 'item')} cannot be restored{asOf ? ' exactly' : ''}. {visible(`${failure.name}: ${explain(failure.problem)}`)}</p>{/if}
 			{#if endsLinks && kinds.length > 0}<p class="notice tone-warn">Share links to this folder will stop working, also if you undo the restore.</p>{/if}
 			{#if isDestructive}<p class="muted">You can undo this: everything that is replaced or deleted stays in the history.</p>{/if}
 		{/if}

@@ -4,6 +4,7 @@
 	import { api, type SnapshotInfo } from '$lib/api';
 	import { folderTitle, minute, pastHref } from '$lib/format/history';
 	import { visible } from '$lib/format/names';
+	import { explain } from '$lib/state/explain';
 	import { Remote } from '$lib/state/remote.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import Icon from '../Icon.svelte';
@@ -28,7 +29,7 @@
 			name = '';
 			await remote.load();
 		} catch (e) {
-			error = e instanceof Error ? e.message : String(e);
+			error = explain(e);
 		}
 		busy = false;
 	}

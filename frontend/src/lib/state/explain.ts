@@ -1,0 +1,12 @@
+/** The one way from an error to the text on the page. */
+import { inPlainWords, messageOf } from '$lib/format/errors';
+import { inUnits } from '$lib/format/format';
+import { session } from './session.svelte';
+import { settings } from './settings.svelte';
+
+/** Operators and holders of access keys get the node's own text, which names causes and commands. */
+export function explain(error: unknown): string {
+	if (session.isVisitor) return inPlainWords(error, 'visitor', settings.units);
+	const mayBeMember = session.isMember || session.me === null;
+	return mayBeMember ? inPlainWords(error, 'member', settings.units) : inUnits(messageOf(error), settings.units);
+}
