@@ -8,17 +8,20 @@
 	import Connection from '$lib/components/Connection.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import Logo from '$lib/components/Logo.svelte';
+	import SaveDialog from '$lib/components/SaveDialog.svelte';
 	import SignIn from '$lib/components/signin/SignIn.svelte';
 	import SignInLink from '$lib/components/signin/SignInLink.svelte';
 	import Welcome from '$lib/components/signin/Welcome.svelte';
 	import Toasts from '$lib/components/Toasts.svelte';
 	import UploadDock from '$lib/components/UploadDock.svelte';
+	import { isIos } from '$lib/format/device';
 	import { readSignInCode, readWelcome } from '$lib/format/links';
 	import { folderHref } from '$lib/format/names';
 	import { keepScreenOn } from '$lib/state/awake';
 	import { drafts } from '$lib/state/drafts.svelte';
 	import { failover } from '$lib/state/failover.svelte';
 	import { live } from '$lib/state/live.svelte';
+	import { saving } from '$lib/state/saving.svelte';
 	import { mayOpen, tabsFor } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
@@ -35,6 +38,11 @@
 	const welcome = $derived(readWelcome(page.url.hash));
 	/** The holder of a link sees what was shared, without this app around it. */
 	const friend = $derived(page.route.id === '/share');
+	/**
+	 * An installed app starts at the sign-in, which is of no use to the holder of a link. On iOS it can save files only over https,
+	 * so without https the icon on the home screen should open Safari.
+	 */
+	const isInstallable = $derived(!friend && (isSecureContext || !isIos(navigator)));
 
 	const identity = $derived(friend || welcome || signInCode !== null ? undefined : session.me?.id);
 	$effect(() => {
@@ -77,6 +85,7 @@
 		uploads.cancelAll();
 		uploads.clear();
 		toasts.clear();
+		saving.pending = null;
 	}
 
 	onMount(() => {
@@ -95,8 +104,7 @@
 
 <svelte:document {onvisibilitychange} />
 
-<!-- An installed app starts at the sign-in, which is of no use to the holder of a link. -->
-<svelte:head>{#if !friend}<link rel="manifest" href="/_app/manifest.webmanifest" />{/if}</svelte:head>
+<svelte:head>{#if isInstallable}<link rel="manifest" href="/_app/manifest.webmanifest" />{/if}</svelte:head>
 
 {#if !friend}<a class="skip button" href="#main">Skip to the content</a>{/if}
 
@@ -145,6 +153,7 @@
 	</div>
 {/if}
 {#if !friend && !session.needed}<UploadDock />{/if}
+{#if saving.pending}{#key saving.pending}<SaveDialog {...saving.pending} onclose={() => (saving.pending = null)} />{/key}{/if}
 <Toasts />
 
 <style>

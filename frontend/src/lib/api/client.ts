@@ -1,6 +1,6 @@
 /** Every call of the HTTP API that this app makes, by name. */
 import { encodeName } from '$lib/format/names';
-import { ApiError, currentToken, json, request } from './http';
+import { ApiError, currentToken, json, request, Unreachable } from './http';
 import { timeoutSignal } from './signals';
 import type { Accepted, Cluster, Health, Link, Listing, Located, NodeStatus, Receipt, Recent, Ring, Stat, Durability } from './types';
 
@@ -125,6 +125,23 @@ export async function readStart(
 /** A whole file, for previews that need the token or another type; the caller checks the size. */
 export async function readAll(name: string, version?: string, signal?: AbortSignal): Promise<Blob> {
 	return (await request(filePath(name, { version }), { signal })).blob();
+}
+
+/** The content at a download's address; null if it has more than `limit` bytes. */
+export async function readAddress(url: string, limit: number, onProgress: (bytes: number) => void, signal: AbortSignal): Promise<Blob | null> {
+	const { body, headers } = await request(url, { signal, anonymous: true });
+	const reader = body?.getReader();
+	const pieces: BlobPart[] = [];
+	let received = 0;
+	while (reader && Math.max(received, Number(headers.get('Content-Length'))) <= limit) {
+		const { done, value } = await reader.read().catch(() => Promise.reject(new Unreachable('the response was interrupted')));
+		if (done) return new Blob(pieces);
+		pieces.push(value);
+		received += value.length;
+		onProgress(received);
+	}
+	await reader?.cancel();
+	return null;
 }
 
 export const post = <T>(

@@ -1,4 +1,4 @@
-/** The name under which a browser appears in its user's list of devices. */
+/** What kind of browser this is, and its name in its user's list of devices. */
 
 // The first match counts, because user agents also name the products that they imitate.
 const BROWSERS = { Edge: /Edg/, Opera: /OPR\//, 'Samsung Internet': /SamsungBrowser/, Firefox: /Firefox|FxiOS/, Chrome: /Chrome|CriOS/, Safari: /AppleWebKit/ };
@@ -12,3 +12,12 @@ export function deviceName({ userAgent, maxTouchPoints }: Pick<Navigator, 'userA
 	// An iPad sends a Mac's user agent.
 	return `${browser} on ${system === 'Mac' && maxTouchPoints > 1 ? 'iPad' : system}`;
 }
+
+/** Every browser on an iPhone or iPad has Safari's engine, and its limits. */
+export const isIos = (browser: Navigator): boolean => / on iP(hone|ad)$/.test(deviceName(browser));
+
+/** Whether the page was opened from the home screen of an iPhone or iPad, without the browser around it. */
+export const isIosApp = (browser: Navigator): boolean => isIos(browser) && 'standalone' in browser && browser.standalone === true;
+
+/** Whether a frame shows a whole PDF. On iOS it shows only the first page. */
+export const hasPdfViewer = (browser: Navigator): boolean => !isIos(browser) && (browser.pdfViewerEnabled ?? 'application/pdf' in browser.mimeTypes);

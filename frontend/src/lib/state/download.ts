@@ -1,14 +1,16 @@
-/** Saves files to the user's disk. The browser fetches them by itself, whatever their size. */
+/** Saves files to the user's disk. The browser fetches them by itself, whatever their size, except on the iOS home screen. */
 import { api } from '$lib/api';
+import { isIosApp } from '$lib/format/device';
 import { bytes, plural } from '$lib/format/format';
-import { base, isFolder } from '$lib/format/names';
+import { base, isFolder, shortName } from '$lib/format/names';
+import { saving } from './saving.svelte';
 import type { Selection } from './selection.svelte';
 import { settings } from './settings.svelte';
 import { toasts } from './toasts.svelte';
 
 export async function download(name: string, version?: string): Promise<void> {
 	try {
-		save(await api.address(name, { download: true, version }));
+		save(await api.address(name, { download: true, version }), base(name));
 	} catch (error) {
 		toasts.fail('Download', error);
 	}
@@ -18,8 +20,8 @@ export async function download(name: string, version?: string): Promise<void> {
 export async function downloadArchive(folder: string, names?: string[]): Promise<void> {
 	try {
 		const archive = await toasts.during('Preparing the download…', () => api.browse.archive(folder, names));
-		save(archive.url);
-		toasts.show(`Downloading ${plural(archive.files, 'file')} as a ZIP file of ${bytes(archive.bytes, settings.units)}`);
+		save(archive.url, `${shortName(folder) || 'Files'}.zip`);
+		if (!saving.pending) toasts.show(`Downloading ${plural(archive.files, 'file')} as a ZIP file of ${bytes(archive.bytes, settings.units)}`);
 	} catch (error) {
 		toasts.fail('Download', error);
 	}
@@ -35,12 +37,23 @@ export function downloadSelection({ folder, names, isAll }: Selection): Promise<
 
 /** Saves bytes that exist only in this page. */
 export function downloadBytes(name: string, content: Uint8Array<ArrayBuffer>): void {
-	const url = URL.createObjectURL(new Blob([content], { type: 'application/octet-stream' }));
-	save(url, base(name));
+	const source = new Blob([content], { type: 'application/octet-stream' });
+	if (isIosApp(navigator) && 'canShare' in navigator) {
+		saving.pending = { source, filename: base(name) };
+		return;
+	}
+	const url = URL.createObjectURL(source);
+	clickLink(url, base(name));
 	setTimeout(() => URL.revokeObjectURL(url), 60_000);
 }
 
-function save(url: string, filename = ''): void {
+function save(url: string, filename: string): void {
+	if (isIosApp(navigator)) saving.pending = { source: url, filename };
+	else clickLink(url);
+}
+
+/** Without `filename`, the response names the file. */
+function clickLink(url: string, filename = ''): void {
 	const link = document.createElement('a');
 	link.href = url;
 	link.download = filename;
