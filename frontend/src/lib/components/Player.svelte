@@ -11,8 +11,10 @@
 		url: string;
 		autoplay: boolean;
 		onunplayable: () => void;
+		/** A browser that lacks a video's codec may play its sound and report no error. */
+		onpicture: (hasPicture: boolean) => void;
 	}
-	const { kind, file, url, autoplay, onunplayable }: Props = $props();
+	const { kind, file, url, autoplay, onunplayable, onpicture }: Props = $props();
 
 	type MediaEvent = { currentTarget: HTMLMediaElement };
 
@@ -53,6 +55,11 @@
 	function resume({ currentTarget: media }: MediaEvent): void {
 		if (isReloading) media.currentTime = position;
 		isReloading = false;
+		checkPicture({ currentTarget: media });
+	}
+
+	function checkPicture({ currentTarget: media }: MediaEvent): void {
+		if (media instanceof HTMLVideoElement && !isReloading) onpicture(media.videoWidth > 0);
 	}
 
 	const events = { onseeking: remember, ontimeupdate: remember, onplay: remember, onpause: remember, onerror: renew, onloadedmetadata: resume };
@@ -61,5 +68,5 @@
 {#if kind === 'audio'}
 	<audio src={url} controls {autoplay} preload="metadata" {...events}></audio>
 {:else}
-	<video src={url} {poster} controls playsinline {autoplay} preload="metadata" {...events}></video>
+	<video src={url} {poster} controls playsinline {autoplay} preload="metadata" {...events} onresize={checkPicture}></video>
 {/if}

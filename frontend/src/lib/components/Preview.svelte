@@ -3,12 +3,14 @@
 
 	Text, HTML and scripts are shown as text. Images, sound and film go to elements that run nothing (an
 	SVG in an <img> has no scripts). A PDF goes to the browser's own viewer as a blob whose type is fixed
-	here, so it is a PDF or nothing.
+	here, so it is a PDF or nothing. A browser without a viewer gets the node's picture of the first page.
 -->
 <script lang="ts">
 	import { api } from '$lib/api';
+	import { hasPdfViewer } from '$lib/format/device';
 	import { bytes } from '$lib/format/format';
 	import { isHeif, isMarkdown, kindOf } from '$lib/format/kind';
+	import { download } from '$lib/state/download';
 	import { explain } from '$lib/state/explain';
 	import { settings } from '$lib/state/settings.svelte';
 	import { largeThumbnailUrl } from '$lib/state/thumbnails';
@@ -40,16 +42,19 @@
 	type Shown =
 		| { kind: 'text'; text: string; whole: boolean }
 		| { kind: 'url'; as: 'image' | 'audio' | 'video' | 'pdf'; url: string }
+		| { kind: 'first-page'; url: string }
 		| { kind: 'none'; why: string };
 
 	let shown = $state.raw<Shown | null>(null);
 	let failed = $state<string | null>(null);
+	let hasPicture = $state(true);
 
 	$effect(() => {
 		const abort = new AbortController();
 		let made: string | null = null;
 		shown = null;
 		failed = null;
+		hasPicture = true;
 		prepare(name, version, abort.signal, (url) => (made = url))
 			.then((result) => {
 				if (!abort.signal.aborted) shown = result;
@@ -83,6 +88,10 @@
 		const converted = isHeif(of, contentType) && (await largeThumbnailUrl({ name: of, cid, version: at }, signal));
 		if (converted) return { kind: 'url', as: 'image', url: converted };
 		if (kind !== 'pdf') return { kind: 'url', as: kind, url: await api.address(of, { version: at }, signal) };
+		if (!hasPdfViewer(navigator)) {
+			const url = await largeThumbnailUrl({ name: of, cid, version: at }, signal);
+			return url ? { kind: 'first-page', url } : { kind: 'none', why: 'This browser cannot show a PDF here. Download it to read it.' };
+		}
 		if (size > PDF_BYTES) return { kind: 'none', why: `PDFs over ${bytes(PDF_BYTES, settings.units)} are not shown here.` };
 		const blob = await api.readAll(of, at, signal);
 		const url = URL.createObjectURL(new Blob([blob], { type: 'application/pdf' }));
@@ -103,13 +112,24 @@
 	const unplayable = () => (failed = 'This browser cannot show the file. Download it to open it in another app.');
 </script>
 
+{#snippet downloadButton()}
+	<button class="button" onclick={() => void download(name, version)}><Icon name="download" />Save the file</button>
+{/snippet}
+
+{#snippet incomplete(why: string)}
+	<div class="note row wrap spread" role="status"><p>{why}</p>{@render downloadButton()}</div>
+{/snippet}
+
 <div class="preview in-{place}" data-testid="preview">
 	{#if failed}
-		<div class="empty"><Icon name="warn" size={28} /><p>{failed}</p></div>
+		<div class="empty"><Icon name="warn" size={28} /><p>{failed}</p>{@render downloadButton()}</div>
 	{:else if !shown}
 		<div class="empty"><p>Loading the preview…</p></div>
 	{:else if shown.kind === 'none'}
-		<div class="empty"><Icon name="file" size={28} /><p>{shown.why}</p></div>
+		<div class="empty"><Icon name="file" size={28} /><p>{shown.why}</p>{@render downloadButton()}</div>
+	{:else if shown.kind === 'first-page'}
+		<img class="first-page" src={shown.url} alt="The first page" />
+		{@render incomplete('This browser shows only the first page here. Download the PDF to read all of it.')}
 	{:else if shown.kind === 'text'}
 		{#if place !== 'inset' && isMarkdown(name, contentType)}
 			<!-- svelte-ignore a11y_no_noninteractive_tabindex -->
@@ -122,7 +142,8 @@
 	{:else if shown.as === 'image'}
 		<img src={shown.url} alt="Preview" onerror={unplayable} />
 	{:else if shown.as === 'audio' || shown.as === 'video'}
-		<Player kind={shown.as} file={{ name, cid, version }} url={shown.url} autoplay={place === 'viewer'} onunplayable={unplayable} />
+		<Player kind={shown.as} file={{ name, cid, version }} url={shown.url} autoplay={place === 'viewer'} onunplayable={unplayable} onpicture={(has) => (hasPicture = has)} />
+		{#if !hasPicture}{@render incomplete('This browser plays only the sound of this video. It may lack the format, such as HEVC from an iPhone. Download the video to watch it in another app.')}{/if}
 	{:else}
 		<iframe src={shown.url} title="Preview of the PDF" referrerpolicy="no-referrer"></iframe>
 	{/if}
@@ -196,6 +217,9 @@
 	}
 	.in-viewer:global(:has(audio, .empty)) {
 		width: min(560px, 100% - 24px);
+	}
+	.preview .first-page {
+		max-height: 50vh;
 	}
 	.note {
 		padding: 8px 16px;
