@@ -72,7 +72,7 @@
 </script>
 
 {#if folder.search.error}
-	<p class="notice tone-warn" role="alert"><Icon name="warn" />Subfolders could not be searched: {folder.search.error}</p>
+	<p class="notice tone-warn" role="alert"><Icon name="warn" />Only this folder was searched: {folder.search.error}</p>
 {/if}
 {#if folder.rows.length > 0}
 	{#if folder.layout === 'grid'}<FileGrid {selection} {href} {onopen} {onmove} {control} />

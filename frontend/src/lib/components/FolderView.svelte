@@ -43,6 +43,11 @@
 		folder.unlisted = unlisted(session.me?.grants ?? [], prefix);
 	});
 
+	const isHome = $derived(prefix === session.user?.home);
+	$effect(() => {
+		folder.searchesEverywhere = isHome && session.isMember;
+	});
+
 	const REFRESH_MS = 5_000;
 
 	let contents: FolderContents | undefined = $state();
@@ -64,7 +69,7 @@
 	const chosen = $derived(selection.rows.flatMap((row) => (row.kind === 'file' ? [row.file] : [])));
 	const writable = $derived(session.may('write', prefix));
 	/** A user's home folder links to the user's other folders. */
-	const sharedFolders = $derived(prefix === session.user?.home ? rightsByName(session.user.grants).map(([on]) => on).filter((on) => on !== '/' && isFolder(on)) : []);
+	const sharedFolders = $derived(isHome ? rightsByName(session.user?.grants ?? []).map(([on]) => on).filter((on) => on !== '/' && isFolder(on)) : []);
 	const moveInto = (names: string[], to: string) => {
 		const steps = into(names, to);
 		if (steps.length > 0) void put('move', steps);
@@ -218,7 +223,7 @@
 		<FolderTools {selection}>
 			{#if session.seesHistory}<a class="button bare wide-only" href={trashHref(prefix)}><Icon name="trash" size={16} />Trash</a>{/if}
 			{#snippet selectionActions()}
-				{#if writable}
+				{#if selection.names.every((name) => session.may('write', name))}
 					<button class="button small compact" onclick={() => (moving = selection.names)}><Icon name="folder" size={16} /><span>Move…</span></button>
 					<button class="button small compact danger" onclick={() => remove(chosen, selection.names.filter(isFolder))}><Icon name="trash" size={16} /><span>Delete</span></button>
 				{/if}

@@ -16,6 +16,13 @@ export function folder(name: string): string {
 	return name.slice(0, name.replace(/\/$/, '').lastIndexOf('/') + 1);
 }
 
+/** The deepest folder that has all these files and folders below it. */
+export function commonFolder(names: string[]): string {
+	let common = folder(names[0] ?? '');
+	while (!names.every((name) => folder(name).startsWith(common))) common = folder(common);
+	return common;
+}
+
 /** The folders on the way to a prefix: `a/b/` gives `a/` and `a/b/`. */
 export function crumbs(prefix: string): { label: string; prefix: string }[] {
 	const segments = prefix.split('/').filter((s) => s !== '');

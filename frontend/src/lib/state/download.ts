@@ -2,7 +2,7 @@
 import { api } from '$lib/api';
 import { isIosApp } from '$lib/format/device';
 import { bytes, plural } from '$lib/format/format';
-import { base, isFolder, shortName } from '$lib/format/names';
+import { base, commonFolder, isFolder, shortName } from '$lib/format/names';
 import { saving } from './saving.svelte';
 import type { Selection } from './selection.svelte';
 import { settings } from './settings.svelte';
@@ -31,6 +31,7 @@ export async function downloadArchive(folder: string, names?: string[]): Promise
 export function downloadSelection({ folder, names, isAll }: Selection): Promise<void> {
 	const [only] = names;
 	if (only !== undefined && names.length === 1) return isFolder(only) ? downloadArchive(only) : download(only);
+	if (!names.every((name) => name.startsWith(folder.prefix) && name !== folder.prefix)) return downloadArchive(commonFolder(names), names);
 	// The length of a list of names is limited, but that of a whole folder is not.
 	return downloadArchive(folder.prefix, isAll && !folder.isFiltered && !folder.loading ? undefined : names);
 }

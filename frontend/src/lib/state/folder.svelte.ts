@@ -25,8 +25,9 @@ export class Folder {
 	error = $state<string | null>(null);
 	#filter = $state('');
 	#searchesSubfolders = $state(true);
+	#searchesEverywhere = $state(false);
 
-	readonly search: Search;
+	readonly search = new Search();
 	readonly #words = $derived(folded(this.#filter).split(/[\s/]+/).filter((word) => word !== ''));
 	readonly isFiltered = $derived(this.#words.length > 0);
 	readonly isEmpty = $derived(this.files.length + this.prefixes.length === 0);
@@ -42,7 +43,6 @@ export class Folder {
 
 	constructor(readonly prefix: string) {
 		this.#sums = new Sums(prefix);
-		this.search = new Search(prefix);
 	}
 
 	/** The text in the search box. */
@@ -62,8 +62,17 @@ export class Folder {
 		this.#startSearch();
 	}
 
+	/** Whether a search covers all that the user may read, and not only the subfolders. */
+	get searchesEverywhere(): boolean {
+		return this.#searchesEverywhere;
+	}
+	set searchesEverywhere(value: boolean) {
+		this.#searchesEverywhere = value;
+		this.#startSearch();
+	}
+
 	#startSearch(): void {
-		this.search.start(this.isFiltered && this.#searchesSubfolders ? this.#filter.trim() : '');
+		this.search.start(this.isFiltered && this.#searchesSubfolders ? this.#filter.trim() : '', this.#searchesEverywhere ? '' : this.prefix);
 	}
 
 	/** The matches in the folder itself are shown at once, until the node has searched the subfolders. */
@@ -74,7 +83,8 @@ export class Folder {
 			files: this.files.filter((file) => matches(file.name)),
 			prefixes: [...this.prefixes, ...this.unlisted.filter((name) => !this.prefixes.includes(name))].filter(matches)
 		};
-		const place = (name: string) => ({ name, label: base(name).replace(/\/$/, ''), parent: parentOf(name).slice(this.prefix.length) });
+		const isInFullPaths = this.#searchesEverywhere && this.search.found !== null;
+		const place = (name: string) => ({ name, label: base(name).replace(/\/$/, ''), parent: parentOf(name).slice(isInFullPaths ? 0 : this.prefix.length) });
 		return [
 			...sorted(prefixes.map((name) => ({ kind: 'folder', ...place(name), sum: this.#sums.of.get(name) }))),
 			...sorted(files.map((file) => ({ kind: 'file', ...place(file.name), file })))

@@ -19,16 +19,16 @@ export class Search {
 	running = $state(false);
 	error = $state<string | null>(null);
 	#words = '';
+	#prefix = '';
 	#abort: AbortController | null = null;
 	#timer: ReturnType<typeof setTimeout> | undefined;
 
-	constructor(readonly prefix: string) {}
-
 	/** Searches for other words after a pause in typing. Empty words end the search. */
-	start(words: string): void {
-		if (words === this.#words) return;
+	start(words: string, prefix: string): void {
+		if (words === this.#words && prefix === this.#prefix) return;
 		this.stop();
 		this.#words = words;
+		this.#prefix = prefix;
 		this.found = this.error = null;
 		this.running = words !== '';
 		if (this.running) this.#timer = setTimeout(() => void this.repeat(), PAUSE_MS);
@@ -55,7 +55,7 @@ export class Search {
 		this.running = true;
 		this.error = null;
 		try {
-			const page = await api.browse.search({ q: this.#words, prefix: this.prefix, after: before.next, limit: PAGE }, signal);
+			const page = await api.browse.search({ q: this.#words, prefix: this.#prefix, after: before.next, limit: PAGE }, signal);
 			if (signal.aborted) return;
 			this.found = { files: [...before.files, ...page.files], prefixes: [...before.prefixes, ...(page.prefixes ?? [])], next: page.next ?? null };
 		} catch (error) {
