@@ -114,7 +114,7 @@ test('what was collected does not come back, and says so', async () => {
 	});
 	await act(page, 'collected/a.bin', 'Delete');
 	await page.getByRole('button', { name: 'Undo' }).click();
-	await page.getByText('its chunks were garbage collected').waitFor();
+	await page.getByText('its content is no longer stored').waitFor();
 	await page.getByTestId('empty').waitFor();
 	await close(page);
 });

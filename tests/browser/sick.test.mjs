@@ -73,7 +73,7 @@ test('a cluster that loses one member and then its majority says so without a re
 	await word(page, 'Unavailable');
 	await page.getByText('1 of 3 alive').waitFor();
 	// What this node knows is shown all the same, and marked.
-	await file.getByText(/Too few members answered/).waitFor();
+	await file.getByText(/Too few machines answered/).waitFor();
 	assert.deepEqual(await violations(page), []);
 	assert.deepEqual(await violations(file), []);
 	// It takes what needs no more than itself.
@@ -93,7 +93,7 @@ test('a cluster that loses one member and then its majority says so without a re
 	await word(page, 'Healthy');
 	await page.getByText('3 of 3 alive').waitFor();
 	await file.getByText('every owner has every chunk').waitFor();
-	await file.getByText(/Too few members answered/).waitFor({ state: 'detached' });
+	await file.getByText(/Too few machines answered/).waitFor({ state: 'detached' });
 	assert.equal(await lacking.count(), 0);
 	assert.equal(await file.getByTitle(/^node-c owns and holds it/).count(), 4);
 	for (const p of [page, file, folder]) await close(p);
