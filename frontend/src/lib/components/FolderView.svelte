@@ -263,6 +263,7 @@
 		title={how === 'move' ? 'Rename' : 'Copy'}
 		name={name.replace(/\/$/, '')}
 		verb={how === 'move' ? 'Rename' : 'Copy'}
+		isFolder={isFolder(name)}
 		onname={(to) => put(how, [{ from: name, to: to + slash }])}
 		onclose={() => (naming = null)}
 	/>

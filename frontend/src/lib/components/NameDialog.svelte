@@ -11,10 +11,11 @@
 		/** The folder of the new name, unless that starts with a slash. */
 		within?: string;
 		verb: string;
+		isFolder?: boolean;
 		onname: (name: string) => Promise<void>;
 		onclose: () => void;
 	}
-	const { title, name, within = folder(name), verb, onname, onclose }: Props = $props();
+	const { title, name, within = folder(name), verb, isFolder = false, onname, onclose }: Props = $props();
 	// svelte-ignore state_referenced_locally
 	let value = $state(base(name));
 	let busy = $state(false);
@@ -22,6 +23,11 @@
 	const chosen = $derived(value.startsWith('/') ? value.slice(1) : within + value);
 	const isUnchanged = $derived(value === '' || chosen === name);
 	const wrong = $derived(isUnchanged ? null : refuse(chosen));
+	const consequences = $derived.by(() => {
+		if (verb !== 'Rename') return 'The copy starts without earlier versions.';
+		if (!isFolder) return 'Share links to it stop working. It keeps its earlier versions.';
+		return 'Share links into it stop working. Its files keep their earlier versions, but its trash and its earlier states stay under the old name.';
+	});
 	const id = $props.id();
 
 	async function submit(event: SubmitEvent) {
@@ -52,7 +58,7 @@
 			<input data-first onfocus={select} class="input" bind:value spellcheck="false" autocomplete="off" aria-describedby="{id}-said" aria-invalid={!!wrong} />
 		</label>
 		<p id="{id}-said" class={wrong || error ? 'error' : 'hint'} role={error ? 'alert' : undefined}>
-			{wrong ?? error ?? (name === '' ? 'Use slashes for subfolders.' : `Use slashes for subfolders, or start with one for a full path. ${verb === 'Rename' ? 'Share links to it stop working. Files keep their earlier versions.' : 'No data is transferred.'}`)}
+			{wrong ?? error ?? (name === '' ? 'Use slashes for subfolders.' : `Use slashes for subfolders, or start with one for a full path. ${consequences}`)}
 		</p>
 	</form>
 	{#snippet actions()}
