@@ -160,7 +160,7 @@
 	{/if}
 </div>
 
-{#if sharing}<ShareDialog {name} onclose={() => (sharing = false)} />{/if}
+{#if sharing}<ShareDialog names={[name]} onclose={() => (sharing = false)} />{/if}
 
 {#if naming}
 	{@const how = naming}

@@ -4,7 +4,7 @@
 	import { api, ApiError, type FileEntry } from '$lib/api';
 	import { rightsByName, unlisted } from '$lib/format/grants';
 	import { historyHref, trashHref } from '$lib/format/history';
-	import { base, fileHref, folder as parentOf, folderHref, isFolder, shortName, visible } from '$lib/format/names';
+	import { base, commonFolder, fileHref, folder as parentOf, folderHref, isFolder, shortName, visible } from '$lib/format/names';
 	import { copyText } from '$lib/state/clipboard';
 	import { download, downloadArchive } from '$lib/state/download';
 	import { Folder } from '$lib/state/folder.svelte';
@@ -54,19 +54,20 @@
 	/** A file or folder that gets another name, or a copy. */
 	let naming = $state.raw<{ name: string; how: How } | null>(null);
 	let making = $state(false);
-	/** What is to move somewhere else. */
-	let moving = $state.raw<string[] | null>(null);
+	/** What is to be moved or copied to another folder. */
+	let moving = $state.raw<{ how: How; names: string[] } | null>(null);
 	/** What could not be done, for something of the name is there. */
 	let taken = $state.raw<{ how: How; steps: Step[] } | null>(null);
 	let resolving = $state<string | null>(null);
 	/** Folders, and the files picked with them, which are to be deleted once that is confirmed. */
 	let clearing = $state.raw<{ folders: string[]; files: FileEntry[] } | null>(null);
-	/** A file or folder that others are to see. */
-	let sharing = $state<string | null>(null);
+	/** What is to get a link. */
+	let sharing = $state.raw<string[] | null>(null);
 	/** A folder that is to hold so much and no more. */
 	let limiting = $state<string | null>(null);
 
 	const chosen = $derived(selection.rows.flatMap((row) => (row.kind === 'file' ? [row.file] : [])));
+	const isSelectionWritable = $derived(selection.names.every((name) => session.may('write', name)));
 	const writable = $derived(session.may('write', prefix));
 	/** A user's home folder links to the user's other folders. */
 	const sharedFolders = $derived(isHome ? rightsByName(session.user?.grants ?? []).map(([on]) => on).filter((on) => on !== '/' && isFolder(on)) : []);
@@ -148,7 +149,7 @@
 		{ label: session.seesHistory ? 'Details and versions' : 'Details', icon: 'info', href: fileHref(file.name) },
 		{ label: 'Preview', icon: 'eye', run: () => contents?.view(file) },
 		{ label: 'Download', icon: 'download', run: () => void download(file.name) },
-		{ label: 'Share…', icon: 'share', may: session.may('share', file.name), run: () => (sharing = file.name) },
+		{ label: 'Share…', icon: 'share', may: session.may('share', file.name), run: () => (sharing = [file.name]) },
 		{
 			// Where a token is needed, this URL is of no use to a friend.
 			label: api.isOpen() ? 'Copy link' : 'Copy API URL',
@@ -158,7 +159,7 @@
 		},
 		{ label: 'Copy CID', icon: 'copy', may: !session.isMember, run: () => void copyText(file.cid).then((ok) => ok && toasts.show('CID copied')) },
 		{ label: 'Rename…', icon: 'rename', may: session.may('write', file.name), run: () => (naming = { name: file.name, how: 'move' }) },
-		{ label: 'Move to…', icon: 'folder', may: session.may('write', file.name), run: () => (moving = [file.name]) },
+		{ label: 'Move to…', icon: 'folder', may: session.may('write', file.name), run: () => (moving = { how: 'move', names: [file.name] }) },
 		{ label: 'Copy…', icon: 'files', may: session.writes, run: () => (naming = { name: file.name, how: 'copy' }) },
 		{ label: 'Delete', icon: 'trash', danger: true, may: session.may('write', file.name), run: () => remove([file]) }
 	];
@@ -168,10 +169,10 @@
 	const folderActions = (at: string): MenuItem[] => [
 		{ label: 'Open', icon: 'folder', href: folderHref(at) },
 		{ label: 'Download', icon: 'download', may: session.may('read', at), run: () => void downloadArchive(at) },
-		{ label: 'Share…', icon: 'share', may: session.may('share', at), run: () => (sharing = at) },
+		{ label: 'Share…', icon: 'share', may: session.may('share', at), run: () => (sharing = [at]) },
 		{ label: 'Set quota…', icon: 'info', may: session.may('admin', at), run: () => (limiting = at) },
 		{ label: 'Rename…', icon: 'rename', may: session.may('write', at), run: () => (naming = { name: at, how: 'move' }) },
-		{ label: 'Move to…', icon: 'arrow', may: session.may('write', at), run: () => (moving = [at]) },
+		{ label: 'Move to…', icon: 'arrow', may: session.may('write', at), run: () => (moving = { how: 'move', names: [at] }) },
 		{ label: 'Copy…', icon: 'files', may: session.writes, run: () => (naming = { name: at, how: 'copy' }) },
 		{ label: 'Delete…', icon: 'trash', danger: true, may: session.may('write', at), run: () => remove([], [at]) }
 	];
@@ -181,8 +182,17 @@
 		const all: MenuItem[] = [
 			{ label: 'History', icon: 'history', may: session.seesHistory, href: historyHref(prefix) },
 			{ label: 'Download all', icon: 'download', may: prefix !== '' && !folder.isEmpty, run: () => void downloadArchive(prefix) },
-			{ label: 'Share…', icon: 'share', may: prefix !== '' && session.may('share', prefix), run: () => (sharing = prefix) },
+			{ label: 'Share…', icon: 'share', may: prefix !== '' && session.may('share', prefix), run: () => (sharing = [prefix]) },
 			{ label: 'New folder', icon: 'newFolder', may: writable, run: () => (making = true) }
+		];
+		return all.filter(({ may }) => may);
+	});
+
+	/** The same for the selection. */
+	const placeActions = $derived.by(() => {
+		const all: MenuItem[] = [
+			{ label: 'Copy to…', icon: 'copy', may: session.writes, run: () => (moving = { how: 'copy', names: selection.names }) },
+			{ label: 'Move to…', icon: 'folder', may: isSelectionWritable, run: () => (moving = { how: 'move', names: selection.names }) }
 		];
 		return all.filter(({ may }) => may);
 	});
@@ -223,10 +233,14 @@
 		<FolderTools {selection}>
 			{#if session.seesHistory}<a class="button bare wide-only" href={trashHref(prefix)}><Icon name="trash" size={16} />Trash</a>{/if}
 			{#snippet selectionActions()}
-				{#if selection.names.every((name) => session.may('write', name))}
-					<button class="button small compact" onclick={() => (moving = selection.names)}><Icon name="folder" size={16} /><span>Move…</span></button>
+				{#if session.may('share', selection.names.length === 1 ? (selection.names[0] ?? '') : commonFolder(selection.names))}
+					<button class="button small compact" onclick={() => (sharing = selection.names)}><Icon name="share" size={16} /><span>Share selection…</span></button>
+				{/if}
+				{#each placeActions as { label, icon, run } (label)}<button class="button small wide-only" onclick={run}><Icon name={icon} size={16} />{label}</button>{/each}
+				{#if isSelectionWritable}
 					<button class="button small compact danger" onclick={() => remove(chosen, selection.names.filter(isFolder))}><Icon name="trash" size={16} /><span>Delete</span></button>
 				{/if}
+				{#if placeActions.length > 0}<span class="narrow-only"><Menu label="More actions for the selection" items={() => placeActions} /></span>{/if}
 			{/snippet}
 		</FolderTools>
 		{#each quotas.above(prefix) as quota (quota.folder)}<QuotaMeter {quota} />{/each}
@@ -271,7 +285,10 @@
 
 {#if making}<NameDialog title="New folder" name="" within={prefix} verb="Make" onname={make} onclose={() => (making = false)} />{/if}
 
-{#if moving}<MoveDialog names={moving} onmove={(to) => moveInto(moving ?? [], to)} onclose={() => (moving = null)} />{/if}
+{#if moving}
+	{@const { how, names } = moving}
+	<MoveDialog {how} {names} onchoose={(to) => void put(how, into(names, to))} onclose={() => (moving = null)} />
+{/if}
 
 {#if taken}
 	{@const { how, steps } = taken}
@@ -303,7 +320,7 @@
 	/>
 {/if}
 
-{#if sharing !== null}<ShareDialog name={sharing} onclose={() => (sharing = null)} />{/if}
+{#if sharing !== null}<ShareDialog names={sharing} onclose={() => (sharing = null)} />{/if}
 
 {#if limiting !== null}<QuotaDialog folder={limiting} onclose={() => (limiting = null)} />{/if}
 

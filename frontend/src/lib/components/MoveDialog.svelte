@@ -1,19 +1,21 @@
-<!-- Asks for a folder to move things to: one goes through the folders as on the page, or makes a new one. -->
+<!-- Asks for a folder to move or copy things to: one goes through the folders as on the page, or makes a new one. -->
 <script lang="ts">
 	import { api, ApiError } from '$lib/api';
 	import { plural } from '$lib/format/format';
 	import { crumbs, folder, refuse, shortName, visible } from '$lib/format/names';
 	import { explain } from '$lib/state/explain';
-	import { into } from '$lib/state/placing';
+	import { into, type How } from '$lib/state/placing';
+	import { session } from '$lib/state/session.svelte';
 	import Dialog from './Dialog.svelte';
 	import Icon from './Icon.svelte';
 
 	interface Props {
 		names: string[];
-		onmove: (to: string) => void;
+		how: How;
+		onchoose: (to: string) => void;
 		onclose: () => void;
 	}
-	const { names, onmove, onclose }: Props = $props();
+	const { names, how, onchoose, onclose }: Props = $props();
 	/** Pages of a thousand entries that are looked through for folders. */
 	const MOST_PAGES = 10;
 
@@ -23,7 +25,9 @@
 	let said = $state<string | null>(null);
 	let fresh = $state('');
 	const wrong = $derived(fresh === '' ? null : refuse(at + fresh));
-	const moving = $derived(into(names, at).length > 0);
+	const verb = $derived(how === 'move' ? 'Move' : 'Copy');
+	const isWritable = $derived(session.may('add', at));
+	const isTarget = $derived(isWritable && into(names, at).length > 0);
 
 	$effect(() => {
 		const abort = new AbortController();
@@ -66,7 +70,7 @@
 	}
 </script>
 
-<Dialog title="Move {names.length === 1 ? shortName(names[0] ?? '') : plural(names.length, 'entry', 'entries')} to…" {onclose}>
+<Dialog title="{verb} {names.length === 1 ? shortName(names[0] ?? '') : plural(names.length, 'entry', 'entries')} to…" {onclose}>
 	<nav aria-label="Parent folders">
 		<ol class="row wrap">
 			<li><button class="link" onclick={() => (at = '')}>Files</button></li>
@@ -83,12 +87,12 @@
 	<p class="hint" role="status">{said ?? ''}</p>
 	<form class="row" onsubmit={make}>
 		<label class="grow"><span class="hidden">New folder in here</span><input class="input" placeholder="New folder in here" bind:value={fresh} spellcheck="false" autocomplete="off" aria-invalid={!!wrong} /></label>
-		<button class="button" disabled={fresh === '' || !!wrong}>Make</button>
+		<button class="button" disabled={fresh === '' || !!wrong || !isWritable}>Make</button>
 	</form>
 	{#if wrong}<p class="error">{wrong}</p>{/if}
 	{#snippet actions()}
 		<button class="button" onclick={onclose}>Cancel</button>
-		<button class="button primary" disabled={!moving} onclick={() => onmove(at)}>Move to {shortName(at) || 'Files'}</button>
+		<button class="button primary" disabled={!isTarget} onclick={() => onchoose(at)}>{verb} to {shortName(at) || 'Files'}</button>
 	{/snippet}
 </Dialog>
 
@@ -103,6 +107,7 @@
 	}
 	ul {
 		display: grid;
+		align-content: start;
 		min-height: 76px;
 		max-height: 260px;
 		overflow-y: auto;

@@ -1,10 +1,10 @@
-<!-- Makes an address that opens a file or a folder for whoever has it. -->
+<!-- Makes one link to a file, a folder or a selection. -->
 <script lang="ts">
 	import { api } from '$lib/api';
-	import { dateTime } from '$lib/format/format';
+	import { dateTime, plural } from '$lib/format/format';
 	import { grant, type Choice } from '$lib/format/grants';
 	import { linkAddress } from '$lib/format/links';
-	import { isFolder, shortName } from '$lib/format/names';
+	import { commonFolder, isFolder, shortName } from '$lib/format/names';
 	import { copyText } from '$lib/state/clipboard';
 	import { session } from '$lib/state/session.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
@@ -13,8 +13,14 @@
 	import Icon from './Icon.svelte';
 	import ReachNotice from './ReachNotice.svelte';
 
-	const { name, onclose }: { name: string; onclose: () => void } = $props();
+	const { names, onclose }: { names: string[]; onclose: () => void } = $props();
 	const id = $props.id();
+
+	const isSelection = $derived(names.length > 1);
+	/** The file or folder, or the folder that contains the selection. */
+	const name = $derived(isSelection ? commonFolder(names) : (names[0] ?? ''));
+	const title = $derived(isSelection ? plural(names.length, names.some(isFolder) ? 'item' : 'file') : shortName(name));
+	const isTooMany = $derived(names.length > api.shares.MOST_SELECTED);
 
 	const CHOICES: [Choice, string][] = [
 		['read', 'View and download'],
@@ -32,20 +38,21 @@
 	const submission = new Submission();
 
 	const make = submission.handler(async () => {
-		const { id, secret, expires } = await api.access.create({
+		const link = {
 			name: shortName(name),
-			kind: 'link',
-			grants: grant(choice, name),
 			...(password === '' ? {} : { password }),
 			...(ends > 0 ? { expires_in_secs: ends } : {})
-		});
+		};
+		const { id, secret, expires } = isSelection
+			? await api.shares.create({ ...link, folder: api.history.folderName(name), names: names.map((one) => one.slice(name.length)) })
+			: await api.access.create({ ...link, kind: 'link', grants: grant(choice, name) });
 		made = { id, secret: secret ?? '', expires: expires ?? null };
 	});
 
 	const focus = (element: HTMLElement) => element.focus();
 </script>
 
-<Dialog title="Share {shortName(name)}" {onclose}>
+<Dialog title="Share {title}" {onclose}>
 	{#if made}
 		{@const { expires } = made}
 		<label class="field">
@@ -53,10 +60,17 @@
 			<input class="input mono" readonly value={address} onfocus={(e) => e.currentTarget.select()} data-testid="link" />
 		</label>
 		<ReachNotice url={address} />
-		<p class="muted">{expires ? `It expires on ${dateTime(expires)}.` : 'It does not expire.'} It stops working if you rename, move or delete the {isFolder(name) ? 'folder' : 'file'}, or revoke the link under {#if session.isMember}<a href="/links">Links</a>{:else}<a href="/access">Access</a>{/if}.</p>
+		<p class="muted">
+			{expires ? `It expires on ${dateTime(expires)}.` : 'It does not expire.'}
+			{#if isSelection}Anything that you rename, move or delete drops out of it.
+			{:else}It stops working if you rename, move or delete the {isFolder(name) ? 'folder' : 'file'}.{/if}
+			You can show, extend or revoke it under {#if session.isMember}<a href="/links">Links</a>{:else}<a href="/access">Access</a>{/if}.
+		</p>
+	{:else if isTooMany}
+		<p>One link holds at most {api.shares.MOST_SELECTED} selected items. Copy them into a new folder, and share that.</p>
 	{:else}
 		<form id="{id}-form" onsubmit={make} class="grid">
-			{#if isFolder(name)}
+			{#if isFolder(name) && !isSelection}
 				<fieldset>
 					<legend class="label">Anyone with the link may</legend>
 					{#each offered as [value, label] (value)}
@@ -82,7 +96,7 @@
 			</button>
 		{:else}
 			<button class="button" onclick={onclose}>Cancel</button>
-			<button class="button primary" form="{id}-form" disabled={submission.busy}><Icon name="link" />{submission.busy ? 'Creating…' : 'Create link'}</button>
+			<button class="button primary" form="{id}-form" disabled={submission.busy || isTooMany}><Icon name="link" />{submission.busy ? 'Creating…' : 'Create link'}</button>
 		{/if}
 	{/snippet}
 </Dialog>

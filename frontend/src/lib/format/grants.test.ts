@@ -54,6 +54,7 @@ about('what a key may do', () => {
 		expect(sharedBy(grant('exchange', 'a/'))).toBe('a/');
 		expect(sharedBy(grant('read', ''))).toBe('');
 		expect(sharedBy([on('read', 'a/'), on('read', 'b/')])).toBe('');
+		expect(sharedBy([on('read', 'a/b/1.jpg'), on('read', 'a/b/c/')])).toBe('a/b/');
 		expect(sharedBy([])).toBe('');
 	});
 });

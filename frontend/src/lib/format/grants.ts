@@ -1,5 +1,6 @@
 /** What a key may do: asked by the app, and said in plain words. The rules are those of `protocol/types/src/access.rs`. */
 import type { Grant, KeyInfo, Right } from '$lib/api';
+import { plural } from './format';
 import { folder, isFolder, visible } from './names';
 
 /** What the names begin with that a grant is on; empty for all. */
@@ -17,10 +18,10 @@ export const may = (grants: Grant[], right: Right, name: string): boolean =>
 /** Whether keys for anything may be made. */
 export const managesKeys = (grants: Grant[]): boolean => grants.some((grant) => grant.right === 'admin');
 
-/** The one file or folder that grants are on; empty for all there is, or where they are on several. */
+/** The one file or folder that grants are on, or the folder that contains several; empty for the whole store. */
 export function sharedBy(grants: Grant[]): string {
 	const [first, ...others] = new Set(grants.map(start));
-	return first !== undefined && others.length === 0 ? first : '';
+	return first !== undefined && others.length === 0 ? first : homeFolder(grants);
 }
 
 /** The folder in which a key starts: the deepest one that contains everything that the key may use. */
@@ -66,7 +67,8 @@ export function rightsByName(grants: Grant[]): [on: string, rights: Set<Right>][
 export const describe = (grants: Grant[]): string[] => rightsByName(grants).map(([on, rights]) => say(on, rights));
 
 /** What a key may do. A user's key without grants follows the user's permissions. */
-export function describeKey({ grants, user, is_device }: KeyInfo): string[] {
+export function describeKey({ grants, user, is_device, selected }: KeyInfo): string[] {
+	if (selected) return [`Read ${plural(selected, 'item')} in ${visible(grants[0]?.on ?? '/')}`];
 	if (!user || grants.length > 0) return describe(grants);
 	return [is_device ? `Signed in as ${user}` : `Use the files of ${user}`];
 }
