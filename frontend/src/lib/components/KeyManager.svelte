@@ -13,6 +13,7 @@
 	import Dialog from './Dialog.svelte';
 	import Icon from './Icon.svelte';
 	import KeyTable from './KeyTable.svelte';
+	import OwnLink from './OwnLink.svelte';
 
 	const { list, empty }: { list: KeyList; empty: Snippet } = $props();
 
@@ -24,12 +25,18 @@
 
 	const KINDS: Record<KeyInfo['kind'], string> = { key: 'key', link: 'link', public: 'public grant' };
 	const isThisDevice = (key: KeyInfo) => key.is_device && key.id === session.me?.id;
+	const isOwnLink = (key: KeyInfo) => key.kind === 'link' && (key.user ? key.user === session.user?.name : key.made_by === session.me?.id);
 	const called = (key: KeyInfo) => (key.name ? `the ${key.is_device ? 'device' : KINDS[key.kind]} ${key.name}` : `this ${KINDS[key.kind]}`);
 
 	onMount(() => {
 		void list.load();
 		return () => list.stop();
 	});
+
+	function onchange(link: KeyInfo): void {
+		if (showing?.id === link.id) showing = { ...showing, expires: link.expires };
+		void list.load();
+	}
 
 	async function revoke(key: KeyInfo) {
 		revoking = null;
@@ -83,9 +90,12 @@
 			<dd>{key.last_used ? `${ago(key.last_used, live.now)} (${dateTime(key.last_used)})` : 'not yet'}</dd>
 			<dt>Made</dt>
 			<dd>{dateTime(key.created_at)} <span class="muted">by {list.maker(key)}</span></dd>
-			<dt>Id</dt>
-			<dd class="row"><code>{key.id}</code><Copy text={key.id} label="Copy the id" /></dd>
+			{#if !session.isMember || key.kind !== 'link'}
+				<dt>Id</dt>
+				<dd class="row"><code>{key.id}</code><Copy text={key.id} label="Copy the id" /></dd>
+			{/if}
 		</dl>
+		{#if isOwnLink(key)}<OwnLink id={key.id} {onchange} />{/if}
 		{#snippet actions()}
 			<button class="button" onclick={() => (showing = null)}>Close</button>
 			<button class="button danger" onclick={() => ([showing, revoking] = [null, key])}><Icon name="trash" />Revoke…</button>

@@ -13,7 +13,7 @@
 <div class="page">
 	<header class="top"><h1>Shared links</h1></header>
 	<p class="muted">
-		{#if session.shares}To make a link, choose <strong>Share…</strong> on a file or folder. Its address is shown only then.
+		{#if session.shares}To make a link, choose <strong>Share…</strong> on a file, a folder or a selection. Open a link here to copy or extend it.
 		{:else}You may not share links. The administrator can allow it.{/if}
 	</p>
 	<section class="card">
