@@ -74,9 +74,9 @@
 		if (isUploading) return keepScreenOn();
 	});
 
-	/** A user's permissions can change, and an installed app is rarely reloaded. */
+	/** An installed app is rarely reloaded. */
 	function onvisibilitychange(): void {
-		if (!document.hidden && session.user) session.learn().catch(() => {});
+		if (!document.hidden) session.refresh();
 	}
 
 	/** The next person at this browser must not find the last one's drafts and uploads. */

@@ -9,11 +9,12 @@ import * as history from './history';
 import * as quotas from './quotas';
 import * as restore from './restore';
 import * as shares from './shares';
+import * as sharing from './sharing';
 import * as syncs from './syncs';
 import * as tasks from './tasks';
 import * as users from './users';
 
-export const api = { ...client, access, alerts, backups, browse, folders, handover, history, quotas, restore, shares, syncs, tasks, users };
+export const api = { ...client, access, alerts, backups, browse, folders, handover, history, quotas, restore, shares, sharing, syncs, tasks, users };
 export { ApiError, Unreachable } from './http';
 export type { Picture } from './browse';
 export type { Head } from './client';

@@ -26,6 +26,7 @@
 	import Menu, { type MenuItem } from './Menu.svelte';
 	import MoveDialog from './MoveDialog.svelte';
 	import NameDialog from './NameDialog.svelte';
+	import AccessDialog from './people/AccessDialog.svelte';
 	import QuotaDialog from './QuotaDialog.svelte';
 	import QuotaMeter from './QuotaMeter.svelte';
 	import ReadOnlyNotice from './ReadOnlyNotice.svelte';
@@ -63,6 +64,8 @@
 	let clearing = $state.raw<{ folders: string[]; files: FileEntry[] } | null>(null);
 	/** What is to get a link. */
 	let sharing = $state.raw<string[] | null>(null);
+	/** The folder whose members are shown. */
+	let showingAccess = $state<string | null>(null);
 	/** A folder that is to hold so much and no more. */
 	let limiting = $state<string | null>(null);
 
@@ -70,7 +73,7 @@
 	const isSelectionWritable = $derived(selection.names.every((name) => session.may('write', name)));
 	const writable = $derived(session.may('write', prefix));
 	/** A user's home folder links to the user's other folders. */
-	const sharedFolders = $derived(isHome ? rightsByName(session.user?.grants ?? []).map(([on]) => on).filter((on) => on !== '/' && isFolder(on)) : []);
+	const sharedFolders = $derived(isHome ? rightsByName(session.user?.grants ?? []).map(([on]) => on).filter((on) => on !== '/' && isFolder(on) && !on.startsWith(prefix)) : []);
 	const moveInto = (names: string[], to: string) => {
 		const steps = into(names, to);
 		if (steps.length > 0) void put('move', steps);
@@ -79,6 +82,7 @@
 	onMount(() => {
 		void folder.load();
 		void quotas.load();
+		session.refresh();
 		let soon: ReturnType<typeof setTimeout> | undefined;
 		// While thousands are written the page is read anew now and then, and not for each.
 		let [took, again] = [0, false];
@@ -115,7 +119,11 @@
 		};
 	});
 
-	const changed = () => folder.refresh();
+	function changed(): Promise<void> {
+		session.refresh();
+		void quotas.load();
+		return folder.refresh();
+	}
 
 	/** Deletes files at once, and asks before folders: they may hold much. */
 	function remove(files: FileEntry[], folders: string[] = []) {
@@ -166,10 +174,18 @@
 
 	const viewerActions = (file: FileEntry): MenuItem[] => actions(file).filter(({ label }) => label !== 'Preview' && label !== 'Download');
 
+	const accessAction = (at: string): MenuItem => ({
+		label: 'Who has access…',
+		icon: 'person',
+		may: at !== '' && session.signedIn && (session.isMember || session.operates) && session.may('read', at),
+		run: () => (showingAccess = at)
+	});
+
 	const folderActions = (at: string): MenuItem[] => [
 		{ label: 'Open', icon: 'folder', href: folderHref(at) },
 		{ label: 'Download', icon: 'download', may: session.may('read', at), run: () => void downloadArchive(at) },
 		{ label: 'Share…', icon: 'share', may: session.may('share', at), run: () => (sharing = [at]) },
+		accessAction(at),
 		{ label: 'Set quota…', icon: 'info', may: session.may('admin', at), run: () => (limiting = at) },
 		{ label: 'Rename…', icon: 'rename', may: session.may('write', at), run: () => (naming = { name: at, how: 'move' }) },
 		{ label: 'Move to…', icon: 'arrow', may: session.may('write', at), run: () => (moving = { how: 'move', names: [at] }) },
@@ -182,6 +198,7 @@
 		const all: MenuItem[] = [
 			{ label: 'History', icon: 'history', may: session.seesHistory, href: historyHref(prefix) },
 			{ label: 'Download all', icon: 'download', may: prefix !== '' && !folder.isEmpty, run: () => void downloadArchive(prefix) },
+			accessAction(prefix),
 			{ label: 'Share…', icon: 'share', may: prefix !== '' && session.may('share', prefix), run: () => (sharing = [prefix]) },
 			{ label: 'New folder', icon: 'newFolder', may: writable, run: () => (making = true) }
 		];
@@ -321,6 +338,8 @@
 {/if}
 
 {#if sharing !== null}<ShareDialog names={sharing} onclose={() => (sharing = null)} />{/if}
+
+{#if showingAccess !== null}<AccessDialog folder={showingAccess} onclose={() => (showingAccess = null)} />{/if}
 
 {#if limiting !== null}<QuotaDialog folder={limiting} onclose={() => (limiting = null)} />{/if}
 

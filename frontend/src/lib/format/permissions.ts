@@ -1,7 +1,7 @@
 /** Grants as the rows of a form, one for each folder. Rows that the user leaves alone give the same grants back. */
-import type { Grant, Right } from '$lib/api';
+import type { Grant, Right, UserInfo } from '$lib/api';
 import { CHOICES, rightsByName, type Choice } from './grants';
-import { refuse } from './names';
+import { refuse, visible } from './names';
 
 export interface PermissionRow {
 	/** Sorted and joined, to be the value of a `<select>`. */
@@ -29,4 +29,11 @@ export const toGrants = (rows: PermissionRow[]): Grant[] =>
 export function rowProblem(rows: PermissionRow[]): string | null {
 	const folders = rows.map(({ on }) => folderName(on).slice(0, -1)).filter((name) => name !== '');
 	return folders.map(refuse).find((problem) => problem !== null) ?? null;
+}
+
+/** Names the shared folders that a change of a user created, because they may be typing mistakes; null if there are none. */
+export function describeNewFolders({ home, new_folders = [] }: UserInfo): string | null {
+	const names = new_folders.filter((name) => name !== home).map(visible);
+	if (names.length === 0) return null;
+	return `${names.join(', ')} did not exist, and ${names.length === 1 ? 'is a new, empty folder' : 'are new, empty folders'}. Check the spelling.`;
 }

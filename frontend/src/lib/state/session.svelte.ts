@@ -144,6 +144,11 @@ export class Session {
 		return me;
 	}
 
+	/** A user's permissions change when folders are shared or renamed. If this fails, the known ones stay. */
+	refresh(): void {
+		if (this.user) this.learn().catch(() => {});
+	}
+
 	/** Whether the node lets that be done with a file, or with all that is in a folder; until it has said so, it does. */
 	may(right: Right, name: string): boolean {
 		return this.me === null || may(this.me.grants, right, name);

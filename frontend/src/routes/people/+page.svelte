@@ -75,6 +75,7 @@
 								<p class="muted">
 									Home folder <a href={folderHref(user.home)}>{visible(user.home)}</a>{#if quota}, {bytes(quota.used, settings.units)} of {bytes(quota.bytes, settings.units)} used{/if}
 								</p>
+								{#if user.has_lost_home}<p class="error">The home folder was deleted. Restore it from the trash.</p>{/if}
 								{#each describe(user.grants) as line (line)}<p class="muted">{line}</p>{/each}
 							</div>
 							<Menu label="Actions for {user.name}" items={() => menu(user)} />

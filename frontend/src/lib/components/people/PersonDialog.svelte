@@ -3,9 +3,10 @@
 	import { api, type Grant, type UserInfo, type Welcome } from '$lib/api';
 	import { unitsOf } from '$lib/format/format';
 	import { grant, type Choice } from '$lib/format/grants';
-	import { folderName, rowProblem, toGrants, toRows } from '$lib/format/permissions';
+	import { describeNewFolders, folderName, rowProblem, toGrants, toRows } from '$lib/format/permissions';
 	import { settings } from '$lib/state/settings.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
+	import { toasts } from '$lib/state/toasts.svelte';
 	import Dialog from '../Dialog.svelte';
 	import PermissionRows from '../PermissionRows.svelte';
 
@@ -40,7 +41,8 @@
 	const onsubmit = submission.handler(async () => {
 		const permissions = { grants: [...toGrants(rows), ...(isAdmin ? grant('admin', '') : [])], shares_home: sharesHome };
 		if (user) {
-			await api.users.update(user.name, permissions);
+			const note = describeNewFolders(await api.users.update(user.name, permissions));
+			if (note) toasts.show(note);
 			return onsaved();
 		}
 		const welcome = await api.users.create({
