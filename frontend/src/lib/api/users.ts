@@ -1,7 +1,7 @@
 /** Users, their welcome links and their passwords. */
 import { post } from './client';
 import { jsonBody } from './folders';
-import { json, request } from './http';
+import { authHeaders, json, request } from './http';
 import type { NewSession, NewUser, PasswordChange, Token, UserChange, UserInfo, Users, Welcome } from './types';
 
 const path = (name: string): string => `/v1/users/${encodeURIComponent(name)}`;
@@ -27,4 +27,10 @@ export const signIn = async (session: NewSession): Promise<string> => (await pos
 /** @throws {ApiError} of kind `wrong-password`. */
 export async function changePassword(change: PasswordChange): Promise<void> {
 	await request('/v1/password', jsonBody(change));
+}
+
+/** Lets this device destroy history for ten minutes. @throws {ApiError} of kind `wrong-password`, which leaves the session alone. */
+export async function confirmPassword(password: string): Promise<void> {
+	const { headers, ...options } = jsonBody({ password });
+	await request('/v1/password/confirm', { ...options, anonymous: true, headers: { ...headers, ...authHeaders() } });
 }

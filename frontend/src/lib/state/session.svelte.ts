@@ -154,6 +154,11 @@ export class Session {
 		return this.me === null || may(this.me.grants, right, name);
 	}
 
+	/** Whether to offer destroying the history of a file or folder. For a member, the top stands for all their folders. */
+	mayPurge(name: string): boolean {
+		return this.may('admin', name) || (this.isMember && (name === '' || this.may('write', name)));
+	}
+
 	/** Uses a key for as long as this page is open: it is kept nowhere else, and no other tab is told. */
 	visit(key: string): void {
 		this.#tabs.close();

@@ -1,8 +1,9 @@
-<!-- Confirms something that cannot be undone, and shows its progress and what it had to leave. -->
+<!-- Confirms something that cannot be undone, and shows its progress and what it had to leave. The node may ask for the password. -->
 <script lang="ts">
 	import type { Snippet } from 'svelte';
-	import type { Outcome, Progress } from '$lib/api';
-	import { explain } from '$lib/state/explain';
+	import { api, ApiError, type Outcome, type Progress } from '$lib/api';
+	import { quotas } from '$lib/state/quotas.svelte';
+	import { Submission } from '$lib/state/submission.svelte';
 	import Dialog from '../Dialog.svelte';
 	import Icon from '../Icon.svelte';
 	import Problems from './Problems.svelte';
@@ -15,31 +16,50 @@
 		children: Snippet;
 	}
 	const { title, destroy, onchange, onclose, children }: Props = $props();
+	const id = $props.id();
 
 	let progress = $state.raw<Progress | null>(null);
 	let outcome = $state.raw<Outcome | null>(null);
-	let error = $state<string | null>(null);
+	/** Null unless the node has asked for it. */
+	let password = $state<string | null>(null);
+	const submission = new Submission({ 'wrong-password': 'The password is wrong.' });
 
-	async function confirm() {
-		[progress, outcome, error] = [{ done: 0, total: 0 }, null, null];
+	const onsubmit = submission.handler(async () => {
+		progress = null;
+		outcome = null;
+		if (password !== null) await api.users.confirmPassword(password);
+		password = null;
 		try {
 			outcome = (await destroy((now) => (progress = now))) ?? null;
-		} catch (e) {
-			error = explain(e);
+		} catch (error) {
+			if (!(error instanceof ApiError && error.kind === 'confirm-password')) throw error;
+			password = '';
+			return;
+		} finally {
+			onchange();
+			void quotas.load();
 		}
-		progress = null;
-		onchange();
-		if (error === null && !outcome?.failed) onclose();
-	}
+		if (!outcome?.failed) onclose();
+	});
+
+	const focus = (element: HTMLElement) => element.focus();
 </script>
 
-<Dialog {title} busy={progress !== null} {onclose}>
-	<p class="break">{@render children()} <strong>This cannot be undone.</strong></p>
-	{#if progress}<progress aria-label="Deleting" max={progress.total || 1} value={progress.done}></progress>{/if}
+<Dialog {title} busy={submission.busy} {onclose}>
+	<form id="{id}-form" class="grid" {onsubmit}>
+		<p class="break">{@render children()} <strong>This cannot be undone.</strong></p>
+		{#if password !== null}
+			<label class="field">
+				<span>Enter your password to confirm</span>
+				<input {@attach focus} class="input" type="password" required autocomplete="current-password" bind:value={password} />
+			</label>
+		{/if}
+	</form>
+	{#if submission.busy}<progress aria-label="Deleting" max={progress?.total || 1} value={progress?.done ?? 0}></progress>{/if}
 	{#if outcome?.failed}<Problems problems={outcome.problems} failed={outcome.failed} verb="deleted" />{/if}
-	{#if error}<p class="error break" role="alert">{error}</p>{/if}
+	{#if submission.error}<p class="error break" role="alert">{submission.error}</p>{/if}
 	{#snippet actions()}
-		<button class="button" disabled={progress !== null} onclick={onclose}>{outcome || error ? 'Close' : 'Cancel'}</button>
-		<button class="button danger" disabled={progress !== null} onclick={() => void confirm()}><Icon name="trash" />{progress ? 'Deleting…' : 'Delete for ever'}</button>
+		<button class="button" disabled={submission.busy} onclick={onclose}>{outcome || submission.error ? 'Close' : 'Cancel'}</button>
+		<button class="button danger" form="{id}-form" disabled={submission.busy}><Icon name="trash" />{submission.busy ? 'Deleting…' : 'Delete for ever'}</button>
 	{/snippet}
 </Dialog>

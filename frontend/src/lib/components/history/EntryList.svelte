@@ -24,7 +24,7 @@
 		/** The second line of a row. */
 		describe: (entry: Entry) => string;
 		onrestore: (entry: Entry) => void;
-		/** Offers admins to delete an entry for ever. */
+		/** Offers to delete an entry for ever. */
 		onpurge?: (entry: Entry) => void;
 		/** Loads the next page. */
 		onmore: () => void;
@@ -50,7 +50,7 @@
 			{ label: 'Download', icon: 'download', may: !!file, run: () => void download(name, file?.version) },
 			{ label: 'All versions', icon: 'history', may: !!file, href: fileHref(name) },
 			{ label: 'Only this folder', icon: 'folder', may: !!file && parent !== prefix, href: href(parent) },
-			{ label: 'Delete for ever…', icon: 'trash', danger: true, may: !!onpurge && session.may('admin', name), run: () => onpurge?.(entry) }
+			{ label: 'Delete for ever…', icon: 'trash', danger: true, may: !!onpurge && session.mayPurge(name), run: () => onpurge?.(entry) }
 		];
 	}
 </script>

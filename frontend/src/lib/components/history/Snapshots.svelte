@@ -59,7 +59,7 @@
 							<span class="hint number">{minute(snapshot.created_at)}{on === prefix ? '' : `, of ${folderTitle(on)}`}</span>
 							{#if !snapshot.isComplete}<span class="hint">It is still being taken, or was interrupted. Take it again or delete it, or it expires after an hour.</span>{/if}
 						</p>
-						{#if session.may('admin', on)}
+						{#if session.may('write', on) && session.mayPurge(on)}
 							<button class="button small bare square" aria-label="Delete the snapshot {visible(snapshot.name)}" title="Delete" onclick={() => (deleting = snapshot)}><Icon name="trash" size={16} /></button>
 						{/if}
 					</li>

@@ -55,7 +55,7 @@
 						{/each}
 					</ul>
 				{/if}
-				{#if total?.versions && session.may('admin', prefix)}<p><button class="button danger" onclick={() => (purging = true)}>Free this space…</button></p>{/if}
+				{#if total?.versions && session.mayPurge(prefix)}<p><button class="button danger" onclick={() => (purging = true)}>Free this space…</button></p>{/if}
 			</div>
 		{/snippet}
 	</Loaded>

@@ -9,6 +9,7 @@
 	import { authors } from '$lib/state/authors.svelte';
 	import { grouped, PAGE, readTrash, type Entry, type TrashEntries } from '$lib/state/history';
 	import { live } from '$lib/state/live.svelte';
+	import { quotas } from '$lib/state/quotas.svelte';
 	import { Remote } from '$lib/state/remote.svelte';
 	import { restoreFile } from '$lib/state/restoring';
 	import { session } from '$lib/state/session.svelte';
@@ -19,6 +20,7 @@
 	import HistoryOff from './HistoryOff.svelte';
 	import HistoryPage from './HistoryPage.svelte';
 	import Loaded from '../Loaded.svelte';
+	import QuotaMeter from '../QuotaMeter.svelte';
 	import RestoreDialog from './RestoreDialog.svelte';
 
 	const { prefix }: { prefix: string } = $props();
@@ -42,6 +44,7 @@
 	let wanted = $state('');
 
 	onMount(() => {
+		void quotas.load();
 		let isStale = false;
 		const stops = [trash.start(), live.whenEvent((event) => void (isStale ||= event.type === 'written' && event.name.startsWith(prefix)))];
 		const timer = setInterval(() => {
@@ -76,7 +79,7 @@
 <HistoryPage {prefix} title={prefix === '' ? 'Trash' : `Trash of ${shortName(prefix)}`}>
 	{#snippet actions()}
 		{#if hasEntries && session.may('write', prefix) && session.may('read', prefix)}<button class="button" onclick={() => (restoring = prefix)}><Icon name="restore" />Restore all…</button>{/if}
-		{#if hasEntries && session.may('admin', prefix)}<button class="button danger" onclick={() => (purging = { name: prefix })}><Icon name="trash" />Empty trash…</button>{/if}
+		{#if hasEntries && session.mayPurge(prefix)}<button class="button danger" onclick={() => (purging = { name: prefix })}><Icon name="trash" />Empty trash…</button>{/if}
 	{/snippet}
 	<Loaded remote={trash}>
 		{#snippet children({ policy, list })}
@@ -97,6 +100,7 @@
 			{/if}
 			{#if isKept(policy) || hasEntries}
 				<section class="card">
+					{#each quotas.above(prefix || session.startFolder) as quota (quota.folder)}<QuotaMeter {quota} />{/each}
 					<EntryList
 						{prefix}
 						{list}
@@ -135,6 +139,7 @@
 		onclose={() => (purging = null)}
 	>
 		{file ? 'The file and all its earlier versions will be destroyed.' : 'The files in the trash and their earlier versions will be destroyed, in subfolders too.'}
+		{#if session.isMember && !file}In folders that you do not own, files that others wrote stay.{/if}
 		Versions that are kept under another name, or under a name that is in use again, stay until you free the space on the History page.
 	</DestroyDialog>
 {/if}
