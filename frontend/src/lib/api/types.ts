@@ -66,6 +66,7 @@ export type Role = Schemas['Role'];
 export type RoleChange = Schemas['RoleChange'];
 export type ShareChange = Schemas['ShareChange'];
 export type SharedFolders = Schemas['SharedFolders'];
+export type SignOutRequest = Schemas['SignOutRequest'];
 export type SnapshotInfo = Schemas['SnapshotInfo'];
 export type Snapshots = Schemas['Snapshots'];
 export type StagedUpload = Schemas['Upload'];

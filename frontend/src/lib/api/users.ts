@@ -2,7 +2,7 @@
 import { post } from './client';
 import { jsonBody } from './folders';
 import { authHeaders, json, request } from './http';
-import type { NewSession, NewUser, PasswordChange, Token, UserChange, UserInfo, Users, Welcome } from './types';
+import type { NewSession, NewUser, PasswordChange, SignOutRequest, Token, UserChange, UserInfo, Users, Welcome } from './types';
 
 const path = (name: string): string => `/v1/users/${encodeURIComponent(name)}`;
 
@@ -33,4 +33,9 @@ export async function changePassword(change: PasswordChange): Promise<void> {
 export async function confirmPassword(password: string): Promise<void> {
 	const { headers, ...options } = jsonBody({ password });
 	await request('/v1/password/confirm', { ...options, anonymous: true, headers: { ...headers, ...authHeaders() } });
+}
+
+/** Revokes a user's devices and app keys. Links stay. */
+export async function signOutEverywhere(signOut: SignOutRequest): Promise<void> {
+	await request('/v1/signouts', jsonBody(signOut));
 }

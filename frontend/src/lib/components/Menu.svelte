@@ -26,7 +26,7 @@
 	let open = $state(false);
 	let place = $state({ top: 0, left: 0 });
 	let button: HTMLButtonElement | undefined = $state();
-	const WIDTH = 204;
+	const WIDTH = 224;
 
 	function show() {
 		if (!button) return;

@@ -7,6 +7,7 @@
 	import Appearance from '$lib/components/Appearance.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import KeyManager from '$lib/components/KeyManager.svelte';
+	import SignOutDialog from '$lib/components/people/SignOutDialog.svelte';
 	import PhoneDialog from '$lib/components/PhoneDialog.svelte';
 	import QuotaMeter from '$lib/components/QuotaMeter.svelte';
 	import SignOutButton from '$lib/components/signin/SignOutButton.svelte';
@@ -19,7 +20,7 @@
 
 	const name = $derived(session.user?.name ?? '');
 	const list = new KeyList(({ kind, user }) => kind === 'key' && user === name);
-	let dialog = $state<'password' | 'device' | 'app' | null>(null);
+	let dialog = $state<'password' | 'device' | 'app' | 'sign-out' | null>(null);
 
 	onMount(() => void quotas.load());
 
@@ -54,6 +55,7 @@
 		<div class="body row wrap">
 			<button class="button" onclick={() => (dialog = 'device')}><Icon name="phone" />Sign in another device</button>
 			<button class="button" onclick={() => (dialog = 'app')}><Icon name="key" />Connect an app</button>
+			<button class="button" onclick={() => (dialog = 'sign-out')}><Icon name="lock" />Sign out everywhere else…</button>
 		</div>
 	</section>
 
@@ -67,4 +69,5 @@
 
 {#if dialog === 'password'}<PasswordDialog user={name} {onclose} />
 {:else if dialog === 'device'}<PhoneDialog onsignedin={() => void list.load()} {onclose} />
+{:else if dialog === 'sign-out'}<SignOutDialog {onclose} />
 {:else if dialog === 'app'}<AppKeyDialog {onclose} />{/if}

@@ -8,6 +8,8 @@
 	import Loaded from '$lib/components/Loaded.svelte';
 	import Menu, { type MenuItem } from '$lib/components/Menu.svelte';
 	import PersonDialog from '$lib/components/people/PersonDialog.svelte';
+	import ResetDialog from '$lib/components/people/ResetDialog.svelte';
+	import SignOutDialog from '$lib/components/people/SignOutDialog.svelte';
 	import WelcomeDialog from '$lib/components/people/WelcomeDialog.svelte';
 	import QuotaDialog from '$lib/components/QuotaDialog.svelte';
 	import { bytes } from '$lib/format/format';
@@ -18,7 +20,7 @@
 	import { settings } from '$lib/state/settings.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
 
-	type Open = { kind: 'add' } | { kind: 'edit' | 'quota' | 'remove'; user: UserInfo } | { kind: 'welcome'; welcome: Welcome };
+	type Open = { kind: 'add' } | { kind: 'edit' | 'quota' | 'reset' | 'sign-out' | 'remove'; user: UserInfo } | { kind: 'welcome'; welcome: Welcome };
 
 	const users = new Remote((signal) => {
 		void quotas.load();
@@ -49,7 +51,9 @@
 	const menu = (user: UserInfo): MenuItem[] => [
 		{ label: 'Permissions…', icon: 'folder', run: () => (dialog = { kind: 'edit', user }) },
 		{ label: 'Set quota…', icon: 'info', run: () => (dialog = { kind: 'quota', user }) },
-		{ label: 'New welcome link', icon: 'link', run: () => void invite(user) },
+		{ label: 'New welcome link', icon: 'link', may: !user.has_password, run: () => void invite(user) },
+		{ label: 'Reset password…', icon: 'key', may: user.has_password, run: () => (dialog = { kind: 'reset', user }) },
+		{ label: 'Sign out everywhere…', icon: 'lock', run: () => (dialog = { kind: 'sign-out', user }) },
 		{ label: 'Remove…', icon: 'trash', danger: true, run: () => (dialog = { kind: 'remove', user }) }
 	];
 </script>
@@ -95,6 +99,8 @@
 {#if dialog?.kind === 'add'}<PersonDialog {onsaved} {onclose} />
 {:else if dialog?.kind === 'edit'}<PersonDialog user={dialog.user} {onsaved} {onclose} />
 {:else if dialog?.kind === 'quota'}<QuotaDialog folder={dialog.user.home} {onclose} />
+{:else if dialog?.kind === 'reset'}<ResetDialog user={dialog.user.name} {onsaved} {onclose} />
+{:else if dialog?.kind === 'sign-out'}<SignOutDialog user={dialog.user.name} {onclose} />
 {:else if dialog?.kind === 'welcome'}<WelcomeDialog welcome={dialog.welcome} {onclose} />
 {:else if dialog?.kind === 'remove'}
 	{@const { user } = dialog}

@@ -1,0 +1,26 @@
+<!-- Makes a welcome link for a user who has a password, and offers to sign them out everywhere. -->
+<script lang="ts">
+	import { api, type Welcome } from '$lib/api';
+	import { Submission } from '$lib/state/submission.svelte';
+	import Dialog from '../Dialog.svelte';
+
+	const { user, onsaved, onclose }: { user: string; onsaved: (welcome: Welcome) => void; onclose: () => void } = $props();
+
+	let signsOut = $state(false);
+	const submission = new Submission();
+	const onclick = submission.handler(async () => {
+		if (signsOut) await api.users.signOutEverywhere({ user, forget_password: true, keep_this_device: true });
+		onsaved(await api.users.createWelcome(user));
+	});
+</script>
+
+<Dialog title="Reset the password of {user}" busy={submission.busy} {onclose}>
+	<p class="break">You get a welcome link, with which {user} chooses a new password.</p>
+	<label class="choice"><input type="checkbox" bind:checked={signsOut} />Sign out everywhere, and end the old password now</label>
+	<p class="hint">Choose this if a device was lost, or someone else knows the password. Apps then need new keys.</p>
+	{#if submission.error}<p class="error break" role="alert">{submission.error}</p>{/if}
+	{#snippet actions()}
+		<button class="button" onclick={onclose}>Cancel</button>
+		<button class="button primary" disabled={submission.busy} {onclick}>Create link</button>
+	{/snippet}
+</Dialog>
