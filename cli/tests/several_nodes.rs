@@ -143,3 +143,35 @@ fn a_write_that_may_have_happened_is_repeated_only_after_a_look() {
     assert_eq!(put_again(|| there("old", "11:00:00")), once("if-match: \"v1\""), "it had not");
     assert_eq!(put_again(|| there("newer", "12:00:00")), (Some(5), None), "somebody else wrote meanwhile");
 }
+
+/// Stores a file at a node that never answers a write, beside one that refuses so many writes.
+fn put_beside_refusals(refusals: usize) -> Output {
+    let silent = http::start(|request| {
+        if request.line().1.starts_with("/v1/files?") { ok("", EMPTY) } else { Answer::default() }
+    });
+    let writes = AtomicUsize::new(0);
+    let busy = http::start(move |request| {
+        if request.line().0 != "PUT" {
+            problem("404 Not Found", "not-found")
+        } else if writes.fetch_add(1, Ordering::Relaxed) < refusals {
+            problem("503 Service Unavailable", "no-quorum")
+        } else {
+            ok("", &receipt())
+        }
+    });
+    let folder = tempfile::tempdir().expect("a folder");
+    let file = folder.path().join("f");
+    std::fs::write(&file, "text").expect("written");
+    kepler(&[&silent, &busy], &["put", file.to_str().expect("a path"), "f"])
+}
+
+#[test]
+fn a_write_in_doubt_outlasts_a_refusal_or_reports_both_failures() {
+    let out = put_beside_refusals(1);
+    assert!(out.status.success(), "{}", stderr(&out));
+
+    let out = put_beside_refusals(usize::MAX);
+    let error = stderr(&out);
+    assert_eq!(out.status.code(), Some(5), "{error}");
+    assert!(error.contains("the retry failed (why)") && error.contains("may have taken effect"), "{error}");
+}

@@ -86,6 +86,12 @@ impl Nodes {
         let _ = self.current.compare_exchange(failed, next, Ordering::Relaxed, Ordering::Relaxed);
     }
 
+    /// The same addresses with a current node of their own, for a request whose failure must not redirect other requests.
+    #[must_use]
+    pub fn detached(&self) -> Self {
+        Self { urls: Arc::clone(&self.urls), current: Arc::new(AtomicUsize::new(self.current())) }
+    }
+
     /// Replaces [`ANY_NODE`] in a request with the address of the node `to`.
     pub fn direct(&self, request: &mut Request, to: usize) {
         let rest = request.url().as_str().strip_prefix(ANY_NODE).map(str::to_owned);
@@ -118,6 +124,16 @@ mod tests {
         assert_eq!(nodes.current(), 1);
         nodes.pass_over(1);
         assert_eq!(nodes.current(), 0);
+    }
+
+    #[test]
+    fn a_detached_request_starts_at_the_current_node_and_redirects_no_other() {
+        let nodes = Nodes::parse("http://a:1,http://b:2,http://c:3").expect("three addresses");
+        nodes.pass_over(0);
+        let detached = nodes.detached();
+        detached.pass_over(1);
+        assert_eq!(detached.current(), 2);
+        assert_eq!(nodes.current(), 1);
     }
 
     #[test]

@@ -1,6 +1,7 @@
-//! The attempts of a command at one upload. It tries each node once, and then fails.
+//! The attempts of a command at one upload. It tries each node once, and a few times more while an attempt is in doubt.
 
 use std::fs::File;
+use std::time::Duration;
 
 use anyhow::{Context as _, Error, Result};
 use kepler_protocol::api::endpoint::{CheckReadiness, ListVersions, StatFile};
@@ -11,6 +12,10 @@ use super::{Change, Request, Source, Upload};
 use crate::attempts::{ATTEMPT, Attempts, Base, Channel, Write};
 use crate::compare::is_same;
 use crate::remote::{Remote, head_of, look_up};
+
+/// The pauses before all nodes are tried again for a write that is in doubt. Right after a node has died, the others may
+/// refuse requests for a moment.
+const DOUBT_PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(3)];
 
 /// Sends a request until it has an answer. `marked_size` is as in [`Write`].
 pub async fn send(request: Request<'_>, marked_size: Option<u64>) -> Result<Receipt> {
@@ -27,11 +32,14 @@ pub async fn send(request: Request<'_>, marked_size: Option<u64>) -> Result<Rece
     }
     let base = Base::Condition(upload.condition.clone());
     let mut write = Write { base, attributes: upload.attributes.clone(), marked_size };
-    let mut channel = Command { request, failover: client.failover(), doubt: None };
+    let mut channel = Command { request, failover: client.failover(), doubt: None, pauses: 0 };
     match Attempts::default().settle(&mut write, &mut channel).await {
         Ok(settled) => Ok(settled.receipt),
-        // A later refusal does not show that the unanswered attempt had no effect.
-        Err(error) => Err(channel.doubt.unwrap_or(error)),
+        Err(error) => Err(match channel.doubt {
+            // A later refusal does not show that the unanswered attempt had no effect.
+            Some(doubt) => doubt.context(format!("the retry failed ({}); first attempt", error.root_cause())),
+            None => error,
+        }),
     }
 }
 
@@ -40,6 +48,22 @@ struct Command<'a> {
     failover: Failover,
     /// The failure of the first attempt that may have been applied.
     doubt: Option<Error>,
+    /// How many of [`DOUBT_PAUSES`] have passed.
+    pauses: usize,
+}
+
+impl Command<'_> {
+    /// Pauses, and then allows another attempt at each node. Returns false if nothing is in doubt, or no pause is left.
+    async fn start_over(&mut self) -> bool {
+        if self.doubt.is_none() {
+            return false;
+        }
+        let Some(pause) = DOUBT_PAUSES.get(self.pauses).copied() else { return false };
+        self.pauses += 1;
+        tokio::time::sleep(pause).await;
+        self.failover = self.request.client.failover();
+        true
+    }
 }
 
 impl Channel for Command<'_> {
@@ -66,7 +90,8 @@ impl Channel for Command<'_> {
         let Some(failure) = error.failure().filter(|failure| is_in_doubt || failure.can_repeat(false)) else {
             return Err(error);
         };
-        if !self.failover.next(failure).await {
+        let is_repeated = self.failover.next(failure).await || (!is_in_doubt && self.start_over().await);
+        if !is_repeated {
             return Err(error);
         }
         if is_in_doubt {
@@ -86,11 +111,14 @@ impl Channel for Command<'_> {
 
     async fn last_removed(&self) -> Option<Remote> {
         let Request { client, upload, .. } = self.request;
+        // A busy node refuses history sooner than writes. That must not send other uploads back to the node that has died.
+        let mut client = client.clone();
+        client.nodes = client.nodes.detached();
         let newest = ListVersions { name: upload.name.clone(), after: None, limit: Some(1), follow: false };
         // The key may not read history, or the node may keep none.
         let last = client.call(newest).send().await.ok()?.versions.into_iter().next()?;
         last.ended?;
-        look_up(client, &upload.name, Some(&last.version)).await.ok()
+        look_up(&client, &upload.name, Some(&last.version)).await.ok()
     }
 
     async fn has_our_bytes(&self, write: &Write, version: &Remote) -> Result<bool> {
