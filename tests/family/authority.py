@@ -1,7 +1,8 @@
 """A CA on port 14443 that forwards to pebble, and adds renewal information (RFC 9773) and faults.
 
 Files steer it: `outage` refuses every request, `no-download` every download, `claimed` every order that names a predecessor,
-and `recall-ID` puts that certificate's window in the past. It appends to `asked` and `replaced`.
+and `recall-ID` puts that certificate's window in the past. With `quick`, a challenge has failed by the time of its answer.
+It appends to `asked` and `replaced`.
 """
 
 import base64
@@ -57,6 +58,9 @@ class Handler(BaseHTTPRequestHandler):
             return window(self.path.removeprefix("/window/"))
         if self.path.startswith("/certZ/") and Path("no-download").exists():
             return 502, {}, b"<html><h1>upstream is down</h1></html>"
+        if self.path.startswith("/chalZ/") and Path("quick").exists():
+            error = {"type": "urn:ietf:params:acme:error:connection", "detail": "refused"}
+            return adding(self.forward(body), status="invalid", error=error)
         if self.path == "/order-plz":
             return self.order(body)
         return self.forward(body)

@@ -27,8 +27,9 @@ refuses 'automatic https is off' kepler https renew
 refuses 'is larger than 256 KiB' enable_at huge
 touch outage
 refuses 'the CA answered 503 Service Unavailable: closed for maintenance (serverInternal) (ordered by n1)' enable_at dir
-rm outage
-refuses 'the name has only IPv6' kepler https renew
+mv outage quick
+refuses 'refused (connection); the name has only IPv6' kepler https renew
+rm quick
 ok "errors quote the CA, and say what IPv6 needs"
 
 restart

@@ -8,10 +8,10 @@ mod renewal_info;
 use std::net::IpAddr;
 use std::time::{Duration, SystemTime};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Context as _, Result, anyhow};
 use instant_acme::{
     Account, AuthorizationStatus, ChallengeType, Error, Identifier, NewAccount, NewOrder, Order, OrderStatus,
-    RetryPolicy,
+    Problem, RetryPolicy,
 };
 use kepler_base::config::Certificate;
 use kepler_records::https::{ORDER_WITHIN, Site};
@@ -165,7 +165,14 @@ impl Authority {
                 pending.challenge(ChallengeType::TlsAlpn01).context("the CA does not offer TLS-ALPN-01")?;
             let digest = challenge.key_authorization().digest().as_ref().try_into()?;
             store(Step::Challenge(digest)).await?;
-            challenge.set_ready().await.map_err(|error| self.explain(error))?;
+            match challenge.set_ready().await {
+                Ok(()) => {}
+                // A quick CA has the failed check in this answer already.
+                Err(Error::Api(problem)) if authority::kind_of(&problem) != "badNonce" => {
+                    return Err(unverified(name, Some(&problem)).await);
+                }
+                Err(error) => return Err(self.explain(error)),
+            }
         }
         let mut problem = match order.poll_ready(&POLLING).await {
             Ok(OrderStatus::Ready) => return Ok(()),
@@ -179,8 +186,7 @@ impl Authority {
         {
             problem = failed.challenges.iter().find_map(|challenge| challenge.error.clone()).or(problem);
         }
-        let detail = problem.as_ref().map_or_else(|| "it gave no reason".to_owned(), authority::describe);
-        bail!("the CA could not verify {name}: {detail}; {}", reachability_advice(&resolve(name).await))
+        Err(unverified(name, problem.as_ref()).await)
     }
 
     /// Waits until the certificate of a finalized order is issued, and fetches it.
@@ -237,6 +243,13 @@ fn signing_request(name: &str) -> Result<(String, Vec<u8>)> {
     let mut params = rcgen::CertificateParams::new([name.to_owned()])?;
     params.distinguished_name = rcgen::DistinguishedName::new();
     Ok((key.serialize_pem(), params.serialize_request(&key)?.der().to_vec()))
+}
+
+/// The error for a challenge that the CA has checked in vain.
+async fn unverified(name: &str, problem: Option<&Problem>) -> anyhow::Error {
+    let detail = problem.map_or_else(|| "it gave no reason".to_owned(), authority::describe);
+    let advice = reachability_advice(&resolve(name).await);
+    anyhow!("the CA could not verify {name}: {detail}; {advice}")
 }
 
 /// The addresses of `name` as this node sees them; none if the lookup fails.

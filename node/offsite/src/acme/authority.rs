@@ -203,7 +203,8 @@ fn problem_in(body: &[u8]) -> Option<Problem> {
         .filter(|problem: &Problem| problem.detail.is_some() || !kind_of(problem).is_empty())
 }
 
-fn kind_of(problem: &Problem) -> &str {
+/// The last part of the problem's type, such as `badNonce`.
+pub(super) fn kind_of(problem: &Problem) -> &str {
     let kind = problem.r#type.as_deref().and_then(|urn| urn.rsplit(':').next());
     kind.filter(|kind| kind.len() <= 40 && kind.bytes().all(|byte| byte.is_ascii_alphanumeric()))
         .unwrap_or_default()
