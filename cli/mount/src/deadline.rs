@@ -150,7 +150,7 @@ mod tests {
         mount.call(async { !has_passed() }).await
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn queued_calls_fail_with_the_first_and_later_ones_wait_again() {
         let mount = Deadlines::default();
         mount.run(SHORT, true, hang()).await;
@@ -161,14 +161,14 @@ mod tests {
         assert!(has_time(&mount).await);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn a_timeout_in_the_background_fails_no_call() {
         let mount = Deadlines::default();
         mount.run(SHORT, false, hang()).await;
         assert!(has_time(&mount).await);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn an_answer_to_any_call_renews_the_deadlines_of_all() {
         let mount = Deadlines::default();
         mount.run(SHORT, true, hang()).await;
@@ -177,7 +177,7 @@ mod tests {
         assert!(!queued.await && has_time(&mount).await);
     }
 
-    #[tokio::test]
+    #[tokio::test(start_paused = true)]
     async fn the_time_of_a_transfer_is_no_wait() {
         let mount = Deadlines::default();
         let slow = async {

@@ -549,8 +549,7 @@ async fn one_peer_cannot_take_all_slots() {
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn calls_that_cannot_be_answered_are_refused_in_words() {
-    let limits = Limits { answer: Duration::from_secs(1), ..Limits::default() };
-    let [a, mut b] = cluster([config("a"), Config { limits, ..config("b") }]);
+    let [a, mut b] = cluster([without_timeouts("a"), without_timeouts("b")]);
     let to = b.id;
     let call = |body: Bytes| {
         let handle = a.handle.clone();
@@ -566,7 +565,15 @@ async fn calls_that_cannot_be_answered_are_refused_in_words() {
         call.reply.send(vec![0; MAX_BODY_BYTES + 1].into());
     });
     assert_eq!(oversized, Err(PeerError::Refused(Refusal::TooLarge)));
-    let (ignored, call) = tokio::join!(call(Bytes::new()), b.next_call());
+}
+
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_call_that_the_node_ignores_is_refused_as_busy() {
+    // This limit also bounds the reading of a body, so the call has none.
+    let limits = Limits { answer: Duration::from_secs(1), ..Limits::default() };
+    let [a, mut b] = cluster([config("a"), Config { limits, ..config("b") }]);
+    let asked = a.handle.call(b.id, Service::Catalog, Bytes::new(), SOON);
+    let (ignored, call) = tokio::join!(asked, b.next_call());
     assert_eq!(ignored, Err(PeerError::Refused(Refusal::Busy)));
     assert!(call.reply.is_closed());
 }

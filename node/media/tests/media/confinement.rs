@@ -70,13 +70,14 @@ fn waiting_for_a_busy_cpu_extends_the_timeout_up_to_a_limit() {
     let mut rival = Command::new("bash").args(["-c", "while kill -0 $PPID; do :; done"]).spawn().unwrap();
     rustix::process::nice(5).unwrap();
 
-    let busy_for_five_seconds = ["bash", "-c", "until ((SECONDS > 5)); do :; done"];
-    let within = |millis| {
-        run(&Sandbox { timeout: Duration::from_millis(millis), ..sandbox() }, &busy_for_five_seconds).status
+    let busy_within = |seconds: u32, millis| {
+        let script = format!("until ((SECONDS > {seconds})); do :; done");
+        run(&Sandbox { timeout: Duration::from_millis(millis), ..sandbox() }, &["bash", "-c", &script]).status
     };
-    let extended = within(4_500);
+    let extended = busy_within(5, 4_500);
     rustix::process::nice(14).unwrap();
-    let capped = within(400);
+    // The limit is 4 s. Without it, the program would end before it has had 0.4 s of the CPU.
+    let capped = busy_within(15, 400);
     rival.kill().unwrap();
     rival.wait().unwrap();
     assert!(extended.success(), "{extended}");

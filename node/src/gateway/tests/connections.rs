@@ -10,6 +10,9 @@ use super::node::{PATIENCE, eventually};
 
 const SHORT: Duration = Duration::from_millis(150);
 
+/// A deadline that a test must first meet and then exceed. A busy machine can stall the test for seconds.
+const BEYOND_A_STALL: Duration = Duration::from_secs(5);
+
 async fn with(limits: Limits) -> Gateway {
     Gateway::start(Config { limits, ..Config::default() }).await
 }
@@ -20,7 +23,7 @@ async fn usual() -> Gateway {
 
 #[tokio::test]
 async fn a_half_sent_request_is_closed_on_time_however_it_trickles() {
-    let gateway = with(Limits { head_deadline: 2 * SHORT, ..Limits::default() }).await;
+    let gateway = with(Limits { head_deadline: BEYOND_A_STALL, ..Limits::default() }).await;
     let started = Instant::now();
     let mut half = gateway.connect().await;
     half.raw("GET /v1/ring HTTP/1.1\r\nHost: local").await;
@@ -35,14 +38,14 @@ async fn a_half_sent_request_is_closed_on_time_however_it_trickles() {
         client.rest().await.unwrap();
     }
     assert_eq!(silent.rest().await.unwrap(), "");
-    assert!(started.elapsed() >= 2 * SHORT);
+    assert!(started.elapsed() >= BEYOND_A_STALL);
     drop((half, trickle));
     eventually("no connection is left", || gateway.metrics.http.connections.get() == 0).await;
 }
 
 #[tokio::test]
 async fn a_connection_is_used_again_until_it_idles() {
-    let gateway = with(Limits { head_deadline: SHORT, ..Limits::default() }).await;
+    let gateway = with(Limits { head_deadline: BEYOND_A_STALL, ..Limits::default() }).await;
     let mut client = gateway.connect().await;
     for i in 0..3 {
         client.request(&format!("PUT /v1/files/f{i} HTTP/1.1"), "x").await;

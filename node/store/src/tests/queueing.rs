@@ -44,17 +44,32 @@ async fn a_row_is_delivered_once_it_is_acknowledged() {
     assert_eq!(state.targets, [(node("b"), 1), (node("c"), 1)].into());
 }
 
+/// The running time at which the first row is due, in milliseconds.
+async fn next_due(store: &Store) -> i64 {
+    store
+        .database()
+        .query(|db| Ok(db.query_row("SELECT min(due) FROM replication_queue", [], |row| row.get(0))?))
+        .await
+        .unwrap()
+}
+
 #[tokio::test]
 async fn a_failed_row_waits_longer_each_time_and_survives_a_restart() {
     let dir = tempfile::tempdir().unwrap();
     let (mut store, _) = open(dir.path());
     store.queue().enqueue(vec![row("x", "b", 1)]).await.unwrap();
     let mut last = Duration::ZERO;
-    for attempts in 0..4 {
+    for attempts in 0..7 {
         let due = store.queue().due(node("b"), 10, true).await.unwrap();
         assert_eq!(due.len(), 1, "all are handed out to who has just come back");
         assert_eq!(due[0].attempts, attempts);
+        let failed_at = store.database().clock().running_millis();
         store.queue().failed(due).await.unwrap();
+        // The first waits are so short that they can pass while a busy machine restarts the store.
+        if attempts < 3 {
+            assert!(next_due(&store).await - failed_at >= 750_i64 << attempts);
+            continue;
+        }
         assert!(store.queue().due(node("b"), 10, false).await.unwrap().is_empty());
         store.close().await;
         store = open(dir.path()).0;
@@ -63,11 +78,7 @@ async fn a_failed_row_waits_longer_each_time_and_survives_a_restart() {
             "a restart hurries nothing"
         );
         let running = store.database().clock().running_millis();
-        let due: i64 = store
-            .database()
-            .query(|db| Ok(db.query_row("SELECT min(due) FROM replication_queue", [], |row| row.get(0))?))
-            .await
-            .unwrap();
+        let due = next_due(&store).await;
         let wait = Duration::from_millis(u64::try_from(due - running).expect("it is not due"));
         assert!(wait > last, "{wait:?} after {last:?}");
         last = wait;
