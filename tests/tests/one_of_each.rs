@@ -54,12 +54,12 @@ fn of(folder: &str) -> Vec<(PathBuf, String)> {
     found
 }
 
-/// Whether a line of `text` defines a type called `name`.
-fn defines(text: &str, name: &str) -> bool {
-    text.lines().filter(|line| !line.trim_start().starts_with("//")).any(|line| {
+/// The names of the types that `text` defines.
+fn defined_types(text: &str) -> impl Iterator<Item = &str> {
+    text.lines().filter(|line| !line.trim_start().starts_with("//")).filter_map(|line| {
         let mut words = line.split(|c: char| !(c.is_alphanumeric() || c == '_')).filter(|w| !w.is_empty());
-        let is_definition = words.by_ref().any(|word| matches!(word, "struct" | "enum" | "trait" | "union"));
-        is_definition && words.next() == Some(name)
+        words.find(|word| matches!(*word, "struct" | "enum" | "trait" | "union"))?;
+        words.next()
     })
 }
 
@@ -70,6 +70,7 @@ fn wraps(text: &str, name: &str) -> bool {
 
 #[test]
 fn a_definition_is_told_from_a_mention() {
+    let defines = |text: &str, name: &str| defined_types(text).any(|defined| defined == name);
     assert!(defines("pub(crate) struct Swim<T> {", "Swim"));
     assert!(defines("enum Ring{", "Ring"));
     assert!(!defines("struct SwimHandle;", "Swim"));
@@ -81,8 +82,9 @@ fn a_definition_is_told_from_a_mention() {
 fn neither_the_node_nor_the_simulator_has_a_decision_type_of_its_own() {
     for folder in ["node", "tests/sim"] {
         for (path, text) in of(folder) {
+            let defined: Vec<&str> = defined_types(&text).collect();
             for name in MACHINES.iter().map(|(name, ..)| name).chain(&DECISIONS) {
-                let own = defines(&text, name) && !wraps(&text, name);
+                let own = defined.contains(name) && !wraps(&text, name);
                 assert!(!own, "{} defines its own {name}", path.display());
             }
         }
