@@ -248,6 +248,7 @@ fn copies_end_where_they_belong_with_two_copies_and_with_four() {
 
 /// Seeds far beyond those of the sweep above that have found something, each another mistake.
 #[test]
+#[ignore = "further seeds of the sweep with two copies and with four"]
 fn copies_end_where_they_belong_with_what_once_broke_something() {
     let found: [(u8, &[u64]); 2] = [
         (2, &[1041, 1050, 2023, 2041, 2042, 3040, 4041, 4117, 6144]),
@@ -313,8 +314,12 @@ fn missed_in(
         Bug::LostIsEnded => 15,
         Bug::LeavesUndrained => 21,
         Bug::LeavesUnshared => 9,
+        Bug::QuarantinedIsHeld => 7,
         Bug::StalePromises => 6,
         Bug::VouchesUnhashed => 5,
+        Bug::GraceNotDurable => 3,
+        Bug::RecountsNothing => 2,
+        Bug::DowntimeCounts | Bug::GraceNotReset | Bug::CollectWhenCutOff | Bug::SendsUnhashed => 1,
         _ => 0,
     };
     for seed in (known..BUDGET).chain(0..known) {

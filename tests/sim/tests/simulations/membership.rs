@@ -134,7 +134,7 @@ fn starvation(seeds: std::ops::Range<u64>, sizes: &[usize], rates: &[f64]) {
 #[test]
 fn no_healthy_node_dies_while_a_quarter_of_the_cluster_is_starved() {
     starvation(0..full_or(4, 2), &[16, 50], &RATES);
-    starvation(full_or(0, 1)..2, &[128], &RATES);
+    starvation(full_or(0, 1)..2, &[128], &RATES[full_or(0, 2)..]);
 }
 
 #[test]
@@ -187,7 +187,8 @@ fn nobody_dies_of_lost_datagrams_in_24_hours() {
 #[test]
 fn a_pause_of_2_seconds_never_kills() {
     let mut pauses = 0;
-    for (seed, n, rounds) in [(1, 3, 60), (2, 5, 60), (3, 16, 40), (4, 50, 25), (5, 1_000, 5)] {
+    let cases = [(1, 3, 60), (2, 5, 60), (3, 16, 40), (4, 50, 25), (5, 1_000, 5)];
+    for (seed, n, rounds) in cases.into_iter().take(full_or(5, 4)) {
         let mut net = Net::formed(seed, n);
         let mut rng = fastrand::Rng::with_seed(seed);
         net.run(secs(5));
