@@ -2,7 +2,7 @@
 git() { command git -c user.name=Test -c user.email=test@example.org -c safe.directory='*' -c gc.autoDetach=false "$@"; }
 
 prepare() {
-  cp -r "$project/cli/local/src/platform" "$disk/part"
+  cp -r "$project/cli/local/src/platform/windows" "$disk/part"
   cd "$disk/part"
   git init -q
   git add .
@@ -10,6 +10,8 @@ prepare() {
 }
 
 work() {
+  # The sample hooks would be most of the small clone's files.
+  [ "$FULL" = 1 ] || export GIT_TEMPLATE_DIR=
   git clone -q --no-local "$(scaled "$project" "$disk/part")" clone
   cd clone
   for number in $(seq "$(scaled 20 1)"); do

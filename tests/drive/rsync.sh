@@ -1,6 +1,6 @@
 # rsync brings a tree there, changes in it, and all of it back.
 prepare() {
-  cp -r "$project/$(scaled node cli/sync/src)" "$disk/tree"
+  cp -r "$project/$(scaled node cli/transfer/src)" "$disk/tree"
   head -c "$(scaled 300000000 4500000)" /dev/urandom > "$disk/tree/large"
   ln -s large "$disk/tree/link"
   mkdir -m 750 "$disk/tree/empty"

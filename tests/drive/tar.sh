@@ -4,7 +4,7 @@ prepare() {
     local sources=(/usr/src/linux-source-*.tar.xz)
     xz -dc "${sources[0]}" > "$disk/sources.tar"
   else
-    tar -cf "$disk/sources.tar" --owner="$(id -u)" --group="$(id -g)" -C "$project/cli" sync
+    tar -cf "$disk/sources.tar" --owner="$(id -u)" --group="$(id -g)" -C "$project/cli" transfer
   fi
   tar -tf "$disk/sources.tar" > "$disk/names"
   split -n "l/$(scaled 8 1)" "$disk/names" "$disk/share."

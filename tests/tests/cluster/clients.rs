@@ -76,6 +76,7 @@ async fn run(script: &str, needs: &str) -> Result<()> {
 }
 
 #[tokio::test]
+#[ignore = "part of `make conformance`"]
 async fn the_aws_command_line_works_while_a_node_dies() -> Result<()> {
     run("aws.sh", "aws").await
 }

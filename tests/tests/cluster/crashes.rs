@@ -11,7 +11,8 @@ use reqwest::StatusCode;
 #[tokio::test]
 async fn killing_nodes_at_random_moments_loses_no_acknowledged_write() -> Result<()> {
     let mut cluster = Cluster::start(3).await?;
-    let rounds = full_or(200, 12);
+    // In six rounds each node dies once as the coordinator and once as a replica.
+    let rounds = full_or(200, 6);
     let mut random = fastrand::Rng::with_seed(42);
     let mut acknowledged: Vec<(String, u64, usize)> = Vec::new();
     let (mut refused, mut broken) = (0, 0);

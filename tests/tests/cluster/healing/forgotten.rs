@@ -5,7 +5,7 @@ use std::cell::Cell;
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
 use kepler_protocol::api::{Health, HealthStatus, Stat};
-use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes};
 use reqwest::StatusCode;
 
 use super::{file_size, holders, until_forgotten, with};
@@ -17,7 +17,9 @@ const NAMES: u64 = 60;
 const SIZES: [usize; 3] = [2_000, 100_000, (1 << 20) + 100_000];
 
 fn body(name: u64, round: u64) -> bytes::Bytes {
-    random_bytes((name << 32) + round, SIZES[(name % 3) as usize])
+    // Bytes cost most, so the small form has only four names of the largest size.
+    let sizes = if name < full_or(NAMES, 12) { 3 } else { 2 };
+    random_bytes((name << 32) + round, SIZES[(name % sizes) as usize])
 }
 
 /// Writes one name again and again until that fails; the round that did.

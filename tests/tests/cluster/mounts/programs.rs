@@ -36,7 +36,7 @@ fn start(mount: &Mount, url: &str, script: &str, step: &str, local: &Path) -> Re
 }
 
 /// Runs the steps of a script, each on a new mount of another node. With `faults`, while it works the mount's node is killed and
-/// another is cut off from the third, again and again.
+/// another is cut off from the third. `FULL=1` repeats that until the work is done.
 async fn run(script: &str, needs: &str, faults: bool) -> Result<()> {
     demand(needs)?;
     let (mut cluster, local) = (Cluster::start_apart(3, &[]).await?, tempfile::tempdir()?);
@@ -59,6 +59,9 @@ async fn run(script: &str, needs: &str, faults: bool) -> Result<()> {
             cluster.nodes[killed].start()?;
             cluster.settle().await?;
             (outages, wait) = (outages + 1, CALM);
+            if !is_full() {
+                break;
+            }
         }
         ensure!(child.wait().await?.success(), "{script} failed to {step}: {}", mount.status()?);
         ensure!(!is_harmed || outages > 0, "{script} was done before any node died");
