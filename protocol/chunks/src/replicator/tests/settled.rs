@@ -91,3 +91,12 @@ fn restarts_neither_repeat_nor_postpone_the_scrub() {
     let scrubs = world.nodes[0].events.iter().filter(|event| matches!(event, Event::Scrubbed { .. }));
     assert_eq!(scrubs.count(), 2);
 }
+
+#[test]
+fn a_store_without_sums_is_scrubbed_within_the_interval() {
+    let mut world = filled(1, 3, FILES);
+    world.without_sums = Some(0);
+    world.restart(0);
+    world.run(600 * SECOND);
+    assert!(world.nodes[0].events.iter().any(|event| matches!(event, Event::Scrubbed { .. })));
+}
