@@ -46,6 +46,7 @@
 //! | [`rings`] | placement for repair: a ring that still includes the members that died recently |
 //! | [`rounds`] | when the disk is scanned, and with which peers the inventory is compared |
 //! | [`sums`], [`settling`] | which chunks a scan reads, and the stored fingerprints of the others |
+//! | [`sampling`] | how much of a wide difference with a peer is read |
 //! | [`pass`] | what to do with each chunk that a scan finds |
 //! | [`survey`] | which owners lack a local chunk, and which holder sends it first |
 //! | [`plan`] | what is sent next |
@@ -92,6 +93,7 @@ mod resume;
 mod rings;
 mod rounds;
 pub mod rules;
+mod sampling;
 mod scrub;
 mod settling;
 mod stand_in;
@@ -177,7 +179,7 @@ impl Replicator {
         let delay = if Bug::NoRepairDelay.is_planted() { Duration::ZERO } else { config.repair_delay };
         Self {
             rings: Rings::new(config.node, delay, config.handoff_grace, now),
-            rounds: Rounds::new(now, config.inventory_interval),
+            rounds: Rounds::new(now, config.inventory_interval, config.limits.listed_at_once),
             survey: Survey::default(),
             stripes: Stripes::default(),
             mending: Mending::new(config.limits),

@@ -24,6 +24,8 @@ pub struct Limits {
     /// Chunks in one question to a peer. At most [`MAX_CHUNKS`], which the peer enforces, and at least the size of the
     /// store's pages, because one question may cover a whole page.
     pub chunks_per_question: usize,
+    /// Chunks that a round lists for a peer without trying a sample first.
+    pub listed_at_once: u64,
 }
 
 impl Default for Limits {
@@ -38,6 +40,7 @@ impl Default for Limits {
             stripe_jobs: 4_096,
             listed_unreadable: 1_024,
             chunks_per_question: MAX_CHUNKS,
+            listed_at_once: 32_768,
         }
     }
 }

@@ -48,6 +48,8 @@ pub(super) struct Pass {
     pub(super) reads_all: bool,
     /// Whether the next pass must do so.
     pub(super) must_read_all: bool,
+    /// Whether it leaves copies pending that a peer may have missed.
+    pub(super) keeps_pending: bool,
     /// What owners are to be asked about next.
     sheet: Sheet,
     /// The last chunk that was looked at.
@@ -199,7 +201,7 @@ impl Replicator {
         for owner in self.rings.other_owners(&chunk) {
             let asked = if mine { self.rounds.count(owner, &item) } else { self.rounds.is_counting() };
             if asked && self.rings.is_reachable(&owner) {
-                self.pass.sheet.add(owner, item, size);
+                self.pass.sheet.add(owner, holding);
             }
         }
         if !mine {

@@ -15,7 +15,6 @@ use kepler_types::time::Instant;
 
 use super::calls::{Call, List, SheetId};
 use super::holding::{Holding, Note, Page};
-use super::message::Item;
 use super::survey::{Found, Lack, Sheet};
 use super::{Action, Replicator};
 
@@ -179,11 +178,10 @@ impl Replicator {
             if self.rings.is_striped(holding) {
                 continue;
             }
-            let item = Item { chunk: holding.chunk, references: holding.references };
             let mine = self.rings.is_mine(&holding.chunk);
             for owner in self.rings.reachable_owners(&holding.chunk) {
                 if !mine || self.rounds.is_listed(&owner, &holding.chunk) {
-                    sheet.add(owner, item, holding.size);
+                    sheet.add(owner, holding);
                 }
             }
         }

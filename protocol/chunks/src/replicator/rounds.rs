@@ -14,6 +14,7 @@ use kepler_types::time::Instant;
 
 use super::holding::{Fingerprint, MAX_DEPTH, Prefix, Summary};
 use super::message::{Answer, Compare, Item, MAX_FINGERPRINTS, Range};
+use super::sampling::Sampling;
 use super::sums::KeyRange;
 
 /// A range that differs and has at most so many chunks is listed at once, without comparing its parts.
@@ -39,13 +40,24 @@ const BACKOFF: Duration = Duration::from_secs(5);
 /// could not be compared a moment ago mostly can be now.
 const FIRST_BACKOFF: Duration = Duration::from_secs(1);
 
+/// What is listed for one peer.
+#[derive(Debug)]
+struct Difference {
+    /// The prefixes that differ. Their pending chunks are listed.
+    prefixes: BTreeSet<Prefix>,
+    /// Those whose settled chunks are listed too.
+    sample: BTreeSet<Prefix>,
+}
+
+type Differences = BTreeMap<NodeId, Difference>;
+
 /// A pass under way.
 #[derive(Debug)]
 struct Pass {
     epoch: u64,
     began: Instant,
     /// What is listed for whom; `None` while counting.
-    list: Option<BTreeMap<NodeId, BTreeSet<Prefix>>>,
+    list: Option<Differences>,
     summaries: BTreeMap<NodeId, Summary>,
 }
 
@@ -83,7 +95,12 @@ pub(super) struct Rounds {
     peers: VecDeque<NodeId>,
     differing: BTreeMap<NodeId, BTreeSet<Prefix>>,
     /// What was listed for each peer by the last pass that listed anything.
-    listed: BTreeMap<NodeId, BTreeSet<Prefix>>,
+    listed: Differences,
+    /// See [`Limits::listed_at_once`](super::Limits::listed_at_once).
+    listed_at_once: u64,
+    samplings: BTreeMap<NodeId, Sampling>,
+    /// A sample has shown that everything must be listed, so the next round does not wait.
+    is_urgent: bool,
     next: Instant,
     /// When the last one began.
     last: Instant,
@@ -110,9 +127,10 @@ pub(super) struct Rounds {
 
 impl Rounds {
     /// The first round is due at once.
-    pub fn new(now: Instant, interval: Duration) -> Self {
+    pub fn new(now: Instant, interval: Duration, listed_at_once: u64) -> Self {
         Self {
             interval,
+            listed_at_once,
             next: now,
             last: now,
             backoff: FIRST_BACKOFF.min(interval),
@@ -124,6 +142,7 @@ impl Rounds {
     /// The rings are others: what was counted is void.
     pub fn restart(&mut self, now: Instant) {
         self.returning.clear();
+        self.samplings.clear();
         self.descents.clear();
         self.peers.clear();
         self.differing.clear();
@@ -180,7 +199,7 @@ impl Rounds {
 
     /// The last round waits for no more answers. Whether it went to its end and everybody has answered.
     pub fn settle(&mut self) -> bool {
-        if self.ended && !self.unsure {
+        if self.ended && !self.unsure && !self.is_sampling() {
             self.incomplete = None;
         }
         self.ended && self.missed.is_empty()
@@ -189,6 +208,16 @@ impl Rounds {
     /// Whether the last round has seen everything.
     pub const fn is_sure(&self) -> bool {
         !self.unsure
+    }
+
+    /// Whether only a sample of the difference with some peer was read.
+    pub fn is_sampling(&self) -> bool {
+        self.samplings.values().any(Sampling::is_partial)
+    }
+
+    /// A peer lacks a chunk that both should hold, or has it with other references.
+    pub fn found(&mut self, peer: NodeId, is_pending: bool) {
+        self.is_urgent |= self.samplings.entry(peer).or_default().found(is_pending);
     }
 
     /// Something came of the work that rounds have found: what is still undone is worth a look soon.
@@ -207,6 +236,9 @@ impl Rounds {
     }
 
     fn due(&self) -> Instant {
+        if self.is_urgent {
+            return self.last + SETTLE;
+        }
         if self.held { self.next.max(self.last + self.interval) } else { self.next }
     }
 
@@ -215,6 +247,7 @@ impl Rounds {
         let due = self.is_idle() && self.due() <= now;
         if due {
             self.last = now;
+            self.is_urgent = false;
             self.differing.clear();
             self.missed.clear();
             (self.ended, self.unsure) = (false, false);
@@ -223,7 +256,7 @@ impl Rounds {
         due
     }
 
-    fn open(&mut self, now: Instant, epoch: u64, list: Option<BTreeMap<NodeId, BTreeSet<Prefix>>>) {
+    fn open(&mut self, now: Instant, epoch: u64, list: Option<Differences>) {
         // Until it ends, nothing is due.
         self.next = now + self.interval;
         self.pass = Some(Pass { epoch, began: now, list, summaries: BTreeMap::new() });
@@ -248,15 +281,15 @@ impl Rounds {
         }
     }
 
-    /// The prefixes that the pass under way lists for any peer.
+    /// The prefixes that the pass under way lists in full for any peer.
     pub fn being_listed(&self) -> impl Iterator<Item = Prefix> {
         let list = self.pass.as_ref().and_then(|pass| pass.list.as_ref());
-        list.into_iter().flat_map(|list| list.values().flatten().copied())
+        list.into_iter().flat_map(samples)
     }
 
-    /// The prefixes that the last list had for any peer.
+    /// The prefixes that the last list had in full for any peer.
     pub fn listed(&self) -> impl Iterator<Item = Prefix> {
-        self.listed.values().flatten().copied()
+        samples(&self.listed)
     }
 
     /// Whether the last list had this chunk for `peer`.
@@ -286,6 +319,7 @@ impl Rounds {
             self.listed.extend(before.into_iter().filter(|(peer, _)| self.missed.contains(peer)));
         } else {
             self.peers = peers.filter(|peer| blank || pass.summaries.contains_key(peer)).collect();
+            self.samplings.retain(|peer, _| self.peers.contains(peer));
         }
         self.counted = Some(Counted { epoch, at: now, summaries: pass.summaries });
         if self.peers.is_empty() {
@@ -364,13 +398,31 @@ impl Rounds {
         if !self.is_idle() {
             return false;
         }
-        if self.differing.is_empty() || self.counted.as_ref().is_none_or(|counted| counted.epoch != epoch) {
+        let list = self.choose_samples(epoch);
+        if list.is_empty() {
             self.close(now);
             return false;
         }
-        let list = std::mem::take(&mut self.differing);
+        self.undone |= self.is_sampling();
+        self.is_urgent = false;
         self.open(now, epoch, Some(list));
         true
+    }
+
+    /// Turns the results of the comparisons into what the next pass lists. Those of an earlier epoch are void.
+    fn choose_samples(&mut self, epoch: u64) -> Differences {
+        self.samplings.retain(|peer, _| self.differing.contains_key(peer) || self.missed.contains(peer));
+        let mut list = Differences::new();
+        let Some(counted) = self.counted.as_ref().filter(|counted| counted.epoch == epoch) else {
+            return list;
+        };
+        let nothing = Summary::default();
+        for (peer, prefixes) in std::mem::take(&mut self.differing) {
+            let held = counted.summaries.get(&peer).unwrap_or(&nothing);
+            let sample = self.samplings.entry(peer).or_default().choose(&prefixes, held, self.listed_at_once);
+            list.insert(peer, Difference { prefixes, sample });
+        }
+        list
     }
 
     /// Whether a peer that is not on the ring is to ask again. It is probably about to return, and until then every range differs.
@@ -380,6 +432,9 @@ impl Rounds {
 
     /// Answers a peer's question.
     pub fn compare(&mut self, now: Instant, epoch: u64, from: &NodeId, compare: &Compare) -> Answer {
+        if let Some(root) = compare.ranges.iter().find(|range| range.prefix == Prefix::ROOT) {
+            self.samplings.entry(*from).or_default().peer_holds = root.fingerprint.count;
+        }
         let Some(counted) = self.counted.as_ref().filter(|counted| counted.epoch == epoch) else {
             self.sooner(now);
             return Answer::Later;
@@ -411,7 +466,11 @@ impl Rounds {
     }
 }
 
-fn contains(list: &BTreeMap<NodeId, BTreeSet<Prefix>>, peer: &NodeId, chunk: &ChunkId) -> bool {
-    let prefixes = list.get(peer);
+fn samples(list: &Differences) -> impl Iterator<Item = Prefix> {
+    list.values().flat_map(|difference| &difference.sample).copied()
+}
+
+fn contains(list: &Differences, peer: &NodeId, chunk: &ChunkId) -> bool {
+    let prefixes = list.get(peer).map(|difference| &difference.prefixes);
     prefixes.is_some_and(|list| (0..=MAX_DEPTH).any(|depth| list.contains(&Prefix::of(chunk.key(), depth))))
 }

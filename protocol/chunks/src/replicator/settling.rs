@@ -2,6 +2,10 @@
 //!
 //! Beside the pending chunks, a pass reads the leaves that differ from a peer's, and those with a range that no longer belongs
 //! here. It reads everything only when files may have vanished, when the node leaves, or when an operator asks.
+//!
+//! In a large store, a copy stays pending while a peer may have missed it. [`sampling`](super::sampling) relies on that.
+
+use std::time::Duration;
 
 use kepler_types::chunk::ChunkId;
 use kepler_types::planted::Bug;
@@ -13,6 +17,9 @@ use super::holding::{Holding, MAX_DEPTH, Note, Prefix};
 use super::message::Item;
 use super::sums::{KeyRange, PassScope, Sums, form_of};
 use super::{Action, Replicator};
+
+/// At most one chunk in this many is kept pending for peers, because every pass reads them all.
+const PENDING_SHARE: u64 = 32;
 
 impl Replicator {
     /// Asks for the sums of a pass that has begun. Surveys of the pass before end first, because they may settle shards.
@@ -38,6 +45,7 @@ impl Replicator {
         }
         let surveys_all = self.rounds.is_counting() && self.survey_ranges(now, &sums);
         self.pass.reads_all = std::mem::take(&mut self.pass.must_read_all) || lacks_files;
+        self.pass.keeps_pending = self.keeps_pending(now, &sums);
 
         let mut scope = PassScope::default();
         if self.pass.reads_all || self.rings.is_leaving() {
@@ -60,6 +68,16 @@ impl Replicator {
         self.read(Call::Page, None);
     }
 
+    /// Whether a peer may have missed the pending copies, and finding them among the settled ones would cost much more.
+    fn keeps_pending(&self, now: Instant, sums: &Sums) -> bool {
+        let counted: u64 = sums.ranges.iter().map(|range| range.fingerprint.count).sum();
+        let is_large = counted > self.config.limits.listed_at_once;
+        let are_few = sums.chunks.saturating_sub(counted) <= counted / PENDING_SHARE;
+        let has_compared = self.rounds.incomplete.is_none() && !self.rounds.is_sampling();
+        let is_in_step = has_compared && self.rings.is_whole_for(now, Duration::ZERO);
+        is_large && are_few && !is_in_step
+    }
+
     /// Counts a range as the pass would have counted each of its chunks.
     fn count_range(&mut self, range: &KeyRange) {
         let example = range.example();
@@ -74,7 +92,7 @@ impl Replicator {
     pub(super) fn settle(&self, holding: &Holding, note: &mut Note) {
         let Holding { chunk, references, pending, .. } = *holding;
         if self.is_at_rest(holding) {
-            if pending && chunk.shard().is_none() {
+            if pending && chunk.shard().is_none() && !self.pass.keeps_pending {
                 note.settled.push(Item { chunk, references });
             }
         } else if self.only_awaits_grace(holding) {

@@ -427,6 +427,7 @@ impl Replicator {
             self.rounds.undone(now);
         }
         if let Some(item) = subject.at_rest {
+            self.count_differences(subject, &item);
             let is_part = verdict.complete.iter().any(|slot| slot.node == me && slot.piece == item.chunk);
             let is_in_order = is_part && !has_work;
             // An absent member may return with the same index.
@@ -453,6 +454,18 @@ impl Replicator {
             tally.degraded += 1;
             tally.at_risk += u64::from(margin == 0);
             tally.lacking_bytes += subject.size * verdict.lacking.len() as u64;
+        }
+    }
+
+    /// Tells the round which owners have no piece with the references of the shard here.
+    fn count_differences(&mut self, subject: &Subject, shard: &Item) {
+        let stripe = &subject.stripe;
+        for owner in self.rings.other_owners(&shard.chunk) {
+            let agrees =
+                stripe.pieces().any(|(node, piece)| node == owner && piece.references == shard.references);
+            if !agrees && stripe.has_answered(&owner) {
+                self.rounds.found(owner, subject.is_pending);
+            }
         }
     }
 

@@ -14,6 +14,7 @@ use kepler_types::time::Instant;
 
 use super::Replicator;
 use super::calls::{Asked, Call, SheetId};
+use super::holding::Holding;
 use super::message::{Holds, Item};
 
 /// Sheets about which owners are being asked before a pass stops reading.
@@ -84,6 +85,7 @@ impl Turn {
 pub(super) struct Found {
     pub(super) chunk: ChunkId,
     size: u64,
+    is_pending: bool,
     /// Owners without it.
     pub(super) lacks: Vec<NodeId>,
     /// Owners that have it with other references.
@@ -103,11 +105,12 @@ pub(super) struct Sheet {
 
 impl Sheet {
     /// An owner is to be asked about a chunk. All owners of a chunk are named one after another.
-    pub(super) fn add(&mut self, owner: NodeId, item: Item, size: u64) {
-        if self.chunks.last().is_none_or(|last| last.chunk != item.chunk) {
-            self.chunks.push(Found { chunk: item.chunk, size, lacks: vec![], differs: vec![], has: vec![] });
+    pub(super) fn add(&mut self, owner: NodeId, holding: &Holding) {
+        let Holding { chunk, size, references, pending: is_pending, .. } = *holding;
+        if self.chunks.last().is_none_or(|last| last.chunk != chunk) {
+            self.chunks.push(Found { chunk, size, is_pending, lacks: vec![], differs: vec![], has: vec![] });
         }
-        self.questions.entry(owner).or_default().push((self.chunks.len() - 1, item));
+        self.questions.entry(owner).or_default().push((self.chunks.len() - 1, Item { chunk, references }));
     }
 
     /// Whether one more chunk might be too many for one question.
@@ -185,6 +188,11 @@ impl Replicator {
         let mut found = sheet.remove().chunks;
         if !self.resumed_sheet(now, asked.sheet, &mut found) {
             for found in &found {
+                for owner in found.lacks.iter().chain(&found.differs) {
+                    if self.rings.is_mine(&found.chunk) {
+                        self.rounds.found(*owner, found.is_pending);
+                    }
+                }
                 for missing in self.judge(found) {
                     self.plan.lacks(now, &missing);
                 }

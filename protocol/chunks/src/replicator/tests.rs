@@ -4,6 +4,7 @@ mod beyond;
 mod coding;
 mod lost;
 mod promises;
+mod sampled;
 mod settled;
 mod wire;
 mod world;

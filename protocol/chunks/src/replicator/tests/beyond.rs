@@ -110,7 +110,7 @@ fn disks_are_read_through_a_few_times_while_another_fills_and_not_again_and_agai
 #[test]
 fn who_takes_up_a_full_list_answers_peers_by_what_it_counted_last() {
     let peer = "peer".parse().unwrap();
-    let mut rounds = Rounds::new(Instant::ZERO, 600 * SECOND);
+    let mut rounds = Rounds::new(Instant::ZERO, 600 * SECOND, LIMITS.listed_at_once);
     assert!(rounds.begin(Instant::ZERO, 1));
     rounds.end(Instant::ZERO, 1, false, std::iter::empty());
     let mut theirs = Summary::default();

@@ -38,6 +38,7 @@ pub const LIMITS: Limits = Limits {
     stripe_jobs: 50,
     listed_unreadable: 16,
     chunks_per_question: PAGE,
+    listed_at_once: 400,
 };
 
 /// The most holdings in a page.
