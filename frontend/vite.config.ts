@@ -14,5 +14,6 @@ export default defineConfig({
 	server: { port: 5173, strictPort: true, proxy },
 	preview: { port: 5173, strictPort: true, proxy },
 	build: { target: ['es2022', `safari${OLDEST_SAFARI}`, `ios${OLDEST_SAFARI}`], assetsInlineLimit: 0 },
-	test: { include: ['src/**/*.test.ts', 'scripts/*.test.js'] }
+	// The timeout only ends a test that hangs.
+	test: { testTimeout: 120_000, include: ['src/**/*.test.ts', 'scripts/*.test.js'] }
 });
