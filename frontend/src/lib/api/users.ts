@@ -1,7 +1,7 @@
 /** Users, their welcome links and their passwords. */
 import { post } from './client';
 import { jsonBody } from './folders';
-import { authHeaders, json, request } from './http';
+import { json, request } from './http';
 import type { NewSession, NewUser, PasswordChange, SignOutRequest, Token, UserChange, UserInfo, Users, Welcome } from './types';
 
 const path = (name: string): string => `/v1/users/${encodeURIComponent(name)}`;
@@ -29,10 +29,9 @@ export async function changePassword(change: PasswordChange): Promise<void> {
 	await request('/v1/password', jsonBody(change));
 }
 
-/** Lets this device destroy history for ten minutes. @throws {ApiError} of kind `wrong-password`, which leaves the session alone. */
+/** Lets this device destroy history for ten minutes. @throws {ApiError} of kind `wrong-password`. */
 export async function confirmPassword(password: string): Promise<void> {
-	const { headers, ...options } = jsonBody({ password });
-	await request('/v1/password/confirm', { ...options, anonymous: true, headers: { ...headers, ...authHeaders() } });
+	await request('/v1/password/confirm', jsonBody({ password }));
 }
 
 /** Revokes a user's devices and app keys. Links stay. */

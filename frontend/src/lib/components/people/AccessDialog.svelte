@@ -1,7 +1,7 @@
 <!-- The users who have access to a folder. Its owner and admins can change that. -->
 <script lang="ts">
 	import { onMount } from 'svelte';
-	import { api, type FolderAccess, type FolderMember, type Role } from '$lib/api';
+	import { api, type FolderAccess, type FolderMember, type FolderRole } from '$lib/api';
 	import { shortName } from '$lib/format/names';
 	import { Remote } from '$lib/state/remote.svelte';
 	import { session } from '$lib/state/session.svelte';
@@ -12,12 +12,12 @@
 
 	const { folder, onclose }: { folder: string; onclose: () => void } = $props();
 
-	const LABELS: Record<Role, string> = { none: 'No access', read: 'Can view', write: 'Can edit', owner: 'Owner', home: 'Owner' };
-	const roles: Role[] = $derived(session.operates ? ['read', 'write', 'owner'] : ['read', 'write']);
+	const LABELS: Record<FolderRole, string> = { none: 'No access', read: 'Can view', write: 'Can edit', owner: 'Owner', home: 'Owner' };
+	const roles: FolderRole[] = $derived(session.operates ? ['read', 'write', 'owner'] : ['read', 'write']);
 
 	let people = $state.raw<string[]>([]);
 	let newUser = $state('');
-	let newRole = $state<Role>('read');
+	let newRole = $state<FolderRole>('read');
 	const submission = new Submission();
 	const remote = new Remote(async (signal) => {
 		people = await api.sharing.people(signal);
@@ -31,12 +31,12 @@
 	const candidates = ({ members }: FolderAccess): string[] =>
 		people.filter((name) => !members.some(({ user, role, through }) => user === name && (through === folder || role !== 'read')));
 
-	async function setRole(user: string, role: Role): Promise<void> {
+	async function setRole(user: string, role: FolderRole): Promise<void> {
 		remote.value = await api.sharing.change(folder, { user, role });
 	}
 
 	async function choose({ user, role }: FolderMember, select: HTMLSelectElement): Promise<void> {
-		await submission.run(() => setRole(user, select.value as Role));
+		await submission.run(() => setRole(user, select.value as FolderRole));
 		if (submission.error) select.value = role;
 	}
 
@@ -46,7 +46,7 @@
 	});
 </script>
 
-{#snippet options(offered: Role[])}
+{#snippet options(offered: FolderRole[])}
 	{#each offered as role (role)}<option value={role}>{LABELS[role]}</option>{/each}
 {/snippet}
 
