@@ -109,7 +109,10 @@
 		];
 		// An event may be lost.
 		const timer = setInterval(() => {
-			if (!document.hidden && folder.idle && live.link !== 'lost') void folder.load();
+			if (document.hidden || live.link === 'lost') return;
+			if (folder.idle) void folder.load();
+			// The node counts the trash a while after a delete.
+			if (quotas.above(prefix).length > 0) void quotas.load();
 		}, REFRESH_MS);
 		return () => {
 			clearInterval(timer);
