@@ -43,7 +43,7 @@ export function tabsFor(caller: Caller, url: URL): Tab[] {
 	if (!caller.me) return [];
 	const screens = caller.isMember ? MEMBER_TABS : caller.operates ? OPERATOR_TABS : KEY_TABS;
 	const current = caller.isMember && url.searchParams.has('trash') ? 'trash' : screenOf(url);
-	const hrefOf = (screen: Screen) => (screen === 'files' ? folderHref(caller.home) : screen === 'trash' ? trashHref(caller.home) : `/${screen}`);
+	const hrefOf = (screen: Screen) => (screen === 'files' ? folderHref(caller.home) : screen === 'trash' ? trashHref('') : `/${screen}`);
 	return screens.filter((screen) => isOffered(caller, screen)).map((screen) => ({ ...SCREENS[screen], href: hrefOf(screen), isCurrent: screen === current }));
 }
 

@@ -154,6 +154,11 @@ export class Session {
 		return this.me === null || may(this.me.grants, right, name);
 	}
 
+	/** Whether a name in a member's trash is from a shared folder that was renamed or deleted since. */
+	isFormerName(name: string): boolean {
+		return this.isMember && !this.may('read', name);
+	}
+
 	/** Whether to offer destroying the history of a file or folder. For a member, the top stands for all their folders. */
 	mayPurge(name: string): boolean {
 		return this.may('admin', name) || (this.isMember && (name === '' || this.may('write', name)));

@@ -39,7 +39,7 @@
 		if (words.length === 0) return summary ?? list.entries;
 		return list.entries.filter(({ name }) => words.every((word) => folded(name.slice(prefix.length)).includes(word)));
 	});
-	const mayRestore = ({ name }: Entry): boolean => session.may('write', name);
+	const mayRestore = ({ name, ended }: Entry): boolean => session.may('write', name) || (!!ended && session.isFormerName(name));
 
 	function menu(entry: Entry): MenuItem[] {
 		const { name, file } = entry;

@@ -66,7 +66,8 @@
 	}
 
 	function restore({ name, file }: Entry) {
-		if (file) void restoreFile(file, `${shortName(name)} is back`, true).then(reload);
+		const where = session.isFormerName(name) ? ' in its renamed folder, or else in your home folder' : '';
+		if (file) void restoreFile(file, `${shortName(name)} is back${where}`, true).then(reload);
 		else restoring = name;
 	}
 
