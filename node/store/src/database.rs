@@ -32,6 +32,9 @@ const READERS: usize = 4;
 /// The most idle read-only connections. File operations look rows up too, and more of them run at once.
 const MAX_READERS: usize = 16;
 
+/// The page cache of each. Reads of many small files fill them all, and every commit empties them, so more would gain little.
+const READER_CACHE_KIB: i32 = 1_024;
+
 /// The most jobs that wait for the writer.
 const MAX_JOBS: usize = 2_048;
 
@@ -107,7 +110,13 @@ struct Inner {
 
 /// Opens the read-only connections that a [`Database`] starts with.
 pub(crate) fn open_readers(path: &Path) -> rusqlite::Result<Vec<Connection>> {
-    (0..READERS).map(|_| schema::open_reader(path)).collect()
+    (0..READERS).map(|_| open_pooled_reader(path)).collect()
+}
+
+fn open_pooled_reader(path: &Path) -> rusqlite::Result<Connection> {
+    let connection = schema::open_reader(path)?;
+    connection.pragma_update(None, "cache_size", -READER_CACHE_KIB)?;
+    Ok(connection)
 }
 
 impl Database {
@@ -172,7 +181,7 @@ impl Database {
         };
         let connection = match connection {
             Some(connection) => connection,
-            None => schema::open_reader(&self.inner.path)?,
+            None => open_pooled_reader(&self.inner.path)?,
         };
         let result = work(&connection);
         if let Some(readers) = self.inner.readers.lock().as_mut()
