@@ -218,7 +218,7 @@ async fn is_intact(lock: &Held<'_>, IndexedPack { id, blobs }: &IndexedPack) -> 
     };
     let open = |blob: &pack::Blob| {
         let sealed = bytes.get(blob.offset as usize..)?.get(..blob.length as usize)?;
-        pack::open(key, blob.id, blob.uncompressed_length.is_some(), sealed)
+        pack::verify(key, blob.id, blob.uncompressed_length.is_some(), sealed)
     };
     Ok(Id::of(&bytes) == *id && blobs.iter().all(|blob| open(blob).is_some()))
 }

@@ -1,5 +1,6 @@
 //! restic's repository format, version 2.
 
+pub(crate) mod body;
 pub(crate) mod cipher;
 pub(crate) mod documents;
 mod go;
@@ -16,6 +17,9 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
 /// The most bytes of a file, or of a decompressed blob or document, that are read into memory.
 pub const MAX_BYTES: usize = 256 << 20;
+
+/// zstd's level of compression.
+const LEVEL: i32 = 1;
 
 /// The SHA-256 of a file's bytes, or of a blob's plaintext.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
@@ -84,7 +88,7 @@ pub(crate) fn to_json(value: &impl Serialize) -> Vec<u8> {
 }
 
 pub(crate) fn compress(plain: &[u8]) -> Vec<u8> {
-    zstd::bulk::compress(plain, 1).expect("compressing to memory cannot fail")
+    zstd::bulk::compress(plain, LEVEL).expect("compressing to memory cannot fail")
 }
 
 /// `None` if the bytes are malformed, or give more than `most`.

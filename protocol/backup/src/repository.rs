@@ -47,6 +47,13 @@ impl Default for Limits {
     }
 }
 
+impl Limits {
+    /// The most packs whose headers are in memory together. That of a pack of small files takes a megabyte.
+    pub(crate) fn headers_at_once(&self) -> usize {
+        self.index_packs.min(AT_ONCE)
+    }
+}
+
 /// The user of a repository.
 #[derive(Clone, Debug)]
 pub struct Client {

@@ -16,6 +16,7 @@ use crate::age;
 use crate::check::{Damage, is_found_damaged, sample};
 use crate::entry::Entry;
 use crate::format::Id;
+use crate::format::body::BlobBody;
 use crate::format::documents::{INCOMPLETE, Snapshot, Summary, TAG};
 use crate::format::pack::Kind;
 use crate::io::{Error, Folder, Result};
@@ -167,7 +168,7 @@ impl Run<'_> {
         let repository = self.lock.repository;
         let mut packs = self.index.unindexed();
         packs.retain(|it| !self.index.retired.contains_key(&it.id) && !damage.corrupt.contains(&it.id));
-        for batch in packs.chunks(repository.client.limits.index_packs) {
+        for batch in packs.chunks(repository.client.limits.headers_at_once()) {
             self.lock.renew().await?;
             for pack in repository.headers(batch).await? {
                 let mut known = 0;
@@ -213,7 +214,7 @@ impl Run<'_> {
                 Step::Leaf(id, size, read) => match read.await {
                     Ok(bytes) => {
                         self.report.read_bytes += size;
-                        self.writer.add(Kind::Data, id, bytes).await?;
+                        self.writer.add(Kind::Data, id, BlobBody::plain(bytes)).await?;
                     }
                     Err(problem) => self.problem = Some(problem),
                 },
@@ -242,9 +243,9 @@ impl Run<'_> {
     }
 
     async fn store_trees(&mut self) -> Result<()> {
-        for (kind, id, bytes) in self.trees.blobs.drain(..) {
+        for (kind, id, body) in self.trees.blobs.drain(..) {
             if !self.index.has(kind, id)? {
-                self.writer.add(kind, id, bytes).await?;
+                self.writer.add(kind, id, body).await?;
             }
         }
         Ok(())

@@ -3,13 +3,15 @@
 //! `/files` has every name that a file system can hold. `/extra` has the rest, in numbered folders: conflicts, locked past
 //! versions, files that are named like a folder, names with too long a segment, and the overflow of a huge folder.
 
-use std::collections::BTreeMap;
+mod nodes;
 
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 
+use self::nodes::SortedNodes;
 use crate::entry::{Details, Role, file, for_earlier_releases, into_folder};
 use crate::format::Id;
+use crate::format::body::BlobBody;
 use crate::format::pack::Kind;
 use crate::format::tree::{Node, quote};
 
@@ -28,8 +30,8 @@ const MAX_SEGMENT: usize = 255;
 struct Open {
     name: String,
     marker: Option<Node>,
-    /// The JSON of its nodes. restic requires them in the order of their names.
-    nodes: BTreeMap<String, Box<[u8]>>,
+    nodes: SortedNodes,
+    /// The length of their JSON.
     bytes: usize,
     /// The latest time in it, which is that of a folder without a marker.
     mtime: Option<String>,
@@ -40,7 +42,7 @@ impl Open {
         self.mtime = self.mtime.take().max(Some(node.mtime.clone()));
         let json = Node { name: quote(name), ..node }.encode();
         self.bytes += json.len();
-        self.nodes.insert(name.to_owned(), json.into());
+        self.nodes.insert(name, json);
     }
 }
 
@@ -57,7 +59,7 @@ pub struct Trees {
     /// The open folder of `/extra`, and the text of its `NAMES.txt`.
     batch: (Open, String),
     /// Finished blobs, which the caller takes and stores.
-    pub blobs: Vec<(Kind, Id, Vec<u8>)>,
+    pub blobs: Vec<(Kind, Id, BlobBody)>,
 }
 
 impl Trees {
@@ -79,7 +81,7 @@ impl Trees {
             return self.add_extra(name, role, node);
         }
         for (depth, folder) in folders.iter().enumerate().skip(shared) {
-            if let Some(json) = self.innermost().nodes.remove(*folder) {
+            if let Some(json) = self.innermost().nodes.remove(folder) {
                 let name = folders[..=depth].join("/").parse().expect("it was a name");
                 self.add_extra(&name, Role::Head, serde_json::from_slice(&json).expect("it was a node"));
             }
@@ -111,7 +113,7 @@ impl Trees {
         let last = name.as_str().trim_end_matches('/').rsplit('/').next().unwrap_or_default();
         // The end of a name has its extension.
         let end = &last[last.ceil_char_boundary(last.len().saturating_sub(MAX_SEGMENT / 2))..];
-        let number = batch.nodes.len() + 1;
+        let number = batch.nodes.count() + 1;
         let details =
             Details { origin: Some((name.clone(), role)), ..Details::of(&node).unwrap_or_default() };
         let node = details.attach(node);
@@ -128,7 +130,7 @@ impl Trees {
         if let Some(mtime) = batch.mtime.clone() {
             batch.insert(NAMES, self.own_file(0o644, mtime, names.into()));
             let node = self.close(batch);
-            self.extra.insert(&format!("{:04}", self.extra.nodes.len() + 1), node);
+            self.extra.insert(&format!("{:04}", self.extra.nodes.count() + 1), node);
         }
     }
 
@@ -146,24 +148,17 @@ impl Trees {
     }
 
     fn close(&mut self, Open { marker, nodes, mtime, .. }: Open) -> Node {
-        let mut json = br#"{"nodes":["#.to_vec();
-        for (number, node) in nodes.into_values().enumerate() {
-            json.extend((number > 0).then_some(b','));
-            json.extend_from_slice(&node);
-        }
-        json.extend_from_slice(b"]}\n");
+        let (id, tree) = nodes.into_tree();
+        self.blobs.push((Kind::Tree, id, tree));
         let mtime = mtime.unwrap_or_else(|| UnixMillis(0).to_string());
-        into_folder(marker.unwrap_or_else(|| file(0o755, mtime, 0, Vec::new())), self.emit(Kind::Tree, json))
+        into_folder(marker.unwrap_or_else(|| file(0o755, mtime, 0, Vec::new())), id)
     }
 
     fn own_file(&mut self, mode: u32, mtime: String, bytes: Vec<u8>) -> Node {
-        file(mode, mtime, bytes.len() as u64, vec![self.emit(Kind::Data, bytes)])
-    }
-
-    fn emit(&mut self, kind: Kind, bytes: Vec<u8>) -> Id {
         let id = Id::of(&bytes);
-        self.blobs.push((kind, id, bytes));
-        id
+        let node = file(mode, mtime, bytes.len() as u64, vec![id]);
+        self.blobs.push((Kind::Data, id, BlobBody::plain(bytes)));
+        node
     }
 }
 
@@ -190,7 +185,8 @@ mod tests {
                 trees.add(&"link".parse().unwrap(), role, link.clone());
             }
             trees.finish(Vec::new(), UnixMillis(0));
-            let texts = trees.blobs.iter().map(|(.., json)| String::from_utf8_lossy(json));
+            let texts =
+                trees.blobs.into_iter().map(|(.., json)| String::from_utf8(json.into_plain()).unwrap());
             assert_eq!(texts.filter(|json| json.contains(r#""kepler":"#)).count(), expected);
         }
     }

@@ -2,8 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
+use super::body::{BlobBody, length};
 use super::cipher::{Key, Nonce};
-use super::{Id, MAX_BYTES, compress, decompress};
+use super::{Id, MAX_BYTES, decompress};
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
@@ -37,6 +38,11 @@ pub fn open(key: &Key, id: Id, is_compressed: bool, sealed: &[u8]) -> Option<Vec
     let stored = key.open(sealed)?;
     let plain = if is_compressed { decompress(&stored, MAX_BYTES)? } else { stored };
     (Id::of(&plain) == id).then_some(plain)
+}
+
+/// Like [`open`], but the blob stays compressed.
+pub fn verify(key: &Key, id: Id, is_compressed: bool, sealed: &[u8]) -> Option<BlobBody> {
+    BlobBody::verify(id, is_compressed, key.open(sealed)?)
 }
 
 /// The length of a pack's header with the number that follows it, read from the pack's last bytes.
@@ -77,11 +83,10 @@ pub struct Packer {
 }
 
 impl Packer {
-    pub fn add(&mut self, key: &Key, nonce: Nonce, kind: Kind, id: Id, plain: &[u8]) {
-        let compressed = Some(compress(plain)).filter(|compressed| compressed.len() < plain.len());
+    pub fn add(&mut self, key: &Key, nonce: Nonce, kind: Kind, id: Id, body: BlobBody) {
+        let (stored, uncompressed_length) = body.into_stored();
         let offset = length(&self.bytes);
-        key.seal_into(nonce, compressed.as_deref().unwrap_or(plain), &mut self.bytes);
-        let uncompressed_length = compressed.map(|_| length(plain));
+        key.seal_into(nonce, &stored, &mut self.bytes);
         self.blobs.push(Blob { id, kind, offset, length: length(&self.bytes) - offset, uncompressed_length });
     }
 
@@ -101,10 +106,6 @@ impl Packer {
     }
 }
 
-fn length(bytes: &[u8]) -> u32 {
-    bytes.len().try_into().expect("chunks, trees and packs are far below 4 GiB")
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
@@ -115,7 +116,7 @@ mod tests {
         let key = Key([3; 64]);
         let mut packer = Packer::default();
         for plain in [&b"short"[..], &[7; 1000]] {
-            packer.add(&key, [1; 16], Kind::Tree, Id::of(plain), plain);
+            packer.add(&key, [1; 16], Kind::Tree, Id::of(plain), BlobBody::plain(plain));
         }
         let (bytes, blobs) = packer.finish(&key, [2; 16]);
         let read = |file: &[u8]| blobs_in(&key, file, file.len() as u64);

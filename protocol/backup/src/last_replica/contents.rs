@@ -56,7 +56,7 @@ impl<'a> Contents<'a> {
                 Ok(Some(bytes)) => bytes,
                 // The index tries every copy, and names the fault.
                 Ok(None) | Err(Error::Damaged(_) | Error::Archived(_)) => {
-                    self.index().await?.read(Kind::Data, blob).await?
+                    self.index().await?.read(Kind::Data, blob).await?.into_plain()
                 }
                 Err(error) => return Err(error),
             };

@@ -13,6 +13,7 @@ use super::Repository;
 use super::lock::Held;
 use super::places::{Place, Places};
 use crate::format::Id;
+use crate::format::body::BlobBody;
 use crate::format::documents::{IndexFile, IndexedPack};
 use crate::format::pack::{self, Kind};
 use crate::format::tree::Tree;
@@ -99,7 +100,7 @@ impl<'a> Index<'a> {
     /// Makes the blobs of all unindexed packs readable. It writes nothing.
     pub async fn adopt_unindexed(&mut self) -> Result<()> {
         let repository = self.repository;
-        for batch in self.unindexed().chunks(repository.client.limits.index_packs) {
+        for batch in self.unindexed().chunks(repository.client.limits.headers_at_once()) {
             for pack in repository.headers(batch).await? {
                 self.add(&pack, false)?;
             }
@@ -159,7 +160,7 @@ impl<'a> Index<'a> {
     pub async fn mark(&mut self, lock: &Held<'_>, root: Id) -> Result<()> {
         #[derive(Deserialize)]
         struct Links {
-            content: Option<Vec<Id>>,
+            content: Option<Box<[Id]>>,
             subtree: Option<Id>,
         }
         let mut open = vec![root];
@@ -179,15 +180,13 @@ impl<'a> Index<'a> {
     }
 
     pub async fn tree<N: DeserializeOwned>(&mut self, id: Id) -> Result<Vec<N>> {
-        let tree = serde_json::from_slice::<Tree<N>>(&self.read(Kind::Tree, id).await?);
-        Ok(tree
-            .map_err(|_| Error::Damaged(format!("the tree {} is malformed", id.short())))?
-            .nodes
-            .unwrap_or_default())
+        let malformed = || Error::Damaged(format!("the tree {} is malformed", id.short()));
+        let tree: Tree<N> = self.read(Kind::Tree, id).await?.parse().ok_or_else(malformed)?;
+        Ok(tree.nodes.unwrap_or_default())
     }
 
-    /// The verified plaintext of a blob, from any place that has it.
-    pub async fn read(&mut self, kind: Kind, id: Id) -> Result<Vec<u8>> {
+    /// The verified content of a blob, from any place that has it.
+    pub async fn read(&mut self, kind: Kind, id: Id) -> Result<BlobBody> {
         let mut places = self.places.all(kind, id)?.into_iter();
         let first = places.next().ok_or_else(|| unlisted(id))?;
         let mut result = self.read_at(first, id).await;
@@ -199,15 +198,15 @@ impl<'a> Index<'a> {
         result
     }
 
-    /// The verified plaintext of the copy that [`Index::locate`] names.
-    pub async fn read_first(&mut self, kind: Kind, id: Id) -> Result<Vec<u8>> {
+    /// The verified content of the copy that [`Index::locate`] names.
+    pub async fn read_first(&mut self, kind: Kind, id: Id) -> Result<BlobBody> {
         let first = self.places.first(kind, id)?.ok_or_else(|| unlisted(id))?;
         self.read_at(first, id).await
     }
 
-    async fn read_at(&mut self, place: Place, id: Id) -> Result<Vec<u8>> {
+    async fn read_at(&mut self, place: Place, id: Id) -> Result<BlobBody> {
         let sealed = self.fetch(place).await?;
-        pack::open(&self.repository.key, id, place.is_compressed, &sealed).ok_or_else(|| {
+        pack::verify(&self.repository.key, id, place.is_compressed, &sealed).ok_or_else(|| {
             let pack = self.packs[place.pack as usize].short();
             Error::Damaged(format!("the pack {pack} is unreadable, corrupt or missing"))
         })

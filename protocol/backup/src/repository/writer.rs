@@ -7,9 +7,13 @@ use kepler_types::time::UnixMillis;
 use super::lock::Held;
 use super::{Repository, places, random};
 use crate::format::Id;
+use crate::format::body::BlobBody;
 use crate::format::documents::{IndexFile, IndexedPack};
 use crate::format::pack::{Kind, Packer};
 use crate::io::{BlobMap, Folder, Result};
+
+/// Trees fill a pack slowly, so a large one would take its memory for most of a run.
+const TREE_PACK_BYTES: usize = 4 << 20;
 
 /// Fills packs, and sends one while it fills the next.
 pub struct Writer<'a> {
@@ -50,19 +54,25 @@ impl<'a> Writer<'a> {
         Ok(self.added.load(&places::key(kind, id))?.is_some())
     }
 
-    /// Adds a blob unless it has done so before. `id` must be the SHA-256 of `plain`.
-    pub async fn add(&mut self, kind: Kind, id: Id, plain: impl AsRef<[u8]>) -> Result<()> {
+    /// Adds a blob unless it has done so before. `id` must be the SHA-256 of its plaintext.
+    pub async fn add(&mut self, kind: Kind, id: Id, body: BlobBody) -> Result<()> {
         if self.has(kind, id)? {
             return Ok(());
         }
         self.added.store(&places::key(kind, id), &[])?;
         let (Repository { io, key, client, .. }, packer) =
             (self.lock.repository, &mut self.packers[kind as usize]);
-        packer.add(key, random(*io), kind, id, plain.as_ref());
-        drop(plain);
-        if packer.bytes.len() >= self.pack_bytes || packer.blobs.len() >= client.limits.blobs {
+        packer.add(key, random(*io), kind, id, body);
+        let full = match kind {
+            Kind::Data => self.pack_bytes,
+            Kind::Tree => self.pack_bytes.min(TREE_PACK_BYTES),
+        };
+        if packer.bytes.len() >= full || packer.blobs.len() >= client.limits.blobs {
             self.pack_bytes = client.limits.pack_bytes.min(self.pack_bytes * 2);
             self.send(kind).await?;
+        } else if packer.bytes.len() >= full / 4 {
+            // This leaves room for the last blob and the header. A buffer that doubles would copy a pack when it is full.
+            packer.bytes.reserve_exact(full + full / 3 - packer.bytes.len());
         }
         Ok(())
     }

@@ -32,13 +32,14 @@ impl<'a> Blobs<'a> {
     }
 
     pub async fn read(&mut self, kind: Kind, id: Id) -> Result<Vec<u8>> {
-        match self.index.read(kind, id).await {
+        let body = match self.index.read(kind, id).await {
             Err(Error::Damaged(_)) if !self.has_adopted => {
                 self.adopt().await?;
                 self.index.read(kind, id).await
             }
             read => read,
-        }
+        };
+        Ok(body?.into_plain())
     }
 
     /// The plaintext of a blob that was read ahead. If that failed, a direct read tries every copy and names the cause.

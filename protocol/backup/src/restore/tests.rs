@@ -18,6 +18,7 @@ use super::walk::AHEAD_ITEMS;
 use super::{Reading, Selection, Wanted};
 use crate::entry::{Role, file};
 use crate::format::Id;
+use crate::format::body::BlobBody;
 use crate::format::pack::{Kind, Packer};
 use crate::io::{Folder, Io, Listed, Result};
 use crate::repository::index::Location;
@@ -108,7 +109,7 @@ impl Target {
         let mut trees = Trees::new(usize::MAX);
         for name in names {
             let id = Id::of(name.as_bytes());
-            trees.blobs.push((Kind::Data, id, name.clone().into()));
+            trees.blobs.push((Kind::Data, id, BlobBody::plain(name.clone())));
             trees.add(
                 &name.parse().unwrap(),
                 Role::Head,
@@ -117,8 +118,8 @@ impl Target {
         }
         let tree = trees.finish(b"settings".into(), time);
         let mut packers = <[Packer; 2]>::default();
-        for (kind, id, plain) in trees.blobs {
-            packers[kind as usize].add(&repository.key, [1; 16], kind, id, &plain);
+        for (kind, id, body) in trees.blobs {
+            packers[kind as usize].add(&repository.key, [1; 16], kind, id, body);
         }
         for (bytes, blobs) in packers.map(|packer| packer.finish(&repository.key, [1; 16])) {
             let id = Id::of(&bytes);
