@@ -14,9 +14,13 @@ use crate::{Config, Step};
 /// A pass rests after this many windows, which show that the catalog is large.
 const WINDOWS_BEFORE_REST: u64 = 4;
 
-/// How often progress is stored during a pass, and during a rest.
+/// How often progress is stored during a pass.
 const STORE_EVERY_WINDOWS: u64 = 256;
-const STORE_EVERY: Duration = Duration::from_secs(3_600);
+
+/// A rest is stored in slices, and a restart loses the unfinished one. Each store wakes an idle node, so slices grow with the uptime.
+const SLICES_IN_UPTIME: u32 = 12;
+const SHORTEST_SLICE: Duration = Duration::from_secs(300);
+const LONGEST_SLICE: Duration = Duration::from_secs(3_600);
 
 #[derive(Debug, Encode, Decode)]
 #[cbor(map)]
@@ -40,6 +44,9 @@ pub(crate) struct Pace<K> {
     interval: Duration,
     full_rest: Duration,
     skips_rest: bool,
+    opened: Instant,
+    /// The part of the rest that has passed at `next`.
+    slice: Duration,
     next: Instant,
 }
 
@@ -56,6 +63,8 @@ impl<K: Encode<()> + for<'b> Decode<'b, ()>> Pace<K> {
             interval: config.audit_interval,
             full_rest: config.audit_rest,
             skips_rest: false,
+            opened: step.now,
+            slice: Duration::ZERO,
             next: step.now,
         };
         pace.wait(step.now);
@@ -77,7 +86,7 @@ impl<K: Encode<()> + for<'b> Decode<'b, ()>> Pace<K> {
             return Ok(false);
         }
         if !self.progress.rest.is_zero() {
-            self.progress.rest = self.progress.rest.saturating_sub(STORE_EVERY);
+            self.progress.rest = self.progress.rest.saturating_sub(self.slice);
             self.store(step)?;
         }
         self.wait(step.now);
@@ -114,7 +123,8 @@ impl<K: Encode<()> + for<'b> Decode<'b, ()>> Pace<K> {
     }
 
     fn wait(&mut self, now: Instant) {
-        self.next = now + self.interval.max(self.progress.rest.min(STORE_EVERY));
+        self.slice = (now.since(self.opened) / SLICES_IN_UPTIME).clamp(SHORTEST_SLICE, LONGEST_SLICE);
+        self.next = now + self.interval.max(self.progress.rest.min(self.slice));
     }
 
     fn store(&self, step: &mut Step<'_>) -> Result<()> {

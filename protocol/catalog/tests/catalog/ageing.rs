@@ -112,3 +112,17 @@ fn a_large_catalog_rests_between_audits_also_across_restarts() {
     net.run_for(HOUR + HOUR / 60);
     assert_eq!(held(&net, 1), all);
 }
+
+#[test]
+fn the_rest_ends_on_machines_that_never_run_for_an_hour() {
+    let mut net = pair(1, 5_000, |config| config.audit_rest = HOUR / 2);
+    net.run_for(HOUR / 60);
+    let all = held(&net, 0);
+    let last = (1..=5_000).map(scattered).max_by_key(|version| version.name.clone()).unwrap();
+    lose(&mut net, 1, &last.dot);
+    for _ in 0..3 {
+        restart(&mut net);
+        net.run_for(HOUR / 5);
+    }
+    assert_eq!(held(&net, 1), all);
+}
