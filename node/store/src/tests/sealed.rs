@@ -5,10 +5,11 @@ use std::fs;
 use std::os::unix::fs::{FileExt as _, MetadataExt as _};
 use std::time::Duration;
 
-use kepler_api::{DiskAction, DiskRequest, DiskState};
+use kepler_api::{DiskAction, DiskId, DiskRequest, DiskState};
 
 use super::copies::learn;
 use super::*;
+use crate::chunks::blobs::sealed::MOST_ROTTEN;
 use crate::chunks::repack::PACK_CHUNKS;
 use crate::recovery::copies::mirrors::VERIFIED_EVERY;
 use crate::recovery::offline::{OfflineDatabase, Remains, database_copies, read_chunk_file};
@@ -406,5 +407,22 @@ async fn a_found_pack_drops_its_deleted_chunks_once_all_are_judged() {
     node.settle().await;
     node.settle().await;
     assert!(node.packs("a").is_empty());
+    node.assert_readable().await;
+}
+
+#[tokio::test]
+async fn a_rotten_pack_beyond_those_that_are_remembered_is_healed_after_a_later_read() {
+    let node = Node::new().await;
+    let blobs = node.store.chunks().blobs();
+    for number in 0..MOST_ROTTEN {
+        blobs.note_rotten_pack(DiskId::DATA_DIR, chunk(&number.to_string()).id());
+    }
+    rot(&node.packs("data")[0]);
+    node.assert_readable().await;
+    assert_eq!(std::iter::from_fn(|| blobs.take_rotten_pack()).count(), MOST_ROTTEN);
+
+    node.assert_readable().await;
+    node.settle().await;
+    node.remove_mirrors();
     node.assert_readable().await;
 }

@@ -25,7 +25,7 @@ use crate::error::{DiskError, ReadError, Stalled};
 use crate::layout::{Layout, if_there, sync_folder};
 
 /// The most damaged packs that are remembered. A later read or scrub finds the others again.
-const MOST_ROTTEN: usize = 1_024;
+pub const MOST_ROTTEN: usize = 1_024;
 
 /// Where a sealed chunk is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -148,7 +148,8 @@ impl Blobs {
         failure.map(Err)
     }
 
-    fn note_rotten_pack(&self, disk: DiskId, name: ChunkId) {
+    /// Has a damaged pack written again from its mirror.
+    pub fn note_rotten_pack(&self, disk: DiskId, name: ChunkId) {
         let mut rotten = self.rotten_packs.lock();
         if rotten.len() < MOST_ROTTEN {
             rotten.insert((disk, name));
