@@ -13,7 +13,7 @@ use kepler_protocol::api::{
 };
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::version::Dot;
-use kepler_requests::{Client, Failure, LineReader, has_open_gateway};
+use kepler_requests::{Client, ErrorExt as _, Failure, LineReader, has_open_gateway};
 use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::{Output, count, size};
 use serde_json::{Value, json};
@@ -54,13 +54,21 @@ pub async fn repair(client: &Client, output: &Output, steer: Steer, bandwidth: O
 
 /// Takes members that will not return from the roster.
 pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bool) -> Result<()> {
+    let request = async |node: Vec<NodeId>| client.call(ForgetNode { node, lost }).send().await;
     if lost {
-        let accepted = client.call(ForgetNode { node: nodes.to_vec(), lost }).send().await?;
-        return report(output, &accepted, "the remaining members now form the cluster");
+        return report(output, &request(nodes.to_vec()).await?, "the remaining members now form the cluster");
     }
+    let together = match request(nodes.to_vec()).await {
+        // An earlier release takes one member at a time.
+        Err(error) if nodes.len() > 1 && error.status() == Some(400) => None,
+        accepted => Some(accepted?),
+    };
     for node in nodes {
         let what = format!("{node} is being removed; `kepler cluster ring` shows the roster");
-        report(output, &client.call(ForgetNode { node: vec![*node], lost }).send().await?, &what)?;
+        match &together {
+            Some(accepted) => report(output, accepted, &what)?,
+            None => report(output, &request(vec![*node]).await?, &what)?,
+        }
     }
     Ok(())
 }

@@ -136,11 +136,6 @@ pub(crate) async fn leave(call: Call, params: LeaveCluster) -> Result<api::Accep
 
 pub(crate) async fn forget(call: Call, params: ForgetNode) -> Result<api::Accepted, Failure> {
     let nodes: BTreeSet<NodeId> = params.node.into_iter().collect();
-    if nodes.len() > 1 && !params.lost {
-        return Err(Failure::bad_parameter(
-            "forgetting several members at once requires lost=1; otherwise forget them one at a time",
-        ));
-    }
     if nodes.len() > MOST_FORGOTTEN {
         return Err(Failure::bad_parameter(format!("name at most {MOST_FORGOTTEN} members")));
     }

@@ -151,6 +151,12 @@ impl Cluster {
             .fold(0, u64::max)
     }
 
+    /// The cluster stores at least so many bytes of files.
+    pub(crate) async fn least_stored(&self) -> u64 {
+        tokio::join!(self.refresh_load(self.handles.me, HEARD_WITHIN), self.refresh_empty_loads());
+        self.most_held(&BTreeSet::new())
+    }
+
     /// Asks a member what it stores, and notes the answer. Returns whether there was one.
     pub async fn refresh_load(&self, node: NodeId, within: Duration) -> bool {
         let Handles { me, store, .. } = &self.handles;
@@ -236,6 +242,7 @@ impl Cluster {
             copies: Some(roster.copies()),
             voters: Some(u16::from(roster.wanted_voters())),
             witnesses: roster.witnesses().collect(),
+            kept: roster.kept_while_away(&view).collect(),
         });
         let load_of = |node: &NodeId| heard.get(node).map(|heard| heard.load).unwrap_or_default();
         let loads = view.members().filter(|member| member.state.is_on_ring()).map(|member| {
@@ -258,7 +265,7 @@ impl Cluster {
         let tokens = view.ring().tokens();
         api::RingDump {
             ring: ring_info(&view, &roster_status),
-            replication_factor: roster_status.roster().map_or(0, |roster| roster.copies()),
+            replication_factor: roster_status.roster().map_or(0, |roster| roster.replication_factor()),
             tokens: tokens
                 .map(|(token, node)| api::TokenInfo { token: format!("{token:016x}"), node })
                 .collect(),
@@ -383,12 +390,11 @@ impl Cluster {
         }
     }
 
-    /// Fails if the other members could take no writes without one of these.
+    /// Fails if the other members could take no writes without these.
     async fn check_dispensable(&self, nodes: &BTreeSet<NodeId>) -> Result<(), OperatorError> {
         let roster = self.recoder().roster()?;
         self.refresh_empty_loads().await;
-        let most_held = self.most_held(nodes);
-        let why = nodes.iter().find_map(|node| health::why_needed(&roster, node, most_held));
+        let why = health::why_needed(&roster, nodes, self.most_held(nodes));
         why.map_or(Ok(()), |why| Err(OperatorError::Conflict(why)))
     }
 
@@ -408,19 +414,15 @@ impl Cluster {
             self.check_forgettable(&nodes).await?;
             self.check_dispensable(&nodes).await?;
         }
-        let commands: Vec<Operator> = match lost {
-            true => vec![Operator::ForgetLost(nodes)],
-            false => nodes.into_iter().map(Operator::Forget).collect(),
-        };
         // In a task, so that a client that disconnects does not stop it between two members.
         let catalog = self.catalog.clone();
         let forgetting = self.handles.tasks.spawn(async move {
-            for command in commands {
-                catalog.operate(command).await?;
+            if lost {
+                return catalog.operate(Operator::ForgetLost(nodes)).await.map_err(not_followed);
             }
-            Ok(())
+            forget_each(&catalog, &nodes).await
         });
-        forgetting.await?.map_err(not_followed)?;
+        forgetting.await??;
         Ok(self.accepted())
     }
 
@@ -517,6 +519,24 @@ impl Cluster {
     fn accepted(&self) -> api::Accepted {
         api::Accepted { nodes: vec![api::Answered { node: self.handles.me, accepted: true, detail: None }] }
     }
+}
+
+/// Proposes the removals. If one is refused, the error names those that go ahead.
+async fn forget_each(catalog: &CatalogHandle, nodes: &BTreeSet<NodeId>) -> Result<(), OperatorError> {
+    let mut begun: Vec<&str> = Vec::new();
+    for node in nodes {
+        if let Err(error) = catalog.operate(Operator::Forget(*node)).await.map_err(not_followed) {
+            if begun.is_empty() {
+                return Err(error);
+            }
+            return Err(OperatorError::Conflict(format!(
+                "{error}. The removal of {} goes ahead",
+                begun.join(", ")
+            )));
+        }
+        begun.push(node.as_str());
+    }
+    Ok(())
 }
 
 fn ring_info(view: &View, roster_status: &RosterStatus) -> api::RingInfo {

@@ -65,7 +65,7 @@ impl Operations {
         let (reference_capacity, wanted, storing) = {
             let roster_status = self.handles.roster_status.borrow();
             let roster = roster_status.roster().ok_or_else(|| ReadError::NotReady(roster_status.reason()))?;
-            (roster.constants.reference_capacity, roster.copies(), Storing::of(&roster_status))
+            (roster.constants.reference_capacity, roster.replication_factor(), Storing::of(&roster_status))
         };
         let (head, _) = self.names.survivor(name, None, Consistency::Local).await?;
         let list = self.reader.chunks_of(&head, MAX_LOCATED).await?;

@@ -117,6 +117,9 @@ pub struct RosterInfo {
     /// The small members that vote, and store data only while another member is off.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub witnesses: Vec<NodeId>,
+    /// The dead members that stay beyond `forget_after_secs`, because the others are too few or too small.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub kept: Vec<NodeId>,
 }
 
 /// `GET /v1/ring`.

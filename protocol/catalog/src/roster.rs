@@ -29,7 +29,7 @@ use kepler_types::planted::Bug;
 use kepler_types::ring::{Ring, Weighted};
 use kepler_types::shard::{Redundancy, Scheme};
 use kepler_types::time::UnixMillis;
-use kepler_types::view::View;
+use kepler_types::view::{State, View};
 use minicbor::{Decode, Encode};
 
 pub use self::arrangement::Arrangement;
@@ -152,6 +152,11 @@ impl Roster {
         self.arrangement.voters.unwrap_or(self.constants.replication_factor)
     }
 
+    /// `replication_factor` in the API: the copies that it is set to, or the number of members where that is less.
+    pub fn replication_factor(&self) -> usize {
+        usize::from(self.wanted_copies()).min(self.members.len())
+    }
+
     /// The copies that the cluster is set to.
     pub fn wanted_copies(&self) -> u8 {
         self.arrangement.copies.unwrap_or(self.constants.replication_factor)
@@ -175,7 +180,7 @@ impl Roster {
 
     /// The copies of a chunk that a `quorum` write waits for.
     pub fn copies_needed(&self) -> usize {
-        let majority = usize::from(self.wanted_copies()).min(self.members.len()) / 2 + 1;
+        let majority = self.replication_factor() / 2 + 1;
         // A coded cluster survives a lost disk, however few copies it is set to.
         let least = if self.redundancy().scheme().is_some() { 2 } else { 1 };
         majority.max(least).min(self.copies())
@@ -201,17 +206,22 @@ impl Roster {
         self.members.keys().copied().filter(|node| self.is_witness(node))
     }
 
-    /// The bytes of files at which writes would stop without `node`; `None` if the others are fewer than a write needs.
-    pub fn space_without(&self, node: &NodeId) -> Option<u64> {
-        let others = self.members.iter().filter(|(id, _)| *id != node);
-        fitting::best_possible(others.map(|(_, entry)| entry.capacity).collect(), self.copies_needed())
+    /// The space that is left without `gone`, if the others are much too small: with `pieces` pieces of each chunk, or one on
+    /// each of them, they hold less than half of what the cluster does.
+    pub fn scarce_space_without(&self, gone: &BTreeSet<NodeId>, pieces: usize) -> Option<u64> {
+        let space = |gone: &BTreeSet<NodeId>, pieces: usize| {
+            let others = self.members.iter().filter(|(id, _)| !gone.contains(id));
+            let disks: Vec<u64> = others.map(|(_, entry)| entry.capacity).collect();
+            let pieces = pieces.min(disks.len());
+            fitting::best_possible(disks, pieces).unwrap_or(0)
+        };
+        let left = space(gone, pieces);
+        (left < space(&BTreeSet::new(), self.pieces()) / 2).then_some(left)
     }
 
-    /// Whether the others are much too small to do without `node`. After its removal, repair could fill them and stop writes.
+    /// Whether the others are much too small for the copies that a write needs. Without `node`, repair could stop writes.
     pub fn needs_disk_of(&self, node: &NodeId) -> bool {
-        let disks = self.members.values().map(|entry| entry.capacity).collect();
-        let space = fitting::best_possible(disks, self.pieces()).unwrap_or(0);
-        self.space_without(node).is_some_and(|left| left < space / 2)
+        self.scarce_space_without(&[*node].into(), self.copies_needed()).is_some()
     }
 
     /// Whether members keep the copies that they no longer own, until an operator has chosen a redundancy for them.
@@ -231,6 +241,13 @@ impl Roster {
     /// write, and the returning member could not stand in for either.
     pub fn keeps_silent_members(&self) -> bool {
         usize::from(self.wanted_voters()) >= KEPT_MEMBERS && self.members.len() <= KEPT_MEMBERS
+    }
+
+    /// The dead members that are not removed automatically, unless a machine joins.
+    pub fn kept_while_away(&self, view: &View) -> impl Iterator<Item = NodeId> {
+        let is_dead = move |id: &NodeId| view.member(id).is_none_or(|member| member.state == State::Dead);
+        let dead = self.members.keys().copied().filter(is_dead);
+        dead.filter(move |id| self.keeps_silent_members() || self.needs_disk_of(id))
     }
 
     /// Whether a member is bound to this database.

@@ -151,12 +151,15 @@ pub fn why_not_forgettable(roster: &Roster, answered: &BTreeSet<NodeId>, node: &
     ))
 }
 
-/// Why writes would stop if `node` were forgotten. `most_held` is the most bytes that any other member holds.
-pub fn why_needed(roster: &Roster, node: &NodeId, most_held: u64) -> Option<String> {
-    (roster.needs_disk_of(node) && roster.space_without(node)? < most_held).then(|| {
+/// Why writes would stop if all `nodes` were forgotten. `most_held` is the most bytes that any other member holds.
+pub fn why_needed(roster: &Roster, nodes: &BTreeSet<NodeId>, most_held: u64) -> Option<String> {
+    (roster.scarce_space_without(nodes, roster.copies_needed())? < most_held).then(|| {
+        let was = verb(nodes.len() as u64, "was", "were");
+        let its = verb(nodes.len() as u64, "its", "their");
         format!(
-            "{node} was not removed: the other members are too small for its copies, so writes would stop. Add its \
-             replacement first, or keep one copy with `kepler cluster redundancy 1`"
+            "{} {was} not removed: the other members are too small for {its} copies, so writes would stop. Add {its} \
+             replacement first, or keep one copy with `kepler cluster redundancy 1`",
+            listed(nodes)
         )
     })
 }

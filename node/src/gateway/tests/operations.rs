@@ -84,6 +84,7 @@ async fn the_only_member_neither_leaves_nor_forgets_anybody() {
         ("forget/node-a", p(409, "conflict")),
         ("forget/node-b,node-a?lost=1", p(409, "conflict")),
         ("forget/node-b", p(404, "not-found")),
+        ("forget/node-b,node-c", p(404, "not-found")),
         ("forget/node-b?lost=0", p(404, "not-found")),
     ] {
         assert_eq!(gateway.post(&format!("/v1/cluster/{path}"), "").await.problem(), problem, "{path}");
@@ -105,7 +106,6 @@ async fn malformed_verbs_are_refused_and_change_nothing() {
         ("/v1/cluster/forget/", ""),
         ("/v1/cluster/forget/No", ""),
         ("/v1/cluster/forget/a/b", ""),
-        ("/v1/cluster/forget/a,b", ""),
         ("/v1/cluster/forget/a?lost=yes", ""),
         ("/v1/cluster/leave?now=1", ""),
     ] {

@@ -204,7 +204,7 @@ endpoint! {
     /// A removal that is not safe gets 409.
     #[derive(Default)]
     pub struct ForgetNode {
-        /// The member. With `lost`, up to 64 members.
+        /// Up to 64 members, which are judged together.
         pub node: Vec<NodeId>,
         /// Accepts the loss of the data that only these members held.
         pub lost: bool,

@@ -6,7 +6,6 @@
 use std::collections::BTreeSet;
 
 use kepler_catalog::roster::Roster;
-use kepler_catalog::roster::fitting::best_possible;
 use kepler_types::node_id::NodeId;
 
 /// Whether the other members can take the places of `absent`. `most_held` is the most bytes that any one member holds.
@@ -15,19 +14,13 @@ pub(super) fn can_replace(roster: &Roster, absent: &BTreeSet<NodeId>, most_held:
     if absent.is_empty() || roster.members.len() <= roster.pieces() {
         return true;
     }
-    let everyone: Vec<NodeId> = roster.members.keys().copied().collect();
-    let (witnesses, holders): (Vec<NodeId>, Vec<NodeId>) =
-        everyone.iter().filter(|id| !absent.contains(id)).partition(|id| roster.is_witness(id));
-    if !witnesses.is_empty() && holders.len() < roster.pieces() {
+    let unused: BTreeSet<NodeId> = absent.iter().copied().chain(roster.witnesses()).collect();
+    let holders = roster.members.keys().filter(|id| !unused.contains(id)).count();
+    if holders < roster.pieces() && roster.witnesses().any(|id| !absent.contains(&id)) {
         return false;
     }
-    let space = |members: &[NodeId]| {
-        let disks = members.iter().map(|id| roster.members[id].capacity).collect();
-        best_possible(disks, roster.pieces().min(members.len())).unwrap_or(0)
-    };
     // Members of similar size repair as far as their room goes. Much smaller ones begin only if half of it stays free.
-    let left = space(&holders);
-    left >= space(&everyone) / 2 || most_held <= left / 2
+    roster.scarce_space_without(&unused, roster.pieces()).is_none_or(|left| most_held <= left / 2)
 }
 
 #[cfg(test)]
