@@ -8,7 +8,7 @@ use tracing::{debug, warn};
 
 use crate::confine::{BUILT_IN, INPUT, UNCONFINED};
 use crate::render::render_upright;
-use crate::{Excerpt, Format, NoThumbnail, Rendered, Sandbox, ThumbnailSize};
+use crate::{Excerpt, Format, NoThumbnail, Rendered, Sandbox, ThumbnailSize, heif};
 
 /// If a video's first frame is black, its thumbnail shows the frame at this second.
 const LATER_SECOND: u32 = 2;
@@ -58,6 +58,7 @@ impl Converter {
                 run(words(&format!("-f 1 -singlefile -cropbox -png -scale-to {} {INPUT}", size.most())))
             }
             Format::Heif => {
+                heif::keep_primary_image(&input.file)?;
                 // The program takes the format from its output's name, which it numbers if the file has several images.
                 let links = tempfile::tempdir()?;
                 for name in ["image.jpg", "image-1.jpg"] {

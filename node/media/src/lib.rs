@@ -5,6 +5,8 @@
 //! | `format` | recognizes a file by its first bytes |
 //! | `render`, `jpeg`, `colour` | turn an image into a small upright JPEG, in this process |
 //! | `excerpt` | copies what a child process needs of a file |
+//! | `heif` | reduces a HEIC file to its primary image |
+//! | `support` | says which kinds of files this machine cannot render |
 //! | `convert` | the programs for HEIC, video, PDF and very large JPEGs, and their arguments |
 //! | `sandbox`, `confine` | the parent's and the child's side of a confined process |
 
@@ -13,15 +15,18 @@ pub mod confine;
 mod convert;
 mod excerpt;
 mod format;
+mod heif;
 mod jpeg;
 mod render;
 mod sandbox;
+mod support;
 
 pub use self::convert::Converter;
 pub use self::excerpt::Excerpt;
 pub use self::format::Format;
 pub use self::render::{DECODING_BYTES, render};
 pub use self::sandbox::{Finished, Sandbox};
+pub use self::support::Unrendered;
 
 /// A JPEG, or why there is none.
 pub type Rendered = Result<Vec<u8>, NoThumbnail>;

@@ -52,6 +52,39 @@ fn heic_photos_are_turned_once() {
 }
 
 #[test]
+fn a_heic_whose_attachments_refer_to_several_images_has_a_thumbnail() {
+    kepler_skip::needs_programs!("heif-enc");
+    needs_landlock!();
+    // The file has two attachments: a preview, and EXIF data.
+    let plain = generate(&with_orientation(&photo(), 1), "heif-enc -t 64 -o out in.jpg");
+    let position = |kind: &[u8]| plain.windows(4).position(|bytes| bytes == kind).unwrap();
+    let number_at = |at: usize| u16::from_be_bytes([plain[at], plain[at + 1]]);
+    let start = position(b"iref") + 8;
+    let length = number_at(start - 10) - 12;
+    for (kind, attachment) in [(b"auxl", b"thmb"), (b"thmb", b"thmb"), (b"cdsc", b"cdsc")] {
+        // One reference with many targets takes the place of all others, so no offset changes.
+        let targets = (length - 12) / 2;
+        let header = [0, length, 0, 0, number_at(position(attachment) + 4), targets];
+        let reference = header.into_iter().chain(1..=targets).flat_map(u16::to_be_bytes);
+        let mut heic = plain.clone();
+        heic.splice(start..start + usize::from(length), reference);
+        heic[start + 4..start + 8].copy_from_slice(kind);
+        assert_shows(convert(&heic), (128, 64), RED, &String::from_utf8_lossy(kind));
+    }
+}
+
+#[test]
+fn a_launcher_that_cannot_confine_is_reported() {
+    needs_landlock!();
+    let is_reported = || sandbox().unrendered().iter().any(|found| found.cause.contains("confined"));
+    sandbox().probe();
+    assert!(!is_reported());
+    // It exits with 125 for the unknown flag, like a launcher without Landlock.
+    Sandbox { launcher: "/usr/bin/env".into(), ..sandbox() }.probe();
+    assert!(is_reported());
+}
+
+#[test]
 fn videos_show_an_upright_frame_that_is_not_black() {
     kepler_skip::needs_programs!("ffmpeg");
     needs_landlock!();
