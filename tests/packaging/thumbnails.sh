@@ -37,10 +37,14 @@ rm kepler-node
 files=(video.mp4 photo.heic page.pdf progressive.jpg long.jpg)
 for file in "${files[@]}"; do curl -fsS -o /dev/null -T "$file" $url/v1/files/; done
 thumbnail() { curl -sS -o answer -w '%{http_code} %{content_type}' "$url/v1/thumbnails/$1"; }
+doctor() { "$built/kepler" --url $url doctor; }
+counted() { grep -qxF "kepler_thumbnails_total{outcome=\"$1\"} $2" <(curl -fsS $url/metrics); }
+eventually counted skipped 1
 
 for pair in video.mp4:ffmpeg photo.heic:heif-convert page.pdf:pdftoppm; do
   file=${pair%:*} program=${pair#*:}
   [[ $(thumbnail "$file") == 422* && $(<answer) == *no-thumbnail* && $(<answer) == *"$program"* ]] || fail "$file: $(<answer)"
+  grep -q "a makes no thumbnails of .*: $program is not installed" <(doctor) || fail "$(doctor)"
   ln -s "$(command -v "$program")" bin/
 done
 ok "a node names the missing programs"
@@ -53,5 +57,16 @@ for file in "${files[@]}"; do
     fi
   done
 done
-[[ $(curl -fsS $url/metrics) == *"kepler_thumbnails_total{outcome=\"cached\"} ${#files[@]}"* ]] || fail "thumbnails are not cached"
+# One decode makes both sizes of the HEIC photo.
+counted cached $((${#files[@]} + 1)) || fail "thumbnails are not cached"
 ok "it makes and caches thumbnails of video, HEIC, PDF and large JPEGs without a restart"
+
+grep -qE '^ok +thumbnails' <(doctor) || fail "$(doctor)"
+heif-enc -q 20 -o IMG_1.HEIC photo.jpg >/dev/null
+curl -fsS -o /dev/null -T IMG_1.HEIC $url/v1/files/
+eventually counted prepared 1
+rm bin/heif-convert
+for size in small large; do
+  [ "$(thumbnail "IMG_1.HEIC?size=$size")" = "200 image/jpeg" ] || fail "$size: $(<answer)"
+done
+ok "a HEIC photo gets both thumbnails after its upload"

@@ -191,6 +191,7 @@ impl Responder {
             file_system_warning: file_system.warning(),
             open_files_limit: machine::open_files_limit(),
             kernel: machine::kernel(),
+            missing_decoders: Some(crate::thumbnails::missing_decoders()),
             tokens: self.token_fingerprints.lock().clone(),
             ..HostStatus::default()
         }

@@ -3,6 +3,7 @@
 //! Each stage is bounded: the requests that wait, the bytes of the images that are loaded, the threads that decode, the
 //! memory that they use, and the child processes. Decoding runs at a low priority, so transfers keep their throughput.
 
+mod ahead;
 mod cache;
 mod entry;
 
@@ -12,17 +13,22 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use futures::TryStreamExt as _;
+use kepler_api::MissingDecoder;
 use kepler_base::clock::wall_clock;
-use kepler_media::{Converter, DECODING_BYTES, Excerpt, Format, Rendered, Sandbox};
+use kepler_media::{Converter, DECODING_BYTES, Excerpt, Format, Rendered, Sandbox, Unrendered};
 pub use kepler_media::{NoThumbnail, ThumbnailSize};
 use kepler_replication::{Budget, Handles, Share};
 use kepler_store::Store;
+use kepler_types::name::Name;
+use kepler_types::version::Content;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use tokio::sync::{Semaphore, oneshot};
 use tracing::{debug, warn};
 
+use self::ahead::PhotoQueue;
+pub use self::ahead::Prerenderer;
 use self::cache::Cache;
 use crate::{OpenFile, ReadError};
 
@@ -43,6 +49,9 @@ const MAX_CHILDREN: usize = 2;
 
 /// The nice value of the threads that decode, which their child processes inherit.
 const NICE: i32 = 15;
+
+/// The same for a thumbnail that no client has asked for yet: the lowest priority.
+const IDLE_NICE: i32 = 19;
 
 /// Why a thumbnail was not returned.
 #[derive(Debug, thiserror::Error)]
@@ -77,6 +86,8 @@ pub struct Thumbnails {
     decoding: Budget,
     children: Arc<Semaphore>,
     sandbox: Sandbox,
+    has_cache: bool,
+    uploaded: PhotoQueue,
     outcomes: Family<[(&'static str, &'static str); 1], Counter>,
 }
 
@@ -102,9 +113,11 @@ impl Thumbnails {
             decoding: Budget::new(DECODING_BYTES),
             children: Arc::new(Semaphore::new((cores / 2).clamp(1, MAX_CHILDREN))),
             sandbox: Sandbox::default(),
+            has_cache: cache_bytes > 0,
+            uploaded: PhotoQueue::default(),
             outcomes,
         };
-        for outcome in ["cached", "rendered", "refused", "busy"] {
+        for outcome in ["cached", "rendered", "refused", "busy", "prepared", "skipped"] {
             thumbnails.outcomes.get_or_create(&[("outcome", outcome)]).inc_by(0);
         }
         thumbnails
@@ -112,15 +125,22 @@ impl Thumbnails {
 
     /// The thumbnail of a file, as a JPEG.
     pub async fn of(&self, file: &OpenFile, size: ThumbnailSize) -> Result<Vec<u8>, ThumbnailError> {
-        let found = self.find_or_render(file, size).await;
+        let found = self.find_or_render(file, size, NICE).await;
         let outcome = match &found {
-            Ok((_, outcome)) => outcome,
+            Ok((_, outcome)) => *outcome,
             Err(ThumbnailError::None(_)) => "refused",
             Err(ThumbnailError::Busy) => "busy",
             Err(ThumbnailError::Read(_)) => return found.map(|(jpeg, _)| jpeg),
         };
-        self.outcomes.get_or_create(&[("outcome", outcome)]).inc();
+        self.count(outcome);
         found.map(|(jpeg, _)| jpeg)
+    }
+
+    /// Has the thumbnails of a new file rendered in the background, if that is slow on demand.
+    pub fn note_upload(&self, name: &Name) {
+        if self.has_cache && ahead::is_heic(name) && !self.uploaded.push(name) {
+            self.count("skipped");
+        }
     }
 
     /// Removes the thumbnails that were not used for long, and all of them if the disk is nearly full.
@@ -130,7 +150,7 @@ impl Thumbnails {
         sweeping.await.map_err(|error| ReadError::Store(error.into()))
     }
 
-    async fn find_or_render(&self, file: &OpenFile, size: ThumbnailSize) -> Found {
+    async fn find_or_render(&self, file: &OpenFile, size: ThumbnailSize, nice: i32) -> Found {
         let content = file.version.content.as_ref().filter(|content| content.size > 0);
         let content = content.ok_or(NoThumbnail::Unsupported)?;
         let (key, bytes) = (entry::key(content, size), content.size);
@@ -142,8 +162,9 @@ impl Thumbnails {
         let start = load(file, bytes.min(Format::SIGNATURE_BYTES)).await?;
         drop(share);
         let format = Format::of(&start).ok_or(NoThumbnail::Unsupported)?;
+        let order = RenderOrder { content: content.clone(), size, makes_both: format == Format::Heif, nice };
         if format.has_bounded_decoder() {
-            match self.render_here(file, bytes, size, &key).await {
+            match self.render_here(file, order.clone(), &key).await {
                 Err(ThumbnailError::None(NoThumbnail::TooManyPixels | NoThumbnail::TooManyBytes))
                     if format == Format::Jpeg => {}
                 found => return found,
@@ -156,11 +177,12 @@ impl Thumbnails {
             return Ok((cached?, "cached"));
         }
         let input = Excerpt::load::<_, _, ThumbnailError>(format, bytes, |range| file.read(range)).await?;
-        self.run(key, permit, move |reserve| converter.render(&input, size, reserve)).await
+        self.run(order, permit, move |size, reserve| converter.render(&input, size, reserve)).await
     }
 
-    /// Decodes an image of `bytes` in this process.
-    async fn render_here(&self, file: &OpenFile, bytes: u64, size: ThumbnailSize, key: &str) -> Found {
+    /// Decodes an image in this process.
+    async fn render_here(&self, file: &OpenFile, order: RenderOrder, key: &str) -> Found {
+        let bytes = order.content.size;
         if bytes > SOURCE_BYTES as u64 {
             return Err(NoThumbnail::TooManyBytes.into());
         }
@@ -171,8 +193,7 @@ impl Thumbnails {
         }
         let source = load(file, bytes).await?;
         let permits = (share, self.decoders.clone().acquire_owned().await.expect("never closed"));
-        self.run(key.to_owned(), permits, move |reserve| Ok(kepler_media::render(&source, size, reserve)))
-            .await
+        self.run(order, permits, move |size, reserve| Ok(kepler_media::render(&source, size, reserve))).await
     }
 
     async fn cached(&self, key: &str) -> Option<Rendered> {
@@ -184,25 +205,24 @@ impl Thumbnails {
     /// disconnects.
     async fn run(
         &self,
-        key: String,
+        order: RenderOrder,
         permits: impl Send + 'static,
-        render: impl FnOnce(&dyn Fn(usize) -> Share) -> io::Result<Rendered> + Send + 'static,
+        render: impl FnOnce(ThumbnailSize, &dyn Fn(usize) -> Share) -> io::Result<Rendered> + Send + 'static,
     ) -> Found {
         let cache = (!self.is_nearly_full().await).then(|| self.cache.clone());
-        let (decoding, (sender, receiver)) = (self.decoding.clone(), oneshot::channel());
+        let decoding = self.decoding.clone();
+        let (sender, receiver) = oneshot::channel();
         // A thread cannot raise its priority again, so it is not one of the runtime's.
         std::thread::Builder::new().name("thumbnail".to_owned()).spawn(move || {
             // On Linux this changes only the calling thread.
-            if let Err(error) = rustix::process::setpriority_process(None, NICE) {
+            if let Err(error) = rustix::process::setpriority_process(None, order.nice) {
                 debug!(%error, "could not lower the priority of a thread");
             }
             let reserve = |bytes| futures::executor::block_on(decoding.take(bytes));
-            let rendering = std::panic::AssertUnwindSafe(|| render(&reserve));
+            let size = if order.makes_both { ThumbnailSize::Large } else { order.size };
+            let rendering = std::panic::AssertUnwindSafe(|| render(size, &reserve));
             let rendered = std::panic::catch_unwind(rendering).unwrap_or(Ok(Err(NoThumbnail::Damaged)));
-            let value = rendered.as_ref().ok().and_then(|rendered| entry::encode(rendered, wall_clock()));
-            if let Some(Err(error)) = cache.zip(value).map(|(cache, value)| cache.put(&key, &value)) {
-                warn!(%error, "could not cache a thumbnail");
-            }
+            let rendered = rendered.map(|rendered| order.finish(rendered, cache.as_deref(), &reserve));
             drop(permits);
             // The client may have disconnected.
             let _ = sender.send(rendered);
@@ -211,9 +231,58 @@ impl Thumbnails {
         Ok((rendered?, "rendered"))
     }
 
+    fn count(&self, outcome: &'static str) {
+        self.outcomes.get_or_create(&[("outcome", outcome)]).inc();
+    }
+
     /// Whether the disk has no room to spare for a cache.
     async fn is_nearly_full(&self) -> bool {
         !self.store.space().usage().await.is_ok_and(|usage| usage.room_left().is_none())
+    }
+}
+
+/// The kinds of files that this node makes no thumbnails of.
+pub fn missing_decoders() -> Vec<MissingDecoder> {
+    let describe = |Unrendered { kinds, cause, fix }| MissingDecoder { kinds: kinds.to_owned(), cause, fix };
+    Sandbox::default().unrendered().into_iter().map(describe).collect()
+}
+
+/// What a thread is to render.
+#[derive(Clone)]
+struct RenderOrder {
+    content: Content,
+    size: ThumbnailSize,
+    /// Decoding takes as long for either size, so the large thumbnail is rendered, and the small one is made from it.
+    makes_both: bool,
+    nice: i32,
+}
+
+impl RenderOrder {
+    /// Caches what was rendered, and returns the size that was asked for.
+    fn finish(
+        &self,
+        rendered: Rendered,
+        cache: Option<&Cache>,
+        reserve: &dyn Fn(usize) -> Share,
+    ) -> Rendered {
+        let keep = |size, rendered: &Rendered| {
+            if let Some((cache, value)) = cache.zip(entry::encode(rendered, wall_clock()))
+                && let Err(error) = cache.put(&entry::key(&self.content, size), &value)
+            {
+                warn!(%error, "could not cache a thumbnail");
+            }
+        };
+        if !self.makes_both {
+            keep(self.size, &rendered);
+            return rendered;
+        }
+        let small = match &rendered {
+            Ok(large) => kepler_media::render(large, ThumbnailSize::Small, reserve),
+            Err(refusal) => Err(*refusal),
+        };
+        keep(ThumbnailSize::Large, &rendered);
+        keep(ThumbnailSize::Small, &small);
+        if self.size == ThumbnailSize::Small { small } else { rendered }
     }
 }
 

@@ -39,6 +39,10 @@ pub struct HostStatus {
     #[n(5)]
     #[serde(skip)]
     pub tokens: Vec<u32>,
+    /// The kinds of files that it makes no thumbnails of; absent if it does not report them.
+    #[n(6)]
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub missing_decoders: Option<Vec<MissingDecoder>>,
     /// Its `ZONE`, filled in from gossip by the node that asks.
     #[cbor(skip)]
     #[serde(skip)]
@@ -47,6 +51,21 @@ pub struct HostStatus {
     #[cbor(skip)]
     #[serde(skip)]
     pub addr: Option<IpAddr>,
+}
+
+/// Why a node makes no thumbnails of some kinds of files.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
+#[cbor(map)]
+pub struct MissingDecoder {
+    /// The kinds, such as `HEIC photos`.
+    #[n(0)]
+    pub kinds: String,
+    /// What the node lacks.
+    #[n(1)]
+    pub cause: String,
+    /// What to do.
+    #[n(2)]
+    pub fix: String,
 }
 
 /// A problem with the machines or their settings, and its fix.

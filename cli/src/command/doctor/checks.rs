@@ -34,6 +34,7 @@ pub fn run(survey: &Survey, machine: Option<&Machine>) -> Vec<Check> {
         ("versions", versions(survey)),
         ("zones", zones(survey)),
         ("redundancy", redundancy(survey)),
+        ("thumbnails", thumbnails(survey)),
     ];
     let mut checks: Vec<Check> =
         checks.into_iter().map(|(name, findings)| Check::new(name, findings)).collect();
@@ -258,6 +259,18 @@ fn limits(survey: &Survey) -> Vec<Finding> {
     .collect()
 }
 
+/// The decoders are optional, so a missing one is only a note.
+fn thumbnails(survey: &Survey) -> Vec<Finding> {
+    let mut findings = Vec::new();
+    for (id, host) in hosts(survey) {
+        for missing in host.missing_decoders.iter().flatten() {
+            let problem = format!("{id} makes no thumbnails of {}: {}", missing.kinds, missing.cause);
+            findings.push(finding(Severity::Note, &[id], problem, &missing.fix));
+        }
+    }
+    findings
+}
+
 fn free_space(survey: &Survey) -> Vec<Finding> {
     const FIX: &str = "add a disk or a node, check its CAPACITY and MIN_FREE_MB, or delete files with `kepler rm --purge`, \
                        which frees their space after GC_GRACE_SECS";
@@ -294,7 +307,11 @@ fn certificates(survey: &Survey) -> Vec<Finding> {
         };
         Some(finding(severity, &[], format!("the certificate of {url} {when}"), FIX))
     });
-    let failed = survey.https.problem.as_ref().map(|problem| {
+    let https = match &survey.https {
+        Ok(https) => https,
+        Err(why) => return expiring.chain([unchecked("automatic https", why)]).collect(),
+    };
+    let failed = https.problem.as_ref().map(|problem| {
         let problem = format!("the last order of a certificate failed: {problem}");
         finding(
             Severity::Warning,
@@ -338,11 +355,19 @@ fn zones(survey: &Survey) -> Vec<Finding> {
     findings
 }
 
+/// The best advice that health does not give already.
 fn redundancy(survey: &Survey) -> Vec<Finding> {
+    let advice = match &survey.advice {
+        Ok(advice) => advice,
+        Err(why) => return vec![unchecked("the redundancy", why)],
+    };
     let remedies = || survey.health.problems.iter().filter_map(|problem| problem.remedy.as_ref());
-    let new =
-        survey.advice.iter().filter(|advice| !remedies().any(|remedy| remedy.contains(&advice.command)));
-    new.map(|advice| finding(Severity::Note, &[], advice.reason.clone(), &advice.text)).collect()
+    let new = advice.iter().find(|advice| !remedies().any(|remedy| remedy.contains(&advice.command)));
+    Vec::from_iter(new.map(|advice| finding(Severity::Note, &[], advice.reason.clone(), &advice.text)))
+}
+
+fn unchecked(what: &str, why: &str) -> Finding {
+    finding(Severity::Note, &[], format!("{what} could not be checked: {why}"), "run `kepler doctor` again")
 }
 
 fn health(survey: &Survey) -> Vec<Finding> {
@@ -391,9 +416,9 @@ mod tests {
         let health = Health { nodes: vec![node], ..Health::default() };
         let checks = run(
             &Survey {
-                https: Default::default(),
+                https: Ok(Default::default()),
                 shows_usage: true,
-                advice: None,
+                advice: Ok(Vec::new()),
                 now: UnixMillis(NOW),
                 health,
                 members: Vec::new(),
@@ -424,9 +449,9 @@ mod tests {
         let health = Health { nodes, ..Health::default() };
         let checks = run(
             &Survey {
-                https: Default::default(),
+                https: Ok(Default::default()),
                 shows_usage: true,
-                advice: None,
+                advice: Ok(Vec::new()),
                 now: UnixMillis(NOW),
                 health,
                 members: Vec::new(),
@@ -452,9 +477,9 @@ mod tests {
                 vec![Member { info, closed_ports: Vec::new(), answer: Answer::Unauthorized, reach: None }];
             let (now, health) = (UnixMillis(NOW), Health::default());
             ports(&Survey {
-                https: Default::default(),
+                https: Ok(Default::default()),
                 shows_usage: true,
-                advice: None,
+                advice: Ok(Vec::new()),
                 now,
                 health,
                 members,
@@ -485,5 +510,21 @@ mod tests {
         assert_eq!(expiring(NOW + 14 * DAY_MS), []);
         assert_eq!(expiring(NOW + 14 * DAY_MS - 1), [("certificates", Severity::Warning)]);
         assert_eq!(expiring(NOW - 1), [("certificates", Severity::Problem)]);
+    }
+
+    #[test]
+    fn a_check_whose_request_failed_is_not_ok() {
+        let survey = Survey {
+            https: Err("502".to_owned()),
+            shows_usage: true,
+            advice: Err("502".to_owned()),
+            now: UnixMillis(NOW),
+            health: Health::default(),
+            members: Vec::new(),
+            certificates: Vec::new(),
+            asked: asked(),
+        };
+        let noted = run(&survey, None).into_iter().filter(|check| check.status == Severity::Note);
+        assert_eq!(Vec::from_iter(noted.map(|check| check.name)), ["certificates", "redundancy"]);
     }
 }
