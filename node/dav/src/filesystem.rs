@@ -19,6 +19,7 @@ use warp::http::StatusCode;
 use crate::entry::Property;
 use crate::file::{Reading, Writing};
 use crate::mtime;
+use crate::space::DriveSpace;
 use crate::tree::{Found, Tree, folder, parsed, text};
 
 impl DavFileSystem for Tree {
@@ -86,7 +87,17 @@ impl DavFileSystem for Tree {
     }
 
     fn metadata<'a>(&'a self, path: &'a DavPath) -> FsFuture<'a, Box<dyn DavMetaData>> {
-        async move { Ok(Box::new(self.see(path).await?.metadata()) as Box<dyn DavMetaData>) }.boxed()
+        async move {
+            let mut metadata = self.see(path).await?.metadata();
+            if metadata.is_folder
+                && self.asks_for_space
+                && let Ok(space) = self.space().await
+            {
+                metadata.size = self.shown_space.get_or_init(|| space).used;
+            }
+            Ok(Box::new(metadata) as Box<dyn DavMetaData>)
+        }
+        .boxed()
     }
 
     fn create_dir<'a>(&'a self, path: &'a DavPath) -> FsFuture<'a, ()> {
@@ -203,13 +214,10 @@ impl DavFileSystem for Tree {
 
     fn get_quota(&self) -> FsFuture<'_, (u64, Option<u64>)> {
         async move {
-            // A caller that may not see the cluster's space is told nothing, rather than that there is none.
-            let disk = self.services.cluster().await.space.map(|space| (space.used, space.free));
-            let quotas = self.services.quotas().await.map_err(|error| self.trouble.unread(error))?;
-            let here = format!("{}/", self.path);
-            let around = quotas.iter().filter(|quota| here.starts_with(quota.folder.as_str()));
-            let rooms = around.map(|quota| (quota.used, quota.bytes.saturating_sub(quota.used))).chain(disk);
-            let (used, free) = rooms.min_by_key(|(_, free)| *free).ok_or(FsError::NotImplemented)?;
+            if let Some(DriveSpace { used, free }) = self.shown_space.get().copied() {
+                return Ok((used, Some(used + free)));
+            }
+            let DriveSpace { used, free } = self.space().await?;
             // The library takes what is used off the total only at the top.
             Ok((used, Some(if self.path.is_empty() { used + free } else { free })))
         }

@@ -6,7 +6,7 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `asked`, `conditions`, `xml_body`, `digests`, `mtime` | checking a request's headers and body |
-//! | `filesystem`, `tree`, `entry`, `file` | the file system that the library works on |
+//! | `filesystem`, `tree`, `entry`, `file`, `space` | the file system that the library works on |
 //! | `locks` | the library's lock system, on the cluster's locks |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
@@ -19,6 +19,7 @@ mod file;
 mod filesystem;
 mod locks;
 mod mtime;
+mod space;
 mod tree;
 mod xml_body;
 
@@ -42,7 +43,6 @@ use kepler_http::files::KEPLER_CONSISTENCY;
 use kepler_http::routes::DRIVE;
 use kepler_service::{Body, Freshness, Guarded, ReadError, WriteError};
 use kepler_types::access::Caller;
-use kepler_types::file_meta::Time;
 use parking_lot::Mutex;
 use sync_wrapper::SyncWrapper;
 use warp::http::request::Parts;
@@ -52,6 +52,7 @@ use warp::reply::{Reply as _, Response};
 use self::asked::{look_at, measure};
 use self::locks::LockedPaths;
 use self::tree::Tree;
+use self::xml_body::Wishes;
 
 /// Bytes of a listing that are produced before its status is sent, so that a failure among them is a plain 503.
 const HELD_BACK: usize = 1 << 20;
@@ -95,9 +96,9 @@ async fn receive(asked: Asked, mut head: Parts, body: Incoming) -> Response {
             .unwrap_or_else(Failure::into_response);
     }
     match body.collect(xml_body::MAX_BYTES).await.and_then(|xml| xml_body::prepare(&head, xml)) {
-        Ok((xml, mtime)) => {
+        Ok((xml, wishes)) => {
             let body = stream::iter((!xml.is_empty()).then(|| Ok(Bytes::from(xml))));
-            answer(services, &caller, head, Box::pin(body), mtime).await
+            answer(services, &caller, head, Box::pin(body), wishes).await
         }
         Err(failure) => failure.into_response(),
     }
@@ -112,21 +113,22 @@ async fn store(
 ) -> Result<Response, Failure> {
     let mtime = mtime::of_upload(&head.headers)?;
     let (body, verdict) = digests::verify(&head.headers, body)?;
-    let response = answer(services, caller, head, body, mtime).await;
+    let response = answer(services, caller, head, body, Wishes { mtime, space: false }).await;
     verdict.failure().map_or(Ok(response), Err)
 }
 
-/// Hands a request to the library. `mtime` is the modification time that it sets.
+/// Hands a request to the library.
 async fn answer(
     services: Arc<Guarded>,
     caller: &Caller,
     head: Parts,
     body: Body,
-    mtime: Option<Time>,
+    Wishes { mtime, space }: Wishes,
 ) -> Response {
     let (trouble, method) = (Trouble::default(), head.method.clone());
     let mut tree = Tree::new(services, caller.clone(), trouble.clone());
     tree.mtime = mtime;
+    tree.asks_for_space = space && head.headers.get("depth").is_some_and(|depth| depth == "0");
     tree.freshness = match method.as_str() {
         "GET" | "HEAD" => Freshness::Local,
         "PROPFIND" | "OPTIONS" => Freshness::Acknowledged,
@@ -248,6 +250,8 @@ impl Trouble {
             | WriteError::RecordTooLarge(_)
             | WriteError::InvalidRange(_)
             | WriteError::IntoItself { .. }
+            | WriteError::NotOwner(_)
+            | WriteError::MergesShared { .. }
             | WriteError::NoSuchPart(_)
             | WriteError::History(_)
             | WriteError::Conflicted(_) => FsError::Forbidden,

@@ -1,8 +1,8 @@
 //! Files and folders as the library asks for them.
 
 use std::collections::BTreeMap;
-use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::{Arc, OnceLock};
 
 use dav_server::davpath::DavPath;
 use dav_server::fs::{FsError, FsResult};
@@ -27,6 +27,7 @@ use warp::http::StatusCode;
 
 use crate::Trouble;
 use crate::entry::{Entry, Metadata, PROPERTIES, Property, properties, set, set_meta, set_mtime, unchanged};
+use crate::space::DriveSpace;
 
 /// Names of a page of a listing.
 const PAGE: usize = 1000;
@@ -89,6 +90,10 @@ pub(crate) struct Tree {
     pub uploads: bool,
     /// The modification time that the request sets.
     pub mtime: Option<Time>,
+    /// The request asks for the space of one folder, and not of its entries.
+    pub asks_for_space: bool,
+    /// That space. Below the top, the library reports a folder's size as its used space.
+    pub shown_space: Arc<OnceLock<DriveSpace>>,
     /// How current the request's lookups have to be.
     pub freshness: Freshness,
     /// Set once something was read without a majority.
@@ -121,6 +126,8 @@ impl Tree {
             trouble,
             path: String::new(),
             unchanged: false,
+            asks_for_space: false,
+            shown_space: Arc::default(),
             first,
             keeps: false,
             replaced,

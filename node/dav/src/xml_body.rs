@@ -32,21 +32,36 @@ const MAX_NAMESPACES: usize = 64;
 /// The most bytes of their prefixes and URIs together.
 const MAX_NAMESPACE_BYTES: usize = 4 << 10;
 
-/// Checks the body of a request. Returns what the library is to read, and the modification time that the request sets.
+/// What a request asks for that the library does not do by itself.
+#[derive(Clone, Copy, Default)]
+pub(crate) struct Wishes {
+    /// The modification time that it sets.
+    pub mtime: Option<Time>,
+    /// Whether it reads the used or the available space.
+    pub space: bool,
+}
+
+/// Checks the body of a request, and returns what the library is to read.
 ///
 /// # Errors
 /// 400: it is malformed or beyond a limit.
-pub(crate) fn prepare(head: &Parts, body: Vec<u8>) -> Result<(Vec<u8>, Option<Time>), Failure> {
+pub(crate) fn prepare(head: &Parts, body: Vec<u8>) -> Result<(Vec<u8>, Wishes), Failure> {
     let method = head.method.as_str();
     // The library parses no other bodies.
     if body.is_empty() || !matches!(method, "PROPFIND" | "PROPPATCH" | "LOCK") {
-        return Ok((body, None));
+        return Ok((body, Wishes::default()));
     }
     check(&body).map_err(|fault| Failure::bad_parameter(format!("the XML {fault}")))?;
     let mut root = Element::parse(&body[..]).map_err(Failure::internal)?;
     let (mut is_changed, mut time) = (false, None);
+    let mut space = false;
     match method {
-        "PROPFIND" => children(&mut root).for_each(|list| is_changed |= keep_names_once(list)),
+        "PROPFIND" => {
+            for list in children(&mut root) {
+                space |= ask_for_type_with_space(list);
+                is_changed |= keep_names_once(list) || space;
+            }
+        }
         // The top has no marker that could hold a time.
         "PROPPATCH" if head.uri.path().trim_end_matches('/') != DRIVE => {
             let lists = children(&mut root).filter(|update| update.name == "set").flat_map(children);
@@ -56,12 +71,13 @@ pub(crate) fn prepare(head: &Parts, body: Vec<u8>) -> Result<(Vec<u8>, Option<Ti
         }
         _ => {}
     }
+    let wishes = Wishes { mtime: time, space };
     if !is_changed && time.is_none() {
-        return Ok((body, None));
+        return Ok((body, wishes));
     }
     let mut changed = Vec::new();
     root.write(&mut changed).map_err(|_| Failure::bad_parameter("the XML cannot be written as UTF-8"))?;
-    Ok((changed, time))
+    Ok((changed, wishes))
 }
 
 /// Reads a document with the library's parser, but without keeping anything. The error completes "the XML ...".
@@ -108,6 +124,16 @@ fn check(body: &[u8]) -> Result<(), String> {
 
 fn children(element: &mut Element) -> impl Iterator<Item = &mut Element> {
     element.children.iter_mut().filter_map(XMLNode::as_mut_element)
+}
+
+/// Adds `resourcetype` to a list that asks for space, and returns whether it did. The library leaves out a property without a
+/// value, and a response without any property is malformed.
+fn ask_for_type_with_space(list: &mut Element) -> bool {
+    let space = children(list).find(|property| property.name.starts_with("quota-")).cloned();
+    let Some(mut property) = space else { return false };
+    "resourcetype".clone_into(&mut property.name);
+    list.children.push(XMLNode::Element(property));
+    true
 }
 
 /// Reduces a list of requested properties to their names, each once. Returns whether that changed it.
