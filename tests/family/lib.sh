@@ -21,3 +21,18 @@ start_ca() {
   # shellcheck disable=SC2034 # The tests use it.
   ca=(--directory "https://$1:14000/dir" --directory-ca "$work/pebble.pem")
 }
+
+# api METHOD PATH [JSON]: a request to /v1/PATH with KEPLER_TOKEN. It prints the body, also that of a refusal.
+api() { curl --fail-with-body --silent --oauth2-bearer "$KEPLER_TOKEN" --request "$1" ${3:+--json "$3"} "$KEPLER_URL/v1/$2"; }
+
+# by TOKEN COMMAND...
+by() { KEPLER_TOKEN=$1 "${@:2}"; }
+
+# store NAME...: files that contain their names.
+store() { for file; do api PUT "files/$file" "$file" >/dev/null; done; }
+
+# lists PATH NAMES: the files in the answer to GET /v1/PATH are exactly these.
+lists() { [ "$(api GET "$1" | jq --raw-output '.files[].name | select(endswith("/") | not)' | xargs)" = "$2" ]; }
+
+# new_token JSON: creates a key or link, and prints its token.
+new_token() { api POST keys "$1" | jq --raw-output '.id + "." + .secret'; }

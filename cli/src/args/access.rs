@@ -80,9 +80,12 @@ impl Create {
 
 #[derive(ClapArgs, Debug)]
 pub struct Share {
-    /// A file, or a folder.
-    #[arg(value_name = "FILE|FOLDER/", value_parser = super::prefix::path)]
-    pub name: String,
+    /// A file or a folder, or several for one link.
+    #[arg(value_name = "FILE|FOLDER/", value_parser = super::prefix::path, required_unless_present = "link")]
+    pub names: Vec<String>,
+    /// Show a link of yours again. With --for, it works that long from now.
+    #[arg(long, value_name = "ID", conflicts_with_all = ["names", "upload", "password"])]
+    pub link: Option<KeyId>,
     /// How long the link works, such as 7d or 12h; without this, until it is revoked.
     #[arg(long = "for", value_name = "TIME", value_parser = kepler_protocol::typed::duration)]
     pub lasts: Option<Duration>,

@@ -7,11 +7,14 @@ use anyhow::{Context as _, Result};
 use futures::TryStreamExt as _;
 use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::access::{Grant, KeyId, KeyKind, Right};
-use kepler_protocol::api::endpoint::{CreateKey, GetFile, ListKeys, RevokeKey};
-use kepler_protocol::api::{CreatedKey, KeyInfo, NewKey};
+use kepler_protocol::api::endpoint::{
+    ChangeShare, CreateKey, CreateShare, GetFile, GetShare, ListKeys, RevokeKey,
+};
+use kepler_protocol::api::{CreatedKey, KeyInfo, NewKey, NewShare, ShareChange};
+use kepler_protocol::quota::folders_of;
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::given::{as_folder, no_such, parse};
-use kepler_requests::{Cause, Client, paged};
+use kepler_requests::{Cause, Client, Failure, paged};
 use kepler_terminal::output::{Output, table, visible, word};
 use serde::Serialize;
 use serde_json::json;
@@ -74,7 +77,10 @@ fn row(key: &KeyInfo, now: UnixMillis) -> [String; 7] {
         key.id.to_string(),
         kind + if key.has_password { " with password" } else { "" },
         if key.name.is_empty() { "-".to_owned() } else { key.name.clone() },
-        rights(&key.grants),
+        match (key.selected, &key.grants[..]) {
+            (Some(items), [folder]) => format!("read {items} selected in /{}", folder.on),
+            _ => rights(&key.grants),
+        },
         until,
         key.last_used.map_or_else(|| "never".to_owned(), |at| at.to_string()),
         key.user.as_ref().map_or_else(|| key.made_by.to_string(), ToString::to_string),
@@ -98,34 +104,64 @@ struct Link {
     key: CreatedKey,
 }
 
-/// Makes an address by which a friend reads a file or folder, or drops files into one.
+/// Prints the address of a new link, or of an existing one.
 pub async fn share(client: &Client, output: &Output, share: Share) -> Result<()> {
-    let (right, on) = match share.upload {
-        true => (Right::Add, as_folder(&share.name)?.to_string()),
-        false => (Right::Read, find(client, &share.name).await?),
-    };
-    let new = NewKey {
-        name: String::new(),
-        kind: KeyKind::Link,
-        grants: vec![Grant { right, on }],
-        expires_in_secs: share.lasts.map(|time| time.as_secs()),
-        password: share
-            .password
-            .then(|| ask_password("the link"))
-            .transpose()
-            .context("read the password")?,
-    };
+    let expires_in_secs = share.lasts.map(|time| time.as_secs());
     let base = Base::of(client).await?;
-    let key = client.call_with(CreateKey, &new).send().await?;
+    let key = match share.link.clone() {
+        None => create_link(client, &share, expires_in_secs).await?,
+        Some(id) if expires_in_secs.is_none() => client.call(GetShare { id }).send().await?,
+        Some(id) => client.call_with(ChangeShare { id }, &ShareChange { expires_in_secs }).send().await?,
+    };
     let secret = key.secret.as_deref().context("the node returned a link without a secret")?;
     let url = format!("{}/share#{}.{secret}", base.url, key.id);
-    let (may, id) = (rights(&key.grants), key.id.clone());
+    let id = key.id.clone();
+    let may = match share.names.len() {
+        0 | 1 => rights(&key.grants),
+        selected => format!("read these {selected} items"),
+    };
     let until = key.expires.map(|end| format!(" until {end}")).unwrap_or_default();
     output.print(&Link { url, key }, |link| link.url.clone())?;
-    let needed = if share.password { "this link and its password" } else { "this link" };
+    let needed = match share.link {
+        Some(_) => "this link (and its password, if it has one)",
+        None if share.password => "this link and its password",
+        None => "this link",
+    };
     output.note(&format!("anyone with {needed} may {may}{until}; revoke it with `kepler key revoke {id}`"));
     base.note_reach(output);
     Ok(())
+}
+
+async fn create_link(client: &Client, share: &Share, expires_in_secs: Option<u64>) -> Result<CreatedKey> {
+    if share.upload && share.names.len() > 1 {
+        return Err(Failure::Usage("--upload takes one folder".to_owned()).into());
+    }
+    let mut names = Vec::new();
+    for given in &share.names {
+        names.push(if share.upload { as_folder(given)?.to_string() } else { find(client, given).await? });
+    }
+    let password =
+        share.password.then(|| ask_password("the link")).transpose().context("read the password")?;
+    if let [on] = &names[..] {
+        let right = if share.upload { Right::Add } else { Right::Read };
+        let grants = vec![Grant { right, on: on.clone() }];
+        let new = NewKey { name: String::new(), kind: KeyKind::Link, grants, expires_in_secs, password };
+        return client.call_with(CreateKey, &new).send().await;
+    }
+    let folder = common_parent(&names).to_owned();
+    let names = names.iter().map(|name| name[folder.len()..].to_owned()).collect();
+    let new = NewShare { folder, names, name: String::new(), expires_in_secs, password };
+    client
+        .call_with(CreateShare, &new)
+        .send()
+        .await
+        .with_context(|| format!("share a selection in /{}", new.folder))
+}
+
+/// The innermost folder that has all these names below it; empty for the whole store.
+fn common_parent(names: &[String]) -> &str {
+    let has_all = |folder: &&str| names.iter().all(|name| name.starts_with(*folder) && name != folder);
+    names.first().and_then(|first| folders_of(first).filter(has_all).last()).unwrap_or_default()
 }
 
 /// The first line of standard input. A terminal does not show it.

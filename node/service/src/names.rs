@@ -17,7 +17,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::version::{Dot, Origin, Version, head};
 use kepler_types::view::View;
 use kepler_types::{level, name};
-use tokio::sync::watch;
+use tokio::sync::{OnceCell, watch};
 
 use crate::{ListQuery, Missing, Page, ReadError, WriteError};
 
@@ -281,10 +281,19 @@ impl Names {
 
     /// A page of users' names, after a [`Names::sync`].
     pub async fn list(&self, query: ListQuery) -> Result<(Page, Consistency), ReadError> {
+        self.list_part(query, &OnceCell::new()).await
+    }
+
+    /// The same for one of several listings that make up a page. Only the first catches up.
+    pub async fn list_part(
+        &self,
+        query: ListQuery,
+        caught_up: &OnceCell<Consistency>,
+    ) -> Result<(Page, Consistency), ReadError> {
         if query.prefix.starts_with(char::is_control) {
             return Ok((Page::default(), Consistency::Majority));
         }
-        let consistency = self.catch_up().await?;
+        let consistency = *caught_up.get_or_try_init(|| self.catch_up()).await?;
         let ListQuery { prefix, delimiter, after, limit } = query;
         Ok((self.store.catalog().list(prefix, delimiter, after, limit).await?, consistency))
     }

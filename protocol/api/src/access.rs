@@ -28,7 +28,7 @@ pub struct NewKey {
     pub password: Option<String>,
 }
 
-/// A key that was just made. Nobody is told its secret a second time.
+/// A key with its secret. Only a link's secret can be shown again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CreatedKey {
     /// What programs call it: the access key of S3, the user of WebDAV.
@@ -83,6 +83,9 @@ pub struct KeyInfo {
     /// Whether it is a signed-in device of that user.
     #[serde(default)]
     pub is_device: bool,
+    /// How many files and folders were selected, if it is a link to a selection. Its grant then names their folder.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub selected: Option<usize>,
 }
 
 impl KeyInfo {
@@ -103,6 +106,7 @@ impl KeyInfo {
             has_password,
             user,
             is_device,
+            selected: None,
         }
     }
 }
@@ -188,6 +192,14 @@ pub struct Unlock {
     /// The `ID.SECRET` in the link's address.
     pub token: String,
     /// The link's password.
+    pub password: String,
+}
+
+/// `POST /v1/password/confirm`.
+#[derive(Clone, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct PasswordConfirmation {
+    /// The password of the caller's user.
     pub password: String,
 }
 

@@ -1,15 +1,65 @@
-//! Spends sign-in codes, and binds share links to their files.
+//! Spends sign-in codes, binds share links to their files, and finds the user behind a key.
+
+mod selection;
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use kepler_catalog::command::Precondition;
-use kepler_types::access::{Key, KeyId};
+use kepler_types::access::{CallerId, Key, KeyId};
 use kepler_types::key_records::SignIn;
 use kepler_types::name::Name;
-use kepler_types::record::Stored;
+use kepler_types::record::{self, Cbor, Record, Stored};
+use kepler_types::time::UnixMillis;
+use minicbor::{Decode, Encode};
 
-use crate::procedure::{Call, Procedure};
-use crate::records::{delete_if_unchanged, update};
+pub use self::selection::LinkSelection;
+use crate::procedure::{Call, Calls, Procedure, Stop};
+use crate::records::{delete_if_unchanged, get, update};
+
+/// Says that the user typed their password on this device when the record was written.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct TypedPassword;
+
+impl Record for TypedPassword {
+    const PREFIX: &'static str = "access/typed/";
+    type Key = KeyId;
+}
+
+record::marker_encoding!(TypedPassword);
+
+impl TypedPassword {
+    const COUNTS_FOR: Duration = Duration::from_secs(600);
+
+    /// Whether a password that was `typed` then still counts. A time far in the future comes from a wrong clock.
+    pub fn is_recent(typed: UnixMillis, now: UnixMillis) -> bool {
+        Duration::from_millis(typed.0.abs_diff(now.0)) < Self::COUNTS_FOR
+    }
+}
+
+/// The id of the user whom a deleted key belonged to. What the key wrote stays theirs.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct FormerKey(#[n(0)] pub KeyId);
+
+impl Record for FormerKey {
+    const PREFIX: &'static str = "access/former/";
+    type Key = KeyId;
+}
+
+impl Cbor for FormerKey {}
+
+/// Whether an author is or was a device, app key or link of the user with this id.
+///
+/// # Errors
+/// A call failed.
+pub async fn is_of_user(calls: &Calls, author: Option<&CallerId>, user: &KeyId) -> Result<bool, Stop> {
+    let Some(id) = author.and_then(CallerId::key) else { return Ok(false) };
+    Ok(match get::<Key>(calls, id).await? {
+        Some(key) => key.value.owner.is_some_and(|owner| owner.id == *user),
+        None => get::<FormerKey>(calls, id).await?.is_some_and(|former| former.value.0 == *user),
+    })
+}
 
 /// Spends the sign-in code that was read, and creates its key. Returns `false` if another request has spent or cancelled it.
 pub fn spend_sign_in(code: Stored<SignIn>) -> Procedure<bool> {
@@ -37,4 +87,16 @@ pub fn bind_link(id: KeyId, targets: BTreeMap<Name, String>) -> Procedure<()> {
         };
         update(&calls, &id, change).await
     })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_typed_password_counts_for_ten_minutes() {
+        for (now, expected) in [(1_000_000, true), (1_599_999, true), (1_600_000, false), (0, false)] {
+            assert_eq!(TypedPassword::is_recent(UnixMillis(1_000_000), UnixMillis(now)), expected, "{now}");
+        }
+    }
 }

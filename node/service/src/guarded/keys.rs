@@ -11,15 +11,21 @@ use crate::{Missing, ReadError, SignInError, WriteError};
 impl Guarded {
     /// Creates a key or a share link.
     pub async fn create_key(&self, new: api::NewKey) -> Result<api::CreatedKey, WriteError> {
-        let (maker, is_device) = self.maker(&new.grants).await?;
-        let may = |grant: &Grant| match new.kind {
+        let maker = self.check_new_key(new.kind, &new.grants).await?;
+        self.services.keys.create_key(new, maker).await
+    }
+
+    /// The caller as the maker of such a key, if it may create one.
+    pub(super) async fn check_new_key(&self, kind: KeyKind, grants: &[Grant]) -> Result<Maker, WriteError> {
+        let (maker, is_device) = self.maker(grants).await?;
+        let may = |grant: &Grant| match kind {
             KeyKind::Link => self.caller.may_share(grant),
             KeyKind::Key if is_device => self.caller.holds(grant),
             KeyKind::Key | KeyKind::Public => self.caller.hands_out(grant),
         };
-        if !self.caller.knows_cluster || !new.grants.iter().all(may) {
+        if !self.caller.knows_cluster || !grants.iter().all(may) {
             let who = maker.owner.map_or_else(|| self.caller.id.to_string(), |owner| owner.name.to_string());
-            return Err(WriteError::Denied(match new.kind {
+            return Err(WriteError::Denied(match kind {
                 KeyKind::Link => format!(
                     "{who} may not share this: a link needs share permission, and gives no more than its maker has"
                 ),
@@ -29,10 +35,10 @@ impl Guarded {
                 }
             }));
         }
-        if !self.may_grant(&new.grants) {
+        if !self.may_grant(grants) {
             self.services.keys.check_room().await?;
         }
-        self.services.keys.create_key(new, maker).await
+        Ok(maker)
     }
 
     /// A page of the keys that are not revoked.
@@ -112,7 +118,7 @@ impl Guarded {
 
     /// The caller as the maker of a key with `grants`, and whether it is a user's device. What a device makes belongs to the user,
     /// so signing out ends no link.
-    async fn maker(&self, grants: &[Grant]) -> Result<(Maker, bool), WriteError> {
+    pub(super) async fn maker(&self, grants: &[Grant]) -> Result<(Maker, bool), WriteError> {
         self.check_not_revoked().await?;
         let (owner, expires) = match self.caller.id.key() {
             Some(id) => {

@@ -11,8 +11,8 @@ use std::sync::atomic::Ordering;
 
 use kepler_api::Durability;
 use kepler_catalog::command::{Consistency, Precondition};
-use kepler_records::keys::bind_link;
-use kepler_types::access::{Key, KeyId, KeyKind, Right};
+use kepler_records::keys::{LinkSelection, bind_link};
+use kepler_types::access::{Caller, Key, KeyId, KeyKind, Right};
 use kepler_types::key_records::FileTracking;
 use kepler_types::level;
 use kepler_types::name::Name;
@@ -40,10 +40,18 @@ impl Keys {
     pub(crate) async fn confirm_read(
         &self,
         id: &KeyId,
+        caller: &Caller,
         version: Option<&Version>,
     ) -> Result<bool, ReadError> {
         let Some(key) = self.valid_key(id).await? else { return Ok(false) };
-        for (name, file) in &key.bound() {
+        let mut targets = key.bound();
+        match (self.selection(&key).await?, version) {
+            (Some(selection), Some(version)) => targets.extend(selection.covering(&version.name)),
+            (Some(selection), None) => self.confirm_selection(caller, selection).await?,
+            (None, _) if LinkSelection::applies_to(&key) => return Ok(false),
+            (None, _) => {}
+        }
+        for (name, file) in &targets {
             let found = match version.filter(|version| version.name == *name) {
                 Some(version) => Some(identity(version)),
                 None => self.file_at(name, Consistency::Local).await?,
@@ -60,15 +68,21 @@ impl Keys {
         if !key.needs_binding() || !self.can_bind().await? {
             return Ok(());
         }
-        if self.records.get_local::<FileTracking>(&Singleton).await?.is_none() {
-            self.records.put(&Singleton, &FileTracking, Durability::Quorum).await?;
-        }
+        self.track_files().await?;
         let unbound: Vec<Name> = key.unbound().collect();
         let targets = key.targets.get_or_insert_with(BTreeMap::new);
         for name in unbound {
             if let Some(file) = self.identify(&name).await? {
                 targets.insert(name, file);
             }
+        }
+        Ok(())
+    }
+
+    /// Makes versions carry their file's identity from now on.
+    pub(super) async fn track_files(&self) -> Result<(), WriteError> {
+        if self.records.get_local::<FileTracking>(&Singleton).await?.is_none() {
+            self.records.put(&Singleton, &FileTracking, Durability::Quorum).await?;
         }
         Ok(())
     }
@@ -114,6 +128,9 @@ impl Keys {
     }
 
     async fn revoke_if_ended(&self, link: &Key) -> Result<(), WriteError> {
+        if self.has_lost_selection(link).await? {
+            return self.end_link(&link.id).await;
+        }
         if self.has_targets(link).await? {
             return Ok(());
         }
@@ -160,7 +177,7 @@ impl Keys {
     }
 
     /// The identity of a file or folder, if it exists. A folder that is only a prefix of names gets a marker.
-    async fn identify(&self, name: &Name) -> Result<Option<String>, WriteError> {
+    pub(super) async fn identify(&self, name: &Name) -> Result<Option<String>, WriteError> {
         let found = self.file_at(name, Consistency::Majority).await?;
         if found.is_some() || !name.is_folder() {
             return Ok(found);
@@ -184,7 +201,7 @@ impl Keys {
     }
 
     /// The identity of what is under a name now.
-    async fn file_at(&self, name: &Name, least: Consistency) -> Result<Option<String>, ReadError> {
+    pub(super) async fn file_at(&self, name: &Name, least: Consistency) -> Result<Option<String>, ReadError> {
         match self.names.survivor(name, None, least).await {
             Ok((head, _)) => Ok(Some(identity(&head))),
             Err(ReadError::NotFound(_)) => Ok(None),
@@ -194,6 +211,6 @@ impl Keys {
 }
 
 /// The identity of a version's file, as a link stores it.
-fn identity(version: &Version) -> String {
+pub(super) fn identity(version: &Version) -> String {
     version.file().to_string()
 }

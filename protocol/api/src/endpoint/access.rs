@@ -50,6 +50,41 @@ endpoint! {
 }
 
 endpoint! {
+    /// Creates one share link that reads a selection of files and folders.
+    ///
+    /// This needs the `share` and `read` permissions on their folder.
+    pub struct CreateShare;
+    Post "/v1/shares": Json<api::NewShare> => Json<api::CreatedKey>,
+    max_json_bytes: 1 << 20,
+    example: r#"{"folder": "photos/", "names": ["cat.jpg", "2026/"]}"#,
+    success: "The new link, with its secret.",
+}
+
+endpoint! {
+    /// Shows a share link again to its maker.
+    pub struct GetShare {
+        /// The link's id.
+        pub id: KeyId,
+    }
+    Get "/v1/shares/{id}": Nothing => Json<api::CreatedKey>,
+    success: "The link, with its secret.",
+}
+
+endpoint! {
+    /// Changes when a share link expires.
+    ///
+    /// Only its maker may. An expired link works again.
+    pub struct ChangeShare {
+        /// The link's id.
+        pub id: KeyId,
+    }
+    Patch "/v1/shares/{id}": Json<api::ShareChange> => Json<api::CreatedKey>,
+    max_json_bytes: 4 << 10,
+    example: r#"{"expires_in_secs": 604800}"#,
+    success: "The link, with its unchanged secret.",
+}
+
+endpoint! {
     /// Exchanges a share link and its password for a token.
     ///
     /// Each node allows ten wrong passwords for a link, and then one a minute.
@@ -190,12 +225,36 @@ endpoint! {
 }
 
 endpoint! {
+    /// Signs out all devices of a user, and revokes their app keys.
+    ///
+    /// For another user than the caller's, this needs the `admin` permission on `/`.
+    pub struct SignOut;
+    Post "/v1/signouts": Json<api::SignOutRequest> => Nothing,
+    max_json_bytes: 4 << 10,
+    example: r#"{"user": "anna"}"#,
+    status: 204,
+    success: "They are signed out. Their share links stay.",
+}
+
+endpoint! {
     /// Changes the password of the caller's user.
     pub struct ChangePassword;
     Post "/v1/password": Json<api::PasswordChange> => Nothing,
     example: r#"{"current": "...", "new": "..."}"#,
     status: 204,
     success: "The password is changed.",
+}
+
+endpoint! {
+    /// Confirms the password of the caller's user.
+    ///
+    /// For ten minutes, this device may then purge the user's own history and delete their snapshots.
+    pub struct ConfirmPassword;
+    Post "/v1/password/confirm": Json<api::PasswordConfirmation> => Nothing,
+    max_json_bytes: 4 << 10,
+    example: r#"{"password": "..."}"#,
+    status: 204,
+    success: "The password is right.",
 }
 
 endpoint! {

@@ -1,0 +1,47 @@
+//! Share links: one for a selection, and what only a link's maker may do with it.
+
+use std::collections::BTreeSet;
+
+use futures::FutureExt as _;
+use kepler_api as api;
+use kepler_records::keys::LinkSelection;
+use kepler_types::access::{Grant, KeyId, KeyKind, Right};
+use kepler_types::name::Name;
+
+use super::Guarded;
+use crate::WriteError;
+
+impl Guarded {
+    /// Creates one link that reads a selection. `new.folder` is empty or ends in a slash.
+    pub async fn share_selection(&self, new: api::NewShare) -> Result<api::CreatedKey, WriteError> {
+        let api::NewShare { folder, names, name, expires_in_secs, password } = new;
+        debug_assert!(folder.is_empty() || folder.ends_with('/'));
+        let mut selected = BTreeSet::<Name>::new();
+        for relative in names {
+            // An empty name would select the folder itself.
+            let relative: Name = relative.parse()?;
+            selected.insert(format!("{folder}{relative}").parse()?);
+        }
+        let whole_folder = [Grant { right: Right::Read, on: folder.clone() }];
+        let maker = self.check_new_key(KeyKind::Link, &whole_folder).await?;
+        let grants = vec![LinkSelection::placeholder(folder)];
+        let link = api::NewKey { name, kind: KeyKind::Link, grants, expires_in_secs, password };
+        self.services.keys.create_selection(link, selected, maker).boxed().await
+    }
+
+    /// A link that the caller or its user has made, with its secret.
+    pub async fn show_link(&self, id: &KeyId) -> Result<api::CreatedKey, WriteError> {
+        let (maker, _) = self.maker(&self.caller.grants).await?;
+        self.services.keys.show_link(id, &maker).boxed().await
+    }
+
+    /// Sets when such a link expires.
+    pub async fn change_link(
+        &self,
+        id: &KeyId,
+        change: api::ShareChange,
+    ) -> Result<api::CreatedKey, WriteError> {
+        let (maker, _) = self.maker(&self.caller.grants).await?;
+        self.services.keys.change_link(id, change, &maker).boxed().await
+    }
+}

@@ -1,0 +1,109 @@
+//! Links to a [selection](LinkSelection). An item that is moved or deleted drops out, and the others stay shared.
+
+use std::collections::BTreeSet;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use kepler_api as api;
+use kepler_api::Durability;
+use kepler_catalog::command::Consistency;
+use kepler_records::keys::LinkSelection;
+use kepler_types::access::{Caller, Key};
+use kepler_types::level::{self, Level};
+use kepler_types::name::Name;
+use tracing::warn;
+
+use super::links::identity;
+use super::{Keys, Maker};
+use crate::{Missing, ReadError, WriteError};
+
+/// The format level from which a member serves selections.
+const SELECTIONS: Level = level::PROBLEMS;
+
+/// Names that are read from a majority at a time.
+const AT_ONCE: usize = 16;
+
+impl Keys {
+    /// Creates a link that reads `names`, which must exist. `new` has the [placeholder](LinkSelection::placeholder) grant.
+    pub(crate) async fn create_selection(
+        &self,
+        new: api::NewKey,
+        names: BTreeSet<Name>,
+        maker: Maker,
+    ) -> Result<api::CreatedKey, WriteError> {
+        self.names.requires(SELECTIONS).await?;
+        self.track_files().await?;
+        let items = stream::iter(names).map(|name| async move {
+            match self.identify(&name).await? {
+                Some(file) => Ok((name, file)),
+                None => Err(WriteError::NotFound(Missing::Name(name))),
+            }
+        });
+        let selection = LinkSelection(items.buffered(AT_ONCE).try_collect().await?);
+        let link = self.create_key(new, maker).await?;
+        if let Err(error) = self.records.put(&link.id, &selection, Durability::Quorum).await {
+            if let Err(error) = self.revoke_key(&link.id, None).await {
+                warn!(%error, key = %link.id, "could not revoke a link that has no selection");
+            }
+            return Err(error);
+        }
+        Ok(api::CreatedKey { grants: selection.grants(), ..link })
+    }
+
+    /// The selection of a stored key, if it has one.
+    pub(super) async fn selection(&self, key: &Key) -> Result<Option<LinkSelection>, ReadError> {
+        if !LinkSelection::applies_to(key) {
+            return Ok(None);
+        }
+        Ok(self.records.get_local_first::<LinkSelection>(&key.id).await?.map(|stored| stored.value))
+    }
+
+    /// Gives a stored link the grants for what is left of its selection. Other keys stay as they are.
+    pub(super) async fn with_selection(&self, key: Key) -> Result<Key, ReadError> {
+        let Some(selection) = self.selection(&key).await? else { return Ok(key) };
+        let mut left = self.remaining(&selection).await?;
+        if left != selection {
+            self.names.catch_up().await?;
+            left = self.remaining(&selection).await?;
+        }
+        Ok(Key { grants: left.grants(), ..key })
+    }
+
+    /// Fails if an item has ended since `caller` got its grants. A listing may have shown a later file of that name.
+    pub(super) async fn confirm_selection(
+        &self,
+        caller: &Caller,
+        mut selection: LinkSelection,
+    ) -> Result<(), ReadError> {
+        selection.0.retain(|name, _| caller.grants.iter().any(|grant| grant.on == name.as_str()));
+        self.names.catch_up().await?;
+        if self.remaining(&selection).await? == selection {
+            return Ok(());
+        }
+        if let Some(id) = caller.id.key() {
+            self.known.forget(id);
+        }
+        Err(ReadError::NotReady("a file of this link was just moved or deleted".to_owned()))
+    }
+
+    /// Whether a link has a selection of which a majority knows that nothing is left.
+    pub(super) async fn has_lost_selection(&self, link: &Key) -> Result<bool, ReadError> {
+        let Some(selection) = self.selection(link).await? else { return Ok(false) };
+        for (name, file) in &selection.0 {
+            if self.file_at(name, Consistency::Majority).await?.as_ref() == Some(file) {
+                return Ok(false);
+            }
+        }
+        Ok(true)
+    }
+
+    /// The items that still have their identity in this node's catalog.
+    async fn remaining(&self, selection: &LinkSelection) -> Result<LinkSelection, ReadError> {
+        let mut left = LinkSelection::default();
+        for (name, file) in &selection.0 {
+            if self.names.local_head(name).await?.is_some_and(|head| identity(&head) == *file) {
+                left.0.insert(name.clone(), file.clone());
+            }
+        }
+        Ok(left)
+    }
+}

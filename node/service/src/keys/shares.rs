@@ -1,0 +1,53 @@
+//! Shows a share link again, and changes its expiry. Its secret follows from its id, so its address never changes.
+
+use kepler_api as api;
+use kepler_base::clock::wall_clock;
+use kepler_types::access::{Key, KeyId, KeyKind};
+use kepler_types::key_records::Revocation;
+use tracing::info;
+
+use super::{Keys, Maker, expiry};
+use crate::{Missing, WriteError};
+
+impl Keys {
+    /// A link of `maker` with its secret, also one that has expired.
+    pub(crate) async fn show_link(&self, id: &KeyId, maker: &Maker) -> Result<api::CreatedKey, WriteError> {
+        self.with_secret(self.link_of(id, maker).await?).await
+    }
+
+    /// Sets when a link of `maker` expires.
+    pub(crate) async fn change_link(
+        &self,
+        id: &KeyId,
+        change: api::ShareChange,
+        maker: &Maker,
+    ) -> Result<api::CreatedKey, WriteError> {
+        let link = self.link_of(id, maker).await?;
+        let expires = expiry(wall_clock(), change.expires_in_secs, maker.until);
+        let extend = move |stored: Option<Key>| Some(Key { expires, ..stored? });
+        self.procedures.change(id.clone(), extend).await?.ok_or_else(|| unknown(id))?;
+        self.known.forget(id);
+        info!(key = %id, by = %maker.id, "changed the expiry of a link");
+        self.with_secret(Key { expires, ..link }).await
+    }
+
+    /// A link of `maker` with the grants that it has now, if nothing but its expiry has ended it.
+    async fn link_of(&self, id: &KeyId, maker: &Maker) -> Result<Key, WriteError> {
+        let stored = self.records.get::<Key>(id).await?.ok_or_else(|| unknown(id))?.value;
+        let is_own = stored.made_by == maker.id
+            || stored.owner.as_ref().is_some_and(|owner| maker.id.key() == Some(&owner.id));
+        if id.kind() != KeyKind::Link || !is_own || self.records.get::<Revocation>(id).await?.is_some() {
+            return Err(unknown(id));
+        }
+        if maker.until.is_some_and(|until| !stored.has_ended(until)) {
+            let why = "this device is signed in for a shorter time than the link lasts: use another device";
+            return Err(WriteError::Denied(why.to_owned()));
+        }
+        let link = self.in_force(self.with_selection(stored).await?).await?;
+        link.ok_or(WriteError::NotFound(Missing::LinkTarget))
+    }
+}
+
+fn unknown(id: &KeyId) -> WriteError {
+    WriteError::NotFound(Missing::Key(id.clone()))
+}
