@@ -112,7 +112,8 @@ fn keep(text: &str) -> Result<Duration, typed::InvalidDuration> {
 /// The flags of `kepler rm` that destroy history.
 #[derive(Args, Clone, Copy, Debug)]
 pub struct Purge {
-    /// Also destroy all earlier versions. This cannot be undone, and needs admin permission.
+    /// Also destroy all earlier versions. This cannot be undone. It needs admin permission, or for your own history
+    /// your password.
     #[arg(long, conflicts_with_all = ["dry_run", "durability"])]
     pub purge: bool,
     /// With --purge: destroy only files that are already deleted, which empties the trash.

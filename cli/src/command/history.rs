@@ -9,6 +9,7 @@
 
 mod authors;
 pub mod log;
+mod password;
 pub mod policy;
 pub mod purge;
 pub mod restore;

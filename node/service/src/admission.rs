@@ -54,8 +54,13 @@ impl Admission {
     /// Has the history counted again if one of the `quotas` could refuse a write because of it. Returns whether it did.
     pub async fn recount(&self, mut quotas: Vec<Quota>) -> bool {
         quotas.retain(|quota| quota.is_full_of_history() || self.store.quotas().can_pin(&quota.folder));
+        !quotas.is_empty() && self.count_history().await
+    }
+
+    /// Has the history under quotas counted now, and returns whether it was. Otherwise the periodic count follows.
+    pub async fn count_history(&self) -> bool {
         let (waiting, counted) = oneshot::channel();
-        let is_asked = !quotas.is_empty() && self.ask.try_send(Recount { _waiting: waiting }).is_ok();
+        let is_asked = self.store.quotas().any() && self.ask.try_send(Recount { _waiting: waiting }).is_ok();
         is_asked && tokio::time::timeout(RECOUNT_WITHIN, counted).await.is_ok()
     }
 

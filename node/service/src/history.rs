@@ -7,7 +7,7 @@
 //! | `restore`, `restore_room` | bringing files and folders back, within their quotas |
 //! | `policies`, `snapshots`, `buckets`, `bucket_cache`, `leases` | the settings that decide what is kept |
 //! | `chains`, `object_versions` | reading and changing S3's versions, delete markers and object locks |
-//! | `sweeper`, `purges` | what ends past versions: the background sweep, and an admin's purge |
+//! | `sweeper`, `purges` | what ends past versions: the background sweep, and purges |
 //! | `counter`, `clock_watch` | counting the history under quotas; noticing a clock that has jumped |
 //! | `drift` | checking the index of the trash, and reporting what any check has corrected |
 //!
@@ -23,7 +23,7 @@ pub(crate) mod leases;
 pub(crate) mod object_versions;
 pub(crate) mod past_versions;
 mod policies;
-mod purges;
+pub(crate) mod purges;
 pub(crate) mod reader;
 pub(crate) mod restore;
 mod restore_room;

@@ -11,6 +11,7 @@ use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::{Output, count};
 use serde_json::json;
 
+use super::password::with_password;
 use super::{explain_any_folder, folder_parameter};
 use crate::args::Purge;
 use crate::command::folders::{Total, follow};
@@ -85,7 +86,7 @@ pub async fn run(client: &Client, output: &Output, names: &[String], flags: Flag
 
 /// Sends one request, and returns the number of names that it purged.
 async fn purge_one(client: &Client, output: &Output, request: &PurgeRequest) -> Result<u64> {
-    let lines = client.call_with(PurgeVersions, request).open().await?;
+    let lines = with_password(client, || client.call_with(PurgeVersions, request).open()).await?;
     let name = &request.name;
     let bar = output.counter(if name.ends_with('/') { "names" } else { "versions" });
     let total = follow(lines, output, &bar, &mut BTreeSet::new()).await;

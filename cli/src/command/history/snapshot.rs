@@ -10,6 +10,7 @@ use serde_json::json;
 
 use super::authors::Authors;
 use super::folder_parameter;
+use super::password::with_password;
 use crate::args::Snapshot;
 
 /// Creates, lists or deletes snapshots.
@@ -36,7 +37,8 @@ pub async fn run(client: &Client, output: &Output, command: Snapshot) -> Result<
             if !force && is_interactive(output.is_json()) {
                 require_yes(&format!("delete snapshot {name} of {folder}? This cannot be undone.")).await?;
             }
-            client.call(DeleteSnapshot { folder: Some(folder.clone()), name: name.clone() }).send().await?;
+            let delete = DeleteSnapshot { folder: Some(folder.clone()), name: name.clone() };
+            with_password(client, || client.call(delete.clone()).send()).await?;
             let deleted = json!({ "folder": folder, "deleted": name });
             output.print(&deleted, |_| format!("deleted snapshot {name} of {folder}"))
         }

@@ -1,4 +1,4 @@
-//! The permissions for what history keeps. Whatever can shorten or destroy it needs an admin of its folder.
+//! The permissions for what history keeps. Changing its rules needs an admin of their folder.
 
 use kepler_catalog::command::Consistency;
 use kepler_records::history::Folder;
@@ -7,13 +7,12 @@ use kepler_records::history::lifecycle::Lifecycle;
 use kepler_records::history::object_lock::{Edit, VersionKey};
 use kepler_records::history::object_version::Protection;
 use kepler_records::history::policy::{Effective, Keep};
-use kepler_records::history::purge::{Request, Target};
 use kepler_records::history::snapshot::{Label, Snapshot, SnapshotId};
 use kepler_types::access::Right;
 use kepler_types::name::Name;
 
 use super::Guarded;
-use crate::{FolderStream, ListQuery, Missing, ReadError, WriteError};
+use crate::{ListQuery, Missing, ReadError, WriteError};
 
 impl Guarded {
     /// The policy that applies to a folder.
@@ -61,21 +60,6 @@ impl Guarded {
         }
         let is_admin = self.caller.may_all(Right::Admin, folder.as_str());
         self.services.history.snapshots.create(folder, label, self.by.clone(), is_admin).await
-    }
-
-    /// Deletes a snapshot.
-    pub async fn delete_snapshot(&self, id: &SnapshotId) -> Result<(), WriteError> {
-        self.check_admin_below(&id.folder, "delete a snapshot of").await?;
-        self.services.history.snapshots.delete(id).await
-    }
-
-    /// Destroys versions for good. The purge of a folder goes on while its stream is read, and can be repeated.
-    pub async fn purge(&self, request: Request) -> Result<FolderStream, WriteError> {
-        match &request.target {
-            Target::Name(name) | Target::Version(name, _) => self.check_admin(name, "purge").await?,
-            Target::Folder(folder) => self.check_admin_below(folder, "purge").await?,
-        }
-        self.services.history.purges.start(request, self.caller.clone()).await
     }
 
     /// The versioning and object lock settings of a bucket.
@@ -132,7 +116,7 @@ impl Guarded {
 
     async fn check_may_delete_bucket(&self, bucket: &Name) -> Result<(), WriteError> {
         self.check_not_revoked().await?;
-        self.check_write_below(bucket)?;
+        self.check_delete_folder(bucket).await?;
         // Deleting an empty bucket must not be a way for a write key to turn its protection off.
         if self.services.history.buckets.get(bucket).await?.versioning.is_some() {
             self.check_admin_below(&Folder::of(bucket), "delete the versioned bucket").await?;
@@ -198,7 +182,7 @@ impl Guarded {
         }
     }
 
-    fn needs_admin(&self, action: &str, target: &dyn std::fmt::Display) -> WriteError {
+    pub(super) fn needs_admin(&self, action: &str, target: &dyn std::fmt::Display) -> WriteError {
         WriteError::Denied(format!(
             "{} may not {action} {target}: that needs admin permission",
             self.caller.id

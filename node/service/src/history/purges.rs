@@ -8,16 +8,17 @@ use futures::future::join_all;
 use futures::{FutureExt as _, stream};
 use kepler_api::FolderLine;
 use kepler_catalog::command::Consistency;
-use kepler_records::history::purge::{Purged, Request, Scope, Target};
+use kepler_records::history::purge::{OwnHistory, Purged, Request, Scope, Target};
 use kepler_records::history::{Folder, purge};
 use kepler_records::procedure::Failure;
-use kepler_types::access::Caller;
+use kepler_types::access::{Caller, Right};
 use kepler_types::name::Name;
 use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tracing::{info, warn};
 
 use super::Base;
+use super::reader::trash_of;
 use crate::procedures::Runner;
 use crate::{FolderStream, ListQuery, Missing, Select, WriteError};
 
@@ -32,11 +33,16 @@ const PROGRESS_EVERY: Duration = Duration::from_millis(500);
 pub struct Purges(pub(super) Base);
 
 impl Purges {
-    /// Starts a purge. That of a folder goes on only while the stream is read.
-    pub async fn start(&self, request: Request, caller: Caller) -> Result<FolderStream, WriteError> {
+    /// Starts a purge, of a user's `own` history if that is given. That of a folder goes on only while the stream is read.
+    pub async fn start(
+        &self,
+        request: Request,
+        caller: Caller,
+        own: Option<OwnHistory>,
+    ) -> Result<FolderStream, WriteError> {
         self.0.names.requires_history().await?;
         info!(?request, caller = %caller.id, "a purge was requested");
-        let purge = Purge { base: self.0.clone(), request, caller };
+        let purge = Purge { base: self.0.clone(), request, caller, own };
         let (name, missing) = match &purge.request.target {
             Target::Name(name) => (name.clone(), Missing::from(name)),
             Target::Version(name, version) => {
@@ -55,6 +61,7 @@ struct Purge {
     base: Base,
     request: Request,
     caller: Caller,
+    own: Option<OwnHistory>,
 }
 
 /// How far the purge of a folder is.
@@ -64,24 +71,36 @@ struct Progress {
     examined: u64,
     done: u64,
     failed: u64,
+    /// An estimate of the names to examine.
+    total: u64,
+}
+
+impl Progress {
+    fn line(&self) -> FolderLine {
+        FolderLine::Progress { done: self.examined, total: self.total.max(self.examined) }
+    }
 }
 
 impl Purge {
     async fn names(&self, names: Vec<Name>) -> Result<BTreeMap<Name, Purged>, WriteError> {
-        let procedure = purge::purge(self.request.clone(), names, self.caller.clone());
+        let procedure =
+            purge::purge_within(self.request.clone(), names, self.caller.clone(), self.own.clone());
         self.base.procedures.run(procedure, Some(self.caller.id.clone())).await
     }
 
     /// Purges one name. A refusal is an error, unless it comes after many versions were marked and reported.
     async fn file(self, name: Name, missing: Missing) -> Result<FolderStream, WriteError> {
         let (base, (sender, mut progress)) = (self.base.clone(), watch::channel((0, 0)));
-        let procedure = purge::purge(self.request, vec![name.clone()], self.caller.clone());
+        let procedure = purge::purge_within(self.request, vec![name.clone()], self.caller.clone(), self.own);
         let purging = async move {
             let runner = Runner { by: Some(self.caller.id), progress: Some(&sender), ..Runner::default() };
             let purged = self.base.procedures.run_as(procedure, runner).await?;
             match purged.into_values().next().unwrap_or(Ok(0))? {
                 0 => Err(WriteError::NotFound(missing)),
-                _ => Ok(FolderLine::Total { done: 1, failed: 0 }),
+                _ => {
+                    self.base.admission.count_history().await;
+                    Ok(FolderLine::Total { done: 1, failed: 0 })
+                }
             }
         };
         let (mut purging, many) = (purging.boxed(), base.limits.purged_quietly);
@@ -110,38 +129,45 @@ impl Purge {
         if self.base.past.sync().await? != Consistency::Majority {
             return Err(Failure::NoMajority.into());
         }
-        let total = self.base.past.count_names(folder.as_str(), self.request.scope == Scope::Trash).await?;
+        let folders = writable_parts(&self.caller, &folder);
+        let mut total = 0;
+        for folder in &folders {
+            total += self.base.past.count_names(folder.as_str(), self.request.scope == Scope::Trash).await?;
+        }
         let base = self.base.clone();
-        Ok(in_background(&base, move |lines| async move { self.report_pages(&folder, total, lines).await }))
+        Ok(in_background(&base, move |lines| async move {
+            let mut progress = Progress { total, ..Progress::default() };
+            for folder in &folders {
+                self.report_pages(folder, &mut progress, &lines).await?;
+            }
+            self.base.admission.count_history().await;
+            lines.send(FolderLine::Total { done: progress.done, failed: progress.failed }).await.ok()
+        }))
     }
 
     /// Purges page after page while the client listens. Lines that end without a total tell it to repeat the request.
     async fn report_pages(
         &self,
         folder: &Folder,
-        total: u64,
-        sender: mpsc::Sender<FolderLine>,
+        progress: &mut Progress,
+        sender: &mpsc::Sender<FolderLine>,
     ) -> Option<()> {
-        let (mut progress, mut has_more) = (Progress::default(), true);
-        while has_more {
+        loop {
             let mut lines = Vec::new();
-            let done = progress.examined;
-            let line = || FolderLine::Progress { done, total: total.max(done) };
-            let result = with_progress(self.page(folder, &mut progress, &mut lines), &sender, line).await;
-            let Progress { examined, done, failed, .. } = progress;
-            has_more = result.is_ok() && progress.after.is_some();
-            match result {
-                Ok(()) if has_more => {
-                    lines.push(FolderLine::Progress { done: examined, total: total.max(examined) })
-                }
-                Ok(()) => lines.push(FolderLine::Total { done, failed }),
-                Err(error) => warn!(%error, %folder, "a purge was interrupted"),
+            let before = progress.line();
+            let result =
+                with_progress(self.page(folder, progress, &mut lines), sender, || before.clone()).await;
+            if let Err(error) = &result {
+                warn!(%error, %folder, "a purge was interrupted");
             }
             for line in lines {
                 sender.send(line).await.ok()?;
             }
+            if result.is_err() || progress.after.is_none() {
+                return result.ok();
+            }
+            sender.send(progress.line()).await.ok()?;
         }
-        Some(())
     }
 
     async fn page(
@@ -153,7 +179,7 @@ impl Purge {
         let select = match self.request.scope {
             Scope::All => Select::All,
             Scope::History => Select::WithPast,
-            Scope::Trash => Select::Deleted,
+            Scope::Trash => self.own.as_ref().map_or(Select::Deleted, |own| trash_of(&own.access)),
         };
         let (prefix, after) = (folder.as_str().to_owned(), progress.after.take());
         let page =
@@ -170,6 +196,8 @@ impl Purge {
             });
             for (name, purged) in results {
                 match purged {
+                    // The name has only history that the user does not see.
+                    Ok(0) if self.own.is_some() => {}
                     Ok(_) => progress.done += 1,
                     Err(failure) => {
                         progress.failed += 1;
@@ -181,6 +209,20 @@ impl Purge {
         (progress.after, progress.examined) = (page.next, progress.examined + names.len() as u64);
         outcome
     }
+}
+
+/// The folder if `caller` may write all of it, and else the outermost folders in it that the caller may write.
+pub fn writable_parts(caller: &Caller, folder: &Folder) -> Vec<Folder> {
+    if caller.may_all(Right::Write, folder.as_str()) {
+        return vec![folder.clone()];
+    }
+    let granted = caller.grants.iter().map(|grant| grant.on.as_str());
+    let writable =
+        granted.filter(|on| on.ends_with('/') && folder.contains(on) && caller.may_all(Right::Write, on));
+    let mut parts: Vec<Folder> = writable.filter_map(|on| on.parse().ok()).collect();
+    parts.sort();
+    parts.dedup_by(|inner, outer| outer.contains(inner.as_str()));
+    parts
 }
 
 /// The lines that `work` sends from a task of its own.

@@ -2,10 +2,11 @@
 
 use kepler_base::clock::wall_clock;
 use kepler_records::history::snapshot::{Label, Snapshot, SnapshotId};
-use kepler_records::history::{Folder, snapshot};
-use kepler_records::procedure::Call;
-use kepler_types::access::CallerId;
-use kepler_types::record;
+use kepler_records::history::{Folder, Refused, snapshot};
+use kepler_records::keys::is_of_user;
+use kepler_records::procedure::{Call, Procedure};
+use kepler_types::access::{CallerId, KeyId};
+use kepler_types::record::{self, Stored};
 use tracing::info;
 
 use super::Base;
@@ -52,10 +53,39 @@ impl Snapshots {
         let name = record::name_of::<Snapshot>(id)?;
         match self.0.procedures.perform(Call::delete(name), None).await {
             Err(WriteError::NotFound(_)) => Err(WriteError::NotFound(Missing::Snapshot(id.clone()))),
-            deleted => {
-                deleted.map(|_| info!(folder = %id.folder, label = %id.label, "a snapshot was deleted"))
+            Err(error) => Err(error),
+            Ok(_) => {
+                self.note_deleted(id).await;
+                Ok(())
             }
         }
+    }
+
+    /// A snapshot, if a key of the user with this id took it.
+    pub async fn taken_by(
+        &self,
+        id: &SnapshotId,
+        user: KeyId,
+    ) -> Result<Option<Stored<Snapshot>>, WriteError> {
+        let stored = self.0.records.get::<Snapshot>(id).await?;
+        let stored = stored.ok_or_else(|| WriteError::NotFound(Missing::Snapshot(id.clone())))?;
+        let author = stored.value.by.clone();
+        let is_theirs = Procedure::new(async move |calls| is_of_user(&calls, author.as_ref(), &user).await);
+        Ok(self.0.procedures.run(is_theirs, None).await?.then_some(stored))
+    }
+
+    /// Deletes the snapshot that was read, and no later one of its name.
+    pub async fn delete_unchanged(&self, snapshot: &Stored<Snapshot>) -> Result<(), WriteError> {
+        if !self.0.procedures.delete_if_unchanged(snapshot).await? {
+            return Err(Refused::Contended.into());
+        }
+        self.note_deleted(&snapshot.key).await;
+        Ok(())
+    }
+
+    async fn note_deleted(&self, id: &SnapshotId) {
+        info!(folder = %id.folder, label = %id.label, "a snapshot was deleted");
+        self.0.admission.count_history().await;
     }
 
     /// A default label, with a number if the folder has had a snapshot in the same second.

@@ -136,7 +136,8 @@ endpoint! {
 endpoint! {
     /// Destroys versions for good.
     ///
-    /// This needs the `admin` permission on the file or folder.
+    /// This needs the `admin` permission on the file or folder. A user who has just confirmed their password may purge
+    /// their own history.
     pub struct PurgeVersions;
     Post "/v1/purge": Json<api::PurgeRequest> => Lines<api::FolderLine>,
     example: r#"{"name": "photos/", "scope": "trash"}"#,

@@ -1,8 +1,10 @@
-//! Destroys versions for good, at an admin's request.
+//! Destroys versions for good, at the request of an admin, or of the user whose [own history](OwnHistory) they are.
 //!
 //! A snapshot or a lock on one version refuses the purge of the whole name. A live file is deleted before its versions are
 //! destroyed, so a purge that stops in between names the files that it has deleted. A moved file is also
 //! purged under its earlier names, where the caller is an admin too.
+
+mod own;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -14,6 +16,7 @@ use kepler_types::planted::Bug;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
 
+pub use self::own::OwnHistory;
 use super::Folder;
 use super::as_of::is_same_file;
 use super::calls::past_versions;
@@ -31,7 +34,7 @@ use crate::procedure::{Calls, Procedure, Stop};
 /// The most timelines of a name that one round purges, which bounds the dots that it holds.
 const TIMELINES_A_ROUND: usize = 20;
 
-/// What an admin asks for.
+/// What a caller asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
     /// Where it applies.
@@ -70,8 +73,18 @@ pub type Purged = Result<usize, Failure>;
 
 /// Purges some `names` of the request's target. Its [progress](Procedure::progress) counts versions.
 pub fn purge(request: Request, names: Vec<Name>, caller: Caller) -> Procedure<BTreeMap<Name, Purged>> {
+    purge_within(request, names, caller, None)
+}
+
+/// The same, limited to a user's `own` history if that is given.
+pub fn purge_within(
+    request: Request,
+    names: Vec<Name>,
+    caller: Caller,
+    own: Option<OwnHistory>,
+) -> Procedure<BTreeMap<Name, Purged>> {
     Procedure::new(async move |calls| {
-        let mut purge = Purge { calls, request, caller, begun: BTreeSet::new(), done: 0, total: 0 };
+        let mut purge = Purge { calls, request, caller, own, begun: BTreeSet::new(), done: 0, total: 0 };
         let (mut results, mut names) = (BTreeMap::new(), names);
         while !names.is_empty() {
             for (name, plan) in purge.round(std::mem::take(&mut names)).await? {
@@ -94,6 +107,7 @@ struct Purge {
     calls: Calls,
     request: Request,
     caller: Caller,
+    own: Option<OwnHistory>,
     /// The names of which something was deleted.
     begun: BTreeSet<Name>,
     /// The versions that were marked or destroyed, and those that were planned so far.
@@ -152,9 +166,15 @@ struct Arrivals {
 impl Purge {
     async fn round(&mut self, names: Vec<Name>) -> Result<Vec<(Name, Result<Plan, Failure>)>, Stop> {
         let mandate = Mandate::obtain(&self.calls).await?;
-        let mut plans = Vec::new();
+        let mut plans: Vec<(Name, Result<Plan, Failure>)> = Vec::new();
         for name in names {
             let mut plan = self.plan(&name).await?;
+            if let Some(own) = &mut self.own
+                && let Err(refused) = own.restrict(&self.calls, &name, &mut plan.victims).await?
+            {
+                plans.push((name, Err(Failure::History(refused))));
+                continue;
+            }
             self.total += plan.dots().count() as u64;
             let prepared = self.prepare(&mandate, &name, &mut plan).await?;
             plans.push((name, prepared.map(|()| plan)));
@@ -206,7 +226,7 @@ impl Purge {
             for moved in past_versions(&self.calls, PastQuery::MovedTo(arrivals.name.clone())).await? {
                 let from = &moved.version.name;
                 let is_planned = plan.victims.get(from).is_some_and(|dots| dots.contains(&moved.dot()));
-                if is_planned || !arrivals.includes(&moved, &spared) || !self.caller.may(Right::Admin, from) {
+                if is_planned || !arrivals.includes(&moved, &spared) || !self.follows(name, from) {
                     continue;
                 }
                 let earlier = Arrivals::before(&self.calls, &moved, is_whole).await?;
@@ -217,6 +237,22 @@ impl Purge {
         Ok(plan)
     }
 
+    /// Whether the purge of `name` extends to an `earlier` name of its file.
+    fn follows(&self, name: &Name, earlier: &Name) -> bool {
+        match &self.own {
+            Some(own) => self.caller.may(Right::Write, earlier) && own.follows(name, earlier),
+            None => self.caller.may(Right::Admin, earlier),
+        }
+    }
+
+    /// Whether the last version of a name without a live one is in the caller's trash.
+    fn is_in_trash(&self, last: &PastVersion) -> bool {
+        match &self.own {
+            Some(own) => own.access.has_lost(last),
+            None => last.end().is_some_and(|end| end.why == Why::Deleted),
+        }
+    }
+
     async fn select(&self, name: &Name) -> Result<Selection, Stop> {
         let (mut walk, mut selection) = (Walk::name(name), Selection::default());
         let identity = match &self.request.target {
@@ -225,8 +261,8 @@ impl Purge {
         };
         let mut timelines = 0;
         while let Some(timeline) = walk.next(&self.calls).await? {
-            let last = timeline.past.iter().find_map(PastVersion::end);
-            let is_trash = timeline.live.is_empty() && last.is_none_or(|end| end.why == Why::Deleted);
+            let last = timeline.past.iter().find(|past| past.end().is_some());
+            let is_trash = timeline.live.is_empty() && last.is_none_or(|last| self.is_in_trash(last));
             if self.request.scope == Scope::Trash && !walk.is_older() && !is_trash {
                 return Ok(selection);
             }

@@ -31,6 +31,9 @@ pub enum Refused {
         "a running backup holds a version of {0}: wait for its end, or stop it with `kepler backup cancel`"
     )]
     InBackup(Name),
+    /// A user may not purge what others wrote outside their home.
+    #[error("someone else wrote a version of {0}: ask an admin to remove it")]
+    WrittenByOthers(Name),
     /// Only a bucket with object lock has retentions and legal holds.
     #[error("object lock is not enabled for the bucket of {0}")]
     NoObjectLock(Name),
@@ -47,7 +50,7 @@ pub enum Refused {
     #[error("the cluster has reached its limit of {0} snapshots: delete some first")]
     TooManySnapshots(usize),
     /// A key without admin permission has taken this many snapshots.
-    #[error("a key without admin permission can have at most {0} snapshots: ask an admin to delete some")]
+    #[error("a key without admin permission can have at most {0} snapshots: delete some, or ask an admin to")]
     TooManyOwnSnapshots(usize),
     /// A snapshot would stay behind under the folder's old name.
     #[error("the folder has the snapshot {0}: delete it first, or copy the folder instead")]

@@ -31,7 +31,7 @@ use crate::records::{get, scan, update};
 /// The most snapshots in a cluster. The sweep holds all of them in memory.
 pub const MAX_SNAPSHOTS: usize = 4_096;
 
-/// The most snapshots of a key without admin permission. It cannot delete them, and must not use up the cluster's.
+/// The most snapshots of a key without admin permission. It must not use up the cluster's.
 pub const MAX_OWN_SNAPSHOTS: usize = 256;
 
 const MAX_LABEL_BYTES: usize = 100;

@@ -1,0 +1,86 @@
+//! The permissions for destroying history. An admin of a folder may. A user may destroy their own, on a device where they
+//! have just typed their password, so that a stolen key cannot.
+
+use futures::FutureExt as _;
+use kepler_records::history::purge::{OwnHistory, Request, Scope, Target};
+use kepler_records::history::snapshot::SnapshotId;
+use kepler_types::access::Right;
+
+use super::Guarded;
+use crate::error::Revoked;
+use crate::history::purges::writable_parts;
+use crate::{FolderStream, PasswordError, WriteError};
+
+impl Guarded {
+    /// Checks the password of the caller's user, after which this device may destroy their own history for a while.
+    pub async fn confirm_password(&self, password: &str) -> Result<(), PasswordError> {
+        let denied = || WriteError::Denied("only a user's signed-in device has a password".to_owned());
+        let (owner, device) = self.device_owner().await?.zip(self.caller.id.key()).ok_or_else(denied)?;
+        self.services.keys.confirm_password(device, &owner.name, password).boxed().await
+    }
+
+    /// Deletes a snapshot.
+    pub async fn delete_snapshot(&self, id: &SnapshotId) -> Result<(), WriteError> {
+        self.check_not_revoked().await?;
+        let snapshots = &self.services.history.snapshots;
+        if self.caller.may_all(Right::Admin, id.folder.as_str()) {
+            return snapshots.delete(id).await;
+        }
+        let owner = match self.device_owner().await? {
+            Some(owner) if self.caller.touches(id.folder.as_str()) => owner,
+            _ => return Err(self.needs_admin("delete a snapshot of", &id.folder)),
+        };
+        let Some(snapshot) = snapshots.taken_by(id, owner.id).boxed().await? else {
+            let why = "someone else took this snapshot: ask them or an admin to delete it";
+            return Err(WriteError::Denied(why.to_owned()));
+        };
+        self.check_password_typed().await?;
+        snapshots.delete_unchanged(&snapshot).boxed().await
+    }
+
+    /// Destroys versions for good. The purge of a folder goes on while its stream is read, and can be repeated.
+    pub async fn purge(&self, request: Request) -> Result<FolderStream, WriteError> {
+        self.check_not_revoked().await?;
+        let is_admin = match &request.target {
+            Target::Name(name) | Target::Version(name, _) => self.caller.may(Right::Admin, name),
+            Target::Folder(folder) => self.caller.may_all(Right::Admin, folder.as_str()),
+        };
+        if !is_admin {
+            return self.purge_own(request).boxed().await;
+        }
+        self.services.history.purges.start(request, self.caller.clone(), None).await
+    }
+
+    async fn purge_own(&self, Request { target, scope, .. }: Request) -> Result<FolderStream, WriteError> {
+        let is_device = self.device_owner().await?.is_some();
+        match &target {
+            Target::Name(name) | Target::Version(name, _)
+                if !is_device || !self.caller.may(Right::Write, name) =>
+            {
+                return Err(self.needs_admin("purge", name));
+            }
+            Target::Folder(folder) if !is_device || writable_parts(&self.caller, folder).is_empty() => {
+                return Err(self.needs_admin("purge", folder));
+            }
+            _ => {}
+        }
+        let scope = match (&target, scope) {
+            (Target::Version(..), Scope::All) => Scope::History,
+            (_, Scope::All) => {
+                let why = "only an admin purges current files: delete them first, and then empty the trash";
+                return Err(WriteError::Denied(why.to_owned()));
+            }
+            (_, scope) => scope,
+        };
+        self.check_password_typed().await?;
+        let person = self.person().await?.ok_or(Revoked)?;
+        let own = OwnHistory::new(person, self.history_access().await?);
+        let request = Request { target, scope, bypass: false };
+        self.services.history.purges.start(request, self.caller.clone(), Some(own)).await
+    }
+
+    async fn check_password_typed(&self) -> Result<(), WriteError> {
+        let device = self.caller.id.key().ok_or(WriteError::NeedsPassword)?;
+        self.services.keys.check_password_typed(device).boxed().await
+    }
+}
