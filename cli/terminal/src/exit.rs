@@ -81,6 +81,7 @@ mod tests {
             answered: None,
             needed: None,
             quota: None,
+            reason: None,
         };
         Failure::Problem(Box::new(problem)).into()
     }

@@ -7,8 +7,9 @@ use bytesize::ByteSize;
 use headers::{ContentRange, HeaderMapExt as _};
 use kepler_api::endpoint::InvalidTarget;
 use kepler_api::{Problem, Quota};
+use kepler_records::history::Refused;
 use kepler_service::{
-    AdminError, BodyError, HistoryError, InviteError, OperatorError, ReadError, WriteError,
+    AdminError, BodyError, HistoryError, InviteError, Missing, OperatorError, ReadError, WriteError,
 };
 use kepler_types::version::Dot;
 use tracing::{error, warn};
@@ -56,6 +57,7 @@ impl Failure {
             answered: None,
             needed: None,
             quota: None,
+            reason: None,
         };
         Self { status, problem: Box::new(problem), headers: HeaderMap::new() }
     }
@@ -71,6 +73,12 @@ impl Failure {
     /// Gives the problem a more specific type.
     pub fn of_kind(self, kind: &str) -> Self {
         Self { headers: self.headers, ..Self::new(self.status, kind, self.problem.detail) }
+    }
+
+    /// Names the cause, where the problem's type has several.
+    pub fn because(mut self, reason: &str) -> Self {
+        self.problem.reason = Some(reason.to_owned());
+        self
     }
 
     /// Adds the ETag of a version.
@@ -242,7 +250,8 @@ impl From<InvalidTarget> for Failure {
 
 impl From<WriteError> for Failure {
     fn from(error: WriteError) -> Self {
-        match error {
+        let reason = reason_of(&error);
+        let mut failure = match error {
             WriteError::NotReady(why) => Self::not_ready(&why),
             WriteError::NoQuorum { answered, needed } => {
                 Self::no_quorum(answered, needed, "nothing was changed")
@@ -285,6 +294,8 @@ impl From<WriteError> for Failure {
             WriteError::PreconditionFailed { head } => Self::precondition_failed(head),
             WriteError::NotFound(_) | WriteError::Collected(_) => Self::not_found(error.to_string()),
             WriteError::Denied(why) => Self::forbidden(why),
+            WriteError::NotOwner(why) => Self::forbidden(why).of_kind("not-owner"),
+            WriteError::NeedsPassword => Self::forbidden(error.to_string()).of_kind("confirm-password"),
             WriteError::InvalidName(_)
             | WriteError::InvalidAttribute(_)
             | WriteError::InvalidKey(_)
@@ -294,6 +305,7 @@ impl From<WriteError> for Failure {
             | WriteError::NoSuchPart(_) => Self::bad_parameter(error.to_string()),
             WriteError::Conflicted(_)
             | WriteError::Busy(_)
+            | WriteError::MergesShared { .. }
             | WriteError::KeepsChanging(_)
             | WriteError::Taken(_)
             | WriteError::Locked(_)
@@ -325,8 +337,38 @@ impl From<WriteError> for Failure {
             WriteError::Body(error) => error.into(),
             WriteError::Read(error) => error.into(),
             WriteError::Store(cause) => Self::internal(cause),
+        };
+        if let Some(reason) = reason {
+            failure = failure.because(reason);
         }
+        failure
     }
+}
+
+/// The causes that a client may want to explain in its own words.
+const fn reason_of(error: &WriteError) -> Option<&'static str> {
+    Some(match error {
+        WriteError::FullOfHistory(_) => "history-full",
+        WriteError::Taken(_) => "exists",
+        WriteError::Busy(_) | WriteError::KeepsChanging(_) | WriteError::History(Refused::Contended) => {
+            "busy"
+        }
+        WriteError::Locked(_) | WriteError::History(Refused::Locked { .. }) => "locked",
+        WriteError::Conflicted(_) => "has-conflicts",
+        WriteError::History(Refused::InSnapshot { .. }) => "in-snapshot",
+        WriteError::History(Refused::InBackup(_)) => "in-backup",
+        WriteError::History(Refused::HasSnapshots(_)) => "has-snapshots",
+        WriteError::History(Refused::SnapshotExists(_)) => "snapshot-exists",
+        WriteError::History(Refused::TooManySnapshots(_) | Refused::TooManyOwnSnapshots(_)) => {
+            "too-many-snapshots"
+        }
+        WriteError::History(Refused::WrittenByOthers(_)) => "not-yours",
+        WriteError::MemberTooOld(_) => "member-too-old",
+        WriteError::IntoItself { .. } => "into-itself",
+        WriteError::InvalidName(_) => "invalid-name",
+        WriteError::NotFound(Missing::LinkTarget) => "link-ended",
+        _ => return None,
+    })
 }
 
 /// Open, stat, list, locate, chunk, status.
@@ -334,6 +376,9 @@ impl From<ReadError> for Failure {
     fn from(error: ReadError) -> Self {
         match error {
             ReadError::NotReady(why) => Self::not_ready(&why),
+            ReadError::NotFound(Missing::LinkTarget) => {
+                Self::not_found(error.to_string()).because("link-ended")
+            }
             ReadError::NotFound(_) => Self::not_found(error.to_string()),
             ReadError::NoQuorum { answered, needed } => {
                 Self::no_quorum(answered, needed, "the latest state is unknown")
@@ -401,6 +446,7 @@ impl From<AdminError> for Failure {
             AdminError::Invalid(why) => Self::bad_parameter(why),
             AdminError::NotFound(why) => Self::not_found(why),
             AdminError::Conflict(why) => Self::new(StatusCode::CONFLICT, "conflict", why),
+            AdminError::NoEffect(why) => Self::new(StatusCode::CONFLICT, "no-effect", why),
             AdminError::Target(why) => Self::new(StatusCode::FAILED_DEPENDENCY, "target-failed", why),
             AdminError::Operator(error) => error.into(),
             AdminError::Read(error) => error.into(),

@@ -60,7 +60,7 @@ impl From<PasswordError> for Failure {
                 Self::too_many(format!("{error}: try again in {seconds} s"))
                     .with_header(header::RETRY_AFTER, &seconds)
             }
-            PasswordError::Length => Self::bad_parameter(error.to_string()),
+            PasswordError::Length => Self::bad_parameter(error.to_string()).because("password-length"),
             PasswordError::Busy => Self::too_many(error.to_string()),
             PasswordError::Write(error) => error.into(),
             PasswordError::Read(error) => error.into(),

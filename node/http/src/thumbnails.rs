@@ -2,7 +2,7 @@
 
 use ::headers::{ContentLength, HeaderMapExt as _};
 use kepler_api::endpoint::{self, GetThumbnail};
-use kepler_service::{ThumbnailError, ThumbnailSize};
+use kepler_service::{NoThumbnail, ThumbnailError, ThumbnailSize};
 use warp::http::{StatusCode, header};
 use warp::reply::Response;
 
@@ -43,8 +43,14 @@ pub(crate) async fn get(call: Call, params: GetThumbnail) -> Result<Response, Fa
 impl From<ThumbnailError> for Failure {
     fn from(error: ThumbnailError) -> Self {
         match error {
-            ThumbnailError::None(_) => {
-                Self::new(StatusCode::UNPROCESSABLE_ENTITY, "no-thumbnail", error.to_string())
+            ThumbnailError::None(cause) => {
+                let reason = match cause {
+                    NoThumbnail::Unsupported => "unsupported",
+                    NoThumbnail::Damaged | NoThumbnail::DecoderFailed => "damaged",
+                    NoThumbnail::TooManyPixels | NoThumbnail::TooManyBytes => "too-large",
+                    NoThumbnail::NeedsProgram { .. } | NoThumbnail::NeedsSandbox => "node-lacks-decoder",
+                };
+                Self::new(StatusCode::UNPROCESSABLE_ENTITY, "no-thumbnail", error.to_string()).because(reason)
             }
             ThumbnailError::Busy => Self::too_many(format!("{error}: retry, or use another node")),
             ThumbnailError::Read(error) => error.into(),

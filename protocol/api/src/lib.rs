@@ -10,6 +10,7 @@
 //! | `history` | versions, the trash, restores, policies, snapshots and purges |
 //! | `changes`, `sync` | the change feed; what two-way sync asks and reports |
 //! | `access`, `users`, `invitation` | keys, users, quotas and invitations |
+//! | `shares` | links to a selection, and changing a link |
 //! | `cluster`, `redundancy` | members, health and erasure coding |
 //! | `problems`, `tasks` | the problems that make up health; each node's background tasks |
 //! | `backup`, `backup_restore`, `https` | off-site backups and alerts; restoring a backup; automatic https |
@@ -42,6 +43,8 @@ mod operations;
 mod problems;
 mod recovery;
 mod redundancy;
+mod shares;
+mod sharing;
 mod sizes;
 mod sync;
 mod tasks;
@@ -75,6 +78,8 @@ pub use recovery::*;
 pub use redundancy::*;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+pub use shares::*;
+pub use sharing::*;
 pub use sizes::*;
 pub use sync::*;
 pub use tasks::*;
@@ -380,6 +385,9 @@ pub struct Problem {
     /// A stable name of the kind of error, such as `no-quorum`.
     #[serde(rename = "type")]
     pub kind: String,
+    /// A stable name of the cause, such as `exists`, where a `type` has several.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub reason: Option<String>,
     /// A short title.
     pub title: String,
     /// The HTTP status.

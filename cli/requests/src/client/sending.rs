@@ -113,6 +113,7 @@ impl Client {
             answered: None,
             needed: None,
             quota: None,
+            reason: None,
         });
         if problem.status == 401 && problem.kind != "wrong-password" {
             problem.detail = match &self.unused_login {
