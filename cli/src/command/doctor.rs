@@ -94,6 +94,7 @@ fn cause<'a>(checks: &'a [Check], survey: Option<&Survey>) -> Option<&'a Finding
 fn text(report: &Report) -> String {
     let mut lines = vec![match &report.cause {
         Some(cause) => format!("most likely cause: {}\nfix: {}\n", cause.problem, cause.fix),
+        None if report.status == Severity::Note => "no fault found, but see the notes below\n".to_owned(),
         None => "nothing to fix\n".to_owned(),
     }];
     for check in &report.checks {

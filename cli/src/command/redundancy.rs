@@ -270,6 +270,7 @@ mod tests {
                 lacking_bytes: 0,
                 outlook: None,
                 advice: None,
+                fit_advice: None,
             })
         };
         assert!(with_margin(1).ends_with("every chunk is stored this way"));
@@ -291,6 +292,7 @@ mod tests {
                 lacking_bytes: 0,
                 outlook: None,
                 advice: None,
+                fit_advice: None,
             })
         };
         assert!(

@@ -160,9 +160,16 @@ pub async fn join(output: &Output, Join { invitation, setup: flags }: Join, give
 /// Says what this machine brings, before its node starts. A person confirms a join that costs most of the space.
 async fn show_appraisal(output: &Output, appraisal: &Appraisal) -> Result<()> {
     appraisal.text.lines().for_each(|line| output.note(line));
-    if appraisal.shrinks_space && is_interactive(output.is_json()) {
+    if !appraisal.shrinks_space {
+        return Ok(());
+    }
+    output.warn(
+        &json!({ "type": "warning", "warning": "shrinks_space", "text": appraisal.text }),
+        "with the present setting, this machine reduces the usable space",
+    );
+    if is_interactive(output.is_json()) {
         ensure!(
-            is_yes("with the present setting, this machine reduces the usable space. Join now?").await?,
+            is_yes("Join now?").await?,
             "this machine has not joined. The invitation stays valid for it, so you can repeat this command"
         );
     }

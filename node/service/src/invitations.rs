@@ -15,10 +15,9 @@ use kepler_net::swarm::JoinCall;
 use kepler_records::invitation::{revoke, spend};
 use kepler_records::procedure::CallError as _;
 use kepler_replication::{Handles, RosterStatus};
-use kepler_store::Store;
 use kepler_types::access::CallerId;
 use kepler_types::invitation::ledger::{Entry, MAX_OPEN, NameUse};
-use kepler_types::invitation::message::{Answer, Appraisal, Offer, Refusal, Request, Welcome};
+use kepler_types::invitation::message::{Answer, Offer, Refusal, Request, Welcome};
 use kepler_types::invitation::{Contact, Invitation, Secret, ledger};
 use kepler_types::node_id::NodeId;
 use kepler_types::record::Stored;
@@ -30,6 +29,7 @@ use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
 use tracing::{debug, info};
 
+use crate::cluster::Cluster;
 use crate::keys::Keys;
 use crate::names::Names;
 use crate::procedures::Procedures;
@@ -69,7 +69,7 @@ struct Secrets {
 /// The cluster's invitations.
 pub struct Invitations {
     me: NodeId,
-    store: Store,
+    cluster: Arc<Cluster>,
     view: watch::Receiver<Arc<View>>,
     roster_status: watch::Receiver<RosterStatus>,
     names: Arc<Names>,
@@ -83,6 +83,7 @@ pub struct Invitations {
 impl Invitations {
     pub(crate) fn new(
         handles: &Handles,
+        cluster: Arc<Cluster>,
         names: Arc<Names>,
         records: Records,
         procedures: Arc<Procedures>,
@@ -92,7 +93,7 @@ impl Invitations {
         let (view, roster_status) = (handles.view.clone(), handles.roster_status.clone());
         Self {
             me: handles.me,
-            store: handles.store.clone(),
+            cluster,
             view,
             roster_status,
             names,
@@ -211,13 +212,8 @@ impl Invitations {
         info!(peer = %name, "gave the cluster's secrets to an invited machine");
         let view = self.view.borrow().clone();
         let present = self.present(&roster).await;
-        let stored = present.stored;
-        let forecast =
-            calculate(move || Some(outlook::with_newcomer(&roster, &present, name, offer?))).await.flatten();
-        let appraisal = forecast.map(|forecast| Appraisal {
-            shrinks_space: forecast.after.usable_bytes < stored.max(forecast.before.usable_bytes / 2),
-            text: forecast.lines.join("\n"),
-        });
+        let appraisal =
+            calculate(move || Some(outlook::appraise(&roster, &present, name, offer?))).await.flatten();
         Ok(Answer::Welcome(Welcome {
             appraisal,
             name,
@@ -279,8 +275,7 @@ impl Invitations {
 
     async fn present(&self, roster: &Roster) -> Present {
         Present {
-            // Health reports a disk that cannot be measured.
-            stored: self.store.space().load().await.map_or(0, |load| load.used),
+            stored: self.cluster.least_stored().await,
             down: roster.members.keys().copied().filter(|member| !self.names.is_reachable(member)).collect(),
         }
     }

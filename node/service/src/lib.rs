@@ -253,14 +253,6 @@ impl Services {
         ));
         let keys =
             Arc::new(Keys::new(handles, names.clone(), records.clone(), procedures.clone(), config.limits));
-        let invitations = Invitations::new(
-            handles,
-            names.clone(),
-            records.clone(),
-            procedures.clone(),
-            keys.clone(),
-            config.chunk_size,
-        );
         let syncs = Arc::new(Syncs::new(names.clone(), records.clone(), keys.clone(), config.limits));
         let sources = HealthSources {
             syncs: syncs.clone(),
@@ -271,6 +263,15 @@ impl Services {
         };
         let cluster =
             Arc::new(Cluster::new(handles, catalog.clone(), replicator, sources, config.forget_after));
+        let invitations = Invitations::new(
+            handles,
+            cluster.clone(),
+            names.clone(),
+            records.clone(),
+            procedures.clone(),
+            keys.clone(),
+            config.chunk_size,
+        );
         let base = history::Base {
             handles: handles.clone(),
             names: names.clone(),

@@ -43,6 +43,9 @@ pub struct RedundancyStatus {
     /// A better setting for these machines, if there is one.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub advice: Option<Advice>,
+    /// How the present setting would give more space, if the data is not spread by the size of the disks.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub fit_advice: Option<Advice>,
 }
 
 /// What a set of machines achieves with a setting, once all data is in place.

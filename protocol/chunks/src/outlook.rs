@@ -7,7 +7,7 @@ use kepler_api::{Advice, JoinForecast, Outlook};
 use kepler_catalog::roster::recoding::{self, Goal};
 use kepler_catalog::roster::{Change, Entry, Reason, Roster, fitting};
 use kepler_types::identity::DatabaseId;
-use kepler_types::invitation::message::Offer;
+use kepler_types::invitation::message::{Appraisal, Offer};
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Redundancy, Scheme};
 
@@ -61,13 +61,23 @@ pub fn advise(roster: &Roster) -> Option<Advice> {
     if fitted.may_be_off > now.may_be_off {
         return Some(advice("too few machines vote on each name", with(present), false));
     }
-    if !roster.arrangement.fits && gain(&now, &fitted) > fitting::LEAST_GAIN {
-        return Some(advice("the data is not spread by the size of the disks", fitted, true));
+    if let Some(advice) = advise_fit(roster) {
+        return Some(advice);
     }
     let is_as_safe =
         |scheme: &Scheme| scheme.parity() >= now.tolerates && scheme.width() <= roster.members.len();
     let coded = with(Redundancy::Coded(Scheme::ALL.into_iter().find(is_as_safe)?).into());
     (gain(&now, &coded) > GAIN_FOR_CODING).then(|| advice("erasure coding would save space", coded, false))
+}
+
+/// The advice to fit the ring, if that gives more space with the present setting.
+pub fn advise_fit(roster: &Roster) -> Option<Advice> {
+    if roster.arrangement.fits {
+        return None;
+    }
+    let fitted = of(&Goal { fit: true, ..roster.redundancy().into() }.outcome(roster));
+    (gain(&of(roster), &fitted) > fitting::LEAST_GAIN)
+        .then(|| advice("the data is not spread by the size of the disks", fitted, true))
 }
 
 /// Corrects the result of [`advise`] for a cluster that stores at least `stored` bytes of files.
@@ -119,6 +129,15 @@ pub fn with_newcomer(roster: &Roster, present: &Present, node: NodeId, offer: Of
     }
     lines.extend(advice.iter().map(|advice| format!("Since {}, {}.", advice.reason, advice.text)));
     JoinForecast { capacity, before, after, advice, lines }
+}
+
+/// The forecast for the new machine itself. It warns if the files would not fit, or over half of the space would be lost.
+pub fn appraise(roster: &Roster, present: &Present, node: NodeId, offer: Offer) -> Appraisal {
+    let forecast = with_newcomer(roster, present, node, offer);
+    Appraisal {
+        shrinks_space: forecast.after.usable_bytes < present.stored.max(forecast.before.usable_bytes / 2),
+        text: forecast.lines.join("\n"),
+    }
 }
 
 fn gain(from: &Outlook, to: &Outlook) -> f64 {

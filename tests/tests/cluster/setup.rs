@@ -139,6 +139,7 @@ fn an_invitation_admits_one_machine_which_can_repeat_its_join() -> Result<()> {
     for child in racing {
         complaints.push(String::from_utf8(child?.wait_with_output()?.stderr)?);
     }
+    ensure!(complaints.iter().any(|said| said.contains("With a new machine of")), "{complaints:?}");
     let (winner, loser) = match [0, 1].map(|at| complaints[at].contains("already used")) {
         [false, true] => (&one, &other),
         [true, false] => (&other, &one),
@@ -156,11 +157,11 @@ fn an_invitation_admits_one_machine_which_can_repeat_its_join() -> Result<()> {
     ensure!(winner.setting("CLUSTER_KEY")? == first.setting("CLUSTER_KEY")?);
 
     // Both have this machine's host name, and the second invitation comes through a pipe.
-    let mut piped = loser.spawn(&["join", "--set", "CAPACITY=64MiB"])?;
+    let mut piped = loser.spawn(&["join", "--json", "--set", "CAPACITY=64MiB"])?;
     piped.stdin.take().context("a pipe")?.write_all(winner.invite(&[])?.as_bytes())?;
     let output = piped.wait_with_output()?;
     let said = String::from_utf8_lossy(&output.stderr);
-    ensure!(output.status.success(), "{said}");
+    ensure!(output.status.success() && said.contains(r#""warning":"shrinks_space""#), "{said}");
     ensure!(
         said.contains("of 64.0 MiB: 64.0 MiB of usable space") && said.contains("redundancy 2`"),
         "{said}"

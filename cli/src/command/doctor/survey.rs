@@ -36,12 +36,12 @@ pub struct Survey {
     pub members: Vec<Member>,
     /// The expiry of the certificate at each https address: those given, which may be proxies, and the members'.
     pub certificates: Vec<(String, UnixMillis)>,
-    /// Automatic https. It looks off to a key that is no admin.
-    pub https: HttpsStatus,
+    /// Automatic https, or why the request failed. It looks off to a key that is no admin.
+    pub https: Result<HttpsStatus, String>,
     /// Whether the key sees the disks and their usage.
     pub shows_usage: bool,
-    /// A redundancy that suits the machines better.
-    pub advice: Option<Advice>,
+    /// Settings that suit the machines better, the best first, or why the request failed.
+    pub advice: Result<Vec<Advice>, String>,
 }
 
 /// A member, as seen from this machine.
@@ -87,7 +87,11 @@ pub struct Report {
 pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
     let Report { cluster, health, status } = report(client).await?;
     let now = SystemTime::now().into();
-    let https = client.call(GetHttps).send().await.unwrap_or_default();
+    let https = match client.call(GetHttps).send().await {
+        // The key is no admin, or the node's release has no automatic https.
+        Err(error) if matches!(error.status(), Some(401 | 403 | 404)) => Ok(HttpsStatus::default()),
+        answer => answer.map_err(|error| format!("{error:#}")),
+    };
     let has_https = client.may_have_automatic_https().await;
     // Gossip goes on listing a forgotten member as dead, while health no longer asks it.
     let is_asked = |member: &MemberInfo| health.nodes.iter().any(|node| node.node == member.id);
@@ -117,8 +121,10 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
         futures::stream::iter(urls).map(async |url| certificate_expiry(&url).await.map(|at| (url, at)));
     let certificates = expiries.buffered(CONCURRENCY).filter_map(std::future::ready).collect().await;
     let shows_usage = reads_everything(client).await;
-    // A node that is not admitted has no redundancy, and health says so.
-    let advice = client.call(GetRedundancy::default()).send().await.ok().and_then(|status| status.advice);
+    let advice = match client.call(GetRedundancy::default()).send().await {
+        Ok(status) => Ok(status.advice.into_iter().chain(status.fit_advice).collect()),
+        Err(error) => Err(format!("{error:#}")),
+    };
     Ok(Survey { advice, asked: status.id, now, health, members, certificates, https, shows_usage })
 }
 

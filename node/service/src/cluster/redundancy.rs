@@ -20,6 +20,7 @@ pub(super) struct Assessment {
     roster: Arc<Roster>,
     outlook: api::Outlook,
     advice: Option<api::Advice>,
+    fit_advice: Option<api::Advice>,
 }
 
 impl Cluster {
@@ -35,7 +36,7 @@ impl Cluster {
             let (health, plan) = self.plan(&roster, goal(&roster, asked)).await?;
             (health, Some(plan))
         };
-        let Assessment { outlook, advice, .. } = self.assess(&roster).await?;
+        let Assessment { outlook, advice, fit_advice, .. } = self.assess(&roster).await?;
         Ok(api::RedundancyStatus {
             redundancy: roster.redundancy(),
             copies: roster.copies(),
@@ -48,6 +49,7 @@ impl Cluster {
             plan,
             outlook: Some(outlook),
             advice: outlook::suit_to_data(&roster, advice, self.most_held(&BTreeSet::new())),
+            fit_advice,
         })
     }
 
@@ -77,6 +79,7 @@ impl Cluster {
             *kept = calculate(move || Assessment {
                 outlook: outlook::of(&roster),
                 advice: outlook::advise(&roster),
+                fit_advice: outlook::advise_fit(&roster),
                 roster,
             })
             .await;

@@ -138,3 +138,22 @@ fn a_forecast_considers_the_stored_files_and_dead_members() {
     let text = forecast(&[4_000; 3], Present { stored: 0, down: vec!["n1".parse().unwrap()] });
     assert!(text.ends_with("join with `--name n1`."), "{text}");
 }
+
+#[test]
+fn one_copy_on_unequal_disks_is_advised_both_a_second_copy_and_fitting() {
+    let mut roster = upgraded(&[40, 500, 8_000]);
+    roster.constants.replication_factor = 1;
+    assert_eq!(command(&roster).as_deref(), Some("2"));
+    assert_eq!(advise_fit(&roster).unwrap().command, "kepler cluster redundancy --fit");
+    assert!(advise_fit(&upgraded(&[4_000; 3])).is_none());
+}
+
+#[test]
+fn a_newcomer_is_warned_if_it_halves_the_space_or_the_files_do_not_fit() {
+    for (size, stored, expected) in [(3_000, 0, false), (1_000, 0, true), (3_000, 3_500, true)] {
+        let offer = Offer { capacity: size * GB, zone: None };
+        let present = Present { stored: stored * GB, down: Vec::new() };
+        let appraisal = appraise(&grown_roster(&[4_000]), &present, "new".parse().unwrap(), offer);
+        assert_eq!(appraisal.shrinks_space, expected, "{}", appraisal.text);
+    }
+}
