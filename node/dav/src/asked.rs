@@ -72,17 +72,20 @@ pub(crate) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
         }
         let source = look(tree, &from, head.uri.path()).await?;
         let there = look(tree, &to, path.as_str()).await?;
+        let replaces_folder = source.is_some() && matches!(there, Some(Found::Folder(_))) && !tree.keeps;
         look_before(tree, (&from, source), (&to, there), moves)?;
+        if replaces_folder {
+            check_deletable(tree, &to).await?;
+        }
         // The library reads a whole address in another way. A path it takes as it is.
         let path = HeaderValue::from_str(path.as_str()).map_err(|_| StatusCode::BAD_REQUEST)?;
         head.headers.insert("destination", path);
     }
     // The library would delete what the caller may, and then say that it may not.
     if head.method == Method::DELETE
-        && !tree.caller.may_all(Right::Write, &format!("{from}/"))
         && let Some(Found::Folder(_)) = look(tree, &from, head.uri.path()).await?
     {
-        return Err(StatusCode::FORBIDDEN);
+        check_deletable(tree, &from).await?;
     }
     if moves || head.method == Method::DELETE {
         tree.keep_parent().await;
@@ -92,6 +95,15 @@ pub(crate) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
         head.headers.remove(header::RANGE);
     }
     Ok(head)
+}
+
+/// Fails unless the caller may delete this folder with all that is in it.
+async fn check_deletable(tree: &Tree, path: &str) -> Result<(), StatusCode> {
+    let folder = format!("{path}/").parse().map_err(|_| StatusCode::FORBIDDEN)?;
+    tree.services.check_delete_folder(&folder).await.map_err(|error| match tree.trouble.unwritten(error) {
+        FsError::Forbidden => StatusCode::FORBIDDEN,
+        _ => StatusCode::SERVICE_UNAVAILABLE,
+    })
 }
 
 /// What is at a place, as the library finds it by this address.

@@ -13,8 +13,8 @@
 //! | `filter`, `answer`, [`url`] | an operation's warp filter; the results of handlers; names and versions as text |
 //! | [`files`], `recipes`, `folders`, `uploads`, `multipart`, `history`, `chunks` | the handlers for files |
 //! | `changes`, `pollers`, `sync` | the change feed; the slots of its waiting requests; the handlers for two-way sync |
-//! | `cluster`, `keys`, `users`, `invitations`, `quotas`, `offsite`, `records` | the handlers for operators |
-//! | `archives`, `search`, `sizes`, `thumbnails`, `signins` | the handlers for people in a browser |
+//! | `cluster`, `keys`, `users`, `sharing`, `invitations`, `quotas`, `offsite`, `records` | the handlers for operators |
+//! | `archives`, `search`, `sizes`, `thumbnails`, `shares`, `signins` | the handlers for people in a browser |
 //! | `openapi`, `assets` | the OpenAPI document; the web UI, or a plain page where it was not built |
 //! | [`body`], `json_body`, [`headers`], `conditions`, [`places`] | bodies, headers, preconditions and ranges |
 //! | [`error`] | errors as RFC 9457 problems |
@@ -55,6 +55,8 @@ mod router;
 pub mod routes;
 mod search;
 mod settings;
+mod shares;
+mod sharing;
 mod signins;
 mod sizes;
 mod sync;

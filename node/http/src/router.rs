@@ -20,8 +20,8 @@ use crate::filter::{Handler, handle, handle_json, page};
 use crate::routes::Resource;
 use crate::{
     Asked, Call, answer, archives, assets, changes, chunks, cluster, files, folders, handover, history,
-    https, invitations, keys, multipart, offsite, openapi, quotas, recipes, records, search, signins, sizes,
-    sync, thumbnails, uploads, users,
+    https, invitations, keys, multipart, offsite, openapi, quotas, recipes, records, search, shares, sharing,
+    signins, sizes, sync, thumbnails, uploads, users,
 };
 
 /// The handler of each operation. The type of a handler's second argument says which operation it serves.
@@ -76,6 +76,9 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle(keys::list),
         handle_json(keys::create),
         handle(keys::revoke),
+        handle_json(shares::create),
+        handle(shares::get),
+        handle_json(shares::change),
         handle_json(signins::unlock),
         handle_json(signins::create),
         handle_json(signins::redeem),
@@ -88,7 +91,12 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle(users::remove),
         handle_json(users::welcome),
         handle_json(users::sign_in),
+        handle_json(users::sign_out),
+        handle(sharing::list),
+        handle(sharing::get),
+        handle_json(sharing::change),
         handle_json(users::password),
+        handle_json(users::confirm_password),
         handle(users::authors),
         handle(quotas::list),
         handle_json(quotas::set),

@@ -2,7 +2,8 @@
 
 use kepler_api as api;
 use kepler_api::endpoint::{
-    AddUser, ChangePassword, ChangeUser, CreateSession, CreateWelcome, ListAuthors, ListUsers, RemoveUser,
+    AddUser, ChangePassword, ChangeUser, ConfirmPassword, CreateSession, CreateWelcome, ListAuthors,
+    ListUsers, RemoveUser, SignOut,
 };
 use kepler_service::PasswordError;
 use kepler_types::access::KeyId;
@@ -47,16 +48,32 @@ pub(crate) async fn sign_in(
     Ok(api::Token { token })
 }
 
+pub(crate) async fn sign_out(call: Call, _: SignOut, request: api::SignOutRequest) -> Result<(), Failure> {
+    Ok(call.services.sign_out(request).await?)
+}
+
 pub(crate) async fn password(
     call: Call,
     _: ChangePassword,
     change: api::PasswordChange,
 ) -> Result<(), Failure> {
-    call.services.change_password(change).await.map_err(|error| match error {
+    call.services.change_password(change).await.map_err(refuse_password)
+}
+
+pub(crate) async fn confirm_password(
+    call: Call,
+    _: ConfirmPassword,
+    typed: api::PasswordConfirmation,
+) -> Result<(), Failure> {
+    call.services.confirm_password(&typed.password).await.map_err(refuse_password)
+}
+
+fn refuse_password(error: PasswordError) -> Failure {
+    match error {
         // 401 would say that the device is signed out.
         PasswordError::Wrong => Failure::forbidden("the current password is wrong").of_kind("wrong-password"),
         other => other.into(),
-    })
+    }
 }
 
 pub(crate) async fn authors(call: Call, params: ListAuthors) -> Result<api::Authors, Failure> {

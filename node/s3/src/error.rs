@@ -90,7 +90,10 @@ pub fn write_error(error: WriteError) -> S3Error {
         WriteError::PreconditionFailed { .. } => {
             s3_error!(PreconditionFailed, "A precondition of the request failed.")
         }
-        WriteError::Denied(why) => S3Error::with_message(S3ErrorCode::AccessDenied, why),
+        WriteError::NeedsPassword => s3_error!(AccessDenied, "{error}"),
+        WriteError::Denied(why) | WriteError::NotOwner(why) => {
+            S3Error::with_message(S3ErrorCode::AccessDenied, why)
+        }
         WriteError::NotFound(_) | WriteError::Collected(_) => s3_error!(NoSuchKey, "The key does not exist."),
         WriteError::InvalidName(_)
         | WriteError::InvalidAttribute(_)
@@ -98,6 +101,7 @@ pub fn write_error(error: WriteError) -> S3Error {
         | WriteError::RecordTooLarge(_)
         | WriteError::InvalidRange(_)
         | WriteError::IntoItself { .. }
+        | WriteError::MergesShared { .. }
         | WriteError::NoSuchPart(_) => s3_error!(InvalidArgument, "{error}"),
         WriteError::Busy(_)
         | WriteError::KeepsChanging(_)
@@ -123,9 +127,10 @@ pub fn write_error(error: WriteError) -> S3Error {
 
 fn refusal(refused: &Refused) -> S3Error {
     let code = match refused {
-        Refused::Locked { .. } | Refused::InSnapshot { .. } | Refused::InBackup(_) => {
-            S3ErrorCode::AccessDenied
-        }
+        Refused::Locked { .. }
+        | Refused::InSnapshot { .. }
+        | Refused::InBackup(_)
+        | Refused::WrittenByOthers(_) => S3ErrorCode::AccessDenied,
         Refused::Removed(_) => S3ErrorCode::NoSuchVersion,
         Refused::NoObjectLock(_) => S3ErrorCode::InvalidRequest,
         Refused::RetentionTooLong(_) => S3ErrorCode::InvalidArgument,

@@ -40,6 +40,9 @@ pub(crate) fn spawn(services: &Arc<Services>, handles: &Handles) {
     let tidy = |name, purpose, job: Job| start(Spec::new(name, purpose), false, job);
     tidy("folder-jobs", "resumes abandoned folder operations", |s| s.folders.resume_jobs().boxed());
     tidy("link-binding", "binds share links of earlier releases", |s| s.keys.bind_old_links().boxed());
+    tidy("folder-binding", "binds the permissions of users to their folders", |s| {
+        s.keys.bind_own_users().boxed()
+    });
     tidy("key-use", "records when keys were last used", |s| s.keys.record_uses().boxed());
     tidy("master-secret", "re-encrypts the master secret for a new CLUSTER_KEY", |s| s.keys.reseal().boxed());
     tidy("sync-reports", "records the state of two-way syncs", |s| s.syncs.store_reports().boxed());

@@ -156,6 +156,22 @@ pub enum WriteError {
     /// The caller lacks the permission.
     #[error("{0}")]
     Denied(String),
+    /// A user may do this only just after typing their password.
+    #[error("this cannot be undone, so confirm your password first")]
+    NeedsPassword,
+    /// Only the owner of a shared folder, or an admin, may do this.
+    #[error("{0}")]
+    NotOwner(String),
+    /// The move would give the members of a shared folder the files of another one.
+    #[error(
+        "{from} is shared, and cannot be merged into the existing folder {to}: choose a new name, or move the files in it"
+    )]
+    MergesShared {
+        /// The shared folder.
+        from: Name,
+        /// The destination.
+        to: Name,
+    },
     /// What is to be changed does not exist.
     #[error(transparent)]
     NotFound(Missing),
@@ -388,7 +404,7 @@ fn describe_full_history(quota: Option<&Quota>) -> String {
     });
     format!(
         "the recently deleted and overwritten files in {folder} {amounts}: wait until they are older than the minimum that \
-         `kepler history` shows, or ask an admin to raise the quota or to run `kepler rm --purge --keep-current -r` there"
+         `kepler history` shows, run `kepler rm --purge --keep-current -r` there, or ask an admin to raise the quota"
     )
 }
 
@@ -519,6 +535,9 @@ pub enum AdminError {
     /// It exists already, or there are too many.
     #[error("{0}")]
     Conflict(String),
+    /// The change would not limit the user as it seems to.
+    #[error("{0}")]
+    NoEffect(String),
     /// The outside server failed.
     #[error("{0}")]
     Target(String),

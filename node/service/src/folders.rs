@@ -4,8 +4,8 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use futures::stream::{self, FuturesUnordered};
+use futures::{FutureExt as _, StreamExt as _};
 use kepler_api::FolderLine;
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::Tasks;
@@ -29,6 +29,7 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use crate::admission::Admission;
+use crate::keys::Keys;
 use crate::locks::{Locks, Submitted};
 use crate::names::Names;
 use crate::procedures::Procedures;
@@ -55,6 +56,7 @@ pub struct Folders {
     me: NodeId,
     store: Store,
     tasks: Tasks,
+    keys: Arc<Keys>,
     names: Arc<Names>,
     records: Records,
     procedures: Arc<Procedures>,
@@ -99,6 +101,7 @@ impl Drop for Running {
 impl Folders {
     pub fn new(
         handles: &Handles,
+        keys: Arc<Keys>,
         names: Arc<Names>,
         records: Records,
         procedures: Arc<Procedures>,
@@ -107,7 +110,7 @@ impl Folders {
     ) -> Self {
         let Handles { me, store, tasks, .. } = handles.clone();
         let (running, takeover) = (Mutex::default(), Mutex::new(Takeover::new(me)));
-        Self { me, store, tasks, names, records, procedures, locks, admission, running, takeover }
+        Self { me, store, tasks, keys, names, records, procedures, locks, admission, running, takeover }
     }
 
     /// Starts a job. If the same work is already running, the job waits for it and then does what is left.
@@ -248,6 +251,11 @@ impl Folders {
     }
 
     async fn drive(&self, job: &mut Job, client: &mut Client) -> Result<(), WriteError> {
+        if let FolderWork::Move { from, to, .. } = job.work().clone() {
+            // Before the first file moves, so that no member's sync sees the folder being emptied.
+            let seen = job.seen().clone();
+            self.keys.follow_move(&from, &to, |marker| seen.contains(marker)).boxed().await?;
+        }
         let total = self.store.catalog().count(job.work().from().as_str()).await?;
         let (by, submitted) = (client.by.clone(), client.submitted.clone());
         let (mut calls, mut reported_at) = (FuturesUnordered::new(), Instant::now());
@@ -265,11 +273,26 @@ impl Folders {
             while let Some(event) = job.poll_event() {
                 let line = match event {
                     Event::Failed { name, problem } => FolderLine::Failed { name, problem },
-                    Event::Finished { done, failed } => FolderLine::Total { done, failed },
+                    Event::Finished { done, mut failed } => {
+                        if let Some(failure) = self.finish(job.work().clone()).boxed().await {
+                            failed += 1;
+                            client.send(failure).await;
+                        }
+                        FolderLine::Total { done, failed }
+                    }
                 };
                 client.send(line).await;
             }
         }
+    }
+
+    /// Brings the shared folders up to date after a job, and returns the line that reports a failure.
+    async fn finish(&self, work: FolderWork) -> Option<FolderLine> {
+        self.keys.forget_folders();
+        let FolderWork::Move { from, to, .. } = work else { return None };
+        let error = self.keys.move_quotas(&from, &to).await.err()?;
+        warn!(%error, %from, %to, "could not move the quota of a shared folder");
+        Some(FolderLine::Failed { name: from, problem: format!("its quota may not have moved: {error}") })
     }
 
     async fn perform(

@@ -10,7 +10,10 @@ mod keys;
 mod listing;
 mod object_versions;
 mod offsite;
+mod purging;
 mod retention;
+mod shares;
+mod sharing;
 mod sync;
 mod users;
 
@@ -38,6 +41,7 @@ use kepler_types::shard::Redundancy;
 use kepler_types::sums::Sums;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Version};
+use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
@@ -91,7 +95,7 @@ impl Guarded {
     /// read: a check beforehand would race with a move and a write.
     async fn confirm_link(&self, version: Option<&Version>) -> Result<(), ReadError> {
         match self.caller.id.key().filter(|id| id.kind() == KeyKind::Link) {
-            Some(id) if !self.services.keys.confirm_read(id, version).await? => {
+            Some(id) if !Box::pin(self.services.keys.confirm_read(id, &self.caller, version)).await? => {
                 Err(ReadError::NotFound(Missing::LinkTarget))
             }
             _ => Ok(()),
@@ -210,6 +214,13 @@ impl Guarded {
         }
     }
 
+    /// Queues the thumbnails of a new file, and redacts the result for the caller.
+    fn after_upload(&self, written: Result<Receipt, WriteError>) -> Result<Receipt, WriteError> {
+        let receipt = written.map_err(|error| self.redact_error(error))?;
+        self.services.thumbnails.note_upload(&receipt.name);
+        Ok(self.redact_receipt(receipt))
+    }
+
     /// Removes the names of nodes for a caller that may not know the cluster.
     fn redact_receipt(&self, mut receipt: Receipt) -> Receipt {
         if !self.caller.knows_cluster {
@@ -256,17 +267,19 @@ impl Guarded {
         self.check_protection(protection)?;
         request.name = self.name_for_new_file(request.name)?;
         request.pieces.iter().try_for_each(|piece| self.check_read_piece(piece))?;
-        self.check_sources(self.restricted_sources(&request.pieces)).await?;
+        let sources = history::sources_of(&request.pieces);
+        self.check_marker_sources(&request.name, &sources).await?;
+        self.check_sources(sources).await?;
         request.pieces = request.pieces.into_iter().map(|piece| self.recheck_at_end(piece)).collect();
         let written = self.services.files.write(request, protection, self.by.clone()).await;
-        written.map(|receipt| self.redact_receipt(receipt)).map_err(|error| self.redact_error(error))
+        self.after_upload(written)
     }
 
     /// Opens the head of a name, or another version of it.
     pub async fn open(&self, name: &Name, version: Option<Dot>) -> Result<OpenFile, ReadError> {
-        self.check_read(name)?;
-        if let Some(dot) = version {
-            self.check_version(name, dot).await?;
+        match version {
+            Some(dot) => self.check_version(name, dot).await?,
+            None => self.check_read(name)?,
         }
         let file = self.services.files.open(name, version).await?;
         self.confirm_link(Some(&file.version)).await?;
@@ -303,7 +316,8 @@ impl Guarded {
     ) -> Result<(), WriteError> {
         self.check_not_revoked().await?;
         self.check_write(name)?;
-        self.services.files.delete(name, version, precondition, durability, self.by.clone()).await
+        let delete = self.services.files.delete(name, version, precondition, durability, self.by.clone());
+        self.ending(name, Box::pin(delete)).await
     }
 
     /// Moves a file. `precondition` applies to `to`; with a `version`, any other head of `from` counts as not found.
@@ -319,11 +333,9 @@ impl Guarded {
         self.check_read(&from)?;
         self.check_write(&from)?;
         self.check_write(&to)?;
-        let moved = self
-            .services
-            .files
-            .rename(Rename { from, version, to, precondition, durability }, self.by.clone());
-        moved.await.map_err(|error| self.redact_error(error))
+        let rename = Rename { from: from.clone(), version, to, precondition, durability };
+        let moved = self.services.files.rename(rename, self.by.clone());
+        self.ending(&from, Box::pin(moved)).await.map_err(|error| self.redact_error(error))
     }
 
     /// The versions and chunks of a name.
@@ -360,7 +372,8 @@ impl Guarded {
         query: ListQuery,
         shows_empty: impl Fn(&str) -> bool,
     ) -> Result<(Page, Consistency), ReadError> {
-        let list = |part| self.services.names.list(part);
+        let caught_up = OnceCell::new();
+        let list = |part| self.services.names.list_part(part, &caught_up);
         let listed =
             listing::list(&self.caller, query, list, |listed| &listed.head.name, shows_empty).await?;
         self.confirm_link(None).await?;
@@ -422,6 +435,7 @@ impl Guarded {
         if !matches!(work, FolderWork::Copy { .. }) {
             self.check_write_below(work.from())?;
         }
+        Box::pin(self.check_shared_folders(&work)).await?;
         let is_admin = work.to().is_some_and(|to| self.caller.may_all(Right::Admin, to.as_str()));
         let started = self.services.folders.change_folder(work, submitted, self.by.clone(), is_admin);
         started.await.map_err(|error| self.redact_error(error))
@@ -457,7 +471,7 @@ impl Guarded {
     ) -> Result<UploadPart, WriteError> {
         self.check_upload(id).await?;
         self.check_read_piece(&piece)?;
-        self.check_sources(self.restricted_sources([&piece])).await?;
+        self.check_sources(history::sources_of([&piece])).await?;
         self.services.multipart.put_part(id, number, self.recheck_at_end(piece), sums).await
     }
 
@@ -476,6 +490,8 @@ impl Guarded {
     /// The unfinished uploads.
     pub async fn uploads(&self) -> Result<Vec<Upload>, ReadError> {
         let mut uploads = self.services.multipart.uploads().await?;
+        let access = self.history_access().await?;
+        uploads.retain(|upload| access.reaches(&upload.name, upload.created_at));
         // The permission to write a name does not include learning it.
         uploads.retain(|upload| {
             self.caller.may(Right::Write, &upload.name) && self.caller.may_list(&upload.name)
@@ -501,7 +517,7 @@ impl Guarded {
         let done = multipart
             .complete_upload(id, CompleteRequest { parts, sums, precondition, durability }, self.by.clone())
             .await;
-        done.map(|receipt| self.redact_receipt(receipt)).map_err(|error| self.redact_error(error))
+        self.after_upload(done)
     }
 
     /// Aborts an upload.
@@ -518,6 +534,11 @@ impl Guarded {
         let mut quotas = self.services.quotas.quotas().await?;
         quotas.retain(|quota| self.caller.may_all(Right::Read, quota.folder.as_str()));
         Ok(quotas)
+    }
+
+    /// The home of the user whom the caller's key belongs to.
+    pub async fn home(&self) -> Result<Option<Name>, ReadError> {
+        Ok(Box::pin(self.person()).await?.and_then(|person| person.home().cloned()))
     }
 
     /// Sets a folder's quota, or removes it with `None`. Existing files stay.
@@ -640,6 +661,13 @@ impl Guarded {
     pub async fn recent(&self, all: bool, past: Duration) -> api::Recent {
         let mut recent = self.services.cluster.recent(all, past).await;
         recent.events.retain(|past| past.event.is_for(&self.caller));
+        let access = self.history_access().await;
+        recent.events.retain(|past| match &past.event {
+            api::Event::Written { name, .. } | api::Event::Conflict { name } => {
+                access.as_ref().is_ok_and(|access| access.reaches(name, past.at))
+            }
+            _ => true,
+        });
         recent
     }
 

@@ -4,11 +4,16 @@
 //! asks a majority only before it refuses a key that it does not know. A revocation takes effect on a node within [`FRESH`] of
 //! reaching it.
 
+mod confirmations;
+mod folders;
 mod known;
 mod links;
+mod memberships;
 mod passwords;
 mod secret;
+mod selections;
 mod sessions;
+mod shares;
 mod signins;
 mod users;
 mod welcomes;
@@ -22,6 +27,7 @@ use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
 use kepler_base::config::ClusterKey;
 use kepler_base::tasks::Tasks;
+use kepler_records::keys::{FormerKey, LinkSelection, TypedPassword};
 use kepler_replication::Handles;
 use kepler_store::Store;
 use kepler_types::access::{
@@ -33,6 +39,7 @@ use kepler_types::time::UnixMillis;
 use kepler_types::{level, record};
 use tracing::{info, warn};
 
+pub(crate) use self::folders::moved_name;
 use self::known::KnownKeys;
 pub use self::passwords::PasswordError;
 use self::passwords::Passwords;
@@ -167,14 +174,20 @@ impl Keys {
     ) -> Result<api::CreatedKey, WriteError> {
         let mut key = self.draft(new, maker).await?;
         self.bind(&mut key).await?;
+        let created = self.with_secret(key.clone()).await?;
+        self.records.put(&key.id, &key, Durability::Quorum).await?;
+        self.known.forget(&key.id);
+        info!(key = %key.id, by = %key.made_by, "made a key");
+        Ok(created)
+    }
+
+    /// A key with the secret that its holder is given.
+    async fn with_secret(&self, key: Key) -> Result<api::CreatedKey, WriteError> {
         let secret = match (key.id.kind(), key.password) {
             (KeyKind::Public, _) => None,
             (_, None) => Some(self.create_master_secret().await?.of(&key.id)),
             (_, Some(_)) => Some(self.create_master_secret().await?.derive(Purpose::Locked, &key.id)),
         };
-        self.records.put(&key.id, &key, Durability::Quorum).await?;
-        self.known.forget(&key.id);
-        info!(key = %key.id, by = %key.made_by, "made a key");
         Ok(api::CreatedKey { id: key.id, secret, grants: key.grants, expires: key.expires })
     }
 
@@ -211,13 +224,19 @@ impl Keys {
             let is_revoked = match key.has_ended(wall_clock()) {
                 true => self.records.get_local::<Revocation>(&key.id).await?.is_some(),
                 false => match self.key(&key.id).await {
-                    Err(ReadError::Undecodable(_) | ReadError::NoQuorum { .. }) => false,
+                    Err(
+                        ReadError::Undecodable(_)
+                        | ReadError::NoQuorum { .. }
+                        | ReadError::ChunkUnavailable(_),
+                    ) => false,
                     found => found?.is_none(),
                 },
             };
             if !is_revoked {
                 let used = self.last_used(&key.id).await?;
-                keys.push(api::KeyInfo::new(key, used));
+                // A link whose selection cannot be read is listed too, so that it can be revoked.
+                let selected = self.selection(&key).await.ok().flatten().map(|selection| selection.0.len());
+                keys.push(api::KeyInfo { selected, ..api::KeyInfo::new(key, used) });
             }
         }
         Ok(api::Keys { keys, next })
@@ -228,7 +247,7 @@ impl Keys {
     /// The `grants` of a user's key are those that it has now.
     pub(crate) async fn key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
         let Some(key) = self.valid_key(id).await? else { return Ok(None) };
-        self.in_force(key).await
+        self.in_force(Box::pin(self.with_selection(key)).await?).await
     }
 
     /// Whether a caller that had admin permission on the whole store still has it.
@@ -278,6 +297,7 @@ impl Keys {
     pub async fn sweep(&self) -> Result<(), WriteError> {
         let links = self.sweep_links().await;
         let mut result = links.and(self.sweep_sign_ins().await);
+        result = result.and(self.sweep_folders().await);
         let long_ago = UnixMillis(wall_clock().0.saturating_sub(LISTED_FOR.as_millis() as u64));
         for stored in self.records.scan::<Key>().await?.records {
             if stored.value.has_ended(long_ago) && self.looks_after::<Key>(&stored.key) {
@@ -328,9 +348,7 @@ impl Keys {
     ) -> Result<Key, WriteError> {
         let api::NewKey { name, kind, grants, expires_in_secs, password } = new;
         let created_at = wall_clock();
-        let expires =
-            expires_in_secs.map(|secs| UnixMillis(created_at.0.saturating_add(secs.saturating_mul(1000))));
-        let expires = expires.into_iter().chain(until).min();
+        let expires = expiry(created_at, expires_in_secs, until);
         let password = match password {
             Some(password)
                 if kind == KeyKind::Link && (1..=MAX_PASSWORD_CHARS).contains(&password.chars().count()) =>
@@ -359,11 +377,13 @@ impl Keys {
     /// A key with the grants that it has now, unless it has ended with its user, its creator or its target.
     async fn in_force(&self, mut key: Key) -> Result<Option<Key>, ReadError> {
         if let Some(owner) = &key.owner {
-            let Some(user) = self.owner(owner).await? else { return Ok(None) };
-            key.grants = user.grants_of(&key);
-            key.owner = Some(Owner { epoch: user.epoch, ..owner.clone() });
+            let Some(person) = self.person(owner).await? else { return Ok(None) };
+            let Some(grants) = person.grants_of(&key) else { return Ok(None) };
+            key.grants = grants;
+            key.owner = Some(Owner { epoch: person.user.epoch, ..owner.clone() });
         }
-        Ok((!key.grants.is_empty() && self.has_valid_creators(&key).await? && self.has_targets(&key).await?)
+        let is_useful = key.is_device() || !key.grants.is_empty();
+        Ok((is_useful && self.has_valid_creators(&key).await? && self.has_targets(&key).await?)
             .then_some(key))
     }
 
@@ -448,11 +468,28 @@ impl Keys {
     }
 }
 
-/// Deletes a key and its last use. Its revocation and its name stay.
+/// The end of a key that is to last `secs` from `now`, but no longer than `until`.
+fn expiry(now: UnixMillis, secs: Option<u64>, until: Option<UnixMillis>) -> Option<UnixMillis> {
+    let asked = secs.map(|secs| UnixMillis(now.0.saturating_add(secs.saturating_mul(1000))));
+    asked.into_iter().chain(until).min()
+}
+
+/// Deletes the records of a key. Its revocation, its name and the id of its user stay.
 async fn delete_key(records: &Records, id: &KeyId) -> Result<(), WriteError> {
-    let name = records.get_local::<Key>(id).await.ok().flatten().map(|key| key.value.author());
-    if let Some(name) = name.filter(|name| !name.is_empty()) {
-        records.put(id, &Author(name), Durability::Quorum).await?;
+    if let Ok(Some(stored)) = records.get_local::<Key>(id).await {
+        let key = stored.value;
+        if !key.author().is_empty() {
+            records.put(id, &Author(key.author()), Durability::Quorum).await?;
+        }
+        if let Some(owner) = &key.owner {
+            records.put(id, &FormerKey(owner.id.clone()), Durability::Quorum).await?;
+        }
+        if key.is_device() {
+            records.delete::<TypedPassword>(id).await?;
+        }
+        if LinkSelection::applies_to(&key) {
+            records.delete::<LinkSelection>(id).await?;
+        }
     }
     records.delete::<Key>(id).await.and(records.delete::<LastUse>(id).await)
 }

@@ -287,6 +287,7 @@ impl Services {
         let history_reader = Arc::new(HistoryReader::new(past.clone(), history.clone(), config.limits));
         let restorer = Restorer::new(
             handles,
+            keys.clone(),
             past.clone(),
             history.clone(),
             history_reader.clone(),
@@ -297,6 +298,7 @@ impl Services {
             Arc::new(Locks::new(handles, names.clone(), records.clone(), procedures.clone(), keys.clone()));
         let folders = Folders::new(
             handles,
+            keys.clone(),
             names.clone(),
             records.clone(),
             procedures.clone(),
@@ -421,6 +423,7 @@ impl Services {
             self.limits,
         ));
         tasks.spawn_worker(HealthWatch::new(handles, self.cluster.clone()));
+        tasks.spawn_worker(thumbnails::Prerenderer(self.clone()));
         self.sweeper.spawn_workers();
         chores::spawn(self, handles);
     }

@@ -28,6 +28,10 @@ pub struct Limits {
     pub devices_of_a_user: usize,
     /// The most app keys and links of a user.
     pub keys_of_a_user: usize,
+    /// Only admins share a folder with a user who has this many.
+    pub folders_of_a_user: usize,
+    /// Only admins share a folder once the cluster has this many records of homes and shared folders.
+    pub shared_folders: usize,
     /// The most approvals of deletions, each of up to 500 files.
     pub approvals: usize,
     /// The same for one user, or for one key without a user.
@@ -55,6 +59,8 @@ impl Default for Limits {
             chunks_remembered: 100_000,
             devices_of_a_user: 100,
             keys_of_a_user: 1_000,
+            folders_of_a_user: 100,
+            shared_folders: 2_000,
             approvals: 2_000,
             approvals_of_a_user: 400,
             syncs: 2_000,

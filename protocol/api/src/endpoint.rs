@@ -21,6 +21,7 @@ mod files;
 mod history;
 mod offsite;
 mod operation;
+mod sharing;
 mod sync;
 mod target;
 #[cfg(test)]
@@ -35,6 +36,7 @@ pub use self::files::*;
 pub use self::history::*;
 pub use self::offsite::*;
 pub use self::operation::{Audience, Header, Method, Operation, Parameter, ValueKind};
+pub use self::sharing::*;
 pub use self::sync::*;
 pub use self::target::Arguments;
 pub use self::value::InvalidTarget;
@@ -163,7 +165,10 @@ operations! {
 
     GetMe, ListKeys, CreateKey, RevokeKey, UnlockLink, ListAuthors, CreateSignIn, RedeemSignIn, CancelSignIn,
     GetHandover, RedeemHandover, ListUsers, AddUser, ChangeUser, RemoveUser, CreateWelcome, CreateSession,
+    SignOut, ListSharing, GetSharing, ChangeSharing,
     ChangePassword, ListQuotas, SetQuota, RemoveQuota,
+
+    CreateShare, GetShare, ChangeShare, ConfirmPassword,
 
     CheckLiveness, CheckReadiness, GetMetrics, GetOpenApi, GetCluster, GetRing, GetStatus, GetHealth,
     ListTasks, GetRecent, FollowEvents, LocateFile, VerifyChunks, ControlScrub, ControlRepair, ListDisks,

@@ -53,11 +53,26 @@ pub struct UserInfo {
     pub has_password: bool,
     /// RFC 3339.
     pub created_at: UnixMillis,
+    /// Whether their home was deleted, so that they have no access to `home`.
+    #[serde(default, skip_serializing_if = "std::ops::Not::not")]
+    pub has_lost_home: bool,
+    /// In the answer to a change: the folders in `grants` that did not exist, and were made.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub new_folders: Vec<Name>,
 }
 
 impl From<User> for UserInfo {
     fn from(User { name, home, grants, shares_home, password, created_at, .. }: User) -> Self {
-        Self { name, home, grants, shares_home, has_password: password.is_some(), created_at }
+        Self {
+            name,
+            home,
+            grants,
+            shares_home,
+            has_password: password.is_some(),
+            created_at,
+            has_lost_home: false,
+            new_folders: Vec::new(),
+        }
     }
 }
 
@@ -113,6 +128,20 @@ pub struct PasswordChange {
     /// Also revoke the user's other devices and their app keys.
     #[serde(default)]
     pub sign_out_others: bool,
+}
+
+/// `POST /v1/signouts`
+#[derive(Debug, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct SignOutRequest {
+    /// The user; by default the caller's.
+    pub user: Option<UserName>,
+    /// Leave the device that asks signed in.
+    #[serde(default)]
+    pub keep_this_device: bool,
+    /// Also end their password and any welcome code, so that they need a new code. Only for admins.
+    #[serde(default)]
+    pub forget_password: bool,
 }
 
 /// `GET /v1/authors`

@@ -11,6 +11,8 @@ use kepler_types::access::{KeyId, UserName};
 use kepler_types::invitation::is_private;
 use kepler_types::time::Instant;
 
+use crate::sharing::person::caseless;
+
 /// The most budgets that are tracked. Beyond that, the least used is forgotten.
 const MAX_BUDGETS: usize = 4_096;
 
@@ -32,8 +34,11 @@ impl Budget {
     pub fn of_sign_in(user: &UserName, client: IpAddr, is_at_home: bool) -> Vec<Self> {
         // A provider gives a customer up to a /48.
         let address = if is_at_home { client } else { network_of(client, 48) };
-        let everywhere = (!is_at_home).then(|| Self::User(user.key()));
-        [Self::UserAt(user.key(), address), Self::Address(address)].into_iter().chain(everywhere).collect()
+        let everywhere = (!is_at_home).then(|| Self::User(caseless(user)));
+        [Self::UserAt(caseless(user), address), Self::Address(address)]
+            .into_iter()
+            .chain(everywhere)
+            .collect()
     }
 
     /// The wrong passwords that it allows at once, and the time in which it regains one.

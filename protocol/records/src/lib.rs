@@ -6,6 +6,7 @@
 //! | [`records`] | reading typed records, and the safe way to change one |
 //! | [`invitation`], [`keys`] | spending invitations and sign-in codes, and binding share links |
 //! | [`attempts`], [`https`] | how often a password may be tried; when a certificate is ordered |
+//! | [`sharing`] | homes and shared folders, and what their members may do |
 //! | [`rename`] | moving one file |
 //! | [`folder`] | jobs that move, copy or delete a folder, and their takeover |
 //! | [`multipart`] | how a multipart upload ends exactly once |
@@ -27,4 +28,5 @@ pub mod multipart;
 pub mod procedure;
 pub mod records;
 pub mod rename;
+pub mod sharing;
 pub mod syncs;

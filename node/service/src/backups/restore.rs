@@ -108,7 +108,12 @@ impl Restoring {
             Box::pin(self.mark_restore_points()).await?;
         }
         let mut returned = Box::pin(backups.begin_returning()).await.map_err(failed)?;
+        let mut deleted = Vec::new();
+        if reading.snapshot.own && self.request.to.is_none() {
+            deleted = Box::pin(backups.keys.deleted_since(reading.snapshot.time)).await.map_err(failed)?;
+        }
         Box::pin(self.restore_files(&mut reading, &settings, &mut returned)).await?;
+        Box::pin(backups.keys.revive(deleted)).await.map_err(failed)?;
         self.report.total.settings +=
             Box::pin(backups.import_after_files(&settings)).await.map_err(failed)?;
         Box::pin(backups.renew_references(&returned)).await.map_err(failed)?;

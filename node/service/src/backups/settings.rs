@@ -5,12 +5,14 @@ mod coverage;
 use std::collections::BTreeMap;
 
 use anyhow::{Result, anyhow};
-use kepler_api::{DAY, Durability};
+use kepler_api::{DAY, Durability, FolderRole};
 use kepler_records::history::Folder;
 use kepler_records::history::bucket::Bucket;
 use kepler_records::history::lifecycle::Lifecycle;
 use kepler_records::history::policy::{Keep, Policy};
-use kepler_types::access::{Key, KeyId, KeyKind, User, UserName};
+use kepler_records::sharing::SharedFolder;
+use kepler_records::sharing::person::Person;
+use kepler_types::access::{Key, KeyId, KeyKind, Right, User, UserName};
 use kepler_types::key_records::Revocation;
 use kepler_types::name::Name;
 use kepler_types::quota::QuotaLimit;
@@ -48,6 +50,9 @@ pub(super) struct Settings {
     /// The number of copies, if an operator chose it.
     #[n(9)]
     pub copies: Option<u8>,
+    /// For their owners, and for the homes that were deleted. All else is in `users` too, where earlier releases find it.
+    #[n(20)]
+    folders: Option<Vec<SharedFolder>>,
 }
 
 impl Settings {
@@ -71,8 +76,12 @@ impl Settings {
 impl Backups {
     pub(super) async fn export_settings(&self) -> Result<Vec<u8>> {
         let (mut keys, mut secrets) = (Vec::new(), BTreeMap::new());
-        for (id, key) in self.all::<Key>().await?.filter(|(id, _)| id.kind() != KeyKind::Link) {
-            if self.keys.key(&id).await?.is_some() {
+        for (id, mut key) in self.all::<Key>().await?.filter(|(id, _)| id.kind() != KeyKind::Link) {
+            if let Some(current) = self.keys.key(&id).await? {
+                // An app key follows its folders, whose former names a restore does not bring back.
+                if !key.grants.is_empty() {
+                    key.grants = current.grants;
+                }
                 secrets.extend(self.keys.secret(&id).await?.map(|secret| (id, secret)));
                 keys.push(key);
             }
@@ -83,6 +92,9 @@ impl Backups {
             .filter_map(|(folder, policy)| Some((folder.0.as_str().to_owned(), policy.keep?)))
             .collect();
         let has_default = !policies.contains_key(Folder::ROOT.as_str());
+        let folders = self.keys.shared_folders(|_| true).await?;
+        let users = self.all::<User>().await?.filter(|(_, user)| !user.is_removed);
+        let users = users.map(|(key, user)| (key, Person::new(user, &folders).user)).collect();
         Ok(to_cbor(&Settings {
             secrets,
             keys,
@@ -90,7 +102,8 @@ impl Backups {
             policies,
             buckets: self.all().await?.collect(),
             lifecycles: self.all().await?.collect(),
-            users: self.all::<User>().await?.filter(|(_, user)| !user.is_removed).collect(),
+            users,
+            folders: Some(folders),
             redundancy: Some(self.recoder.roster()?.redundancy()),
             copies: self.recoder.roster()?.arrangement.copies,
             history_days: has_default.then(|| self.history_days()),
@@ -110,6 +123,10 @@ impl Backups {
 
     /// Writes the users and rules that this cluster lacks, and returns their number.
     pub(super) async fn import_before_files(&self, settings: &Settings) -> Result<u64> {
+        let lost_homes =
+            settings.folders.iter().flatten().filter(|folder| folder.is_home() && !folder.exists());
+        // Their users would otherwise get whichever folder has that name now.
+        self.put_missing(lost_homes.map(|folder| (folder.id, folder.clone()))).await?;
         let mut written = self.put_missing(settings.users.clone()).await?;
         let mut policies = settings.policies.clone();
         // A shorter default would expire history that this cluster has already.
@@ -134,6 +151,7 @@ impl Backups {
     /// unattended program take the files that are still missing for deleted.
     pub(super) async fn import_after_files(&self, settings: &Settings) -> Result<u64> {
         let mut written = self.put_missing(settings.lifecycles.clone()).await?;
+        Box::pin(self.import_owners(settings)).await?;
         for key in &settings.keys {
             if self.is_withdrawn(key).await? {
                 continue;
@@ -144,6 +162,24 @@ impl Backups {
             written += self.put_missing([(key.id.clone(), key.clone())]).await?;
         }
         Ok(written)
+    }
+
+    /// Binds the restored users to their folders, and makes owners of those who were and still write there.
+    async fn import_owners(&self, settings: &Settings) -> Result<()> {
+        let Some(folders) = &settings.folders else { return Ok(()) };
+        self.keys.bind_users(|_| true).await?;
+        for person in self.keys.people().await? {
+            let before = Person::new(person.stored.clone(), folders);
+            for (folder, member) in person.folders() {
+                let was_owner = before
+                    .folders()
+                    .any(|(old, was)| was.is_owner && old.exists() && old.name() == folder.name());
+                if was_owner && folder.exists() && !member.is_owner && member.rights.contains(&Right::Write) {
+                    self.keys.set_role(&person, folder.name(), FolderRole::Owner).await?;
+                }
+            }
+        }
+        Ok(())
     }
 
     /// What an admin has to do once this cluster has taken the place of a lost one.

@@ -1,11 +1,15 @@
-//! Permissions for reading history and restoring from it. A caller sees the history of the names that it may read.
+//! Permissions for reading history and restoring from it. [`HistoryAccess`] says which versions a caller sees.
 
+use std::sync::Arc;
+
+use futures::FutureExt as _;
 use kepler_api as api;
 use kepler_catalog::command::Consistency;
-use kepler_catalog::history::Position;
+use kepler_catalog::history::{PastVersion, Position};
 use kepler_records::history::Folder;
 use kepler_records::history::as_of::{Doubt, State};
 use kepler_records::history::snapshot::{Snapshot, SnapshotId};
+use kepler_records::sharing::history_access::HistoryAccess;
 use kepler_types::access::Right;
 use kepler_types::chunk::ChunkId;
 use kepler_types::name::Name;
@@ -28,13 +32,48 @@ impl Guarded {
         Err(WriteError::Denied(format!("{} may not see history: that needs an access key", self.caller.id)))
     }
 
+    /// The caller's part of history.
+    pub(super) async fn history_access(&self) -> Result<Arc<HistoryAccess>, ReadError> {
+        let by_name = HistoryAccess::by_name(self.caller.clone());
+        if !by_name.is_complete()
+            && let Some(owner) = self.key_owner().boxed().await?
+        {
+            let person = self.services.keys.person(&owner).boxed().await?;
+            let person = person.ok_or(ReadError::NotFound(Missing::Key(owner.id)))?;
+            return Ok(Arc::new(HistoryAccess::of(&person, self.caller.clone(), owner.is_device)));
+        }
+        Ok(Arc::new(by_name))
+    }
+
+    /// Fails unless a version is live and readable, or in the caller's part of history.
+    async fn check_visible(&self, name: &Name, dot: Dot) -> Result<(), ReadError> {
+        let Services { names, past, .. } = &*self.services;
+        let access = self.history_access().await?;
+        if !access.reads(name) {
+            let is_visible = past.get(name, dot).await?.is_some_and(|past| access.sees(&past));
+            return is_visible.then_some(()).ok_or_else(|| ReadError::NotFound(name.into()));
+        }
+        if access.sees_all(name) || names.local_head(name).await?.is_some_and(|head| head.dot == dot) {
+            return Ok(());
+        }
+        let is_visible = match names.version(name, dot, Consistency::Local).await {
+            Ok(_) => past.get(name, dot).await?.is_none_or(|past| access.sees(&past)),
+            Err(error) => {
+                let replaced = past.replaced(name).await?.into_iter().find(|one| one.dot == dot);
+                access.reaches(name, replaced.ok_or(error)?.gone_at)
+            }
+        };
+        is_visible.then_some(()).ok_or_else(|| ReadError::NotFound(name.into()))
+    }
+
     /// Fails if the caller may not read this version of a name. A share link or a public folder gives only the head. With
     /// `ANONYMOUS=read`, a client also gets conflicts, and replaced versions within their grace period.
     pub(super) async fn check_version(&self, name: &Name, dot: Dot) -> Result<(), ReadError> {
         let Services { names, past, .. } = &*self.services;
         if self.caller.sees_history() {
-            return Ok(());
+            return self.check_visible(name, dot).boxed().await;
         }
+        self.check_read(name)?;
         if !self.caller.knows_cluster {
             let is_head = names.look_up(name, Freshness::Acknowledged).await?.0.dot == dot;
             return if is_head { Ok(()) } else { Err(ReadError::NotFound(name.into())) };
@@ -57,20 +96,13 @@ impl Guarded {
         Err(ReadError::NotFound(Missing::Chunk(id)))
     }
 
-    /// The sources of these pieces that need [`Guarded::check_sources`].
-    pub(super) fn restricted_sources<'a>(&self, pieces: impl IntoIterator<Item = &'a Piece>) -> Vec<Source> {
-        let sources =
-            pieces.into_iter().filter(|_| !self.caller.sees_history()).filter_map(|piece| match piece {
-                Piece::Whole(from) | Piece::Part { from, .. } => Some(from.clone()),
-                Piece::Bytes(_) | Piece::Announced(..) => None,
-            });
-        sources.collect()
-    }
-
-    /// Fails if a write would copy from history.
+    /// Fails if a write would copy from history that the caller does not see.
     pub(super) async fn check_sources(&self, sources: Vec<Source>) -> Result<(), ReadError> {
         for source in sources {
             match source {
+                Source::Name(name, Some(dot)) if self.caller.sees_history() => {
+                    self.check_visible(&name, dot).boxed().await?;
+                }
                 Source::Name(name, Some(dot)) => {
                     self.services.names.survivor(&name, Some(dot), Consistency::Majority).await?;
                 }
@@ -90,11 +122,13 @@ impl Guarded {
         }
         let Services { past, files, .. } = &*self.services;
         self.services.names.check_caught_up()?;
-        let replaced = if self.caller.sees_history() {
+        let mut replaced = if self.caller.sees_history() {
             past.replaced(name).await?
         } else {
             past.within_grace(name).await?
         };
+        let access = self.history_access().await?;
+        replaced.retain(|one| access.reaches(name, one.gone_at));
         files.earlier(name, replaced).await
     }
 
@@ -118,11 +152,12 @@ impl Guarded {
         self.check_read(name)?;
         let consistency = self.enter_history(name.as_str()).await?;
         let reader = &self.services.history_reader;
+        let access = self.history_access().await?;
         let trail = match follow {
-            true => Some(reader.trail(name, |earlier| self.check_read(earlier).is_ok()).await?),
+            true => Some(reader.trail(name, &access).await?),
             false => None,
         };
-        let mut page = match reader.versions(name, after, limit, trail.as_ref()).await {
+        let mut page = match reader.versions(name, after, limit, trail.as_ref(), &access).await {
             // This node may have missed the file.
             Err(ReadError::NotFound(_)) if consistency == Consistency::Local => {
                 return Err(self.services.names.no_quorum().into());
@@ -170,7 +205,7 @@ impl Guarded {
         text: &str,
         consistency: Consistency,
     ) -> Result<Moment, HistoryError> {
-        match self.services.history_reader.resolve(prefix, text).await {
+        match self.services.history_reader.resolve(prefix, text, self.history_access().await?).await {
             Err(HistoryError::NoSuchPoint { .. }) if consistency == Consistency::Local => {
                 Err(self.services.names.no_quorum().into())
             }
@@ -225,7 +260,7 @@ impl Guarded {
         Ok(true)
     }
 
-    /// A page of deleted files.
+    /// A page of the files that were deleted, or moved out of the caller's sight.
     pub async fn trash(&self, query: ListQuery) -> Result<(api::Trash, Consistency), HistoryError> {
         self.check_history()?;
         let reader = &self.services.history_reader;
@@ -233,8 +268,11 @@ impl Guarded {
         if !reader.is_on().await? {
             return Err(HistoryError::Off);
         }
-        let list = |part| async move { Ok((reader.trash(part).await?, consistency)) };
-        let (page, _) = listing::list(&self.caller, query, list, |deleted| &deleted.name, |_| false).await?;
+        let access = &self.history_access().await?;
+        let list = |part| async move { Ok((reader.trash(part, access).await?, consistency)) };
+        let (page, _) =
+            listing::list(&access.with_former_names(), query, list, |deleted| &deleted.name, |_| false)
+                .await?;
         Ok((api::Trash { files: page.files, prefixes: page.prefixes, next: page.next }, consistency))
     }
 
@@ -278,7 +316,12 @@ impl Guarded {
         folder: &Folder,
     ) -> Result<Vec<(SnapshotId, Snapshot)>, HistoryError> {
         self.check_history()?;
-        Ok(self.snapshots(folder).await?)
+        let access = self.history_access().await?;
+        let mut snapshots = self.snapshots(folder).await?;
+        snapshots.retain(|(id, snapshot)| {
+            !id.folder.as_str().parse().is_ok_and(|name| access.begins_after(&name, snapshot.created_at))
+        });
+        Ok(snapshots)
     }
 
     /// The space that history takes in a folder, and in its subfolders down to `depth`.
@@ -294,20 +337,36 @@ impl Guarded {
         } else {
             self.caller.reads_below(prefix)
         };
-        self.services.history_reader.usage(folder, depth, &scopes, |name| self.caller.may_list(name)).await
+        let access = self.history_access().await?;
+        let is_visible = |past: &PastVersion| self.caller.may_list(&past.version.name) && access.sees(past);
+        self.services.history_reader.usage(folder, depth, &scopes, is_visible).await
     }
 
     /// Restores a file or folder. It takes the permissions of a copy.
-    pub async fn restore(&self, restore: Restore) -> Result<RestoreStream, HistoryError> {
+    pub async fn restore(&self, mut restore: Restore) -> Result<RestoreStream, HistoryError> {
         self.check_not_revoked().await.map_err(WriteError::from)?;
         self.check_history()?;
+        let access = self.history_access().await?;
+        // The trash of a folder that was moved or deleted is under a name that the caller no longer has.
+        let successor = match &restore.subject {
+            _ if restore.as_of.is_some() => None,
+            Subject::File(name, _) if !access.reads(name) => access.successor_of(name.as_str()),
+            Subject::Folder(folder, _) if !self.caller.may_all(Right::Read, folder.as_str()) => {
+                access.successor_of(folder.as_str())
+            }
+            Subject::File(..) | Subject::Folder(..) => None,
+        };
+        let is_vacated = successor.is_some();
+        restore.to = restore.to.or(successor);
         match &restore.subject {
             Subject::File(name, _) => {
-                self.check_read(name)?;
+                if !is_vacated {
+                    self.check_read(name)?;
+                }
                 self.check_write(restore.to.as_ref().unwrap_or(name))?;
             }
             Subject::Folder(folder, _) => {
-                if !self.caller.may_all(Right::Read, folder.as_str()) {
+                if !is_vacated && !self.caller.may_all(Right::Read, folder.as_str()) {
                     let denied = format!("{} may not read all of {folder}", self.caller.id);
                     return Err(match self.caller.touches(folder.as_str()) {
                         true => WriteError::Denied(denied).into(),
@@ -325,14 +384,19 @@ impl Guarded {
                 }
             }
         }
-        let started = self
-            .services
-            .restorer
-            .restore(restore, |earlier| self.check_read(earlier).is_ok(), self.by.clone())
-            .await;
+        let started = self.services.restorer.restore(restore, access, self.by.clone()).await;
         started.map_err(|error| match error {
             HistoryError::Write(error) => self.redact_error(error).into(),
             error => error,
         })
     }
+}
+
+/// The stored files that these pieces copy from.
+pub(super) fn sources_of<'a>(pieces: impl IntoIterator<Item = &'a Piece>) -> Vec<Source> {
+    let sources = pieces.into_iter().filter_map(|piece| match piece {
+        Piece::Whole(from) | Piece::Part { from, .. } => Some(from.clone()),
+        Piece::Bytes(_) | Piece::Announced(..) => None,
+    });
+    sources.collect()
 }

@@ -7,6 +7,7 @@ use kepler_records::history::bucket::Bucket;
 use kepler_records::history::lifecycle::Lifecycle;
 use kepler_records::history::object_lock::{VersionKey, VersionState};
 use kepler_records::history::object_version::{Entry, Part, VersionId, Versioning};
+use kepler_records::sharing::history_access::HistoryAccess;
 use kepler_types::access::Right;
 use kepler_types::name::Name;
 
@@ -51,6 +52,8 @@ impl Guarded {
         // Only a majority can say that a version is still the current one.
         let least = if self.caller.sees_history() { least } else { Consistency::Majority };
         let found = self.services.chains.find(name, versioning, id, least).await?;
+        let access = self.history_access().await?;
+        let found = found.filter(|entry| is_shown(&access, name, entry));
         let is_current = |entry: &Entry| entry.is_latest() && !entry.is_marker();
         Ok(found.filter(|entry| self.caller.sees_history() || is_current(entry)))
     }
@@ -65,7 +68,12 @@ impl Guarded {
             return Ok(None);
         }
         let chain = self.services.chains.local_chain(name, versioning, Part::default()).await?;
-        Ok(chain.entries().first().filter(|entry| entry.is_marker()).cloned())
+        let access = self.history_access().await?;
+        Ok(chain
+            .entries()
+            .first()
+            .filter(|entry| entry.is_marker() && is_shown(&access, name, entry))
+            .cloned())
     }
 
     /// The lock and tags of a version, if they were changed since it was written.
@@ -91,7 +99,11 @@ impl Guarded {
             (true, false) => self.caller.reads_below(prefix),
         };
         let may_list = |name: &Name| self.caller.sees_history() && self.caller.may_list(name);
-        self.services.chains.list(query, versioning, &ranges, may_list).await
+        let access = self.history_access().await?;
+        self.services
+            .chains
+            .list(query, versioning, &ranges, may_list, |name, entry| is_shown(&access, name, entry))
+            .await
     }
 
     /// Hides a name behind a delete marker, and returns the marker's id.
@@ -103,7 +115,13 @@ impl Guarded {
     ) -> Result<VersionId, WriteError> {
         self.check_not_revoked().await?;
         self.check_write(&name)?;
-        self.services.object_versions.mark_deleted(name, versioning, precondition, self.by.clone()).await
+        let marked = self.services.object_versions.mark_deleted(
+            name.clone(),
+            versioning,
+            precondition,
+            self.by.clone(),
+        );
+        self.ending(&name, Box::pin(marked)).await
     }
 
     /// Deletes versions and markers of a name. `bypass` lifts governance retention, and counts only for an admin.
@@ -119,8 +137,36 @@ impl Guarded {
         if !self.caller.sees_history() {
             return Err(WriteError::Denied(format!("{} may not delete versions", self.caller.id)));
         }
+        Box::pin(self.check_shown(&name, &versioning, &ids)).await?;
         let bypass = bypass && self.caller.may(Right::Admin, &name);
-        let removed = self.services.object_versions.remove(name, versioning, ids, bypass, self.by.clone());
-        removed.await.map_err(|error| self.redact_error(error))
+        let removed =
+            self.services.object_versions.remove(name.clone(), versioning, ids, bypass, self.by.clone());
+        self.ending(&name, Box::pin(removed)).await.map_err(|error| self.redact_error(error))
     }
+
+    /// Deleting an earlier folder's delete marker would bring its file back.
+    async fn check_shown(
+        &self,
+        name: &Name,
+        versioning: &Versioning,
+        ids: &[VersionId],
+    ) -> Result<(), WriteError> {
+        let access = self.history_access().await?;
+        if access.sees_all(name) {
+            return Ok(());
+        }
+        for id in ids {
+            let found = self.services.chains.find(name, versioning, *id, Consistency::Majority).await?;
+            if found.is_some_and(|entry| !is_shown(&access, name, &entry)) {
+                return Err(self.denied(name));
+            }
+        }
+        Ok(())
+    }
+}
+
+/// Whether an entry belongs to the caller's folder, and not to an earlier one of that name.
+fn is_shown(access: &HistoryAccess, name: &Name, entry: &Entry) -> bool {
+    let ended_at = if entry.is_marker() { Some(entry.created_at) } else { entry.noncurrent_since };
+    ended_at.is_none_or(|time| !access.begins_after(name, time))
 }

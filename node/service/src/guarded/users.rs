@@ -5,18 +5,22 @@ use std::collections::BTreeSet;
 use futures::FutureExt as _;
 use kepler_api as api;
 use kepler_catalog::command::{Consistency, Precondition};
-use kepler_types::access::{Grant, User, UserName};
+use kepler_records::sharing::person::{Person, folders_of, rights_on};
+use kepler_types::access::{Grant, Right, User, UserName};
 use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
 
 use super::Guarded;
+use super::sharing::{has_grant_in, still_inherits};
 use crate::{AdminError, ListQuery, PasswordError, ReadError, WriteError};
 
 impl Guarded {
     /// The users, by name.
     pub async fn users(&self) -> Result<api::Users, AdminError> {
         self.check_operator().await?;
-        Ok(api::Users { users: self.services.keys.users().await?.into_iter().map(Into::into).collect() })
+        Ok(api::Users {
+            users: self.services.keys.people().boxed().await?.iter().map(Person::info).collect(),
+        })
     }
 
     /// Adds a user. Their folders and quota come first, so that a failure leaves the request repeatable.
@@ -25,14 +29,17 @@ impl Guarded {
         let (is_home_given, quota) = (new.home.is_some(), new.quota_bytes);
         let user = self.services.keys.draft_user(new).await?;
         if !is_home_given {
-            self.check_unused(&user).await?;
+            self.check_unused(&user).boxed().await?;
         }
-        self.check_spelling(&user.grants).boxed().await?;
-        self.make_folders(&user).boxed().await?;
+        check_effect(&user, &[])?;
+        let new_folders = self.missing_folders(&user.grants).boxed().await?;
+        self.make_folders(folders_of(&user.caller().grants)).boxed().await?;
         if quota.is_some() {
             self.set_quota(user.home.clone(), quota).boxed().await?;
         }
-        self.services.keys.add_user(user, self.caller.id.clone()).boxed().await
+        let mut welcome = self.services.keys.add_user(user, self.caller.id.clone()).boxed().await?;
+        welcome.user.new_folders = new_folders;
+        Ok(welcome)
     }
 
     /// Changes a user's permissions, and with them those of their keys and links.
@@ -42,11 +49,15 @@ impl Guarded {
         change: api::UserChange,
     ) -> Result<api::UserInfo, AdminError> {
         self.check_operator().await?;
-        self.check_spelling(change.grants.as_deref().unwrap_or_default()).boxed().await?;
-        let user = self.services.keys.change_user(name, change).boxed().await?;
+        let before = self.services.keys.bound_person(name).boxed().await?;
+        let mut added = change.grants.clone().unwrap_or_default();
+        check_effect(&User { grants: added.clone(), ..before.user.clone() }, &before.user.grants)?;
+        added.retain(|grant| !before.user.grants.contains(grant));
+        let new_folders = self.missing_folders(&added).boxed().await?;
+        let after = self.services.keys.change_user(&before, change).boxed().await?;
         // The change is made, and a folder also appears with its first file.
-        drop(self.make_folders(&user).boxed().await);
-        Ok(user.into())
+        drop(self.make_folders(new_folders.clone()).boxed().await);
+        Ok(api::UserInfo { new_folders, ..after.info() })
     }
 
     /// Removes a user with their devices, keys and links. Their files stay.
@@ -64,7 +75,20 @@ impl Guarded {
     /// The user whose signed-in device the caller is.
     pub async fn user(&self) -> Result<Option<api::UserInfo>, ReadError> {
         let Some(owner) = self.device_owner().await? else { return Ok(None) };
-        Ok(self.services.keys.owner(&owner).await?.map(Into::into))
+        Ok(self.services.keys.person(&owner).await?.map(|person| person.info()))
+    }
+
+    /// Signs a user out everywhere. A device may do that for its own user.
+    pub async fn sign_out(&self, request: api::SignOutRequest) -> Result<(), AdminError> {
+        let me = self.device_owner().await?.map(|owner| owner.name);
+        let Some(name) = request.user.or_else(|| me.clone()) else {
+            return Err(AdminError::Invalid("name the user who is to be signed out".to_owned()));
+        };
+        if request.forget_password || me.is_none_or(|me| me.key() != name.key()) {
+            self.check_operator().await?;
+        }
+        let kept = if request.keep_this_device { self.caller.id.key().cloned() } else { None };
+        self.services.keys.sign_out(&name, kept, request.forget_password).boxed().await
     }
 
     /// Changes the caller's own password.
@@ -78,10 +102,10 @@ impl Guarded {
     /// Refuses a default home that has files, or that another user has or had. Its trash may be theirs.
     async fn check_unused(&self, User { name, home, .. }: &User) -> Result<(), AdminError> {
         let has_files = self.has_files(home).await?;
-        let others = self.services.records.scan::<User>().await?.records;
-        let uses_it =
-            |user: &&User| user.caller().grants.iter().any(|grant| grant.on.starts_with(home.as_str()));
-        let why = match others.iter().map(|stored| &stored.value).find(uses_it) {
+        let folders = self.services.keys.shared_folders(|folder| folder.is_within(home.as_str())).await?;
+        let users = self.services.records.scan::<User>().await?.records;
+        let mut others = users.into_iter().map(|stored| Person::new(stored.value, &folders).user);
+        let why = match others.find(|other| has_grant_in(other, home)) {
             _ if has_files => "has files already".to_owned(),
             Some(other) => format!("was given to {} before", other.name),
             None => return Ok(()),
@@ -89,6 +113,24 @@ impl Guarded {
         Err(AdminError::Conflict(format!(
             "the folder {home} {why}: name it, or another, as the home folder of {name} (--home)"
         )))
+    }
+
+    /// The folders in `grants` that do not exist. It refuses those that are clearly mistyped.
+    async fn missing_folders(&self, grants: &[Grant]) -> Result<Vec<Name>, AdminError> {
+        self.check_spelling(grants).await?;
+        let mut missing = Vec::new();
+        for folder in folders_of(grants) {
+            if self.folder_exists(&folder).await? {
+                continue;
+            }
+            if folder.as_str().contains(['*', '?']) {
+                return Err(AdminError::Conflict(format!(
+                    "there is no folder {folder}, and * and ? are not wildcards here: a folder includes all that is in it"
+                )));
+            }
+            missing.push(folder);
+        }
+        Ok(missing)
     }
 
     /// Refuses a new folder whose name differs only in case from one beside it. A phone's keyboard does that easily.
@@ -112,28 +154,24 @@ impl Guarded {
         Ok(())
     }
 
-    async fn has_files(&self, folder: &Name) -> Result<bool, ReadError> {
-        let first = ListQuery {
-            prefix: folder.to_string(),
-            delimiter: None,
-            after: Some(folder.to_string()),
-            limit: 1,
-        };
+    pub(super) async fn folder_exists(&self, folder: &Name) -> Result<bool, ReadError> {
+        self.has_names(folder, None).await
+    }
+
+    pub(super) async fn has_files(&self, folder: &Name) -> Result<bool, ReadError> {
+        self.has_names(folder, Some(folder.to_string())).await
+    }
+
+    async fn has_names(&self, folder: &Name, after: Option<String>) -> Result<bool, ReadError> {
+        let first = ListQuery { prefix: folder.to_string(), delimiter: None, after, limit: 1 };
         match self.list(first).await? {
             (page, Consistency::Majority) => Ok(!page.files.is_empty()),
             (_, Consistency::Local) => Err(self.services.names.no_quorum()),
         }
     }
 
-    /// Makes the folders that a user has permissions on.
-    async fn make_folders(&self, user: &User) -> Result<(), WriteError> {
-        let folders: BTreeSet<Name> = user
-            .caller()
-            .grants
-            .iter()
-            .filter_map(|grant| grant.on.parse().ok())
-            .filter(Name::is_folder)
-            .collect();
+    /// Makes those of `folders` that are missing.
+    async fn make_folders(&self, folders: Vec<Name>) -> Result<(), WriteError> {
         for folder in folders {
             if !self.has_files(&folder).await? {
                 match self.make_folder(folder, Attributes::default(), Precondition::Absent).await {
@@ -144,4 +182,20 @@ impl Guarded {
         }
         Ok(())
     }
+}
+
+/// Refuses a folder that becomes read-only inside one that the user writes. Permissions only add up.
+fn check_effect(user: &User, before: &[Grant]) -> Result<(), AdminError> {
+    let person = Person::new(user.clone(), &[]);
+    for folder in folders_of(&user.grants) {
+        let is_read_only = |grants| rights_on(grants, &folder) == [Right::Read];
+        if is_read_only(&user.grants)
+            && !is_read_only(before)
+            && user.caller().may_all(Right::Write, folder.as_str())
+            && let Some(row) = person.roles_in(&folder).iter().find(|row| row.role > api::FolderRole::Read)
+        {
+            return Err(still_inherits(row, &folder));
+        }
+    }
+    Ok(())
 }

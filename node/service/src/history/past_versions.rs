@@ -183,20 +183,25 @@ impl Past {
         Ok(self.store.catalog().past_moved_to(name).await?)
     }
 
-    /// The versions that the files of a name had under those earlier names that pass `may_read`.
+    /// The versions that the files of a name had under earlier names, as far as they pass `is_visible`.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn trail(&self, name: &Name, may_read: impl Fn(&Name) -> bool) -> Result<Trail, ReadError> {
+    pub async fn trail(
+        &self,
+        name: &Name,
+        is_visible: impl Fn(&PastVersion) -> bool,
+    ) -> Result<Trail, ReadError> {
         let mut trail = Trail::to(name.clone());
         while let Some(need) = trail.need() {
-            let found = match need {
+            let mut found = match need {
                 Need::MovedTo(name) => self.store.catalog().longest_moved_to(&name, MAX_MOVES).await?,
                 Need::Before(name, before, limit) => {
                     self.of_name(&name, Select::All, Some(before), limit).await?.past
                 }
             };
-            trail.supply(found, &may_read);
+            found.retain(&is_visible);
+            trail.supply(found, |_| true);
         }
         Ok(trail)
     }

@@ -19,6 +19,7 @@ use kepler_records::history::policy::Policies;
 use kepler_records::history::timeline::MAX_PAST_VERSIONS;
 use kepler_records::history::trail::{Trail, is_set_aside};
 use kepler_records::history::{Folder, as_of};
+use kepler_records::sharing::history_access::HistoryAccess;
 use kepler_store::{NameHistory, Select};
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
@@ -106,6 +107,8 @@ pub struct Moment {
     pub as_of: AsOf,
     /// `None` in a snapshot and at a restore point, which keep every file whatever its policy is.
     policies: Option<Policies>,
+    /// What the client sees of it.
+    access: Arc<HistoryAccess>,
 }
 
 impl Moment {
@@ -163,14 +166,19 @@ impl HistoryReader {
     }
 
     /// What `text` means for the names that begin with `prefix`: the nearest snapshot of that name, or a time.
-    pub async fn resolve(&self, prefix: &str, text: &str) -> Result<Moment, HistoryError> {
+    pub async fn resolve(
+        &self,
+        prefix: &str,
+        text: &str,
+        access: Arc<HistoryAccess>,
+    ) -> Result<Moment, HistoryError> {
         if !self.is_on().await? {
             return Err(HistoryError::Off);
         }
         let folder = prefix[..prefix.rfind('/').map_or(0, |at| at + 1)].parse().unwrap_or(Folder::ROOT);
         let now = wall_clock();
         if !typed::is_reserved_time(text)
-            && let Some(snapshot) = self.snapshot(&folder, text).await?
+            && let Some(snapshot) = self.snapshot(&folder, text, &access).await?
         {
             return Ok(snapshot);
         }
@@ -195,12 +203,22 @@ impl HistoryReader {
             return Err(HistoryError::TooEarly { folder, reach, time });
         }
         let as_of = AsOf { token: time.to_string(), time, snapshot: None };
-        Ok(Moment { point: Point::Time(time), as_of, policies: (!is_restore_point).then_some(policies) })
+        Ok(Moment {
+            point: Point::Time(time),
+            as_of,
+            policies: (!is_restore_point).then_some(policies),
+            access,
+        })
     }
 
     /// The nearest snapshot on or above `folder` with the name `text`. Its token, which may be given too, includes its
     /// folder, so that a subfolder's snapshot of the same name does not take its place.
-    async fn snapshot(&self, folder: &Folder, text: &str) -> Result<Option<Moment>, ReadError> {
+    async fn snapshot(
+        &self,
+        folder: &Folder,
+        text: &str,
+        access: &Arc<HistoryAccess>,
+    ) -> Result<Option<Moment>, ReadError> {
         let around = self.history.snapshots.around(folder).await?.into_iter();
         let named = around.filter(|(_, snapshot)| !snapshot.is_for_backup).filter_map(|(id, snapshot)| {
             let (label, token) = (id.label.to_string(), format!("{}{}", id.folder, id.label));
@@ -210,21 +228,30 @@ impl HistoryReader {
                 point,
                 as_of: AsOf { token, time: snapshot.created_at, snapshot: Some(label) },
                 policies: None,
+                access: access.clone(),
             })
         });
         Ok(named.max_by_key(|moment| moment.as_of.token.len()))
     }
 
-    /// The live versions of a name and at most `limit` of its past versions before `before`.
+    /// The live versions of a name and at most `limit` of its past versions before `before`, as far as `access` sees them.
     pub async fn of_name(
         &self,
         name: &Name,
         before: Option<Position>,
         limit: usize,
+        access: &HistoryAccess,
     ) -> Result<NameHistory, ReadError> {
         let mut history = self.past.of_name(name, Select::All, before, limit).await?;
         if before.is_none() && history.past.is_empty() {
             history.past = self.recently_replaced(&history).await?;
+        }
+        let found = history.past.len();
+        history.past.retain(|past| access.sees(past));
+        // What is older than a hidden version is hidden too.
+        history.more &= history.past.len() == found;
+        if !access.reads(name) {
+            history.live.clear();
         }
         Ok(history)
     }
@@ -249,8 +276,9 @@ impl HistoryReader {
         after: Option<Position>,
         limit: usize,
         trail: Option<&Trail>,
+        access: &HistoryAccess,
     ) -> Result<api::Versions, ReadError> {
-        let NameHistory { live, mut past, more, .. } = self.of_name(name, after, limit).await?;
+        let NameHistory { live, mut past, more, .. } = self.of_name(name, after, limit, access).await?;
         if after.is_none() && live.is_empty() && past.is_empty() {
             return Err(ReadError::NotFound(name.into()));
         }
@@ -318,9 +346,9 @@ impl HistoryReader {
         self.past.has_seen(seen).await
     }
 
-    /// The versions that the files of a name had under those earlier names that pass `may_read`.
-    pub async fn trail(&self, name: &Name, may_read: impl Fn(&Name) -> bool) -> Result<Trail, ReadError> {
-        self.past.trail(name, may_read).await
+    /// The versions that the files of a name had under earlier names, as far as `access` sees them.
+    pub async fn trail(&self, name: &Name, access: &HistoryAccess) -> Result<Trail, ReadError> {
+        self.past.trail(name, |past| access.sees(past)).await
     }
 
     /// What a name held at `moment`.
@@ -330,6 +358,25 @@ impl HistoryReader {
 
     /// What a name held at `moment`, given its live versions and newest past versions.
     pub async fn select(&self, newest: &NameHistory, moment: &Moment) -> Result<State, ReadError> {
+        let NameHistory { name, live, past, .. } = newest;
+        let access = &moment.access;
+        let state = self.select_unrestricted(newest, moment).await?;
+        if access.sees_all(name) {
+            return Ok(state);
+        }
+        if live.is_empty() && !past.iter().any(|past| access.sees(past)) {
+            return Ok(State::default());
+        }
+        let is_visible = match &state.version {
+            None => true,
+            Some(version) if live.contains(version) => access.reads(name),
+            Some(version) => self.past.get(name, version.dot).await?.is_some_and(|past| access.sees(&past)),
+        };
+        // With a doubt, a restore does not delete the present file.
+        Ok(if is_visible { state } else { State { version: None, doubt: Some(Doubt::Forgotten) } })
+    }
+
+    async fn select_unrestricted(&self, newest: &NameHistory, moment: &Moment) -> Result<State, ReadError> {
         let NameHistory { name, live, past, more, .. } = newest;
         let (point, reach) = (&moment.point, moment.reach(name)?);
         if !more {
@@ -456,16 +503,25 @@ impl HistoryReader {
             && self.history.policies.effective(&folder).await?.reach <= since)
     }
 
-    /// A page of deleted names with their last versions.
-    pub async fn trash(&self, query: ListQuery) -> Result<Page<api::HistoryVersion>, ReadError> {
+    /// A page of the names in a caller's trash, with their last versions.
+    pub async fn trash(
+        &self,
+        query: ListQuery,
+        access: &Arc<HistoryAccess>,
+    ) -> Result<Page<api::HistoryVersion>, ReadError> {
         let ListQuery { prefix, delimiter, after, limit } = query;
-        let mut entries = pin!(self.entries(prefix, delimiter, after, Select::Deleted));
+        let mut entries = pin!(self.entries(prefix, delimiter, after, trash_of(access)));
         let mut page = Page::default();
         while let Some(entry) = entries.try_next().await? {
             let key = entry.key().to_owned();
             match entry {
                 Entry::Name(history) => {
-                    page.files.extend(history.past.into_iter().next().and_then(|last| describe(last, false)));
+                    let mut last = history.past.into_iter().next();
+                    // The caller must not learn where a file was moved.
+                    for end in last.iter_mut().flat_map(|last| &mut last.ends) {
+                        end.why = Why::Deleted;
+                    }
+                    page.files.extend(last.and_then(|last| describe(last, false)));
                 }
                 Entry::Folded(prefix) => page.prefixes.push(prefix),
             }
@@ -484,7 +540,7 @@ impl HistoryReader {
         folder: &Folder,
         depth: usize,
         scopes: &[&str],
-        is_visible: impl Fn(&Name) -> bool,
+        is_visible: impl Fn(&PastVersion) -> bool,
     ) -> Result<Vec<api::FolderUsage>, HistoryError> {
         let _turn = self.summing.acquire().await;
         let (top, mut name_bytes) = (folder.as_str().len(), 0);
@@ -493,10 +549,10 @@ impl HistoryReader {
             let mut names = pin!(self.names(scope, None, Select::WithPast));
             while let Some(history) = names.try_next().await? {
                 let name = history.name.clone();
-                if !is_visible(&name) {
+                if !history.past.iter().any(&is_visible) {
                     continue;
                 }
-                let usage = self.usage_of(history).await?;
+                let usage = self.usage_of(history, &is_visible).await?;
                 let slashes = name.as_str()[top..].match_indices('/').map(|(at, _)| top + at + 1);
                 for end in std::iter::once(top).chain(slashes.take(depth)) {
                     let (versions, bytes) =
@@ -519,10 +575,14 @@ impl HistoryReader {
         Ok(folders.collect())
     }
 
-    async fn usage_of(&self, mut history: NameHistory) -> Result<Usage, ReadError> {
+    async fn usage_of(
+        &self,
+        mut history: NameHistory,
+        is_visible: impl Fn(&PastVersion) -> bool,
+    ) -> Result<Usage, ReadError> {
         let mut usage = Usage::beside(&history.live);
         loop {
-            history.past.iter().for_each(|record| usage.add(record));
+            history.past.iter().filter(|record| is_visible(record)).for_each(|record| usage.add(record));
             let Some(last) = history.past.last().filter(|_| history.more) else { return Ok(usage) };
             history = self.past.of_name(&history.name, Select::All, Some(last.position()), MAX_BATCH).await?;
         }
@@ -572,6 +632,15 @@ impl HistoryReader {
         });
         batches.try_flatten()
     }
+}
+
+/// Selects a caller's trash: what was deleted, or moved to where the caller cannot look.
+pub fn trash_of(access: &Arc<HistoryAccess>) -> Select {
+    if access.is_complete() {
+        return Select::Deleted;
+    }
+    let access = access.clone();
+    Select::gone(move |last| access.has_lost(last))
 }
 
 /// The common prefix within which the previous page has ended.

@@ -16,6 +16,8 @@ use kepler_records::history::restore::Change;
 use kepler_records::history::trail::previous;
 use kepler_records::history::{Folder, as_of};
 use kepler_records::procedure::{CallError as _, ErrorKind};
+use kepler_records::sharing::history_access::HistoryAccess;
+use kepler_records::sharing::{Participant, SharedFolder};
 use kepler_replication::Handles;
 use kepler_store::{NameHistory, Select};
 use kepler_types::access::CallerId;
@@ -27,8 +29,9 @@ use tokio::time::{Instant, MissedTickBehavior};
 
 use super::History;
 use super::past_versions::Past;
-use super::reader::{HistoryError, HistoryReader, Moment};
+use super::reader::{HistoryError, HistoryReader, Moment, trash_of};
 use super::restore_room::RestoreRoom;
+use crate::keys::Keys;
 use crate::procedures::{Procedures, Runner};
 use crate::writer::Writer;
 use crate::{ReadError, WriteError};
@@ -73,6 +76,7 @@ pub enum Subject {
 /// Performs restores.
 pub struct Restorer {
     tasks: Tasks,
+    keys: Arc<Keys>,
     past: Arc<Past>,
     history: Arc<History>,
     reader: Arc<HistoryReader>,
@@ -90,6 +94,9 @@ struct FolderRestore {
     /// The writes that were known at the start. Later ones are not undone.
     seen: Seen,
     by: Option<CallerId>,
+    access: Arc<HistoryAccess>,
+    /// The shared folders in it that exist, and the deleted ones that come back with their markers.
+    shared: Vec<SharedFolder>,
     /// Until it is reserved, changes are only planned.
     room: OnceLock<RestoreRoom>,
 }
@@ -130,20 +137,21 @@ enum Outcome {
 impl Restorer {
     pub fn new(
         handles: &Handles,
+        keys: Arc<Keys>,
         past: Arc<Past>,
         history: Arc<History>,
         reader: Arc<HistoryReader>,
         procedures: Arc<Procedures>,
         writer: Arc<Writer>,
     ) -> Self {
-        Self { tasks: handles.tasks.clone(), past, history, reader, procedures, writer }
+        Self { tasks: handles.tasks.clone(), keys, past, history, reader, procedures, writer }
     }
 
-    /// Restores a file, or starts to restore a folder. A file's versions under earlier names count if they pass `may_read`.
+    /// Restores a file, or starts to restore a folder. Only the versions that `access` sees count.
     pub async fn restore(
         self: &Arc<Self>,
         restore: Restore,
-        may_read: impl Fn(&Name) -> bool,
+        access: Arc<HistoryAccess>,
         by: Option<CallerId>,
     ) -> Result<RestoreStream, HistoryError> {
         let Restore { subject, as_of, to, dry_run } = restore;
@@ -154,7 +162,7 @@ impl Restorer {
             Subject::Folder(folder, _) => folder.as_str(),
         };
         let moment = match as_of {
-            Some(text) => Some(self.reader.resolve(prefix, &text).await?),
+            Some(text) => Some(self.reader.resolve(prefix, &text, access.clone()).await?),
             None => None,
         };
         let at = self.writer.mark_time();
@@ -163,8 +171,8 @@ impl Restorer {
         let (folder, after) = match subject {
             Subject::Folder(folder, after) => (folder, after),
             Subject::File(name, version) => {
-                let history = self.reader.of_name(&name, None, RECENT_RECORDS).await?;
-                let (wanted, doubt) = self.find(&history, version, moment.as_ref(), may_read).await?;
+                let history = self.reader.of_name(&name, None, RECENT_RECORDS, &access).await?;
+                let (wanted, doubt) = self.find(&history, version, moment.as_ref(), &access).await?;
                 let change = match to {
                     Some(to) => self.plan_elsewhere(to, &wanted).await?,
                     None => Change::plan(name.clone(), &history.live, Some(&wanted)),
@@ -178,9 +186,27 @@ impl Restorer {
         self.check_folder(&folder, moment.as_ref()).await?;
         if to.is_none() && !dry_run {
             self.history.policies.mark_restore_point(folder.as_str(), at).await?;
+            if let Some(moment) = &moment {
+                // A name whose history the caller does not see gets no files back.
+                let time = moment.as_of.time;
+                self.keys
+                    .undo_moves(folder.as_str(), time, |name| access.reaches(name, time))
+                    .boxed()
+                    .await?;
+            }
         }
-        let restore =
-            Arc::new(FolderRestore { folder, moment, to, dry_run, seen, by, room: OnceLock::new() });
+        let shared = self.shared_folders(&folder).boxed().await?;
+        let restore = Arc::new(FolderRestore {
+            folder,
+            moment,
+            to,
+            dry_run,
+            seen,
+            by,
+            access,
+            shared,
+            room: OnceLock::new(),
+        });
         let (sender, mut receiver) = mpsc::channel(BUFFERED_LINES);
         let this = self.clone();
         self.tasks.spawn(async move {
@@ -197,10 +223,10 @@ impl Restorer {
         history: &NameHistory,
         version: Option<Dot>,
         moment: Option<&Moment>,
-        may_read: impl Fn(&Name) -> bool,
+        access: &HistoryAccess,
     ) -> Result<(Version, Option<Doubt>), HistoryError> {
         let NameHistory { name, live, past, .. } = history;
-        let trail = self.past.trail(name, may_read).await?;
+        let trail = self.reader.trail(name, access).await?;
         let exactly = |version| State { version, doubt: None };
         let (state, missing) = match (version, moment) {
             (Some(dot), _) => {
@@ -208,7 +234,12 @@ impl Restorer {
                     live.iter().chain(past.iter().chain(trail.versions()).map(|record| &record.version));
                 let wanted = match recent.find(|version| version.dot == dot) {
                     Some(version) => Some(version.clone()),
-                    None => self.past.get(name, dot).await?.map(|record| record.version),
+                    None => self
+                        .past
+                        .get(name, dot)
+                        .await?
+                        .filter(|past| access.sees(past))
+                        .map(|record| record.version),
                 };
                 (exactly(wanted), format!("has no version {dot}"))
             }
@@ -221,7 +252,8 @@ impl Restorer {
                 (state, format!("has no version as of {}", moment.as_of.token))
             }
             (None, None) if live.is_empty() && past.first().is_some_and(as_of::was_moved) => {
-                (State::default(), "was moved, not deleted".to_owned())
+                let lost = past.first().filter(|last| access.has_lost(last));
+                (exactly(lost.map(|last| last.version.clone())), "was moved, not deleted".to_owned())
             }
             (None, None) => {
                 let wanted = previous(live, past, &trail).map(|record| record.version.clone());
@@ -235,6 +267,49 @@ impl Restorer {
                 Err(HistoryError::Nothing(format!("{name} {missing}: `kepler log` lists its versions")))
             }
         }
+    }
+
+    /// The shared folders in `folder`. A deleted one counts only if no other folder has had its name since.
+    async fn shared_folders(&self, folder: &Folder) -> Result<Vec<SharedFolder>, ReadError> {
+        let mut found = Vec::new();
+        for shared in self.keys.shared_folders(|shared| shared.is_within(folder.as_str())).await? {
+            let counts = match shared.latest.until {
+                None => shared.is_in_use(),
+                Some(deleted_at) => self.is_vacant_since(shared.name(), deleted_at).await?,
+            };
+            if counts {
+                found.push(shared);
+            }
+        }
+        Ok(found)
+    }
+
+    /// Gives a folder that is back the members of `deleted`. Without that, it reports if the folder had any.
+    async fn restore_members(&self, name: &Name, deleted: Option<&SharedFolder>) -> Result<(), HistoryError> {
+        if let Some(deleted) = deleted {
+            return Ok(self.keys.rebind(deleted, name.clone()).await?);
+        }
+        let had_members = |shared: &SharedFolder| {
+            shared.name() == name && shared.members.values().any(Participant::has_access)
+        };
+        if self.keys.shared_folders(had_members).await?.is_empty() {
+            return Ok(());
+        }
+        let why =
+            "it is back without its members, because files were put there after its deletion: share it again";
+        Err(HistoryError::Nothing(why.to_owned()))
+    }
+
+    async fn is_vacant_since(&self, folder: &Name, time: UnixMillis) -> Result<bool, ReadError> {
+        let mut names = self.reader.names(folder.as_str(), None, Select::All).boxed();
+        while let Some(NameHistory { live, past, .. }) = names.next().await.transpose()? {
+            if !live.is_empty()
+                || past.iter().any(|past| past.version.created_at > time && !past.version.is_tombstone())
+            {
+                return Ok(false);
+            }
+        }
+        Ok(true)
     }
 
     async fn plan_elsewhere(&self, to: Name, wanted: &Version) -> Result<Option<Change>, WriteError> {
@@ -304,7 +379,7 @@ impl Restorer {
             Ok(total) => total,
             Err(error) => return stopped(error.to_string()),
         };
-        let select = if undeletes { Select::Deleted } else { Select::All };
+        let select = if undeletes { trash_of(&restore.access) } else { Select::All };
         let start = after.as_ref().map(Name::to_string);
         let reserving = self.reserve_room(&restore, start.clone(), select.clone()).boxed();
         let restoring = self.reader.names(prefix, start, select).map(|history| async {
@@ -422,10 +497,18 @@ impl Restorer {
                 state.doubt,
             ));
         };
+        let shared = restore.shared.iter().find(|shared| shared.name() == change.name());
+        // Its members would lose the folder with its marker.
+        if shared.is_some_and(SharedFolder::exists) {
+            return Ok((Outcome::Unchanged, None));
+        }
         change.check_seen(&restore.seen).map_err(WriteError::from)?;
         let changed = Changed::of(&change);
         if let Some(room) = restore.room.get() {
             self.apply(change, restore.by.clone(), room).await?;
+            if changed.name.is_folder() && changed.action == RestoreAction::Create && restore.to.is_none() {
+                self.restore_members(&changed.name, shared).boxed().await?;
+            }
         }
         Ok((Outcome::Changed(Box::new(changed)), state.doubt))
     }

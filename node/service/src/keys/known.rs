@@ -1,11 +1,13 @@
 //! What a node remembers of keys for a moment, so that a request does not ask the database for them each time.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use hashlink::LruCache;
 use kepler_base::clock::wall_clock;
 use kepler_base::config::ClusterKey;
-use kepler_types::access::{Caller, Grant, KeyId};
+use kepler_records::sharing::person::Person;
+use kepler_types::access::{Caller, Grant, KeyId, User};
 use kepler_types::time::{Instant, UnixMillis};
 use parking_lot::Mutex;
 
@@ -14,6 +16,9 @@ use super::secret::Secret;
 
 /// How often it is written down that a key was used.
 const WRITTEN_EVERY: Duration = Duration::from_secs(3600);
+
+/// How long a user's folders are cached. It adds to [`FRESH`].
+const FOLDERS_FRESH: Duration = Duration::from_millis(250);
 
 /// The most keys that are remembered. The least recently used one makes room.
 const MOST: usize = 10_000;
@@ -29,6 +34,7 @@ struct Known {
     callers: LruCache<KeyId, (Instant, Option<Caller>)>,
     key_secrets: LruCache<KeyId, (Instant, String)>,
     used: LruCache<KeyId, Used>,
+    people: LruCache<KeyId, (Instant, Arc<Person>)>,
 }
 
 impl Default for Known {
@@ -40,6 +46,7 @@ impl Default for Known {
             callers: LruCache::new(MOST),
             key_secrets: LruCache::new(MOST),
             used: LruCache::new(MOST),
+            people: LruCache::new(MOST),
         }
     }
 }
@@ -114,6 +121,17 @@ impl KnownKeys {
         known.callers.insert(id.clone(), (now, caller));
     }
 
+    /// A user's folders, unless their record has changed since those were read.
+    pub fn person(&self, user: &User, now: Instant) -> Option<Arc<Person>> {
+        let mut known = self.0.lock();
+        let (at, person) = known.people.get(&user.id)?;
+        (now.since(*at) < FOLDERS_FRESH && person.stored == *user).then(|| person.clone())
+    }
+
+    pub fn learn_person(&self, person: Arc<Person>, now: Instant) {
+        self.0.lock().people.insert(person.stored.id.clone(), (now, person));
+    }
+
     /// A key was created or restored here.
     pub fn forget(&self, id: &KeyId) {
         let mut known = self.0.lock();
@@ -126,6 +144,7 @@ impl KnownKeys {
     pub fn forget_all(&self) {
         let mut known = self.0.lock();
         known.callers.clear();
+        known.people.clear();
         known.public = None;
     }
 

@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use kepler_api as api;
 use kepler_base::clock::wall_clock;
+use kepler_records::sharing::person::{Person, caseless};
 use kepler_types::access::{CallerId, Key, KeyId, KeyKind, Owner, Right, User, UserName};
 use kepler_types::key_records::WelcomeIssuer;
 use kepler_types::level;
@@ -48,14 +49,15 @@ impl Keys {
     pub(crate) async fn add_user(&self, user: User, by: CallerId) -> Result<api::Welcome, AdminError> {
         let (id, code, expires) = self.welcome_code(by).await?;
         let name = user.name.clone();
-        let user = User { welcome: Some((id, expires)), ..user };
+        let info = user.clone().into();
+        let user = User { welcome: Some((id, expires)), ..self.join_folders(user).await? };
         let add = move |stored: Option<User>| match stored {
             Some(stored) if stored.id == user.id => Some(stored),
             stored => stored.is_none_or(|other| other.is_removed).then(|| user.clone()),
         };
-        let user = self.procedures.change(name.key(), add).await?.ok_or_else(|| taken(&name))?;
+        self.procedures.change(name.key(), add).await?.ok_or_else(|| taken(&name))?;
         info!(user = %name, "added a user");
-        Ok(api::Welcome { user: user.into(), code, expires })
+        Ok(api::Welcome { user: info, code, expires })
     }
 
     /// Issues a welcome code in place of any earlier one. The password stays valid until the code is used.
@@ -64,45 +66,85 @@ impl Keys {
         let user = self
             .update_user(name, move |user| Some(User { welcome: Some((id.clone(), expires)), ..user }))
             .await?;
-        Ok(api::Welcome { user: user.ok_or_else(|| unknown(name))?.into(), code, expires })
+        let person = self.with_folders(user.ok_or_else(|| unknown(name))?).await?;
+        Ok(api::Welcome { user: person.info(), code, expires })
+    }
+
+    /// A user whose existing folders are bound, as a change of their permissions needs them.
+    pub(crate) async fn bound_person(&self, name: &UserName) -> Result<Person, AdminError> {
+        let id = self.user(name).await?.ok_or_else(|| unknown(name))?.id;
+        Box::pin(self.bind_users(|user| user.id == id)).await?;
+        let user = self.user(name).await?.ok_or_else(|| unknown(name))?;
+        Ok(self.with_folders(user).await?)
     }
 
     pub(crate) async fn change_user(
         &self,
-        name: &UserName,
+        before: &Person,
         change: api::UserChange,
-    ) -> Result<User, AdminError> {
-        let apply = move |user: User| User {
-            grants: change.grants.clone().unwrap_or(user.grants),
-            shares_home: change.shares_home.unwrap_or(user.shares_home),
-            ..user
-        };
-        let before = self.user(name).await?.ok_or_else(|| unknown(name))?;
-        let after = apply(before.clone());
-        after.check().map_err(WriteError::from)?;
-        if is_admin(&before) != is_admin(&after) {
-            self.delete_ended_welcomes(is_admin(&before)).await?;
+    ) -> Result<Person, AdminError> {
+        let name = &before.user.name;
+        let mut after = before.user.clone();
+        after.grants = change.grants.clone().unwrap_or(after.grants);
+        if is_admin(&before.user) != is_admin(&after) {
+            self.delete_ended_welcomes(is_admin(&before.user)).await?;
         }
+        // The folders that they have already take no room in their record.
+        after
+            .grants
+            .retain(|grant| before.stored.grants.contains(grant) || !before.user.grants.contains(grant));
+        after.check().map_err(WriteError::from)?;
         // The last change may have failed to revoke them, and this one could revive them.
-        self.try_revoke_useless(&before).await?;
-        let user =
-            self.update_user(name, move |user| Some(apply(user))).await?.ok_or_else(|| unknown(name))?;
+        self.try_revoke_useless(&before.stored).await?;
+        let by_name = match change.grants {
+            Some(grants) => Some(self.set_grants(before, grants).await?),
+            None => None,
+        };
+        let apply = move |user: User| {
+            let grants = by_name.clone().unwrap_or(user.grants);
+            Some(User { grants, shares_home: change.shares_home.unwrap_or(user.shares_home), ..user })
+        };
+        let user = self.update_user(name, apply).await?.ok_or_else(|| unknown(name))?;
         info!(user = %name, "changed the permissions of a user");
         self.revoke_useless(&user).await;
-        Ok(user)
+        Ok(self.with_folders(user).await?)
+    }
+
+    /// Ends a user's app keys, and all their devices except `kept`.
+    pub(crate) async fn sign_out(
+        &self,
+        name: &UserName,
+        kept: Option<KeyId>,
+        forgets_password: bool,
+    ) -> Result<(), AdminError> {
+        let end = move |mut user: User| {
+            user.epoch += 1;
+            user.kept.clone_from(&kept);
+            if forgets_password {
+                user.password = None;
+                user.welcome = None;
+            }
+            Some(user)
+        };
+        let user = self.update_user(name, end).await?.ok_or_else(|| unknown(name))?;
+        info!(user = %name, "signed a user out everywhere");
+        self.revoke_useless(&user).await;
+        Ok(())
     }
 
     /// Also succeeds for a user who is removed already, which makes an interrupted removal last.
     pub(crate) async fn remove_user(&self, name: &UserName) -> Result<(), AdminError> {
         let remove =
             |user: Option<User>| Some(User { is_removed: true, password: None, welcome: None, ..user? });
-        let user = self.procedures.change(name.key(), remove).await?.ok_or_else(|| unknown(name))?;
+        let user =
+            self.procedures.change(self.key_of(name).await?, remove).await?.ok_or_else(|| unknown(name))?;
         info!(user = %name, "removed a user");
         self.revoke_useless(&user).await;
-        Ok(())
+        Ok(self.leave_folders(&user.id).await?)
     }
 
-    /// The owner of a key, by this node's catalog. A majority is asked if that is behind the key.
+    /// The stored record of a key's owner, without the folders that [`Keys::person`] adds. It is read
+    /// from this node's catalog. A majority is asked if that is behind the key.
     pub(crate) async fn owner(&self, owner: &Owner) -> Result<Option<User>, ReadError> {
         let user = match self.records.get_local::<User>(&owner.name.key()).await? {
             Some(stored) if stored.value.id == owner.id && stored.value.epoch >= owner.epoch => {
@@ -117,10 +159,22 @@ impl Keys {
     pub(super) async fn user(&self, name: &UserName) -> Result<Option<User>, ReadError> {
         Ok(self
             .records
-            .get::<User>(&name.key())
+            .get::<User>(&self.key_of(name).await?)
             .await?
             .map(|stored| stored.value)
             .filter(|user| !user.is_removed))
+    }
+
+    /// The key of the record that a typed name means: its own, or that of the one user whose name differs only in case.
+    async fn key_of(&self, name: &UserName) -> Result<String, ReadError> {
+        let typed = caseless(name);
+        let mut alike = self.records.scan::<User>().await?.records;
+        alike.retain(|user| caseless(&user.value.name) == typed);
+        // An earlier release may have added both spellings. Removing one of them twice must not remove the other.
+        Ok(match alike.as_slice() {
+            [only] => only.key.clone(),
+            _ => name.key(),
+        })
     }
 
     /// Returns `None` if there is no such user, or `change` refuses.
@@ -130,7 +184,9 @@ impl Keys {
         change: impl Fn(User) -> Option<User> + Send + 'static,
     ) -> Result<Option<User>, WriteError> {
         self.procedures
-            .change(name.key(), move |user: Option<User>| change(user.filter(|user| !user.is_removed)?))
+            .change(self.key_of(name).await?, move |user: Option<User>| {
+                change(user.filter(|user| !user.is_removed)?)
+            })
             .await
     }
 
@@ -148,9 +204,10 @@ impl Keys {
         }
     }
 
-    async fn try_revoke_useless(&self, user: &User) -> Result<(), WriteError> {
+    pub(super) async fn try_revoke_useless(&self, user: &User) -> Result<(), WriteError> {
+        let person = self.with_folders(user.clone()).await?;
         for key in self.keys_of(&user.id).await? {
-            if user.grants_of(&key).is_empty() {
+            if person.grants_of(&key).is_none() {
                 self.revoke_key(&key.id, None).await?;
             }
         }

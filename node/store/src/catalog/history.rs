@@ -1,5 +1,6 @@
 //! Queries on past versions: by name, by age, and pages of names with their live and past versions.
 
+use std::fmt;
 use std::sync::Arc;
 
 use kepler_catalog::history::{PastVersion, Position, Why};
@@ -35,10 +36,30 @@ pub enum Select {
     WithPast,
     /// Names whose last version was deleted, not moved, each with that version.
     Deleted,
+    /// Names without a live version whose last version passes a filter, each with that version. No index helps, so this reads
+    /// every name with past versions.
+    Gone(PastFilter),
     /// The versions that were current at a time.
     At(UnixMillis),
     /// The versions that were current for a node that had seen exactly this.
     Under(Arc<Seen>),
+}
+
+/// A condition on past versions.
+#[derive(Clone)]
+pub struct PastFilter(Arc<dyn Fn(&PastVersion) -> bool + Send + Sync>);
+
+impl fmt::Debug for PastFilter {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        f.write_str("PastFilter")
+    }
+}
+
+impl Select {
+    /// A [`Select::Gone`].
+    pub fn gone(filter: impl Fn(&PastVersion) -> bool + Send + Sync + 'static) -> Self {
+        Self::Gone(PastFilter(Arc::new(filter)))
+    }
 }
 
 /// The live and past versions of a name.
@@ -316,18 +337,21 @@ pub(super) fn history_of(
     let live = survivors(db, &name)?.into_iter().map(|survivor| survivor.version);
     let live = live.filter(|version| match select {
         _ if version.is_tombstone() => false,
-        Select::All | Select::WithPast | Select::Deleted => true,
+        Select::All | Select::WithPast | Select::Deleted | Select::Gone(_) => true,
         Select::At(time) => version.created_at <= *time,
         Select::Under(seen) => seen.contains(&version.dot),
     });
     let mut history =
         NameHistory { live: live.collect(), name, past: Vec::new(), learned_at: Vec::new(), more: false };
-    if matches!(select, Select::Deleted) && !std::mem::take(&mut history.live).is_empty() {
+    let only_last = matches!(select, Select::Deleted | Select::Gone(_));
+    if only_last && !std::mem::take(&mut history.live).is_empty() {
         return Ok(history);
     }
     let (created_before, ended_after) = match select {
         Select::At(time) => (saturate(time.0.saturating_add(1)), saturate(time.0)),
-        Select::All | Select::WithPast | Select::Deleted | Select::Under(_) => (i64::MAX, -1),
+        Select::All | Select::WithPast | Select::Deleted | Select::Gone(_) | Select::Under(_) => {
+            (i64::MAX, -1)
+        }
     };
     let before = before.filter(|before| saturate(before.created_at.0) < created_before);
     let created_before = before.map_or(created_before, |before| saturate(before.created_at.0));
@@ -345,15 +369,16 @@ pub(super) fn history_of(
         let record = record_of(row)?;
         let is_selected = match select {
             Select::All | Select::WithPast | Select::At(_) => true,
-            Select::Deleted => !record.version.is_tombstone(),
+            Select::Deleted | Select::Gone(_) => !record.version.is_tombstone(),
             Select::Under(seen) => record.was_current_under(seen),
         };
         if !is_selected {
             continue;
         }
-        let is_last = matches!(select, Select::Deleted);
-        if is_last && record.end().is_none_or(|end| end.why != Why::Deleted) {
-            break;
+        match select {
+            Select::Deleted if record.end().is_none_or(|end| end.why != Why::Deleted) => break,
+            Select::Gone(PastFilter(accepts)) if !accepts(&record) => break,
+            _ => {}
         }
         if history.past.len() >= limit {
             history.more = true;
@@ -361,7 +386,7 @@ pub(super) fn history_of(
         }
         history.past.push(record);
         history.learned_at.push(UnixMillis(unsigned_at(row, 1)?));
-        if is_last {
+        if only_last {
             break;
         }
     }
@@ -410,7 +435,7 @@ impl Listing {
         let sql = if matches!(self.select, Select::Deleted) { NEXT_DELETED } else { NEXT_PAST };
         let past = one(db, sql, [from], |row| name_at(row, 0))?;
         let live = match self.select {
-            Select::WithPast | Select::Deleted => None,
+            Select::WithPast | Select::Deleted | Select::Gone(_) => None,
             Select::All | Select::At(_) | Select::Under(_) => {
                 one(db, NEXT_LIVE, [from], |row| name_at(row, 0))?
             }

@@ -161,6 +161,11 @@ impl Job {
         &self.record.work
     }
 
+    /// The versions that it may touch.
+    pub fn seen(&self) -> &Seen {
+        &self.seen
+    }
+
     /// Source names that this node has dealt with so far.
     pub const fn done(&self) -> u64 {
         self.done

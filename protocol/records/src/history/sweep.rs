@@ -36,6 +36,7 @@ use crate::multipart::{UploadId, UploadRecord};
 use crate::procedure::{Call, ErrorKind, Failure};
 use crate::procedure::{Calls, Procedure, Stop};
 use crate::records::{PAGE, delete_if_unchanged, scan, scan_page};
+use crate::sharing::SharedFolder;
 
 /// A long pass reads the rules again after this time.
 const MANDATE_LASTS: Duration = Duration::from_secs(10);
@@ -415,6 +416,11 @@ impl Sweep {
             if !self.report.is_due(due, now) {
                 continue;
             }
+            if self.is_shared_marker(&timeline.name).await? {
+                // It may no longer be shared tomorrow.
+                self.report.is_due(later(now, HOUR * 24), now);
+                break;
+            }
             // The remaining actions were planned on the assumption that this one succeeds.
             if !self.perform(action, timeline).await? {
                 self.postpone();
@@ -423,6 +429,16 @@ impl Sweep {
             self.report.expired_objects += 1;
         }
         Ok(())
+    }
+
+    /// Whether a name may be the marker of a home or shared folder. Expiring it would lock the members out.
+    async fn is_shared_marker(&self, name: &Name) -> Result<bool, Stop> {
+        if !name.is_folder() {
+            return Ok(false);
+        }
+        let Scan { records, undecodable } = scan::<SharedFolder>(&self.calls, "").await?;
+        let is_shared = records.iter().any(|folder| folder.value.is_in_use() && folder.value.name() == name);
+        Ok(is_shared || !undecodable.is_empty())
     }
 
     /// Performs what a lifecycle rule asks for, and returns false if that was refused.

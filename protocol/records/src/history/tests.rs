@@ -402,6 +402,23 @@ fn lifecycle_rules_expire_what_their_filters_select_at_midnight() {
 }
 
 #[test]
+fn lifecycle_rules_spare_the_marker_of_a_shared_folder() {
+    use crate::sharing::{Participant, SharedFolder};
+
+    let mut world = World::new(0);
+    let mut home = SharedFolder::new(name("b/home/"), world.put("b/home/"));
+    home.members.insert(
+        "KPAAAAAAAAAAAAAAAAAA".parse().unwrap(),
+        Participant { is_home: true, ..Participant::default() },
+    );
+    world.perform(Call::put(&home.id, &home, Precondition::None).unwrap()).unwrap();
+    world.put("b/home/sub/");
+    world.expire("b/", Rule { expiration: Some(Expiration::Days(1)), ..Rule::default() });
+    world.sweep_after(DAY * 2);
+    assert_eq!(["b/home/", "b/home/sub/"].map(|marker| world.is_live(marker)), [true, false]);
+}
+
+#[test]
 fn lifecycle_rules_remove_noncurrent_versions_and_abort_uploads() {
     let mut world = World::new(0);
     world.version("b/", false);

@@ -15,6 +15,8 @@ enum Coverage {
 const RECORDS: &[(Coverage, &[&str])] = &[
     // In the settings. The keys of links are left out, because they are bound to versions.
     (BackedUp, &["User", "Key", "RestoredSecret", "QuotaLimit", "Policy", "Bucket", "Lifecycle"]),
+    // As the grants of its members, which a restore binds to the new markers.
+    (BackedUp, &["SharedFolder"]),
     // In the attributes of its file.
     (BackedUp, &["VersionState"]),
     (Manual("add the backup again: `kepler backup add NAME TARGET --password-file FILE`"), &["Backup"]),
@@ -26,6 +28,8 @@ const RECORDS: &[(Coverage, &[&str])] = &[
     ),
     (Manual("run `kepler sync` once with --new-cluster in each synchronized folder"), &["SyncRecord"]),
     (Manual("create share links and unused welcome links again"), &["FileTracking", "WelcomeIssuer"]),
+    // They belong to links, to history and to the last ten minutes.
+    (LeftOut, &["LinkSelection", "FormerKey", "TypedPassword"]),
     // History is not backed up.
     (LeftOut, &["Snapshot", "RestorePoint", "Eviction", "FolderEviction", "Author"]),
     // Work in progress.

@@ -72,13 +72,15 @@ impl VersionPage {
 }
 
 impl Chains {
-    /// A page of the names that begin with one of `ranges`, which are sorted, and that `may_list` accepts.
+    /// A page of the names that begin with one of `ranges`, which are sorted, and that `may_list` accepts. The versions of a name
+    /// end before the first that fails `is_shown`.
     pub async fn list(
         &self,
         query: &VersionQuery,
         versioning: &Versioning,
         ranges: &[&str],
         may_list: impl Fn(&Name) -> bool,
+        is_shown: impl Fn(&Name, &Entry) -> bool,
     ) -> Result<VersionPage, ReadError> {
         self.sync().await?;
         let (mut page, limit) = (VersionPage::default(), query.names.limit);
@@ -90,7 +92,7 @@ impl Chains {
             && may_list(&name)
         {
             let chain = self.local_chain(&name, versioning, Part { ids: &[id], length: limit + 1 }).await?;
-            page.extend(&name, chain.after(id), limit);
+            page.extend(&name, leading(chain.after(id), |entry| is_shown(&name, entry)), limit);
         }
         let (mut cursor, mut examined, mut previous) = (listed.clone(), 0, (String::new(), None));
         for range in ranges {
@@ -121,9 +123,10 @@ impl Chains {
                     let part = Part { ids: &[], length: if is_folded { 1 } else { limit + 1 } };
                     let chain = self.chain_of(history, &states, versioning, part).await?;
                     previous = (row.to_owned(), chain.entries().last().map(|entry| entry.id));
+                    let entries = leading(chain.entries(), |entry| is_shown(&name, entry));
                     if !is_folded {
-                        page.extend(&name, chain.entries(), limit);
-                    } else if !chain.entries().is_empty() {
+                        page.extend(&name, entries, limit);
+                    } else if !entries.is_empty() {
                         page.rows.push(VersionRow::Prefix(row.to_owned()));
                         row.clone_into(&mut listed);
                     }
@@ -134,4 +137,9 @@ impl Chains {
         }
         Ok(page.cut(limit))
     }
+}
+
+/// The entries before the first that `accepts` refuses.
+fn leading(entries: &[Entry], accepts: impl Fn(&Entry) -> bool) -> &[Entry] {
+    &entries[..entries.iter().take_while(|entry| accepts(entry)).count()]
 }
