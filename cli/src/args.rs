@@ -12,6 +12,7 @@ mod https;
 mod mount;
 mod prefix;
 mod setup;
+mod sharing;
 mod user;
 
 use std::path::PathBuf;
@@ -37,6 +38,7 @@ pub use self::history::{History, Log, Purge, Restore, Snapshot};
 pub use self::https::{Authority, Https};
 pub use self::mount::{Mount, from_fstab};
 pub use self::setup::{Init, Invite, Join, Reset};
+pub use self::sharing::Sharing;
 pub use self::user::{Permissions, User};
 
 /// The command line client of KeplerFS, a leaderless file store for a few unreliable machines.
@@ -412,7 +414,8 @@ In /etc/fstab:
     /// Find the most likely cause of a problem, and show its fix.
     ///
     /// Starts with this machine's node, which need not be running: its settings, ports, data directory and log. Then checks
-    /// connections between members, clocks, disks, limits, free space, certificates, API tokens, versions and zones. It
+    /// connections between members, clocks, disks, limits, free space, certificates, API tokens, versions, zones and
+    /// thumbnails. It
     /// changes nothing. With the package, run it as root.
     ///
     /// Exit codes: 0 nothing to fix, 1 a warning or a problem, 5 no node answers.
@@ -559,8 +562,15 @@ In /etc/fstab:
     #[command(after_help = "Examples:
   kepler share photos/cat.jpg --for 7d
   kepler share photos/2026/
+  kepler share photos/1.jpg photos/2.jpg   one link for both
+  kepler share --link KLABCDEFGHIJKLMNOPQR --for 30d
   kepler share --upload inbox/             a link for uploads only")]
     Share(Share),
+    /// Show or change which users have access to a folder.
+    #[command(after_help = "Examples:
+  kepler access anna/Trip/ --write ben --read cleo
+  kepler access Family/ --owner anna")]
+    Access(Sharing),
     /// Add and remove people who sign in with a password.
     #[command(subcommand)]
     User(User),

@@ -32,6 +32,7 @@ mod relocate;
 mod remove;
 #[cfg(target_os = "linux")]
 mod setup;
+mod sharing;
 mod status;
 mod target;
 mod tasks;
@@ -191,6 +192,7 @@ async fn run_on(client: Client, output: &Output, command: Command) -> Result<()>
         Command::Key(args::Key::Create(create)) => keys::create(&client, output, create).await,
         Command::Key(args::Key::List) => keys::list(&client, output).await,
         Command::Key(args::Key::Revoke { ids }) => keys::revoke(&client, output, &ids).await,
+        Command::Access(flags) => sharing::run(&client, output, flags).await,
         Command::User(command) => user::run(&client, output, command).await,
         Command::Open => web_links::open(&client, output).await,
         Command::Https(command) => https::run(&client, output, command).await,

@@ -15,7 +15,7 @@ const GROUPS: [(&str, &[&str]); 6] = [
     ("Transfer commands", &["put", "get", "cat", "append", "sync", "mount"]),
     ("File commands", &["ls", "find", "stat", "du", "mkdir", "cp", "mv", "rm", "watch"]),
     ("History commands", &["log", "restore", "snapshot", "history"]),
-    ("Access commands", &["login", "logout", "open", "share", "user", "key", "quota"]),
+    ("Access commands", &["login", "logout", "open", "share", "access", "user", "key", "quota"]),
     ("Setup commands", &["init", "invite", "join", "https", "start", "stop", "reset", "node", "dev"]),
     (
         "Operator commands",

@@ -41,6 +41,14 @@ pub enum User {
     Link {
         /// The user.
         name: UserName,
+        /// Also end their present password, and sign them out everywhere.
+        #[arg(long)]
+        sign_out: bool,
+    },
+    /// Sign out all devices of a user, except this one, and revoke their app keys.
+    SignOut {
+        /// The user [default: you].
+        name: Option<UserName>,
     },
     /// Remove a user with their devices, keys and links. Their files stay.
     Remove {

@@ -1,11 +1,13 @@
 //! `kepler user`: people who sign in with a password.
 
 use anyhow::{Result, ensure};
-use kepler_protocol::access::{Grant, Right, UserName};
+use kepler_protocol::access::{Caller, Grant, Right, UserName};
 use kepler_protocol::api::endpoint::{
-    AddUser, ChangeUser, CreateWelcome, Json, ListQuotas, ListUsers, RemoveUser,
+    AddUser, ChangeUser, CreateWelcome, Json, ListQuotas, ListUsers, RemoveUser, SignOut,
 };
-use kepler_protocol::api::{NewUser, NewWelcome, Quotas, UserChange, UserInfo, Users, Welcome};
+use kepler_protocol::api::{
+    NewUser, NewWelcome, Quotas, SignOutRequest, UserChange, UserInfo, Users, Welcome,
+};
 use kepler_requests::given::as_folder;
 use kepler_requests::{Call, Client, Failure};
 use kepler_terminal::output::{Output, size, table};
@@ -18,6 +20,9 @@ use super::quota;
 use super::web_links::{Base, show_qr_code};
 use crate::args::{Most, Permissions, User};
 
+/// A quota below this many bytes was probably meant to have a unit.
+const SMALL_QUOTA: u64 = 100_000;
+
 /// Runs a subcommand.
 ///
 /// # Errors
@@ -25,17 +30,26 @@ use crate::args::{Most, Permissions, User};
 pub async fn run(client: &Client, output: &Output, command: User) -> Result<()> {
     match command {
         User::Add { name, home, permissions } => {
+            let home = home.as_deref().map(as_folder).transpose()?;
+            let folder = home.as_ref().map_or_else(|| format!("{name}/"), ToString::to_string);
+            check_limits(&name, &folder, &permissions, &permissions.grants())?;
+            warn_of_small_quota(output, &permissions);
             let new = NewUser {
                 name,
-                home: home.as_deref().map(as_folder).transpose()?,
+                home,
                 grants: permissions.grants(),
                 shares_home: Some(!permissions.no_links),
                 quota_bytes: permissions.quota.and_then(|Most(bytes)| bytes),
             };
             welcome(client, output, client.call_with(AddUser, &new)).await
         }
-        User::Link { name } => {
-            welcome(client, output, client.call_with(CreateWelcome, &NewWelcome { user: name })).await
+        User::Link { name, sign_out } => link(client, output, name, sign_out).await,
+        User::SignOut { name } => {
+            let request = SignOutRequest { user: name, keep_this_device: true, forget_password: false };
+            client.call_with(SignOut, &request).send().await?;
+            output.print(&json!({ "signed_out": true }), |_| {
+        "signed out everywhere else, and revoked the app keys; the password and the share links still work".to_owned()
+    })
         }
         User::List => list(client, output).await,
         User::Set { name, permissions, revoke } => set(client, output, &name, &permissions, &revoke).await,
@@ -48,6 +62,16 @@ pub async fn run(client: &Client, output: &Output, command: User) -> Result<()> 
     }
 }
 
+async fn link(client: &Client, output: &Output, name: UserName, signs_out: bool) -> Result<()> {
+    if signs_out {
+        let request =
+            SignOutRequest { user: Some(name.clone()), keep_this_device: true, forget_password: true };
+        client.call_with(SignOut, &request).send().await?;
+        output.note(&format!("{name} is signed out everywhere, and the old password no longer works"));
+    }
+    welcome(client, output, client.call_with(CreateWelcome, &NewWelcome { user: name })).await
+}
+
 /// Asks for a welcome code, and prints it as a link.
 async fn welcome(client: &Client, output: &Output, call: Call<'_, Json<Welcome>>) -> Result<()> {
     let base = Base::of(client).await?;
@@ -56,6 +80,10 @@ async fn welcome(client: &Client, output: &Output, call: Call<'_, Json<Welcome>>
     show_qr_code(output, &url);
     output.print(&json!({ "url": url, "code": code, "expires": expires, "user": user }), |_| url.clone())?;
     output.note(&describe(&user));
+    note_new_folders(output, &user);
+    if user.has_password {
+        output.note("their devices stay signed in: if one was lost or the password is known, repeat this with --sign-out");
+    }
     output.note(&format!(
         "with this link they choose a password; it works once, until {}",
         expires.to_seconds_string()
@@ -93,9 +121,13 @@ async fn set(
     flags: &Permissions,
     revoke: &[String],
 ) -> Result<()> {
-    let Users { users } = client.call(ListUsers).send().await?;
-    let user = users.into_iter().find(|user| user.name.key() == name.key());
-    let user = user.ok_or_else(|| Failure::NotFound(format!("there is no user {name}")))?;
+    let has_flags =
+        flags.quota.is_some() || flags.no_links || !flags.grants().is_empty() || !revoke.is_empty();
+    ensure!(
+        has_flags,
+        Failure::Usage("say what to change, such as --write FOLDER/ or --quota 200GB".to_owned())
+    );
+    let user = find(client, name).await?;
     for folder in revoke {
         let why = format!(
             "there is no permission on /{folder} to revoke, and nothing was changed: {}",
@@ -105,18 +137,25 @@ async fn set(
     }
     let (given, is_home) = (flags.grants(), |grant: &Grant| grant.on == user.home.as_str());
     let shares_home = given.iter().any(|grant| is_home(grant) && grant.right == Right::Share);
+    let why = format!("the home of {name} was deleted: run `kepler access FOLDER/ --home-of NAME` first");
+    let needs_home = flags.quota.is_some() || given.iter().any(is_home);
+    ensure!(!(user.has_lost_home && needs_home), Failure::Usage(why));
     let why = format!("{} always reads and writes the home folder {}", user.name, user.home);
     ensure!(shares_home || !given.iter().any(is_home), Failure::Usage(why));
     let given: Vec<Grant> = given.into_iter().filter(|grant| !is_home(grant)).collect();
     let stays =
         |old: &&Grant| !revoke.contains(&old.on) && !flags.read.contains(&old.on) && !given.contains(old);
     let grants: Vec<Grant> = user.grants.iter().filter(stays).chain(&given).cloned().collect();
+    check_limits(&user.name, user.home.as_str(), flags, &grants)?;
+    check_revoked(&user, revoke, &given, &grants)?;
+    warn_of_small_quota(output, flags);
     let change = UserChange {
         grants: (grants != user.grants).then_some(grants),
         shares_home: (shares_home || flags.no_links).then_some(!flags.no_links),
     };
     let changed = client.call_with(ChangeUser { name: name.clone() }, &change).send().await?;
     output.print(&changed, describe)?;
+    note_new_folders(output, &changed);
     if let Some(Most(bytes)) = flags.quota {
         quota::set(client, &user.home, bytes).await?;
         output.note(&format!(
@@ -128,6 +167,69 @@ async fn set(
     Ok(())
 }
 
+async fn find(client: &Client, name: &UserName) -> Result<UserInfo> {
+    let Users { users } = client.call(ListUsers).send().await?;
+    match users.into_iter().find(|user| user.name.key() == name.key()) {
+        Some(user) => Ok(user),
+        // The node knows more spellings of a name, and answers an empty change with the user.
+        None => {
+            let nothing = UserChange { grants: None, shares_home: None };
+            client.call_with(ChangeUser { name: name.clone() }, &nothing).send().await
+        }
+    }
+}
+
+/// Refuses a `--read` or `--no-links` that another of the user's `grants` overrides.
+fn check_limits(name: &UserName, home: &str, flags: &Permissions, grants: &[Grant]) -> Result<()> {
+    let check = |right, folder: &str, flag: &str| {
+        let allows = |grant: &&Grant| holder(std::slice::from_ref(grant)).may_all(right, folder);
+        let overriding: Vec<Grant> = grants.iter().filter(allows).cloned().collect();
+        let why = format!(
+            "{flag} would have no effect, since {name} may {}: nothing was changed",
+            rights(&overriding)
+        );
+        ensure!(overriding.is_empty(), Failure::Usage(why));
+        Ok(())
+    };
+    if flags.no_links {
+        check(Right::Share, home, "--no-links")?;
+    }
+    flags.read.iter().try_for_each(|folder| check(Right::Write, folder, &format!("--read {folder}")))
+}
+
+/// Refuses a `--revoke` that takes nothing away, unless the same command has `given` a folder above it.
+fn check_revoked(user: &UserInfo, revoke: &[String], given: &[Grant], after: &[Grant]) -> Result<()> {
+    let kept: Vec<Grant> = after.iter().filter(|grant| !given.contains(grant)).cloned().collect();
+    let kept = holder(&kept);
+    for folder in revoke {
+        let is_lost = |grant: &Grant| grant.on == *folder && !kept.holds(grant);
+        let why = format!(
+            "--revoke {folder} would have no effect, since a folder above it gives the same: {}",
+            describe(user)
+        );
+        ensure!(user.grants.iter().any(is_lost), Failure::Usage(why));
+    }
+    Ok(())
+}
+
+fn holder(grants: &[Grant]) -> Caller {
+    Caller { grants: grants.to_vec(), ..Caller::root() }
+}
+
+fn warn_of_small_quota(output: &Output, flags: &Permissions) {
+    if let Some(Most(Some(bytes @ 1..SMALL_QUOTA))) = flags.quota {
+        let warning =
+            format!("a quota of {bytes} bytes holds almost nothing: give a unit, such as --quota 200GB");
+        output.warn(&json!({ "warning": warning }), &warning);
+    }
+}
+
+fn note_new_folders(output: &Output, user: &UserInfo) {
+    for folder in &user.new_folders {
+        output.note(&format!("{folder} is a new, empty folder: if you meant an existing one, --revoke it"));
+    }
+}
+
 fn describe(user: &UserInfo) -> String {
     let further =
         if user.grants.is_empty() { String::new() } else { format!(", and may {}", rights(&user.grants)) };
@@ -135,6 +237,9 @@ fn describe(user: &UserInfo) -> String {
 }
 
 fn home(user: &UserInfo) -> String {
+    if user.has_lost_home {
+        return format!("{} (deleted)", user.home);
+    }
     format!("{}{}", user.home, if user.shares_home { "" } else { " (no links)" })
 }
 
