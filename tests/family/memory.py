@@ -233,11 +233,21 @@ def sessions(number):
 
 @scenario
 def passwords(_):
+    member("POST /v1/password/confirm", {"password": PASSWORD})
     member("POST /v1/password", {"current": PASSWORD, "new": PASSWORD})
     key = member("POST /v1/keys", {"kind": "link", "grants": [{"right": "read", "on": "anna/"}], "password": PASSWORD})
     unlock = {"token": f"{key['id']}.{key['secret']}", "password": PASSWORD}
     member("POST /v1/unlock", unlock, wrong_body={**unlock, "token": f"{key['id']}.wrong"})
     member("DELETE /v1/keys/{id}", id=key["id"])
+
+
+@scenario
+def shares(_):
+    member("PUT /v1/files/{name}", b"text", name="anna/selected")
+    link = member("POST /v1/shares", {"folder": "anna/", "names": ["selected"]})["id"]
+    member("PATCH /v1/shares/{id}", {"expires_in_secs": 60}, id=link)
+    member("GET /v1/shares/{id}", id=link)
+    member("DELETE /v1/keys/{id}", id=link)
 
 
 @scenario
@@ -253,6 +263,10 @@ def sign_in_codes(_):
 def users(_):
     admin("POST /v1/users", {"name": "cleo", "home": "cleo/"})
     admin("PATCH /v1/users/{name}", {"shares_home": False}, name="cleo")
+    admin("POST /v1/signouts", {"user": "cleo"})
+    admin("PATCH /v1/sharing/{name}", {"user": "cleo", "role": "read"}, name="bucket/")
+    member("GET /v1/sharing/{name}", name="bucket/")
+    member("GET /v1/sharing")
     admin("POST /v1/welcomes", {"user": "cleo"})
     admin("DELETE /v1/users/{name}", name="cleo")
 

@@ -28,6 +28,12 @@ refuses revoked on_device removed ls
 refuses 'the name or the password is wrong' on_device removed login "$KEPLER_URL" --user removed <<<'password of removed'
 ok 'passwords, saved logins and keys give the same access'
 
+refuses 'only its owner' on_device ben mv Family/ ben/Family
+kepler mv Films/ Movies
+[ "$(on_device ben cat Movies/film)" = Films/film ]
+kepler mv Movies/ Films
+ok 'their permissions are bound to their folders'
+
 # welcome PASSWORD
 welcome() {
   jq --arg password "$1" '{user: .user.name, code, $password}' welcome.json |

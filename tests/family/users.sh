@@ -27,6 +27,34 @@ eventually zoe share zoe/
 grep -q 'Zoë B .* chosen .* write Family/.*share Family/' <(kepler user list)
 zoe rm Family/a
 
+refuses 'no effect' kepler user set 'Zoë B' --read Family/Taxes
+refuses 'could still write' kepler user set 'Zoë B' --read zoe/Taxes
+refuses 'no effect' kepler user set 'Zoë B' --admin --no-links
+refuses 'not wildcards' kepler user set 'Zoë B' --read 'Films/*'
+refuses 'say what to change' kepler user set 'Zoë B'
+kepler user add İrem --write Famly --write Family --write Family/Taxes --quota 200 2>said >/dev/null
+grep -q 'Famly/ is a new' said
+grep -q 'quota of 200 bytes' said
+refuses 'no effect' kepler user set irem --revoke Family/Taxes
+refuses 'there is a user İrem' kepler user add irem
+ok 'a change without effect is refused, and a likely slip is pointed out'
+
+# irem [CODE]: signs a device in, and prints its key.
+irem() {
+  jq --null-input '{user: "irem", password: "correct horse", code: $ARGS.positional[0]}' --args "$@" |
+    curl --fail --silent --show-error --json @- "$KEPLER_URL/v1/sessions" | jq --exit-status --raw-output .token
+}
+phone=$(irem "$(kepler user link irem --json | jq --raw-output .code)")
+laptop=$(irem)
+kepler --token "$laptop" user sign-out
+refuses revoked kepler --token "$phone" ls
+kepler --token "$laptop" ls >/dev/null
+kepler user link irem --sign-out >/dev/null
+refuses revoked kepler --token "$laptop" ls
+refuses 401 irem
+kepler user remove irem
+ok 'signing out everywhere'
+
 kepler user set 'Zoë B' --admin
 eventually zoe user list
 invitation=$(zoe invite --json | jq --raw-output .invitation)

@@ -227,3 +227,19 @@ async fn a_shared_folder_is_no_default_home_and_a_borrowed_device_makes_nothing_
     let borrowed = token(&gateway.post("/v1/signins/redeem", &json!({ "code": code }).to_string()).await);
     assert!(gateway.try_to_make(&borrowed, "key", json!([])).await.json()["expires"].is_string());
 }
+
+#[tokio::test]
+async fn a_member_shares_a_limited_number_of_folders() {
+    let gateway = Gateway::owned(&[]).await;
+    let anna = gateway.add_user("anna", json!([])).await;
+    // The limits of these tests are four folders of a user, and nine in all with the homes.
+    for (user, allowed) in [("ben", 4), ("cleo", 2)] {
+        gateway.by(OWNER, "POST /v1/users", json!({ "name": user }).to_string()).await;
+        for number in 0..=allowed {
+            gateway.store(&format!("anna/{user}{number}/a"), "").await;
+            let change = json!({ "user": user, "role": "read" }).to_string();
+            let shared = gateway.by(&anna, &format!("PATCH /v1/sharing/anna/{user}{number}/"), change).await;
+            assert_eq!(shared.status, if number < allowed { 200 } else { 409 }, "{user} {number}");
+        }
+    }
+}

@@ -30,6 +30,8 @@ sees GET /v1/changes?cursor=$CURSOR&prefix=anna/
 sees GET /v1/archive/anna/
 sees GET /v1/archive/
 sees GET /v1/trash
+sees GET /v1/trash?prefix=anna/&delimiter=/
+sees GET /v1/files/anna/a?as_of=before
 sees GET /v1/chunks/$CID
 sees GET /ipfs/$CID?format=raw
 sees GET /v1/uploads
@@ -39,6 +41,12 @@ sees GET /v1/history/usage?depth=3
 sees GET /v1/keys
 sees GET /v1/quotas
 sees GET /v1/users
+sees GET /v1/sharing
+does GET /v1/sharing/anna/
+does PATCH /v1/sharing/anna/ {"user": "ben", "role": "read"}
+does PATCH /v1/sharing/ben/ {"user": "anna", "role": "owner"}
+does POST /v1/signouts {"user": "anna"}
+does POST /v1/signouts {"user": "ben", "forget_password": true}
 open GET /v1/recent
 open GET /v1/history?folder=anna/
 open GET /v1/authors?ids=$DEVICE
@@ -77,6 +85,7 @@ does PUT /v1/files/anna/a
 does PATCH /v1/files/anna/a?size=0
 does DELETE /v1/files/anna/a
 does POST /v1/copy {"from": "anna/a", "to": "ben/b"}
+does POST /v1/copy {"from": "anna/a", "version": "$VERSION", "to": "ben/b"}
 does POST /v1/copy {"cid": "$CID", "to": "ben/b"}
 does POST /v1/move {"from": "anna/a", "to": "ben/b"}
 does POST /v1/move {"from": "ben/a", "to": "anna/a"}
@@ -96,7 +105,14 @@ does DELETE /v1/history?folder=anna/
 does POST /v1/snapshots {"folder": "anna/"}
 does DELETE /v1/snapshots?folder=anna/&name=before
 does POST /v1/purge {"name": "anna/", "scope": "trash"}
-does POST /v1/purge {"name": "ben/", "scope": "trash"}
+open POST /v1/purge {"name": "/", "scope": "history"}
+does POST /v1/purge {"name": "anna/a", "version": "$VERSION"}
+does POST /v1/purge {"name": "ben/"}
+does POST /v1/password/confirm {"password": "a guess"}
+does POST /v1/shares {"folder": "anna/", "names": ["a"]}
+does POST /v1/shares {"folder": "/", "names": ["anna/a", "ben/a"]}
+does GET /v1/shares/$LINK
+does PATCH /v1/shares/$LINK {}
 does POST /v1/keys {"grants": [{"right": "read", "on": "anna/"}]}
 does POST /v1/keys {"kind": "link", "grants": [{"right": "read", "on": "anna/"}]}
 does POST /v1/keys {"kind": "public", "grants": [{"right": "read", "on": "ben/"}]}
@@ -165,6 +181,7 @@ does GET s3:/anna/a?attributes x-amz-object-attributes: ETag
 does PUT s3:/anna/a?legal-hold <LegalHold><Status>ON</Status></LegalHold>
 does PUT s3:/anna/a?retention <Retention><Mode>COMPLIANCE</Mode><RetainUntilDate>2100-01-01T00:00:00Z</RetainUntilDate></Retention>
 does PUT s3:/anna/a
+does FORM s3:/anna/a
 does PUT s3:/ben/b x-amz-copy-source: /anna/a
 does POST s3:/anna/a?uploads
 does DELETE s3:/anna/a
@@ -189,6 +206,7 @@ async fn send(gateway: &Gateway, token: &str, [_, method, path, rest]: [&str; 4]
     let header = rest.starts_with(char::is_alphabetic).then_some(rest);
     let body = header.map_or(rest, |header| if header.contains("form-data") { FORM } else { "" });
     let answer = match path.strip_prefix("s3:") {
+        Some(path) if method == "FORM" => S3::with_token(gateway, token).post_form(path).await,
         Some(path) => {
             S3::with_token(gateway, token).send(&format!("{method} {path}"), header.as_slice(), body).await
         }
@@ -227,7 +245,9 @@ async fn move_in(gateway: &Gateway) -> String {
     let upload =
         done(&device, "POST /v1/uploads", json!({ "name": format!("anna/{SECRET}.bin") })).await.json();
     let code = done(&device, "POST /v1/signins", json!({})).await.json();
+    let link = done(&device, "POST /v1/shares", json!({ "folder": "anna/", "names": ["a"] })).await.json();
     let ids = [
+        ("$LINK", &link["id"]),
         ("$VERSION", &first["version"]),
         ("$CURSOR", &feed["cursor"]),
         ("$CID", &first["cid"]),
@@ -277,14 +297,67 @@ async fn another_user_a_removed_user_and_a_link_see_and_change_nothing() {
     ];
     assert_eq!(gateway.by(OWNER, "DELETE /v1/users/carl", "").await.status, 204);
 
-    let (before, mut faults) = (everything(&gateway).await, Vec::new());
-    let shows = |answer: &Answer| String::from_utf8_lossy(&answer.body).contains(SECRET);
-    for row in rows(&table) {
-        if row[0] == "sees" && !shows(&send(&gateway, &format!("root.{OWNER}"), row).await) {
+    assert_isolated(&gateway, &table, &callers).await;
+}
+
+#[tokio::test]
+async fn members_of_a_renamed_or_deleted_folder_see_and_change_nothing_in_the_next_one_of_its_name() {
+    for ending in ["MOVE /dav/anna/\nDestination: /dav/renamed/", "DELETE /dav/anna/"] {
+        let gateway = Gateway::owned(&["ben/a", "anna/a"]).await;
+        let ben = gateway.add_user("ben", grants(&["read", "write", "share"], "anna/")).await;
+        assert_eq!(S3::with_token(&gateway, &ben).post_form("/anna/a").await.status, 204);
+        let callers = [
+            ("an app", gateway.made_by(&ben, "key", grants(&["read", "write"], "anna/")).await),
+            ("a link", gateway.made_by(&ben, "link", grants(&["read", "write"], "anna/")).await),
+            ("a member", ben),
+        ];
+        assert!(gateway.by(OWNER, ending, "").await.status < 300, "{ending}");
+        assert_isolated(&gateway, &move_in(&gateway).await, &callers).await;
+    }
+}
+
+#[tokio::test]
+async fn members_of_a_recreated_folder_see_nothing_of_the_earlier_one() {
+    let gateway = Gateway::owned(&["ben/a"]).await;
+    S3::with_token(&gateway, &format!("root.{OWNER}")).ok("PUT /anna", &[], "").await;
+    S3::with_token(&gateway, &format!("root.{OWNER}")).set_versioning("anna", "Enabled").await;
+    let table = move_in(&gateway).await;
+    // A quota belongs to its name, and would apply to the new folder too.
+    for ending in [&format!("DELETE /v1/quotas/anna/{SECRET}/"), "DELETE /dav/anna/"] {
+        assert!(gateway.by(OWNER, ending, "").await.status < 300, "{ending}");
+    }
+    let ben = gateway.add_user("ben", grants(&["read", "write"], "anna/")).await;
+    let app = gateway.made_by(&ben, "key", json!([])).await;
+    // Such a request proves that its sender knew the name or the upload already.
+    let tells = |row: &[&str; 4]| row[3].contains(SECRET) || row[2].starts_with("/v1/uploads/");
+    let undelete = ["does", "POST", "/v1/restore", r#"{"name": "anna/"}"#];
+    let mut faults = Vec::new();
+    for row in std::iter::once(undelete).chain(rows(&table)).filter(|row| !tells(row)) {
+        for token in [&ben, &app] {
+            let answer = send(&gateway, token, row).await;
+            let has_copied = row[1] != "GET" && shows(&gateway.by(token, "GET /v1/archive/", "").await);
+            if shows(&answer) || has_copied {
+                faults.push(row);
+            }
+        }
+    }
+    assert!(faults.is_empty(), "{faults:?}");
+}
+
+fn shows(answer: &Answer) -> bool {
+    String::from_utf8_lossy(&answer.body).contains(SECRET)
+}
+
+/// Sends every request of the table as each caller.
+async fn assert_isolated(gateway: &Gateway, table: &str, callers: &[(&str, String)]) {
+    let before = everything(gateway).await;
+    let mut faults = Vec::new();
+    for row in rows(table) {
+        if row[0] == "sees" && !shows(&send(gateway, &format!("root.{OWNER}"), row).await) {
             faults.push(format!("{row:?} shows nothing to the operator either"));
         }
-        for (who, token) in &callers {
-            let answer = send(&gateway, token, row).await;
+        for (who, token) in callers {
+            let answer = send(gateway, token, row).await;
             // WebDAV answers 409 if the parent folder is not found, and 423 for any lock that it refuses.
             let is_refused = matches!(answer.status, 401 | 403 | 404)
                 || matches!(answer.status, 409 | 423) && row[2].starts_with("/dav");
@@ -298,7 +371,7 @@ async fn another_user_a_removed_user_and_a_link_see_and_change_nothing() {
         }
     }
     assert!(faults.is_empty(), "{}", faults.join("\n"));
-    assert_eq!(everything(&gateway).await, before);
+    assert_eq!(everything(gateway).await, before);
 }
 
 #[tokio::test]

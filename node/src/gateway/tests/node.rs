@@ -29,6 +29,8 @@ const LIMITS: Limits = Limits {
     versions_at_once: 2,
     chunks_remembered: 4,
     devices_of_a_user: 3,
+    folders_of_a_user: 4,
+    shared_folders: 9,
     keys_of_a_user: 5,
     approvals: 3,
     approvals_of_a_user: 2,

@@ -4,6 +4,7 @@ use aws_lc_rs::hmac;
 use kepler_api::NewKey;
 use kepler_base::clock::wall_clock;
 use kepler_types::access::{Grant, KeyKind, Right};
+use serde_json::json;
 use sha2::{Digest as _, Sha256};
 
 use super::client::{Answer, Gateway};
@@ -68,16 +69,41 @@ impl<'a> S3<'a> {
         let canonical = format!("{method}\n{path}\n{}\n{lines}\n{names}\nUNSIGNED-PAYLOAD", query.join("&"));
         let scope = format!("{}/us-east-1/s3/aws4_request", &time[..8]);
         let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", hex::encode(Sha256::digest(canonical)));
-        let signature = scope.split('/').chain([&*text]).fold(
-            format!("AWS4{}", self.secret).into_bytes(),
-            |key, step| {
-                hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), step.as_bytes()).as_ref().to_vec()
-            },
-        );
+        let signature = self.sign(&scope, &text);
         let headers: String = headers.iter().map(|(name, value)| format!("\r\n{name}: {value}")).collect();
-        let (key, signature) = (&self.key, hex::encode(signature));
+        let key = &self.key;
         let authorization = format!("Credential={key}/{scope}, SignedHeaders={names}, Signature={signature}");
         format!("{request} HTTP/1.1{headers}\r\nAuthorization: AWS4-HMAC-SHA256 {authorization}")
+    }
+
+    /// Uploads to `/bucket/key` with a signed POST form.
+    pub async fn post_form(&self, path: &str) -> Answer {
+        let (bucket, key) = path[1..].split_once('/').unwrap();
+        let scope = "20260101/us-east-1/s3/aws4_request";
+        let credential = format!("{}/{scope}", self.key);
+        let conditions = json!([{ "bucket": bucket }, { "key": key }, { "x-amz-credential": credential }]);
+        let policy = json!({ "expiration": "2100-01-01T00:00:00Z", "conditions": conditions });
+        let policy = base64_simd::STANDARD.encode_to_string(policy.to_string());
+        let signature = self.sign(scope, &policy);
+        let fields = [
+            ("key", key),
+            ("x-amz-credential", &credential),
+            ("policy", &policy),
+            ("x-amz-signature", &signature),
+            ("file", "x"),
+        ];
+        let parts = fields.map(|(name, value)| {
+            format!("--b\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{value}\r\n")
+        });
+        let head = format!("POST /{bucket} HTTP/1.1\r\nContent-Type: multipart/form-data; boundary=b");
+        self.gateway.send(&head, parts.concat() + "--b--\r\n").await
+    }
+
+    fn sign(&self, scope: &str, text: &str) -> String {
+        let step = |key: Vec<u8>, step: &str| {
+            hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &key), step.as_bytes()).as_ref().to_vec()
+        };
+        hex::encode(scope.split('/').chain([text]).fold(format!("AWS4{}", self.secret).into_bytes(), step))
     }
 
     /// Sends a request that must succeed.
