@@ -66,7 +66,7 @@
 			<label class="search">
 				<span class="hidden">Search</span>
 				<Icon name="search" size={16} />
-				<input bind:this={input} id="filter" class="input" type="search" placeholder={folder.searchesEverywhere ? 'Search all your folders' : 'Search'} bind:value={folder.filter} autocomplete="off" />
+				<input bind:this={input} id="filter" class="input" type="search" placeholder={folder.searchesEverywhere ? 'Search all folders' : 'Search'} bind:value={folder.filter} autocomplete="off" />
 			</label>
 			{#if folder.isFiltered}<label class="choice muted"><input type="checkbox" bind:checked={folder.searchesSubfolders} />{folder.searchesEverywhere ? 'Everywhere' : 'In subfolders'}</label>{/if}
 		</div>

@@ -196,12 +196,13 @@
 		{ label: 'Delete…', icon: 'trash', danger: true, may: session.may('write', at), run: () => remove([], [at]) }
 	];
 
+	const access = $derived(accessAction(prefix));
+
 	/** Buttons on a wide screen, and a menu on a phone. */
 	const pageActions = $derived.by(() => {
 		const all: MenuItem[] = [
 			{ label: 'History', icon: 'history', may: session.seesHistory, href: historyHref(prefix) },
 			{ label: 'Download all', icon: 'download', may: prefix !== '' && !folder.isEmpty, run: () => void downloadArchive(prefix) },
-			accessAction(prefix),
 			{ label: 'Share…', icon: 'share', may: prefix !== '' && session.may('share', prefix), run: () => (sharing = [prefix]) },
 			{ label: 'New folder', icon: 'newFolder', may: writable, run: () => (making = true) }
 		];
@@ -234,7 +235,7 @@
 			{#if session.may('add', prefix)}<UploadZone {prefix} />{/if}
 			{#if pageActions.length > 0}
 				<span class="narrow-only">
-					<Menu label="More actions for this folder" small={false} items={() => [...pageActions.slice().reverse(), { label: 'Trash', icon: 'trash', may: session.seesHistory, href: trashHref(prefix) }]} />
+					<Menu label="More actions for this folder" small={false} items={() => [...pageActions.slice().reverse(), access, { label: 'Trash', icon: 'trash', may: session.seesHistory, href: trashHref(prefix) }]} />
 				</span>
 			{/if}
 		</div>
@@ -251,6 +252,7 @@
 
 	<section class="card">
 		<FolderTools {selection}>
+			{#if access.may}<button class="button bare wide-only" onclick={access.run}><Icon name={access.icon} size={16} />{access.label}</button>{/if}
 			{#if session.seesHistory}<a class="button bare wide-only" href={trashHref(prefix)}><Icon name="trash" size={16} />Trash</a>{/if}
 			{#snippet selectionActions()}
 				{#if session.may('share', selection.names.length === 1 ? (selection.names[0] ?? '') : commonFolder(selection.names))}

@@ -1,7 +1,7 @@
 <!-- Loads a list of keys or links, shows their details and revokes them. -->
 <script lang="ts">
 	import { onMount, type Snippet } from 'svelte';
-	import type { KeyInfo } from '$lib/api';
+	import type { CreatedKey, KeyInfo } from '$lib/api';
 	import { ago, dateTime, plural } from '$lib/format/format';
 	import { describeKey } from '$lib/format/grants';
 	import type { KeyList } from '$lib/state/keys.svelte';
@@ -33,7 +33,7 @@
 		return () => list.stop();
 	});
 
-	function onchange(link: KeyInfo): void {
+	function onchange(link: CreatedKey): void {
 		if (showing?.id === link.id) showing = { ...showing, expires: link.expires };
 		void list.load();
 	}

@@ -1,7 +1,7 @@
 <!-- The address of a link, for its maker, and a way to extend it. -->
 <script lang="ts">
 	import { onMount } from 'svelte';
-	import { api, type KeyInfo } from '$lib/api';
+	import { api, type CreatedKey } from '$lib/api';
 	import { linkAddress } from '$lib/format/links';
 	import { Remote } from '$lib/state/remote.svelte';
 	import { session } from '$lib/state/session.svelte';
@@ -11,7 +11,7 @@
 	import Loaded from './Loaded.svelte';
 	import ReachNotice from './ReachNotice.svelte';
 
-	const { id, onchange }: { id: string; onchange: (link: KeyInfo) => void } = $props();
+	const { id, onchange }: { id: string; onchange: (link: CreatedKey) => void } = $props();
 
 	const link = new Remote((signal) => api.shares.get(id, signal));
 	const submission = new Submission();

@@ -39,7 +39,7 @@
 
 	const make = submission.handler(async () => {
 		const link = {
-			name: shortName(name),
+			name: title,
 			...(password === '' ? {} : { password }),
 			...(ends > 0 ? { expires_in_secs: ends } : {})
 		};

@@ -164,7 +164,8 @@
 		bottom: 20px;
 		width: min(430px, calc(100vw - 28px));
 		box-shadow: var(--shadow-high);
-		overflow: hidden;
+		max-height: calc(100dvh - 2 * var(--bar));
+		overflow: hidden auto;
 	}
 	header {
 		padding-right: 8px !important;

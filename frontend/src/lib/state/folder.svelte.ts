@@ -101,7 +101,7 @@ export class Folder {
 		this.#abort?.abort();
 		const abort = new AbortController();
 		this.#abort = abort;
-		const first = this.isEmpty || this.loading;
+		const first = this.loading || (this.isEmpty && this.error !== null);
 		this.loading = first;
 		const [files, prefixes]: [FileEntry[], string[]] = [[], []];
 		let after: string | null = null;
