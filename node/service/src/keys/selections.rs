@@ -19,8 +19,8 @@ use crate::{Missing, ReadError, WriteError};
 /// The format level from which a member serves selections.
 const SELECTIONS: Level = level::PROBLEMS;
 
-/// Names that are read from a majority at a time.
-const AT_ONCE: usize = 16;
+/// Names that are looked up at a time.
+const AT_ONCE: usize = 8;
 
 impl Keys {
     /// Creates a link that reads `names`, which must exist. `new` has the [placeholder](LinkSelection::placeholder) grant.
@@ -98,12 +98,11 @@ impl Keys {
 
     /// The items that still have their identity in this node's catalog.
     async fn remaining(&self, selection: &LinkSelection) -> Result<LinkSelection, ReadError> {
-        let mut left = LinkSelection::default();
-        for (name, file) in &selection.0 {
-            if self.names.local_head(name).await?.is_some_and(|head| identity(&head) == *file) {
-                left.0.insert(name.clone(), file.clone());
-            }
-        }
-        Ok(left)
+        let items = stream::iter(selection.0.clone()).map(|(name, file)| async move {
+            let is_there = self.names.local_head(&name).await?.is_some_and(|head| identity(&head) == file);
+            Ok::<_, ReadError>(is_there.then_some((name, file)))
+        });
+        let left: Vec<_> = items.buffer_unordered(AT_ONCE).try_collect().await?;
+        Ok(LinkSelection(left.into_iter().flatten().collect()))
     }
 }
