@@ -4,7 +4,7 @@ import { test } from 'node:test';
 import { ALLOW, open, signIn } from './lib/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
-import { acceptWelcome, addPerson, openTab, shareFolder, uploadPhoto } from './lib/family.mjs';
+import { acceptWelcome, addPerson, createUser, openTab, shareFolder, uploadPhoto } from './lib/family.mjs';
 import { act, row, stored } from './lib/files.mjs';
 import { inspect } from './lib/inspect.mjs';
 import { photo } from './lib/photos.mjs';
@@ -25,9 +25,8 @@ const works = async (token) => (await node.fetch('/v1/me', { headers: { Authoriz
 
 /** A new user's phone, in the home folder. */
 async function member(name) {
-	const { code } = await (await node.fetch('/v1/users', { method: 'POST', body: JSON.stringify({ name }) })).json();
 	const page = await phone();
-	await acceptWelcome(page, `${node.url}/#welcome=${code}&user=${name}`, PASSWORD);
+	await acceptWelcome(page, await createUser(node, { name }), PASSWORD);
 	return page;
 }
 

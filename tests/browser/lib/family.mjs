@@ -17,6 +17,12 @@ export async function addPerson(page, name, fill = async () => {}) {
 	return link;
 }
 
+/** Adds a user through the API, and returns the welcome link. */
+export async function createUser(node, user) {
+	const { code } = await (await node.fetch('/v1/users', { method: 'POST', body: JSON.stringify(user) })).json();
+	return `${node.url}/#welcome=${code}&user=${user.name}`;
+}
+
 /** Opens a welcome link, chooses the password, and waits for the home folder. */
 export async function acceptWelcome(page, link, password) {
 	await page.goto(link);
