@@ -538,7 +538,7 @@ async fn a_key_sees_and_restores_only_the_history_of_its_folder() {
         root.delete(name).await;
     }
     let ann = root.with_key("key", &["read", "write"], "home/ann/").await;
-    assert_eq!(ann.names("/v1/trash?prefix=").await, ["home/ann/a"]);
+    assert_eq!(ann.names("/v1/trash?prefix=").await, ["home/ann/a", "home/ann/moved"]);
     assert_eq!(ann.names("/v1/trash?prefix=home/&delimiter=/").await, ["home/ann/"]);
     assert_eq!(ann.names(&format!("/v1/files?as_of={then}")).await, ["home/ann/a", "home/ann/moved"]);
     assert_eq!(ann.get("/v1/history/usage").await.json()["folders"][0]["versions"], 2);
@@ -572,5 +572,5 @@ async fn a_key_sees_and_restores_only_the_history_of_its_folder() {
     {
         assert_eq!((link.get(path).await.status, gateway.get(path).await.status), (403, 403), "{path}");
     }
-    assert_eq!(ann.restore(json!({ "name": "home/ann/" })).await, [1, 0, 0, 0, 0]);
+    assert_eq!(ann.restore(json!({ "name": "home/ann/" })).await, [2, 0, 0, 0, 0]);
 }
