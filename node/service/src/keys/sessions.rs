@@ -11,7 +11,7 @@ use kepler_types::access::{
     UserName,
 };
 use kepler_types::key_records::Revocation;
-use tracing::info;
+use tracing::{info, warn};
 
 use super::secret::Purpose;
 use super::{Keys, Maker, PasswordError};
@@ -43,6 +43,10 @@ impl Keys {
             let maker = Maker { id: CallerId::Key(user.id), owner: Some(owner), until: None };
             let name = new.device.chars().filter(|c| !c.is_control()).take(MAX_NAME_CHARS).collect();
             let key = self.create_key(api::NewKey { name, ..api::NewKey::default() }, maker).await?;
+            // The device is signed in all the same, and is asked for the password when it purges.
+            if let Err(error) = self.note_password(&key.id).await {
+                warn!(%error, key = %key.id, "could not record that a password was typed");
+            }
             Ok(format!("{}.{}", key.id, key.secret.unwrap_or_default()))
         })
     }
@@ -90,7 +94,7 @@ impl Keys {
     }
 
     /// The user, if this is their password.
-    async fn verify(
+    pub(super) async fn verify(
         &self,
         name: &UserName,
         password: &str,
