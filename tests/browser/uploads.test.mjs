@@ -224,7 +224,7 @@ test('the dock folds, cancels all, tries again what failed, and closes when all 
 	);
 	await page.getByTestId('file-input').setInputFiles(files(4));
 	await dock.getByRole('heading', { name: '4 uploads failed' }).waitFor();
-	await eventually('each says why', async () => (await dock.getByText('the disk is full').count()) === 4);
+	await eventually('each says why', async () => (await dock.getByRole('listitem').getByText('the disk is full').count()) === 4);
 	refuse = false;
 	await dock.getByRole('button', { name: 'Retry failed' }).click();
 	await dock.getByRole('heading', { name: '4 files stored', exact: true }).waitFor();
