@@ -167,7 +167,7 @@ test('a member gets out of a full quota, and signs a lost phone out', async () =
 	for (const one of [page, operator]) await close(one);
 });
 
-test('a member restores a file of a deleted shared folder', async () => {
+test('a member restores a file of a deleted shared folder', { skip: !FULL }, async () => {
 	const page = await member({ name: 'emil', grants: ['read', 'write'].map((right) => ({ right, on: 'Club/' })) });
 	await node.put('Club/rules.txt', 'Be kind.', 'text/plain');
 	await (await node.fetch('/v1/folders/Club/', { method: 'DELETE' })).text();
@@ -180,7 +180,7 @@ test('a member restores a file of a deleted shared folder', async () => {
 	await close(page);
 });
 
-test('a PDF or video that cannot be shown says why, and is saved from the home screen', async () => {
+test('a PDF or video that cannot be shown says why, and is saved from the home screen', { skip: !FULL }, async () => {
 	const sources = '-f lavfi -i testsrc=d=0.2:s=64x64 -f lavfi -i sine=d=0.2';
 	const hevc = execFileSync(demand('ffmpeg'), `-v error ${sources} -c:v libx265 -x265-params log-level=none -tag:v hvc1 -movflags frag_keyframe -f mp4 -`.split(' '));
 	const letter = pdf('Dear Dana');
