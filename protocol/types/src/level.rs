@@ -84,3 +84,6 @@ pub const BACKUP_OPTIONS: Level = 8;
 
 /// The roster can set the number of copies, the number of voters, and each member's tokens.
 pub const ARRANGEMENT: Level = 8;
+
+/// A member takes users' permissions from the records of shared folders, and serves links to a selection.
+pub const SHARING: Level = 8;

@@ -251,7 +251,7 @@ pub struct Version {
     /// In the tombstone of a move, where the file is now.
     #[n(6)]
     pub moved: Option<Box<Moved>>,
-    /// Who had it written; nobody where the store did so by itself. For display only.
+    /// Its writer, who may purge it; `None` if the store wrote it by itself.
     #[n(7)]
     pub by: Option<CallerId>,
     /// Present since the cluster keeps history, which needs [`HISTORY`](crate::level::HISTORY).

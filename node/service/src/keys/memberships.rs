@@ -72,7 +72,7 @@ impl Keys {
     /// Fails unless every member knows shared folders. Once there is one they all do, also a member that is down.
     pub(crate) async fn require_shared_folders(&self) -> Result<(), WriteError> {
         match self.records.count::<SharedFolder>("").await? {
-            0 => self.names.requires(level::PROBLEMS).await,
+            0 => self.names.requires(level::SHARING).await,
             _ => Ok(()),
         }
     }

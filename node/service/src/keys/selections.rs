@@ -8,16 +8,13 @@ use kepler_api::Durability;
 use kepler_catalog::command::Consistency;
 use kepler_records::keys::LinkSelection;
 use kepler_types::access::{Caller, Key};
-use kepler_types::level::{self, Level};
+use kepler_types::level;
 use kepler_types::name::Name;
 use tracing::warn;
 
 use super::links::identity;
 use super::{Keys, Maker};
 use crate::{Missing, ReadError, WriteError};
-
-/// The format level from which a member serves selections.
-const SELECTIONS: Level = level::PROBLEMS;
 
 /// Names that are looked up at a time.
 const AT_ONCE: usize = 8;
@@ -30,7 +27,7 @@ impl Keys {
         names: BTreeSet<Name>,
         maker: Maker,
     ) -> Result<api::CreatedKey, WriteError> {
-        self.names.requires(SELECTIONS).await?;
+        self.names.requires(level::SHARING).await?;
         self.track_files().await?;
         let items = stream::iter(names).map(|name| async move {
             match self.identify(&name).await? {

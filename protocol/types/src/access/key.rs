@@ -1,6 +1,6 @@
 //! Keys: who may be let in, as the store keeps it.
 //!
-//! A stored key never changes, except that a link's targets may be bound later. A revocation is a record of its own, so a member
+//! A stored key never changes, except for a link's targets and expiry. A revocation is a record of its own, so a member
 //! that comes back with an old catalog brings no key back.
 
 use std::collections::BTreeMap;
