@@ -25,7 +25,7 @@
 	/** Who is here when it is gone. */
 	const others = $derived(live.alive.filter((m) => m.id !== member.id));
 	const gone = $derived(member.last_seen ? (live.now - Date.parse(member.last_seen)) / 1000 : null);
-	const removedAfter = $derived(removedAfterSecs(roster));
+	const removedAfter = $derived(removedAfterSecs(roster, member.id));
 	const forgotten = $derived(gone === null || removedAfter === null ? null : removedAfter - gone);
 
 	let asking = $state<'leave' | 'forget' | null>(null);

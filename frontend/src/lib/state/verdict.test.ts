@@ -64,6 +64,8 @@ describe('the verdict', () => {
 		expect(inCalm([gone], here, now)).toEqual(['Every chunk has its 3 copies again.', 'n3 has been gone for 10 min: it will be removed from the roster in 50 min.']);
 		const three = { ...here, roster: { ...here.roster, members: ['n0', 'n1', 'n3'] } };
 		expect(inCalm([gone], three, now)[1]).toBe('n3 has been gone for 10 min.');
+		const needed = { ...here, roster: { ...here.roster, kept: ['n3'] } };
+		expect(inCalm([gone], needed, now)[1]).toBe('n3 has been gone for 10 min.');
 		for (const not of [{ under_replicated: 1 }, { moving: 1 }, { missing: 1 }, { status: 'at-risk' as const }, { nodes: nodes.map((n) => ({ ...n, answered: n.node === 'n0' })) }]) {
 			expect(onlyAway(here, { ...healed, ...not }), JSON.stringify(not)).toBeNull();
 		}

@@ -84,7 +84,7 @@ export function inCalm(away: Member[], cluster: Cluster, now: number): string[] 
 	const each = away.map((member) => {
 		if (!member.last_seen) return `${member.id} has been gone since before this node started.`;
 		const gone = Math.max(0, (now - Date.parse(member.last_seen)) / 1000);
-		const left = (removedAfterSecs(roster) ?? Infinity) - gone;
+		const left = (removedAfterSecs(roster, member.id) ?? Infinity) - gone;
 		const then = !Number.isFinite(left) ? '' : left > 0 ? `: it will be removed from the roster in ${duration(left)}` : ': it is being removed from the roster';
 		return `${member.id} has been gone for ${duration(gone)}${then}.`;
 	});
@@ -92,8 +92,8 @@ export function inCalm(away: Member[], cluster: Cluster, now: number): string[] 
 }
 
 /** Seconds of silence after which a member is removed automatically; `null` if never. With three or more voters, removal stops at three members. */
-export function removedAfterSecs(roster: Cluster['roster'] | undefined): number | null {
-	if (!roster?.forget_after_secs) return null;
+export function removedAfterSecs(roster: Cluster['roster'] | undefined, id: string): number | null {
+	if (!roster?.forget_after_secs || roster.kept?.includes(id)) return null;
 	return wantedVoters(roster) >= 3 && roster.members.length <= 3 ? null : roster.forget_after_secs;
 }
 
