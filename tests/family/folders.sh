@@ -60,6 +60,8 @@ trash_is "$(new_member dora)"
 kepler user add cleo --home Family/cleo/ >/dev/null
 put Family/cleo/Diary/e
 refuses 'only an admin' anna access Family/cleo/Diary/ --read dora
+refuses 'only an admin' anna access Family/ --read dora
+kepler user remove cleo
 put Family/Taxes/d
 refuses 'could still write' anna access Family/Taxes/ --read ben
 refuses 'could still write' anna access Family/Taxes/ --revoke ben
@@ -90,7 +92,7 @@ put Family/later anna/later
 refuses 'there is no' ben cat Family/later
 refuses 'there is no' anna cat anna/later
 kepler rm Family/later
-trash_is "$ben_key" Family/c
+trash_is "$ben_key" Family/c anna/Mistake/photo
 ben restore Family/c
 [ "$(ben cat Ours/c)" = b ]
 ok 'members, app keys, the quota and the trash follow a rename'
@@ -101,7 +103,7 @@ kepler access Films/ --write ben
 ben restore -r Films/ --at before
 ben_reads Films/old
 kepler rm -rf Films/
-trash_is "$ben_key" Family/c Films/old
+trash_is "$ben_key" Family/c Films/old anna/Mistake/photo
 ben restore Films/old
 ben_reads ben/Films/old
 kepler restore -r Films/
