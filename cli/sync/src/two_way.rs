@@ -10,6 +10,7 @@
 //! | `hashing` | the CIDs of local files, in the background for large ones |
 //! | `feed`, `access`, `history` | the remote tree; the part of it that the key may list; whether a version has ended |
 //! | `departures` | whether the store's folder itself was renamed |
+//! | `shared` | the shared folders that the user has removed here, but may not remove for all |
 //! | `exposure` | the excluded files that a rename or a delete would let through |
 //! | `devices` | what a running sync tells the cluster about itself |
 //! | `send`, `receive` | the steps that change the store; those that change the folder |
@@ -51,6 +52,7 @@ mod scan;
 mod send;
 mod session;
 mod settings;
+mod shared;
 mod signals;
 mod stamp;
 mod state;

@@ -118,6 +118,11 @@ impl<'a> Report<'a> {
         self.bar.suspend(|| self.output.print(value, text))
     }
 
+    /// As [`Output::warn`], also if it is quiet.
+    pub fn warn(&self, line: &serde_json::Value, text: &str) {
+        self.bar.suspend(|| self.output.warn(line, text));
+    }
+
     /// Whether anything was done or deleted.
     pub const fn has_changes(&self) -> bool {
         self.done + self.deleted > 0

@@ -67,7 +67,10 @@ impl Scope {
 }
 
 pub fn not_listable(prefix: &str) -> Failure {
-    Failure::Usage(format!("this key may not list kepler:{prefix}: log in with a key for that folder"))
+    Failure::Usage(format!(
+        "this key may not list kepler:{prefix}, which may have been renamed or unshared: \
+         look for it with `kepler ls`, or log in with a key for that folder"
+    ))
 }
 
 #[cfg(test)]

@@ -59,6 +59,14 @@ pub fn conflict(name: &str, report: &mut Report<'_>) -> Result<()> {
     report.line(&line, |_| format!("conflict in {name}: both versions are kept"))
 }
 
+pub fn kept_folder(name: &str, report: &Report<'_>) {
+    let text = format!(
+        "{name} is fetched again, since you may not move or delete this home or shared folder: \
+         to keep it off this machine, --exclude it"
+    );
+    report.warn(&json!({ "type": "problem", "message": text }), &text);
+}
+
 /// Whether the step has made a conflict copy.
 pub fn is_conflict(task: &Task, outcome: &Outcome) -> bool {
     matches!(task.step, Step::KeepBoth | Step::SplitConflicts | Step::MoveAside)

@@ -30,7 +30,7 @@ use super::trash::Trash;
 use super::trash::late::LateWrites;
 use super::work::{Ended, Ending, Work};
 use super::young::Young;
-use super::{Config, approvals, lines, question};
+use super::{Config, approvals, lines, question, shared};
 use crate::ignore_files::{self, is_ignore_file};
 
 /// While there is a backlog, it gets at least this many times as long as the reading and planning before it took.
@@ -58,6 +58,8 @@ pub struct Session<'a> {
     question: Option<String>,
     moves: Moves,
     departures: Departures,
+    /// The shared folders that are fetched again, until the user is told.
+    kept_folders: Vec<String>,
     /// The moment from which `moves` counts time.
     epoch: Instant,
     /// As [`Moves::pauses_feed`], for a wait that was set up before the plan.
@@ -84,6 +86,7 @@ impl<'a> Session<'a> {
             question: None,
             moves: Moves::default(),
             departures: Departures::default(),
+            kept_folders: Vec::new(),
             epoch: Instant::now(),
             is_feed_paused: Rc::default(),
             started_at: SystemTime::now().into(),
@@ -224,6 +227,9 @@ impl<'a> Session<'a> {
         let client = self.read().await?;
         self.take_answer(&client).await?;
         let (entries, mut actions) = self.plan(&client).await?;
+        for folder in self.kept_folders.drain(..) {
+            lines::kept_folder(&folder, report);
+        }
         let running = self.running_entries()?;
         self.progress.plan(&entries, &actions, &running);
         await_ignore_files(&entries, &mut actions, &running);
@@ -331,6 +337,11 @@ impl<'a> Session<'a> {
                 }
                 entries[at.unwrap_or_else(|at| at)].is_in_the_way = true;
             }
+        }
+        let missing = self.work.beside(shared::missing(client, &self.config.prefix, &entries)).await?;
+        for folder in missing {
+            shared::keep(state, &folder, &mut entries)?;
+            self.kept_folders.push(folder);
         }
         self.add_passengers(&mut entries)?;
         let departure = self.work.beside(self.departures.find(client, self.config, &entries)).await?;
