@@ -4,7 +4,7 @@
 use futures::FutureExt as _;
 use kepler_records::history::purge::{OwnHistory, Request, Scope, Target};
 use kepler_records::history::snapshot::SnapshotId;
-use kepler_types::access::Right;
+use kepler_types::access::{KeyId, Right};
 
 use super::Guarded;
 use crate::error::Revoked;
@@ -30,12 +30,16 @@ impl Guarded {
             Some(owner) if self.caller.touches(id.folder.as_str()) => owner,
             _ => return Err(self.needs_admin("delete a snapshot of", &id.folder)),
         };
-        let Some(snapshot) = snapshots.taken_by(id, owner.id).boxed().await? else {
-            let why = "someone else took this snapshot: ask them or an admin to delete it";
-            return Err(WriteError::Denied(why.to_owned()));
-        };
-        self.check_password_typed().await?;
-        snapshots.delete_unchanged(&snapshot).boxed().await
+        let mut users = vec![owner.id];
+        users.extend(self.guests_in(id.folder.as_str()).boxed().await?);
+        for user in users {
+            if let Some(snapshot) = snapshots.taken_by(id, user).boxed().await? {
+                self.check_password_typed().await?;
+                return snapshots.delete_unchanged(&snapshot).boxed().await;
+            }
+        }
+        let why = "someone else took this snapshot: ask them or an admin to delete it";
+        Err(WriteError::Denied(why.to_owned()))
     }
 
     /// Destroys versions for good. The purge of a folder goes on while its stream is read, and can be repeated.
@@ -77,6 +81,19 @@ impl Guarded {
         let own = OwnHistory::new(person, self.history_access().await?);
         let request = Request { target, scope, bypass: false };
         self.services.history.purges.start(request, self.caller.clone(), Some(own)).await
+    }
+
+    /// If `folder` is in the caller's home, the users who neither own it nor are its admins. Their snapshots of it count
+    /// against the caller's quota.
+    async fn guests_in(&self, folder: &str) -> Result<Vec<KeyId>, WriteError> {
+        let me = self.person().await?.ok_or(Revoked)?;
+        let is_at_home = me.home().is_some_and(|home| folder.starts_with(home.as_str()));
+        if !is_at_home {
+            return Ok(Vec::new());
+        }
+        let mut people = self.services.keys.people().await?;
+        people.retain(|person| !person.owns(folder) && !person.caller().may_all(Right::Admin, folder));
+        Ok(people.into_iter().map(|person| person.user.id).collect())
     }
 
     async fn check_password_typed(&self) -> Result<(), WriteError> {
