@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result};
+use kepler_protocol::access::Right;
 use kepler_protocol::api::endpoint::PurgeVersions;
 use kepler_protocol::api::{PurgeRequest, PurgeScope};
 use kepler_requests::given::{no_such, parse};
@@ -14,6 +15,7 @@ use serde_json::json;
 use super::password::with_password;
 use super::{explain_any_folder, folder_parameter};
 use crate::args::Purge;
+use crate::command::caller;
 use crate::command::folders::{Total, follow};
 use crate::command::target::explain_missing;
 
@@ -59,7 +61,10 @@ pub async fn run(client: &Client, output: &Output, names: &[String], flags: Flag
         if recursive && purge_one(client, output, &request(folder_parameter(given)?)).await? > 0 {
             continue;
         }
-        let purged = match is_folder {
+        // Permissions on a folder, such as a home, do not cover a file of the same name.
+        let is_only_folder =
+            is_folder || recursive && !caller::of(client).await.may(Right::Write, &parse(given)?);
+        let purged = match is_only_folder {
             true => Err(no_such(given)),
             false => purge_one(client, output, &request(parse(given)?.to_string())).await,
         };
@@ -69,7 +74,7 @@ pub async fn run(client: &Client, output: &Output, names: &[String], flags: Flag
                 let line = json!({ "purged": given, "done": 0, "failed": 0 });
                 output.print(&line, |_| format!("{given}: nothing to purge"))?;
             }
-            Err(error) if is_folder => return Err(error),
+            Err(error) if is_only_folder => return Err(error),
             Err(error) => {
                 let error = match scope {
                     PurgeScope::All => error,
