@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use anyhow::{Result, ensure};
-use kepler_protocol::api::endpoint::{ChangeSharing, GetSharing, ListSharing};
-use kepler_protocol::api::{FolderAccess, FolderMember, SharedFolders};
+use kepler_protocol::api::endpoint::{ChangeSharing, GetSharing, ListQuotas, ListSharing};
+use kepler_protocol::api::{FolderAccess, FolderMember, FolderRole, RoleChange, SharedFolders};
+use kepler_protocol::name::Name;
 use kepler_requests::given::as_folder;
 use kepler_requests::{Client, Failure};
 use kepler_terminal::output::{Output, table, word};
+use serde_json::json;
 
 use crate::args::Sharing;
 
@@ -28,7 +30,44 @@ pub async fn run(client: &Client, output: &Output, flags: Sharing) -> Result<()>
         // A later change may fail.
         output.note(&format!("changed the access of {}", change.user));
     }
+    for change in &changes {
+        match change.role {
+            FolderRole::None | FolderRole::Read => warn_of_inner_roles(client, output, &name, change).await?,
+            FolderRole::Home => note_missing_quota(client, output, &name).await?,
+            FolderRole::Write | FolderRole::Owner => {}
+        }
+    }
     output.print(&access, members)
+}
+
+/// A folder inside `folder` that is shared on its own keeps its members.
+async fn warn_of_inner_roles(
+    client: &Client,
+    output: &Output,
+    folder: &Name,
+    change: &RoleChange,
+) -> Result<()> {
+    let shared = client.call(ListSharing).send().await?;
+    for inner in shared.folders.iter().filter(|inner| inner.folder.as_str().starts_with(folder.as_str())) {
+        let own = inner.members.iter().filter(|member| member.through == inner.folder.as_str());
+        for member in own.filter(|member| member.user.key() == change.user.key() && member.role > change.role)
+        {
+            let verb = if member.role == FolderRole::Read { "read" } else { "write" };
+            let warning =
+                format!("{} may still {verb} {}, which has its own members", member.user, inner.folder);
+            output.warn(&json!({ "warning": warning }), &warning);
+        }
+    }
+    Ok(())
+}
+
+/// A quota stays with the former home.
+async fn note_missing_quota(client: &Client, output: &Output, home: &Name) -> Result<()> {
+    let quotas = client.call(ListQuotas).send().await?.quotas;
+    if quotas.iter().all(|quota| quota.folder != *home) {
+        output.note(&format!("{home} has no quota: set one with `kepler user set NAME --quota SIZE`"));
+    }
+    Ok(())
 }
 
 fn folders(shared: &SharedFolders) -> String {

@@ -45,11 +45,15 @@ pub async fn run(client: &Client, output: &Output, command: User) -> Result<()> 
         }
         User::Link { name, sign_out } => link(client, output, name, sign_out).await,
         User::SignOut { name } => {
+            let done = match &name {
+                Some(name) => format!("signed {name} out of all devices other than this one"),
+                None => "signed out everywhere else".to_owned(),
+            };
             let request = SignOutRequest { user: name, keep_this_device: true, forget_password: false };
             client.call_with(SignOut, &request).send().await?;
             output.print(&json!({ "signed_out": true }), |_| {
-        "signed out everywhere else, and revoked the app keys; the password and the share links still work".to_owned()
-    })
+                format!("{done}, and revoked the app keys; the password and the share links still work")
+            })
         }
         User::List => list(client, output).await,
         User::Set { name, permissions, revoke } => set(client, output, &name, &permissions, &revoke).await,
