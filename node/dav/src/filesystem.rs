@@ -19,7 +19,7 @@ use warp::http::StatusCode;
 use crate::entry::Property;
 use crate::file::{Reading, Writing};
 use crate::mtime;
-use crate::space::DriveSpace;
+use crate::tree::space::DriveSpace;
 use crate::tree::{Found, Tree, folder, parsed, text};
 
 impl DavFileSystem for Tree {

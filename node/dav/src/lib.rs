@@ -6,7 +6,7 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `asked`, `conditions`, `xml_body`, `digests`, `mtime` | checking a request's headers and body |
-//! | `filesystem`, `tree`, `entry`, `file`, `space` | the file system that the library works on |
+//! | `filesystem`, `tree`, `entry`, `file` | the file system that the library works on |
 //! | `locks` | the library's lock system, on the cluster's locks |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
@@ -19,7 +19,6 @@ mod file;
 mod filesystem;
 mod locks;
 mod mtime;
-mod space;
 mod tree;
 mod xml_body;
 

@@ -1,5 +1,7 @@
 //! Files and folders as the library asks for them.
 
+pub(crate) mod space;
+
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicBool, Ordering};
 use std::sync::{Arc, OnceLock};
@@ -25,9 +27,9 @@ use kepler_types::version::{Dot, Version};
 use parking_lot::Mutex;
 use warp::http::StatusCode;
 
+use self::space::DriveSpace;
 use crate::Trouble;
 use crate::entry::{Entry, Metadata, PROPERTIES, Property, properties, set, set_meta, set_mtime, unchanged};
-use crate::space::DriveSpace;
 
 /// Names of a page of a listing.
 const PAGE: usize = 1000;

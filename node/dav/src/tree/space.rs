@@ -2,7 +2,7 @@
 
 use dav_server::fs::{FsError, FsResult};
 
-use crate::tree::Tree;
+use super::Tree;
 
 /// Bytes in the tightest limit that applies to a folder.
 #[derive(Clone, Copy)]
