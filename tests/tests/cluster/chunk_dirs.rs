@@ -149,7 +149,10 @@ async fn an_unplugged_disk_is_awaited_costs_no_history_and_keeps_its_files() -> 
     std::fs::remove_file(node.data.join("filler"))?;
 
     let _plugged = Disk::bind(&real, &path)?;
-    await_disks(node, "it has all its chunks again", |disks| disks[1].chunks == before[1].chunks).await?;
+    // If repair has put the small chunk into the database, it stays there.
+    let large_chunks = |disks: &[DiskStatus]| disks[1].bytes / (MIB / 2) as u64;
+    await_disks(node, "it has its chunks again", |disks| large_chunks(disks) == large_chunks(&before))
+        .await?;
     operator.exits(0, &["restore", "deleted"])?;
     read_all(&cluster, &stored).await.map(drop)
 }
