@@ -35,10 +35,13 @@ refuses 'may not operate this cluster; this key belongs to anna, and may only re
 
 # The key covers `anna/`, but not a file `anna`.
 refuses 'anna is a folder: add -r' kepler rm anna
-kepler mv anna Family/all
-refuses 'no such file or folder' kepler rm -r anna
-kepler mv Family/all anna
-cmp password <(kepler cat anna/a)
+refuses 'anna/ is a home folder' kepler mv anna Family/all
+KEPLER_TOKEN=$(admin kepler key create --read own/ --write own/ --read Family/ --write Family/ --json | jq --raw-output '.id + "." + .secret')
+kepler put --quiet password own/a
+kepler mv own Family/all
+refuses 'no such file or folder' kepler rm -r own
+kepler mv Family/all own
+cmp password <(kepler cat own/a)
 
 # `ls` shows the folder of a new key before anything is in it.
 KEPLER_TOKEN=$folder_key
