@@ -109,7 +109,7 @@ fn a_one_time_secret_is_used_once() {
 
 #[test]
 fn an_invitation_that_admits_two_machines_is_found() {
-    found_from(33, Records::Invitations, Bug::CommitsOnce, &["J1"]);
+    found_from(102, Records::Invitations, Bug::CommitsOnce, &["J1"]);
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn a_snapshot_has_a_file_that_is_being_renamed() {
 
 #[test]
 fn a_snapshot_that_misses_a_renamed_file_is_found() {
-    found_from(31, Records::Renames, Bug::SnapshotMissesMoves, &["R5"]);
+    found_from(73, Records::Renames, Bug::SnapshotMissesMoves, &["R5"]);
 }
 
 #[test]
@@ -144,7 +144,7 @@ fn an_upload_that_stays_open_is_found() {
 
 #[test]
 fn a_lock_that_a_late_write_hides_is_found() {
-    found_from(175, Records::Locks, Bug::LocksOfHeadOnly, &["L1", "L2"]);
+    found_from(254, Records::Locks, Bug::LocksOfHeadOnly, &["L1", "L2"]);
 }
 
 #[test]
