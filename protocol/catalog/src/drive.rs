@@ -8,10 +8,10 @@ use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 
 use crate::command::{Outcome, Refusal};
+use crate::dots::forget_open;
 use crate::message::{Request, Response};
 use crate::operation::{Operation, Progress, Stage, Tally, Target};
 use crate::storage::Result;
-use crate::write::forget_open;
 use crate::{Catalog, Purpose, REQUEST_TIMEOUT, Step, Unreachable};
 
 const RETRY_NOT_READY: Duration = Duration::from_millis(250);

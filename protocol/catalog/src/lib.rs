@@ -26,7 +26,7 @@
 //! | [`history`] | past versions; `history::changes` creates, adopts and ends them |
 //! | [`hold`] | dots that keep chunks without a file until an operator releases them |
 //! | [`identity`] | which versions of a name belong to the same file |
-//! | `write` | accepting commands, assigning dots to writes, and starting their operations |
+//! | `write`, `dots` | accepting commands and starting their operations; giving each write its dot |
 //! | `operation`, `drive` | the operations that this node coordinates, and their progress from stage to stage |
 //! | `read`, `reserve`, `publish` | the stages: the coordinator's requests and a replica's responses |
 //! | `fence` | a replica's reservations and votes |
@@ -54,6 +54,7 @@ pub mod storage;
 mod audit;
 mod census;
 mod collect;
+mod dots;
 mod drive;
 mod exchange;
 mod fence;
@@ -118,7 +119,7 @@ pub struct Catalog {
     knowledge: Knowledge,
     /// The changes of `knowledge` that were told by [`Event::SeenChanged`].
     told: u64,
-    dots: write::Dots,
+    dots: dots::Dots,
     operations: BTreeMap<u64, Operation>,
     /// Writes by their dots.
     writes: BTreeMap<Dot, u64>,
@@ -163,7 +164,7 @@ impl Catalog {
         let mut catalog = Self {
             knowledge: Knowledge::open(step.storage)?,
             told: 0,
-            dots: write::Dots::open(config.node, step.storage, generation)?,
+            dots: dots::Dots::open(config.node, step.storage, generation)?,
             operations: BTreeMap::new(),
             writes: BTreeMap::new(),
             alarms: BTreeSet::new(),

@@ -19,13 +19,13 @@ use kepler_types::time::UnixMillis;
 use kepler_types::version::{Context, DATED, Dot, MAX_CONTEXT, Moved, Note, Version, head};
 
 use crate::command::{Outcome, Precondition, Refusal};
+use crate::dots::forget_open;
 use crate::fence::RESERVATION;
 use crate::merge::{Learned, visible};
 use crate::message::{Push, Pushed, Relay, Request, Response, Vote};
 use crate::operation::{Goal, Operation, Progress, Publishing, Reserving, Stage, Tally, Verdict, Verdicts};
 use crate::reserve::verdict_of;
 use crate::storage::{Result, Survivor};
-use crate::write::forget_open;
 use crate::{Catalog, Purpose, REQUEST_TIMEOUT, Step, identity};
 
 /// How many members one member passes a version to.

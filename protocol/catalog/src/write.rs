@@ -1,24 +1,18 @@
 //! Commands: what each begins, and what is refused before anything is asked. What a name is then
 //! written with is the business of `publish`.
-//!
-//! A write gets its dot here. Dots are reserved durably in blocks, recorded while open, and closed after a start.
-//! What an earlier process left open is closed only once the database is known to be the latest:
-//! an older copy takes for open what was published since, and to close that would deny it.
 
 use std::time::Duration;
 
 use kepler_types::durability::Durability;
-use kepler_types::identity::DatabaseId;
-use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
-use kepler_types::version::{Dot, Note, Origin, Version, is_content_type};
+use kepler_types::version::{Dot, Note, Version, is_content_type};
 
 use crate::command::{Command, CommandId, Outcome, Precondition, Refusal};
+use crate::dots::forget_open;
 use crate::history::changes;
-use crate::merge::Knowledge;
 use crate::operation::{Goal, MAX_OPERATIONS, Operation, Progress, Stage};
 use crate::relocation::seen_for_snapshot;
-use crate::storage::{Result, Storage, Survivor, Table, from_record, to_record};
+use crate::storage::{Result, Storage, Survivor};
 use crate::{Catalog, Event, Step};
 
 /// How long a read of a name waits for a majority.
@@ -29,11 +23,6 @@ pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(9);
 
 /// A read older than this is repeated before its name is written.
 const READ_IS_FRESH: Duration = Duration::from_secs(1);
-
-/// How many sequence numbers one durable record reserves.
-const BLOCK: u64 = 256;
-
-const BLOCK_KEY: &[u8] = b"dots";
 
 impl Catalog {
     /// Does what the services ask. Each command is answered by one [`Event::Completed`].
@@ -229,76 +218,4 @@ impl Catalog {
         self.relay(step, vec![version]);
         Ok(())
     }
-}
-
-/// The log of this node's writes.
-#[derive(Debug)]
-pub(crate) struct Dots {
-    origin: Origin,
-    /// The last sequence number given out.
-    last: u64,
-    /// The last one that is reserved on disk.
-    reserved: u64,
-    /// Left open by earlier processes.
-    left: Vec<Dot>,
-}
-
-impl Dots {
-    /// Finds what was left open, and begins a log of this generation.
-    pub fn open(node: NodeId, storage: &dyn Storage, generation: u64) -> Result<Self> {
-        let records = storage.records(Table::Open)?;
-        let left = records.iter().map(|(key, _)| from_record(key)).collect::<Result<_>>()?;
-        let generation = if Bug::ReuseDots.is_planted() { 1 } else { generation };
-        let (before, reserved) = match storage.record(Table::Catalog, BLOCK_KEY)? {
-            Some(record) => from_record::<(u64, u64)>(&record)?,
-            None => (generation, 0),
-        };
-        // A log goes on only where its own record says how far it came.
-        let last = if before == generation { reserved } else { 0 };
-        Ok(Self { origin: Origin { node, generation }, last, reserved: last, left })
-    }
-
-    /// The database is the latest: what was left open was never published.
-    pub fn close_left(&mut self, storage: &mut dyn Storage, knowledge: &mut Knowledge) -> Result<()> {
-        for dot in std::mem::take(&mut self.left) {
-            knowledge.close(storage, dot)?;
-            forget_open(storage, &dot)?;
-        }
-        Ok(())
-    }
-
-    /// The database was found to be behind, and has another id: others know better what became of what
-    /// it left open, and its log begins anew.
-    pub fn replaced(&mut self, storage: &mut dyn Storage, database: &DatabaseId) -> Result<()> {
-        let left = std::mem::take(&mut self.left);
-        if !Bug::ReuseDots.is_planted() {
-            let Origin { node, generation } = self.origin;
-            *self = Self { left: Vec::new(), ..Self::open(node, storage, database.generation(generation))? };
-        }
-        left.iter().try_for_each(|dot| forget_open(storage, dot))
-    }
-
-    /// Begins another log of the same database.
-    fn begin_anew(&mut self, rng: &mut fastrand::Rng) {
-        self.origin.generation ^= rng.u64(1..1 << 40);
-        (self.last, self.reserved) = (0, 0);
-    }
-
-    /// The next dot; it is recorded as open.
-    pub fn next(&mut self, storage: &mut dyn Storage) -> Result<Dot> {
-        if self.last == self.reserved {
-            self.reserved += BLOCK;
-            let block = to_record((self.origin.generation, self.reserved));
-            storage.put_record(Table::Catalog, BLOCK_KEY, Some(&block))?;
-        }
-        self.last += 1;
-        let dot = Dot { origin: self.origin, sequence: self.last };
-        storage.put_record(Table::Open, &to_record(dot), Some(&[]))?;
-        Ok(dot)
-    }
-}
-
-/// Forgets that an upload has this dot: it was published, kept as `fast`, or closed.
-pub(crate) fn forget_open(storage: &mut dyn Storage, dot: &Dot) -> Result<()> {
-    storage.put_record(Table::Open, &to_record(dot), None)
 }
