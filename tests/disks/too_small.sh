@@ -21,15 +21,21 @@ ok 'the further copies of a coded cluster do not change its replication factor'
 
 eventually kepler cluster redundancy 2
 for number in 4 5; do add "$number" 1MiB; done
+eventually answer_has cluster '.roster.witnesses == ["n4", "n5"]'
+for number in {1..5}; do eventually alive 5 kepler --url "http://127.0.0.1:300$number"; done
 mkdir files
+# The node's last periodic measurement shows so little that the witnesses could hold it.
+seq 20 | split --lines 1 - files/small-
+kepler sync --quiet files kepler:files
+eventually answer_has cluster '.members[] | select(.id == "n1") | .used > 0'
 head -c 9000000 /dev/urandom | split --bytes 300000 - files/
 kepler sync --quiet files kepler:files
 
 kill "$(cat n2.pid)" "$(cat n3.pid)"
-eventually answer_has cluster '[.members[] | select(.status == "dead")] | length == 2'
+eventually answer_has cluster '[.members[] | select(.status != "alive") | [.id, .status]] == [["n2", "dead"], ["n3", "dead"]]'
 refuses 'n2, n3 were not removed: the other members are too small' kepler cluster forget n2 n3
 answer_has cluster '.roster | (.members | length == 5) and .kept == null'
-ok 'members that are forgotten together are judged together'
+ok 'members that are forgotten together are judged together, by what is stored now'
 
 refuses 'The removal of n2 goes ahead' kepler cluster forget n2 n4
 eventually answer_has cluster '.roster | (.members | length == 4) and .kept == ["n3"]'

@@ -393,7 +393,12 @@ impl Cluster {
     /// Fails if the other members could take no writes without these.
     async fn check_dispensable(&self, nodes: &BTreeSet<NodeId>) -> Result<(), OperatorError> {
         let roster = self.recoder().roster()?;
-        self.refresh_empty_loads().await;
+        // The periodic figures may be from before a large upload.
+        let (_, others) =
+            tokio::join!(self.refresh_load(self.handles.me, HEARD_WITHIN), self.members.loads_of_others());
+        for (node, load) in others {
+            self.heard_from(node, Some(load));
+        }
         let why = health::why_needed(&roster, nodes, self.most_held(nodes));
         why.map_or(Ok(()), |why| Err(OperatorError::Conflict(why)))
     }
