@@ -374,6 +374,7 @@ impl Cluster {
     }
 
     pub(crate) async fn leave(&self, fewer_copies: bool) -> Result<api::Accepted, OperatorError> {
+        self.recoder().await_ready().await;
         self.handles.roster_status.borrow().standing().clone().map_err(OperatorError::NotReady)?;
         match self.replicator.leave(fewer_copies).await {
             Some(Ok(())) => Ok(self.accepted()),
@@ -418,6 +419,7 @@ impl Cluster {
         if !lost {
             self.check_forgettable(&nodes).await?;
             self.check_dispensable(&nodes).await?;
+            self.recoder().await_ready().await;
         }
         // In a task, so that a client that disconnects does not stop it between two members.
         let catalog = self.catalog.clone();
