@@ -240,6 +240,8 @@ impl Invitations {
     /// The record under a key, unless the access key that made it has ended or is no admin any more.
     async fn standing(&self, key: &String) -> Result<Option<Stored<Entry>>, ReadError> {
         let Some(stored) = self.records.get::<Entry>(key).await? else { return Ok(None) };
+        // This node may have missed the end of that key.
+        self.names.sync().await?;
         Ok(self.keys.is_still_admin(&stored.value.made_by).await?.then_some(stored))
     }
 
