@@ -3,6 +3,7 @@
  *
  * The rest of `lib/api` goes through here; nothing else in the app fetches.
  */
+import { outage } from './outage';
 import { anySignal } from './signals';
 import type { Problem } from './types';
 
@@ -87,9 +88,10 @@ export async function request(path: string, options: RequestOptions = {}): Promi
 	const signal = options.signal ? anySignal([options.signal, deadline.signal]) : deadline.signal;
 	let response: Response;
 	try {
+		if (outage.isOn) await outage.wait(signal);
 		response = await fetch(path, {
 			method,
-			headers: { ...authHeaders(options.anonymous ? null : token), ...options.headers },
+			headers: { ...authHeaders(options.anonymous ? null : sent), ...options.headers },
 			body: options.body ?? null,
 			signal,
 			cache: options.cache ?? 'no-store',
@@ -103,6 +105,7 @@ export async function request(path: string, options: RequestOptions = {}): Promi
 		// The deadline is for the head of the answer; a body may take as long as it flows.
 		if (timer !== null) clearTimeout(timer);
 	}
+	outage.heard();
 	if (response.ok) return response;
 	if (response.status === 401 && sent === null && !options.anonymous && (await findToken())) return request(path, options);
 	// A refusal of a token that has been replaced meanwhile says nothing about the new one.

@@ -1,7 +1,11 @@
 /** One upload with progress, which `fetch` cannot tell. */
 import { authHeaders, problem, Unreachable } from './http';
 import { filePath } from './client';
+import { outage } from './outage';
 import type { Receipt, Durability } from './types';
+
+/** An upload that has stood still for this long when an outage ends was going to a machine that is gone. */
+const STALLED_MS = 20_000;
 
 export interface UploadOptions {
 	name: string;
@@ -40,13 +44,24 @@ export function put<T>(
 	return new Promise((resolve, reject) => {
 		const xhr = new XMLHttpRequest();
 		const abort = () => xhr.abort();
+		let progressAt = Date.now();
+		const unsubscribe = outage.whenOver(() => {
+			if (Date.now() - progressAt < STALLED_MS) return;
+			reject(new Unreachable('the connection broke while sending'));
+			abort();
+		});
 		const settle = (act: () => void) => {
+			unsubscribe();
 			signal.removeEventListener('abort', abort);
 			act();
 		};
 		xhr.open('PUT', path);
 		for (const [name, value] of Object.entries({ ...authHeaders(), ...headers })) xhr.setRequestHeader(name, value);
-		xhr.upload.onprogress = (event) => onProgress(event.loaded);
+		xhr.upload.onprogress = (event) => {
+			progressAt = Date.now();
+			outage.heard();
+			onProgress(event.loaded);
+		};
 		xhr.onerror = () => settle(() => reject(new Unreachable('the connection broke while sending')));
 		xhr.onabort = () => settle(() => reject(new DOMException('cancelled', 'AbortError')));
 		xhr.onload = () =>
@@ -62,7 +77,7 @@ export function put<T>(
 				}
 			});
 		if (signal.aborted) {
-			reject(new DOMException('cancelled', 'AbortError'));
+			settle(() => reject(new DOMException('cancelled', 'AbortError')));
 			return;
 		}
 		signal.addEventListener('abort', abort);

@@ -1,7 +1,7 @@
 <!-- Says that the node is gone, what is tried, and where else to go. -->
 <script lang="ts">
 	import { duration } from '$lib/format/format';
-	import { failover } from '$lib/state/failover.svelte';
+	import { failover, isAtClusterName } from '$lib/state/failover.svelte';
 	import { live } from '$lib/state/live.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { uploads } from '$lib/state/uploads.svelte';
@@ -55,7 +55,7 @@
 					<span>
 						{failover.found.id} answers{#if uploads.unfinished > 0}: uploads that are not finished would be lost{:else if failover.left !== null}: going there in {failover.left} s{/if}.
 					</span>
-				{:else}
+				{:else if !isAtClusterName()}
 					<span class="muted">{failover.others.length > 0 ? 'Another member may answer.' : 'Looking for another member.'}</span>
 				{/if}
 			</p>

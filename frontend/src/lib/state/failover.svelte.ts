@@ -2,7 +2,7 @@
  * Where to go when the node that served this page is gone.
  *
  * Nodes know no CORS, so this page cannot talk to another member: it can only see that there is one, and
- * go there as a whole, to the same screen.
+ * go there as a whole, to the same screen. A page at the cluster's https name stays, and waits for the name to move.
  */
 import { api, type Member } from '$lib/api';
 import { drafts } from './drafts.svelte';
@@ -18,7 +18,7 @@ const RENEW_MS = 120_000;
 class Failover {
 	/** A member that answers, and its address. */
 	found = $state.raw<{ id: string; origin: string } | null>(null);
-	/** Members to try by hand while none has answered, such as one whose certificate the browser has yet to accept. */
+	/** Members to try by hand while none has answered. */
 	others = $state.raw<{ id: string; origin: string }[]>([]);
 	/** Seconds until the page goes there by itself; null where it does not. */
 	left = $state<number | null>(null);
@@ -70,6 +70,7 @@ class Failover {
 			this.#stays = null;
 			return;
 		}
+		if (isAtClusterName()) return;
 		if (!this.found) {
 			if (!this.#looking) {
 				this.#looking = true;
@@ -92,7 +93,8 @@ class Failover {
 		// Who was well when last heard of is asked first.
 		others.sort((a, b) => Number(b.status === 'alive') - Number(a.status === 'alive'));
 		const places = others.map((m) => ({ id: m.id, origin: originOf(m) })).filter((p) => p.origin !== location.origin);
-		this.others = places.slice(0, 3);
+		// With https, only an answer shows that a member has a certificate for its address.
+		this.others = location.protocol === 'https:' ? [] : places.slice(0, 3);
 		for (const { id, origin } of places) {
 			if ((await api.answers(origin))) {
 				this.found = { id, origin };
@@ -102,10 +104,16 @@ class Failover {
 	}
 }
 
-/** The address of a member's own page. */
+/** Whether this page uses the automatic certificate, which covers no member's own address. */
+export function isAtClusterName(): boolean {
+	return location.protocol === 'https:' && session.me?.automatic_https === true && session.me.public_url === location.origin;
+}
+
+/** The address of a member's own page. Beside automatic https, members serve it by plain HTTP in their home network. */
 export function originOf(member: Member): string {
 	const host = member.addr.includes(':') && !member.addr.startsWith('[') ? `[${member.addr}]` : member.addr;
-	return `${location.protocol}//${host}:${member.http_port}`;
+	const protocol = isAtClusterName() ? 'http:' : location.protocol;
+	return `${protocol}//${host}:${member.http_port}`;
 }
 
 export const failover = new Failover();

@@ -6,6 +6,7 @@
  */
 import { api, ApiError, type Cluster, type ClusterEvent, type Health, type NodeStatus, type Ring } from '$lib/api';
 import { follow } from '$lib/api/events';
+import { outage } from '$lib/api/outage';
 import { activity } from './activity.svelte';
 import { session } from './session.svelte';
 import { verdict } from './verdict';
@@ -84,15 +85,29 @@ class Live {
 		document.addEventListener('visibilitychange', visibility);
 		addEventListener('pagehide', leave);
 		const clock = setInterval(() => (this.now = Date.now()), 1_000);
+		let isPolling = false;
 		const poll = setInterval(() => {
-			if (!document.hidden && this.link === 'live') void this.#poll();
+			// Polls of a dead machine would pile up, and take all of the browser's connections.
+			if (isPolling || document.hidden || this.link !== 'live') return;
+			isPolling = true;
+			void this.#poll().finally(() => (isPolling = false));
 		}, POLL_MS);
 		const unsubscribe = session.whenChanged(() => {
 			this.#stop();
 			this.#run();
 		});
+		const stopWatching = outage.watch(() => {
+			if (this.link === 'barred' || session.needed) return;
+			this.#stop();
+			this.#lose();
+		});
+		const stopResuming = outage.whenOver(() => {
+			if (this.link === 'lost') this.retry();
+		});
 		this.#run();
 		return () => {
+			stopResuming();
+			stopWatching();
 			document.removeEventListener('visibilitychange', visibility);
 			removeEventListener('pagehide', leave);
 			clearInterval(clock);
@@ -111,6 +126,7 @@ class Live {
 
 	/** Tries again at once. */
 	retry(): void {
+		outage.retry();
 		this.#stop();
 		this.#run();
 	}
@@ -161,16 +177,20 @@ class Live {
 				if (signal.aborted) return;
 				if (error instanceof ApiError && error.status === 401) return;
 				this.refusal = error instanceof ApiError && error.kind.startsWith('foreign-') ? error.message : null;
-				if (this.lostAt === null) {
-					this.lostAt = Date.now();
-					activity.note({ topic: 'connection', tone: 'bad', text: 'The connection to the node was lost' });
-				}
-				this.link = 'lost';
-				this.#counters = null;
+				this.#lose();
 			}
 			await new Promise((resolve) => setTimeout(resolve, wait));
 			wait = Math.min(wait * 1.6, RETRY_MOST_MS);
 		}
+	}
+
+	#lose(): void {
+		if (this.lostAt === null) {
+			this.lostAt = Date.now();
+			activity.note({ topic: 'connection', tone: 'bad', text: 'The connection to the node was lost' });
+		}
+		this.link = 'lost';
+		this.#counters = null;
 	}
 
 	/** Shows nothing of the cluster to who may not see it. */
