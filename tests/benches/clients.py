@@ -7,10 +7,12 @@ sent on plain sockets: `http.client` spends several times as much CPU time on ea
 import hashlib
 import hmac
 import socket
+import ssl
 import time
 from collections.abc import Iterator
 from concurrent.futures import ThreadPoolExecutor
 from dataclasses import dataclass
+from functools import cache
 from io import BufferedReader
 
 REGION = "us-east-1"
@@ -41,10 +43,12 @@ class Endpoint:
     folder: str
     key: str = ""
     secret: str = ""
+    # With the path of the node's certificate, requests use TLS.
+    certificate: str = ""
 
     @property
     def url(self) -> str:
-        return f"http://{self.host}:{self.port}"
+        return f"{'https' if self.certificate else 'http'}://{self.host}:{self.port}"
 
     def put(self, name: str, content: bytes) -> Request:
         return Request(self.head("PUT", name, len(content)), content, None)
@@ -82,18 +86,29 @@ class Endpoint:
         with ThreadPoolExecutor(clients) as pool:
             return [latency for latencies in pool.map(self.run_client, [queue] * clients) for latency in latencies]
 
+    def connect(self) -> socket.socket:
+        connection = socket.create_connection((self.host, self.port), TIMEOUT_SECONDS)
+        connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        if self.certificate:
+            return trusting(self.certificate).wrap_socket(connection, server_hostname=self.host)
+        return connection
+
     def run_client(self, queue: Iterator[Request]) -> list[float]:
         latencies = []
-        with socket.create_connection((self.host, self.port), TIMEOUT_SECONDS) as connection, connection.makefile("rb") as responses:
-            connection.setsockopt(socket.IPPROTO_TCP, socket.TCP_NODELAY, 1)
+        with self.connect() as connection, connection.makefile("rb") as responses:
             for request in queue:
                 began = time.monotonic()
-                connection.sendall(request.head, socket.MSG_MORE if request.body else 0)
+                connection.sendall(request.head, socket.MSG_MORE if request.body and not self.certificate else 0)
                 if request.body:
                     connection.sendall(request.body)
                 check_response(responses, request.expected)
                 latencies.append(time.monotonic() - began)
         return latencies
+
+
+@cache
+def trusting(certificate: str) -> ssl.SSLContext:
+    return ssl.create_default_context(cafile=certificate)
 
 
 def check_response(responses: BufferedReader, expected: bytes | None) -> None:

@@ -17,14 +17,17 @@ from contextlib import ExitStack, contextmanager
 from pathlib import Path
 
 from clients import REGION, LoadError
+from rounds import ROUNDS, chosen_loads, in_turns, print_table, ratio, spread
 from stores import BUCKET, ENVIRONMENT, KEY, SECRET, SYSTEMS, chosen_systems, run, scratch_folder, setting
 
 MIB, PAGE = 1 << 20, 4096
-LARGE_MIB = setting("BENCH_LARGE_MIB", 1024)
+LARGE_MIB = setting("BENCH_LARGE_MIB", 520)
 FILES = setting("BENCH_MOUNT_FILES", 10_000)
 # Random reads end after so many, or so many seconds.
 READS, READ_FOR = 2_000, 15
-NOISE = os.urandom(MIB)
+# New in each round, so that nothing is deduplicated.
+NOISE = bytearray(MIB)
+API = "HTTP API"
 
 
 @contextmanager
@@ -62,11 +65,12 @@ class Folder:
 class Api:
     """The same by the HTTP API, on one connection."""
 
-    def __init__(self, url):
+    def __init__(self, url, folder):
+        self.folder = folder
         self.connection = http.client.HTTPConnection(url.removeprefix("http://"))
 
     def open(self, name, headers=()):
-        self.connection.request("GET", f"/v1/files/by-kepler/{name}", headers=dict(headers))
+        self.connection.request("GET", f"/v1/files/{self.folder}/{name}", headers=dict(headers))
         return self.connection.getresponse()
 
     def pages(self, name, offsets):
@@ -161,6 +165,30 @@ def other_mounts(clusters: ExitStack) -> dict[str, list[str]]:
     return available
 
 
+def measure(mounts: dict[str, list[str]], url: str) -> dict[str, dict[str, list[float]]]:
+    """The rates of all rounds, by row and column."""
+    large = {f"write {LARGE_MIB} MiB, MB/s": write_large, "read it, MB/s": read_large, "random reads of 4 KiB in it, a second": read_random}
+    small = {
+        f"create {FILES:,} files of 4 KiB, a second": create,
+        "list them with their sizes": list_long,
+        "read them": read_small,
+        "delete them": delete,
+    }
+    rates = {}
+    for number, turns in enumerate(in_turns(list(mounts.items()))):
+        NOISE[:] = os.urandom(MIB)
+        for row, work in chosen_loads([large, small]):
+            columns = rates.setdefault(row, {})
+            for title, command in turns:
+                with mounted(command) as folder:
+                    folder.path += f"/{Path(command[0]).name}-{number}"
+                    os.makedirs(folder.path, exist_ok=True)
+                    columns.setdefault(title, []).append(rate(work, folder))
+            if work in (read_large, read_random, read_small):
+                columns.setdefault(API, []).append(rate(work, Api(url, f"kepler-{number}")))
+    return rates
+
+
 def main(clusters: ExitStack) -> None:
     if not os.access("/dev/fuse", os.R_OK | os.W_OK):
         sys.exit("mounts need access to /dev/fuse")
@@ -174,23 +202,16 @@ def main(clusters: ExitStack) -> None:
         urls.append(endpoint.url)
     others = other_mounts(clusters)
     mounts = ours | others
-    print("\nOne program; the mounts take turns at each row, as they ship, mounted anew with empty caches.\n")
-    print("| what |", " | ".join(mounts), "| to the better | HTTP API | to the API |\n|" + " --- |" * (len(mounts) + 4))
-    for what, work in [
-        (f"write {LARGE_MIB} MiB, MB/s", write_large), ("read it, MB/s", read_large), ("random reads of 4 KiB in it, a second", read_random),
-        (f"create {FILES:,} files of 4 KiB, a second", create), ("list them with their sizes", list_long),
-        ("read them", read_small), ("delete them", delete),
-    ]:
-        rates = []
-        for command in mounts.values():
-            with mounted(command) as folder:
-                folder.path += f"/by-{Path(command[0]).name}"
-                os.makedirs(folder.path, exist_ok=True)
-                rates.append(rate(work, folder))
-        api = rate(work, Api(urls[0])) if work in (read_large, read_random, read_small) else None
-        to_better = f"{rates[0] / max(rates[len(ours):]):.2f}" if others else "-"
-        cells = [*(f"{one:,.0f}" for one in rates), to_better, *([f"{api:,.0f}", f"{rates[0] / api:.2f}"] if api else "--")]
-        print(f"| {what} |", " | ".join(cells), "|", flush=True)
+    rates = measure(mounts, urls[0])
+    if not rates:
+        sys.exit("nothing was measured: check BENCH_ROWS")
+    print("\nOne program; the mounts take turns at each row, as they ship, mounted anew with empty caches.")
+    print(f"Cells show the median of {ROUNDS} rounds, and the lowest and highest.\n")
+    labels = [*mounts, API]
+    print_table(labels, {row: [spread(of.get(label)) for label in labels] for row, of in rates.items()})
+    own, *rest = labels
+    print(f"\n{own}, divided by each other column in the same round.\n")
+    print_table(rest, {row: [ratio(of[own], of.get(label)) for label in rest] for row, of in rates.items()})
 
 
 with ExitStack() as stack:

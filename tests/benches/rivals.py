@@ -11,17 +11,20 @@ import subprocess
 import sys
 import time
 from collections.abc import Callable, Iterator
+from functools import partial
 from pathlib import Path
 from typing import Any
 
 from clients import REGION, Endpoint, LoadError
-from stores import CURL, SYSTEMS, Nodes, System, chosen_systems, run, scratch_folder, setting
+from rounds import ROUNDS, chosen_loads, in_turns, print_table, ratio, spread
+from stores import CURL, Nodes, System, chosen_systems, run, scratch_folder, setting
 
 Figures = dict[str, Any]
 
-ALL_LOADS = "large small single range parts down"
+ALL_LOADS = "large small single range parts sync folder down"
 LOADS = set(os.environ.get("BENCH_LOADS", ALL_LOADS).split())
-ROUNDS = setting("BENCH_ROUNDS", 3)
+SYNC_FILES = setting("BENCH_SYNC_FILES", 50_000)
+FOLDER_FILES = setting("BENCH_FOLDER_FILES", 10_000)
 LARGE_BYTES = setting("BENCH_LARGE_MIB", 1024) << 20
 LARGE = f"{LARGE_BYTES >> 30} GiB" if LARGE_BYTES % (1 << 30) == 0 else f"{LARGE_BYTES >> 20} MiB"
 SETS = [pair.split(":") for pair in os.environ.get("BENCH_SETS", "4K:3000,64K:1500,4M:100").split(",")]
@@ -32,6 +35,7 @@ NOTICE_SECONDS = 5
 # The most puts of each size by a single client.
 SINGLE_PUTS = 50
 
+DOWN = ", one node down"
 DISK = "the disk (`dd` with fsync)"
 
 
@@ -43,6 +47,17 @@ def large_file(folder: Path, name: str = "large") -> Path:
             file.writelines(os.urandom(1 << 20) for _ in range(LARGE_BYTES >> 20))
     subprocess.run(["cat", path], stdout=subprocess.DEVNULL, check=True)
     return path
+
+
+def small_files(folder: Path, count: int) -> Path:
+    """A tree of files with 4 KiB of random bytes, 500 in a folder."""
+    tree = folder / f"tree-{count}"
+    if not tree.exists():
+        for number in range(count):
+            path = tree / str(number // 500) / str(number)
+            path.parent.mkdir(parents=True, exist_ok=True)
+            path.write_bytes(os.urandom(4096))
+    return tree
 
 
 def flush(folder: Path) -> None:
@@ -73,6 +88,9 @@ class Cluster:
         self.endpoint = endpoint
         self.inputs = inputs
         self.curl = list(CURL)
+        self.synced: set[int] = set()
+        if endpoint.certificate:
+            self.curl += ["--cacert", endpoint.certificate]
         if endpoint.key:
             self.curl += ["-H", "x-amz-content-sha256: UNSIGNED-PAYLOAD", "--aws-sigv4", f"aws:amz:{REGION}:s3"]
             self.curl += ["-u", f"{endpoint.key}:{endpoint.secret}"]
@@ -87,6 +105,10 @@ class Cluster:
     def cpu_seconds(self) -> float:
         stats = [Path(f"/proc/{pid}/stat").read_text().rsplit(")", 1)[1].split() for pid in self.pids]
         return sum(int(fields[11]) + int(fields[12]) for fields in stats) / os.sysconf("SC_CLK_TCK")
+
+    def written_bytes(self) -> float:
+        """What a node has written to its disk, on average."""
+        return statistics.mean(int(re.search(r"\nwrite_bytes: (\d+)", Path(f"/proc/{pid}/io").read_text())[1]) for pid in self.pids)
 
     def peak_memory(self) -> Figures:
         lines = [line for pid in self.pids for line in Path(f"/proc/{pid}/status").read_text().splitlines()]
@@ -175,41 +197,86 @@ class Cluster:
         }
         environment = {f"RCLONE_S3_{key}": value for key, value in settings.items()}
         command = ["rclone", "copyto", str(large_file(self.inputs, "parts")), f":s3:{self.endpoint.folder}/parts"]
+        if self.endpoint.certificate:
+            command += ["--ca-cert", self.endpoint.certificate]
         flush(self.inputs)
         return self.transfer(command, {"HOME": str(self.inputs), **environment})
 
-    def loads(self) -> Iterator[tuple[str, Callable[[], Figures]]]:
+    def kepler(self, *arguments: str) -> str:
+        """Runs the client of the nodes' own build."""
+        client = str(Path(self.nodes.program).with_name("kepler"))
+        return run([client, "--url", self.endpoint.url, *arguments], {"HOME": str(self.nodes.folder)})
+
+    def command(self, files: int, *arguments: str) -> Figures:
+        flush(self.inputs)
+        cpu = self.cpu_seconds()
+        written = self.written_bytes()
+        began = time.monotonic()
+        self.kepler(*arguments)
+        return {
+            "files_per_s": files / (time.monotonic() - began),
+            "cpu": self.cpu_seconds() - cpu,
+            "kb": (self.written_bytes() - written) / files / 1000,
+        }
+
+    def sync(self, files: int) -> Figures:
+        figures = self.command(files, "sync", "--quiet", str(small_files(self.inputs, files)), f"kepler:tree-{files}")
+        self.synced.add(files)
+        return figures
+
+    def rename_folder(self) -> Figures:
+        if FOLDER_FILES not in self.synced:
+            self.sync(FOLDER_FILES)
+        return self.command(FOLDER_FILES, "mv", f"tree-{FOLDER_FILES}/", "renamed")
+
+    def delete_folder(self) -> Figures:
+        return self.command(FOLDER_FILES, "rm", "--recursive", "--force", "renamed/")
+
+    def loads(self, has_commands: bool) -> Iterator[tuple[str, Callable[[], Figures]]]:
         """The rows of the report. Each load must run before the next is asked for."""
-        sets = [(f"{size[:-1]} {size[-1]}iB", size, count) for size, count in SETS if "small" in LOADS]
+        groups = []
         if "large" in LOADS:
-            yield f"put {LARGE}", self.put_large
-            yield f"get {LARGE}, cold", self.get_cold
-            yield f"get {LARGE}, warm", self.get_warm
-        for name, size, count in sets:
-            for operation in ("put", "get"):
-                yield f"{operation} {name}", lambda load=(operation, size, count): self.many(*load)
+            group = {f"put {LARGE}": self.put_large, f"get {LARGE}, cold": self.get_cold, f"get {LARGE}, warm": self.get_warm}
+            if "range" in LOADS:
+                group["first byte of a range, warm"] = partial(self.first_byte, is_cold=False)
+                group["first byte of a range, cold"] = partial(self.first_byte, is_cold=True)
+            if "down" in LOADS:
+                group[f"get {LARGE}{DOWN}"] = self.get_warm
+            groups.append(group)
+        for size, count in SETS:
+            name = f"{size[:-1]} {size[-1]}iB"
+            if "small" in LOADS:
+                group = {f"{operation} {name}": partial(self.many, operation, size, count) for operation in ("put", "get")}
+                if "down" in LOADS and [size, count] == SETS[-1]:
+                    group[f"get {name}{DOWN}"] = group[f"get {name}"]
+                groups.append(group)
             if "single" in LOADS:
                 puts = str(min(SINGLE_PUTS, int(count)))
-                yield f"put {name}, one client", lambda load=("put", size, puts): self.many(*load, clients=1)
-        if "large" in LOADS and "range" in LOADS:
-            yield "first byte of a range, warm", lambda: self.first_byte(is_cold=False)
-            yield "first byte of a range, cold", lambda: self.first_byte(is_cold=True)
+                groups.append({f"put {name}, one client": partial(self.many, "put", size, puts, clients=1)})
         if "parts" in LOADS and self.endpoint.key:
-            yield f"put {LARGE}, eight parts at once", self.put_parts
+            groups.append({f"put {LARGE}, eight parts at once": self.put_parts})
+        if "sync" in LOADS and has_commands:
+            groups.append({f"sync {SYNC_FILES:,} files": partial(self.sync, SYNC_FILES)})
+        if "folder" in LOADS and has_commands:
+            groups.append({f"rename {FOLDER_FILES:,} files": self.rename_folder, f"rm -r {FOLDER_FILES:,} files": self.delete_folder})
+
+        degraded = {}
+        for row, load in chosen_loads(groups):
+            if row.endswith(DOWN):
+                degraded[row] = load
+            else:
+                yield row, load
         yield "peak memory of a node", self.peak_memory
-        if "down" in LOADS:
+        if degraded:
             self.kill_one()
-            if "large" in LOADS:
-                yield f"get {LARGE}, one node down", self.get_warm
-            for name, size, count in sets[-1:]:
-                yield f"get {name}, one node down", lambda load=("get", size, count): self.many(*load)
+            yield from degraded.items()
 
 
 def measure(system: System, inputs: Path) -> Iterator[Figures]:
     """One round on a new cluster."""
     try:
         with system.running() as (nodes, endpoint):
-            for row, load in Cluster(nodes, endpoint, inputs).loads():
+            for row, load in Cluster(nodes, endpoint, inputs).loads(system.has_commands):
                 try:
                     figures = load()
                 except (LoadError, OSError) as error:
@@ -231,6 +298,7 @@ def cell(figures: Figures) -> str:
         "failed": "failed",
         "mb_per_s": "{mb_per_s:.0f} MB/s, {cpu:.1f} s",
         "per_s": "{per_s:.0f}/s, {p50:.1f} / {p99:.1f} ms, {cpu:.1f} + {client_cpu:.2f} s",
+        "files_per_s": "{files_per_s:.0f}/s, {cpu:.1f} s, {kb:.1f} KB",
         "limit": "{limit:.0f} MB/s",
         "ms": "{ms:.1f} ms",
         "mib": "{mib:.0f} MiB",
@@ -240,14 +308,7 @@ def cell(figures: Figures) -> str:
 
 def speed(figures: Figures) -> float:
     """Higher is better; 0 if there is none."""
-    return 1 / figures["ms"] if "ms" in figures else figures.get("mb_per_s", figures.get("per_s", 0))
-
-
-def print_table(labels: list[str], rows: dict[str, list[str]]) -> None:
-    for cells in [["what", *labels], ["---"] * (len(labels) + 1)]:
-        print(f"| {' | '.join(cells)} |")
-    for row, cells in rows.items():
-        print(f"| {row} | {' | '.join(cells)} |")
+    return 1000 / figures["ms"] if "ms" in figures else next((value for key, value in figures.items() if key.endswith("per_s")), 0)
 
 
 def print_disk_shares(puts: dict[str, Figures]) -> None:
@@ -262,6 +323,22 @@ def print_disk_shares(puts: dict[str, Figures]) -> None:
     print_table(list(limits), rows)
 
 
+def print_spreads(rounds: dict[str, dict[str, list[Figures]]], labels: list[str], ours: list[str]) -> None:
+    series = {}
+    for row, of in rounds.items():
+        for title, figure in [(row, speed), (f"{row}, KB written for each", lambda one: one.get("kb"))]:
+            values = {label: [figure(one) for one in of.get(label, [])] for label in labels}
+            if complete := {label: each for label, each in values.items() if len(each) == ROUNDS and all(each)}:
+                series[title] = complete
+    print("\nMB/s or files a second: the median, and the lowest and highest round.\n")
+    print_table(labels, {row: [spread(of.get(label)) for label in labels] for row, of in series.items()})
+    for own in ours:
+        others = [label for label in labels if label not in ours or label == f"{own}, earlier"]
+        if others:
+            print(f"\n{own}, divided by each other system in the same round.\n")
+            print_table(others, {row: [ratio(of[own], of.get(label)) for label in others] for row, of in series.items() if own in of})
+
+
 def report(lines: list[Figures], ours: list[str]) -> None:
     labels = list(dict.fromkeys(line["label"] for line in lines))
     rounds: dict[str, dict[str, list[Figures]]] = {}
@@ -270,23 +347,13 @@ def report(lines: list[Figures], ours: list[str]) -> None:
     table = {row: {label: medians(of[label]) if label in of else {} for label in labels} for row, of in rounds.items()}
     print("Medians. Three copies and fsync, unless the column says otherwise. Cells show the rate, then for small files the")
     print("p50 / p99 latency, then the CPU seconds of all nodes, and for small files + those of the clients.")
+    print("Commands also show the bytes that a node writes for each file.")
     print("Small files have 16 clients, unless the row says otherwise.\n")
     print_table(labels, {row: [cell(figures) for figures in of.values()] for row, of in table.items()})
     if DISK in labels:
         print_disk_shares(table[f"put {LARGE}"])
 
-    ratios = {}
-    for row, of in table.items():
-        best = max((speed(of[label]) for label in labels if label not in ours), default=0)
-        if best:
-            rivals = (best, speed(of.get(SYSTEMS["minio"].title, {})))
-            ratios[row] = [
-                " / ".join(f"{own / rival:.2f}" if own and rival else "-" for rival in rivals)
-                for own in (speed(of[label]) for label in ours)
-            ]
-    if ratios:
-        print("\nKeplerFS's speed relative to the fastest other system / to MinIO.\n")
-        print_table(ours, ratios)
+    print_spreads(rounds, [label for label in labels if label != DISK], ours)
 
 
 def main() -> None:
@@ -305,10 +372,10 @@ def main() -> None:
 
     lines = []
     with scratch_folder() as inputs:
-        for _ in range(ROUNDS):
+        for turns in in_turns(systems):
             if "large" in LOADS:
                 lines.append(measure_disk(inputs))
-            for system in systems:
+            for system in turns:
                 lines.extend(measure(system, inputs))
     failures = [line for line in lines if "failed" in line]
     for line in failures:
@@ -318,7 +385,7 @@ def main() -> None:
     if any(line["label"] in ours for line in failures):
         sys.exit("a load on KeplerFS failed")
     if not any(speed(line) for line in lines if line["label"] in ours):
-        sys.exit("nothing was measured: add large or small to BENCH_LOADS")
+        sys.exit("nothing was measured: check BENCH_LOADS and BENCH_ROWS")
 
 
 if __name__ == "__main__":

@@ -87,7 +87,7 @@ class Nodes:
                     for log in self.folder.glob("*/log"):
                         print(f"{log}:\n{run(['tail', str(log)])}", file=sys.stderr)
                     raise LoadError(f"the cluster did not start: {error}") from error
-            time.sleep(0.5)
+            time.sleep(0.2)
 
     def kill_last(self) -> None:
         process = self.processes.pop()
@@ -137,8 +137,21 @@ def create_bucket(nodes: Nodes, first: Endpoint) -> None:
         nodes.wait_for(endpoint.send, [endpoint.put(f"ready-{node}", os.urandom(1 << 20))])
 
 
-def start_minio(nodes: Nodes) -> Endpoint:
-    drives = [f"http://{PRIVATE_ADDRESS}:{9000 + node}{nodes.home(node)}/drive" for node in NODES]
+def make_certificate(folder: Path) -> str:
+    """A self-signed certificate, where MinIO looks for its own and for those that it trusts."""
+    (folder / "CAs").mkdir(parents=True)
+    certificate = str(folder / "public.crt")
+    key = ["-newkey", "ec", "-pkeyopt", "ec_paramgen_curve:prime256v1", "-nodes", "-keyout", str(folder / "private.key")]
+    run(["openssl", "req", "-x509", *key, "-subj", "/CN=bench", "-addext", f"subjectAltName=IP:{PRIVATE_ADDRESS}", "-out", certificate])
+    shutil.copy(certificate, folder / "CAs")
+    return certificate
+
+
+def start_minio(nodes: Nodes, has_tls: bool = False) -> Endpoint:
+    """Clients and nodes use the same port, so TLS covers both."""
+    certificates = nodes.folder / "certificates"
+    endpoint = Endpoint(PRIVATE_ADDRESS, 9001, BUCKET, KEY, SECRET, make_certificate(certificates) if has_tls else "")
+    drives = [f"{replace(endpoint, port=9000 + node).url}{nodes.home(node)}/drive" for node in NODES]
     variables = {
         "MINIO_ROOT_USER": KEY,
         "MINIO_ROOT_PASSWORD": SECRET,
@@ -148,8 +161,7 @@ def start_minio(nodes: Nodes) -> Endpoint:
         "MINIO_CI_CD": "on",
     }
     for node in NODES:
-        nodes.spawn(node, ["server", f"--address={PRIVATE_ADDRESS}:{9000 + node}", *drives], variables)
-    endpoint = Endpoint(PRIVATE_ADDRESS, 9001, BUCKET, KEY, SECRET)
+        nodes.spawn(node, ["server", f"--address={PRIVATE_ADDRESS}:{9000 + node}", f"--certs-dir={certificates}", *drives], variables)
     create_bucket(nodes, endpoint)
     return endpoint
 
@@ -157,6 +169,9 @@ def start_minio(nodes: Nodes) -> Endpoint:
 def start_weed(nodes: Nodes, is_s3: bool = False, has_fsync: bool = False) -> Endpoint:
     """Each node is a master, a volume server, a filer and an S3 gateway."""
     masters = ",".join(f"{LOOPBACK}:{9100 + node}" for node in NODES)
+    # Each release has further services, whose default ports the nodes cannot share.
+    usage = subprocess.run([nodes.program, "server", "-h"], env=ENVIRONMENT, capture_output=True, text=True, check=False)
+    unused = {flag: 0 for flag in ("s3.port.iceberg", "s3.port.lance") if flag in usage.stdout + usage.stderr}
     for node in NODES:
         flags = {
             "ip": LOOPBACK,
@@ -171,7 +186,7 @@ def start_weed(nodes: Nodes, is_s3: bool = False, has_fsync: bool = False) -> En
             "filer.port": 9300 + node,
             "s3": "true",
             "s3.port": 9400 + node,
-            "s3.port.iceberg": 0,
+            **unused,
         }
         arguments = [f"-logdir={nodes.home(node)}", "server", *(f"-{flag}={value}" for flag, value in flags.items())]
         nodes.spawn(node, arguments, {"AWS_ACCESS_KEY_ID": KEY, "AWS_SECRET_ACCESS_KEY": SECRET})
@@ -224,6 +239,8 @@ class System:
     title: str
     program: str
     start: Callable[..., Endpoint]
+    # Whether `kepler sync`, `mv` and `rm` are measured.
+    has_commands: bool = False
 
     @property
     def is_kepler(self) -> bool:
@@ -262,17 +279,19 @@ class System:
         if not folder or not self.is_kepler:
             return [self]
         # Other ports, because the mounts of both builds take turns.
-        return [self, System(f"{self.title}, earlier", os.path.abspath(f"{folder}/kepler-node"), partial(self.start, base=3700))]
+        start = partial(self.start, base=3700)
+        return [self, replace(self, title=f"{self.title}, earlier", program=os.path.abspath(f"{folder}/kepler-node"), start=start)]
 
 
 KEPLER = os.path.abspath(f"{os.environ['KEPLER_BIN_DIR']}/kepler-node")
 SYSTEMS = {
-    "kepler": System("KeplerFS", KEPLER, start_kepler),
+    "kepler": System("KeplerFS", KEPLER, start_kepler, has_commands=True),
     "kepler-s3": System("KeplerFS S3", KEPLER, partial(start_kepler, is_s3=True)),
     "kepler-2+1": System("KeplerFS 2+1", KEPLER, partial(start_kepler, is_coded=True)),
     "kepler-2+1-s3": System("KeplerFS 2+1 S3", KEPLER, partial(start_kepler, is_coded=True, is_s3=True)),
     "kepler-slow-disk": System("KeplerFS, 10 ms fsync", KEPLER, partial(start_kepler, has_slow_disk=True)),
     "minio": System("MinIO 2+1", "minio", start_minio),
+    "minio-tls": System("MinIO 2+1, TLS", "minio", partial(start_minio, has_tls=True)),
     "garage": System("Garage, no fsync", "garage", start_garage),
     "garage-fsync": System("Garage", "garage", partial(start_garage, has_fsync=True)),
     "weed": System("SeaweedFS filer, no fsync", "weed", start_weed),
