@@ -19,6 +19,7 @@ add --bandwidth 0.1 --keep-daily 9 --keep-weekly 0 --keep-monthly 6 --keep-yearl
 grep 'the excluded folder cahce/ does not exist' said
 backup_has '.options.keep == {daily: 9, weekly: 0, monthly: 6, yearly: 3}'
 eventually backup_has '.running.task == "run" and .running.bytes > 50000'
+backup_has '.running.bytes < 10000000' || fail 'the progress of a pack shows only at its end'
 kepler backup cancel usb
 eventually rmdir usb/repo/locks
 backup_has '.running == null and .last == null and .attempts[-1].error == "it was cancelled"'

@@ -11,7 +11,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use kepler_backup::io::{Folder, Listed};
 use kepler_base::throttle::Throttle;
-use kepler_chunks::throttle::Pace;
+use kepler_chunks::throttle::{PIECE_BYTES, Pace};
 
 /// How long an operation may go without progress. It covers the draining of socket buffers and of a disk's cache.
 pub const STALL: Duration = Duration::from_secs(120);
@@ -54,12 +54,17 @@ pub struct Meter {
 }
 
 impl Meter {
-    /// Waits until `bytes` may pass.
+    /// Waits until `bytes` may pass. They are counted piece by piece, since a whole pack can take minutes.
     pub async fn pass(&self, bytes: usize) {
-        if let Some(throttle) = &self.throttle {
-            throttle.take(bytes, Pace::Full).await;
+        let mut left = bytes;
+        while left > 0 {
+            let piece = left.min(PIECE_BYTES as usize);
+            if let Some(throttle) = &self.throttle {
+                throttle.take(piece, Pace::Full).await;
+            }
+            self.progress.bytes.fetch_add(piece as u64, Ordering::Relaxed);
+            left -= piece;
         }
-        self.progress.bytes.fetch_add(bytes as u64, Ordering::Relaxed);
     }
 
     /// Runs `work` until no byte has passed for `stall`.
