@@ -5,6 +5,7 @@ demand restic
 faketime=$(compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1') || skip libfaketime
 export RESTIC_REPOSITORY=$work/usb/repo
 cluster 1
+cheap_repository usb/repo
 kepler backup add usb "n1:$RESTIC_REPOSITORY" --password-file password
 eventually backup_has .last
 

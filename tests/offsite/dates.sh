@@ -54,6 +54,7 @@ diff <(files album | sed -E 's/ [0-7]+ ([0-9]+).*/ \1/') <(files unzipped | sed 
 test -x unzipped/s3fs
 ok 'WebDAV and archives'
 
+cheap_repository usb/repo
 kepler backup add usb "n1:$RESTIC_REPOSITORY" --password-file password
 kepler backup run usb --wait
 restic --no-cache --quiet restore latest --target restored

@@ -20,6 +20,7 @@ cluster 1
 store photo 200000
 store film 1300000
 store note 100
+cheap_repository usb/repo
 kepler backup add usb "n1:$work/usb/repo" --password-file password >/dev/null
 eventually backup_has '.complete_at and .running == null'
 kepler rm film

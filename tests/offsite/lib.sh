@@ -71,6 +71,9 @@ refuses() {
   grep -qF -- "$1" said || fail "${*:2} does not say '$1': $(cat said)"
 }
 
+# cheap_repository FOLDER: makes an empty repository whose key has scrypt's lowest cost, for a test that opens it often.
+cheap_repository() { cp -r "$root/tests/offsite/empty-repository" "$1"; }
+
 # backup_has FILTER: whether a jq filter holds of the first backup.
 backup_has() { { kepler backup status --json || true; } | jq --exit-status ".backups[0] | $1" >/dev/null; }
 

@@ -3,6 +3,7 @@
 . "$(dirname "$0")/lib.sh"
 demand restic restic-current
 export RESTIC_REPOSITORY=$work/usb/repo
+cheap_repository usb/repo
 cluster 1
 add() { kepler backup add usb "n1:$RESTIC_REPOSITORY" --password-file password "$@"; }
 store_home

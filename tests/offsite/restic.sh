@@ -33,8 +33,7 @@ new_pack() {
   find "$RESTIC_REPOSITORY/data" -type f -printf '%s %p\n' | grep -vFf packs | sort -n | tail -1 | cut -d ' ' -f 2
 }
 
-# Its key has scrypt's lowest cost, because this test opens it some fifty times.
-for name in repo copy; do cp -r "$root/tests/offsite/empty-repository" usb/$name; done
+for name in repo copy; do cheap_repository usb/$name; done
 cluster 1
 mkdir home
 # A no-break space, a line separator, a flag's tag, private use, and characters of Unicode 15.0 and 15.1.

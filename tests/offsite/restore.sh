@@ -21,6 +21,7 @@ s3_request PUT ledger/free --upload-file password
 rule='<Rule><DefaultRetention><Mode>COMPLIANCE</Mode><Days>9</Days></DefaultRetention></Rule>'
 s3_request PUT 'ledger?object-lock=' \
   --data "<ObjectLockConfiguration><ObjectLockEnabled>Enabled</ObjectLockEnabled>$rule</ObjectLockConfiguration>"
+cheap_repository usb/repo
 kepler backup add usb "$target" --password-file password >/dev/null
 first=$(kepler backup run usb --wait --json | jq --raw-output .last.id)
 kepler put --quiet --force - anna/thesis <<<final
