@@ -61,6 +61,7 @@ done
 mapfile -t many < <(seq --format 'anna/many/%0200g' 40)
 store "${many[@]}"
 url=$(kepler share "${many[@]}" 2>/dev/null)
+eventually caught_up 2
 holder lists files "${many[*]}"
 admin api PATCH users/anna '{"shares_home": false}' >/dev/null
 eventually has_ended

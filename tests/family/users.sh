@@ -12,6 +12,7 @@ refuses 'has files already' kepler user add Films
 kepler user add 'Zoë B' --home zoe --quota 1MB --write Family --read Films/ --no-links >/dev/null
 kepler user link 'zoë b' --json | jq '{user: .user.name, code, password: "correct horse"}' |
   curl --fail --silent --json @- --output /dev/null http://127.0.0.1:3002/v1/sessions
+eventually caught_up 3
 refuses 'the name or the password is wrong' zoe login http://127.0.0.1:3003 --user 'Zoë B' <<<guess
 zoe login http://127.0.0.1:3003 --user 'Zoë B' <password
 [ "$(zoe ls | xargs)" = 'Family/ Films/ zoe/' ]
@@ -22,6 +23,7 @@ refuses 'may not share' zoe share zoe/
 refuses 'write Family/, or make' kepler user add ben --write family
 refuses 'nothing was changed' kepler user set 'Zoë B' --revoke Music
 kepler user set 'Zoë B' --share zoe --share Family --revoke Films --quota none
+eventually caught_up 3
 eventually zoe share zoe/
 [ "$(zoe ls | xargs)" = 'Family/ zoe/' ]
 grep -q 'Zoë B .* chosen .* write Family/.*share Family/' <(kepler user list)

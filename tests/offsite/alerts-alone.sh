@@ -44,7 +44,7 @@ eventually grep healthy heartbeat
 [ "$(announced started ntfy 'the cluster has' | wc -l)" = 1 ] || fail "a restart repeated a message: $(cat ntfy)"
 ok 'two machines send heartbeats'
 
-has_copy() { [ -n "$(find kepler-data/n2/chunks -type f -size +200k)" ]; }
+has_copy() { [ -n "$(find kepler-data/n2/chunks -type f -size +200k -not -name '*.tmp')" ]; }
 eventually has_copy
 find kepler-data/n2/chunks -type f -size +200k -exec dd if=/dev/zero of={} bs=1k seek=100 count=1 conv=notrunc status=none \;
 kepler scrub --all

@@ -9,6 +9,8 @@ cluster 3
 kepler cluster redundancy 2+1 --wait
 head -c 300000 /dev/urandom >photo
 cid=$(kepler put --json photo photo | jq --raw-output .cid)
+eventually has_only_shards
+cheap_repository usb/repo
 kepler backup add usb "n1:$work/usb/repo" --password-file password >/dev/null
 eventually backup_has '.complete_at and .running == null'
 kepler cp photo copy

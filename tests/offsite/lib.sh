@@ -40,6 +40,19 @@ cluster() {
   [ "$1" = 1 ] || eventually admin kepler health
 }
 
+# caught_up NUMBER: whether that node has every acknowledged write. It checks permissions by its own catalog.
+caught_up() {
+  curl --fail --silent --include --oauth2-bearer "$api_token" "http://127.0.0.1:300$1/v1/files?limit=1" |
+    grep -i '^kepler-consistency: majority'
+}
+
+# Whether no node has a copy of a chunk that is large enough to be coded. A write stores copies when a node is slow.
+has_only_shards() {
+  grep . <(find kepler-data/n*/chunks -type f -size +256k -not -name '*.*') || return 0
+  admin kepler repair --all
+  false
+}
+
 # admin COMMAND...: runs it with the API token.
 admin() { KEPLER_TOKEN=$api_token "$@"; }
 

@@ -30,6 +30,8 @@ cp files/photo files/photo-copy
 echo 'a small file' >files/note
 : >files/empty
 kepler --token "$anna" sync --quiet files kepler:anna
+eventually has_only_shards
+cheap_repository usb/repo
 kepler backup add usb "n1:$work/usb/repo" --password-file password >/dev/null
 kepler backup run usb --wait
 kepler backup remove usb
@@ -40,6 +42,7 @@ restore_says ' 1 file and 0 settings restored, 5 already there, 0 failed'
 KEPLER_URL=http://127.0.0.1:3002 is_intact scan
 ok 'lost shards come back'
 
+eventually has_only_shards
 crash 2 3
 eventually kepler cluster forget --lost n2 n3
 eventually kepler put --quiet --force password probe

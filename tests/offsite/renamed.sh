@@ -14,6 +14,8 @@ head -c 1400000 /dev/urandom >film
 cat half half >whole
 kepler put --quiet whole parts
 kepler put --quiet film old
+eventually has_only_shards
+cheap_repository usb/repo
 kepler backup add usb "n1:$work/usb/repo" --password-file password >/dev/null
 kepler backup run usb --wait
 kepler backup remove usb
@@ -27,6 +29,7 @@ ok 'the same bytes in uneven chunks are already there'
 # More names than the restore handles at a time come before the renamed file.
 api '/v1/files/other-[1-40]' --request PUT --data other >/dev/null
 kepler mv old renamed
+eventually has_only_shards
 crash 2 3
 eventually kepler cluster forget --lost n2 n3
 eventually kepler put --quiet --force password probe

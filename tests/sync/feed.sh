@@ -7,10 +7,12 @@ now() { api /v1/changes | jq -r .cursor; }
 in_flight() { [ "$(metric requests_in_flight)" -gt "$1" ]; }
 
 for name in kept replaced deleted moved; do put shared/$name; done
+eventually caught_up 1
 first=$(now) cursor=$first
 api '/v1/files?prefix=shared/' | jq '.files[] | {name, file: .}' >known
 put shared/replaced && put shared/new && admin put secret
 kepler rm shared/deleted && kepler mv shared/moved shared/there
+eventually caught_up 1
 while api "/v1/changes?prefix=shared/&limit=2&cursor=$cursor" >page; do
   jq '.changes[]' page >>known
   cursor=$(jq -r .cursor page)
@@ -24,6 +26,7 @@ refuses 400 api '/v1/changes?cursor=x'
 ok 'a listing plus the feed equals a later listing, through any node'
 
 key=$(new_member ben --read shared)
+eventually caught_up 2
 for node in 1 2; do
   KEPLER_TOKEN=$key KEPLER_URL=http://127.0.0.1:300$node api "/v1/changes?cursor=$first" |
     jq -e '[.changes[].name | split("/")[0]] | unique == ["ben", "shared"]'
@@ -36,6 +39,7 @@ wait $!
 ok 'a key sees only its names, and none once it is revoked'
 
 # Each of anna's two keys asks 33 times, with the cursor of another node.
+eventually caught_up 1
 cursor=$(KEPLER_URL=http://127.0.0.1:3002 now)
 app=$(api /v1/keys --json '{"grants": []}' | jq -r '.id + "." + .secret')
 polls=()

@@ -9,6 +9,7 @@ store=kepler:shared
 member_cluster() {
   cluster "$1"
   KEPLER_TOKEN=$(new_member anna --write shared)
+  for number in $(seq 2 "$1"); do eventually caught_up "$number"; done
 }
 
 # once FOLDER...: synchronizes each folder in turn.
