@@ -2,7 +2,7 @@
 # Orders on one node whose name has only IPv6: the CA's errors, a resumed order, `https renew`, and renewal information.
 . "$(dirname "$0")/lib.sh"
 demand python3
-ip -6 address show lo | grep -q ::1 || skip IPv6
+grep -q ::1 <(ip -6 address show lo) || skip IPv6
 resolve ::1
 start_ca 127.0.0.1
 python3 "$root/tests/family/authority.py" &

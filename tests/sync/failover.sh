@@ -64,7 +64,7 @@ save_times() { api "/v1/files/shared/note" --upload-file "{$(printf 'last,%.0s' 
 # More saves than a node remembers without history.
 save_times 70
 kepler rm shared/answer
-is_forgotten() { ! KEPLER_URL=http://127.0.0.1:3002 api '/v1/{earlier,versions}/shared/note' | grep -qF "\"$base\""; }
+is_forgotten() { ! grep -qF "\"$base\"" <(KEPLER_URL=http://127.0.0.1:3002 api '/v1/{earlier,versions}/shared/note'); }
 # A node forgets versions in the order in which the sweep has ended them, so the oldest can need further saves.
 is_pushed_out() { is_forgotten || { save_times 10 && false; }; }
 eventually is_pushed_out
