@@ -1,5 +1,7 @@
 //! One, two and unequal machines: growing, shrinking, witnesses, and filling the disks.
 
+use std::collections::BTreeSet;
+
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{self, NodeStatus};
 use kepler_tests::cluster::{API_TOKEN, Cluster, Node, eventually, full_or, random_bytes};
@@ -15,6 +17,23 @@ async fn add(cluster: &mut Cluster, capacity: &str) -> Result<()> {
     let node = cluster.prepare()?;
     node.set("CAPACITY", capacity);
     node.start()?;
+    settle_roster(cluster).await
+}
+
+/// Waits until the running nodes are the members, have the same roster, and are ready. Each judges a command by its own.
+async fn settle_roster(cluster: &Cluster) -> Result<()> {
+    let running: Vec<&Node> = cluster.nodes.iter().filter(|node| node.pid().is_some()).collect();
+    eventually("all have the same roster", async || {
+        let mut numbers = BTreeSet::new();
+        for node in &running {
+            match node.json::<api::Cluster>("/v1/cluster").await.ok().and_then(|seen| seen.roster) {
+                Some(roster) if roster.members.len() == running.len() => numbers.insert(roster.number),
+                _ => return false,
+            };
+        }
+        numbers.len() == 1
+    })
+    .await?;
     cluster.settle().await
 }
 
@@ -22,11 +41,13 @@ async fn choose(node: &Node, setting: &str) -> Result<String> {
     run(node, 0, &format!("cluster redundancy {setting} --wait")).await
 }
 
-async fn leave(node: &mut Node) -> Result<()> {
+async fn leave(cluster: &mut Cluster, index: usize) -> Result<()> {
+    settle_roster(cluster).await?;
+    let node = &mut cluster.nodes[index];
     run(node, 0, "cluster leave").await?;
     until_exited(node).await?;
     node.kill();
-    Ok(())
+    settle_roster(cluster).await
 }
 
 async fn held(node: &Node) -> Result<u64> {
@@ -56,16 +77,16 @@ async fn a_cluster_grows_from_one_machine_and_shrinks_again_under_load() -> Resu
     until_it_says(&cluster.nodes[1], 1, "cluster leave", "node-c, which is only a witness").await?;
 
     add(&mut cluster, "100GB").await?;
-    leave(&mut cluster.nodes[2]).await?;
+    leave(&mut cluster, 2).await?;
     until_it_says(&cluster.nodes[0], 0, "cluster redundancy", "run `kepler cluster redundancy 2+1`").await?;
     choose(&cluster.nodes[0], "2+1").await?;
     read_all(&cluster, &files).await?;
 
     choose(&cluster.nodes[1], "2").await?;
     load.leave_out(&cluster.nodes[0]);
-    leave(&mut cluster.nodes[0]).await?;
+    leave(&mut cluster, 0).await?;
     choose(&cluster.nodes[1], "1").await?;
-    leave(&mut cluster.nodes[3]).await?;
+    leave(&mut cluster, 3).await?;
 
     let outcome = load.finish().await?;
     println!("{} reads, {} writes, {} answers of 503", outcome.reads, outcome.writes, outcome.unavailable);
@@ -88,7 +109,7 @@ async fn a_second_machine_takes_no_files_from_the_first_until_one_copy_is_chosen
     add(&mut cluster, "100GB").await?;
     let first = &cluster.nodes[0];
     run(first, 0, "cluster redundancy --wait").await?;
-    ensure!(held(&cluster.nodes[1]).await? > 0);
+    try_eventually("the second has files", async || Ok(held(&cluster.nodes[1]).await? > 0)).await?;
     ensure!(first.json::<api::Health>("/v1/health").await?.surplus == 0 && held(first).await? >= 20_000);
 
     choose(first, "1").await?;
@@ -139,7 +160,7 @@ async fn two_large_machines_and_a_witness_take_writes_with_any_one_off() -> Resu
 async fn six_machines_at_four_plus_two_list_and_write_with_two_off() -> Result<()> {
     let mut cluster = Cluster::start_with(6, &with(&[])).await?;
     ensure!(choose(&cluster.nodes[0], "4+2").await?.contains("machines that may be off: 2"));
-    cluster.settle().await?;
+    settle_roster(&cluster).await?;
     for off in [0, 3] {
         cluster.nodes[off].kill();
         until_dead(&cluster.nodes[1], &cluster.nodes[off]).await?;
@@ -197,6 +218,7 @@ async fn unequal_disks_fill_to_nine_tenths_of_the_reported_space_and_keep_their_
         }
         let node = &cluster.nodes[0];
         choose(node, &format!("{setting} --fit")).await?;
+        settle_roster(&cluster).await?;
         run(node, 0, "history --keep 7d --min 0").await?;
         node.put("deleted", random_bytes(0, MIB)).await?;
         run(node, 0, "rm deleted").await?;
