@@ -126,6 +126,9 @@ impl Reader {
             return Box::pin(SyncStream::new(futures::stream::once(async move {
                 let leaf = Walk::new(content.root, content.size, range)?.poll_leaf();
                 let Some(leaf) = leaf else { return Ok(Bytes::new()) };
+                if let Some(bytes) = reader.chunks.read_small_leaf(&leaf).await {
+                    return Ok(Bytes::from(bytes));
+                }
                 Ok(leaf.slice(&reader.chunks.fetch_sized(leaf.id, Some(leaf.size), Some(dot)).await?)?)
             })));
         }

@@ -289,6 +289,9 @@ impl StoredChunks {
             }
         };
         insert_row(db, &id, bytes.len() as u64, Some(number), false, &entry.dots)?;
+        if blobs::has_block_sums(bytes.len() as u64) {
+            blobs::note_block_sums(db, &id, &blobs::block_sums(bytes))?;
+        }
         if entry.recovered {
             self.references.doubt(db, &id)?;
         }
@@ -509,7 +512,7 @@ impl StoredChunks {
     }
 
     /// Reads `part` of a chunk of `size` bytes, in verified pieces of at most 256 KiB. `None` means that the whole chunk has
-    /// to be read: it is small, is not here, has no block checksums yet, or fails them.
+    /// to be read: it is not here, has no block checksums, or fails them.
     pub async fn read_part(&self, id: ChunkId, size: u64, part: Range<u64>) -> Option<Vec<Vec<u8>>> {
         self.blobs.read_part(&self.db, id, size, part).await
     }

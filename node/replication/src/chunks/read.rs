@@ -109,6 +109,15 @@ impl Chunks {
         self.read(id, self.located(id), options).await
     }
 
+    /// The wanted bytes of a small leaf, if this node has a copy that passes its block checksum.
+    pub async fn read_small_leaf(&self, leaf: &LeafRead) -> Option<Vec<u8>> {
+        let LeafRead { id, size, skip, take, .. } = *leaf;
+        self.handles.swarm.throttle().serves_client();
+        let pieces = self.handles.store.chunks().read_part(id, size, skip..skip + take).await?;
+        let [bytes]: [Vec<u8>; 1] = pieces.try_into().ok()?;
+        Some(bytes)
+    }
+
     /// A chunk of which this node has no intact copy, verified, as background traffic. The `known` pieces are tried first.
     ///
     /// # Errors

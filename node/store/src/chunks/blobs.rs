@@ -39,7 +39,7 @@ use rusqlite::{Connection, params};
 use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
 use tracing::warn;
 
-pub(crate) use self::blocks::{block_sums, note_block_sums};
+pub(crate) use self::blocks::{block_sums, has_block_sums, note_block_sums};
 pub(crate) use self::files::{Sink, Written};
 use self::hashed::{FileState, Hashed};
 use self::open_files::{OpenChunk, OpenFiles};
@@ -273,7 +273,7 @@ impl Blobs {
         }
     }
 
-    /// Reads `part` of a chunk's file, verified by its block checksums. `None` means that the whole chunk has to be read.
+    /// Reads `part` of a chunk, verified by its block checksums. `None` means that the whole chunk has to be read.
     pub async fn read_part(
         self: &Arc<Self>,
         db: &Database,
@@ -281,8 +281,13 @@ impl Blobs {
         size: u64,
         part: Range<u64>,
     ) -> Option<Vec<Vec<u8>>> {
-        if size <= SMALL_BYTES as u64 {
+        if !has_block_sums(size) {
             return None;
+        }
+        if size <= SMALL_BYTES as u64 {
+            let this = self.clone();
+            let db = db.clone();
+            return self.run(move || Some(vec![this.read_small_part(&db, id, size, part)?])).await;
         }
         // Copying one block out of the page cache is quicker than handing the work to another thread.
         if part.end.saturating_sub(part.start) <= blocks::BLOCK as u64
@@ -313,6 +318,28 @@ impl Blobs {
             Some(pieces)
         })
         .await
+    }
+
+    fn read_small_part(&self, db: &Database, id: ChunkId, size: u64, part: Range<u64>) -> Option<Vec<u8>> {
+        if part.end > size || part.is_empty() {
+            return None;
+        }
+        let look_up = |db: &Connection| Ok(blocks::load(db, &id, size)?.zip(stored(db, &id)?));
+        let ((sums, _), found) = db.read_now(look_up).ok()??;
+        let mut bytes = match found {
+            Stored::Pack(place, _) => packs::read(&self.layout, place, size).ok()?,
+            Stored::Sealed(place) => self.read_sealed(&id, &place).ok()?,
+            Stored::Row(bytes) => Vec::from(bytes?),
+            Stored::File(..) => return None,
+        };
+        if bytes.len() as u64 != size || block_sums(&bytes) != sums {
+            return None;
+        }
+        bytes.truncate(part.end as usize);
+        bytes.drain(..part.start as usize);
+        // Memory budgets count its length, not its capacity.
+        bytes.shrink_to_fit();
+        Some(bytes)
     }
 
     /// Whether the row or open pack at `packed` has exactly these bytes. An unreadable one does not.

@@ -15,7 +15,7 @@ use kepler_types::time::UnixMillis;
 use rusqlite::params;
 use tracing::info;
 
-use crate::chunks::blobs::{Blobs, Stored, block_sums, note_block_sums, stored};
+use crate::chunks::blobs::{Blobs, Stored, block_sums, has_block_sums, note_block_sums, stored};
 use crate::chunks::references::References;
 use crate::chunks::sums::verify::Drift;
 use crate::chunks::unclaimed::has_open_hold;
@@ -170,7 +170,8 @@ impl Scrubber {
         let mut intact = Vec::with_capacity(page.len());
         for (id, held) in &page {
             if let Ok(chunk) = self.chunks.read(*id).await {
-                intact.push((*id, if held.in_file { block_sums(chunk.bytes()) } else { Vec::new() }));
+                let sums = if has_block_sums(held.size) { block_sums(chunk.bytes()) } else { Vec::new() };
+                intact.push((*id, sums));
                 continue;
             }
             match self.quarantine(*id, Unreadable::Stays).await? {

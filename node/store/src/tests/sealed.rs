@@ -426,3 +426,14 @@ async fn a_rotten_pack_beyond_those_that_are_remembered_is_healed_after_a_later_
     node.remove_mirrors();
     node.assert_readable().await;
 }
+
+#[tokio::test]
+async fn a_sealed_chunk_is_read_by_its_checksum() {
+    let node = Node::on_a().await;
+    let sealed = node.chunks.last().unwrap();
+    let read = async || node.store.chunks().read_part(sealed.id(), 60_000, 1..4).await;
+    assert_eq!(read().await.unwrap().concat(), b"727");
+    let pack = &node.packs("a")[0];
+    fs::write(pack, vec![0; fs::read(pack).unwrap().len()]).unwrap();
+    assert_eq!(read().await, None);
+}

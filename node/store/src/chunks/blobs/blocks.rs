@@ -1,4 +1,4 @@
-//! Block checksums, which let a range of a chunk file be verified without hashing all of it.
+//! Block checksums, which let a client's read be verified without hashing the chunk. A packed chunk is one block.
 //!
 //! Hashing a chunk takes ten times as long as checking all its blocks. The checksums are computed from bytes that were
 //! verified, on arrival or during a scrub. If a block fails its checksum, the reader falls back to the whole chunk and its CID.
@@ -15,6 +15,7 @@ use rusqlite::{Connection, params};
 use rustix::buffer::spare_capacity;
 use rustix::io::{Errno, ReadWriteFlags, pread, preadv2};
 
+use super::IN_DATABASE;
 use crate::database::columns::{one, saturate};
 use crate::error::DatabaseError;
 
@@ -92,6 +93,11 @@ impl Summing {
     }
 }
 
+/// Whether a chunk of `size` bytes is read by its checksums. For a smaller one, they would save too little for their row.
+pub const fn has_block_sums(size: u64) -> bool {
+    size > IN_DATABASE as u64
+}
+
 /// The checksums of a chunk's bytes.
 pub fn block_sums(bytes: &[u8]) -> Vec<u8> {
     let mut summing = Summing::default();
@@ -99,13 +105,13 @@ pub fn block_sums(bytes: &[u8]) -> Vec<u8> {
     summing.finish()
 }
 
-/// Stores the checksums of a chunk file, unless they are empty or already stored.
+/// Stores the checksums of a chunk, unless they are empty or already stored.
 pub fn note_block_sums(db: &Connection, id: &ChunkId, sums: &[u8]) -> rusqlite::Result<()> {
     if sums.is_empty() {
         return Ok(());
     }
-    let sql = "INSERT INTO blocks (chunk_id, sums) SELECT id, ?2 FROM chunks WHERE id = ?1 AND packed ISNULL
-         ON CONFLICT DO NOTHING";
+    let sql =
+        "INSERT INTO blocks (chunk_id, sums) SELECT id, ?2 FROM chunks WHERE id = ?1 ON CONFLICT DO NOTHING";
     db.prepare_cached(sql)?.execute(params![id.to_string(), sums]).map(drop)
 }
 
