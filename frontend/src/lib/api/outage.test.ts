@@ -23,12 +23,12 @@ afterEach(() => {
 	vi.unstubAllGlobals();
 });
 
-it('a silent address gets at most six probes for each pool in two minutes', async () => {
-	await pass(15);
-	network.mockClear();
+it('probes of a silent address leave connections free in both pools', async () => {
 	await pass(120);
 	expect(onStart).toHaveBeenCalledOnce();
-	expect(network.mock.calls.length).toBeLessThanOrEqual(12);
+	const probes = (pool: string) => network.mock.calls.filter(([, init]) => init?.credentials === pool);
+	expect(probes('omit')).toHaveLength(1);
+	expect(probes('same-origin')).toHaveLength(5);
 });
 
 it('a request waits for the end of an outage', async () => {

@@ -12,17 +12,24 @@ const TICK_MS = 1_000;
 const QUIET_MS = 3_000;
 /** A probe that hangs for this long starts an outage. */
 const SILENT_MS = 8_000;
-/** The timeout of a probe during an outage: two minutes, shared by six connections. */
-const RETRY_MS = 20_000;
+/**
+ * The timeouts of successive probes. Five probes and the browser's own second attempt fill a pool for two minutes.
+ * The long one avoids a lookup just before a TTL of 60 s ends, because Chromium keeps any answer for another minute.
+ */
+const FIRST_PROBES_MS = [19_000, 19_000, 36_000];
+const LATER_PROBES_MS = 26_000;
 const FLUSH_MS = 2_000;
 /** Twice the connections of a pool, because a live one can serve several probes. */
 const FLUSH_PROBES = 12;
-/** Each has its own connections. API requests use the first, and uploads and media the second. */
-const POOLS: RequestCredentials[] = ['omit', 'same-origin'];
+/** The browser keeps a pool of connections for requests without credentials, and another for uploads and media. */
+const API_POOL = 'omit';
+const UPLOAD_POOL = 'same-origin';
+const POOLS: RequestCredentials[] = [API_POOL, UPLOAD_POOL];
 
 class Outage {
 	#isOn = false;
 	#heardAt = Date.now();
+	#failedProbes = 0;
 	#attempt = new AbortController();
 	#endListeners = new Set<() => void>();
 
@@ -34,13 +41,10 @@ class Outage {
 	watch(onStart: () => void): () => void {
 		let isBusy = false;
 		const timer = setInterval(async () => {
-			if (isBusy) return;
+			const isQuiet = !document.hidden && Date.now() - this.#heardAt >= QUIET_MS;
+			if (isBusy || !(this.#isOn || isQuiet)) return;
 			isBusy = true;
-			if (this.#isOn) await this.#reconnect();
-			else if (!document.hidden && (await this.#isSilent())) {
-				this.#isOn = true;
-				onStart();
-			}
+			await this.#check(onStart);
 			isBusy = false;
 		}, TICK_MS);
 		return () => {
@@ -52,6 +56,7 @@ class Outage {
 	/** Records a sign of life from the node. */
 	heard(): void {
 		this.#heardAt = Date.now();
+		this.#failedProbes = 0;
 	}
 
 	/** Replaces a probe that hangs with a new one. */
@@ -78,21 +83,29 @@ class Outage {
 		});
 	}
 
-	/** A refused connection is not silence: requests then fail at once, and hold no slot. */
-	async #isSilent(): Promise<boolean> {
-		const heardAt = this.#heardAt;
-		if (Date.now() - heardAt < QUIET_MS) return false;
-		const timeout = timeoutSignal(SILENT_MS);
-		if ((await answers(timeout)) || !timeout.aborted) this.heard();
-		return this.#heardAt === heardAt;
-	}
-
-	async #reconnect(): Promise<void> {
+	/** Probes once. A refused connection starts no outage: requests then fail at once, and hold no slot. */
+	async #check(onStart: () => void): Promise<void> {
+		const startedAt = Date.now();
+		const silence = setInterval(() => {
+			if (this.#isOn || Date.now() - Math.max(startedAt, this.#heardAt) < SILENT_MS) return;
+			this.#isOn = true;
+			onStart();
+		}, TICK_MS);
+		// One busy pool is no outage. During an outage, the API's slots are saved for the new machine.
+		const pools: RequestCredentials[] = this.#isOn ? [UPLOAD_POOL] : POOLS;
 		this.#attempt = new AbortController();
-		if (!(await answers(anySignal([this.#attempt.signal, timeoutSignal(RETRY_MS)])))) return;
-		await closeDeadConnections();
+		const timeout = timeoutSignal(FIRST_PROBES_MS[this.#failedProbes] ?? LATER_PROBES_MS);
+		const isAnswered = await answers(pools, anySignal([this.#attempt.signal, timeout]));
+		clearInterval(silence);
+		if (!isAnswered) {
+			this.#failedProbes += 1;
+			return;
+		}
 		this.heard();
-		this.#end();
+		if (this.#isOn) {
+			await closeDeadConnections();
+			this.#end();
+		}
 	}
 
 	#end(): void {
@@ -106,9 +119,9 @@ async function probe(credentials: RequestCredentials, signal: AbortSignal): Prom
 	await response.text();
 }
 
-async function answers(signal: AbortSignal): Promise<boolean> {
+async function answers(pools: RequestCredentials[], signal: AbortSignal): Promise<boolean> {
 	try {
-		await Promise.any(POOLS.map((pool) => probe(pool, signal)));
+		await Promise.any(pools.map((pool) => probe(pool, signal)));
 		return true;
 	} catch {
 		return false;

@@ -4,7 +4,7 @@ import { filePath } from './client';
 import { outage } from './outage';
 import type { Receipt, Durability } from './types';
 
-/** An upload that has stood still for this long when an outage ends was going to a machine that is gone. */
+/** An upload that has stood still for this long during an outage gives up its connection. */
 const STALLED_MS = 20_000;
 
 export interface UploadOptions {
@@ -34,24 +34,25 @@ export function upload(options: UploadOptions): Promise<Receipt> {
 }
 
 /** Sends a body and reads the answer. @throws as {@link upload}. */
-export function put<T>(
+export async function put<T>(
 	path: string,
 	headers: Record<string, string>,
 	body: Blob,
 	onProgress: (sent: number) => void,
 	signal: AbortSignal
 ): Promise<T> {
+	if (outage.isOn) await outage.wait(signal);
 	return new Promise((resolve, reject) => {
 		const xhr = new XMLHttpRequest();
 		const abort = () => xhr.abort();
 		let progressAt = Date.now();
-		const unsubscribe = outage.whenOver(() => {
-			if (Date.now() - progressAt < STALLED_MS) return;
+		const watchdog = setInterval(() => {
+			if (!outage.isOn || Date.now() - progressAt < STALLED_MS) return;
 			reject(new Unreachable('the connection broke while sending'));
 			abort();
-		});
+		}, 1_000);
 		const settle = (act: () => void) => {
-			unsubscribe();
+			clearInterval(watchdog);
 			signal.removeEventListener('abort', abort);
 			act();
 		};
