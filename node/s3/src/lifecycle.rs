@@ -42,6 +42,7 @@ pub async fn expiry(
 ) -> Option<String> {
     let rules = asker.unchecked().local_lifecycle(&names::folder(bucket).ok()?).await.ok();
     let rules = rules.filter(|rules| rules.is_active())?;
+    let (_, key) = names::split_slashes(key);
     let (due, id) = rules.expiry(key, content, Some(&tags.to_json()), created_at)?;
     Some(format!("expiry-date=\"{}\", rule-id=\"{}\"", http_date(due), names::url("", id)))
 }

@@ -62,11 +62,13 @@ impl Asked {
     }
 
     fn query(&self, folder: &str) -> ListQuery {
+        let (slashes, prefix) = names::split_slashes(&self.prefix);
+        let after = self.after.as_deref().unwrap_or_default();
         ListQuery {
-            prefix: format!("{folder}{}", self.prefix),
+            prefix: format!("{folder}{prefix}"),
             delimiter: self.delimiter.clone(),
             // The folder's own marker is no object in it.
-            after: Some(format!("{folder}{}", self.after.as_deref().unwrap_or_default())),
+            after: Some(format!("{folder}{}", after.strip_prefix(slashes).unwrap_or(after))),
             limit: self.most as usize,
         }
     }
@@ -93,8 +95,14 @@ impl Asked {
         Ok(page)
     }
 
+    /// A stored key as the answer has it. It gets the leading slashes of the prefix, so that it begins with that.
+    fn write_key(&self, key: &str) -> String {
+        let (slashes, _) = names::split_slashes(&self.prefix);
+        self.encoding.write(&format!("{slashes}{key}"))
+    }
+
     fn common(&self, page: &Page) -> Option<Vec<CommonPrefix>> {
-        let prefix = |prefix: &String| CommonPrefix { prefix: Some(self.encoding.write(prefix)) };
+        let prefix = |prefix: &String| CommonPrefix { prefix: Some(self.write_key(prefix)) };
         Some(page.prefixes.iter().map(prefix).collect())
     }
 
@@ -102,7 +110,7 @@ impl Asked {
         let object = |(key, Listed { head, .. }): (String, Listed)| {
             let (created_at, content) = (object_version::created_at(&head), head.content?);
             Some(Object {
-                key: Some(self.encoding.write(&key)),
+                key: Some(self.write_key(&key)),
                 size: Some(content.size as i64),
                 e_tag: Some(etag(Sums::etag(&content))),
                 last_modified: Some(date(created_at)),
@@ -168,7 +176,7 @@ pub async fn first(asker: &Asker, input: ListObjectsInput) -> S3Result<ListObjec
         encoding_type: asked.encoding.kind(),
         max_keys: Some(asked.most),
         is_truncated: Some(page.next.is_some()),
-        next_marker: page.next.as_deref().map(|next| asked.encoding.write(next)),
+        next_marker: page.next.as_deref().map(|next| asked.write_key(next)),
         common_prefixes: asked.common(&page),
         contents: asked.objects(page, true),
         ..ListObjectsOutput::default()

@@ -27,6 +27,12 @@ pub fn folder(bucket: &str) -> S3Result<Name> {
         .map_err(|_| s3_error!(InvalidBucketName, "A bucket name must not contain slashes."))
 }
 
+/// Splits a key or prefix into its leading slashes, which are not stored, and the rest. Slashes alone are left as they are,
+/// or they would mean the whole bucket.
+pub fn split_slashes(key: &str) -> (&str, &str) {
+    key.split_at(key.find(|c| c != '/').unwrap_or(0))
+}
+
 /// The name of an object.
 pub fn object(bucket: &str, key: &str) -> S3Result<Name> {
     let invalid = |error: InvalidName| -> S3Error {
@@ -37,6 +43,7 @@ pub fn object(bucket: &str, key: &str) -> S3Result<Name> {
             _ => s3_error!(InvalidArgument, "The key is not a valid name: {error}."),
         }
     };
+    let (_, key) = split_slashes(key);
     format!("{bucket}/{key}").parse().map_err(invalid)
 }
 

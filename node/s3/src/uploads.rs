@@ -59,9 +59,10 @@ pub async fn list(asker: &Asker, input: ListMultipartUploadsInput) -> S3Result<L
     let delimiter = delimiter.filter(|delimiter| !delimiter.is_empty());
     let known = asker.services.uploads().await.map_err(read_error)?;
     let wanted = prefix.clone().unwrap_or_default();
+    let (slashes, _) = names::split_slashes(&wanted);
     let mut found: Vec<(String, Upload)> = known
         .into_iter()
-        .filter_map(|upload| Some((upload.name.as_str().strip_prefix(&folder)?.to_owned(), upload)))
+        .filter_map(|upload| Some(([slashes, upload.name.as_str().strip_prefix(&folder)?].concat(), upload)))
         .filter(|(key, _)| key.starts_with(&wanted))
         .collect();
     found.sort_by(|(one, first), (other, second)| (one, &first.id).cmp(&(other, &second.id)));

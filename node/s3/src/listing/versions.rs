@@ -44,7 +44,7 @@ pub async fn list(
         }
         _ => current_versions(asker, &asked, &folder, versioning).await?,
     };
-    let key = |name: &str| asked.encoding.write(&name[folder.as_str().len()..]);
+    let key = |name: &str| asked.write_key(&name[folder.as_str().len()..]);
     let prefixes = page.rows.iter().filter_map(|row| match row {
         VersionRow::Prefix(prefix) => Some(CommonPrefix { prefix: Some(key(prefix)) }),
         VersionRow::Entry(..) => None,
