@@ -21,4 +21,10 @@ mc anonymous get kepler/minio | grep download
 curl -fsS "$S3_PUBLIC_ENDPOINT/minio/large" | cmp - large
 mc anonymous set none kepler/minio
 mc anonymous get kepler/minio | grep private
+mc cp large kepler/minio/public/large
+mc anonymous set download kepler/minio/public
+mc anonymous get kepler/minio/public | grep download
+curl -fsS "$S3_PUBLIC_ENDPOINT/minio/public/large" | cmp - large
+mc anonymous set none kepler/minio/public
+mc anonymous get kepler/minio | grep private
 mc rb --force kepler/minio

@@ -1,5 +1,5 @@
 //! Translates between the JSON of a bucket policy and what it does here: public reads, and a limit on retentions. A policy
-//! that these cannot express exactly is refused.
+//! that these cannot express is refused.
 
 use kepler_records::history::bucket::MAX_RETENTION_DAYS;
 use kepler_types::access::{Grant, Right};
@@ -54,15 +54,16 @@ fn object<'a>(value: &'a Value, members: &[&str]) -> S3Result<&'a Map<String, Va
     object.keys().find(|key| !members.contains(&key.as_str())).map_or(Ok(object), |key| Err(unsupported(key)))
 }
 
-/// The folder that `prefix/*` stands for, or the file that a pattern without wildcards does.
-fn place(bucket: &str, pattern: &str) -> S3Result<String> {
+/// The folder that `name/*` stands for, or the file that `name` does. `name*`, which the MinIO client sends for either, stands
+/// for both, but not for other names that begin so.
+fn places(bucket: &str, pattern: &str) -> S3Result<Vec<String>> {
     let (on, is_prefix) = pattern.strip_suffix('*').map_or((pattern, false), |prefix| (prefix, true));
     let has_wildcard = on.contains(['*', '?']) || on.contains("${");
     let on = format!("{bucket}/{on}");
-    if has_wildcard || on.ends_with('/') != is_prefix || on.parse::<Name>().is_err() {
+    if has_wildcard || on.ends_with('/') && !is_prefix || on.parse::<Name>().is_err() {
         return Err(unsupported(format_args!("the pattern {pattern}; write a folder as folder/*")));
     }
-    Ok(on)
+    Ok(if is_prefix && !on.ends_with('/') { vec![format!("{on}/"), on] } else { vec![on] })
 }
 
 /// The folders that a `ListBucket` statement with this condition lists.
@@ -76,7 +77,7 @@ fn listed(bucket: &str, condition: Option<&Value>) -> S3Result<Vec<String>> {
     for (operator, test) in operators {
         for prefix in strings(object(test, &["s3:prefix"])?.get("s3:prefix"), "s3:prefix")? {
             let prefix = prefix.strip_suffix('*').filter(|_| operator == "StringLike").unwrap_or(prefix);
-            folders.push(place(bucket, &format!("{prefix}*"))?);
+            folders.extend(places(bucket, &format!("{prefix}*"))?.into_iter().filter(|on| on.ends_with('/')));
         }
     }
     Ok(folders)
@@ -154,7 +155,7 @@ pub fn parse(bucket: &str, policy: &str) -> S3Result<Policy> {
             let rest = resource.strip_prefix(ARN).and_then(|rest| rest.strip_prefix(bucket));
             match (rest, rest.and_then(|rest| rest.strip_prefix('/'))) {
                 (Some(""), _) => names_bucket = true,
-                (_, Some(pattern)) if gets => readable.push(place(bucket, pattern)?),
+                (_, Some(pattern)) if gets => readable.extend(places(bucket, pattern)?),
                 (_, Some(_)) => {}
                 _ => return Err(malformed(format_args!("{resource} is not in this bucket"))),
             }
@@ -181,19 +182,25 @@ pub fn parse(bucket: &str, policy: &str) -> S3Result<Policy> {
 pub fn format(bucket: &str, Policy { grants, max_retention_days }: &Policy) -> String {
     let allow = |actions: &[&str], resources: Vec<String>| json!({ "Effect": "Allow", "Principal": { "AWS": ["*"] }, "Action": actions, "Resource": resources });
     let on_bucket = |actions: &[&str]| allow(actions, vec![format!("{ARN}{bucket}")]);
+    // A file and a folder of one name are written as `name*`, or `mc anonymous set none` would not find what it has set.
+    let has = |on: &str| grants.iter().any(|grant| grant.on == on);
+    let stem = |on: &str| on.strip_suffix('/').filter(|file| has(file)).unwrap_or(on).to_owned();
     let listable = grants.iter().filter(|grant| grant.right == Right::Read && grant.on.ends_with('/'));
-    let prefixes: Vec<&str> = listable.map(|grant| &grant.on[bucket.len() + 1..]).collect();
+    let prefixes: Vec<String> =
+        listable.map(|grant| stem(&grant.on)[bucket.len() + 1..].to_owned()).collect();
     let mut statements = Vec::new();
-    if prefixes.contains(&"") {
+    if prefixes.iter().any(String::is_empty) {
         statements.push(on_bucket(&["s3:GetBucketLocation", "s3:ListBucket"]));
     } else if !prefixes.is_empty() {
         let mut list = on_bucket(&["s3:ListBucket"]);
         list["Condition"] = json!({ "StringEquals": { "s3:prefix": prefixes } });
         statements.extend([on_bucket(&["s3:GetBucketLocation"]), list]);
     }
-    let pattern = |Grant { on, .. }: &Grant| format!("{ARN}{on}{}", if on.ends_with('/') { "*" } else { "" });
+    let pattern =
+        |Grant { on, .. }: &Grant| format!("{ARN}{}{}", stem(on), if on.ends_with('/') { "*" } else { "" });
     if !grants.is_empty() {
-        statements.push(allow(&["s3:GetObject"], grants.iter().map(pattern).collect()));
+        let distinct = grants.iter().filter(|grant| !has(&format!("{}/", grant.on)));
+        statements.push(allow(&["s3:GetObject"], distinct.map(pattern).collect()));
     }
     if let Some(days) = max_retention_days {
         let mut deny = allow(&["s3:PutObjectRetention"], vec![format!("{ARN}{bucket}/*")]);
@@ -217,6 +224,7 @@ mod tests {
         for grants in [
             vec![grant(Right::Read, "b/")],
             vec![grant(Right::Get, "b/")],
+            vec![grant(Right::Read, "b/pub/"), grant(Right::Get, "b/pub")],
             vec![
                 grant(Right::Read, "b/site/"),
                 grant(Right::Get, "b/media/"),
@@ -260,7 +268,7 @@ mod tests {
             ("Condition", json!({ "IpAddress": { "aws:SourceIp": "10.0.0.0/8" } })),
             ("Resource", json!("arn:aws:s3:::bb/*")),
             ("Resource", json!("arn:aws:s3:::b/*.png")),
-            ("Resource", json!("arn:aws:s3:::b/pub*")),
+            ("Resource", json!("arn:aws:s3:::b/pub/")),
         ] {
             let mut statement = public.clone();
             statement[member] = value;
