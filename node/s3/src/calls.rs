@@ -4,9 +4,11 @@ use std::sync::Arc;
 
 use s3s::dto::*;
 use s3s::{S3, S3Request, S3Response, S3Result, s3_error};
+use warp::http::StatusCode;
 
 use crate::access::Asker;
 use crate::acl::Subject;
+use crate::error::custom;
 use crate::names::owner;
 use crate::tags::TagSet;
 use crate::{
@@ -67,7 +69,7 @@ macro_rules! calls {
             })*
             $(async fn $setting(&self, request: S3Request<$setting_in>) -> S3Result<S3Response<$setting_out>> {
                 buckets::demand(&*asker(&request)?, &request.input.bucket).await?;
-                Err(s3_error!($code, "The bucket has no such configuration."))
+                Err(custom(stringify!($code), StatusCode::NOT_FOUND, "The bucket has no such configuration."))
             })*
         }
     };
@@ -91,6 +93,15 @@ calls! {
         get_bucket_policy(GetBucketPolicyInput) -> GetBucketPolicyOutput: {
             buckets::demand_synced(asker, &input.bucket).await?;
             GetBucketPolicyOutput { policy: Some(policy::get(asker, &input.bucket).await?) }
+        };
+        get_bucket_policy_status(GetBucketPolicyStatusInput) -> GetBucketPolicyStatusOutput: {
+            buckets::demand_synced(asker, &input.bucket).await?;
+            let is_public = !policy::public_grants(asker, &input.bucket).await?.is_empty();
+            GetBucketPolicyStatusOutput { policy_status: Some(PolicyStatus { is_public: Some(is_public) }) }
+        };
+        get_bucket_request_payment(GetBucketRequestPaymentInput) -> GetBucketRequestPaymentOutput: {
+            buckets::demand(asker, &input.bucket).await?;
+            GetBucketRequestPaymentOutput { payer: Some(Payer::from_static(Payer::BUCKET_OWNER)) }
         };
         get_bucket_tagging(GetBucketTaggingInput) -> GetBucketTaggingOutput:
             GetBucketTaggingOutput { tag_set: tagging::of_bucket(asker, &input.bucket).await? };
@@ -142,6 +153,12 @@ calls! {
         list_multipart_uploads(ListMultipartUploadsInput) -> ListMultipartUploadsOutput: uploads::list(asker, input).await?;
     }
     done {
+        get_bucket_accelerate_configuration(GetBucketAccelerateConfigurationInput) -> GetBucketAccelerateConfigurationOutput:
+            buckets::demand(asker, &input.bucket).await?;
+        get_bucket_logging(GetBucketLoggingInput) -> GetBucketLoggingOutput:
+            buckets::demand(asker, &input.bucket).await?;
+        get_bucket_notification_configuration(GetBucketNotificationConfigurationInput) -> GetBucketNotificationConfigurationOutput:
+            buckets::demand(asker, &input.bucket).await?;
         delete_bucket(DeleteBucketInput) -> DeleteBucketOutput: bucket_deletion::delete(asker, &input.bucket).await?;
         put_bucket_acl(PutBucketAclInput) -> PutBucketAclOutput: {
             buckets::demand(asker, &input.bucket).await?;
@@ -181,6 +198,10 @@ calls! {
     absent {
         get_bucket_encryption(GetBucketEncryptionInput) -> GetBucketEncryptionOutput:
             ServerSideEncryptionConfigurationNotFoundError;
+        get_bucket_ownership_controls(GetBucketOwnershipControlsInput) -> GetBucketOwnershipControlsOutput:
+            OwnershipControlsNotFoundError;
+        get_public_access_block(GetPublicAccessBlockInput) -> GetPublicAccessBlockOutput:
+            NoSuchPublicAccessBlockConfiguration;
         get_bucket_replication(GetBucketReplicationInput) -> GetBucketReplicationOutput: ReplicationConfigurationNotFoundError;
         get_bucket_website(GetBucketWebsiteInput) -> GetBucketWebsiteOutput: NoSuchWebsiteConfiguration;
     }

@@ -230,6 +230,13 @@ pub static OPERATIONS: &[Operation] = {
         op("GetBucketTagging", "GET", Bucket, &["tagging"]),
         op("GetBucketVersioning", "GET", Bucket, &["versioning"]),
         op("GetBucketWebsite", "GET", Bucket, &["website"]),
+        op("GetBucketAccelerateConfiguration", "GET", Bucket, &["accelerate"]),
+        op("GetBucketLogging", "GET", Bucket, &["logging"]),
+        op("GetBucketNotificationConfiguration", "GET", Bucket, &["notification"]),
+        op("GetBucketOwnershipControls", "GET", Bucket, &["ownershipControls"]),
+        op("GetBucketPolicyStatus", "GET", Bucket, &["policyStatus"]),
+        op("GetBucketRequestPayment", "GET", Bucket, &["requestPayment"]),
+        op("GetPublicAccessBlock", "GET", Bucket, &["publicAccessBlock"]),
         op("GetObjectLockConfiguration", "GET", Bucket, &["object-lock"]),
         op("ListMultipartUploads", "GET", Bucket, &["uploads"])
             .parameters(&["delimiter", "encoding-type", "key-marker", "max-uploads", "prefix", "upload-id-marker"]),

@@ -53,8 +53,8 @@ fn granted_by_setting(asker: &Asker) -> Vec<Grant> {
     asker.shared.control.anyone().map(|anyone| anyone.grants).unwrap_or_default()
 }
 
-/// The policy that describes what is public in a bucket.
-pub async fn get(asker: &Asker, bucket: &str) -> S3Result<String> {
+/// What everybody may read in a bucket.
+pub async fn public_grants(asker: &Asker, bucket: &str) -> S3Result<Vec<Grant>> {
     let folder = names::folder(bucket)?;
     if !asker.caller.may_all(Right::Read, folder.as_str()) {
         return Err(s3_error!(
@@ -64,7 +64,12 @@ pub async fn get(asker: &Asker, bucket: &str) -> S3Result<String> {
     }
     let keys = public_keys(asker).await?;
     let all = granted_by_setting(asker).into_iter().chain(keys.into_iter().flat_map(|key| key.grants));
-    let grants: Vec<Grant> = all.filter_map(|grant| reads_in(&folder, &grant)).collect();
+    Ok(all.filter_map(|grant| reads_in(&folder, &grant)).collect())
+}
+
+/// The policy that describes what is public in a bucket.
+pub async fn get(asker: &Asker, bucket: &str) -> S3Result<String> {
+    let grants = public_grants(asker, bucket).await?;
     let max_retention_days = settings::current(asker, bucket).await?.lock.and_then(|lock| lock.max_days);
     let policy = Policy { grants, max_retention_days };
     if policy == Policy::default() {

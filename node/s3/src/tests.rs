@@ -85,6 +85,13 @@ fn every_input_field_is_accepted_or_refused_on_purpose() {
         GetBucketTaggingInput { bucket expected_bucket_owner }
         GetBucketVersioningInput { bucket expected_bucket_owner }
         GetBucketWebsiteInput { bucket expected_bucket_owner }
+        GetBucketAccelerateConfigurationInput { bucket expected_bucket_owner request_payer }
+        GetBucketLoggingInput { bucket expected_bucket_owner }
+        GetBucketNotificationConfigurationInput { bucket expected_bucket_owner }
+        GetBucketOwnershipControlsInput { bucket expected_bucket_owner }
+        GetBucketPolicyStatusInput { bucket expected_bucket_owner }
+        GetBucketRequestPaymentInput { bucket expected_bucket_owner }
+        GetPublicAccessBlockInput { bucket expected_bucket_owner }
         GetObjectLockConfigurationInput { bucket expected_bucket_owner }
         ListMultipartUploadsInput { bucket delimiter encoding_type expected_bucket_owner key_marker max_uploads
             prefix request_payer upload_id_marker }
