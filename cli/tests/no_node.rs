@@ -79,7 +79,7 @@ fn wrong_usage_is_exit_code_2_and_json_where_asked() {
         &["locate", "a", "--if-down", ""],
         &["events", "--type", "membr"],
         &["key", "create", "--name", "phone"],
-        &["key", "revoke", "phone"],
+        &["key", "revoke", "my phone"],
         &["quota", "a", "much"],
         &["mkdir", "a", "--quota", "none"],
     ] {

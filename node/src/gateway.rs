@@ -3,9 +3,11 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `accept` | connections: deadlines, limits, eviction and shutdown |
+//! | `applications` | which requests go to S3, how their responses are confined, and MinIO's probes |
 //! | `requests` | the requests under way, and their metrics |
 
 mod accept;
+mod applications;
 mod requests;
 #[cfg(test)]
 mod tests;
@@ -75,24 +77,25 @@ async fn respond(
     connection: Arc<Connection>,
     request: Request<Incoming>,
 ) -> Result<warp::http::Response<impl Body<Data = Bytes, Error = warp::Error> + Send + 'static>, Infallible> {
-    let (method, path) = (request.method(), request.uri().path());
-    let Some(measured) = Measured::start(&gateway.shared.metrics.http, &connection, method, path) else {
+    let (mut head, body) = request.into_parts();
+    applications::translate_probe(&mut head);
+    let Some(measured) =
+        Measured::start(&gateway.shared.metrics.http, &connection, &head.method, head.uri.path())
+    else {
         // The connection is being closed, and this dropped with it.
         return std::future::pending().await;
     };
     // Log lines of this request name its client and caller.
     let span = tracing::debug_span!("request", client = Empty, caller = Empty);
-    let response = answer(&gateway, ends, request).instrument(span.clone()).await;
+    let response = answer(&gateway, ends, head, body).instrument(span.clone()).await;
     Ok(span.in_scope(|| measured.answered(response)))
 }
 
 /// Checks, authenticates and routes a request, and adds the security headers to its response.
-async fn answer(gateway: &Gateway, ends: Endpoints, request: Request<Incoming>) -> Response {
+async fn answer(gateway: &Gateway, ends: Endpoints, mut head: Parts, body: Incoming) -> Response {
     let shared = &gateway.shared;
-    let (mut head, body) = request.into_parts();
+    let only_s3 = shared.config.only_s3;
     let resource = Resource::of(head.uri.path());
-    let is_s3 = shared.config.only_s3 || s3::is_for_s3(&head, gateway.s3.hosts());
-    let is_drive = !is_s3 && routes::is_drive(head.uri.path());
     // A client that sent `Expect` does not send its body after a refusal, so the connection cannot be reused.
     let asks_first = head.headers.contains_key(header::EXPECT);
     // Taken before authentication, so that any later change of the tokens is noticed.
@@ -100,6 +103,19 @@ async fn answer(gateway: &Gateway, ends: Endpoints, request: Request<Incoming>) 
     let checked = guard::check(&mut head, resource, ends, &shared.config).inspect(|arrival| {
         Span::current().record("client", field::display(arrival.client));
         head.extensions.insert(*arrival);
+    });
+    let is_s3 = match &checked {
+        Ok(arrival) => applications::is_for_s3(&gateway.s3, &head, resource, *arrival, only_s3).await,
+        Err(_) => only_s3,
+    };
+    let is_drive = !is_s3 && routes::is_drive(head.uri.path());
+    let checked = checked.and_then(|arrival| {
+        if !is_s3 {
+            guard::check_browser(&head.headers, resource, arrival)?;
+        } else if !only_s3 {
+            guard::refuse_programs(&head.headers)?;
+        }
+        Ok(arrival)
     });
     let checked = match checked {
         Ok(_) if shared.stop.is_cancelled() => Err(Failure::stopping()),
@@ -139,7 +155,7 @@ async fn answer(gateway: &Gateway, ends: Endpoints, request: Request<Incoming>) 
         }
     };
     // Another member's UI probes `/healthz` when its own node is down.
-    let for_pages_of_others = resource.is_some_and(Resource::is::<CheckLiveness>) || shared.config.only_s3;
+    let for_pages_of_others = resource.is_some_and(Resource::is::<CheckLiveness>) || is_s3;
     let resource_policy = if for_pages_of_others { "cross-origin" } else { "same-origin" };
     let refused = response.status().is_client_error() || response.status().is_server_error();
     if is_drive && response.status() == StatusCode::UNAUTHORIZED {
@@ -172,8 +188,10 @@ async fn answer_s3(Gateway { shared, s3 }: &Gateway, head: Parts, body: Incoming
     let body = Upload::new(Arc::clone(shared), pieces, &head.headers, gone.clone());
     let _guard = gone.drop_guard();
     if shared.config.only_s3 {
-        s3.answer_with_cors(head, body, slot).await
-    } else {
-        s3.answer(head, body, slot).await
+        return s3.answer(head, body, slot).await;
     }
+    let could_run = applications::could_run(&head);
+    let mut response = s3.answer(head, body, slot).await;
+    applications::confine(&mut response, could_run);
+    response
 }

@@ -163,6 +163,9 @@ impl Node {
         tasks.spawn_vital("joins", services.invitations.clone().serve(connected.joins, tasks.stop().clone()));
         services.spawn_workers(&handles);
         tasks.spawn_worker(services.alerts.clone().worker());
+        if let Some(key) = config.security.initial_key.clone() {
+            tasks.spawn_worker(service::InitialKeyCreator::new(services.clone(), key));
+        }
         services.https.load().await;
         tasks.spawn_worker(services.https.clone().worker());
         tasks.spawn_worker(measure::Loads::new(&handles, cluster.clone()));

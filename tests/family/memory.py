@@ -217,6 +217,15 @@ def https(_):
     admin("GET /v1/https")
     admin("POST /v1/https")
     admin("DELETE /v1/https")
+    admin("PUT /v1/https/follow", {"url": "http://127.0.0.1:8000/dns", "nodes": ["n1"]})
+    admin("DELETE /v1/https/follow")
+
+
+@scenario
+def credentials(_):
+    grants = [{"right": "read", "on": "anna/"}]
+    key = admin("POST /v1/credentials", {"access_key": "app", "secret_key": PASSWORD, "grants": grants})
+    admin("DELETE /v1/keys/{id}", id=key["id"])
 
 
 @scenario
@@ -340,6 +349,7 @@ def syncs(_):
 def writes(_):
     form = b'--b\r\nContent-Disposition: form-data; name="file"; filename="form"\r\n\r\ntext\r\n--b--\r\n'
     member("POST /v1/files?prefix=anna/", form, headers={"Content-Type": "multipart/form-data; boundary=b"})
+    member("POST /v1/pages", b'[{"name": "anna/paged", "size": 4}]\ntext')
     member("PATCH /v1/files/{name}", b"more", name="anna/form")
     member("POST /v1/copy", {"from": "anna/form", "to": "anna/copy"})
     member("POST /v1/move", {"from": "anna/copy", "to": "anna/moved"})

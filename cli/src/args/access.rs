@@ -1,9 +1,11 @@
 //! `kepler key`, `share` and `login`: flags and help texts.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{ArgGroup, Args as ClapArgs, Subcommand};
 use kepler_protocol::access::{Grant, KeyId, Right};
+use kepler_protocol::api::ChosenId;
 use kepler_protocol::name::Name;
 
 #[derive(Subcommand, Debug)]
@@ -16,6 +18,7 @@ pub enum Key {
     #[command(after_help = "Examples:
   kepler key create --name phone --read photos/ --add inbox/ --expires 90d
   kepler key create --name backup --read backup/ --write backup/
+  kepler key create --id wiki --secret-file wiki.secret --admin wiki/
   kepler key create --public --read www/          readable without a secret")]
     Create(Create),
     /// List keys and links with their permissions, expiry and last use.
@@ -24,9 +27,9 @@ pub enum Key {
     #[command(after_help = "Example:
   kepler key revoke KPABCDEFGHIJKLMNOPQR")]
     Revoke {
-        /// Their ids, as `kepler key list` shows them.
-        #[arg(required = true, value_name = "ID")]
-        ids: Vec<KeyId>,
+        /// Their ids or chosen access keys, as `kepler key list` shows them.
+        #[arg(required = true, value_name = "ID", value_parser = parse_key)]
+        ids: Vec<String>,
     },
     /// Print a new CLUSTER_KEY, the secret that all nodes of a cluster share.
     #[command(after_help = "Example:
@@ -61,6 +64,19 @@ pub struct Create {
     /// Grant the permissions to every client, without a secret.
     #[arg(long)]
     pub public: bool,
+    /// An S3 access key of your choice, such as the one that an application already has.
+    #[arg(long, value_name = "NAME", requires = "secret_file", conflicts_with = "public")]
+    pub id: Option<ChosenId>,
+    /// A file with its S3 secret key, or - for standard input.
+    #[arg(long, value_name = "FILE", requires = "id")]
+    pub secret_file: Option<PathBuf>,
+}
+
+fn parse_key(text: &str) -> Result<String, &'static str> {
+    let is_valid = text.parse::<KeyId>().is_ok() || text.parse::<ChosenId>().is_ok();
+    is_valid
+        .then(|| text.to_owned())
+        .ok_or("expected an id or an access key, as `kepler key list` shows them")
 }
 
 impl Create {

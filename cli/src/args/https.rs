@@ -1,8 +1,10 @@
 //! `kepler https`: flags and help texts.
 
 use std::path::PathBuf;
+use std::time::Duration;
 
 use clap::{Args as ClapArgs, Subcommand};
+use kepler_protocol::node_id::NodeId;
 
 #[derive(Subcommand, Debug)]
 pub enum Https {
@@ -18,7 +20,7 @@ pub enum Https {
         #[command(flatten)]
         authority: Authority,
     },
-    /// Show the certificate and its renewal; exits with 1 if the last order failed.
+    /// Show the certificate and dynamic DNS; exits with 1 if an order or update failed.
     Status,
     /// Get a new certificate with a new private key now.
     ///
@@ -27,6 +29,25 @@ pub enum Https {
     Renew,
     /// Stop serving and renewing the certificate.
     Disable,
+    /// Keep a dynamic DNS name pointed at a live node, for a cluster in several homes.
+    ///
+    /// The first listed node that is alive and reaches a majority calls the provider's update URL. The provider takes the
+    /// address from that request. Turn off other updaters of the name, such as a router's.
+    #[command(after_help = "Examples:
+  kepler https follow 'https://dns.example.org/update?token=SECRET' --nodes nas,attic
+  kepler https follow - --nodes nas,attic < update-url.txt")]
+    Follow {
+        /// The update URL, or - to read it from standard input. It is stored encrypted, and never shown.
+        update_url: String,
+        /// The nodes that the name may lead to, separated by commas, the preferred one first.
+        #[arg(long, required = true, value_delimiter = ',')]
+        nodes: Vec<NodeId>,
+        /// How often the update is repeated, from 5m to 30d.
+        #[arg(long, value_name = "TIME", default_value = "1h", value_parser = kepler_protocol::typed::duration)]
+        every: Duration,
+    },
+    /// Stop updating the dynamic DNS name; it keeps its last address.
+    Unfollow,
 }
 
 /// The certificate authority (CA).

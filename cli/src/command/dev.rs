@@ -238,7 +238,7 @@ async fn wait_until_ready(nodes: &mut [Running]) -> Result<()> {
 
 /// Whether a node is ready and sees so many members alive: until then a write would find too few.
 async fn sees_alive(client: &Client, count: usize) -> bool {
-    let ready = client.call(CheckReadiness).response().await.is_ok();
+    let ready = client.call(CheckReadiness::default()).response().await.is_ok();
     let alive = |cluster: Cluster| cluster.members.iter().filter(|m| m.status == Status::Alive).count();
     ready
         && match client.call(GetCluster).send().await {

@@ -1,14 +1,18 @@
-//! `kepler https`: a trusted certificate that renews itself.
+//! `kepler https`: a trusted certificate that renews itself, and a name that follows a live node.
 
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_protocol::api::endpoint::{self, DisableHttps, GetHttps, RenewHttps};
-use kepler_protocol::api::{EnableHttps, HttpsStatus};
+use kepler_protocol::api::endpoint::{
+    self, DisableHttps, GetHttps, RenewHttps, StartFollowing, StopFollowing,
+};
+use kepler_protocol::api::{EnableHttps, FollowStatus, HttpsStatus, NewFollow};
+use kepler_protocol::node_id::NodeId;
 use kepler_protocol::typed;
 use kepler_requests::{Client, Failure};
 use kepler_terminal::output::Output;
 
+use super::keys::ask_secret;
 use crate::args::{Authority, Https};
 
 const POLL_EVERY: Duration = Duration::from_millis(500);
@@ -23,9 +27,21 @@ const PATIENCE: Duration = Duration::from_secs(300);
 pub async fn run(client: &Client, output: &Output, command: Https) -> Result<()> {
     match command {
         Https::Enable { name, authority } => enable(client, output, &request(name, authority)?).await,
-        Https::Status => report(output, &client.call(GetHttps).send().await?),
+        Https::Status => {
+            let status = client.call(GetHttps).send().await?;
+            report(output, &status)?;
+            check_follow(&status)
+        }
         Https::Renew => wait(client, output, client.call(RenewHttps).send().await?).await,
         Https::Disable => report(output, &client.call(DisableHttps).send().await?),
+        Https::Follow { update_url, nodes, every } => {
+            let url = if update_url == "-" { ask_secret("update URL")? } else { update_url };
+            follow(client, output, &NewFollow { url, nodes, every_secs: Some(every.as_secs()) }).await
+        }
+        Https::Unfollow => {
+            let status = client.call(StopFollowing).send().await?;
+            output.print(&status, |_| "the dynamic DNS name is no longer updated".to_owned())
+        }
     }
 }
 
@@ -71,6 +87,29 @@ async fn wait(client: &Client, output: &Output, mut status: HttpsStatus) -> Resu
     report(output, &status)
 }
 
+/// Turns dynamic DNS on, and waits for the first update.
+async fn follow(client: &Client, output: &Output, new: &NewFollow) -> Result<()> {
+    let mut status = client.call_with(StartFollowing, new).send().await?;
+    let began = Instant::now();
+    while status.follow.as_ref().is_some_and(|follow| follow.is_updating) {
+        let why = "no node has updated the name yet, and they keep trying: see `kepler health`";
+        ensure!(began.elapsed() < PATIENCE, Failure::Unavailable(why.to_owned()));
+        tokio::time::sleep(POLL_EVERY).await;
+        status = client
+            .call(GetHttps)
+            .send()
+            .await
+            .context("the update goes on, and `kepler https status` shows its result")?;
+    }
+    output.print(&status, describe)?;
+    check_follow(&status)
+}
+
+fn check_follow(status: &HttpsStatus) -> Result<()> {
+    ensure!(status.follow.as_ref().is_none_or(|follow| follow.problem.is_none()), Failure::Told(1));
+    Ok(())
+}
+
 fn report(output: &Output, status: &HttpsStatus) -> Result<()> {
     output.print(status, describe)?;
     ensure!(status.problem.is_none(), Failure::Told(1));
@@ -78,6 +117,30 @@ fn report(output: &Output, status: &HttpsStatus) -> Result<()> {
 }
 
 fn describe(status: &HttpsStatus) -> String {
+    let mut lines = vec![describe_certificate(status)];
+    lines.extend(status.follow.iter().flat_map(describe_follow));
+    lines.join("\n")
+}
+
+fn describe_follow(follow: &FollowStatus) -> Vec<String> {
+    let nodes: Vec<&str> = follow.nodes.iter().map(NodeId::as_str).collect();
+    let mut lines = vec![format!("Dynamic DNS at {} follows {}.", follow.provider, nodes.join(", then "))];
+    if let Some((holder, at)) = follow.holder.zip(follow.updated_at) {
+        lines.push(format!("The name was pointed at {holder} at {}.", at.to_seconds_string()));
+    }
+    if follow.is_updating {
+        lines.push("An update is under way.".to_owned());
+    }
+    if let Some(problem) = &follow.problem {
+        lines.push(format!("The name is not being updated: {problem}"));
+        lines.push(
+            "The nodes retry with growing pauses. `kepler https follow` tries again at once.".to_owned(),
+        );
+    }
+    lines
+}
+
+fn describe_certificate(status: &HttpsStatus) -> String {
     let Some(name) = &status.name else { return "automatic https is off".to_owned() };
     let mut lines = vec![match status.expires {
         Some(end) => format!("https://{name} has a certificate until {}.", end.to_seconds_string()),

@@ -1,6 +1,8 @@
 //! `kepler key create`, `list` and `revoke`, and `share`.
 
+use std::fs::File;
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
+use std::path::Path;
 use std::time::SystemTime;
 
 use anyhow::{Context as _, Result};
@@ -8,11 +10,14 @@ use futures::TryStreamExt as _;
 use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::access::{Grant, KeyId, KeyKind, Right};
 use kepler_protocol::api::endpoint::{
-    ChangeShare, CreateKey, CreateShare, GetFile, GetShare, ListKeys, RevokeKey,
+    ChangeShare, CreateCredentials, CreateKey, CreateShare, GetFile, GetShare, ListKeys, RevokeKey,
 };
-use kepler_protocol::api::{CreatedKey, KeyInfo, NewKey, NewShare, ShareChange};
+use kepler_protocol::api::{
+    ChosenSecret, CreatedKey, KeyInfo, NewCredentials, NewKey, NewShare, ShareChange,
+};
 use kepler_protocol::quota::folders_of;
 use kepler_protocol::time::UnixMillis;
+use kepler_protocol::typed;
 use kepler_requests::given::{as_folder, no_such, parse};
 use kepler_requests::{Cause, Client, Failure, paged};
 use kepler_terminal::output::{Output, table, visible, word};
@@ -31,9 +36,32 @@ const MAX_PASSWORD_BYTES: u64 = 4096;
 pub async fn create(client: &Client, output: &Output, create: Create) -> Result<()> {
     let kind = if create.public { KeyKind::Public } else { KeyKind::Key };
     let (grants, expires_in_secs) = (create.grants(), create.expires.map(|time| time.as_secs()));
+    if let Some((access_key, file)) = create.id.zip(create.secret_file) {
+        let secret_key = read_secret_key(&file)?;
+        let new = NewCredentials { access_key, secret_key, name: create.name, grants, expires_in_secs };
+        let key = client.call_with(CreateCredentials, &new).send().await?;
+        let for_s3 = format!(
+            "S3 clients can use the access key {} with your secret. For other clients:",
+            new.access_key
+        );
+        return output.print(&key, |key| format!("{for_s3}\n{}", told(key)));
+    }
     let new = NewKey { name: create.name, kind, grants, expires_in_secs, password: None };
     let key = client.call_with(CreateKey, &new).send().await?;
     output.print(&key, told)
+}
+
+fn read_secret_key(file: &Path) -> Result<ChosenSecret> {
+    let text = if file == Path::new("-") {
+        ask_secret("secret key")?
+    } else {
+        let mut bytes = Vec::new();
+        let read = File::open(file).and_then(|file| file.take(MAX_PASSWORD_BYTES).read_to_end(&mut bytes));
+        read.with_context(|| format!("read {}", file.display()))?;
+        typed::decode(&bytes)
+    };
+    ChosenSecret::try_from(text.trim().to_owned())
+        .map_err(|error| Failure::Usage(format!("--secret-file: {error}")).into())
 }
 
 fn told(key: &CreatedKey) -> String {
@@ -53,10 +81,14 @@ fn told(key: &CreatedKey) -> String {
     lines.join("\n")
 }
 
+async fn all_keys(client: &Client) -> Result<Vec<KeyInfo>> {
+    let pages = paged(|after| client.call(ListKeys { after }).send());
+    pages.map_ok(|page| page.keys).try_concat().await
+}
+
 /// Lists the keys that the caller may manage.
 pub async fn list(client: &Client, output: &Output) -> Result<()> {
-    let pages = paged(|after| client.call(ListKeys { after }).send());
-    let keys: Vec<KeyInfo> = pages.map_ok(|page| page.keys).try_concat().await?;
+    let keys = all_keys(client).await?;
     output.print(&keys, |keys| {
         let now = UnixMillis::from(SystemTime::now());
         table(
@@ -74,7 +106,7 @@ fn row(key: &KeyInfo, now: UnixMillis) -> [String; 7] {
         Some(end) => end.to_string(),
     };
     [
-        key.id.to_string(),
+        key.access_key.as_ref().map_or_else(|| key.id.to_string(), |chosen| format!("{} ({chosen})", key.id)),
         kind + if key.has_password { " with password" } else { "" },
         if key.name.is_empty() { "-".to_owned() } else { key.name.clone() },
         match (key.selected, &key.grants[..]) {
@@ -88,12 +120,26 @@ fn row(key: &KeyInfo, now: UnixMillis) -> [String; 7] {
 }
 
 /// Revokes keys and links, one after another.
-pub async fn revoke(client: &Client, output: &Output, ids: &[KeyId]) -> Result<()> {
+pub async fn revoke(client: &Client, output: &Output, given: &[String]) -> Result<()> {
+    let mut ids = Vec::new();
+    for text in given {
+        ids.push(find_key(client, text).await?);
+    }
     for id in ids {
         client.call(RevokeKey { id: id.clone() }).send().await.with_context(|| format!("revoke {id}"))?;
         output.print(&json!({ "revoked": id }), |_| format!("revoked {id}"))?;
     }
     Ok(())
+}
+
+/// The key that an id or a chosen access key names.
+async fn find_key(client: &Client, given: &str) -> Result<KeyId> {
+    if let Ok(id) = given.parse() {
+        return Ok(id);
+    }
+    let found = all_keys(client).await?.into_iter().find(|key| key.access_key.as_deref() == Some(given));
+    let unknown = || Failure::Usage(format!("invalid key id {}: see `kepler key list`", visible(given)));
+    Ok(found.ok_or_else(unknown)?.id)
 }
 
 /// A link, with its address.
@@ -164,12 +210,17 @@ fn common_parent(names: &[String]) -> &str {
     names.first().and_then(|first| folders_of(first).filter(has_all).last()).unwrap_or_default()
 }
 
-/// The first line of standard input. A terminal does not show it.
+/// Asks for the password of `subject`.
 pub fn ask_password(subject: &str) -> io::Result<String> {
+    ask_secret(&format!("password for {subject}"))
+}
+
+/// The first line of standard input. A terminal does not show it.
+pub fn ask_secret(prompt: &str) -> io::Result<String> {
     let (stdin, mut line) = (io::stdin(), String::new());
     let mut read = || stdin.lock().take(MAX_PASSWORD_BYTES).read_line(&mut line);
     if stdin.is_terminal() {
-        write!(io::stderr(), "password for {}: ", visible(subject))?;
+        write!(io::stderr(), "{}: ", visible(prompt))?;
         without_echo(read)?;
         writeln!(io::stderr())?;
     } else {

@@ -23,7 +23,9 @@ use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
+use kepler_api::{ChosenId, ChosenSecret};
 use kepler_types::identity::ClusterId;
+use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 
 pub use self::certificate::Certificate;
@@ -148,6 +150,19 @@ pub struct SecurityConfig {
     pub certificate: Option<Certificate>,
     /// The files of all of these, where they are given: read again when they change.
     pub files: Vec<PathBuf>,
+    /// The key to create at the first start.
+    pub initial_key: Option<InitialKey>,
+}
+
+/// An S3 key and its buckets, which a cluster creates once.
+#[derive(Clone, Debug)]
+pub struct InitialKey {
+    /// `S3_ACCESS_KEY`.
+    pub access_key: ChosenId,
+    /// `S3_SECRET_KEY`.
+    pub secret_key: ChosenSecret,
+    /// The folders of `S3_BUCKETS`. Without any, the key is for the whole store.
+    pub buckets: Vec<Name>,
 }
 
 /// What HTTP clients without a token may do.

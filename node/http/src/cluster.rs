@@ -65,8 +65,13 @@ pub(crate) async fn healthz(_: Call, _: CheckLiveness) -> Result<Response, Failu
     Ok(text("text/plain; charset=utf-8", "alive\n"))
 }
 
-pub(crate) async fn readyz(call: Call, _: CheckReadiness) -> Result<Response, Failure> {
-    match call.services.readiness() {
+pub(crate) async fn readyz(call: Call, params: CheckReadiness) -> Result<Response, Failure> {
+    let readiness = match params.writes.as_deref() {
+        None | Some("false" | "0") => call.services.readiness(),
+        Some("true" | "1") => call.services.readiness_for_writes(),
+        Some(_) => return Err(Failure::bad_parameter("the parameter writes is neither true nor false")),
+    };
+    match readiness {
         Ok(()) => Ok(text("text/plain; charset=utf-8", "ready\n")),
         Err(why) => Err(Failure::not_ready(&why)),
     }

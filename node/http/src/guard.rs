@@ -1,8 +1,9 @@
 //! Checks that come before authentication: malformed requests, and requests that a foreign web page had a browser send.
 //!
-//! In order: size and framing of the head (431, 400, 411), `Host` (400), plain HTTP where https is required (307, 400), `Origin`
-//! and `Sec-Fetch-Site` (403: cross-origin request), `Sec-Fetch-Dest` (403: stored files never run as scripts). There is no CORS,
-//! so every preflight fails.
+//! [`check`] applies to every request: size and framing of the head (431, 400, 411), `Host` (400), and plain HTTP where https is
+//! required (307, 400). [`check_browser`] follows for the API, the UI and WebDAV, which have no CORS: `Origin` and
+//! `Sec-Fetch-Site` (403: cross-origin request), and `Sec-Fetch-Dest` (403: stored files never run as scripts). S3 uses no
+//! authority that a browser adds by itself, so it needs only the last, [`refuse_programs`].
 //!
 //! An unknown `Host` is not refused here. It may be DNS rebinding, but such a page has no credentials, so it only loses
 //! what the node grants without them ([`Arrival::is_known_host`]).
@@ -43,6 +44,19 @@ pub struct Arrival {
     pub is_https: bool,
     /// Whether the client is in the node's home network.
     pub is_at_home: bool,
+    /// Which page had the request sent.
+    pub initiator: Initiator,
+}
+
+/// Which page had a browser send a request.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum Initiator {
+    /// No page, or one of this node. The S3 port has no pages and trusts all.
+    Trusted,
+    /// A link or an embedded element of another site.
+    ForeignLink,
+    /// A script or a form of another origin.
+    ForeignOrigin,
 }
 
 /// Checks a request. If a trusted proxy has replaced the `Host` header, the client's is restored: S3 signatures and WebDAV
@@ -65,7 +79,7 @@ pub fn check(
     let is_known_host = hosts.all(|authority| config.is_known_host(&authority.host, ends.local));
     let is_https = forwarded.is_https.unwrap_or(ends.is_tls);
     let is_at_home = is_at_home(forwarded.client, ends.local);
-    let arrival = Arrival { client: forwarded.client, is_known_host, is_https, is_at_home };
+    let client = forwarded.client;
     // nginx's `$host` has no port. The same name in `Host` is then the more complete one.
     let differs = |original: &Authority| {
         original.port.is_some() || sent.as_ref().is_none_or(|sent| sent.host != original.host)
@@ -77,15 +91,9 @@ pub fn check(
         }
         None => sent,
     };
+    let initiator = initiator(&head.headers, host.as_ref(), is_https, config);
+    let arrival = Arrival { client, is_known_host, is_https, is_at_home, initiator };
     plain_http(head, resource, host.as_ref(), (ends, arrival), config)?;
-    // On the S3 port, each bucket's CORS rules say which pages may use it.
-    if !config.only_s3 {
-        // No other origin can attach a token without a preflight, so it is this node's page, whatever a proxy did to `Host`.
-        if !(config.access.has_tokens() && has_bearer_token(&head.headers)) {
-            origin(&head.headers, host.as_ref(), is_https, &config.public_urls)?;
-        }
-        browser(&head.headers, resource)?;
-    }
     Ok(arrival)
 }
 
@@ -199,24 +207,39 @@ fn host(head: &Parts) -> Result<Option<Authority>, Failure> {
     }
 }
 
+fn initiator(headers: &HeaderMap, host: Option<&Authority>, is_https: bool, config: &Config) -> Initiator {
+    if config.only_s3 {
+        return Initiator::Trusted;
+    }
+    // No other origin can attach a token without a preflight, so it is this node's page, whatever a proxy did to `Host`.
+    let has_token = config.access.has_tokens() && has_bearer_token(headers);
+    if !has_token && !is_own_origin(headers, host, is_https, &config.public_urls) {
+        return Initiator::ForeignOrigin;
+    }
+    match value(headers, "sec-fetch-site") {
+        b"cross-site" | b"same-site" => Initiator::ForeignLink,
+        _ => Initiator::Trusted,
+    }
+}
+
+fn value<'a>(headers: &'a HeaderMap, name: &str) -> &'a [u8] {
+    headers.get(name).map(HeaderValue::as_bytes).unwrap_or_default()
+}
+
 /// An `Origin`, if sent, must be a public URL or the host that the request is for. A page loaded over plain HTTP may have
 /// been tampered with, so it may not use https. The reverse is allowed: a proxy may have terminated TLS.
-fn origin(
+fn is_own_origin(
     headers: &HeaderMap,
     host: Option<&Authority>,
     is_https: bool,
     public_urls: &[PublicUrl],
-) -> Result<(), Failure> {
+) -> bool {
     let is_ours = |origin: PublicUrl| {
         let is_same_host = host.is_some_and(|host| origin.is_at(host));
         public_urls.contains(&origin) || is_same_host && (origin.is_https || !is_https)
     };
     let mut origins = headers.get_all(header::ORIGIN).iter().map(|value| value.to_str().unwrap_or_default());
-    if origins.all(|origin| PublicUrl::parse(origin).is_ok_and(is_ours)) {
-        Ok(())
-    } else {
-        Err(foreign_origin())
-    }
+    origins.all(|origin| PublicUrl::parse(origin).is_ok_and(is_ours))
 }
 
 fn foreign_origin() -> Failure {
@@ -227,28 +250,42 @@ fn foreign_origin() -> Failure {
     )
 }
 
-/// What browsers say of a request that needs no `Origin`: who had it sent, and what the answer is to be.
+/// Refuses a request of a foreign page, and one that would run a stored file.
 ///
 /// A foreign page cannot read the answer, but it learns whether there was one, and so which files exist. Another member's
-/// page looks for who lives, and a person may follow a link to the UI. Where a stored file would be run, it is refused.
-fn browser(headers: &HeaderMap, resource: Option<Resource>) -> Result<(), Failure> {
-    let said = |name: &str| headers.get(name).map_or(&b""[..], |value| value.as_bytes());
-    let wanted = said("sec-fetch-dest");
-    let foreign = matches!(said("sec-fetch-site"), b"cross-site" | b"same-site");
-    let followed = said("sec-fetch-mode") == b"navigate" && wanted == b"document";
-    match resource {
-        Some(resource) if resource.is::<CheckLiveness>() => {}
-        Some(Resource::Page) if followed => {}
-        _ if foreign => return Err(foreign_origin()),
-        _ => {}
+/// page may probe this node, and a person may follow a link to the UI.
+///
+/// # Errors
+/// 403.
+pub fn check_browser(
+    headers: &HeaderMap,
+    resource: Option<Resource>,
+    arrival: Arrival,
+) -> Result<(), Failure> {
+    let is_navigation =
+        value(headers, "sec-fetch-mode") == b"navigate" && value(headers, "sec-fetch-dest") == b"document";
+    match (arrival.initiator, resource) {
+        (Initiator::Trusted, Some(Resource::Asset)) => return Ok(()),
+        (Initiator::Trusted, _) => {}
+        (Initiator::ForeignLink, Some(Resource::Page)) if is_navigation => {}
+        (Initiator::ForeignLink, Some(resource)) if resource.is::<CheckLiveness>() => {}
+        (Initiator::ForeignLink | Initiator::ForeignOrigin, _) => return Err(foreign_origin()),
     }
-    let program = match wanted {
+    refuse_programs(headers)
+}
+
+/// Refuses a request whose response a browser would run as a script, a worker or a style.
+///
+/// # Errors
+/// 403.
+pub fn refuse_programs(headers: &HeaderMap) -> Result<(), Failure> {
+    let program = match value(headers, "sec-fetch-dest") {
         b"script" | b"style" | b"xslt" | b"worker" | b"sharedworker" | b"serviceworker" | b"audioworklet"
         | b"paintworklet" => true,
         // Older browsers say this alone.
         _ => headers.contains_key("service-worker"),
     };
-    if program && !matches!(resource, Some(Resource::Asset)) {
+    if program {
         return Err(Failure::new(
             StatusCode::FORBIDDEN,
             "not-a-program",

@@ -109,9 +109,17 @@ pub fn nameable_host(headers: &HeaderMap) -> Option<&str> {
 
 /// The type that stored content is served as. Scripts become plain text if the policy cannot exclude them.
 pub fn harmless<'a>(content_type: &'a str, headers: &HeaderMap) -> &'a str {
-    if nameable_host(headers).is_some() {
-        return content_type;
-    }
+    if nameable_host(headers).is_some() { content_type } else { inert(content_type) }
+}
+
+/// Whether the UI's policy keeps its pages from running the response to a request. It allows `/_app/` in any encoding.
+pub fn is_excluded_by_policy(path: &str, headers: &HeaderMap) -> bool {
+    let path = percent_encoding::percent_decode_str(path).decode_utf8_lossy();
+    nameable_host(headers).is_some() && !path.starts_with("/_app/")
+}
+
+/// Plain text in place of a script's type.
+pub fn inert(content_type: &str) -> &str {
     let named = content_type.to_ascii_lowercase();
     // Every type that browsers run contains one of these (WHATWG MIME Sniffing, JavaScript MIME type).
     let is_script =

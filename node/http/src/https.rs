@@ -1,7 +1,7 @@
-//! Handlers for automatic https.
+//! Handlers for automatic https and dynamic DNS.
 
 use kepler_api as api;
-use kepler_api::endpoint::{DisableHttps, EnableHttps, GetHttps, RenewHttps};
+use kepler_api::endpoint::{DisableHttps, EnableHttps, GetHttps, RenewHttps, StartFollowing, StopFollowing};
 use kepler_types::access::Right;
 use warp::http::StatusCode;
 
@@ -40,4 +40,16 @@ pub(crate) async fn renew(call: Call, _: RenewHttps) -> Result<api::HttpsStatus,
 
 pub(crate) async fn disable(call: Call, _: DisableHttps) -> Result<api::HttpsStatus, Failure> {
     Ok(call.services.disable_https().await?)
+}
+
+pub(crate) async fn follow(
+    call: Call,
+    _: StartFollowing,
+    new: api::NewFollow,
+) -> Result<api::HttpsStatus, Failure> {
+    Ok(call.services.start_following(new).await?)
+}
+
+pub(crate) async fn unfollow(call: Call, _: StopFollowing) -> Result<api::HttpsStatus, Failure> {
+    Ok(call.services.stop_following().await?)
 }

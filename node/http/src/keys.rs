@@ -1,7 +1,7 @@
 //! Handlers that create, list and revoke keys, and report the caller's permissions.
 
-use kepler_api::endpoint::{CreateKey, GetMe, ListKeys, RevokeKey};
-use kepler_api::{CreatedKey, Keys, Me, NewKey};
+use kepler_api::endpoint::{CreateCredentials, CreateKey, GetMe, ListKeys, RevokeKey};
+use kepler_api::{CreatedKey, Keys, Me, NewCredentials, NewKey};
 use kepler_base::config::Authority;
 use kepler_base::interfaces;
 use kepler_types::access::Caller;
@@ -38,6 +38,15 @@ pub(crate) async fn list(call: Call, params: ListKeys) -> Result<Keys, Failure> 
 pub(crate) async fn create(call: Call, _: CreateKey, new: NewKey) -> Result<CreatedKey, Failure> {
     check_lifetime(new.expires_in_secs)?;
     Ok(call.services.create_key(new).await?)
+}
+
+pub(crate) async fn create_credentials(
+    call: Call,
+    _: CreateCredentials,
+    new: NewCredentials,
+) -> Result<CreatedKey, Failure> {
+    check_lifetime(new.expires_in_secs)?;
+    Ok(call.services.create_credentials(new).await?)
 }
 
 /// Checks the `expires_in_secs` of a new key.

@@ -20,8 +20,8 @@ use crate::filter::{Handler, handle, handle_json, page};
 use crate::routes::Resource;
 use crate::{
     Asked, Call, answer, archives, assets, changes, chunks, cluster, files, folders, handover, history,
-    https, invitations, keys, multipart, offsite, openapi, quotas, recipes, records, search, shares, sharing,
-    signins, sizes, sync, thumbnails, uploads, users,
+    https, invitations, keys, multipart, offsite, openapi, pages, quotas, recipes, records, search, shares,
+    sharing, signins, sizes, sync, thumbnails, uploads, users,
 };
 
 /// The handler of each operation. The type of a handler's second argument says which operation it serves.
@@ -36,6 +36,7 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle(files::earlier),
         handle_json(files::link),
         handle(multipart::post),
+        handle(pages::put),
         handle(changes::get),
         handle(search::get),
         handle(sizes::get),
@@ -75,6 +76,7 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle(keys::me),
         handle(keys::list),
         handle_json(keys::create),
+        handle_json(keys::create_credentials),
         handle(keys::revoke),
         handle_json(shares::create),
         handle(shares::get),
@@ -130,6 +132,8 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle_json(https::enable).checked_by(https::check_reachable),
         handle(https::renew),
         handle(https::disable),
+        handle_json(https::follow),
+        handle(https::unfollow),
         handle(records::discard),
         handle_json(offsite::check_target),
         handle_json(offsite::snapshots),

@@ -7,7 +7,7 @@
 //! | `blob_map` | the index of a repository, in a temporary file |
 //! | `storage` | what the two kinds of target share: their operations, the bandwidth limit and the stall timeout |
 //! | `disk`, `s3` | a folder below `BACKUP_DIRS`; a bucket |
-//! | `http`, [`webhook`] | the HTTP client; delivering an alert to ntfy, Gotify, Slack, Discord, healthchecks or Uptime Kuma |
+//! | `http`, [`webhook`] | the HTTP client; delivering an alert to ntfy, Gotify, Slack, Discord, healthchecks or Uptime Kuma; updating dynamic DNS |
 //! | [`acme`] | ordering a certificate, and asking when to renew it |
 //! | `quote` | the words of an outside service in an error |
 //!

@@ -6,11 +6,13 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `chat` | the bodies and headers for services that show a message |
+//! | [`dynamic_dns`] | calling the update URL of a dynamic DNS provider, and reading its answer |
 //! | `monitor` | the URLs for services that keep a state: healthchecks and Uptime Kuma |
 //! | `reply` | whether a response means that the message arrived |
 //! | `secrets` | hiding the secrets of the URL in a response that an error quotes |
 
 mod chat;
+pub mod dynamic_dns;
 mod monitor;
 mod reply;
 mod secrets;

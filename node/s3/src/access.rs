@@ -3,10 +3,11 @@
 use std::sync::Arc;
 
 use kepler_http::access::AccessControl;
-use kepler_http::guard::Arrival;
-use kepler_service::{Body, Freshness, Guarded, ListQuery, Services};
+use kepler_http::guard::{Arrival, Initiator};
+use kepler_service::{Body, ChosenKey, Freshness, Guarded, ListQuery, Services, is_same};
 use kepler_types::access::{Caller, CallerId, KeyId, ROOT};
 use parking_lot::Mutex;
+use s3s::auth::Credentials;
 use s3s::{S3Error, S3Result, TrailingHeaders, s3_error};
 use tokio_util::sync::CancellationToken;
 use tracing::{Span, field};
@@ -91,8 +92,30 @@ impl Doorkeeper {
         if access_key == ROOT {
             return self.control.root_secret(open).ok_or_else(unknown_key);
         }
-        let id: KeyId = access_key.parse().map_err(|_| unknown_key())?;
+        let Ok(id) = access_key.parse::<KeyId>() else {
+            return Ok(self.chosen_key(access_key).await?.secret);
+        };
         self.services.keys.secret(&id).await.map_err(read_error)?.ok_or_else(unknown_key)
+    }
+
+    async fn chosen_key(&self, access_key: &str) -> S3Result<ChosenKey> {
+        let id = access_key.parse().map_err(|_| unknown_key())?;
+        self.services.keys.chosen_key(&id).await.map_err(read_error)?.ok_or_else(unknown_key)
+    }
+
+    /// The permissions of the key behind verified credentials.
+    async fn holder(&self, signer: &Credentials) -> S3Result<Caller> {
+        let id = if let Ok(id) = signer.access_key.parse() {
+            id
+        } else {
+            let chosen = self.chosen_key(&signer.access_key).await?;
+            // The access key may have gone to another key since the signature was verified.
+            if !is_same(&chosen.secret, signer.secret_key.expose()) {
+                return Err(unknown_key());
+            }
+            chosen.id
+        };
+        self.services.keys.caller(&id).await.map_err(read_error)?.ok_or_else(unknown_key)
     }
 
     /// The permissions of a request without a signature.
@@ -107,17 +130,20 @@ impl Doorkeeper {
     /// Admits a request whose signature by `signer` was verified, or that has none.
     pub async fn admit(
         self: &Arc<Self>,
-        signer: Option<&str>,
+        signer: Option<Credentials>,
         head: Parts,
         target: &Target,
         query: Query,
     ) -> S3Result<Asker> {
-        let is_known_host = head.extensions.get::<Arrival>().is_some_and(|arrival| arrival.is_known_host);
+        let arrival = head.extensions.get::<Arrival>();
+        let is_known_host = arrival.is_some_and(|arrival| arrival.is_known_host);
+        let is_trusted = arrival.is_some_and(|arrival| arrival.initiator == Initiator::Trusted);
         let caller = match signer {
-            Some(ROOT) => Caller::root(),
-            Some(id) => {
-                let id = id.parse().map_err(|_| unknown_key())?;
-                self.services.keys.caller(&id).await.map_err(read_error)?.ok_or_else(unknown_key)?
+            Some(signer) if signer.access_key != ROOT => self.holder(&signer).await?,
+            Some(_) if is_trusted || self.control.has_tokens() => Caller::root(),
+            Some(_) => {
+                let why = "Without API_TOKEN every site knows the secret of root. Sign with an access key.";
+                return Err(s3_error!(AccessDenied, "{why}"));
             }
             None if is_known_host => self.anyone().await?,
             None => {

@@ -1,6 +1,4 @@
 //! CORS: which web pages may use a bucket. The rules are an attribute of the bucket's folder marker.
-//!
-//! They apply on the S3 port only. The HTTP port refuses every cross-origin request.
 
 use kepler_service::{Freshness, Guarded, ReadError};
 use kepler_types::attributes::Attributes;

@@ -67,12 +67,13 @@ use futures::future::BoxFuture;
 use kepler_http::access::AccessControl;
 use kepler_http::body::Upload;
 use kepler_service::{Guarded, Services};
+use kepler_types::access::Right;
 use s3s::service::{S3Service, S3ServiceBuilder};
 use s3s::{HttpResponse, S3Result, s3_error};
 use tokio::sync::OwnedSemaphorePermit;
 use tracing::Instrument as _;
 use warp::http::request::Parts;
-use warp::http::{Method, Request, header};
+use warp::http::{HeaderValue, Method, Request, header};
 use warp::reply::Response;
 
 use self::access::{Asker, Doorkeeper, Payload};
@@ -84,18 +85,13 @@ use self::hosts::Target;
 use self::names::AnyFolder;
 use self::operations::{BodyKind, Operation};
 use self::query::Query;
-use self::signature::{Verifier, is_signed};
+use self::signature::Verifier;
+pub use self::signature::is_signed;
 
 /// The answer when every upload slot is taken. Clients retry it.
 pub async fn busy() -> Response {
     let refusal = Refusal::from(s3_error!(SlowDown, "This node is at its limit of concurrent uploads."));
     answer::finish(refusal.into(), &RequestId::new()).await
-}
-
-/// Whether a request to the HTTP port is meant for S3.
-pub fn is_for_s3(head: &Parts, hosts: &Hosts) -> bool {
-    let is_to_bucket = || hosts.target(head).is_ok_and(|target| target.bucket_alone().is_some());
-    is_signed(head) || signature::is_form(head) && is_to_bucket()
 }
 
 /// Answers S3 requests.
@@ -116,13 +112,27 @@ impl Door {
         Self { verifier: Verifier::new(&doorkeeper), doorkeeper, translator: translator.build(), hosts }
     }
 
-    /// The names that can carry a bucket.
-    pub const fn hosts(&self) -> &Hosts {
-        &self.hosts
+    /// Whether a request posts a browser form to a bucket.
+    pub fn is_form_upload(&self, head: &Parts) -> bool {
+        signature::is_form(head)
+            && self.hosts.target(head).is_ok_and(|target| target.bucket_alone().is_some())
     }
 
-    /// Answers a request.
-    pub fn answer(
+    /// Whether a request names an object that everybody may read, or queries a bucket that has such objects.
+    pub fn is_public<'a>(&'a self, head: &'a Parts) -> BoxFuture<'a, bool> {
+        Box::pin(async {
+            // The HTTP API gets the request then, and reports either failure itself.
+            let Ok(target) = self.hosts.target(head) else { return false };
+            let Ok(anyone) = self.doorkeeper.anyone().await else { return false };
+            match target.bucket_alone() {
+                Some(bucket) => head.uri.query().is_some() && anyone.touches(&format!("{bucket}/")),
+                None => names::object(&target.bucket, &target.key)
+                    .is_ok_and(|name| anyone.may(Right::Read, &name)),
+            }
+        })
+    }
+
+    fn answer_without_cors(
         &self,
         head: Parts,
         body: Upload,
@@ -142,18 +152,15 @@ impl Door {
         Box::pin(answered.instrument(span))
     }
 
-    /// Answers a request to the S3 port, where the bucket's CORS rules apply.
-    pub async fn answer_with_cors(
-        &self,
-        head: Parts,
-        body: Upload,
-        slot: Option<OwnedSemaphorePermit>,
-    ) -> Response {
+    /// Answers a request by its bucket's CORS rules.
+    pub async fn answer(&self, head: Parts, body: Upload, slot: Option<OwnedSemaphorePermit>) -> Response {
         let allowed = cors::allowed(&self.doorkeeper.unchecked, &self.hosts, &head).await;
         if head.method == Method::OPTIONS {
             return cors::answer_preflight(allowed);
         }
-        let mut response = self.answer(head, body, slot).await;
+        let mut response = self.answer_without_cors(head, body, slot).await;
+        // A page may fetch what it has shown as an image before, and that copy has no CORS headers.
+        response.headers_mut().insert(header::VARY, HeaderValue::from_static("Origin"));
         // If the rules cannot be read, the browser withholds the answer from the page.
         response.headers_mut().extend(allowed.ok().flatten().unwrap_or_default());
         response
@@ -179,7 +186,7 @@ impl Door {
             return Err(s3_error!(AccessDenied, "{} needs a signature.", operation.name).into());
         }
         let method = head.method.clone();
-        let asker = self.doorkeeper.admit(signer.as_deref(), head, &target, query).await?;
+        let asker = self.doorkeeper.admit(signer, head, &target, query).await?;
         let request = translate(method, operation, &target, asker, payload).await?;
         let answer = self.translator.call(request).await.map_err(Refusal::internal)?;
         Ok(answer::correct(operation, answer))

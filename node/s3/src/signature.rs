@@ -7,7 +7,7 @@ use http_body_util::StreamBody;
 use hyper::body::Frame;
 use kepler_base::clock::wall_clock;
 use kepler_http::body::in_pieces;
-use s3s::auth::{S3Auth, SecretKey};
+use s3s::auth::{Credentials, S3Auth, SecretKey};
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::route::S3Route;
 use s3s::service::{S3Service, S3ServiceBuilder};
@@ -116,7 +116,7 @@ impl Verifier {
         Self { doorkeeper: Arc::clone(doorkeeper), services: OPEN_SECRETS.map(service) }
     }
 
-    /// Returns the access key that signed a request, if any did, and the body without `aws-chunked` framing. Parameters that
+    /// Returns the credentials that signed a request, if any did, and the body without `aws-chunked` framing. Parameters that
     /// stand for headers are moved from `query` into `head`.
     pub async fn verify(
         &self,
@@ -124,7 +124,7 @@ impl Verifier {
         query: &mut Query,
         target: &Target,
         payload: Payload,
-    ) -> Result<(Option<String>, Payload), Refusal> {
+    ) -> Result<(Option<Credentials>, Payload), Refusal> {
         let scheme = scheme(&head.headers, query)?;
         let is_sdk_presigned = query.get("x-amz-sdk-checksum-algorithm").is_some();
         // Before verifying: version 2 signs them as headers.
@@ -146,7 +146,7 @@ impl Verifier {
         if is_sdk_presigned {
             sums::drop_placeholder(&mut head.headers);
         }
-        Ok((Some(signer.access_key), payload))
+        Ok((Some(signer.credentials), payload))
     }
 
     /// Tries each secret and each spelling of the URL that the client may have signed.
@@ -214,7 +214,7 @@ impl S3Auth for Secrets {
 /// Marks the answer to a request whose signature is valid.
 #[derive(Clone)]
 struct Signer {
-    access_key: String,
+    credentials: Credentials,
     trailers: Option<TrailingHeaders>,
 }
 
@@ -241,7 +241,7 @@ impl S3Route for Echo {
         let credentials =
             credentials.ok_or_else(|| s3_error!(NotImplemented, "This node serves only S3."))?;
         let mut response = S3Response::new(request.input);
-        let signer = Signer { access_key: credentials.access_key, trailers: request.trailing_headers };
+        let signer = Signer { credentials, trailers: request.trailing_headers };
         response.extensions.insert(signer);
         Ok(response)
     }

@@ -34,7 +34,7 @@ use crate::recoder::not_followed;
 use crate::records::Records;
 use crate::responder::Responder;
 use crate::syncs::Syncs;
-use crate::{EventStream, OperatorError, ReadError, backups, https};
+use crate::{EventStream, OperatorError, ReadError, backups, dynamic_dns, https};
 
 /// How long a health check waits for members that are still comparing their inventories.
 const COMPARISON: Duration = Duration::from_secs(3);
@@ -322,6 +322,16 @@ impl Cluster {
         standing.map_err(|why| if wall_clock().is_unset() { CLOCK_UNSET.to_owned() } else { why })
     }
 
+    /// Whether gossip shows a majority of the roster.
+    pub(crate) fn reaches_majority(&self) -> bool {
+        let view = self.handles.view.borrow().clone();
+        self.handles
+            .roster_status
+            .borrow()
+            .roster()
+            .is_some_and(|roster| health::reaches_majority(self.handles.me, roster, &view))
+    }
+
     /// Waits briefly for members that have just begun to compare inventories: with few chunks they finish by then.
     pub(crate) async fn health(&self) -> api::Health {
         let begun = Instant::now();
@@ -492,6 +502,7 @@ impl Cluster {
         health.add_problems(certificate.map(|text| {
             api::HealthProblem::new(api::ProblemKind::CERTIFICATE, api::HealthStatus::Degraded, text)
         }));
+        health.add_problems(Box::pin(dynamic_dns::problem(&self.handles, &self.records)).await);
         match Box::pin(self.syncs.problems()).await {
             Ok(problems) => health.add_problems(problems),
             // Health names the cause: an unreadable catalog or record, or a missing majority.

@@ -19,6 +19,7 @@ mod users;
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
+use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::{StreamExt as _, stream};
@@ -626,7 +627,20 @@ impl Guarded {
 
     /// Whether this node is admitted and up to date, or what it is waiting for.
     pub fn readiness(&self) -> Result<(), String> {
-        self.services.cluster.readiness()
+        self.services.cluster.readiness()?;
+        if self.services.awaits_initial_key.load(Ordering::Relaxed) {
+            return Err("it is creating the key of S3_ACCESS_KEY".to_owned());
+        }
+        Ok(())
+    }
+
+    /// The same, but the node must also reach a majority.
+    pub fn readiness_for_writes(&self) -> Result<(), String> {
+        self.readiness()?;
+        if !self.services.cluster.reaches_majority() {
+            return Err("it cannot reach a majority of the members".to_owned());
+        }
+        Ok(())
     }
 
     /// The cluster's health, from what its members answer within a few seconds.

@@ -27,7 +27,7 @@ use crate::keys::Keys;
 use crate::names::Names;
 use crate::procedures::Procedures;
 use crate::records::Records;
-use crate::{AdminError, ReadError};
+use crate::{AdminError, ReadError, dynamic_dns};
 
 /// How often a node looks for new settings and certificates.
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -115,7 +115,8 @@ impl Https {
     pub(crate) async fn status(&self) -> Result<HttpsStatus, AdminError> {
         self.names.catch_up().await?;
         let (renewal, issued) = self.refresh().await?;
-        Ok(renewal.status(issued.as_ref(), wall_clock()))
+        let follow = dynamic_dns::status(&self.handles, &self.records).await?;
+        Ok(HttpsStatus { follow, ..renewal.status(issued.as_ref(), wall_clock()) })
     }
 
     /// The certificate that answers the challenge of the order under way, whichever node runs that.

@@ -4,6 +4,7 @@
 //! asks a majority only before it refuses a key that it does not know. A revocation takes effect on a node within [`FRESH`] of
 //! reaching it.
 
+mod aliases;
 mod confirmations;
 mod folders;
 mod known;
@@ -40,6 +41,7 @@ use kepler_types::{level, record};
 use tracing::{info, warn};
 
 pub(crate) use self::folders::moved_name;
+pub use self::known::ChosenKey;
 use self::known::KnownKeys;
 pub use self::passwords::PasswordError;
 use self::passwords::Passwords;
@@ -220,6 +222,7 @@ impl Keys {
         let (scan, next) = self.records.scan_page::<Key>(after.as_ref()).await?;
         let mut keys = Vec::with_capacity(scan.records.len());
         let shown: Vec<Key> = scan.records.into_iter().map(|stored| stored.value).filter(is_shown).collect();
+        let mut aliases = self.aliases().await?;
         for key in shown {
             let is_revoked = match key.has_ended(wall_clock()) {
                 true => self.records.get_local::<Revocation>(&key.id).await?.is_some(),
@@ -236,7 +239,8 @@ impl Keys {
                 let used = self.last_used(&key.id).await?;
                 // A link whose selection cannot be read is listed too, so that it can be revoked.
                 let selected = self.selection(&key).await.ok().flatten().map(|selection| selection.0.len());
-                keys.push(api::KeyInfo { selected, ..api::KeyInfo::new(key, used) });
+                let access_key = aliases.remove(&key.id);
+                keys.push(api::KeyInfo { selected, access_key, ..api::KeyInfo::new(key, used) });
             }
         }
         Ok(api::Keys { keys, next })

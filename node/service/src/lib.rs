@@ -14,6 +14,7 @@
 //! | `keys`, `quotas`, `locks`, `invitations` | access keys and users, quota settings, WebDAV locks, invitations for new machines |
 //! | `cluster`, `recoder`, `operations`, `inspection` | status, health and membership; changing the redundancy; locate, scrub, repair and verify |
 //! | `backups`, `alerts`, `https` | off-site backups; messages about health; the certificate |
+//! | `dynamic_dns`, `initial_key` | the name that follows a live node; the key and buckets of `S3_ACCESS_KEY` |
 //! | `names`, `reader` | reading the versions of names; streaming a file's bytes |
 //! | `writer`, `admission` | storing chunks and publishing versions; reserving quota for writes in progress |
 //! | `records`, `procedures` | typed records under system names; the calls of the procedures that use them |
@@ -33,6 +34,7 @@ mod change_log;
 mod changes;
 mod chores;
 mod cluster;
+mod dynamic_dns;
 mod error;
 mod files;
 mod folders;
@@ -40,6 +42,7 @@ mod guarded;
 mod health_watch;
 mod history;
 mod https;
+mod initial_key;
 mod inspection;
 mod invitations;
 mod keys;
@@ -67,6 +70,7 @@ mod writer;
 
 use std::path::PathBuf;
 use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
 pub use kepler_records::multipart::{ChosenPart, UploadId};
@@ -87,6 +91,7 @@ use self::changes::Feed;
 pub use self::changes::{ChangeCursor, ChangeQuery, FeedError, FeedPage};
 pub use self::cluster::Cluster;
 use self::cluster::HealthSources;
+use self::dynamic_dns::DynamicDns;
 pub use self::error::{AdminError, BodyError, Missing, OperatorError, ReadError, WriteError};
 use self::files::Files;
 pub use self::files::OpenFile;
@@ -100,8 +105,9 @@ use self::history::leases::Leases;
 pub use self::history::object_versions::Removal;
 use self::history::{History, Sweeper};
 pub use self::https::{Https, Served};
+pub use self::initial_key::InitialKeyCreator;
 pub use self::invitations::{Invitations, InviteError};
-pub use self::keys::{Keys, PasswordError, SignInError, is_same};
+pub use self::keys::{ChosenKey, Keys, PasswordError, SignInError, is_same};
 pub use self::limits::Limits;
 use self::locks::Locks;
 pub use self::locks::Submitted;
@@ -177,6 +183,9 @@ pub struct Services {
     pub https: Arc<Https>,
     /// The state of each device's two-way sync.
     pub syncs: Arc<Syncs>,
+    dynamic_dns: Arc<DynamicDns>,
+    /// The probes fail meanwhile, because applications start as soon as those pass.
+    awaits_initial_key: AtomicBool,
     approvals: Approvals,
     backups: Arc<Backups>,
     sweeper: Arc<Sweeper>,
@@ -358,6 +367,14 @@ impl Services {
                 keys: keys.clone(),
                 challenges: Mutex::default(),
             }),
+            dynamic_dns: Arc::new(DynamicDns {
+                handles: handles.clone(),
+                names: names.clone(),
+                records: records.clone(),
+                procedures: procedures.clone(),
+                keys: keys.clone(),
+            }),
+            awaits_initial_key: AtomicBool::new(false),
             feed: Feed::new(handles, change_log, members.clone(), config.chunk_size),
             approvals: Approvals::new(names.clone(), records.clone(), config.limits),
             syncs,
@@ -424,6 +441,7 @@ impl Services {
         ));
         tasks.spawn_worker(HealthWatch::new(handles, self.cluster.clone()));
         tasks.spawn_worker(thumbnails::Prerenderer(self.clone()));
+        tasks.spawn_worker(self.dynamic_dns.clone().worker());
         self.sweeper.spawn_workers();
         chores::spawn(self, handles);
     }

@@ -2,6 +2,7 @@
 
 mod accounts;
 mod ageing;
+mod applications;
 mod archives;
 mod bodies;
 mod callers;

@@ -86,6 +86,9 @@ pub struct KeyInfo {
     /// How many files and folders were selected, if it is a link to a selection. Its grant then names their folder.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub selected: Option<usize>,
+    /// The S3 access key that was chosen for it.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub access_key: Option<String>,
 }
 
 impl KeyInfo {
@@ -107,6 +110,7 @@ impl KeyInfo {
             user,
             is_device,
             selected: None,
+            access_key: None,
         }
     }
 }

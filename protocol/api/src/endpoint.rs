@@ -156,7 +156,7 @@ operations! {
     SearchFiles, ListFolderSizes, GetThumbnail, GetArchive, CreateArchiveLink, CreateLink, GetChunk, GetIpfsBlock,
 
     CopyFile, MoveFile, ComposeFile, CreateFolder, MoveFolder, CopyFolder, DeleteFolder, ListUploads,
-    CreateUpload, GetUpload, UploadPart, CompleteUpload, AbortUpload,
+    CreateUpload, GetUpload, UploadPart, CompleteUpload, AbortUpload, PutPage,
 
     ListVersions, ListTrash, RestoreFiles, GetHistoryPolicy, SetHistoryPolicy, RemoveHistoryPolicy,
     GetHistoryUsage, ListSnapshots, CreateSnapshot, DeleteSnapshot, PurgeVersions,
@@ -168,12 +168,13 @@ operations! {
     SignOut, ListSharing, GetSharing, ChangeSharing,
     ChangePassword, ListQuotas, SetQuota, RemoveQuota,
 
-    CreateShare, GetShare, ChangeShare, ConfirmPassword,
+    CreateShare, GetShare, ChangeShare, ConfirmPassword, CreateCredentials,
 
     CheckLiveness, CheckReadiness, GetMetrics, GetOpenApi, GetCluster, GetRing, GetStatus, GetHealth,
     ListTasks, GetRecent, FollowEvents, LocateFile, VerifyChunks, ControlScrub, ControlRepair, ListDisks,
     ChangeDisk, LeaveCluster, ForgetNode, PlanRelease, ReleaseChunks, GetRedundancy, SetRedundancy,
     CreateInvitation, RevokeInvitations, GetHttps, EnableHttps, RenewHttps, DisableHttps, DiscardRecord,
+    StartFollowing, StopFollowing,
 
     CheckBackupTarget, ListBackupSnapshots, RestoreBackupSnapshot,
     ListBackups, AddBackup, QueueBackupTask, CancelBackupTasks, RemoveBackup, RestoreBackup, ListAlerts, AddAlert, TestAlert,

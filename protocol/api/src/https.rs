@@ -1,4 +1,4 @@
-//! Automatic https.
+//! Automatic https, and the dynamic DNS name that follows a live node.
 
 use kepler_types::node_id::NodeId;
 use kepler_types::time::UnixMillis;
@@ -33,5 +33,39 @@ pub struct HttpsStatus {
     /// Whether an order is about to begin or under way.
     pub is_ordering: bool,
     /// Why the last order failed.
+    pub problem: Option<String>,
+    /// The updates of dynamic DNS; null while they are off.
+    #[serde(default)]
+    pub follow: Option<FollowStatus>,
+}
+
+/// `PUT /v1/https/follow`
+#[derive(Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+pub struct NewFollow {
+    /// The provider's update URL, which is kept secret. `{node}` stands for the id of the node that calls it.
+    pub url: String,
+    /// The nodes that the name may lead to, the preferred one first.
+    pub nodes: Vec<NodeId>,
+    /// How often the update is repeated, from 5 minutes to 30 days. The default is an hour.
+    pub every_secs: Option<u64>,
+}
+
+/// The state of dynamic DNS.
+#[derive(Clone, Debug, Serialize, Deserialize, JsonSchema)]
+pub struct FollowStatus {
+    /// The scheme, host and port of the update URL.
+    pub provider: String,
+    /// The nodes that the name may lead to, the preferred one first.
+    pub nodes: Vec<NodeId>,
+    /// How often the update is repeated.
+    pub every_secs: u64,
+    /// The node whose update last succeeded.
+    pub holder: Option<NodeId>,
+    /// When that was.
+    pub updated_at: Option<UnixMillis>,
+    /// Whether the first update is still to come, or one is under way. False while there is a problem.
+    pub is_updating: bool,
+    /// Why the name is not being updated.
     pub problem: Option<String>,
 }

@@ -7,9 +7,11 @@
 //! | --- | --- |
 //! | [`endpoint`] | each operation: its method, path, parameters, body and response |
 //! | `writing`, `archive` | recipes, multipart uploads, folder jobs and archives |
+//! | `pages` | many small files in one request |
 //! | `history` | versions, the trash, restores, policies, snapshots and purges |
 //! | `changes`, `sync` | the change feed; what two-way sync asks and reports |
 //! | `access`, `users`, `invitation` | keys, users, quotas and invitations |
+//! | `credentials` | chosen S3 credentials |
 //! | `shares` | links to a selection, and changing a link |
 //! | `cluster`, `redundancy` | members, health and erasure coding |
 //! | `problems`, `tasks` | the problems that make up health; each node's background tasks |
@@ -32,6 +34,7 @@ mod backup;
 mod backup_restore;
 mod changes;
 mod cluster;
+mod credentials;
 mod disks;
 mod events;
 mod history;
@@ -40,6 +43,7 @@ mod https;
 mod invitation;
 mod link;
 mod operations;
+mod pages;
 mod problems;
 mod recovery;
 mod redundancy;
@@ -57,6 +61,7 @@ pub use backup::*;
 pub use backup_restore::*;
 pub use changes::*;
 pub use cluster::*;
+pub use credentials::*;
 pub use disks::*;
 pub use events::*;
 pub use history::*;
@@ -73,6 +78,7 @@ use kepler_types::time::UnixMillis;
 pub use kepler_types::view::State as Status;
 pub use link::*;
 pub use operations::*;
+pub use pages::*;
 pub use problems::*;
 pub use recovery::*;
 pub use redundancy::*;

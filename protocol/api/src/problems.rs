@@ -259,6 +259,8 @@ kinds! {
     REPAIRED_FROM_BACKUP = "repaired-from-backup";
     /// The certificate of automatic https is missing or overdue.
     CERTIFICATE = "certificate";
+    /// The dynamic DNS name cannot be updated.
+    DYNAMIC_DNS = "dynamic-dns";
     /// The receiver of an alert keeps refusing messages, or cannot be reached.
     ALERT_FAILING = "alert-failing";
     /// A device's two-way sync has been stuck for a day.

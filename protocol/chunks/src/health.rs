@@ -381,6 +381,15 @@ fn silent_members(facts: &Facts<'_>, nodes: &[NodeHealth], roster: &Roster) -> B
     roster.members.keys().filter(|node| !answered.contains(node)).copied().collect()
 }
 
+/// Whether more than half of the roster answers the gossip of `me`. A suspect does not count, so a node that is cut off
+/// notices at once.
+pub fn reaches_majority(me: NodeId, roster: &Roster, view: &View) -> bool {
+    let members = roster.members.keys().filter_map(|id| view.member(id));
+    let answering =
+        members.filter(|member| member.id == me || matches!(member.state, State::Alive | State::Leaving));
+    answering.count() > roster.members.len() / 2
+}
+
 /// The share of all names, 0 to 1, whose home replicas have no majority beside the `voteless`.
 pub fn names_without_majority(roster: &Roster, voteless: &BTreeSet<NodeId>) -> f64 {
     let spare = roster.replicas() - roster.majority();

@@ -336,6 +336,7 @@ impl Renewal {
             next_order: Some(next),
             is_ordering: self.is_running(now) || next.0 <= now.0 + SETTLE,
             problem: self.last_problem(now).map(str::to_owned),
+            follow: None,
         }
     }
 

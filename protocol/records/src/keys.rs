@@ -5,9 +5,11 @@ mod selection;
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kepler_api::ChosenId;
 use kepler_catalog::command::Precondition;
 use kepler_types::access::{CallerId, Key, KeyId};
 use kepler_types::key_records::SignIn;
+use kepler_types::level::{self, Level};
 use kepler_types::name::Name;
 use kepler_types::record::{self, Cbor, Record, Stored};
 use kepler_types::time::UnixMillis;
@@ -48,6 +50,30 @@ impl Record for FormerKey {
 }
 
 impl Cbor for FormerKey {}
+
+/// The key behind a chosen S3 access key. The record outlives its key, so that no restart creates a revoked key again.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct KeyAlias {
+    /// The key.
+    #[n(0)]
+    pub key: KeyId,
+    /// The chosen secret, encrypted with the master secret.
+    #[cbor(n(1), with = "minicbor::bytes")]
+    pub sealed_secret: Vec<u8>,
+}
+
+impl KeyAlias {
+    /// The level from which members accept chosen credentials.
+    pub const LEVEL: Level = level::SHARING;
+}
+
+impl Record for KeyAlias {
+    const PREFIX: &'static str = "access/aliases/";
+    type Key = ChosenId;
+}
+
+impl Cbor for KeyAlias {}
 
 /// Whether an author is or was a device, app key or link of the user with this id.
 ///

@@ -6,6 +6,7 @@
 //! | [`records`] | reading typed records, and the safe way to change one |
 //! | [`invitation`], [`keys`] | spending invitations and sign-in codes, and binding share links |
 //! | [`attempts`], [`https`] | how often a password may be tried; when a certificate is ordered |
+//! | [`dynamic_dns`] | which node points the cluster's name at itself, and when |
 //! | [`sharing`] | homes and shared folders, and what their members may do |
 //! | [`rename`] | moving one file |
 //! | [`folder`] | jobs that move, copy or delete a folder, and their takeover |
@@ -18,6 +19,7 @@
 
 pub mod approvals;
 pub mod attempts;
+pub mod dynamic_dns;
 pub mod folder;
 pub mod history;
 pub mod https;

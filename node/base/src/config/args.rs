@@ -189,6 +189,22 @@ pub struct SecurityArgs {
     /// Permission of clients without a token: none or read.
     #[arg(long, env = "ANONYMOUS", hide_env_values = true, default_value = "none")]
     pub anonymous: String,
+
+    /// S3 access key to create at the first start. A revoked one is not created again.
+    #[arg(long, env = "S3_ACCESS_KEY", hide_env_values = true)]
+    pub s3_access_key: Option<String>,
+
+    /// Its secret key, 8 to 128 characters. Prefer the variable or a file: every user can read flags.
+    #[arg(long, env = "S3_SECRET_KEY", hide_env_values = true)]
+    pub s3_secret_key: Option<String>,
+
+    /// File with that secret key, mode 0600; instead of S3_SECRET_KEY.
+    #[arg(long, env = "S3_SECRET_KEY_FILE", hide_env_values = true)]
+    pub s3_secret_key_file: Option<String>,
+
+    /// Buckets to create with that key, comma-separated. The key is limited to them; without this, it may use all files.
+    #[arg(long, env = "S3_BUCKETS", hide_env_values = true)]
+    pub s3_buckets: Option<String>,
 }
 
 #[derive(Args, Clone, Debug)]

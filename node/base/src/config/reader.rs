@@ -10,22 +10,25 @@ use std::time::Duration;
 
 use clap::parser::ValueSource;
 use clap::{CommandFactory, FromArgMatches};
-use kepler_api::{DAY, MAX_HISTORY_DAYS};
+use kepler_api::{ChosenId, ChosenSecret, DAY, MAX_HISTORY_DAYS};
 use kepler_chunks::replicator::rules::PROMISE;
 use kepler_members::wire::seal::MAX_KEYS;
+use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::typed;
 
 use super::args::{Arguments, LogArgs, NetworkArgs, NodeArgs, SecurityArgs, StorageArgs, TimingArgs};
 use super::{
-    Anonymous, ApiTokens, Authority, Certificate, ClusterKey, Config, Fault, Faults, Host, LogConfig,
-    NetworkConfig, NodeConfig, PublicUrl, SecurityConfig, Seed, Setting, Source, StorageConfig, TimingConfig,
-    TrustedProxies, UseRelay, chunk_dirs, parse,
+    Anonymous, ApiTokens, Authority, Certificate, ClusterKey, Config, Fault, Faults, Host, InitialKey,
+    LogConfig, NetworkConfig, NodeConfig, PublicUrl, SecurityConfig, Seed, Setting, Source, StorageConfig,
+    TimingConfig, TrustedProxies, UseRelay, chunk_dirs, parse,
 };
 use crate::telemetry::LogFormat;
 
 /// The most seeds.
 const MAX_SEEDS: usize = 64;
+/// The most buckets of `S3_BUCKETS`: a key has no more grants.
+const MAX_BUCKETS: usize = 32;
 /// The longest interval or grace, in seconds: ten years.
 const MAX_SECS: u64 = 315_360_000;
 
@@ -353,7 +356,44 @@ impl Reader {
             }
         }
         let files = files.into_iter().flatten().map(PathBuf::from).collect();
-        SecurityConfig { cluster_keys, api_tokens, anonymous, certificate, files }
+        let initial_key = self.initial_key(args);
+        SecurityConfig { cluster_keys, api_tokens, anonymous, certificate, files, initial_key }
+    }
+
+    fn initial_key(&mut self, args: &SecurityArgs) -> Option<InitialKey> {
+        let earlier_faults = self.faults.len();
+        let access_key = self.read("S3_ACCESS_KEY", args.s3_access_key.as_deref(), |text| {
+            text.parse::<ChosenId>().map_err(|error| error.to_string())
+        });
+        let file = self.file(args.s3_secret_key_file.as_deref());
+        let secret_key = self.secret_text(
+            ("S3_SECRET_KEY", args.s3_secret_key.as_deref()),
+            ("S3_SECRET_KEY_FILE", file.as_deref()),
+            |text| match ChosenSecret::try_from(typed::value(text).to_owned()) {
+                Ok(secret) => Ok((Some(secret), 1)),
+                Err(error) => Err(error.to_string()),
+            },
+        );
+        let buckets = self.read("S3_BUCKETS", args.s3_buckets.as_deref(), buckets);
+        if self.faults.len() > earlier_faults {
+            return None;
+        }
+        match (access_key, secret_key) {
+            (Some(access_key), Some(secret_key)) => {
+                return Some(InitialKey { access_key, secret_key, buckets: buckets.unwrap_or_default() });
+            }
+            (Some(_), None) => {
+                self.fault("S3_ACCESS_KEY", "is set without S3_SECRET_KEY: set both or neither")
+            }
+            (None, Some(_)) => {
+                self.fault("S3_SECRET_KEY", "is set without S3_ACCESS_KEY: set both or neither")
+            }
+            (None, None) if buckets.is_some() => {
+                self.fault("S3_BUCKETS", "needs S3_ACCESS_KEY and S3_SECRET_KEY")
+            }
+            (None, None) => {}
+        }
+        None
     }
 
     fn certificate(&mut self, chain: Option<&str>, key: Option<&str>) -> Option<Certificate> {
@@ -446,12 +486,31 @@ impl Reader {
         parse(text?).map_err(|message| self.fault(variable, message)).ok()
     }
 
-    /// Reads secrets from a variable or from the file that another names, never from both.
+    /// Reads a list of secrets.
     fn secrets<T: Default>(
+        &mut self,
+        direct: (&'static str, Option<&str>),
+        (file_variable, path): (&'static str, Option<&str>),
+        parse: impl FnOnce(&[&str]) -> Result<T, String>,
+    ) -> T {
+        self.secret_text(direct, (file_variable, path), |text| {
+            let entries = if path.is_some() { typed::file_entries(text) } else { typed::entries(text) };
+            match entries.len() {
+                0 if path.is_some() => {
+                    Err("contains no secret; lines that start with # are comments".to_owned())
+                }
+                0 => Err("contains no secret".to_owned()),
+                count => Ok((parse(&entries)?, count)),
+            }
+        })
+    }
+
+    /// Reads a variable or the file that another names, never both. `parse` returns the secrets and their number.
+    fn secret_text<T: Default>(
         &mut self,
         (variable, text): (&'static str, Option<&str>),
         (file_variable, path): (&'static str, Option<&str>),
-        parse: impl FnOnce(&[&str]) -> Result<T, String>,
+        parse: impl FnOnce(&str) -> Result<(T, usize), String>,
     ) -> T {
         if self.sources.get(variable) == Some(&Source::Flag) {
             self.warnings.push(format!(
@@ -471,16 +530,7 @@ impl Reader {
                 return T::default();
             }
         };
-        let parsed = text.and_then(|text| {
-            let entries = if path.is_some() { typed::file_entries(&text) } else { typed::entries(&text) };
-            match entries.len() {
-                0 if path.is_some() => {
-                    Err("contains no secret; lines that start with # are comments".to_owned())
-                }
-                0 => Err("contains no secret".to_owned()),
-                count => Ok((parse(&entries)?, count)),
-            }
-        });
+        let parsed = text.and_then(|text| parse(&text));
         let (secrets, shown) = match parsed {
             Ok((secrets, count)) => (secrets, format!("(hidden, {count})")),
             Err(message) => {
@@ -501,6 +551,19 @@ impl Reader {
     fn fault(&mut self, variable: &str, message: impl Into<String>) {
         self.faults.push(Fault { variable: variable.to_owned(), message: message.into() });
     }
+}
+
+/// The folders of a list of buckets.
+fn buckets(text: &str) -> Result<Vec<Name>, String> {
+    let folder = |bucket: &str| match format!("{bucket}/").parse() {
+        Ok(folder) if bucket.len() <= 63 && !bucket.contains(['/', ' ', ':', ';']) => Ok(folder),
+        _ => Err(format!("{} is not a bucket name such as media", parse::quoted(bucket))),
+    };
+    let folders = parse::list(text).map(folder).collect::<Result<Vec<Name>, _>>()?;
+    if !(1..=MAX_BUCKETS).contains(&folders.len()) {
+        return Err(format!("must list 1 to {MAX_BUCKETS} buckets"));
+    }
+    Ok(folders)
 }
 
 /// Makes clap clean a setting's text, from a flag or a variable alike. Paths are cleaned later, because a path that exists

@@ -393,6 +393,7 @@ impl Driver {
         members.observed(by, connection, ip);
         if self.relays.observed(by, ip) {
             members.close_stale_holes(ip);
+            self.server.counters.paths.note_move();
         }
     }
 

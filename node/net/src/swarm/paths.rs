@@ -2,6 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::IpAddr;
+use std::sync::atomic::{AtomicU64, Ordering};
 
 use kepler_api::LinkPath;
 use kepler_types::node_id::NodeId;
@@ -20,6 +21,7 @@ pub(super) enum Remote {
 pub struct Paths {
     links: Mutex<BTreeMap<NodeId, Remote>>,
     relays: watch::Sender<Vec<u64>>,
+    moves: AtomicU64,
 }
 
 impl Paths {
@@ -41,6 +43,15 @@ impl Paths {
     /// The key tags of the members that relay for this node, best first.
     pub fn relays(&self) -> watch::Receiver<Vec<u64>> {
         self.relays.subscribe()
+    }
+
+    /// How often a member has seen this node's public address change.
+    pub fn moves(&self) -> u64 {
+        self.moves.load(Ordering::Relaxed)
+    }
+
+    pub(super) fn note_move(&self) {
+        self.moves.fetch_add(1, Ordering::Relaxed);
     }
 
     pub(super) fn set_link(&self, node: NodeId, remote: Option<Remote>) {

@@ -24,10 +24,10 @@ const RATE_LIMIT_PERIOD: Duration = Duration::from_secs(60);
 
 /// A response, with the start of its body.
 pub(super) struct Reply {
-    status: StatusCode,
+    pub(super) status: StatusCode,
     retry_after: Option<Duration>,
     has_ping_body_limit: bool,
-    body: String,
+    pub(super) body: String,
     /// The body, if it is JSON.
     json: Option<Value>,
 }
@@ -92,12 +92,17 @@ impl Reply {
         if status.is_success() {
             reason.push_str(", but dropped the message");
         }
+        Err(self.failure(reason, url))
+    }
+
+    /// An error that quotes the body after `reason`.
+    pub(super) fn failure(&self, mut reason: String, url: &Url) -> Undelivered {
         // Secrets are hidden first, because the cut of a long quote could leave a part of one.
         let quoted = quote(&secrets::hide(&without_markup(&self.body), url));
         if !quoted.is_empty() {
             reason = format!("{reason}: {quoted}");
         }
-        Err(Undelivered { reason, retry_after: self.wait() })
+        Undelivered { reason, retry_after: self.wait() }
     }
 
     fn is_sign_in_page(&self) -> bool {

@@ -4,6 +4,7 @@ use std::time::SystemTime;
 
 use aws_lc_rs::hmac;
 use kepler_service::is_same;
+use s3s::auth::Credentials;
 use s3s::dto::Timestamp;
 use s3s::post_policy::{PostPolicy, PostPolicyCondition};
 use s3s::{S3Result, s3_error};
@@ -25,8 +26,8 @@ fn sign(algorithm: hmac::Algorithm, key: &[u8], text: &str) -> Vec<u8> {
     hmac::sign(&hmac::Key::new(algorithm, key), text.as_bytes()).as_ref().to_vec()
 }
 
-/// Returns the access key that signed the policy, with version 4 or 2.
-pub async fn authenticate<'a>(doorkeeper: &Doorkeeper, fields: &'a Fields) -> S3Result<&'a str> {
+/// Returns the credentials that signed the policy, with version 4 or 2.
+pub async fn authenticate(doorkeeper: &Doorkeeper, fields: &Fields) -> S3Result<Credentials> {
     let policy = required(fields, "policy")?;
     let (access_key, scope, signature) = match fields.get("x-amz-signature") {
         Some(signature) => {
@@ -50,7 +51,7 @@ pub async fn authenticate<'a>(doorkeeper: &Doorkeeper, fields: &'a Fields) -> S3
             None => base64(&sign(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret.as_bytes(), policy)),
         };
         if is_same(&expected, signature) {
-            return Ok(access_key);
+            return Ok(Credentials { access_key: access_key.to_owned(), secret_key: secret.into() });
         }
     }
     Err(s3_error!(SignatureDoesNotMatch, "The signature does not match the form's policy."))

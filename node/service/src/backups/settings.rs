@@ -10,6 +10,7 @@ use kepler_records::history::Folder;
 use kepler_records::history::bucket::Bucket;
 use kepler_records::history::lifecycle::Lifecycle;
 use kepler_records::history::policy::{Keep, Policy};
+use kepler_records::keys::KeyAlias;
 use kepler_records::sharing::SharedFolder;
 use kepler_records::sharing::person::Person;
 use kepler_types::access::{Key, KeyId, KeyKind, Right, User, UserName};
@@ -21,6 +22,7 @@ use kepler_types::shard::Redundancy;
 use minicbor::{Decode, Encode};
 
 use super::Backups;
+use crate::keys::ChosenKey;
 
 /// `/cluster/settings.cbor`. A later release may add optional fields.
 #[derive(Default, Encode, Decode)]
@@ -53,14 +55,17 @@ pub(super) struct Settings {
     /// For their owners, and for the homes that were deleted. All else is in `users` too, where earlier releases find it.
     #[n(20)]
     folders: Option<Vec<SharedFolder>>,
+    /// By access key. Those of revoked keys are included, so that `S3_ACCESS_KEY` does not create them again.
+    #[n(21)]
+    chosen_keys: Option<BTreeMap<String, ChosenKey>>,
 }
 
 impl Settings {
     /// Leaves out the redundancy, and the rules that can expire files or history. A cluster that has changed one must not get
     /// it back with its files.
     pub fn without_rules(self) -> Self {
-        let Self { secrets, keys, buckets, users, .. } = self;
-        Self { secrets, keys, buckets, users, ..Self::default() }
+        let Self { secrets, keys, buckets, users, chosen_keys, .. } = self;
+        Self { secrets, keys, buckets, users, chosen_keys, ..Self::default() }
     }
 
     /// The buckets with object lock.
@@ -95,7 +100,12 @@ impl Backups {
         let folders = self.keys.shared_folders(|_| true).await?;
         let users = self.all::<User>().await?.filter(|(_, user)| !user.is_removed);
         let users = users.map(|(key, user)| (key, Person::new(user, &folders).user)).collect();
+        let mut chosen_keys = BTreeMap::new();
+        for (name, alias) in self.all::<KeyAlias>().await? {
+            chosen_keys.insert(name.to_string(), self.keys.open_alias(alias).await?);
+        }
         Ok(to_cbor(&Settings {
+            chosen_keys: Some(chosen_keys),
             secrets,
             keys,
             quotas: self.all::<QuotaLimit>().await?.map(|(folder, limit)| (folder, limit.0)).collect(),
@@ -160,6 +170,9 @@ impl Backups {
                 self.keys.restore_secret(&key.id, secret).await?;
             }
             written += self.put_missing([(key.id.clone(), key.clone())]).await?;
+        }
+        for (name, ChosenKey { id, secret }) in settings.chosen_keys.iter().flatten() {
+            Box::pin(self.keys.set_alias(&name.parse()?, id, secret, None)).await?;
         }
         Ok(written)
     }

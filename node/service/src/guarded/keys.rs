@@ -1,18 +1,26 @@
 //! Keys, share links and sign-in links: a caller passes on at most its own permissions.
 
+use futures::FutureExt as _;
 use kepler_api as api;
 use kepler_types::access::{CallerId, Grant, InvalidKey, Key, KeyId, KeyKind, Owner, Right};
 
 use super::Guarded;
 use crate::error::Revoked;
 use crate::keys::Maker;
-use crate::{Missing, ReadError, SignInError, WriteError};
+use crate::{AdminError, Missing, ReadError, SignInError, WriteError};
 
 impl Guarded {
     /// Creates a key or a share link.
     pub async fn create_key(&self, new: api::NewKey) -> Result<api::CreatedKey, WriteError> {
         let maker = self.check_new_key(new.kind, &new.grants).await?;
         self.services.keys.create_key(new, maker).await
+    }
+
+    /// Creates a key with chosen S3 credentials. All keys share one set of names, so only an admin of everything chooses.
+    pub async fn create_credentials(&self, new: api::NewCredentials) -> Result<api::CreatedKey, AdminError> {
+        self.check_operator().await?;
+        let maker = self.check_new_key(KeyKind::Key, &new.grants).await?;
+        self.services.keys.create_chosen(new, maker).boxed().await
     }
 
     /// The caller as the maker of such a key, if it may create one.

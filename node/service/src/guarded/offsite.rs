@@ -89,6 +89,21 @@ impl Guarded {
         self.services.https.disable().boxed().await
     }
 
+    /// Makes a dynamic DNS name follow a live node. The first update begins within seconds.
+    pub async fn start_following(&self, new: api::NewFollow) -> Result<api::HttpsStatus, AdminError> {
+        self.check_operator().await?;
+        let https_name = self.services.https.status().boxed().await?.name;
+        self.services.dynamic_dns.start(new, https_name).boxed().await?;
+        self.services.https.status().boxed().await
+    }
+
+    /// Stops updating the dynamic DNS name.
+    pub async fn stop_following(&self) -> Result<api::HttpsStatus, AdminError> {
+        self.check_operator().await?;
+        self.services.dynamic_dns.stop().boxed().await?;
+        self.services.https.status().boxed().await
+    }
+
     /// The alerts, without their URLs.
     pub async fn alerts(&self) -> Result<api::Alerts, AdminError> {
         self.check_operator().await?;

@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use hashlink::LruCache;
+use kepler_api::ChosenId;
 use kepler_base::clock::wall_clock;
 use kepler_base::config::ClusterKey;
 use kepler_records::sharing::person::Person;
@@ -23,6 +24,18 @@ const FOLDERS_FRESH: Duration = Duration::from_millis(250);
 /// The most keys that are remembered. The least recently used one makes room.
 const MOST: usize = 10_000;
 
+/// What a chosen access key stands for.
+#[derive(Clone, minicbor::Encode, minicbor::Decode)]
+#[cbor(map)]
+pub struct ChosenKey {
+    /// The key.
+    #[n(0)]
+    pub id: KeyId,
+    /// The chosen secret.
+    #[n(1)]
+    pub secret: String,
+}
+
 /// What is remembered.
 #[derive(Default)]
 pub struct KnownKeys(Mutex<Known>);
@@ -33,6 +46,7 @@ struct Known {
     public: Option<(Instant, Vec<Grant>)>,
     callers: LruCache<KeyId, (Instant, Option<Caller>)>,
     key_secrets: LruCache<KeyId, (Instant, String)>,
+    chosen: LruCache<ChosenId, (Instant, ChosenKey)>,
     used: LruCache<KeyId, Used>,
     people: LruCache<KeyId, (Instant, Arc<Person>)>,
 }
@@ -45,6 +59,7 @@ impl Default for Known {
             public: None,
             callers: LruCache::new(MOST),
             key_secrets: LruCache::new(MOST),
+            chosen: LruCache::new(MOST),
             used: LruCache::new(MOST),
             people: LruCache::new(MOST),
         }
@@ -96,6 +111,15 @@ impl KnownKeys {
         self.0.lock().key_secrets.insert(id.clone(), (now, secret));
     }
 
+    pub fn chosen(&self, name: &ChosenId, now: Instant) -> Option<ChosenKey> {
+        let mut known = self.0.lock();
+        known.chosen.get(name).filter(|(at, _)| is_fresh(*at, now)).map(|(_, chosen)| chosen.clone())
+    }
+
+    pub fn learn_chosen(&self, name: &ChosenId, chosen: ChosenKey, now: Instant) {
+        self.0.lock().chosen.insert(name.clone(), (now, chosen));
+    }
+
     pub fn public(&self, now: Instant) -> Option<Vec<Grant>> {
         let known = self.0.lock();
         known.public.as_ref().filter(|(at, _)| is_fresh(*at, now)).map(|(_, grants)| grants.clone())
@@ -137,6 +161,7 @@ impl KnownKeys {
         let mut known = self.0.lock();
         known.callers.remove(id);
         known.key_secrets.remove(id);
+        known.chosen.clear();
         known.public = None;
     }
 

@@ -3,8 +3,9 @@
 
 use aws_lc_rs::aead::{AES_256_GCM, Aad, LessSafeKey, NONCE_LEN, Nonce, UnboundKey};
 use aws_lc_rs::{constant_time, hmac};
+use kepler_api::ChosenId;
 use kepler_base::config::ClusterKey;
-use kepler_types::access::KeyId;
+use kepler_types::access::{KeyId, KeyKind};
 
 /// What the cluster key is for here, and what the secret is sealed with.
 const PURPOSE: &[u8] = b"kepler-access-v1";
@@ -51,6 +52,13 @@ impl Secret {
         };
         let tag = hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &self.0), format!("{label}/{id}").as_bytes());
         hex::encode(&tag.as_ref()[..bytes])
+    }
+
+    /// The id of the key that `S3_ACCESS_KEY` creates.
+    pub fn initial_id(&self, name: &ChosenId) -> KeyId {
+        let tag =
+            hmac::sign(&hmac::Key::new(hmac::HMAC_SHA256, &self.0), format!("initial/{name}").as_bytes());
+        KeyId::new(KeyKind::Key, std::array::from_fn(|at| tag.as_ref()[at]))
     }
 
     /// The one-time code with this id.

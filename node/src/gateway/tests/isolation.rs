@@ -7,6 +7,7 @@ use kepler_http::routes::Resource;
 use serde_json::{Value, json};
 
 use super::accounts::grants;
+use super::applications::{ALLOW_ALL, browse};
 use super::client::{Answer, Gateway};
 use super::s3_client::{S3, values};
 use super::users::{OWNER, id_of};
@@ -54,6 +55,8 @@ open GET /
 open GET /_app/a.js
 open GET /healthz
 open GET /readyz
+open GET /readyz?writes=true
+open GET /minio/health/cluster
 open GET /v1/openapi.json
 open GET /v1/me
 open GET /v1/cluster
@@ -82,6 +85,7 @@ sees POST /v1/links {"name": "anna/a"}
 sees POST /v1/archives {"folder": "anna/"}
 does POST /v1/files?prefix=anna/ Content-Type: multipart/form-data; boundary=b
 does PUT /v1/files/anna/a
+open POST /v1/pages [{"name": "anna/a", "size": 0}]
 does PATCH /v1/files/anna/a?size=0
 does DELETE /v1/files/anna/a
 does POST /v1/copy {"from": "anna/a", "to": "ben/b"}
@@ -117,6 +121,7 @@ does POST /v1/keys {"grants": [{"right": "read", "on": "anna/"}]}
 does POST /v1/keys {"kind": "link", "grants": [{"right": "read", "on": "anna/"}]}
 does POST /v1/keys {"kind": "public", "grants": [{"right": "read", "on": "ben/"}]}
 does DELETE /v1/keys/$DEVICE
+does POST /v1/credentials {"access_key": "app", "secret_key": "12345678", "grants": [{"right": "read", "on": "ben/"}]}
 does POST /v1/signins {"grants": [{"right": "read", "on": "/"}]}
 does DELETE /v1/signins/$CODE
 does PUT /v1/quotas/ben/ {"bytes": 1}
@@ -129,6 +134,8 @@ does GET /v1/https
 does PUT /v1/https {"name": "a.test", "directory": "https://127.0.0.1:9/"}
 does POST /v1/https
 does DELETE /v1/https
+does PUT /v1/https/follow {"url": "http://127.0.0.1:9/", "nodes": ["node-a"]}
+does DELETE /v1/https/follow
 does GET /v1/tasks
 does GET /v1/verify
 does POST /v1/scrub {"action": "start"}
@@ -168,6 +175,9 @@ does MOVE /dav/ben/a Destination: /dav/anna/a
 does PROPPATCH /dav/anna/a <propertyupdate xmlns="DAV:"><set><prop><a xmlns="b">c</a></prop></set></propertyupdate>
 does LOCK /dav/anna/a <lockinfo xmlns="DAV:"><lockscope><exclusive/></lockscope><locktype><write/></locktype></lockinfo>
 sees GET s3:/anna/a
+sees GET s3:/anna//a
+does GET s3:/anna?logging
+does GET s3:/anna?policyStatus
 sees GET s3:/anna?list-type=2
 sees GET s3:/anna?versions
 sees GET s3:/anna?uploads
@@ -342,6 +352,74 @@ async fn members_of_a_recreated_folder_see_nothing_of_the_earlier_one() {
         }
     }
     assert!(faults.is_empty(), "{faults:?}");
+}
+
+#[tokio::test]
+async fn a_page_of_another_site_gains_nothing_from_cors_rules_or_a_signed_in_browser() {
+    let gateway = Gateway::owned(&["ben/a", "v1/a", "dav/a"]).await;
+    let table = move_in(&gateway).await;
+    for bucket in ["anna", "ben", "v1", "dav"] {
+        S3::with_token(&gateway, &format!("root.{OWNER}"))
+            .ok(&format!("PUT /{bucket}?cors"), &[], ALLOW_ALL)
+            .await;
+    }
+    let public = ["ben/", "v1/", "dav/"].map(|on| json!({ "right": "read", "on": on }));
+    let chosen =
+        json!({ "access_key": "app", "secret_key": "12345678", "grants": grants(&["admin"], "ben/") });
+    for (request, body) in
+        [("POST /v1/keys", json!({ "kind": "public", "grants": public })), ("POST /v1/credentials", chosen)]
+    {
+        assert_eq!(gateway.by(OWNER, request, body.to_string()).await.status, 200);
+    }
+    let app = S3::with_token(&gateway, "app.12345678");
+    // What a browser adds by itself: the cookies of the host, and a password that it was given for WebDAV.
+    let cookie = format!("Cookie: session={OWNER}; token={OWNER}");
+    let password =
+        format!("Authorization: Basic {}", base64_simd::STANDARD.encode_to_string(format!("root:{OWNER}")));
+    let origin = "Origin: https://app.test";
+    let before = everything(&gateway).await;
+    for row @ [class, method, path, rest] in rows(&table) {
+        let header = rest.starts_with(char::is_alphabetic).then_some(rest);
+        let body = if header.is_some() { "" } else { rest };
+        let target = path.trim_start_matches("s3:");
+        let mut answers = Vec::new();
+        let send = async |target: &str, added: &[&str]| {
+            browse(&gateway, &format!("{method} {target}"), &[added, header.as_slice()].concat(), body).await
+        };
+        for added in [
+            &[&*cookie][..],
+            &[origin, &cookie],
+            &[origin, &password],
+            &["Sec-Fetch-Site: same-site", &password],
+        ] {
+            answers.push(send(target, added).await);
+        }
+        if method == "FORM" {
+            answers.push(app.post_form_from(target, "https://app.test").await);
+        } else if path.starts_with("s3:") {
+            answers.push(send(&app.presigned(method, target), &[origin, &cookie]).await);
+            let signed = app.signed(&format!("{method} {target}"), header.as_slice());
+            answers.push(gateway.send(&format!("{signed}\r\n{origin}"), body).await);
+        } else {
+            let asks = format!("Access-Control-Request-Method: {method}");
+            assert_eq!(
+                browse(&gateway, &format!("OPTIONS {target}"), &[origin, &asks], "").await.status,
+                403,
+                "{row:?}"
+            );
+            // What looks like a signature must not carry a request past the check of its origin.
+            let separator = if target.contains('?') { '&' } else { '?' };
+            answers.push(send(&format!("{target}{separator}X-Amz-Signature=0"), &[origin, &password]).await);
+        }
+        for (way, answer) in answers.iter().enumerate() {
+            assert!(
+                !shows(answer) && (class != "does" || answer.status >= 400),
+                "way {way}, {row:?}: {}",
+                answer.status
+            );
+        }
+    }
+    assert_eq!(everything(&gateway).await, before);
 }
 
 fn shows(answer: &Answer) -> bool {

@@ -50,11 +50,6 @@ impl<'a> S3<'a> {
     pub fn signed(&self, request: &str, headers: &[&str]) -> String {
         let (method, target) = request.split_once(' ').unwrap();
         let (path, query) = target.split_once('?').unwrap_or((target, ""));
-        let pairs = query.split('&').filter(|pair| !pair.is_empty());
-        let mut pairs: Vec<(&str, &str)> =
-            pairs.map(|pair| pair.split_once('=').unwrap_or((pair, ""))).collect();
-        pairs.sort_unstable();
-        let query: Vec<String> = pairs.iter().map(|(name, value)| format!("{name}={value}")).collect();
         let time = wall_clock().to_seconds_string().replace(['-', ':'], "");
         let mut headers: Vec<(&str, &str)> =
             headers.iter().map(|header| header.split_once(": ").unwrap()).collect();
@@ -66,7 +61,8 @@ impl<'a> S3<'a> {
         headers.sort_unstable();
         let names = headers.iter().map(|(name, _)| *name).collect::<Vec<_>>().join(";");
         let lines: String = headers.iter().map(|(name, value)| format!("{name}:{value}\n")).collect();
-        let canonical = format!("{method}\n{path}\n{}\n{lines}\n{names}\nUNSIGNED-PAYLOAD", query.join("&"));
+        let canonical =
+            format!("{method}\n{path}\n{}\n{lines}\n{names}\nUNSIGNED-PAYLOAD", canonical_query(query));
         let scope = format!("{}/us-east-1/s3/aws4_request", &time[..8]);
         let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", hex::encode(Sha256::digest(canonical)));
         let signature = self.sign(&scope, &text);
@@ -76,8 +72,28 @@ impl<'a> S3<'a> {
         format!("{request} HTTP/1.1{headers}\r\nAuthorization: AWS4-HMAC-SHA256 {authorization}")
     }
 
+    /// The path and query of a presigned URL for `localhost`.
+    pub fn presigned(&self, method: &str, target: &str) -> String {
+        let (path, query) = target.split_once('?').unwrap_or((target, ""));
+        let time = wall_clock().to_seconds_string().replace(['-', ':'], "");
+        let scope = format!("{}/us-east-1/s3/aws4_request", &time[..8]);
+        let credential = format!("{}/{scope}", self.key).replace('/', "%2F");
+        let query = canonical_query(&format!(
+            "{query}&X-Amz-Algorithm=AWS4-HMAC-SHA256&X-Amz-Credential={credential}&X-Amz-Date={time}\
+             &X-Amz-Expires=3600&X-Amz-SignedHeaders=host"
+        ));
+        let canonical = format!("{method}\n{path}\n{query}\nhost:localhost\n\nhost\nUNSIGNED-PAYLOAD");
+        let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", hex::encode(Sha256::digest(canonical)));
+        format!("{path}?{query}&X-Amz-Signature={}", self.sign(&scope, &text))
+    }
+
     /// Uploads to `/bucket/key` with a signed POST form.
     pub async fn post_form(&self, path: &str) -> Answer {
+        self.post_form_from(path, "http://localhost").await
+    }
+
+    /// The same from a page of `origin`.
+    pub async fn post_form_from(&self, path: &str, origin: &str) -> Answer {
         let (bucket, key) = path[1..].split_once('/').unwrap();
         let scope = "20260101/us-east-1/s3/aws4_request";
         let credential = format!("{}/{scope}", self.key);
@@ -95,7 +111,9 @@ impl<'a> S3<'a> {
         let parts = fields.map(|(name, value)| {
             format!("--b\r\nContent-Disposition: form-data; name=\"{name}\"\r\n\r\n{value}\r\n")
         });
-        let head = format!("POST /{bucket} HTTP/1.1\r\nContent-Type: multipart/form-data; boundary=b");
+        let head = format!(
+            "POST /{bucket} HTTP/1.1\r\nHost: localhost\r\nOrigin: {origin}\r\nContent-Type: multipart/form-data; boundary=b"
+        );
         self.gateway.send(&head, parts.concat() + "--b--\r\n").await
     }
 
@@ -162,6 +180,13 @@ impl<'a> S3<'a> {
             markers = format!("&key-marker={}&version-id-marker={id}", key.replace('/', "%2F"));
         }
     }
+}
+
+fn canonical_query(query: &str) -> String {
+    let given = query.split('&').filter(|pair| !pair.is_empty());
+    let mut pairs: Vec<(&str, &str)> = given.map(|pair| pair.split_once('=').unwrap_or((pair, ""))).collect();
+    pairs.sort_unstable();
+    pairs.iter().map(|(name, value)| format!("{name}={value}")).collect::<Vec<_>>().join("&")
 }
 
 pub fn versioning(status: &str) -> String {

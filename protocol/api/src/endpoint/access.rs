@@ -37,6 +37,16 @@ endpoint! {
 }
 
 endpoint! {
+    /// Creates a key that S3 clients can use with a chosen access key and secret key.
+    ///
+    /// This needs the `admin` permission on `/`.
+    pub struct CreateCredentials;
+    Post "/v1/credentials": Json<api::NewCredentials> => Json<api::CreatedKey>,
+    example: r#"{"access_key": "wiki", "secret_key": "a long random text", "grants": [{"right": "admin", "on": "wiki/"}]}"#,
+    success: "The new key, with its generated id and secret.",
+}
+
+endpoint! {
     /// Revokes a key or a share link.
     ///
     /// This aborts its running uploads, but not its downloads or folder operations.

@@ -20,7 +20,11 @@ endpoint! {
     /// Checks that the node is admitted and up to date.
     ///
     /// Until then the response is 503.
-    pub struct CheckReadiness;
+    #[derive(Default)]
+    pub struct CheckReadiness {
+        /// With `true` or `1`, the node must also reach a majority of the members.
+        pub writes: Option<String>,
+    }
     Get "/readyz": Nothing => Text,
     audience: Audience::Public,
     ignores_query: true,
@@ -327,6 +331,25 @@ endpoint! {
     pub struct DisableHttps;
     Delete "/v1/https": Nothing => Json<api::HttpsStatus>,
     success: "Automatic https is off.",
+}
+
+endpoint! {
+    /// Makes a dynamic DNS name follow the first listed node that is alive and has a majority.
+    ///
+    /// This needs the `admin` permission on `/`.
+    pub struct StartFollowing;
+    Put "/v1/https/follow": Json<api::NewFollow> => Json<api::HttpsStatus>,
+    example: r#"{"url": "https://dns.example.org/update?token=SECRET", "nodes": ["node-a", "node-b"]}"#,
+    success: "The first update is queued. Poll `GET /v1/https` until `follow.is_updating` is false.",
+}
+
+endpoint! {
+    /// Stops updating the dynamic DNS name.
+    ///
+    /// This needs the `admin` permission on `/`.
+    pub struct StopFollowing;
+    Delete "/v1/https/follow": Nothing => Json<api::HttpsStatus>,
+    success: "The update URL is deleted. The name keeps its last address.",
 }
 
 endpoint! {

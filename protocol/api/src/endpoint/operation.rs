@@ -28,7 +28,7 @@ pub struct Operation {
     pub serves_content: bool,
     /// Whether a `GET` operation also answers `HEAD`.
     pub answers_head: bool,
-    /// Whether it accepts any query. Other operations refuse parameters that they do not know.
+    /// Whether it ignores query parameters that it does not know. Other operations refuse them.
     pub ignores_query: bool,
     /// The largest JSON body, in bytes.
     pub max_json_bytes: usize,

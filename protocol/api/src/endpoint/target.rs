@@ -52,7 +52,7 @@ impl Arguments {
     pub fn parse(operation: &'static Operation, path: &str, query: &str) -> Result<Self, InvalidTarget> {
         let path = split_path(operation.path, path)
             .ok_or_else(|| InvalidTarget::NotFound(format!("the path is not like {}", operation.path)))?;
-        let query = if operation.ignores_query { Vec::new() } else { split_query(operation, query)? };
+        let query = split_query(operation, query)?;
         Ok(Self { operation, path, query })
     }
 
@@ -101,6 +101,9 @@ fn split_query(operation: &Operation, query: &str) -> Result<Vec<(&'static str, 
     let mut values = Vec::new();
     for pair in query.split('&').filter(|pair| !pair.is_empty()) {
         let (key, value) = pair.split_once('=').unwrap_or((pair, ""));
+        if operation.ignores_query && !known.clone().any(|name| name == key) {
+            continue;
+        }
         let (Some(key), Some(value)) = (decode(key), decode(value)) else {
             return Err(InvalidTarget::Parameter("the query is not percent-encoded UTF-8".to_owned()));
         };

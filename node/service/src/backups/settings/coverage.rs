@@ -14,7 +14,7 @@ enum Coverage {
 
 const RECORDS: &[(Coverage, &[&str])] = &[
     // In the settings. The keys of links are left out, because they are bound to versions.
-    (BackedUp, &["User", "Key", "RestoredSecret", "QuotaLimit", "Policy", "Bucket", "Lifecycle"]),
+    (BackedUp, &["User", "Key", "RestoredSecret", "KeyAlias", "QuotaLimit", "Policy", "Bucket", "Lifecycle"]),
     // As the grants of its members, which a restore binds to the new markers.
     (BackedUp, &["SharedFolder"]),
     // In the attributes of its file.
@@ -22,6 +22,7 @@ const RECORDS: &[(Coverage, &[&str])] = &[
     (Manual("add the backup again: `kepler backup add NAME TARGET --password-file FILE`"), &["Backup"]),
     (Manual("add your alerts again: `kepler alert add URL`"), &["Alert"]),
     (Manual("if you used automatic https, turn it on again: `kepler https enable`"), &["Issued", "Renewal"]),
+    (Manual("if a dynamic DNS name followed the nodes, run `kepler https follow` again"), &["Following"]),
     (
         Manual("repeat any revocation, removal of a user or change of a password since the snapshot"),
         &["Revocation"],

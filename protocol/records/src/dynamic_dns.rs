@@ -1,0 +1,259 @@
+//! Decides which node calls the update URL of a dynamic DNS name, and when.
+//!
+//! A node stores its [`Following::claim`] with a majority before it calls, so a node that is cut off never takes the name.
+//! An update counts as failed until it succeeds, so a node that crashes in a loop backs off too.
+//!
+//! No decision reads a wall clock. Each node measures the pauses from when it first saw the latest update.
+
+use std::time::Duration;
+
+use kepler_api::FollowStatus;
+use kepler_types::level::{self, Level};
+use kepler_types::node_id::NodeId;
+use kepler_types::record::{Cbor, Record, Singleton};
+use kepler_types::time::{Instant, UnixMillis};
+use minicbor::{Decode, Encode};
+
+/// The shortest pause between two updates. It is twice the timeout of one, so they arrive in order.
+const MIN_PAUSE: Duration = Duration::from_secs(20);
+
+/// How long a node needs a majority before it believes that the holder is dead. Its view is outdated after a partition.
+const TAKE_OVER_AFTER: Duration = Duration::from_secs(5);
+
+/// How long a preferred node needs a majority before it takes the name from a live holder.
+const TAKE_BACK_AFTER: Duration = Duration::from_secs(60);
+
+/// The pause after a failure doubles from the first to the second. After a refusal it doubles on to the third.
+const FIRST_RETRY: Duration = Duration::from_secs(30);
+const SLOW_RETRY: Duration = Duration::from_secs(30 * 60);
+const SLOWEST_RETRY: Duration = Duration::from_secs(12 * 3600);
+
+/// Each pause of this length takes one update off [`Following::burst`].
+const COOL_DOWN: Duration = Duration::from_secs(5 * 60);
+
+/// The burst from which updates slow down while the holder is alive. The rest is reserved for takeovers.
+const MAX_OPTIONAL_BURST: u32 = 5;
+const MAX_BURST: u32 = 10;
+
+/// What an admin has set.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct FollowSettings {
+    /// The update URL, encrypted with the master secret.
+    #[cbor(n(0), with = "minicbor::bytes")]
+    pub sealed_url: Vec<u8>,
+    /// The part of the URL that is no secret.
+    #[n(1)]
+    pub provider: String,
+    /// The nodes that may hold the name, the preferred one first. Empty while updates are off.
+    #[n(2)]
+    pub nodes: Vec<NodeId>,
+    /// How often the holder repeats its update.
+    #[n(3)]
+    pub every_secs: u64,
+}
+
+/// Why an update failed.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct UpdateFailure {
+    /// One line, without the secrets of the URL.
+    #[n(0)]
+    pub reason: String,
+    /// Whether the provider rejects the URL itself. Providers block clients that keep repeating such a request.
+    #[n(1)]
+    pub is_refusal: bool,
+    /// The provider's `Retry-After`, or 0.
+    #[n(2)]
+    pub retry_after_secs: u64,
+}
+
+/// The settings of dynamic DNS, and the state of its updates.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct Following {
+    /// The settings.
+    #[n(0)]
+    pub settings: FollowSettings,
+    /// The random id of the latest update.
+    #[n(1)]
+    update: Option<u64>,
+    /// The node whose update last succeeded.
+    #[n(2)]
+    holder: Option<NodeId>,
+    #[n(3)]
+    updated_at: Option<UnixMillis>,
+    /// The updates since then, including one that is under way.
+    #[n(4)]
+    attempts: u32,
+    #[n(5)]
+    failure: Option<UpdateFailure>,
+    /// The nodes whose last update failed, the latest last. They go after all others.
+    #[n(6)]
+    failed_nodes: Vec<NodeId>,
+    /// The unscheduled updates that no pause has made up for yet.
+    #[n(7)]
+    burst: u32,
+    /// Whether an earlier update may have reached the provider after the latest one.
+    #[n(8)]
+    is_overtaken: bool,
+}
+
+impl Record for Following {
+    const PREFIX: &'static str = "https/follow";
+    type Key = Singleton;
+}
+
+impl Cbor for Following {}
+
+/// What one node has observed since it started.
+#[derive(Clone, Debug)]
+pub struct Claimant {
+    node: NodeId,
+    majority_since: Option<Instant>,
+    seen_update: Option<u64>,
+    seen_at: Instant,
+    /// Whether its public address may have changed since its last update.
+    pub may_have_moved: bool,
+}
+
+impl Claimant {
+    /// A node that has just started.
+    pub const fn new(node: NodeId) -> Self {
+        Self { node, majority_since: None, seen_update: None, seen_at: Instant::ZERO, may_have_moved: true }
+    }
+
+    /// Notes the current state. Call it before each [`Following::claim`].
+    pub fn observe(&mut self, following: &Following, has_majority: bool, now: Instant) {
+        if self.seen_update != following.update {
+            self.seen_update = following.update;
+            self.seen_at = now;
+        }
+        if has_majority {
+            self.majority_since.get_or_insert(now);
+        } else {
+            self.majority_since = None;
+            // A home that reconnects often gets a new address.
+            self.may_have_moved = true;
+        }
+    }
+}
+
+impl Following {
+    /// The level from which members update the name.
+    pub const LEVEL: Level = level::RENEWAL;
+
+    /// New settings. Their first update is due at once.
+    pub fn new(settings: FollowSettings) -> Self {
+        Self { settings, ..Self::default() }
+    }
+
+    /// Whether updates are on.
+    pub const fn is_on(&self) -> bool {
+        !self.settings.nodes.is_empty()
+    }
+
+    /// The record that begins the update `id`, if it is this node's turn. It may replace only this very record.
+    pub fn claim(&self, id: u64, claimant: &Claimant, alive: &[NodeId], now: Instant) -> Option<Self> {
+        let quiet = now.since(claimant.seen_at);
+        let steady = now.since(claimant.majority_since?);
+        let is_scheduled = self.attempts == 0
+            && self.holder == Some(claimant.node)
+            && quiet.as_secs() >= self.settings.every_secs;
+        if !is_scheduled && quiet < self.pause_for(claimant, steady, alive)? {
+            return None;
+        }
+        let mut claimed = self.clone();
+        claimed.update = Some(id);
+        claimed.attempts = self.attempts.saturating_add(1);
+        claimed.is_overtaken = false;
+        let cooled = u32::try_from(quiet.as_secs() / COOL_DOWN.as_secs()).unwrap_or(u32::MAX);
+        claimed.burst = self.burst.saturating_sub(cooled);
+        if is_scheduled {
+            // A preferred node that has failed gets one more chance in each period.
+            claimed.failed_nodes.clear();
+        } else {
+            claimed.burst += 1;
+        }
+        claimed.failed_nodes.retain(|node| *node != claimant.node);
+        claimed.failed_nodes.push(claimant.node);
+        Some(claimed)
+    }
+
+    /// Records how the update `id` of `node` ended. Recording it again changes nothing.
+    #[must_use]
+    pub fn finish(mut self, id: u64, node: NodeId, result: Result<UnixMillis, UpdateFailure>) -> Self {
+        if self.update != Some(id) {
+            self.is_overtaken = true;
+            return self;
+        }
+        match result {
+            Ok(at) => {
+                self.holder = Some(node);
+                self.updated_at = Some(at);
+                self.attempts = 0;
+                self.failure = None;
+                self.failed_nodes.retain(|failed| *failed != node);
+            }
+            Err(failure) => {
+                let reason = format!("{} (called by {node})", failure.reason);
+                self.failure = Some(UpdateFailure { reason, ..failure });
+            }
+        }
+        self
+    }
+
+    /// What an admin is shown; `None` while updates are off.
+    pub fn status(&self, alive: &[NodeId]) -> Option<FollowStatus> {
+        let problem = match (&self.failure, self.preferred(alive)) {
+            (_, None) => Some("none of the listed nodes is alive".to_owned()),
+            (Some(failure), _) => Some(failure.reason.clone()),
+            (None, _) if self.attempts > 2 => Some("the last updates were interrupted".to_owned()),
+            (None, _) => None,
+        };
+        self.is_on().then(|| FollowStatus {
+            provider: self.settings.provider.clone(),
+            nodes: self.settings.nodes.clone(),
+            every_secs: self.settings.every_secs,
+            holder: self.holder,
+            updated_at: self.updated_at,
+            is_updating: problem.is_none() && (self.holder.is_none() || self.attempts > 0),
+            problem,
+        })
+    }
+
+    /// How long after the latest update a node makes an unscheduled one; `None` if it has no reason to.
+    fn pause_for(&self, claimant: &Claimant, steady: Duration, alive: &[NodeId]) -> Option<Duration> {
+        let is_preferred = self.preferred(alive) == Some(claimant.node);
+        let urgent = if self.burst < MAX_BURST { MIN_PAUSE } else { COOL_DOWN };
+        let optional = if self.burst < MAX_OPTIONAL_BURST { MIN_PAUSE } else { 3 * COOL_DOWN };
+        if self.attempts > 0 {
+            return is_preferred.then(|| self.retry_pause().max(urgent));
+        }
+        let Some(holder) = self.holder else { return is_preferred.then_some(Duration::ZERO) };
+        if holder == claimant.node {
+            (self.is_overtaken || claimant.may_have_moved).then_some(optional)
+        } else if alive.contains(&holder) {
+            (is_preferred && steady >= TAKE_BACK_AFTER).then_some(optional)
+        } else {
+            (is_preferred && steady >= TAKE_OVER_AFTER).then_some(urgent)
+        }
+    }
+
+    fn preferred(&self, alive: &[NodeId]) -> Option<NodeId> {
+        let not_failed = self.settings.nodes.iter().filter(|node| !self.failed_nodes.contains(node));
+        not_failed.chain(&self.failed_nodes).find(|node| alive.contains(node)).copied()
+    }
+
+    fn retry_pause(&self) -> Duration {
+        let factor = 2_u32.saturating_pow(self.attempts - 1);
+        let own = match &self.failure {
+            Some(failure) if failure.is_refusal => (SLOW_RETRY * factor).min(SLOWEST_RETRY),
+            _ => (FIRST_RETRY * factor).min(SLOW_RETRY),
+        };
+        own.max(Duration::from_secs(self.failure.as_ref().map_or(0, |failure| failure.retry_after_secs)))
+    }
+}
+
+#[cfg(test)]
+mod tests;
