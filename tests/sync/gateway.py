@@ -4,11 +4,13 @@ Each line has a fault and a pattern for "METHOD PATH":
 
 502         answers 502, and does not pass the request on
 504         passes the request on, and answers 504
-403         refuses the request
+403, 404    refuses the request
+429, 503    refuses it as a busy node does
 hold        waits until the line is removed, and creates the file `held` meanwhile
 unanimous   hides concurrent versions
 """
 
+import json
 import re
 import time
 from http.client import HTTPConnection
@@ -30,8 +32,14 @@ class Proxy(BaseHTTPRequestHandler):
             Path("held").touch()
             time.sleep(0.05)
         fault = self.fault()
-        if fault in ("403", "502"):
+        if fault in ("403", "404", "502"):
             self.send_error(int(fault))
+            return
+        if fault in ("429", "503"):
+            self.send_response(int(fault))
+            self.send_header("Content-Type", "application/problem+json")
+            self.end_headers()
+            self.wfile.write(json.dumps({"type": "overloaded", "title": "Busy", "status": int(fault), "detail": "busy"}).encode())
             return
         node = HTTPConnection("127.0.0.1", 3001)
         node.request(self.command, self.path, body, dict(self.headers))

@@ -3,7 +3,7 @@
 use kepler_protocol::api::Problem;
 
 /// Why a command failed, where scripts care.
-#[derive(Debug, thiserror::Error)]
+#[derive(Clone, Debug, thiserror::Error)]
 pub enum Failure {
     /// The node refused it and said why.
     #[error("{}", .0.detail)]

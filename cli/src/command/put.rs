@@ -15,7 +15,7 @@ use kepler_requests::{Cause, Client, Failure};
 use kepler_terminal::confirm::{Confirm, Policy, require_yes};
 use kepler_terminal::output::{Output, count, list, size};
 use kepler_terminal::report::{LINES, Report, ends_all};
-use kepler_transfer::upload::{self, Condition, Reuse, Source, Upload};
+use kepler_transfer::upload::{self, Condition, PAGED_UPLOADS, Pages, Reuse, Source, Upload};
 use kepler_transfer::{TRANSFERS, head_of};
 use walkdir::WalkDir;
 
@@ -62,12 +62,13 @@ pub async fn run(client: &Client, output: &Output, mut put: Put) -> Result<()> {
     let mut report = Report::new(output, "stored", put.quiet, jobs.len() > LINES);
     bad.iter().for_each(|error| report.failed(error));
     let bar = report.bar.clone();
+    let pages = Pages::start(client, put.durability.into(), TRANSFERS);
     let mut running = futures::stream::iter(jobs)
-        .map(|job| {
-            let (upload, confirm, bar) = (upload(&put, job), &confirm, &bar);
-            async move { store_or_leave(client, confirm, upload, bar).await }
+        .map(async |job| {
+            let upload = Upload { turn: Some(pages.turn().await), ..upload(&put, job) };
+            Box::pin(store_or_leave(client, &confirm, upload, &bar)).await
         })
-        .buffer_unordered(TRANSFERS);
+        .buffer_unordered(PAGED_UPLOADS);
     while let Some(stored) = running.next().await {
         match stored {
             Ok(Some(receipt)) => report.done(receipt.size, &receipt, describe)?,

@@ -37,6 +37,7 @@ use kepler_terminal::output::{Output, size};
 use kepler_terminal::report::{Report, ends_all};
 use kepler_terminal::warnings::{Warning, Warnings};
 use kepler_transfer::TRANSFERS;
+use kepler_transfer::upload::{PAGED_UPLOADS, Pages};
 use serde::Serialize;
 use tokio::sync::Semaphore;
 
@@ -49,7 +50,7 @@ pub use self::two_way::control;
 use crate::exclude::Filter;
 use crate::flags::Sync;
 
-/// Small files that are sent at the same time. They wait for round trips, not for bandwidth, so more go at once than large ones.
+/// Small files that have requests of their own at the same time. They wait for round trips, so more go at once than large ones.
 const SMALL_TRANSFERS: usize = 64;
 
 /// What was done with one item.
@@ -164,14 +165,16 @@ async fn send(trees: &Trees<'_>, sync: &Sync, mut options: Options, report: &mut
         bar: report.bar.clone(),
         warnings: trees.warnings,
     };
+    let pages = Pages::start(push.client, push.durability, SMALL_TRANSFERS);
     let large_files = Semaphore::new(TRANSFERS);
     let changes = trees.actions(options).map(|action| async {
         let action = action?;
         let is_large = matches!(action, Action::Write { item: Item { kind: Kind::File { size, .. }, .. }, .. } if size > SMALL_BYTES as u64);
-        let _turn = if is_large { Some(large_files.acquire().await?) } else { None };
-        Ok(push.act(action).await)
+        let _large_file = if is_large { Some(large_files.acquire().await?) } else { None };
+        let turn = pages.turn().await;
+        Ok(Box::pin(push.act(action, &turn)).await)
     });
-    record(report, changes.buffer_unordered(SMALL_TRANSFERS)).await?;
+    record(report, changes.buffer_unordered(PAGED_UPLOADS)).await?;
     if report.has_changes() && !sync.dry_run {
         // The writes may have resolved conflicts and created others.
         trees.find_conflicts().await.context("check for conflicts")?;

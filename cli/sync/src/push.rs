@@ -1,6 +1,7 @@
 //! From a disk to the store.
 
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use indicatif::ProgressBar;
@@ -13,7 +14,7 @@ use kepler_requests::{Cause, Client};
 use kepler_terminal::warnings::{Warning, Warnings};
 use kepler_transfer::Remote;
 use kepler_transfer::compare::is_same;
-use kepler_transfer::upload::{Condition, Reuse, Source, Upload, content_type, store_described};
+use kepler_transfer::upload::{Condition, Reuse, Source, Turn, Upload, content_type, store_described};
 
 use super::Change;
 use super::damage::is_damaged;
@@ -40,9 +41,9 @@ pub struct Push<'a> {
 
 impl Push<'_> {
     /// Does what the merge says; nothing, where it turns out to be done.
-    pub async fn act(&self, action: Action) -> Result<Option<Change>> {
+    pub async fn act(&self, action: Action, turn: &Arc<Turn>) -> Result<Option<Change>> {
         match action {
-            Action::Write { item, over, differs } => self.write(&item, over.as_ref(), differs).await,
+            Action::Write { item, over, differs } => self.write(&item, over.as_ref(), differs, turn).await,
             Action::Delete(item) => self.delete(&item).await,
             Action::Keep(_) => Ok(None),
             Action::LeaveOut(item, why) => {
@@ -62,7 +63,13 @@ impl Push<'_> {
         text.parse().with_context(|| format!("{place:?} cannot be stored"))
     }
 
-    async fn write(&self, item: &Item, over: Option<&Item>, differs: bool) -> Result<Option<Change>> {
+    async fn write(
+        &self,
+        item: &Item,
+        over: Option<&Item>,
+        differs: bool,
+        turn: &Arc<Turn>,
+    ) -> Result<Option<Change>> {
         let is_top = item.path.is_empty();
         if is_top && self.prefix.is_empty() {
             // The whole store has no marker that would keep a time.
@@ -113,6 +120,7 @@ impl Push<'_> {
                 durability: self.durability,
                 attributes: item.attributes()?,
                 reuse,
+                turn: Some(Arc::clone(turn)),
                 ..Upload::new(source, name)
             };
             // The file may have changed since the walk saw it.

@@ -8,9 +8,11 @@
 //! | `retry`, `unanswered` | the attempts of a command, which fails once no node is left to try; those that may still surface |
 //! | `patch`, `intact` | the ranges in which a file differs from its stored version, or in which that is damaged |
 //! | `parts` | multipart uploads, which resume |
+//! | `pages` | many small files in one request |
 
 mod body;
 mod intact;
+mod pages;
 mod parts;
 mod patch;
 mod request;
@@ -20,6 +22,7 @@ mod source;
 mod unanswered;
 
 use std::fs::Metadata;
+use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
@@ -30,6 +33,7 @@ use kepler_protocol::name::Name;
 use kepler_requests::Client;
 pub use kepler_requests::Condition;
 
+pub use self::pages::{PAGED_UPLOADS, Pages, Turn};
 pub use self::parts::LARGE;
 pub use self::patch::Reuse;
 pub use self::request::{Change, Request};
@@ -60,6 +64,8 @@ pub struct Upload {
     pub reuse: Reuse,
     /// Where the attempts that got no answer are noted. With it, each attempt is marked.
     pub unanswered: Option<Unanswered>,
+    /// With it, a small file may share a request with others.
+    pub turn: Option<Arc<Turn>>,
 }
 
 impl Upload {
@@ -74,6 +80,7 @@ impl Upload {
             attributes: Attributes::default(),
             reuse: Reuse::Nothing,
             unanswered: None,
+            turn: None,
         }
     }
 

@@ -68,19 +68,20 @@ impl Upload {
     /// 413 beyond `max` bytes, 408 beyond the limit for small bodies, 400 where it breaks off.
     pub async fn collect(&mut self, max: usize) -> Result<Vec<u8>, Failure> {
         let deadline = self.shared.config.limits.small_body;
-        self.max = max as u64;
-        let mut whole = Vec::new();
-        let read = async {
-            while let Some(bytes) = self.next().await? {
-                whole.extend_from_slice(&bytes);
-            }
-            Ok::<(), BodyError>(())
-        };
-        match timeout(deadline, read).await {
-            Ok(Ok(())) => Ok(whole),
-            Ok(Err(error)) => Err(error.into()),
+        match timeout(deadline, self.read_whole(max)).await {
+            Ok(whole) => Ok(whole?),
             Err(_) => Err(Failure::timeout(format!("the request body did not arrive within {deadline:?}"))),
         }
+    }
+
+    /// Reads a body of at most `max` bytes, which may arrive as slowly as a file.
+    pub(crate) async fn read_whole(&mut self, max: usize) -> Result<Vec<u8>, BodyError> {
+        self.max = max as u64;
+        let mut whole = Vec::new();
+        while let Some(bytes) = self.next().await? {
+            whole.extend_from_slice(&bytes);
+        }
+        Ok(whole)
     }
 
     /// The body as services take it. Whoever stops waiting for a piece misses none. `slot` is given back once it was read.

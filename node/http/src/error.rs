@@ -220,6 +220,11 @@ impl Failure {
         self.status
     }
 
+    /// The problem, for a response that reports several.
+    pub(crate) fn into_problem(self) -> Box<Problem> {
+        self.problem
+    }
+
     /// The body.
     pub fn to_json(&self) -> String {
         serde_json::to_string(&self.problem).expect("a problem is text and numbers")

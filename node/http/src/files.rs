@@ -285,7 +285,7 @@ pub(crate) fn receipt_response(receipt: Receipt) -> WithHeaders<api::Receipt> {
 }
 
 /// A file is stored as it is sent and in one go.
-fn refuse_partial(headers: &HeaderMap) -> Result<(), Failure> {
+pub(crate) fn refuse_partial(headers: &HeaderMap) -> Result<(), Failure> {
     if headers.contains_key(header::CONTENT_RANGE) {
         return Err(Failure::bad_parameter("a PUT with Content-Range is not supported: send the whole file"));
     }

@@ -11,7 +11,7 @@
 //! | [`access`], `ticket`, `handover` | authentication: tokens, keys and tickets |
 //! | [`routes`], `router` | the operation of a request; the handler of each operation |
 //! | `filter`, `answer`, [`url`] | an operation's warp filter; the results of handlers; names and versions as text |
-//! | [`files`], `recipes`, `folders`, `uploads`, `multipart`, `history`, `chunks` | the handlers for files |
+//! | [`files`], `pages`, `recipes`, `folders`, `uploads`, `multipart`, `history`, `chunks` | the handlers for files |
 //! | `changes`, `pollers`, `sync` | the change feed; the slots of its waiting requests; the handlers for two-way sync |
 //! | `cluster`, `keys`, `users`, `sharing`, `invitations`, `quotas`, `offsite`, `records` | the handlers for operators |
 //! | `archives`, `search`, `sizes`, `thumbnails`, `shares`, `signins` | the handlers for people in a browser |
@@ -46,6 +46,7 @@ mod keys;
 mod multipart;
 mod offsite;
 mod openapi;
+mod pages;
 pub mod places;
 mod pollers;
 mod quotas;
@@ -82,6 +83,7 @@ pub use self::access::{Access, AccessControl};
 use self::body::Upload;
 use self::error::Failure;
 use self::guard::Arrival;
+use self::pages::PageSlots;
 use self::pollers::Pollers;
 pub use self::router::respond;
 use self::routes::Resource;
@@ -99,6 +101,7 @@ pub struct Shared {
     /// Cancelled when the node shuts down.
     pub stop: CancellationToken,
     uploads: Arc<Semaphore>,
+    pages: PageSlots,
     pollers: Pollers,
     followers: Arc<Semaphore>,
     /// The followers without a token, on a node that has tokens.
@@ -115,6 +118,7 @@ impl Shared {
     ) -> Self {
         Self {
             uploads: Arc::new(Semaphore::new(config.limits.max_uploads)),
+            pages: PageSlots::new(),
             pollers: Pollers::new(&config.limits),
             followers: Arc::new(Semaphore::new(config.limits.max_followers)),
             anonymous_followers: Arc::new(Semaphore::new(config.limits.max_followers.div_ceil(2))),

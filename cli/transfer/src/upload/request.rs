@@ -66,6 +66,11 @@ impl Request<'_> {
         if self.is_multipart()? {
             return Box::pin(parts::store(self, length)).await;
         }
+        if let Some(turn) = &upload.turn
+            && let Some(outcome) = turn.send_in_page(self).await
+        {
+            return outcome;
+        }
         if length == Some(0)
             && let Some(snapshot) = snapshot
         {

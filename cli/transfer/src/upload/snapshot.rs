@@ -6,6 +6,7 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 use std::time::SystemTime;
 
+use bytes::Bytes;
 use kepler_local::platform::files;
 use tokio::task::spawn_blocking;
 
@@ -71,12 +72,28 @@ impl Snapshot {
     /// [`Changed`], or the file cannot be read.
     pub async fn verify(&self) -> io::Result<()> {
         let snapshot = self.clone();
-        let verify = move || {
-            snapshot.check_metadata()?;
-            let Some(before) = snapshot.checksum else { return Ok(()) };
-            unchanged(checksum(&snapshot.path, snapshot.metadata.len(), || true)? == before)
+        spawn_blocking(move || snapshot.check_content()).await?
+    }
+
+    /// Reads a small file into memory, and checks that it is unchanged.
+    pub(super) async fn read(&self) -> io::Result<Bytes> {
+        let snapshot = self.clone();
+        let read = move || {
+            let length = snapshot.metadata.len();
+            // One more byte reveals a file of /proc, which reports the length 0.
+            let mut bytes = Vec::with_capacity(length as usize + 1);
+            File::open(&snapshot.path)?.take(length + 1).read_to_end(&mut bytes)?;
+            unchanged(bytes.len() as u64 == length)?;
+            snapshot.check_content()?;
+            Ok(bytes.into())
         };
-        spawn_blocking(verify).await?
+        spawn_blocking(read).await?
+    }
+
+    fn check_content(&self) -> io::Result<()> {
+        self.check_metadata()?;
+        let Some(before) = self.checksum else { return Ok(()) };
+        unchanged(checksum(&self.path, self.metadata.len(), || true)? == before)
     }
 }
 
@@ -123,9 +140,11 @@ mod tests {
         std::fs::write(&file, "old").expect("written");
         let snapshot = Snapshot::take(file.path()).await.expect("readable").expect("regular");
         snapshot.verify().await.expect("unchanged");
+        assert_eq!(snapshot.read().await.expect("unchanged"), "old");
         std::fs::write(&file, "new").expect("written");
         let same_times = Snapshot { metadata: file.path().metadata().expect("there"), ..snapshot.clone() };
         assert!(is_changed(&same_times).await);
+        assert!(same_times.read().await.is_err());
         std::fs::write(&file, "longer").expect("written");
         assert!(is_changed(&Snapshot { checksum: None, ..snapshot }).await);
         assert!(Snapshot::take(Path::new("/dev/null")).await.expect("there").is_none());

@@ -1,4 +1,4 @@
-//! Operations that copy, move and compose files, change folders, and upload in parts.
+//! Operations that copy, move and compose files, change folders, and upload in parts or pages.
 
 use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
@@ -64,6 +64,21 @@ endpoint! {
     max_json_bytes: 1 << 20,
     example: r#"{"to": "b", "pieces": [{"from": "a", "offset": 0, "length": 10}, {"text": "end"}]}"#,
     success: "The file is stored at the requested durability.",
+}
+
+endpoint! {
+    /// Stores a page of small files.
+    ///
+    /// The first line of the body is a JSON array with each file's `name` and `size`, and optionally its `content_type`,
+    /// `attributes`, and `if_match` or `if_absent`. The contents follow in the same order. A page has at most 256 files and
+    /// 1 MiB.
+    #[derive(Default)]
+    pub struct PutPage {
+        /// The durability level of the writes. The default is `quorum`.
+        pub durability: Durability,
+    }
+    Post "/v1/pages": Raw => Json<api::PageOutcomes>,
+    success: "The receipt or the problem of each file. Files succeed and fail independently.",
 }
 
 endpoint! {

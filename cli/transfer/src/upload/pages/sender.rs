@@ -1,0 +1,141 @@
+//! Sends queued files in pages. A page takes the files that are waiting, and never waits for more.
+
+use std::io::Cursor;
+use std::time::{Duration, Instant};
+
+use anyhow::{Result, ensure};
+use bytes::Bytes;
+use futures::StreamExt as _;
+use futures::stream::FuturesUnordered;
+use indicatif::ProgressBar;
+use kepler_protocol::api::endpoint::PutPage;
+use kepler_protocol::api::{Durability, FileOutcome, MAX_PAGE_BYTES, MAX_PAGE_FILES, Receipt};
+use kepler_requests::{Client, ErrorExt as _, Failure};
+use tokio::sync::{mpsc, oneshot};
+
+use crate::upload::body::{Sending, pieces};
+
+pub const PAGES_AT_ONCE: usize = 4;
+
+/// The range of the limit for a page's files. It starts low, because each write has a deadline also on a slow cluster.
+const SMALLEST_PAGE: usize = 16;
+pub const LARGEST_PAGE: usize = MAX_PAGE_FILES / 2;
+
+/// Pages grow while they are answered within this time, and shrink otherwise.
+const TARGET_LATENCY: Duration = Duration::from_secs(2);
+
+/// A file that waits for a page.
+pub struct Queued {
+    /// Its JSON in the index.
+    pub entry: Vec<u8>,
+    pub content: Bytes,
+    /// Dropped if the file was not stored, and has to be sent alone.
+    pub reply: oneshot::Sender<Result<Receipt, Failure>>,
+}
+
+/// What one page shows about the next ones.
+enum Feedback {
+    /// So many files were answered within [`TARGET_LATENCY`].
+    Quick(usize),
+    Slow,
+    /// The node is an older one, or a proxy does not pass pages on.
+    Unsupported,
+}
+
+/// Sends pages until the command ends or pages are refused.
+pub async fn run(client: Client, durability: Durability, mut queue: mpsc::Receiver<Queued>) {
+    let mut in_flight = FuturesUnordered::new();
+    let mut waiting = Vec::new();
+    let mut limit = SMALLEST_PAGE;
+    loop {
+        while in_flight.len() < PAGES_AT_ONCE && !waiting.is_empty() {
+            let count = fitting(&waiting).min(limit);
+            in_flight.push(send(&client, durability, waiting.drain(..count).collect()));
+        }
+        tokio::select! {
+            received = queue.recv_many(&mut waiting, LARGEST_PAGE), if waiting.len() < LARGEST_PAGE => {
+                if received == 0 {
+                    return;
+                }
+            }
+            Some(feedback) = in_flight.next() => match feedback {
+                Feedback::Quick(files) => limit = (2 * files).clamp(limit, LARGEST_PAGE),
+                Feedback::Slow => limit = (limit / 2).max(SMALLEST_PAGE),
+                Feedback::Unsupported => break,
+            },
+        }
+    }
+    drop(queue);
+    drop(waiting);
+    // Behind a proxy, a newer node may be storing these.
+    while in_flight.next().await.is_some() {}
+}
+
+/// How many of the first files fit into [`MAX_PAGE_BYTES`]; at least one.
+fn fitting(files: &[Queued]) -> usize {
+    let mut bytes = "[]\n".len();
+    let fits = |file: &&Queued| {
+        bytes += file.entry.len() + ",".len() + file.content.len();
+        bytes <= MAX_PAGE_BYTES
+    };
+    files.iter().take_while(fits).count().max(1)
+}
+
+/// Sends one page, and tells each file its outcome.
+async fn send(client: &Client, durability: Durability, files: Vec<Queued>) -> Feedback {
+    let began = Instant::now();
+    let node = client.nodes.current();
+    let count = files.len();
+    let outcomes = match post(client, durability, &files).await {
+        Ok(outcomes) => outcomes,
+        Err(error) => return fail(client, files, &error),
+    };
+    for (file, outcome) in files.into_iter().zip(outcomes) {
+        let result = match outcome {
+            FileOutcome::Stored(receipt) => Ok(*receipt),
+            // Writes in progress can count twice against a quota, so the file may still fit.
+            FileOutcome::Failed(problem) if problem.kind == "quota-exceeded" => continue,
+            FileOutcome::Failed(problem) => Err(Failure::Problem(problem)),
+        };
+        if result.as_ref().is_err_and(|failure| failure.can_repeat(true)) {
+            client.nodes.pass_over(node);
+        }
+        // The command may have ended.
+        let _ = file.reply.send(result);
+    }
+    if began.elapsed() < TARGET_LATENCY { Feedback::Quick(count) } else { Feedback::Slow }
+}
+
+/// Passes the failure of a whole page on to its files, unless they may succeed alone.
+fn fail(client: &Client, files: Vec<Queued>, error: &anyhow::Error) -> Feedback {
+    match error.status() {
+        Some(408 | 429) => return Feedback::Slow,
+        Some(300..=499 | 501) => return Feedback::Unsupported,
+        _ => {}
+    }
+    // After a malformed response, any of the files may be stored.
+    let failure = error.failure().cloned().unwrap_or_else(|| client.silent(&format!("{error:#}")));
+    for file in files {
+        let _ = file.reply.send(Err(failure.clone()));
+    }
+    Feedback::Slow
+}
+
+async fn post(client: &Client, durability: Durability, files: &[Queued]) -> Result<Vec<FileOutcome>> {
+    let page = encode(files);
+    let length = page.len() as u64;
+    let (sending, body) =
+        Sending::new(pieces(Cursor::new(page), Some(length), None, None), &ProgressBar::hidden());
+    let call = client.call_streaming(PutPage { durability }, body).header("Content-Length", length);
+    let outcomes = sending.watch(client, call.send()).await?.files;
+    ensure!(outcomes.len() == files.len(), "it reported {} of {} files", outcomes.len(), files.len());
+    Ok(outcomes)
+}
+
+fn encode(files: &[Queued]) -> Vec<u8> {
+    let entries: Vec<&[u8]> = files.iter().map(|file| file.entry.as_slice()).collect();
+    let index = entries.join(&b',');
+    let mut parts: Vec<&[u8]> = vec![b"[", &index, b"]\n"];
+    parts.extend(files.iter().map(|file| &file.content[..]));
+    parts.concat()
+}
