@@ -65,9 +65,9 @@ pub trait Channel {
     /// The live versions of the name.
     fn versions(&self) -> impl Future<Output = Result<Vec<VersionInfo>>>;
 
-    /// The name's last version, if that was deleted or moved and history still has it.
-    fn last_removed(&self) -> impl Future<Output = Option<Remote>> {
-        async { None }
+    /// The name's last version, if that was deleted or moved and history still has it. An error means that this is unknown.
+    fn last_removed(&self) -> impl Future<Output = Result<Option<Remote>>> {
+        async { Ok(None) }
     }
 
     /// Whether a version has the bytes that are being written. A channel that cannot compare them trusts the mark.
@@ -225,7 +225,7 @@ impl Attempts {
 
     /// Fails if an attempt was stored, and another client has removed it since. The next attempt would bring it back.
     async fn check_not_removed(&self, write: &Write, channel: &impl Channel, began: Instant) -> Result<()> {
-        if let Some(removed) = channel.last_removed().await
+        if let Some(removed) = channel.last_removed().await?
             && !is_older(&removed, began)
             && self.wrote(write, channel, &removed).await?
         {

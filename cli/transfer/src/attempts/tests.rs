@@ -95,8 +95,8 @@ impl Channel for Cluster {
         Ok(self.head.borrow().clone())
     }
 
-    async fn last_removed(&self) -> Option<Remote> {
-        self.removed.borrow().clone()
+    async fn last_removed(&self) -> Result<Option<Remote>> {
+        Ok(self.removed.borrow().clone())
     }
 
     /// The head, and beside it a version of another client.

@@ -6,7 +6,8 @@ use std::time::Duration;
 use anyhow::{Context as _, Error, Result};
 use kepler_protocol::api::endpoint::{CheckReadiness, ListVersions, StatFile};
 use kepler_protocol::api::{Receipt, VersionInfo};
-use kepler_requests::{Effect, ErrorExt as _, Failover};
+use kepler_protocol::name::Name;
+use kepler_requests::{Client, Effect, ErrorExt as _, Failover};
 
 use super::{Change, Request, Source, Upload};
 use crate::attempts::{ATTEMPT, Attempts, Base, Channel, Write};
@@ -17,6 +18,10 @@ use crate::remote::{Remote, head_of, look_up};
 /// refuse requests for a moment.
 const DOUBT_PAUSES: [Duration; 2] = [Duration::from_millis(500), Duration::from_secs(3)];
 
+/// The pauses before a lookup in history is repeated.
+const HISTORY_PAUSES: [Duration; 4] =
+    [Duration::from_millis(250), Duration::from_secs(1), Duration::from_secs(3), Duration::from_secs(6)];
+
 /// Sends a request until it has an answer. `marked_size` is as in [`Write`].
 pub async fn send(request: Request<'_>, marked_size: Option<u64>) -> Result<Receipt> {
     let Request { client, upload, .. } = request;
@@ -26,7 +31,7 @@ pub async fn send(request: Request<'_>, marked_size: Option<u64>) -> Result<Rece
     if !upload.source.is_kept() {
         // The source can be read only once, so a node that is down has to be found out before.
         if client.nodes.count() > 1 {
-            client.call(CheckReadiness).response().await?;
+            client.call(CheckReadiness::default()).response().await?;
         }
         return request.send().await;
     }
@@ -109,16 +114,26 @@ impl Channel for Command<'_> {
         Ok(self.request.client.call(StatFile { name }).send().await?.versions)
     }
 
-    async fn last_removed(&self) -> Option<Remote> {
+    async fn last_removed(&self) -> Result<Option<Remote>> {
         let Request { client, upload, .. } = self.request;
         // A busy node refuses history sooner than writes. That must not send other uploads back to the node that has died.
         let mut client = client.clone();
         client.nodes = client.nodes.detached();
-        let newest = ListVersions { name: upload.name.clone(), after: None, limit: Some(1), follow: false };
-        // The key may not read history, or the node may keep none.
-        let last = client.call(newest).send().await.ok()?.versions.into_iter().next()?;
-        last.ended?;
-        look_up(&client, &upload.name, Some(&last.version)).await.ok()
+        let mut pauses = HISTORY_PAUSES.iter();
+        loop {
+            let error = match find_removed(&client, &upload.name).await {
+                Ok(removed) => return Ok(removed),
+                // The key may not read history, or the cluster keeps none of this name.
+                Err(error) if matches!(error.status(), Some(403 | 404)) => return Ok(None),
+                Err(error) if error.is_problem("history-off") => return Ok(None),
+                Err(error) => error,
+            };
+            let is_busy = matches!(error.status(), Some(429 | 503));
+            match pauses.next() {
+                Some(pause) if is_busy || error.is_outage() => tokio::time::sleep(*pause).await,
+                _ => return Err(error),
+            }
+        }
     }
 
     async fn has_our_bytes(&self, write: &Write, version: &Remote) -> Result<bool> {
@@ -134,5 +149,14 @@ impl Channel for Command<'_> {
             }
             Source::Stdin | Source::Piped(_) => Ok(false),
         }
+    }
+}
+
+/// The newest version in a name's history, if it has ended.
+async fn find_removed(client: &Client, name: &Name) -> Result<Option<Remote>> {
+    let newest = ListVersions { name: name.clone(), after: None, limit: Some(1), follow: false };
+    match client.call(newest).send().await?.versions.first() {
+        Some(last) if last.ended.is_some() => look_up(client, name, Some(&last.version)).await.map(Some),
+        _ => Ok(None),
     }
 }
