@@ -5,6 +5,7 @@
 //! the last count would refuse first asks for a new one.
 
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use kepler_store::Store;
@@ -19,10 +20,15 @@ use crate::WriteError;
 const MAX_RECOUNTS: usize = 1_024;
 const RECOUNT_WITHIN: Duration = Duration::from_secs(5);
 
+/// How often a refused write reads the usage again because other writes ended during the read.
+const MAX_REREADS: usize = 8;
+
 /// The quota that this node's writes in progress have reserved.
 pub struct Admission {
     store: Store,
     under_way: Mutex<UnderWay>,
+    /// The bytes of all reservations that have ended. It wraps around.
+    ended_bytes: AtomicU64,
     ask: mpsc::Sender<Recount>,
     asked: tokio::sync::Mutex<mpsc::Receiver<Recount>>,
 }
@@ -35,7 +41,7 @@ pub struct Recount {
 impl Admission {
     pub fn new(store: Store) -> Self {
         let (ask, asked) = mpsc::channel(MAX_RECOUNTS);
-        Self { store, under_way: Mutex::default(), ask, asked: asked.into() }
+        Self { store, under_way: Mutex::default(), ended_bytes: AtomicU64::new(0), ask, asked: asked.into() }
     }
 
     /// Waits for a request to count history, and takes all that there are.
@@ -158,26 +164,41 @@ impl Admitted {
     async fn announce(&mut self, bytes: u64) -> Result<(), WriteError> {
         let number = self.admission.under_way.lock().announce(self.name.clone(), bytes, self.number);
         self.number = Some(number);
-        let quotas = self.admission.store.quotas().of(&self.name, self.moved.as_ref()).await?;
-        let decided = self.decide(number, bytes, &quotas);
-        if decided.is_ok()
-            || !self.admission.recount(quotas.into_iter().map(|(quota, _)| quota).collect()).await
-        {
-            return decided;
+        let mut rereads = 0;
+        let mut is_recounted = false;
+        loop {
+            let ended_before = self.admission.ended_bytes.load(Ordering::SeqCst);
+            let quotas = self.admission.store.quotas().of(&self.name, self.moved.as_ref()).await?;
+            let Err(refusal) = self.decide(number, bytes, &quotas, ended_before) else { return Ok(()) };
+            if rereads < MAX_REREADS && self.admission.ended_bytes.load(Ordering::SeqCst) != ended_before {
+                rereads += 1;
+                continue;
+            }
+            let quotas = quotas.into_iter().map(|(quota, _)| quota).collect();
+            if is_recounted || !self.admission.recount(quotas).await {
+                return Err(refusal);
+            }
+            is_recounted = true;
         }
-        let quotas = self.admission.store.quotas().of(&self.name, self.moved.as_ref()).await?;
-        self.decide(number, bytes, &quotas)
     }
 
-    fn decide(&mut self, number: u64, bytes: u64, quotas: &[(Quota, u64)]) -> Result<(), WriteError> {
+    fn decide(
+        &mut self,
+        number: u64,
+        bytes: u64,
+        quotas: &[(Quota, u64)],
+        ended_before: u64,
+    ) -> Result<(), WriteError> {
         let mut under_way = self.admission.under_way.lock();
+        // A write that ended during the read of `quotas` may be missing both there and in `under_way`.
+        let missed = self.admission.ended_bytes.load(Ordering::SeqCst).wrapping_sub(ended_before);
         // A file that was written under the name after this write began is not replaced by it.
         let most = if under_way.is_alone(number) { self.freed.unwrap_or(u64::MAX) } else { 0 };
         let quotas: Vec<_> = quotas.iter().map(|(quota, freed)| (quota, most.min(*freed))).collect();
         self.freed = self.freed.or_else(|| quotas.iter().map(|(_, freed)| *freed).max());
         for &(quota, freed) in &quotas {
             let more = bytes.saturating_sub(freed);
-            if !quota.admits(more, under_way.before(number, &quota.folder)) {
+            if !quota.admits(more, under_way.before(number, &quota.folder).saturating_add(missed)) {
                 return Err(WriteError::OverQuota(Some(quota.clone())));
             }
             let is_moved_within =
@@ -197,6 +218,9 @@ impl Admitted {
 impl Drop for Admitted {
     fn drop(&mut self) {
         if let Some(number) = self.number {
+            if self.room != u64::MAX {
+                self.admission.ended_bytes.fetch_add(self.room, Ordering::SeqCst);
+            }
             self.admission.under_way.lock().end(number);
         }
     }
