@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | `make::verbs` | `tests/verbs`: the recipes of the Makefile |
 //! | `browser::NAME` | `tests/browser/NAME.test.mjs`, which has a cluster and a browser of its own |
-//! | `family::NAME` | `tests/family/NAME.sh`: users and https, with the test CA pebble |
+//! | `family::NAME` | `tests/family/NAME.sh`: users and https, with the test CA pebble; in `full/`, address takeover |
 //! | `disks::NAME` | `tests/disks/NAME.sh`: a node on full file systems, and in power cuts |
 //! | `offsite::NAME` | `tests/offsite/NAME.sh`: backups and alerts, with restic and MinIO |
 //! | `packaging::NAME` | `tests/packaging/NAME.sh`; those in `full/` only with `FULL=1` |
@@ -32,7 +32,7 @@ fn main() -> ExitCode {
             trials.push(trial(format!("{kind}::{name}"), format!("tests/{kind}/{name}.sh"), &[]));
         }
     }
-    for kind in ["packaging", "sync"] {
+    for kind in ["family", "packaging", "sync"] {
         for name in names(&format!("tests/{kind}/full"), ".sh") {
             let command = format!("tests/{kind}/full/{name}.sh");
             trials.push(trial(format!("{kind}::full::{name}"), command, &[]).with_ignored_flag(true));
