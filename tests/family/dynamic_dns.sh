@@ -11,22 +11,25 @@ eventually curl --fail --silent http://127.0.0.1:8000/
 url='http://127.0.0.1:8000/update?token=t0ps3cret&by={node}'
 answers() { [ "$(curl --silent --output /dev/null --write-out '%{http_code}' "$KEPLER_URL/$2")" = "$1" ]; }
 
-cluster 1
+HTTP_BIND_ADDR=0.0.0.0 cluster 1
 refuses 'n9 is no member' kepler https follow "$url" --nodes n1,n9
 refuses 'each once' kepler https follow "$url" --nodes n1,n1
 refuses '5 minutes' kepler https follow "$url" --nodes n1 --every 10s
 refuses placeholder kepler https follow "$url&ip=<ipaddr>" --nodes n1
+refuses %23 kepler https follow "$url&password=a#b" --nodes n1
 
 refuses 'badauth ***' kepler https follow "$url" --nodes n1
 refuses badauth kepler https status
 eventually health_says 'dynamic DNS name is not being updated'
 [ "$(grep -c /update requests)" = 1 ] || fail "a refused update was repeated"
 
-start 2
+resolve 127.0.0.1
+ADVERTISE_ADDR=$name start 2
 has_two_members() { api GET cluster | jq --exit-status '.roster.members | length == 2'; }
 eventually has_two_members
 eventually answers 200 'readyz?writes=true&other=1'
 answers 400 'readyz?writes=yes'
+refuses 'must not move' kepler https enable "$name" --directory https://127.0.0.1:14000/dir
 crash 2
 eventually answers 503 'readyz?writes=true'
 eventually answers 503 minio/health/cluster

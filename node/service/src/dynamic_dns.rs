@@ -51,7 +51,10 @@ impl DynamicDns {
         if !PERIOD_SECS.contains(&every_secs) {
             return Err(AdminError::Invalid("the period must be from 5 minutes to 30 days".to_owned()));
         }
-        self.check_nodes(&new.nodes, https_name.as_deref()).map_err(invalid)?;
+        self.check_nodes(&new.nodes).map_err(invalid)?;
+        if let Some(name) = https_name {
+            self.check_movable(&name, &new.nodes).map_err(invalid)?;
+        }
         self.names.requires(Following::LEVEL).await?;
         let sealed_url = self.keys.seal(url.as_bytes()).await?;
         let settings = FollowSettings { sealed_url, provider, nodes: new.nodes, every_secs };
@@ -69,6 +72,16 @@ impl DynamicDns {
         self.procedures.change(Singleton, clear).await.map(drop)
     }
 
+    /// Refuses a name for automatic https that the updates would take away from a member.
+    pub async fn check_https_name(&self, name: &str) -> Result<(), AdminError> {
+        let following = read(&self.records).await?;
+        if !following.is_on() {
+            return Ok(());
+        }
+        self.check_movable(&name.to_ascii_lowercase(), &following.settings.nodes)
+            .map_err(|error| AdminError::Invalid(error.to_string()))
+    }
+
     pub fn worker(self: Arc<Self>) -> impl Worker {
         Updater {
             claimant: Claimant::new(self.handles.me),
@@ -79,7 +92,7 @@ impl DynamicDns {
         }
     }
 
-    fn check_nodes(&self, nodes: &[NodeId], https_name: Option<&str>) -> Result<()> {
+    fn check_nodes(&self, nodes: &[NodeId]) -> Result<()> {
         let is_distinct = nodes.iter().collect::<BTreeSet<_>>().len() == nodes.len();
         ensure!(
             (1..=MAX_NODES).contains(&nodes.len()) && is_distinct,
@@ -95,7 +108,11 @@ impl DynamicDns {
                 "{node} serves only its own machine: set HTTP_BIND_ADDR there"
             );
         }
-        let Some(name) = https_name else { return Ok(()) };
+        Ok(())
+    }
+
+    fn check_movable(&self, name: &str, nodes: &[NodeId]) -> Result<()> {
+        let view = self.handles.view.borrow();
         for member in view.members().filter(|member| !member.state.is_departing()) {
             ensure!(
                 member.metadata.host.as_deref() != Some(name) || nodes == [member.id],
@@ -113,6 +130,7 @@ fn provider(url: &str) -> Result<String> {
         !url.contains(['{', '<']),
         "the only placeholder is {{node}}: leave out the address, so that the provider takes it from the request"
     );
+    ensure!(!url.contains('#'), "nothing after a # would be sent: write it as %23");
     webhook::server(url).context("the update URL must be an http or https URL of at most 2,048 characters")
 }
 

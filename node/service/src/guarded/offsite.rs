@@ -74,6 +74,7 @@ impl Guarded {
     /// Turns automatic https on. The order begins within seconds.
     pub async fn enable_https(&self, request: api::EnableHttps) -> Result<api::HttpsStatus, AdminError> {
         self.check_operator().await?;
+        self.services.dynamic_dns.check_https_name(&request.name).boxed().await?;
         self.services.https.enable(request).boxed().await
     }
 
