@@ -33,11 +33,14 @@ app wiki.app:another-secret GET wiki/page
 refuses AccessDenied app wiki.app:another-secret PUT wiki/page
 refuses SignatureDoesNotMatch app "wiki.app:$secret" GET wiki/page
 
+kepler key create --id leaked --secret-file secret --read wiki/
+kepler key revoke leaked
 cheap_repository "$work/usb/repository"
 kepler backup add usb "n1:$work/usb/repository" --password-file password
 kepler backup run usb --wait
 crash 1
 unset S3_ACCESS_KEY S3_SECRET_KEY S3_BUCKETS
-cluster 1
-kepler backup restore "n1:$work/usb/repository" --password-file password
+S3_ACCESS_KEY=leaked S3_SECRET_KEY=another-secret cluster 1
+kepler backup restore "n1:$work/usb/repository" --password-file password 2>&1 | tee restored
+grep 'kepler key revoke leaked' restored
 app wiki.app:another-secret GET wiki/page

@@ -120,6 +120,8 @@ impl Restoring {
         if self.rebuilds_cluster(&reading) {
             Box::pin(backups.note_restored(repository.id)).await?;
             self.report.total.to_do.extend(backups.left_to_do(&settings));
+            let steps = Box::pin(backups.credentials_to_check(&settings)).await.map_err(failed)?;
+            self.report.total.to_do.extend(steps);
         }
         Ok(())
     }

@@ -5,7 +5,7 @@ mod coverage;
 use std::collections::BTreeMap;
 
 use anyhow::{Result, anyhow};
-use kepler_api::{DAY, Durability, FolderRole};
+use kepler_api::{ChosenId, DAY, Durability, FolderRole};
 use kepler_records::history::Folder;
 use kepler_records::history::bucket::Bucket;
 use kepler_records::history::lifecycle::Lifecycle;
@@ -22,6 +22,7 @@ use kepler_types::shard::Redundancy;
 use minicbor::{Decode, Encode};
 
 use super::Backups;
+use crate::is_same;
 use crate::keys::ChosenKey;
 
 /// `/cluster/settings.cbor`. A later release may add optional fields.
@@ -202,6 +203,25 @@ impl Backups {
             steps.push(format!("to keep as little history as before, run `kepler history / --keep {days}d`"));
         }
         steps
+    }
+
+    /// A step for each chosen access key that works here with a secret that the lost cluster did not accept. An outdated
+    /// `S3_SECRET_KEY` creates such a key before the restore begins.
+    pub(super) async fn credentials_to_check(&self, settings: &Settings) -> Result<Vec<String>> {
+        let mut steps = Vec::new();
+        for (name, saved) in settings.chosen_keys.iter().flatten() {
+            let name: ChosenId = name.parse()?;
+            let Some(current) = self.keys.chosen_key(&name).await? else { continue };
+            let was_accepted =
+                is_same(&current.secret, &saved.secret) && settings.keys.iter().any(|key| key.id == saved.id);
+            if !was_accepted && self.keys.key(&current.id).await?.is_some() {
+                steps.push(format!(
+                    "the access key {name} was revoked or had another secret: if its secret here is an old one, run \
+                     `kepler key revoke {name}`"
+                ));
+            }
+        }
+        Ok(steps)
     }
 
     fn history_days(&self) -> u16 {
