@@ -47,7 +47,9 @@ fn lose_databases(seed: u64) -> Result<(), String> {
     net.slow = 0.1;
     for _ in 0..3 {
         workload.run(&mut net, Duration::from_secs(1));
-        let victim = net.rng.usize(..3);
+        // While the last victim has not caught up, another loss would be that of a majority.
+        let behind = net.nodes.iter().position(|node| node.electorate.standing.is_err());
+        let victim = behind.unwrap_or_else(|| net.rng.usize(..3));
         net.wipe(victim);
         net.start(victim);
         workload.run(&mut net, Duration::from_secs(2));
