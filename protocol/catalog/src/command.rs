@@ -16,7 +16,7 @@ use kepler_types::ring::Ring;
 use kepler_types::time::{Instant, UnixMillis};
 use kepler_types::version::{Content, Dot, Fate, Moved, Version};
 
-use crate::message::Request;
+use crate::message::{MAX_BATCH, Request};
 use crate::seen::Seen;
 
 /// Settings of a catalog.
@@ -62,6 +62,10 @@ pub struct Limits {
     pub search_rows: usize,
     /// The memory for the names that one peer has missed.
     pub search_bytes: usize,
+    /// Requests in one message to a member; at most [`MAX_BATCH`].
+    pub batch_requests: usize,
+    /// Dots that are recorded as open before their uploads begin.
+    pub dots_ahead: u64,
 }
 
 impl Default for Limits {
@@ -73,6 +77,8 @@ impl Default for Limits {
             page_names: 1000,
             search_rows: 2048,
             search_bytes: 8 << 20,
+            batch_requests: MAX_BATCH,
+            dots_ahead: 16,
         }
     }
 }

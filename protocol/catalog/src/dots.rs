@@ -2,10 +2,17 @@
 //!
 //! Dots are reserved durably in blocks, and recorded as open until they are published or closed. Those that an earlier process
 //! left open are closed only once the database is known to be the latest: an older copy would close what was published since.
+//!
+//! An upload sends no chunk before the record of its dot is durable. While uploads follow each other, the commit that
+//! publishes one also opens the next dot, which saves the next upload a commit. Such a dot is like that of an upload in
+//! progress: a crash closes it. It is taken back when the uploads pause, so that a snapshot of an idle node has none.
+
+use std::time::Duration;
 
 use kepler_types::identity::DatabaseId;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
+use kepler_types::time::Instant;
 use kepler_types::version::{Dot, Origin};
 
 use crate::merge::Knowledge;
@@ -13,6 +20,9 @@ use crate::storage::{Result, Storage, Table, from_record, to_record};
 
 /// How many sequence numbers one durable record reserves.
 const BLOCK: u64 = 256;
+
+/// Uploads that are published within this time follow each other.
+const SERIES_GAP: Duration = Duration::from_millis(500);
 
 const BLOCK_KEY: &[u8] = b"dots";
 
@@ -22,6 +32,10 @@ pub(crate) struct Dots {
     origin: Origin,
     /// The last sequence number given out.
     last: u64,
+    /// The last one that is recorded as open. Those after `last` wait for their writes.
+    opened: u64,
+    /// When the present series of uploads is over, unless another one is published.
+    series_ends: Instant,
     /// The last one that is reserved on disk.
     reserved: u64,
     /// Left open by earlier processes.
@@ -40,7 +54,14 @@ impl Dots {
         };
         // A log goes on only where its own record says how far it came.
         let last = if before == generation { reserved } else { 0 };
-        Ok(Self { origin: Origin { node, generation }, last, reserved: last, left })
+        Ok(Self {
+            origin: Origin { node, generation },
+            last,
+            opened: last,
+            series_ends: Instant::ZERO,
+            reserved: last,
+            left,
+        })
     }
 
     /// The database is the latest: what was left open was never published.
@@ -55,6 +76,7 @@ impl Dots {
     /// The database was found to be behind, and has another id: others know better what became of what
     /// it left open, and its log begins anew.
     pub fn replaced(&mut self, storage: &mut dyn Storage, database: &DatabaseId) -> Result<()> {
+        self.take_back(storage)?;
         let left = std::mem::take(&mut self.left);
         if !Bug::ReuseDots.is_planted() {
             let Origin { node, generation } = self.origin;
@@ -64,26 +86,92 @@ impl Dots {
     }
 
     /// Begins another log of the same database.
-    pub fn begin_anew(&mut self, rng: &mut fastrand::Rng) {
+    pub fn begin_anew(&mut self, storage: &mut dyn Storage, rng: &mut fastrand::Rng) -> Result<()> {
+        self.take_back(storage)?;
         self.origin.generation ^= rng.u64(1..1 << 40);
-        (self.last, self.reserved) = (0, 0);
+        self.last = 0;
+        self.opened = 0;
+        self.reserved = 0;
+        Ok(())
     }
 
     /// The next dot; it is recorded as open.
     pub fn next(&mut self, storage: &mut dyn Storage) -> Result<Dot> {
-        if self.last == self.reserved {
+        if self.last == self.opened {
+            self.open_next(storage)?;
+        }
+        self.last += 1;
+        Ok(self.dot(self.last))
+    }
+
+    /// An upload is published in this transaction. In a series, opens a dot for the next one, unless `most` are waiting.
+    pub fn open_ahead(&mut self, storage: &mut dyn Storage, now: Instant, most: u64) -> Result<()> {
+        let is_in_series = now < self.series_ends;
+        self.series_ends = now + SERIES_GAP;
+        if is_in_series && self.opened - self.last < most { self.open_next(storage) } else { Ok(()) }
+    }
+
+    pub fn poll_timeout(&self) -> Option<Instant> {
+        (self.opened > self.last).then_some(self.series_ends)
+    }
+
+    pub fn handle_timeout(&mut self, storage: &mut dyn Storage, now: Instant) -> Result<()> {
+        if self.series_ends <= now { self.take_back(storage) } else { Ok(()) }
+    }
+
+    /// Removes the records of the dots that no write has taken. Their numbers are used later, so the log gets no gap.
+    pub fn take_back(&mut self, storage: &mut dyn Storage) -> Result<()> {
+        while self.opened > self.last {
+            forget_open(storage, &self.dot(self.opened))?;
+            self.opened -= 1;
+        }
+        Ok(())
+    }
+
+    fn open_next(&mut self, storage: &mut dyn Storage) -> Result<()> {
+        if self.opened == self.reserved {
             self.reserved += BLOCK;
             let block = to_record((self.origin.generation, self.reserved));
             storage.put_record(Table::Catalog, BLOCK_KEY, Some(&block))?;
         }
-        self.last += 1;
-        let dot = Dot { origin: self.origin, sequence: self.last };
-        storage.put_record(Table::Open, &to_record(dot), Some(&[]))?;
-        Ok(dot)
+        self.opened += 1;
+        storage.put_record(Table::Open, &to_record(self.dot(self.opened)), Some(&[]))
+    }
+
+    const fn dot(&self, sequence: u64) -> Dot {
+        Dot { origin: self.origin, sequence }
     }
 }
 
 /// Forgets that an upload has this dot: it was published, kept as `fast`, or closed.
 pub(crate) fn forget_open(storage: &mut dyn Storage, dot: &Dot) -> Result<()> {
     storage.put_record(Table::Open, &to_record(dot), None)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::roster::tests::world::Disk;
+
+    fn open_dots(disk: &Disk) -> Vec<u64> {
+        let restarted = Dots::open("a".parse().unwrap(), disk, 2).unwrap();
+        restarted.left.iter().map(|dot| dot.sequence).collect()
+    }
+
+    #[test]
+    fn a_series_opens_a_few_dots_ahead_and_a_pause_takes_them_back_without_a_gap() {
+        let mut disk = Disk::default();
+        let mut dots = Dots::open("a".parse().unwrap(), &disk, 1).unwrap();
+        dots.open_ahead(&mut disk, Instant::ZERO, 3).unwrap();
+        assert!(open_dots(&disk).is_empty(), "one upload is no series");
+        (0..5).for_each(|_| dots.open_ahead(&mut disk, Instant::ZERO, 3).unwrap());
+        assert_eq!(dots.next(&mut disk).unwrap().sequence, 1);
+        assert_eq!(open_dots(&disk), [1, 2, 3]);
+
+        dots.handle_timeout(&mut disk, dots.poll_timeout().unwrap()).unwrap();
+        assert_eq!(open_dots(&disk), [1]);
+        assert_eq!(dots.poll_timeout(), None);
+        assert_eq!(dots.next(&mut disk).unwrap().sequence, 2);
+        assert_eq!(open_dots(&disk), [1, 2]);
+    }
 }

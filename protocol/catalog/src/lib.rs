@@ -225,6 +225,31 @@ impl Catalog {
         })
     }
 
+    /// Runs `work`, which handles a batch of messages, and stores the dots that it has seen once for all of them.
+    ///
+    /// # Errors
+    ///
+    /// If the storage fails.
+    pub fn in_batch<T>(
+        &mut self,
+        step: &mut Step<'_>,
+        work: impl FnOnce(&mut Self, &mut Step<'_>) -> Result<T>,
+    ) -> Result<T> {
+        self.knowledge.gather();
+        let done = work(self, step)?;
+        self.knowledge.write_gathered(step.storage)?;
+        Ok(done)
+    }
+
+    /// Takes back the dots that were opened ahead. Call it in the last transaction before a clean stop.
+    ///
+    /// # Errors
+    ///
+    /// If the storage fails.
+    pub fn before_stop(&mut self, storage: &mut dyn Storage) -> Result<()> {
+        self.dots.take_back(storage)
+    }
+
     /// Takes the answer of a member. An answer that is no longer waited for is ignored.
     ///
     /// # Errors
@@ -342,6 +367,7 @@ impl Catalog {
                 self.operation_timeout(step, id)?;
             }
         }
+        self.dots.handle_timeout(step.storage, now)?;
         self.fence.handle_timeout(step.storage, now)?;
         self.exchange_timeout(step)?;
         self.sync_timeout(step)?;
@@ -355,7 +381,7 @@ impl Catalog {
         let alarm = self.alarms.first().map(|(at, _)| *at);
         let passes = [self.exchange.poll_timeout(), self.collect.poll_timeout(), self.audit.poll_timeout()];
         let review = self.review.poll_timeout().filter(|_| self.keeps_history());
-        [alarm, review, self.fence.poll_timeout(), self.rounds.poll_timeout()]
+        [alarm, review, self.dots.poll_timeout(), self.fence.poll_timeout(), self.rounds.poll_timeout()]
             .into_iter()
             .chain(passes)
             .flatten()

@@ -23,6 +23,9 @@ use crate::seen::{Seen, SeenSet};
 /// The greatest sequence number that is accepted: what lies beyond was never drawn.
 const MAX_SEQUENCE: u64 = 1 << 53;
 
+/// The most requests that share a message.
+pub const MAX_BATCH: usize = 512;
+
 /// What one node asks of another.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Request {
@@ -296,7 +299,7 @@ pub struct Pushed {
 const VERSION_BYTES: usize = 512 << 10;
 
 /// How many bytes a value takes on the wire.
-pub(crate) fn encoded_len(value: &impl Encode<()>) -> usize {
+pub fn encoded_len(value: &impl Encode<()>) -> usize {
     minicbor::to_vec(value).expect("writing to memory cannot fail").len()
 }
 
@@ -362,6 +365,21 @@ fn normal(seen: &Seen) -> Option<Seen> {
 }
 
 impl Request {
+    /// Whether it belongs to the read or write of one name. Such requests may share a message.
+    pub const fn is_batchable(&self) -> bool {
+        matches!(self, Self::Read(_) | Self::Reserve(_)) || self.outlives_its_sender()
+    }
+
+    /// Whether it brings a version or ends a reservation, which is of use after the sender has given up.
+    pub const fn outlives_its_sender(&self) -> bool {
+        matches!(self, Self::Push(_) | Self::Relay(_) | Self::Vote(_) | Self::Release(_))
+    }
+
+    /// Whether answering it usually writes nothing.
+    pub const fn only_reads(&self) -> bool {
+        matches!(self, Self::Read(_))
+    }
+
     /// Checks what was read; else what is wrong with it.
     pub fn checked(mut self) -> Result<Self, &'static str> {
         let versions: &[Version] = match &mut self {

@@ -227,16 +227,22 @@ impl Catalog {
         }
         let ended = self.build_ended(step, op, &version)?;
         let vote = Vote { roster: op.number.unwrap_or_default(), version, ended };
-        if op.is_fenced() && op.number.is_some() {
-            self.vote(step, &vote)?;
+        // A vote stores the versions too.
+        let has_voted = op.is_fenced() && op.number.is_some() && self.vote(step, &vote)?;
+        if !has_voted || Bug::TombstoneEarly.is_planted() {
+            if self.learn(step.storage, &vote.version)? == Learned::Refused {
+                // Only with dots that were used before: nothing was published.
+                let refusal = op.too_few(step.electorate, &Tally::default());
+                return Ok(self.complete(op, Outcome::Refused(refusal)));
+            }
+            if let Some(ended) = &vote.ended {
+                self.learn(step.storage, ended)?;
+            }
         }
-        if self.learn(step.storage, &vote.version)? == Learned::Refused {
-            // Only with dots that were used before: nothing was published.
-            let refusal = op.too_few(step.electorate, &Tally::default());
-            return Ok(self.complete(op, Outcome::Refused(refusal)));
+        if !vote.version.is_tombstone() && !op.name.is_system() {
+            self.dots.open_ahead(step.storage, step.now, self.config.limits.dots_ahead)?;
         }
         let published: Vec<Version> = vote.versions().cloned().collect();
-        self.learn_all(step.storage, &published)?;
         let Vote { version, ended, .. } = vote;
         if local {
             // A tombstone has no chunks to wait for.

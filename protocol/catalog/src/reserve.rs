@@ -63,8 +63,9 @@ impl Catalog {
         };
         let mut offers = Vec::new();
         for (name, base) in reserve.bases() {
-            let ours = published(&*step.storage, name)?;
-            offers.extend(ours.into_iter().filter(|v| base == Base::Version(v.dot)));
+            let Base::Version(dot) = base else { continue };
+            let ours = step.storage.survivor(&dot)?.filter(|s| s.published && s.version.name == *name);
+            offers.extend(ours.map(|s| s.version));
         }
         reserve.offers = cut_to_size(offers);
         Ok(Some(reserve))

@@ -170,7 +170,7 @@ impl Catalog {
             return Ok(dot);
         }
         forget_open(storage, &dot)?;
-        self.dots.begin_anew(&mut self.rng);
+        self.dots.begin_anew(storage, &mut self.rng)?;
         self.dots.next(storage)
     }
 
