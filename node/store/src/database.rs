@@ -38,7 +38,7 @@ const READER_CACHE_KIB: i32 = 1_024;
 /// The most jobs that wait for the writer.
 const MAX_JOBS: usize = 2_048;
 
-/// The most inputs that wait for the replica.
+/// The most inputs that wait for the replica. Each request in a peer's batch counts.
 const MAX_INPUTS: usize = 4_096;
 
 /// How much room the database has.
@@ -270,7 +270,8 @@ impl Database {
     /// # Errors
     /// The writer has stopped.
     pub fn try_tell_replica(&self, input: Input) -> Result<bool, DatabaseError> {
-        let Ok(permit) = self.inner.inputs.clone().try_acquire_owned() else { return Ok(false) };
+        let weight = u32::try_from(input.weight()).unwrap_or(u32::MAX);
+        let Ok(permit) = self.inner.inputs.clone().try_acquire_many_owned(weight) else { return Ok(false) };
         self.send(Message::Input(Box::new(input), self.now(), permit)).map(|()| true)
     }
 

@@ -14,15 +14,17 @@ use kepler_catalog::roster::council::Council;
 pub use kepler_catalog::roster::council::OperatorRefused;
 use kepler_catalog::seen::Seen;
 use kepler_catalog::storage::{Result, Storage};
-use kepler_catalog::{Catalog, Step, Transmit};
+use kepler_catalog::{Catalog, Step};
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 pub use kepler_types::wire::Unreachable;
 
+use self::batches::Batches;
 pub use self::message::{CallId, Input, Operator, Output, Request, Response};
 use crate::swim::Announcement;
 
+mod batches;
 mod message;
 #[cfg(test)]
 mod tests;
@@ -34,6 +36,7 @@ const COUNCIL_DEADLINE: Duration = Duration::from_secs(5);
 pub struct Replica {
     council: Council,
     catalog: Catalog,
+    batches: Batches,
     outputs: VecDeque<Output>,
     announced: Option<Announcement>,
     ready: Option<(Result<(), String>, bool)>,
@@ -66,10 +69,12 @@ impl Replica {
         let random = if Bug::OneLogADatabase.is_planted() { 0 } else { config.generation };
         let generation = council.database().generation(random);
         let step = &mut Step { storage, now, electorate: &council.electorate() };
+        let batches = Batches::new(config.catalog.limits.batch_requests);
         let catalog = Catalog::open(config.catalog, step, config.seed, generation)?;
         let mut replica = Self {
             council,
             catalog,
+            batches,
             outputs: VecDeque::new(),
             announced: None,
             ready: None,
@@ -101,16 +106,24 @@ impl Replica {
                 let response = Response::Catalog(self.catalog.handle_request(step, from.node, request)?);
                 answer = Some(Output::Response { token, response });
             }
+            Input::Request { from, token, request: Request::Batch(requests) } => {
+                let response = self.catalog.in_batch(step, |catalog, step| {
+                    batches::answer(requests, |request| catalog.handle_request(step, from.node, request))
+                })?;
+                answer = Some(Output::Response { token, response });
+            }
             Input::Request { from, token, request: Request::Council(request) } => {
                 let response = self.council.handle_request(storage, now, from, request)?;
                 self.outputs.push_back(Output::Response { token, response: Response::Council(response) });
             }
             Input::Response { id: CallId::Catalog(id), from, result } => {
-                let result = match result {
-                    Ok(Response::Catalog(response)) => Ok(response),
-                    _ => Err(Unreachable),
+                let is_batch = matches!(result, Ok(Response::Batch(_)));
+                let mut results = self.batches.split(id, result).into_iter();
+                let mut handle = |catalog: &mut Catalog, step: &mut Step<'_>| {
+                    results.try_for_each(|(id, result)| catalog.handle_response(step, id, from, result))
                 };
-                self.catalog.handle_response(step, id, from, result)?;
+                // An exchange needs the digest of what it has just learnt, and is never in a batch.
+                if is_batch { self.catalog.in_batch(step, handle)? } else { handle(&mut self.catalog, step)? }
             }
             Input::Response { id: CallId::Council(id), from, result } => {
                 let result = match result {
@@ -120,6 +133,7 @@ impl Replica {
                 self.council.handle_response(storage, now, id, from, result)?;
             }
             Input::View(view) => {
+                self.batches.handle_view(&view);
                 self.council.handle_view(storage, now, &view)?;
                 let here = view.members().filter(|m| m.state.is_reachable()).map(|m| m.id).collect();
                 let step = &mut Step { storage, now, electorate: &self.council.electorate() };
@@ -182,12 +196,13 @@ impl Replica {
     /// # Errors
     /// The storage failed: throw the replica away.
     pub fn before_stop(&mut self, storage: &mut dyn Storage) -> Result<()> {
+        self.catalog.before_stop(storage)?;
         self.council.store_marks(storage)
     }
 
     /// The next thing to be done; to be asked only after the commit.
     pub fn poll_output(&mut self) -> Option<Output> {
-        if let Some(output) = self.outputs.pop_front() {
+        if let Some(output) = self.outputs.pop_front().or_else(|| self.batches.poll()) {
             return Some(output);
         }
         let announcement = Announcement {
@@ -306,9 +321,8 @@ impl Replica {
                 break;
             }
         }
-        while let Some(Transmit { to, id, request, deadline }) = self.catalog.poll_transmit() {
-            let (id, request) = (CallId::Catalog(id), Request::Catalog(request));
-            self.outputs.push_back(Output::Request { to, id, request, deadline: deadline - now });
+        while let Some(transmit) = self.catalog.poll_transmit() {
+            self.outputs.extend(self.batches.add(now, transmit));
         }
         while let Some((to, id, request)) = self.council.poll_transmit() {
             let (id, request) = (CallId::Council(id), Request::Council(request));

@@ -87,3 +87,6 @@ pub const ARRANGEMENT: Level = 8;
 
 /// A member takes users' permissions from the records of shared folders, and serves links to a selection.
 pub const SHARING: Level = 8;
+
+/// A member answers a batch of catalog requests in one message.
+pub const BATCHES: Level = 8;

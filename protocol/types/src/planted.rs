@@ -144,6 +144,8 @@ pub enum Bug {
     FromMemory,
     /// A snapshot includes a move's tombstone without the version that it points to.
     SnapshotMissesMoves,
+    /// Every request of a batch gets the answer to its first.
+    BatchSharesAnswer,
     // In history.
     /// A page carries the stub of a superseded version without its past version.
     PastVersionLeftBehind,

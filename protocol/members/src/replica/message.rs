@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use kepler_catalog as catalog;
 use kepler_catalog::command::{Command, CommandId, Outcome};
+use kepler_catalog::message::MAX_BATCH;
 use kepler_catalog::roster;
 use kepler_catalog::roster::Roster;
 use kepler_catalog::roster::council::{OperatorRefused, Peer};
@@ -93,24 +94,35 @@ pub enum Input {
 }
 
 impl Input {
-    /// Whether it is a peer's question that has `waited` for longer than the peer does. A request that brings a version or
-    /// ends a reservation is of use at any time.
+    /// Whether it is a peer's question that has `waited` for longer than the peer does, and is of no use any more.
     pub fn is_expired(&self, waited: Duration) -> bool {
-        use catalog::message::Request::{Push, Relay, Release, Vote};
-        let Self::Request { request: Request::Catalog(request), .. } = self else { return false };
-        waited > catalog::LONGEST_REQUEST && !matches!(request, Push(_) | Relay(_) | Vote(_) | Release(_))
+        waited > catalog::LONGEST_REQUEST && self.asks_only(|request| !request.outlives_its_sender())
+    }
+
+    /// How many places it takes in a queue of inputs.
+    pub fn weight(&self) -> usize {
+        match self {
+            Self::Request { request: Request::Batch(requests), .. } => requests.len(),
+            _ => 1,
+        }
+    }
+
+    /// Whether it is a peer's question to the catalog, all of whose requests are of one kind.
+    fn asks_only(&self, is_of_kind: impl Fn(&catalog::message::Request) -> bool) -> bool {
+        let Self::Request { request, .. } = self else { return false };
+        !request.of_catalog().is_empty() && request.of_catalog().iter().all(is_of_kind)
     }
 
     /// Whether as a rule nothing is written for it, so that what it leads to need not wait for what others write: a name is
     /// read, or a version has been kept. A read may all the same bring versions, and be what a delete has waited for.
-    pub const fn only_reads(&self) -> bool {
-        use catalog::message::{Request as Asked, Response as Said};
+    pub fn only_reads(&self) -> bool {
+        use catalog::message::Response::{Pushed, Read, Voted};
+        let is_light = |answer: &catalog::message::Response| matches!(answer, Read(_) | Pushed(_) | Voted);
         match self {
             Self::Command(_, command) => matches!(command, Command::Read { .. }),
-            Self::Request { request, .. } => matches!(request, Request::Catalog(Asked::Read(_))),
-            Self::Response { result: Ok(Response::Catalog(said)), .. } => {
-                matches!(said, Said::Read(_) | Said::Pushed(_))
-            }
+            Self::Request { .. } => self.asks_only(catalog::message::Request::only_reads),
+            Self::Response { result: Ok(Response::Catalog(answer)), .. } => is_light(answer),
+            Self::Response { result: Ok(Response::Batch(answers)), .. } => answers.iter().all(is_light),
             _ => false,
         }
     }
@@ -188,6 +200,20 @@ pub enum Request {
     /// About the roster.
     #[n(1)]
     Council(#[n(0)] roster::message::Request),
+    /// About a page of names: at most [`MAX_BATCH`] requests. Since [`BATCHES`](kepler_types::level::BATCHES).
+    #[n(2)]
+    Batch(#[n(0)] Vec<catalog::message::Request>),
+}
+
+impl Request {
+    /// What it asks of the catalog.
+    pub fn of_catalog(&self) -> &[catalog::message::Request] {
+        match self {
+            Self::Catalog(request) => std::slice::from_ref(request),
+            Self::Batch(requests) => requests,
+            Self::Council(_) => &[],
+        }
+    }
 }
 
 /// What it answers.
@@ -200,6 +226,9 @@ pub enum Response {
     /// About the roster.
     #[n(1)]
     Council(#[n(0)] roster::message::Response),
+    /// The answers to the first requests of a batch, as many as fit.
+    #[n(2)]
+    Batch(#[n(0)] Vec<catalog::message::Response>),
 }
 
 impl Message for Request {
@@ -207,6 +236,14 @@ impl Message for Request {
         match self {
             Self::Catalog(request) => request.checked().map(Self::Catalog),
             Self::Council(request) => request.checked().map(Self::Council),
+            Self::Batch(requests) => {
+                if !(1..=MAX_BATCH).contains(&requests.len())
+                    || requests.iter().any(|one| !one.is_batchable())
+                {
+                    return Err("implausible batch");
+                }
+                requests.into_iter().map(|one| one.checked()).collect::<Result<_, _>>().map(Self::Batch)
+            }
         }
     }
 }
@@ -216,6 +253,9 @@ impl Message for Response {
         match self {
             Self::Catalog(response) => response.checked().map(Self::Catalog),
             Self::Council(response) => response.checked().map(Self::Council),
+            Self::Batch(answers) => {
+                answers.into_iter().map(|one| one.checked()).collect::<Result<_, _>>().map(Self::Batch)
+            }
         }
     }
 }

@@ -2,6 +2,7 @@
 //! examples in the tests of catalog and roster; here are those whose checks the entry point has to call.
 
 mod databases;
+mod pages;
 mod world;
 
 use kepler_catalog::message::{Compared, NamePart, Page, Push};
@@ -34,6 +35,14 @@ fn version(sequence: u64) -> Version {
 
 fn pushed(version: Version) -> Request {
     Request::Catalog(catalog::message::Request::Push(Push { roster: Some(1), versions: vec![version] }))
+}
+
+fn batch(version: Version) -> Request {
+    Request::Batch(pushed(version).of_catalog().to_vec())
+}
+
+fn voted() -> Response {
+    Response::Batch(vec![catalog::message::Response::Voted])
 }
 
 fn joining(zone: &str) -> Request {
@@ -70,8 +79,8 @@ fn later(why: &str) -> Response {
 }
 
 fn encoded() -> (Vec<Vec<u8>>, Vec<Vec<u8>>) {
-    let requests = [pushed(version(1)), joining("eu")];
-    let responses = [page(version(1)), compared(), later("busy")];
+    let requests = [pushed(version(1)), joining("eu"), batch(version(1))];
+    let responses = [page(version(1)), compared(), later("busy"), voted()];
     (requests.map(|r| r.to_bytes()).into(), responses.map(|r| r.to_bytes()).into())
 }
 
@@ -85,10 +94,10 @@ fn response(bytes: &[u8]) -> Option<Response> {
 
 #[test]
 fn each_message_says_whether_it_is_of_the_catalog_or_the_council() {
-    let requests = [pushed(version(1)), joining("eu")];
+    let requests = [pushed(version(1)), joining("eu"), batch(version(1))];
     let (kind, read) = (|r: &Request| format!("{r:?}"), |bytes: &[u8]| Request::from_bytes(bytes).ok());
     vectors::hold(MESSAGES, "replica.request", &requests, kind, Request::to_bytes, read);
-    let responses = [page(version(1)), later("busy")];
+    let responses = [page(version(1)), later("busy"), voted()];
     let (kind, read) = (|r: &Response| format!("{r:?}"), |bytes: &[u8]| Response::from_bytes(bytes).ok());
     vectors::hold(MESSAGES, "replica.response", &responses, kind, Response::to_bytes, read);
 }
@@ -120,6 +129,7 @@ fn the_entry_point_ignores_fields_of_later_versions() {
 fn the_entry_point_refuses_what_catalog_and_council_would() {
     let huge = version(u64::MAX);
     assert!(request(&pushed(huge.clone()).to_bytes()).is_none());
+    assert!(request(&batch(huge.clone()).to_bytes()).is_none());
     assert!(request(&joining(&"z".repeat(64)).to_bytes()).is_none());
     assert!(response(&page(huge).to_bytes()).is_none());
     assert!(response(&later(&"w".repeat(513)).to_bytes()).is_none());

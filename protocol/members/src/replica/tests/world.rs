@@ -332,9 +332,19 @@ impl World {
 
     /// Asks a node, and waits for its answer.
     fn ask(&mut self, node: usize, command: Command) -> Outcome {
-        self.serial += 1;
-        let id = CommandId(self.serial);
-        self.tell(node, Input::Command(id, command));
+        self.ask_page(node, vec![command]).remove(0)
+    }
+
+    /// Hands a node these commands in one transaction, and waits for their answers.
+    pub fn ask_page(&mut self, node: usize, commands: Vec<Command>) -> Vec<Outcome> {
+        let ids: Vec<CommandId> = (self.serial + 1..).take(commands.len()).map(CommandId).collect();
+        self.serial += ids.len() as u64;
+        let mut inputs = ids.iter().zip(commands).map(|(id, command)| Input::Command(*id, command));
+        self.step(node, |replica, disk, now| inputs.try_for_each(|input| replica.handle(disk, now, input)));
+        ids.into_iter().map(|id| self.outcome(id)).collect()
+    }
+
+    fn outcome(&mut self, id: CommandId) -> Outcome {
         let end = self.queue.now() + Duration::from_secs(30);
         loop {
             if let Some(outcome) = self.outcomes.remove(&id) {
