@@ -9,6 +9,7 @@ fn main() {
     let first: u64 = arguments.next().and_then(|text| text.parse().ok()).unwrap_or(0);
     let last: u64 = arguments.next().and_then(|text| text.parse().ok()).unwrap_or(first + 1);
     let wants_shrinking = arguments.next().is_some();
+    let setup = Setup { pages: true, ..Setup::default() };
     for seed in first..last {
         let mut options = Options::new(seed);
         options.workload.moves = Some(std::time::Duration::from_secs(5));
@@ -19,7 +20,7 @@ fn main() {
         }
         let plan = Plan::new(options);
         let begun = std::time::Instant::now();
-        let report = run(&plan, Setup::default());
+        let report = run(&plan, setup);
         println!("seed {seed}: {report}, {:?}, trace {:016x}", begun.elapsed(), report.trace);
         if std::env::var("HISTORY").is_ok() {
             println!("{}", report.history);
@@ -28,9 +29,9 @@ fn main() {
             println!("  {violation}");
         }
         if wants_shrinking && !report.violations.is_empty() {
-            let small = shrink(&plan, &Setup::default(), 300);
+            let small = shrink(&plan, &setup, 300);
             println!("{small}");
-            let report = run(&small, Setup::default());
+            let report = run(&small, setup);
             println!("{:#?}\n{}", report.violations, report.history);
             return;
         }

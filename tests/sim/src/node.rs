@@ -173,6 +173,7 @@ impl Process for Node {
             .chain(self.healing.poll_timeout())
             .chain(self.retrievals.poll_timeout())
             .chain(self.delivery.next)
+            .chain(self.commands.due)
             .min()
     }
 

@@ -1,6 +1,7 @@
 //! Commands to the catalog: what each was given for, and what follows from its outcome.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use kepler_api::Durability;
 use kepler_catalog::command::{Command, CommandId, Consistency, Outcome};
@@ -41,6 +42,11 @@ pub(super) enum Issued {
 pub(super) struct Commands {
     issued: BTreeMap<CommandId, Issued>,
     last: u64,
+    /// How long a command waits for others, as it does behind a commit on a real node.
+    pub(super) gather_for: Option<Duration>,
+    gathered: Vec<replica::Input>,
+    /// When the gathered commands get their transaction.
+    pub(super) due: Option<Instant>,
 }
 
 impl Commands {
@@ -61,7 +67,20 @@ impl Node {
         self.commands.last += 1;
         let id = CommandId(self.commands.last);
         self.commands.issued.insert(id, issued);
-        self.replica.handle(&mut room.db, now, replica::Input::Command(id, command))
+        let input = replica::Input::Command(id, command);
+        let Some(wait) = self.commands.gather_for else {
+            return self.replica.handle(&mut room.db, now, input);
+        };
+        self.commands.gathered.push(input);
+        self.commands.due.get_or_insert(now + wait);
+        Ok(())
+    }
+
+    pub(super) fn commands_timeout(&mut self, room: &mut Room, now: Instant) -> Result<(), StorageError> {
+        if self.commands.due.take_if(|due| *due <= now).is_none() {
+            return Ok(());
+        }
+        self.commands.gathered.drain(..).try_for_each(|input| self.replica.handle(&mut room.db, now, input))
     }
 
     pub(super) fn client(

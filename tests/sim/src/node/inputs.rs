@@ -229,6 +229,7 @@ impl Node {
         if self.replica.poll_timeout().is_some_and(|at| at <= now) {
             self.replica.handle_timeout(&mut room.db, now)?;
         }
+        self.commands_timeout(room, now)?;
         self.uploads_timeout(room, now);
         self.retrievals_timeout(room, now);
         self.pay(room, now)?;

@@ -41,6 +41,9 @@ pub struct Setup {
     pub level: Level,
     /// Each node offers 1 to so many GiB, drawn evenly on a logarithmic scale.
     pub largest_gib: u32,
+    /// Whether commands share transactions and messages, in pages whose size each process draws, and dots are opened ahead.
+    /// Without it every page has one name, which is what the recorded seeds were found with.
+    pub pages: bool,
 }
 
 impl Default for Setup {
@@ -62,6 +65,7 @@ impl Default for Setup {
             slow_uploads: false,
             level: level::CURRENT,
             largest_gib: 1,
+            pages: false,
         }
     }
 }

@@ -76,7 +76,16 @@ impl Node {
             fresh_database: DatabaseId(id16(seat.seed, "database", unique)),
             seed: rng::word(seat.seed, "council", unique),
         };
-        let catalog = catalog::Config::new(seat.id);
+        let mut catalog = catalog::Config::new(seat.id);
+        let mut commands = Commands::default();
+        if setup.pages {
+            let mut random = rng::stream(seat.seed, "pages", unique);
+            catalog.limits.batch_requests = random.usize(1..=8);
+            commands.gather_for = Some(Duration::from_millis(random.u64(1..=30)));
+        } else {
+            catalog.limits.batch_requests = 1;
+            catalog.limits.dots_ahead = 0;
+        }
         let config = replica::Config {
             council,
             catalog,
@@ -130,7 +139,7 @@ impl Node {
             view: Arc::new(View::without_ring([])),
             roster_ring: (u64::MAX, Ring::default()),
             requests: Requests::default(),
-            commands: Commands::default(),
+            commands,
             uploads: Uploads::default(),
             busy_until: clocks.now,
             read_time: std::time::Duration::ZERO,

@@ -25,12 +25,13 @@ fn first() -> u64 {
     env::var("SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(0)
 }
 
-/// Runs seeds; at the first that breaks something, prints its options, shrinks it, and fails.
+/// Runs seeds with pages of random sizes; at the first that breaks something, prints its options, shrinks it, and fails.
 fn sweep(title: &str, count: u64, options: impl Fn(u64) -> Options) -> Report {
     sweep_with(title, count, Setup::default(), options)
 }
 
 fn sweep_with(title: &str, count: u64, setup: Setup, options: impl Fn(u64) -> Options) -> Report {
+    let setup = Setup { pages: true, ..setup };
     let mut sum = Report::default();
     for seed in first()..first() + count {
         let plan = Plan::new(options(seed));

@@ -14,6 +14,14 @@ use kepler_types::time::Instant;
 const BUDGET: u64 = 120;
 
 fn run(records: Records, seed: u64) -> Report {
+    run_on(Setup::default(), records, seed)
+}
+
+fn run_in_pages(records: Records, seed: u64) -> Report {
+    run_on(Setup { pages: true, ..Setup::default() }, records, seed)
+}
+
+fn run_on(setup: Setup, records: Records, seed: u64) -> Report {
     let mut options = Options::new(seed);
     options.chaos = Duration::from_secs(60);
     options.workload.every = Duration::from_secs(10);
@@ -37,7 +45,7 @@ fn run(records: Records, seed: u64) -> Report {
         give_one_node_a_wrong_clock(&mut plan);
     }
     let history = history || matches!(records, Records::Renames | Records::Versions);
-    kepler_sim::run(&plan, Setup { history, ..Setup::default() })
+    kepler_sim::run(&plan, Setup { history, ..setup })
 }
 
 /// History trusts a majority of the clocks, so one node gets all jumps, and one more.
@@ -61,7 +69,7 @@ fn number(variable: &str) -> Option<u64> {
 fn holds(records: Records) {
     let usual = if std::env::var("FULL").is_ok_and(|full| full == "1") { 300 } else { 8 };
     let (first, count) = (number("SEED").unwrap_or(0), number("SEEDS").unwrap_or(usual));
-    let reports: Vec<Report> = (first..first + count).map(|seed| run(records, seed)).collect();
+    let reports: Vec<Report> = (first..first + count).map(|seed| run_in_pages(records, seed)).collect();
     let violations: Vec<String> =
         reports.iter().filter_map(|report| Some(report.violations.first()?.to_string())).collect();
     assert!(violations.is_empty(), "{records:?}: {violations:#?}");
@@ -90,6 +98,17 @@ fn found_from(known: u64, records: Records, bug: Bug, invariants: &[&str]) {
 #[test]
 fn folder_jobs_keep_their_promises() {
     holds(Records::Folders);
+}
+
+#[test]
+fn a_page_whose_names_share_one_outcome_is_found() {
+    let breaks = |seed: &u64| {
+        let _planted = Bugs::from([Bug::BatchSharesAnswer]).plant();
+        !run_in_pages(Records::Folders, *seed).violations.is_empty()
+    };
+    let seed = (0..BUDGET).find(breaks).expect("no seed finds it");
+    println!("found at seed {seed}");
+    assert_eq!(run_in_pages(Records::Folders, seed).violations, [], "seed {seed} fails without it too");
 }
 
 #[test]
