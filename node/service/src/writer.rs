@@ -84,7 +84,7 @@ impl Writer {
         chunk_size: usize,
         queue_grew: Arc<Notify>,
     ) -> Self {
-        let originals = Originals::new(names.clone(), chunks.clone());
+        let originals = Originals::new(names.clone(), chunks.clone(), handles.store.clone());
         let backend = Backend {
             handles: handles.clone(),
             catalog,

@@ -8,7 +8,9 @@ use std::time::Duration;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_api::Durability;
 use kepler_catalog::command::Consistency;
+use kepler_replication::Budget;
 use kepler_replication::chunks::{Chunks, PlaceError, Placed, Source as ChunkSource, Unavailable};
+use kepler_store::Store;
 use kepler_types::chunk::{Chunk, ChunkId, Codec};
 use kepler_types::manifest::Node;
 use kepler_types::name::Name;
@@ -19,6 +21,9 @@ use crate::{ReadError, Source, WriteError};
 
 /// Chunks that are copied at the same time to owners that lack them.
 const COPIED_AT_ONCE: usize = 6;
+
+/// The bytes of such chunks, over all writes. A folder job has hundreds of writes in flight.
+const COPIED_BYTES: usize = 32 << 20;
 
 /// How long members have to confirm that a chunk is gone, after copying it has failed.
 const LOOK_WITHIN: Duration = Duration::from_millis(500);
@@ -46,11 +51,13 @@ pub(super) struct StoredLeaf {
 pub(super) struct Originals {
     names: Arc<Names>,
     chunks: Chunks,
+    copying: Budget,
+    store: Store,
 }
 
 impl Originals {
-    pub const fn new(names: Arc<Names>, chunks: Chunks) -> Self {
-        Self { names, chunks }
+    pub fn new(names: Arc<Names>, chunks: Chunks, store: Store) -> Self {
+        Self { names, chunks, copying: Budget::new(COPIED_BYTES), store }
     }
 
     /// Fetches a chunk of `original`.
@@ -108,19 +115,40 @@ impl Originals {
                 if let Some(placed) = referred {
                     return Ok((placed, size));
                 }
-                let placed =
-                    match self.chunks.place_leaf(ChunkSource::Id(id), size, dot, durability, within).await {
-                        Err(error @ (PlaceError::NoQuorum { .. } | PlaceError::Fetch(_))) => {
-                            Err(self.or_collected(id, error.into()).await)
-                        }
-                        placed => placed.map_err(WriteError::from),
-                    };
+                let placed = match self.copy(id, size, dot, durability, within).await {
+                    Err(error @ (PlaceError::NoQuorum { .. } | PlaceError::Fetch(_))) => {
+                        Err(self.or_collected(id, error.into()).await)
+                    }
+                    placed => placed.map_err(WriteError::from),
+                };
                 match (placed, of) {
                     (Err(WriteError::Read(error)), Some(name)) => Err(error.of_file(&name).into()),
                     (placed, _) => Ok((placed?, size)),
                 }
             });
         stream::iter(placing).buffered(COPIED_AT_ONCE).try_collect().await
+    }
+
+    /// Sends a stored chunk to the owners that lack it. The wait for memory does not count against the write's deadline.
+    async fn copy(
+        &self,
+        id: ChunkId,
+        size: usize,
+        dot: Dot,
+        durability: Durability,
+        within: Duration,
+    ) -> Result<Placed, PlaceError> {
+        let mut resumed = None;
+        let _share = match self.copying.try_take(size) {
+            Some(share) => share,
+            None => {
+                let share = self.copying.take(size).await;
+                resumed = Some(self.store.now());
+                share
+            }
+        };
+        let placed = self.chunks.place_leaf(ChunkSource::Id(id), size, dot, durability, within).await?;
+        Ok(Placed { progressed: placed.progressed.max(resumed), ..placed })
     }
 
     /// [`WriteError::Collected`] if no member has the chunk, or else the `error` that copying it failed with.
