@@ -23,6 +23,10 @@ const RECOUNT_WITHIN: Duration = Duration::from_secs(5);
 /// How often a refused write reads the usage again because other writes ended during the read.
 const MAX_REREADS: usize = 8;
 
+/// How long a refused write waits for one of the earlier reservations to end, and how often it looks.
+const EARLIER_END_WITHIN: Duration = Duration::from_secs(2);
+const EARLIER_POLL: Duration = Duration::from_millis(100);
+
 /// The quota that this node's writes in progress have reserved.
 pub struct Admission {
     store: Store,
@@ -105,6 +109,18 @@ impl Admission {
         Ok(admitted)
     }
 
+    /// Waits briefly until the writes before `number` reserve less of a folder. Returns whether they do.
+    async fn outwait_earlier(&self, number: u64, folder: &Name) -> bool {
+        let reserved = || self.under_way.lock().before(number, folder);
+        let at_first = reserved();
+        let shrinking = async {
+            while reserved() == at_first {
+                tokio::time::sleep(EARLIER_POLL).await;
+            }
+        };
+        at_first > 0 && tokio::time::timeout(EARLIER_END_WITHIN, shrinking).await.is_ok()
+    }
+
     /// Admits a write whose bytes the quotas already count.
     pub fn exempt(self: &Arc<Self>, name: &Name) -> Admitted {
         let (admission, name) = (self.clone(), name.clone());
@@ -172,6 +188,14 @@ impl Admitted {
             let Err(refusal) = self.decide(number, bytes, &quotas, ended_before) else { return Ok(()) };
             if rereads < MAX_REREADS && self.admission.ended_bytes.load(Ordering::SeqCst) != ended_before {
                 rereads += 1;
+                continue;
+            }
+            // A write that is stored here but not yet acknowledged counts twice, so this one may fit after all.
+            if let WriteError::OverQuota(Some(full)) = &refusal
+                && quotas.iter().all(|(quota, freed)| quota.admits(bytes.saturating_sub(*freed), 0))
+                && self.admission.outwait_earlier(number, &full.folder).await
+            {
+                rereads = 0;
                 continue;
             }
             let quotas = quotas.into_iter().map(|(quota, _)| quota).collect();

@@ -1,0 +1,12 @@
+#!/usr/bin/env bash
+# Hundreds of writes in flight fill a quota to its last byte.
+. "$(dirname "$0")/../offsite/lib.sh"
+cluster 1
+mkdir files
+head -c 300000 /dev/urandom | split --bytes 1000 - files/
+kepler quota synced 300000B
+kepler quota copied 300000B
+kepler sync --quiet files kepler:synced
+kepler cp --recursive synced/ copied/
+refuses quota kepler put password copied/more
+ok 'a copy that just fits is complete'
