@@ -24,8 +24,8 @@ use crate::{buckets, conditions, names, object_lock, settings, versioning};
 /// The most keys of one DeleteObjects.
 const MAX_DELETED: usize = 1000;
 
-/// Keys that are deleted concurrently.
-const DELETED_AT_ONCE: usize = 16;
+/// Keys that are deleted concurrently, and so share their messages and commits.
+const DELETED_AT_ONCE: usize = 128;
 
 /// The version or marker that a deletion has written or removed; the default in a bucket without versioning.
 #[derive(Clone, Copy, Default)]

@@ -1,4 +1,4 @@
-//! Folder jobs: moving, copying or deleting everything below a name, one name at a time.
+//! Folder jobs: moving, copying or deleting everything below a name, name by name.
 //!
 //! A job touches only versions that its node had seen when the job began. It is kept in a [`JobRecord`] with that set, so
 //! another node can resume it, and repeating any part of it changes nothing.
@@ -8,12 +8,14 @@
 //! | [`begin`] | whether a job may start beside the others |
 //! | [`job`] | the order of the work, its checkpoints, and when the node no longer owns it |
 //! | `change` | what happens to one name |
+//! | `window` | how many names are changed at a time |
 //! | [`takeover`] | which node resumes a job whose node is gone |
 
 pub mod begin;
 mod change;
 pub mod job;
 pub mod takeover;
+mod window;
 
 use kepler_catalog::seen::Seen;
 use kepler_types::name::Name;

@@ -237,7 +237,8 @@ async fn a_folder_is_moved_though_its_node_dies_over_it() -> Result<()> {
 #[tokio::test]
 async fn what_is_written_and_deleted_in_a_folder_on_the_move_stays_so() -> Result<()> {
     let cluster = for_member(3).await?;
-    let names: Vec<String> = (0..600).map(|number| format!("{number:03}")).collect();
+    // More than lie between two checkpoints.
+    let names: Vec<String> = (0..1_050).map(|number| format!("{number:04}")).collect();
     for batch in names.chunks(32) {
         let node = &cluster.nodes[0];
         let putting = batch.iter().map(async |name| node.put(&format!("old/{name}"), "first").await);
@@ -248,7 +249,7 @@ async fn what_is_written_and_deleted_in_a_folder_on_the_move_stays_so() -> Resul
     let request = request.body(r#"{"from":"anna/old/","to":"anna/new/"}"#);
     let moving = tokio::spawn(async move { request.send().await?.text().await });
     let (mut deleted, mut written) = (Vec::new(), Vec::new());
-    for (number, name) in names.iter().enumerate().skip(100).step_by(7) {
+    for (number, name) in names.iter().enumerate().skip(100).step_by(13) {
         let (node, old) = (&cluster.nodes[1 + number % 2], format!("old/{name}"));
         if number % 2 == 0 {
             let answer = node.client().delete(node.file_url(&old)).header("Kepler-Client", "test").send();
@@ -270,7 +271,7 @@ async fn what_is_written_and_deleted_in_a_folder_on_the_move_stays_so() -> Resul
         let there = cluster.nodes[2].get(&format!("old/{name}")).await;
         ensure!(there.is_ok_and(|bytes| bytes == "second"), "old/{name} is lost");
     }
-    println!("{} deleted and {} written while 600 names were moved", deleted.len(), written.len());
+    println!("{} deleted and {} written during the move", deleted.len(), written.len());
     Ok(())
 }
 

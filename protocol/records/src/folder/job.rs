@@ -17,14 +17,12 @@ use kepler_types::time::Instant;
 use kepler_types::version::{Dot, head};
 
 use super::change::change;
+use super::window::{Window, weight};
 use super::{Existing, FolderWork, JobRecord, PartialMove};
 use crate::procedure::{Call, CallError, ErrorKind, Failure, Procedure, Reply, Step, error_kind};
 
 /// Names between two checkpoints.
-const PAGE: usize = 250;
-
-/// Names that are changed concurrently.
-const CONCURRENCY: usize = 16;
+const PAGE: usize = 1_000;
 
 /// The time between two checks of ownership.
 const CHECK_EVERY: Duration = Duration::from_secs(1);
@@ -69,12 +67,28 @@ pub struct Job {
     /// Whether a [`PartialMove`] of the same folders was found.
     is_retry: bool,
     checked_at: Instant,
-    changes: BTreeMap<CallId, (Name, Procedure<()>)>,
+    changes: BTreeMap<CallId, Running>,
+    window: Window,
     last_id: u64,
     done: u64,
     failed: u64,
     calls: VecDeque<(CallId, Call)>,
     events: VecDeque<Event>,
+}
+
+/// A name that is to be changed.
+#[derive(Debug)]
+struct Entry {
+    name: Name,
+    weight: usize,
+}
+
+/// A change in flight.
+#[derive(Debug)]
+struct Running {
+    entry: Entry,
+    change: Procedure<()>,
+    started: Instant,
 }
 
 /// The control call that is outstanding.
@@ -102,7 +116,7 @@ struct Pass {
     work: Arc<FolderWork>,
     clears: bool,
     /// The rest of the current page.
-    names: VecDeque<Name>,
+    names: VecDeque<Entry>,
     /// Where the next page begins.
     next: Option<String>,
 }
@@ -143,6 +157,7 @@ impl Job {
             is_retry: false,
             checked_at: now,
             changes: BTreeMap::new(),
+            window: Window::new(),
             last_id: CONTROL.0,
             done: 0,
             failed: 0,
@@ -193,22 +208,30 @@ impl Job {
     ) -> Result<(), E> {
         match self.changes.remove(&id) {
             None => self.control(now, result)?,
-            Some((name, mut change)) => match change.resume(now, result) {
+            Some(mut running) => match running.change.resume(now, result) {
                 Ok(Step::Call(call)) => {
-                    self.changes.insert(id, (name, change));
+                    self.changes.insert(id, running);
                     self.calls.push_back((id, call));
                 }
-                Ok(Step::Done(())) => self.done += u64::from(!self.pass.clears),
-                Err(error) => {
-                    self.failed += 1;
-                    self.events.push_back(Event::Failed { name, problem: error.to_string() });
-                }
+                ended => self.finish_change(now, running, ended.err()),
             },
         }
         if self.state == State::Changing {
             self.advance(now)?;
         }
         Ok(())
+    }
+
+    fn finish_change(&mut self, now: Instant, running: Running, error: Option<impl CallError>) {
+        let Entry { name, weight } = running.entry;
+        self.window.finish(weight, now.since(running.started));
+        match error {
+            None => self.done += u64::from(!self.pass.clears),
+            Some(error) => {
+                self.failed += 1;
+                self.events.push_back(Event::Failed { name, problem: error.to_string() });
+            }
+        }
     }
 
     fn control<E: CallError>(&mut self, now: Instant, result: Result<Reply, E>) -> Result<(), E> {
@@ -234,7 +257,11 @@ impl Job {
             State::Listing => {
                 let (heads, next) = reply.into_page();
                 let seen = heads.into_iter().filter(|head| self.seen.contains(&head.dot));
-                (self.pass.names, self.pass.next) = (seen.map(|head| head.name).collect(), next);
+                let work = &self.pass.work;
+                let entries =
+                    seen.map(|head| Entry { weight: weight(work, head.content.as_ref()), name: head.name });
+                self.pass.names = entries.collect();
+                self.pass.next = next;
                 self.state = State::Changing;
             }
             State::CheckingOwner => {
@@ -272,13 +299,11 @@ impl Job {
             self.call(State::CheckingOwner, Call::Read(self.name.clone()));
             return Ok(());
         }
-        while self.changes.len() < CONCURRENCY
-            && let Some(name) = self.pass.names.pop_front()
-        {
+        while let Some(entry) = self.pass.names.pop_front_if(|entry| self.window.admit(entry.weight)) {
             self.last_id += 1;
-            let change = change(Arc::clone(&self.pass.work), Arc::clone(&self.seen), name.clone());
+            let change = change(Arc::clone(&self.pass.work), Arc::clone(&self.seen), entry.name.clone());
             self.calls.push_back((CallId(self.last_id), change.start()));
-            self.changes.insert(CallId(self.last_id), (name, change));
+            self.changes.insert(CallId(self.last_id), Running { entry, change, started: now });
         }
         if !self.changes.is_empty() {
             return Ok(());
