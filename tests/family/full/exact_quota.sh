@@ -1,11 +1,11 @@
 #!/usr/bin/env bash
 # Hundreds of writes in flight fill a quota to its last byte.
-. "$(dirname "$0")/../offsite/lib.sh"
-cluster 1
+. "$(dirname "$0")/../../offsite/lib.sh"
+cluster 3
 mkdir files
-head -c 300000 /dev/urandom | split --bytes 1000 - files/
-kepler quota synced 300000B
-kepler quota copied 300000B
+head -c 1000000 /dev/urandom | split --bytes 1000 - files/
+kepler quota synced 1000000B
+kepler quota copied 1000000B
 kepler sync --quiet files kepler:synced
 kepler cp --recursive synced/ copied/
 refuses quota kepler put password copied/more
