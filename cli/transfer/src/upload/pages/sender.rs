@@ -24,6 +24,9 @@ pub const LARGEST_PAGE: usize = MAX_PAGE_FILES / 2;
 /// Pages grow while they are answered within this time, and shrink otherwise.
 const TARGET_LATENCY: Duration = Duration::from_secs(2);
 
+/// After so many failed pages, all files go alone: settling a lost answer takes several requests for each file.
+const MAX_FAILED_PAGES: usize = 4 * PAGES_AT_ONCE;
+
 /// A file that waits for a page.
 pub struct Queued {
     /// Its JSON in the index.
@@ -38,8 +41,10 @@ enum Feedback {
     /// So many files were answered within [`TARGET_LATENCY`].
     Quick(usize),
     Slow,
-    /// The node is an older one, or a proxy does not pass pages on.
-    Unsupported,
+    /// The page as a whole failed.
+    Failed,
+    /// The node is an older one or has too many pages, or a proxy does not pass them on.
+    Refused,
 }
 
 /// Sends pages until the command ends or pages are refused.
@@ -47,6 +52,7 @@ pub async fn run(client: Client, durability: Durability, mut queue: mpsc::Receiv
     let mut in_flight = FuturesUnordered::new();
     let mut waiting = Vec::new();
     let mut limit = SMALLEST_PAGE;
+    let mut failures = 0;
     loop {
         while in_flight.len() < PAGES_AT_ONCE && !waiting.is_empty() {
             let count = fitting(&waiting).min(limit);
@@ -61,7 +67,8 @@ pub async fn run(client: Client, durability: Durability, mut queue: mpsc::Receiv
             Some(feedback) = in_flight.next() => match feedback {
                 Feedback::Quick(files) => limit = (2 * files).clamp(limit, LARGEST_PAGE),
                 Feedback::Slow => limit = (limit / 2).max(SMALLEST_PAGE),
-                Feedback::Unsupported => break,
+                Feedback::Failed if failures < MAX_FAILED_PAGES => failures += 1,
+                Feedback::Failed | Feedback::Refused => break,
             },
         }
     }
@@ -108,17 +115,15 @@ async fn send(client: &Client, durability: Durability, files: Vec<Queued>) -> Fe
 
 /// Passes the failure of a whole page on to its files, unless they may succeed alone.
 fn fail(client: &Client, files: Vec<Queued>, error: &anyhow::Error) -> Feedback {
-    match error.status() {
-        Some(408 | 429) => return Feedback::Slow,
-        Some(300..=499 | 501) => return Feedback::Unsupported,
-        _ => {}
+    if matches!(error.status(), Some(300..=499 | 501)) {
+        return Feedback::Refused;
     }
     // After a malformed response, any of the files may be stored.
     let failure = error.failure().cloned().unwrap_or_else(|| client.silent(&format!("{error:#}")));
     for file in files {
         let _ = file.reply.send(Err(failure.clone()));
     }
-    Feedback::Slow
+    Feedback::Failed
 }
 
 async fn post(client: &Client, durability: Durability, files: &[Queued]) -> Result<Vec<FileOutcome>> {
