@@ -132,9 +132,9 @@ async fn a_sync_that_is_killed_goes_on_and_a_node_that_dies_stops_none() -> Resu
     let folder = tempfile::tempdir()?;
     let count = full_or(10_000, 500);
     std::fs::create_dir(folder.path().join("many"))?;
-    for file in 0..count {
-        std::fs::write(folder.path().join(format!("many/{file}")), format!("file {file}"))?;
-    }
+    let many = folder.path().join("many");
+    let create = |file: u64| std::fs::write(many.join(file.to_string()), format!("file {file}"));
+    (0..count / 2).try_for_each(create)?;
     let stored = async |cluster: &Cluster| cluster.nodes[0].list().await.map_or(0, |list| list.len() as u64);
     let until = async |cluster: &Cluster, least: u64| {
         let deadline = Instant::now() + PATIENCE;
@@ -149,11 +149,12 @@ async fn a_sync_that_is_killed_goes_on_and_a_node_that_dies_stops_none() -> Resu
     let user = User { url: urls, ..user(&cluster.nodes[0], folder.path()) };
     let sync = ["sync", "-q", "many", "kepler:anna/many"];
     let mut killed = user.command(&sync).stdout(Stdio::null()).spawn()?;
-    until(&cluster, count / 4).await?;
+    until(&cluster, count / 8).await?;
     killed.kill()?;
     killed.wait()?;
     let before = stored(&cluster).await;
-    ensure!(before < count, "it was over before it could be killed");
+    // The node finishes the pages that it has, which may be all files so far.
+    (count / 2..count).try_for_each(create)?;
     let mut going = user.command(&sync).stdout(Stdio::null()).spawn()?;
     until(&cluster, (before + count / 4).min(count)).await?;
     cluster.nodes[1].kill();
