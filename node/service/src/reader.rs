@@ -13,8 +13,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use bytes::Bytes;
-use futures::StreamExt as _;
 use futures::stream::FuturesOrdered;
+use futures::{FutureExt as _, StreamExt as _};
 use kepler_base::tasks::Tasks;
 use kepler_net::swarm;
 use kepler_replication::chunks::{Chunks, Fetched, Retrieved, Unavailable};
@@ -29,8 +29,7 @@ use tokio_util::task::AbortOnDropHandle;
 use self::manifests::Manifests;
 use crate::{ByteStream, Missing, OpenChunk, ReadError};
 
-/// Chunks that one reader fetches at once, within the read-ahead budget of all readers. Fast links with high latency get
-/// more.
+/// Chunks that one reader fetches at once, within the read-ahead budget of all readers. Fast links get more.
 const READ_AHEAD: usize = 4;
 
 /// Leaves of a file whose holders are looked up together, if one of them is not where it is expected.
@@ -183,6 +182,7 @@ impl Reader {
         let mut ahead = FuturesOrdered::new();
         let (mut leaves, mut batch) = (VecDeque::new(), Arc::<[ChunkId]>::default());
         let mut most_ahead = if reads_ahead { READ_AHEAD } else { 1 };
+        let mut waits = 0;
         loop {
             while ahead.len() < most_ahead {
                 if leaves.is_empty() {
@@ -191,7 +191,7 @@ impl Reader {
                 }
                 let Some(leaf) = leaves.pop_front() else { break };
                 if reads_ahead && leaf.take > SMALL_BYTES as u64 {
-                    most_ahead = self.swarm.links().download_depth(leaf.size, READ_AHEAD);
+                    most_ahead = self.swarm.links().download_depth(leaf.size, READ_AHEAD, waits);
                 }
                 let share = match self.chunks.reading().try_take(bytes_of(leaf.size)) {
                     Some(share) => Some(share),
@@ -221,7 +221,14 @@ impl Reader {
                 walk.handle_node(&self.manifest_node(node, dot).await?)?;
                 continue;
             }
-            let Some(next) = ahead.next().await else { return Ok(None) };
+            let next = match ahead.next().now_or_never() {
+                Some(ready) => ready,
+                None => {
+                    waits += 1;
+                    ahead.next().await
+                }
+            };
+            let Some(next) = next else { return Ok(None) };
             let (parts, is_whole, _share) = next.map_err(|e| ReadError::Store(e.into()))??;
             for part in parts {
                 let (length, passed) = match part {

@@ -30,6 +30,9 @@ const IN_USE: Duration = Duration::from_secs(10);
 /// The most chunks that one upload or download keeps in flight.
 const MAX_DEPTH: u64 = 12;
 
+/// A download may ask ahead for what its links deliver in this time, so that one busy holder leaves no other idle.
+const HOLDER_DELAY: Duration = Duration::from_millis(250);
+
 /// The links of a node.
 pub struct Links {
     peers: Mutex<BTreeMap<NodeId, Link>>,
@@ -103,10 +106,17 @@ impl Links {
     }
 
     /// How many chunks of this size a download keeps in flight: `usual`, and more to fill long links.
-    pub fn download_depth(&self, chunk_bytes: u64, usual: usize) -> usize {
+    ///
+    /// On fast links, each of its `waits` for a chunk adds one. More chunks from the start would delay the first byte, and
+    /// on slow links they would hold up other downloads.
+    pub fn download_depth(&self, chunk_bytes: u64, usual: usize, waits: u64) -> usize {
         let links = self.in_use(Direction::Receive);
         let extra: u64 = links.iter().map(|link| link.bandwidth_delay(Direction::Receive)).sum();
-        (usual as u64 + extra / chunk_bytes.max(1)).min(MAX_DEPTH) as usize
+        let rate: u64 = links.iter().filter_map(|link| link.rate(Direction::Receive)).sum();
+        let delayed_bytes = (rate as f64 * HOLDER_DELAY.as_secs_f64()) as u64;
+        let chunk_bytes = chunk_bytes.max(1);
+        let grown = waits.min(delayed_bytes / chunk_bytes);
+        (usual as u64 + extra / chunk_bytes + grown).min(MAX_DEPTH) as usize
     }
 
     /// The same for an upload, but fewer than `usual` on slow links: what the node has taken and not yet placed is time that
@@ -349,10 +359,27 @@ mod tests {
                     meter.add(now + Duration::from_secs(1), rate);
                 }
             });
-            (links.upload_depth(CHUNK, 6), links.download_depth(CHUNK, 4))
+            (links.upload_depth(CHUNK, 6), links.download_depth(CHUNK, 4, 0))
         };
         assert_eq!([250_000, 20_000_000, 1_000_000_000].map(depths), [(3, 4), (9, 7), (12, 12)]);
         assert_eq!(Links::default().upload_depth(CHUNK, 6), 6);
+    }
+
+    #[tokio::test]
+    async fn a_download_that_waits_reads_further_ahead_on_fast_links_only() {
+        let depths = |rate: u64| {
+            let links = Links::default();
+            link(&links).record(|link, now| {
+                let half = link.half_mut(Direction::Receive);
+                half.meter.begin(now);
+                half.meter.add(now + Duration::from_secs(1), rate);
+                half.moved = Some(now + Duration::from_secs(3_600));
+            });
+            [0, 1, 100].map(|waits| links.download_depth(CHUNK, 4, waits))
+        };
+        assert_eq!(depths(12_000_000), [4, 4, 4]);
+        assert_eq!(depths(110_000_000), [4, 5, 10]);
+        assert_eq!(depths(1_000_000_000), [4, 5, 12]);
     }
 
     #[tokio::test]
