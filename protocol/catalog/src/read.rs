@@ -187,7 +187,8 @@ impl Catalog {
     fn read_locally(&mut self, step: &mut Step<'_>, op: &mut Operation, tally: &Tally) -> Result<Progress> {
         let survivors = visible(step.storage.survivors(&op.name)?);
         let may_be_old = matches!(op.goal, Goal::Read { least: Consistency::Local });
-        let outcome = if may_be_old && survivors.iter().any(|v| !v.is_tombstone()) {
+        let is_doubtful = !step.electorate.has_every_write && may_be_deleted(&survivors);
+        let outcome = if may_be_old && !is_doubtful && survivors.iter().any(|v| !v.is_tombstone()) {
             Outcome::Read { survivors, consistency: Consistency::Local }
         } else {
             Outcome::Refused(op.too_few(step.electorate, tally))
@@ -247,4 +248,13 @@ impl Catalog {
         let versions = cut_to_size(ours.into_iter().filter(|v| !known.contains(&v.dot)));
         Ok(Survivors { holds, versions, superseded })
     }
+}
+
+/// Whether a tombstone may descend from all live survivors, through a version that this node has missed.
+///
+/// An old version that arrives after such a delete survives until the node catches up. Only a majority can tell it from a
+/// write that was concurrent with the delete.
+fn may_be_deleted(survivors: &[Version]) -> bool {
+    let deepest_live = survivors.iter().filter(|v| !v.is_tombstone()).map(Version::depth).max().unwrap_or(0);
+    survivors.iter().any(|v| v.is_tombstone() && v.depth().saturating_sub(deepest_live) >= 2)
 }

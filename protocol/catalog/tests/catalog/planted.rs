@@ -253,6 +253,24 @@ fn a_last_tombstone_that_goes_before_earlier_ends_are_seen_is_found() {
     finds(3, Bug::TombstoneGoesFirst, late_end);
 }
 
+#[test]
+fn a_node_without_a_majority_does_not_serve_an_old_version_that_arrived_after_the_delete() {
+    let mut net = Net::new(0, 3, 3);
+    let file: Name = "x".parse().unwrap();
+    net.partition(&[2]);
+    let first = net.put(0, &file, 1, Precondition::None, Durability::Quorum);
+    net.put(0, &file, 2, Precondition::None, Durability::Quorum);
+    let delete = net.delete(0, &file, Durability::Quorum);
+    let writer = net.nodes[0].id;
+    for outcome in [delete, first] {
+        let Outcome::Published { version, .. } = outcome else { panic!("{outcome:?}") };
+        let push = Request::Push(Push { roster: None, versions: vec![version] });
+        net.step(2, |catalog, step| catalog.handle_request(step, writer, push).map(drop));
+    }
+    let read = net.ask(2, Command::Read { name: file, least: Consistency::Local });
+    assert!(matches!(read, Outcome::Refused(_)), "{read:?}");
+}
+
 /// Two writers that are no replicas, and a split while the first one's votes come in.
 fn race(seed: u64) -> Result<(), String> {
     let mut net = Net::new(seed, 5, 3);
