@@ -227,23 +227,20 @@ impl Catalog {
         }
         let ended = self.build_ended(step, op, &version)?;
         let vote = Vote { roster: op.number.unwrap_or_default(), version, ended };
-        // A vote stores the versions too.
-        let has_voted = op.is_fenced() && op.number.is_some() && self.vote(step, &vote)?;
-        if !has_voted || Bug::TombstoneEarly.is_planted() {
-            if self.learn(step.storage, &vote.version)? == Learned::Refused {
-                // Only with dots that were used before: nothing was published.
-                let refusal = op.too_few(step.electorate, &Tally::default());
-                return Ok(self.complete(op, Outcome::Refused(refusal)));
-            }
-            if let Some(ended) = &vote.ended {
-                self.learn(step.storage, ended)?;
-            }
+        if op.is_fenced() && op.number.is_some() {
+            self.vote(step, &vote)?;
         }
-        if !vote.version.is_tombstone() && !op.name.is_system() {
-            self.dots.open_ahead(step.storage, step.now, self.config.limits.dots_ahead)?;
+        if self.learn(step.storage, &vote.version)? == Learned::Refused {
+            // Only with dots that were used before: nothing was published.
+            let refusal = op.too_few(step.electorate, &Tally::default());
+            return Ok(self.complete(op, Outcome::Refused(refusal)));
         }
         let published: Vec<Version> = vote.versions().cloned().collect();
+        self.learn_all(step.storage, &published)?;
         let Vote { version, ended, .. } = vote;
+        if !version.is_tombstone() && !op.name.is_system() {
+            self.dots.open_ahead(step.storage, step.now, self.config.limits.dots_ahead)?;
+        }
         if local {
             // A tombstone has no chunks to wait for.
             let (acked, wanted) = (vec![self.config.node], op.wanted());

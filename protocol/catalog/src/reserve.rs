@@ -63,9 +63,8 @@ impl Catalog {
         };
         let mut offers = Vec::new();
         for (name, base) in reserve.bases() {
-            let Base::Version(dot) = base else { continue };
-            let ours = step.storage.survivor(&dot)?.filter(|s| s.published && s.version.name == *name);
-            offers.extend(ours.map(|s| s.version));
+            let ours = published(&*step.storage, name)?;
+            offers.extend(ours.into_iter().filter(|v| base == Base::Version(v.dot)));
         }
         reserve.offers = cut_to_size(offers);
         Ok(Some(reserve))
