@@ -12,8 +12,9 @@ use reqwest::StatusCode;
 /// their way to them, and what a thousand connections and their small pieces take.
 const MEMORY_MIB: u64 = 256;
 
-/// Clients that ask for a file of two chunks, or for a chunk, and read nothing.
-const READERS: usize = 400;
+/// Clients that ask for a file of two chunks, or for a chunk, and read nothing. Their chunks are ten times the memory for reads.
+/// A further reader queues behind all of them, and is refused after 30 s.
+const READERS: usize = 160;
 
 fn resident_mib(node: &Node) -> Result<u64> {
     let status = std::fs::read_to_string(format!("/proc/{}/status", node.pid().context("it runs")?))?;
