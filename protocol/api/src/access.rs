@@ -12,7 +12,7 @@ use crate::UserInfo;
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 pub struct NewKey {
-    /// What people call it.
+    /// A label.
     #[serde(default)]
     pub name: String,
     /// What it is for.
@@ -31,9 +31,9 @@ pub struct NewKey {
 /// A key with its secret. Only a link's secret can be shown again.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct CreatedKey {
-    /// What programs call it: the access key of S3, the user of WebDAV.
+    /// Its id, which is the access key in S3 and the user in WebDAV.
     pub id: KeyId,
-    /// What proves it; a key for everybody has none.
+    /// Its secret. A public key has none.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub secret: Option<String>,
     /// What it may do.
@@ -56,9 +56,9 @@ pub struct Keys {
 /// A key without its secret.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct KeyInfo {
-    /// What programs call it.
+    /// Its id.
     pub id: KeyId,
-    /// What people call it.
+    /// A label.
     pub name: String,
     /// What it is for.
     pub kind: KeyKind,

@@ -94,7 +94,7 @@ pub struct RingInfo {
 pub struct RosterInfo {
     /// Its number.
     pub number: u64,
-    /// Who is on it.
+    /// Its members.
     pub members: Vec<NodeId>,
     /// The copies that the cluster is set to: `REPLICATION_FACTOR`, until an operator changes them.
     pub replication_factor: u16,
@@ -127,7 +127,7 @@ pub struct RosterInfo {
 pub struct RingDump {
     /// Version and digest.
     pub ring: RingInfo,
-    /// N.
+    /// The number of copies.
     pub replication_factor: usize,
     /// Every token, ascending.
     pub tokens: Vec<TokenInfo>,
@@ -138,7 +138,7 @@ pub struct RingDump {
 pub struct TokenInfo {
     /// 16 hex digits.
     pub token: String,
-    /// Whose it is.
+    /// Its node.
     pub node: NodeId,
 }
 

@@ -29,12 +29,12 @@ pub enum Lagged {
 pub enum Event {
     /// A member changed its state.
     Member {
-        /// Whose state.
+        /// The member.
         node: NodeId,
         /// The new state.
         status: Status,
     },
-    /// A version survives on the answering node that did not before, whichever node wrote it.
+    /// The answering node learned of a new version, whichever node wrote it.
     Written {
         /// The name.
         name: Name,
@@ -45,7 +45,7 @@ pub enum Event {
         created_at: Option<UnixMillis>,
         /// Whether it is a tombstone.
         deleted: bool,
-        /// Who wrote it; nobody where the store did so by itself, or a node of an earlier version.
+        /// The caller that wrote it; absent for the store's own writes and those of older nodes.
         #[serde(default, skip_serializing_if = "Option::is_none")]
         by: Option<CallerId>,
     },
@@ -65,7 +65,7 @@ pub enum Event {
     Roster {
         /// Its number.
         number: u64,
-        /// Who is on it.
+        /// Its members.
         members: Vec<NodeId>,
     },
     /// The answering node became ready, or ceased to be.
@@ -89,7 +89,7 @@ pub enum Event {
         /// Their bytes.
         bytes: u64,
     },
-    /// A chunk was sent to an owner; at most ten a second are told.
+    /// A chunk was sent to an owner. At most ten a second are reported.
     Moved {
         /// The chunk.
         cid: ChunkId,
@@ -196,7 +196,7 @@ pub struct Sample {
 /// An event of `GET /v1/events` that has happened.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct PastEvent {
-    /// Who tells it.
+    /// The node that reported it.
     pub node: NodeId,
     /// By that node's clock, RFC 3339.
     pub at: UnixMillis,

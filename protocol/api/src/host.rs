@@ -81,7 +81,7 @@ pub struct HostFinding {
     pub fix: String,
 }
 
-/// What a [`HostFinding`] is about.
+/// What a finding is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "kebab-case")]
 pub enum HostFindingKind {

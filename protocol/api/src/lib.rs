@@ -101,7 +101,7 @@ pub struct Receipt {
     pub cid: ChunkId,
     /// Bytes.
     pub size: u64,
-    /// Leaves.
+    /// The number of data chunks.
     pub chunks: u64,
     /// `<node id>.<generation>.<sequence>`; in quotes, the `ETag`.
     pub version: String,
@@ -109,18 +109,18 @@ pub struct Receipt {
     pub created_at: UnixMillis,
     /// What the write has reached by its durability.
     pub durability: Durability,
-    /// Who holds it, and what is still owed.
+    /// The durable and the queued copies.
     pub replicas: Replicas,
 }
 
 /// The nodes that hold a write durably, and what is still owed.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Replicas {
-    /// N. Shards count as the copies that survive as many lost disks.
+    /// The copies wanted. Shards count as the copies that survive as many lost disks.
     pub wanted: usize,
     /// The least number of durable copies over all chunks and the version.
     pub acked: usize,
-    /// Who acknowledged anything.
+    /// The nodes that acknowledged any part of the write.
     pub nodes: Vec<NodeId>,
     /// What is still queued, and for whom.
     pub queued: Vec<Queued>,
@@ -179,7 +179,7 @@ pub struct FileEntry {
     pub etag: String,
     /// Surviving versions beside the head that are not tombstones.
     pub conflicts: usize,
-    /// What else the writer said of it.
+    /// Its attributes.
     #[serde(skip_serializing_if = "Attributes::is_empty", default)]
     pub attributes: Attributes,
 }
@@ -208,7 +208,7 @@ pub struct VersionInfo {
     pub cid: ChunkId,
     /// Bytes.
     pub size: u64,
-    /// Leaves.
+    /// The number of data chunks.
     pub chunks: u64,
     /// MIME type, if the writer gave one.
     #[serde(skip_serializing_if = "Option::is_none", default)]
@@ -217,7 +217,7 @@ pub struct VersionInfo {
     pub created_at: UnixMillis,
     /// Version tokens it supersedes.
     pub supersedes: Vec<String>,
-    /// What else the writer said of it.
+    /// Its attributes.
     #[serde(skip_serializing_if = "Attributes::is_empty", default)]
     pub attributes: Attributes,
 }
@@ -247,10 +247,10 @@ pub struct CopyRequest {
     /// The name to read.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub from: Option<Name>,
-    /// Token of the surviving version of `from` to read instead of the head; a copy alone takes it.
+    /// The version of `from` to copy instead of the head. A move fails unless the file is at this version.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub version: Option<String>,
-    /// The root CID that a version had which is superseded or deleted by now; a copy alone takes it.
+    /// For a copy: the root CID of a replaced or deleted version.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub cid: Option<ChunkId>,
     /// With `cid`: the MIME type of the copy.
@@ -258,7 +258,7 @@ pub struct CopyRequest {
     pub content_type: Option<String>,
     /// The name to write.
     pub to: Name,
-    /// What must be reached before the answer.
+    /// The durability level of the write.
     #[serde(default)]
     pub durability: Durability,
 }
@@ -272,7 +272,7 @@ pub struct Earlier {
     pub versions: Vec<EarlierVersion>,
 }
 
-/// A version that does not survive.
+/// A replaced or deleted version.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct EarlierVersion {
     /// Version token.
@@ -281,7 +281,7 @@ pub struct EarlierVersion {
     pub cid: ChunkId,
     /// Bytes.
     pub size: u64,
-    /// Leaves.
+    /// The number of data chunks.
     pub chunks: u64,
     /// MIME type, if the writer gave one.
     #[serde(skip_serializing_if = "Option::is_none", default)]
@@ -290,7 +290,7 @@ pub struct EarlierVersion {
     pub created_at: UnixMillis,
     /// When a member first learnt that it was replaced or deleted, RFC 3339.
     pub gone_at: UnixMillis,
-    /// Whether somebody said just now that its root is still there: it can be read and brought back.
+    /// Whether a node still holds its root chunk, so that it can be read and restored.
     pub held: bool,
 }
 
@@ -301,7 +301,7 @@ pub struct Located {
     pub name: Name,
     /// Version token of the head.
     pub version: String,
-    /// N.
+    /// The number of copies.
     pub replication_factor: usize,
     /// The node that was asked about.
     #[serde(skip_serializing_if = "Option::is_none", default)]

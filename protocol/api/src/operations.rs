@@ -20,15 +20,15 @@ pub struct Bandwidth {
     pub used_bytes_per_second: u64,
 }
 
-/// What to do with something that goes on by itself.
+/// What to do with a background job.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[serde(rename_all = "lowercase")]
 #[cbor(index_only)]
 pub enum Action {
-    /// Do it now, or hurry.
+    /// Start now, or speed up.
     #[n(0)]
     Start,
-    /// Stop until told otherwise; forgotten at the next start of the node.
+    /// Pause until resumed, or until the node restarts.
     #[n(1)]
     Pause,
     /// Go on after a pause.
@@ -53,7 +53,7 @@ pub struct ScrubRequest {
 pub struct RepairRequest {
     /// What to do.
     pub action: Action,
-    /// The new cap on background traffic in MB/s, [`BANDWIDTH_MBPS`]; until the node's next start.
+    /// The limit for background traffic until the node restarts, from 0.1 to 1,000,000 MB/s.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub bandwidth_mbps: Option<f64>,
     /// On every member that answers, not only on the answering node.
@@ -64,19 +64,19 @@ pub struct RepairRequest {
 /// The caps that may be asked for, in MB/s.
 pub const BANDWIDTH_MBPS: std::ops::RangeInclusive<f64> = 0.1..=1_000_000.0;
 
-/// The answer to an operator's verb, 202: it is begun, not done.
+/// The response to an operator's command that continues in the background.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Accepted {
-    /// Who was asked.
+    /// The nodes that were asked.
     pub nodes: Vec<Answered>,
 }
 
-/// What a node said to an operator's verb.
+/// A node's answer to an operator's command.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Answered {
     /// The node.
     pub node: NodeId,
-    /// Whether it does it.
+    /// Whether it accepted the command.
     pub accepted: bool,
     /// If not, why.
     #[serde(skip_serializing_if = "Option::is_none", default)]
@@ -96,7 +96,7 @@ pub enum VerifyLine {
         /// Bytes hashed.
         bytes: u64,
     },
-    /// A copy that is not what its name says, or that is gone.
+    /// A corrupt or missing copy.
     BadCopy {
         /// The chunk.
         cid: ChunkId,
@@ -114,7 +114,7 @@ pub enum VerifyLine {
         cid: ChunkId,
         /// Intact copies, or distinct shards, on nodes that answered.
         intact: u64,
-        /// N, or k+m.
+        /// The copies or shards wanted.
         wanted: u64,
         /// The owners that have no intact copy, or no shard of their own.
         lacking: Vec<NodeId>,

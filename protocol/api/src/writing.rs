@@ -17,7 +17,7 @@ use crate::Durability;
 pub struct ComposeRequest {
     /// The name to write.
     pub to: Name,
-    /// What it is made of, in this order; at most [`MAX_PIECES`].
+    /// Its pieces in order, at most 1,000.
     pub pieces: Vec<ComposePiece>,
     /// Its MIME type; without one that of the first stored file.
     #[serde(skip_serializing_if = "Option::is_none", default)]
@@ -25,7 +25,7 @@ pub struct ComposeRequest {
     /// Its attributes.
     #[serde(skip_serializing_if = "Attributes::is_empty", default)]
     pub attributes: Attributes,
-    /// What must be reached before the answer.
+    /// The durability level of the write.
     #[serde(default)]
     pub durability: Durability,
 }
@@ -53,7 +53,7 @@ pub enum ComposePiece {
     },
     /// A few bytes of UTF-8.
     Text {
-        /// They.
+        /// The text.
         text: String,
     },
 }
@@ -109,13 +109,13 @@ pub struct UploadPart {
     pub size: u64,
     /// Its CID, as if it were a file.
     pub cid: ChunkId,
-    /// Version token: another one was brought later in its place.
+    /// Version token, which changes when the part is replaced.
     #[serde(default)]
     pub version: String,
     /// When it was stored, RFC 3339.
     #[serde(default)]
     pub created_at: UnixMillis,
-    /// What clients check it by, where it came with that.
+    /// Its checksums, if it was uploaded with any.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub sums: Option<Sums>,
 }
@@ -123,7 +123,7 @@ pub struct UploadPart {
 /// `GET /v1/uploads`: those that are not complete, the first thousand by id.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Uploads {
-    /// They.
+    /// The uploads.
     pub uploads: Vec<Upload>,
 }
 
@@ -159,7 +159,7 @@ pub struct FolderRequest {
     pub overwrite: bool,
 }
 
-/// One line of the answer to what is done with a whole folder.
+/// One line of the response to a folder operation.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(tag = "type", rename_all = "snake_case")]
 pub enum FolderLine {
@@ -177,7 +177,7 @@ pub enum FolderLine {
         /// Why.
         problem: String,
     },
-    /// The end: without this line it goes on, and may be asked for again.
+    /// The last line. If it is missing, repeat the request.
     Total {
         /// Names that are done.
         done: u64,

@@ -78,16 +78,16 @@ text_in_cbor!(CallerId, CallerId::from_str);
 #[serde(rename_all = "lowercase")]
 #[cbor(index_only)]
 pub enum Right {
-    /// To read files, and to see that they are there.
+    /// To list and read files.
     #[n(0)]
     Read,
     /// To write and to delete them.
     #[n(1)]
     Write,
-    /// All of that, to make keys for it, and what is for operators.
+    /// All permissions, including managing keys and, on `/`, the cluster.
     #[n(2)]
     Admin,
-    /// To bring new files, and to change nothing that is there.
+    /// To add new files, without seeing or changing existing ones.
     #[n(3)]
     Add,
     /// To read a file by its name, but not to list names. Releases before 0.2 ignore a key that has it.

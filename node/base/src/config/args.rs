@@ -40,8 +40,8 @@ pub struct NodeArgs {
     #[arg(long, env = "DATA_DIR", hide_env_values = true)]
     pub data_dir: Option<String>,
 
-    /// Further folders for chunks, one on each disk, separated by commas or colons. They must exist. The database stays
-    /// in DATA_DIR.
+    /// Up to 64 further folders for chunks, one on each disk, separated by commas or colons. They must exist. The
+    /// database stays in DATA_DIR.
     #[arg(long, env = "CHUNK_DIRS", hide_env_values = true)]
     pub chunk_dirs: Option<String>,
 
@@ -54,7 +54,7 @@ pub struct NodeArgs {
     #[arg(long, env = "CLUSTER_ID", hide_env_values = true)]
     pub cluster_id: Option<String>,
 
-    /// Failure zone; replicas are placed in different zones where possible.
+    /// Failure zone, 1 to 63 visible characters; replicas are placed in different zones where possible.
     #[arg(long, env = "ZONE", hide_env_values = true)]
     pub zone: Option<String>,
 
@@ -71,8 +71,7 @@ pub struct NetworkArgs {
     #[arg(long, env = "HTTP_PORT", hide_env_values = true, default_value = "3000")]
     pub http_port: String,
 
-    /// TCP port that serves only S3, including unsigned requests for public files and CORS [default: none;
-    /// HTTP_PORT serves signed S3 requests].
+    /// TCP port that serves only S3, without the limits that HTTP_PORT puts on public files.
     #[arg(long, env = "S3_PORT", hide_env_values = true)]
     pub s3_port: Option<String>,
 
@@ -89,7 +88,7 @@ pub struct NetworkArgs {
     #[arg(long, env = "TRANSFER_PORT", hide_env_values = true, default_value = "5000")]
     pub transfer_port: String,
 
-    /// Members to join through, as comma-separated host:gossip_port; without seeds the node founds a new
+    /// Up to 64 members to join through, as comma-separated host:gossip_port; without seeds an empty node founds a new
     /// cluster.
     #[arg(long, env = "SEEDS", hide_env_values = true)]
     pub seeds: Option<String>,
@@ -130,7 +129,8 @@ pub struct NetworkArgs {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Storage")]
 pub struct StorageArgs {
-    /// Replicas of each chunk and name; fixed when the cluster is founded.
+    /// Copies and voters that a new cluster starts with, 1 to 32. Keep it the same on all nodes, also after `kepler
+    /// cluster redundancy` has changed the copies.
     #[arg(long, env = "REPLICATION_FACTOR", hide_env_values = true, default_value = "3")]
     pub replication_factor: String,
 
@@ -138,15 +138,15 @@ pub struct StorageArgs {
     #[arg(long, env = "CHUNK_SIZE_MB", hide_env_values = true, default_value = "4")]
     pub chunk_size_mb: String,
 
-    /// Bandwidth limit for repair and rebalancing, in MB/s.
+    /// Bandwidth limit for background traffic such as repair, in MB/s, 1 to 1000000.
     #[arg(long, env = "REBALANCE_BANDWIDTH_MBPS", hide_env_values = true, default_value = "50")]
     pub rebalance_bandwidth_mbps: String,
 
-    /// Disk space to keep free, in MiB; writes that would use it are refused.
+    /// Space that client writes leave free on each disk, in MiB.
     #[arg(long, env = "MIN_FREE_MB", hide_env_values = true, default_value = "1024")]
     pub min_free_mb: String,
 
-    /// Disk space for cached thumbnails, in MiB; 0 makes each thumbnail again when it is requested.
+    /// Disk space for cached thumbnails beside CAPACITY, in MiB, up to 4096; 0 caches none.
     #[arg(long, env = "THUMBNAIL_CACHE_MB", hide_env_values = true, default_value = "512")]
     pub thumbnail_cache_mb: String,
 
@@ -159,8 +159,8 @@ pub struct StorageArgs {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Security")]
 pub struct SecurityArgs {
-    /// Cluster keys, 64 hex digits each, comma-separated; the first is used to send, all are accepted. Prefer the
-    /// variable or a file: every user of the machine can read flags.
+    /// Up to 8 cluster keys, 64 hex digits each, comma-separated; the first is used to send, all are accepted. Prefer
+    /// the variable or a file: every user of the machine can read flags.
     #[arg(long, env = "CLUSTER_KEY", hide_env_values = true)]
     pub cluster_key: Option<String>,
 
@@ -190,7 +190,8 @@ pub struct SecurityArgs {
     #[arg(long, env = "ANONYMOUS", hide_env_values = true, default_value = "none")]
     pub anonymous: String,
 
-    /// S3 access key to create at the first start. A revoked one is not created again.
+    /// S3 access key to create at the first start: 3 to 128 letters, digits and `_-.@+`. A revoked one is not created
+    /// again.
     #[arg(long, env = "S3_ACCESS_KEY", hide_env_values = true)]
     pub s3_access_key: Option<String>,
 
@@ -202,7 +203,8 @@ pub struct SecurityArgs {
     #[arg(long, env = "S3_SECRET_KEY_FILE", hide_env_values = true)]
     pub s3_secret_key_file: Option<String>,
 
-    /// Buckets to create with that key, comma-separated. The key is limited to them; without this, it may use all files.
+    /// Up to 32 buckets to create with that key, comma-separated. The key gets admin permission on them, or without
+    /// this on all files.
     #[arg(long, env = "S3_BUCKETS", hide_env_values = true)]
     pub s3_buckets: Option<String>,
 }
@@ -210,15 +212,15 @@ pub struct SecurityArgs {
 #[derive(Args, Clone, Debug)]
 #[command(next_help_heading = "Timing")]
 pub struct TimingArgs {
-    /// Milliseconds between probes of the membership protocol.
+    /// Milliseconds between probes of the membership protocol, 10 to 60000.
     #[arg(long, env = "SWIM_PERIOD_MS", hide_env_values = true, default_value = "500")]
     pub swim_period_ms: String,
 
-    /// Milliseconds that a write waits for the remaining replicas after a majority has it.
+    /// Milliseconds that a write waits for the remaining replicas after a majority has it, up to 60000.
     #[arg(long, env = "ACK_GRACE_MS", hide_env_values = true, default_value = "500")]
     pub ack_grace_ms: String,
 
-    /// Seconds after a member dies before its chunks are re-replicated.
+    /// Seconds before the chunks of a dead member or a missing disk are re-replicated.
     #[arg(long, env = "REPAIR_DELAY_SECS", hide_env_values = true, default_value = "30")]
     pub repair_delay_secs: String,
 
@@ -226,7 +228,8 @@ pub struct TimingArgs {
     #[arg(long, env = "HANDOFF_GRACE_SECS", hide_env_values = true, default_value = "600")]
     pub handoff_grace_secs: String,
 
-    /// Seconds that the owners promise to keep a chunk when this node deletes its surplus copy; lower it only in tests.
+    /// Seconds that the owners promise to keep a chunk when this node deletes its surplus copy, 2 to 120; lower it only
+    /// in tests.
     #[arg(long, env = "PROMISE_SECS", hide_env_values = true, default_value = "120")]
     pub promise_secs: String,
 
@@ -238,7 +241,7 @@ pub struct TimingArgs {
     #[arg(long, env = "FORGET_AFTER_SECS", hide_env_values = true, default_value = "3600")]
     pub forget_after_secs: String,
 
-    /// Seconds for one full checksum scan of the disk.
+    /// Seconds between the starts of two scrubs, the checksum scans of all chunks.
     #[arg(long, env = "SCRUB_INTERVAL_SECS", hide_env_values = true, default_value = "604800")]
     pub scrub_interval_secs: String,
 

@@ -41,12 +41,12 @@ pub(super) const MAX_ENCODED_BYTES: usize = crate::attributes::MAX_BYTES - "reco
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum KeyKind {
-    /// For somebody's devices and programs.
+    /// An access key for a device or program.
     #[default]
     Key,
-    /// In an address that is sent to a friend.
+    /// A share link.
     Link,
-    /// For everybody: it has no secret.
+    /// Permissions for every client, without a secret.
     Public,
 }
 
