@@ -24,7 +24,7 @@ ZIP ?= $(shell test -d "$$(rustc --print target-libdir --target $(WINDOWS))" && 
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help run build package zip ui test check sim cluster conformance browser bench fmt clean
+.PHONY: help run build package zip release tools ui test check client deny sim cluster conformance browser bench fmt clean
 
 help: ## List these verbs
 	@grep -hE '^[a-z]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 10
@@ -48,6 +48,12 @@ package: ui ## Leave a .deb, a tarball and a zip for Windows in dist/; TARGET=aa
 zip: ## Leave only the zip with kepler.exe in dist/
 	$(CARGO) build --profile $(PROFILE) --locked --package kepler --target $(WINDOWS)
 	packaging/build $(PACKAGE_FLAGS) $(or $(CARGO_TARGET_DIR),target)/$(WINDOWS)/$(patsubst dev,debug,$(PROFILE)) $(DIST)
+
+release: ## Run the release check, and leave packages with checksums in dist/release; STEPS='a b' for some steps
+	packaging/release $(STEPS)
+
+tools: ## Install the compilers for arm64 and Windows, as root on Debian or Ubuntu
+	tests/install cross
 
 ui: frontend/build/index.html ## Build the browser UI, which the next build of the node embeds
 
@@ -73,6 +79,15 @@ test: ## Install the test tools and run everything that CI runs; T=word for matc
 check: ## The quick part of it: formatting, lints, unit tests
 	tests/install linters
 	tests/all check
+
+client: ## The client's tests that need no node and nothing of Linux
+	$(CARGO) test --locked --no-fail-fast --lib $(addprefix --package=kepler-,sync requests terminal $(UNIX_CRATES))
+	$(CARGO) test --locked --no-fail-fast --package=kepler $(addprefix --test=,lost_answers no_node refusals several_nodes)
+# Their tests use symbolic links and modes.
+client: UNIX_CRATES = $(if $(filter Windows_NT,$(OS)),,local transfer folder-sync)
+
+deny: ## Check the dependencies' advisories, licences and sources; needs cargo-deny and a network
+	$(CARGO) deny --locked --workspace check
 
 sim: ## Simulations; SEEDS=10000 for more, FULL=1 for hours: 10,000 nodes, 24 h of loss
 	tests/install linters
