@@ -122,7 +122,7 @@ impl Archives {
         for (selected, scopes) in parts {
             let mut found = 0;
             for scope in scopes {
-                found += self.add_scope(&mut plan, scope).await?;
+                found += self.add_scope(&mut plan, scope, consistency).await?;
             }
             if found == 0 {
                 return Err(ReadError::NotFound(Missing::Prefix((*selected).to_owned())).into());
@@ -143,15 +143,27 @@ impl Archives {
     }
 
     /// Adds the names of a scope, and returns how many it has.
-    async fn add_scope(&self, plan: &mut Plan<'_>, scope: &Scope) -> Result<usize, ArchiveError> {
+    async fn add_scope(
+        &self,
+        plan: &mut Plan<'_>,
+        scope: &Scope,
+        consistency: Consistency,
+    ) -> Result<usize, ArchiveError> {
         let prefix = match scope {
-            Scope::File(name) => return plan.add(Vec::from_iter(self.names.local_head(name).await?)),
+            Scope::File(name) => {
+                let first = self.store.catalog().list(name.to_string(), None, None, 1).await;
+                let mut page = first.map_err(ReadError::from)?;
+                page.files.retain(|listed| listed.head.name == *name);
+                self.names.check_not_deleted(&page, consistency).await?;
+                return plan.add(page.files.into_iter().map(|listed| listed.head).collect());
+            }
             Scope::Prefix(prefix) => prefix,
         };
         let (mut found, mut after) = (0, None);
         loop {
             let page = self.store.catalog().list(prefix.clone(), None, after, PAGE).await;
             let page = page.map_err(ReadError::from)?;
+            self.names.check_not_deleted(&page, consistency).await?;
             found += plan.add(page.files.into_iter().map(|listed| listed.head).collect())?;
             after = page.next;
             if after.is_none() {

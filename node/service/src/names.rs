@@ -295,7 +295,19 @@ impl Names {
         }
         let consistency = *caught_up.get_or_try_init(|| self.catch_up()).await?;
         let ListQuery { prefix, delimiter, after, limit } = query;
-        Ok((self.store.catalog().list(prefix, delimiter, after, limit).await?, consistency))
+        let page = self.store.catalog().list(prefix, delimiter, after, limit).await?;
+        self.check_not_deleted(&page, consistency).await?;
+        Ok((page, consistency))
+    }
+
+    /// Refuses a local page with a name that may be deleted. Leaving the name out could hide a concurrent write.
+    pub async fn check_not_deleted(&self, page: &Page, consistency: Consistency) -> Result<(), ReadError> {
+        if consistency == Consistency::Majority {
+            return Ok(());
+        }
+        let mut entries = page.prefixes.clone();
+        entries.extend(page.files.iter().map(|listed| listed.head.name.to_string()));
+        if self.store.catalog().any_may_be_deleted(entries).await? { Err(self.no_quorum()) } else { Ok(()) }
     }
 
     /// The error for a [`Names::sync`] that heard too few members. It can do without fewer than a majority of N.

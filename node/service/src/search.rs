@@ -65,6 +65,7 @@ impl Search {
                 page.files.extend(first.into_iter().filter(|listed| listed.head.name.as_str() == name));
             }
         }
+        self.names.check_not_deleted(&page, consistency).await?;
         Ok((page, consistency))
     }
 

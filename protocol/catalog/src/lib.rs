@@ -81,6 +81,7 @@ pub use self::command::{Config, Electorate, Event, Limits, Transmit};
 use self::merge::Knowledge;
 use self::message::{Request, Response};
 use self::operation::Operation;
+pub use self::read::may_be_deleted;
 use self::seen::Seen;
 use self::storage::{Result, Storage};
 

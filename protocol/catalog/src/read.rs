@@ -254,7 +254,7 @@ impl Catalog {
 ///
 /// An old version that arrives after such a delete survives until the node catches up. Only a majority can tell it from a
 /// write that was concurrent with the delete.
-fn may_be_deleted(survivors: &[Version]) -> bool {
+pub fn may_be_deleted(survivors: &[Version]) -> bool {
     let deepest_live = survivors.iter().filter(|v| !v.is_tombstone()).map(Version::depth).max().unwrap_or(0);
     survivors.iter().any(|v| v.is_tombstone() && v.depth().saturating_sub(deepest_live) >= 2)
 }

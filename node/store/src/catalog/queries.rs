@@ -4,6 +4,7 @@
 //! one seek.
 
 use kepler_api::wire::{MAX_REPLACED, Replaced};
+use kepler_catalog::may_be_deleted;
 use kepler_catalog::seen::Seen;
 use kepler_catalog::storage::Survivor;
 use kepler_types::chunk::ChunkId;
@@ -175,6 +176,14 @@ impl CatalogTables {
     ) -> Result<Page, DatabaseError> {
         self.db.query(move |db| list(db, &prefix, delimiter.as_deref(), after.as_deref(), limit.max(1))).await
     }
+
+    /// Whether one of these entries of a listing [`may_be_deleted`]. A folded prefix goes by its first live name.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn any_may_be_deleted(&self, entries: Vec<String>) -> Result<bool, DatabaseError> {
+        self.db.query(move |db| any_may_be_deleted(db, &entries)).await
+    }
 }
 
 pub(super) const AFTER: &str =
@@ -242,6 +251,18 @@ pub(super) fn list(
         }
     }
     Ok(page)
+}
+
+fn any_may_be_deleted(db: &Connection, entries: &[String]) -> Result<bool, DatabaseError> {
+    for entry in entries {
+        let Some(name) = one(db, LIVE, [entry], |row| name_at(row, 0))? else { continue };
+        let versions: Vec<Version> =
+            survivors(db, &name)?.into_iter().map(|survivor| survivor.version).collect();
+        if may_be_deleted(&versions) {
+            return Ok(true);
+        }
+    }
+    Ok(false)
 }
 
 fn sizes(

@@ -105,6 +105,26 @@ async fn the_head_is_listed_with_the_number_of_its_conflicts() {
 }
 
 #[tokio::test]
+async fn an_old_version_beside_a_much_deeper_tombstone_may_be_deleted() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path());
+    let all = [
+        survivor("concurrent/x", 1, 2, true),
+        survivor("concurrent/x", 2, 3, false),
+        survivor("late/x", 3, 1, true),
+        survivor("late/x", 4, 3, false),
+        survivor("plain", 5, 1, true),
+    ];
+    keep(&store, all.to_vec()).await;
+    for (entry, expected) in
+        [("concurrent/", false), ("concurrent/x", false), ("late/", true), ("late/x", true)]
+    {
+        let entries = vec!["plain".to_owned(), entry.to_owned()];
+        assert_eq!(store.catalog().any_may_be_deleted(entries).await.unwrap(), expected, "{entry}");
+    }
+}
+
+#[tokio::test]
 async fn any_after_is_taken() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());

@@ -4,7 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kepler_api::Durability;
-use kepler_catalog::command::{Command, CommandId, Consistency, Outcome};
+use kepler_catalog::command::{Command, CommandId, Consistency, Outcome, Refusal};
+use kepler_catalog::may_be_deleted;
 use kepler_catalog::storage::{Storage as _, StorageError};
 use kepler_chunks::upload::{Progress, Rest};
 use kepler_members::replica;
@@ -12,7 +13,7 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::name::Name;
 use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
-use kepler_types::version::{Dot, head};
+use kepler_types::version::{Dot, Version, head};
 
 use super::Node;
 use super::room::Room;
@@ -168,9 +169,14 @@ impl Node {
             (Issued::Settle { .. }, _) => return Ok(()),
             (Issued::List { operation, name, was_caught_up }, outcome) => {
                 let survivors = room.db.survivors(&name)?;
-                let head = head(survivors.iter().map(|survivor| &survivor.version)).cloned();
+                let versions: Vec<Version> = survivors.into_iter().map(|survivor| survivor.version).collect();
+                let head = head(&versions).cloned();
                 let local = outcome != Outcome::Synced(Consistency::Majority);
-                (operation, Answer::Listed { head, local, was_caught_up })
+                if local && head.is_some() && may_be_deleted(&versions) {
+                    (operation, Answer::Refused(Refusal::NoQuorum { answered: 1, needed: 2 }))
+                } else {
+                    (operation, Answer::Listed { head, local, was_caught_up })
+                }
             }
             (
                 Issued::Publish { upload: Upload { operation, .. }, .. }
