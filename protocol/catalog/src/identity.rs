@@ -5,11 +5,15 @@
 //!
 //! A restore can bring back a file that had the name before the present one. That begins a new file too: a link to the
 //! present one was not made for that content, and the links of the earlier one have ended.
+//!
+//! A first version normally leaves the field out. If a move from another folder wrote it, it names itself. That is the same
+//! identity to every release, and tells a restore of the move after the other folder's history is gone.
 
 use kepler_types::key_records::FileTracking;
+use kepler_types::name::Name;
 use kepler_types::record;
 use kepler_types::record::Singleton;
-use kepler_types::version::{Dot, head};
+use kepler_types::version::{Dot, Version, head};
 
 use crate::storage::{Result, Storage, Survivor, keeps_history};
 
@@ -20,6 +24,19 @@ use crate::storage::{Result, Storage, Survivor, keeps_history};
 pub fn tracks_files(storage: &dyn Storage) -> Result<bool> {
     let name = record::name_of::<FileTracking>(&Singleton).expect("its prefix is a name");
     Ok(keeps_history(storage)? || !storage.survivors(&name)?.is_empty())
+}
+
+/// Whether a move from another folder began a file with this version. Earlier releases did not record that.
+pub fn is_moved_in(version: &Version) -> bool {
+    version.first.as_deref() == Some(&version.dot)
+}
+
+/// Whether a move takes a user's file to another folder.
+pub(crate) fn changes_folder(from: &Name, to: &Name) -> bool {
+    fn folder(name: &Name) -> Option<&str> {
+        Some(name.as_str().rsplit_once('/')?.0)
+    }
+    !from.is_system() && folder(from) != folder(to)
 }
 
 /// The `first` of a new version that supersedes these, and has the content of a version of `source_file` if that is given.

@@ -165,13 +165,16 @@ impl Catalog {
             return Ok(None);
         };
         let (name, moved) = (op.name.clone(), None);
-        let first = match content {
+        let mut first = match content {
             Some(_) => identity::inherited(&*step.storage, &superseded, op.source_file.as_deref())?,
             None => None,
         };
         let keeps_history = self.keeps_history() || step.electorate.has_default_history;
         let history = op.note.clone().or_else(|| keeps_history.then_some(Note::Kept)).map(Box::new);
         let has_history = history.is_some() && !name.is_system();
+        if has_history && op.moved.as_ref().is_some_and(|from| identity::changes_folder(&from.name, &name)) {
+            first.get_or_insert_with(|| Box::new(dot));
+        }
         let created_at = if has_history { rising(created_at, &superseded) } else { created_at };
         Ok(Some(Version { name, dot, context, count, content, created_at, moved, by, history, first }))
     }

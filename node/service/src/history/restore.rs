@@ -23,7 +23,7 @@ use kepler_store::{NameHistory, Select};
 use kepler_types::access::CallerId;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
-use kepler_types::version::{Content, Dot, Version};
+use kepler_types::version::{Content, Dot, Version, head};
 use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior};
 
@@ -477,8 +477,7 @@ impl Restorer {
             && restore.to.is_none()
             && !history.live.is_empty()
         {
-            state.doubt =
-                self.past.trail(&history.name, |_| true).await?.doubt_about_deleting(&restore.folder, point);
+            state.doubt = self.doubt_about_deleting(&history, &restore.folder, point).await?;
         }
         // If `to` lies in the folder and the time is slightly ahead, the scan meets the restore's own copies.
         state.version.take_if(|wanted| restore.to.is_some() && !restore.seen.contains(&wanted.dot));
@@ -511,6 +510,24 @@ impl Restorer {
             }
         }
         Ok((Outcome::Changed(Box::new(changed)), state.doubt))
+    }
+
+    /// Why a file must stay although its name had none at `point`.
+    async fn doubt_about_deleting(
+        &self,
+        history: &NameHistory,
+        folder: &Folder,
+        point: &Point,
+    ) -> Result<Option<Doubt>, ReadError> {
+        let NameHistory { name, live, past, more, .. } = history;
+        let trail = self.past.trail(name, |_| true).await?;
+        let first = match head(live) {
+            Some(head) if *more => self.past.get(name, head.file()).await?,
+            _ => None,
+        };
+        let own = live.iter().chain(past.iter().chain(&first).map(|past| &past.version));
+        let unknown = trail.doubt_about_origin(own, folder, point);
+        Ok(trail.doubt_about_deleting(folder, point).or(unknown))
     }
 
     async fn apply(

@@ -55,6 +55,9 @@ pub enum Doubt {
     /// The name had no file, but deleting the present one would lose a file of that time.
     #[error("it was moved here from another folder after that time, so it was not deleted")]
     MovedIn,
+    /// The same may be so: the file was moved, and history does not have its earlier name.
+    #[error("it was moved after that time, and history no longer shows from where, so it was not deleted")]
+    UnknownOrigin,
 }
 
 /// What history knows about a name at some point. With neither a version nor a doubt, the name provably had no file.

@@ -7,6 +7,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kepler_catalog::history::{PastVersion, Position, Why};
+use kepler_catalog::identity::is_moved_in;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Version, head};
@@ -130,6 +131,26 @@ impl Trail {
     /// Why a restore of `folder` must not delete the file: it was elsewhere at `point`, so the restore does not bring it back.
     pub fn doubt_about_deleting(&self, folder: &Folder, point: &Point) -> Option<Doubt> {
         self.names_at(point).any(|name| !folder.contains(name.as_str())).then_some(Doubt::MovedIn)
+    }
+
+    /// The same for a file whose trail breaks off at a move between folders. `own` has versions of its present name.
+    pub fn doubt_about_origin<'a>(
+        &'a self,
+        own: impl Iterator<Item = &'a Version>,
+        folder: &Folder,
+        point: &Point,
+    ) -> Option<Doubt> {
+        if *folder == Folder::ROOT {
+            return None;
+        }
+        let is_later = |version: &Version| match point {
+            Point::Time(time) => version.created_at > *time,
+            Point::Snapshot(seen) => !seen.contains(&version.dot),
+        };
+        let explained: BTreeSet<Dot> = self.versions().filter_map(moved_as).collect();
+        own.chain(self.versions().map(|earlier| &earlier.version))
+            .any(|version| is_moved_in(version) && is_later(version) && !explained.contains(&version.dot))
+            .then_some(Doubt::UnknownOrigin)
     }
 }
 
