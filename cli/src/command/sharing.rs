@@ -19,7 +19,7 @@ use crate::args::Sharing;
 /// A request fails.
 pub async fn run(client: &Client, output: &Output, flags: Sharing) -> Result<()> {
     let Some(name) = flags.folder.as_deref().map(as_folder).transpose()? else {
-        return output.print(&client.call(ListSharing).send().await?, folders);
+        return output.print(&client.call(ListSharing::default()).send().await?, folders);
     };
     let changes = flags.changes();
     let users: BTreeSet<String> = changes.iter().map(|change| change.user.key()).collect();
@@ -47,7 +47,7 @@ async fn warn_of_inner_roles(
     folder: &Name,
     change: &RoleChange,
 ) -> Result<()> {
-    let shared = client.call(ListSharing).send().await?;
+    let shared = client.call(ListSharing::default()).send().await?;
     for inner in shared.folders.iter().filter(|inner| inner.folder.as_str().starts_with(folder.as_str())) {
         let own = inner.members.iter().filter(|member| member.through == inner.folder.as_str());
         for member in own.filter(|member| member.user.key() == change.user.key() && member.role > change.role)

@@ -7,7 +7,10 @@ use crate::Call;
 use crate::error::Failure;
 use crate::folders::folder;
 
-pub(crate) async fn list(call: Call, _: ListSharing) -> Result<api::SharedFolders, Failure> {
+pub(crate) async fn list(call: Call, params: ListSharing) -> Result<api::SharedFolders, Failure> {
+    if params.protected {
+        return Ok(call.services.protected_folders().await?);
+    }
     Ok(call.services.shared_folders().await?)
 }
 

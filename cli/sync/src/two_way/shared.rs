@@ -15,14 +15,13 @@ pub async fn missing(client: &Client, prefix: &str, entries: &[Entry]) -> Result
     if removed().next().is_none() {
         return Ok(Vec::new());
     }
-    let folders = match client.call(ListSharing).send().await {
-        // The key is not a user's device, or the node is of an earlier release.
+    let folders = match client.call(ListSharing { protected: true }).send().await {
+        // The key is a link, or the node is of an earlier release.
         Err(error) if matches!(error.status(), Some(403 | 404)) => return Ok(Vec::new()),
         shared => shared?.folders,
     };
     Ok(folders
         .iter()
-        .filter(|access| !access.may_move)
         .filter_map(|access| access.folder.as_str().strip_prefix(prefix))
         .filter(|path| removed().any(|entry| entry.path == *path))
         .map(str::to_owned)

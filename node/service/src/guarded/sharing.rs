@@ -31,13 +31,24 @@ impl Guarded {
     /// The homes and shared folders that the caller may read.
     pub async fn shared_folders(&self) -> Result<api::SharedFolders, AdminError> {
         let overview = self.overview().boxed().await?;
-        let mut names: BTreeSet<Name> =
-            overview.people.iter().flat_map(|person| folders_of(&person.caller().grants)).collect();
-        names.retain(|name| self.caller.may_all(Right::Read, name.as_str()));
         Ok(api::SharedFolders {
-            folders: names.into_iter().map(|name| self.access_to(name, &overview)).collect(),
+            folders: self.readable_folders(&overview),
             people: overview.people.into_iter().map(|person| person.user.name).collect(),
         })
+    }
+
+    /// Those of them that the caller may not move or delete, without their users. A sync must not empty these.
+    pub async fn protected_folders(&self) -> Result<api::SharedFolders, AdminError> {
+        if !self.is_admin() && self.caller.id.key().is_none_or(|id| id.kind() != KeyKind::Key) {
+            return Err(
+                WriteError::Denied("only an access key sees which folders are shared".to_owned()).into()
+            );
+        }
+        let overview = self.overview_for(self.key_owner().await?).boxed().await?;
+        let protected = self.readable_folders(&overview).into_iter().filter(|access| !access.may_move);
+        let folders =
+            protected.map(|access| api::FolderAccess { members: Vec::new(), may_manage: false, ..access });
+        Ok(api::SharedFolders { folders: folders.collect(), people: Vec::new() })
     }
 
     /// The users who have access to a folder.
@@ -87,17 +98,29 @@ impl Guarded {
     }
 
     async fn overview(&self) -> Result<Overview, WriteError> {
-        let user = self.device_owner().await?.map(|owner| owner.id);
-        if user.is_none() && !self.is_admin() {
+        let owner = self.device_owner().await?;
+        if owner.is_none() && !self.is_admin() {
             return Err(WriteError::Denied(
                 "only a signed-in user or an admin sees who has access".to_owned(),
             ));
         }
+        self.overview_for(owner).await
+    }
+
+    async fn overview_for(&self, owner: Option<Owner>) -> Result<Overview, WriteError> {
+        let user = owner.map(|owner| owner.id);
         let people = self.services.keys.people().await?;
         let mut folders = self.services.keys.shared_folders(|_| true).await?;
         folders.retain(SharedFolder::is_in_use);
         let me = people.iter().find(|person| Some(&person.user.id) == user.as_ref()).cloned();
         Ok(Overview { people, folders, me })
+    }
+
+    fn readable_folders(&self, overview: &Overview) -> Vec<api::FolderAccess> {
+        let mut names: BTreeSet<Name> =
+            overview.people.iter().flat_map(|person| folders_of(&person.caller().grants)).collect();
+        names.retain(|name| self.caller.may_all(Right::Read, name.as_str()));
+        names.into_iter().map(|name| self.access_to(name, overview)).collect()
     }
 
     fn access_to(&self, folder: Name, overview: &Overview) -> api::FolderAccess {

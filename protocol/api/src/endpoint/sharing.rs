@@ -9,7 +9,11 @@ endpoint! {
     /// Lists homes and shared folders with their members.
     ///
     /// This needs a user's device, or the `admin` permission on `/`.
-    pub struct ListSharing;
+    #[derive(Default)]
+    pub struct ListSharing {
+        /// Lists only the folders that the caller may not move or delete, and names no user. Any access key may ask this.
+        pub protected: bool,
+    }
     Get "/v1/sharing": Nothing => Json<api::SharedFolders>,
     success: "The folders that the caller may read, and the names of all users.",
 }
