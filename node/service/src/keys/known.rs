@@ -49,6 +49,8 @@ struct Known {
     chosen: LruCache<ChosenId, (Instant, ChosenKey)>,
     used: LruCache<KeyId, Used>,
     people: LruCache<KeyId, (Instant, Arc<Person>)>,
+    /// The users for whom this node has caught up once.
+    met: LruCache<KeyId, ()>,
 }
 
 impl Default for Known {
@@ -62,6 +64,7 @@ impl Default for Known {
             chosen: LruCache::new(MOST),
             used: LruCache::new(MOST),
             people: LruCache::new(MOST),
+            met: LruCache::new(MOST),
         }
     }
 }
@@ -153,7 +156,13 @@ impl KnownKeys {
     }
 
     pub fn learn_person(&self, person: Arc<Person>, now: Instant) {
-        self.0.lock().people.insert(person.stored.id.clone(), (now, person));
+        let mut known = self.0.lock();
+        known.met.insert(person.stored.id.clone(), ());
+        known.people.insert(person.stored.id.clone(), (now, person));
+    }
+
+    pub fn has_met(&self, user: &KeyId) -> bool {
+        self.0.lock().met.peek(user).is_some()
     }
 
     /// A key was created or restored here.

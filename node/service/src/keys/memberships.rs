@@ -15,7 +15,7 @@ use kepler_types::access::{Grant, KeyId, Owner, User};
 use kepler_types::level;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
-use tracing::info;
+use tracing::{debug, info};
 
 use super::Keys;
 use crate::{ReadError, WriteError};
@@ -31,6 +31,12 @@ impl Keys {
         let now = self.store.now();
         if let Some(known) = self.known.person(&user, now) {
             return Ok(Some(known));
+        }
+        // A new user's key and record may have come from a majority, while this node still lacks their folders.
+        if !self.known.has_met(&user.id)
+            && let Err(error) = self.names.sync().boxed().await
+        {
+            debug!(%error, user = %user.name, "could not catch up before reading a user's folders");
         }
         let mut folders = Vec::new();
         let mut scan = self.records.scan::<SharedFolder>().boxed().await?;
