@@ -19,12 +19,14 @@ pub mod sender;
 use std::collections::BTreeSet;
 use std::fmt::Display;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
 use kepler_api as api;
 use kepler_base::tasks::Tasks;
 use kepler_base::telemetry::Metrics;
 use kepler_catalog::roster::Roster;
+use kepler_chunks::health;
 use kepler_net::{gossip, swarm};
 use kepler_store::Store;
 use kepler_types::identity::DatabaseId;
@@ -56,6 +58,15 @@ pub struct Handles {
     pub metrics: Arc<Metrics>,
     /// Where tasks are spawned.
     pub tasks: Tasks,
+}
+
+impl Handles {
+    /// Whether gossip shows a majority of the roster.
+    pub fn reaches_majority(&self) -> bool {
+        let view = self.view.borrow().clone();
+        let status = self.roster_status.borrow();
+        status.roster().is_some_and(|roster| health::reaches_majority(self.me, roster, &view))
+    }
 }
 
 /// Asks a member, and parses its answer; `None` where none comes that can be understood.
@@ -172,6 +183,8 @@ pub struct Budget {
     most: u32,
     /// How many wait for a share.
     waiting: watch::Sender<usize>,
+    /// How many have got a share after waiting.
+    served: Arc<AtomicU64>,
 }
 
 /// Counted as waiting until it is dropped.
@@ -191,7 +204,12 @@ impl Budget {
     pub fn new(bytes: usize) -> Self {
         let most =
             u32::try_from((bytes / UNIT).max(1)).unwrap_or(u32::MAX).min(Semaphore::MAX_PERMITS as u32);
-        Self { units: Arc::new(Semaphore::new(most as usize)), most, waiting: watch::Sender::new(0) }
+        Self {
+            units: Arc::new(Semaphore::new(most as usize)),
+            most,
+            waiting: watch::Sender::new(0),
+            served: Arc::default(),
+        }
     }
 
     /// Waits for room for `bytes`. Whoever holds a share has a deadline of its own, so this ends.
@@ -202,7 +220,28 @@ impl Budget {
         self.waiting.send_modify(|waiting| *waiting += 1);
         let _waiting = Waiting(&self.waiting);
         let share = self.units.clone().acquire_many_owned(self.share_of(bytes)).await;
+        self.served.fetch_add(1, Ordering::Relaxed);
         share.expect("a budget is never closed")
+    }
+
+    /// Waits for room for `bytes` while the queue moves. It gives up after a `patience` in which it did not, unless the holders
+    /// `are_busy`.
+    pub async fn take_unless_stalled(
+        &self,
+        bytes: usize,
+        patience: Duration,
+        are_busy: impl Fn() -> bool,
+    ) -> Option<Share> {
+        let mut turn = std::pin::pin!(self.take(bytes));
+        loop {
+            let served = self.served.load(Ordering::Relaxed);
+            if let Ok(share) = tokio::time::timeout(patience, turn.as_mut()).await {
+                return Some(share);
+            }
+            if self.served.load(Ordering::Relaxed) == served && !are_busy() {
+                return None;
+            }
+        }
     }
 
     /// Room for `bytes` if there is any now.
@@ -249,6 +288,18 @@ mod tests {
         drop(waiting.await.expect("a share"));
         let nobody = tokio::time::timeout(std::time::Duration::from_millis(20), budget.wanted()).await;
         assert!(nobody.is_err(), "nobody waits any more");
+    }
+
+    #[tokio::test(start_paused = true)]
+    async fn a_waiter_gives_up_only_if_its_queue_stands_still() {
+        let budget = Budget::new(1 << 20);
+        let hold_for = async |secs: u64| {
+            let share = budget.take_unless_stalled(1 << 20, Duration::from_secs(30), || false).await;
+            tokio::time::sleep(Duration::from_secs(secs)).await;
+            share.is_some()
+        };
+        assert_eq!(futures::future::join_all((0..5).map(|_| hold_for(17))).await, [true; 5]);
+        assert_eq!(tokio::join!(hold_for(31), hold_for(0)), (true, false));
     }
 
     #[test]

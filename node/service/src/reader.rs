@@ -35,8 +35,8 @@ const READ_AHEAD: usize = 4;
 /// Leaves of a file whose holders are looked up together, if one of them is not where it is expected.
 const LOCATED_TOGETHER: usize = 64;
 
-/// How long a reader waits for room for its next chunk while no chunk arrives from a peer. Readers that take nothing
-/// release theirs meanwhile.
+/// How long a reader waits for room for its next chunk while the queue stands still and no chunk arrives from a peer.
+/// Readers that take nothing release theirs meanwhile.
 const TURN_WITHIN: Duration = Duration::from_secs(30);
 
 /// The size of the pieces that a client gets.
@@ -261,17 +261,11 @@ impl Reader {
 
     /// Waits for memory for one chunk.
     async fn turn(&self, bytes: u64) -> Result<Share, ReadError> {
-        let mut turn = std::pin::pin!(self.chunks.reading().take(bytes_of(bytes)));
         let links = self.swarm.links();
-        loop {
-            let since = links.now();
-            if let Ok(share) = tokio::time::timeout(TURN_WITHIN, turn.as_mut()).await {
-                return Ok(share);
-            }
-            if links.last_received().is_none_or(|at| at < since) {
-                return Err(ReadError::NotReady("too many downloads are waiting for memory".to_owned()));
-            }
-        }
+        let is_fetching = || links.last_received().is_some_and(|at| links.now().since(at) <= TURN_WITHIN);
+        let share =
+            self.chunks.reading().take_unless_stalled(bytes_of(bytes), TURN_WITHIN, is_fetching).await;
+        share.ok_or_else(|| ReadError::NotReady("too many downloads are waiting for memory".to_owned()))
     }
 
     /// Fetches a chunk, with its share of the read budget.

@@ -13,7 +13,7 @@ use reqwest::StatusCode;
 const MEMORY_MIB: u64 = 256;
 
 /// Clients that ask for a file of two chunks, or for a chunk, and read nothing. Their chunks are ten times the memory for reads.
-/// A further reader queues behind all of them, and is refused after 30 s.
+/// A further reader queues behind all of them.
 const READERS: usize = 160;
 
 fn resident_mib(node: &Node) -> Result<u64> {
