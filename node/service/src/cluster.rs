@@ -1,5 +1,6 @@
 //! The cluster's members, status and health, and the operator's commands that change its membership.
 
+mod failed_reads;
 mod redundancy;
 mod release;
 
@@ -26,8 +27,9 @@ use kepler_types::wire::Load;
 use parking_lot::Mutex;
 use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
-use tracing::{debug, info, warn};
+use tracing::{info, warn};
 
+use self::failed_reads::FailedReads;
 use crate::keys::Keys;
 use crate::members::Members;
 use crate::recoder::not_followed;
@@ -324,12 +326,7 @@ impl Cluster {
 
     /// Whether gossip shows a majority of the roster.
     pub(crate) fn reaches_majority(&self) -> bool {
-        let view = self.handles.view.borrow().clone();
-        self.handles
-            .roster_status
-            .borrow()
-            .roster()
-            .is_some_and(|roster| health::reaches_majority(self.handles.me, roster, &view))
+        self.handles.reaches_majority()
     }
 
     /// Waits briefly for members that have just begun to compare inventories: with few chunks they finish by then.
@@ -405,12 +402,11 @@ impl Cluster {
     async fn check_dispensable(&self, nodes: &BTreeSet<NodeId>) -> Result<(), OperatorError> {
         let roster = self.recoder().roster()?;
         // The periodic figures may be from before a large upload.
-        let (_, others) =
-            tokio::join!(self.refresh_load(self.handles.me, HEARD_WITHIN), self.members.loads_of_others());
-        for (node, load) in others {
-            self.heard_from(node, Some(load));
-        }
-        let why = health::why_needed(&roster, nodes, self.most_held(nodes));
+        let (own, others) = tokio::join!(self.handles.store.space().load(), self.members.loads_of_others());
+        let own = own.map_err(|error| OperatorError::Store(error.into()))?;
+        let mut held = BTreeMap::from([(self.handles.me, own.used)]);
+        held.extend(others.into_iter().map(|(node, load)| (node, load.used)));
+        let why = health::why_needed(&roster, nodes, &held);
         why.map_or(Ok(()), |why| Err(OperatorError::Conflict(why)))
     }
 
@@ -467,11 +463,18 @@ impl Cluster {
         asked.insert(self.handles.me);
         let nodes = self.members.health(asked, &view).await;
         let keys_at_risk = self.keys.at_risk().await;
-        let undecodable = self.records.undecodable().await;
+        let mut failed = FailedReads::default();
         let keeps_history = self.handles.store.catalog().keeps_history().await;
-        let (backups, backup_problems) = Box::pin(backups::problems(&self.records)).await;
-        let certificate = Box::pin(https::warning(&self.records)).await;
-        let alerts = Box::pin(self.records.scan::<Alert>()).await.ok().map(|scan| scan.records.len());
+        let keeps_history = failed.or_default(keeps_history.map_err(ReadError::from));
+        let (backups, backup_problems) = failed.or_default(Box::pin(backups::problems(&self.records)).await);
+        let repairs = failed.or_default(Box::pin(backups::repair_notes(&self.records)).await);
+        let certificate = failed.or_default(Box::pin(https::warning(&self.records)).await);
+        let dns = failed.or_default(Box::pin(dynamic_dns::problem(&self.handles, &self.records)).await);
+        let syncs = failed.or_default(Box::pin(self.syncs.problems()).await);
+        let alerts = Box::pin(self.records.scan::<Alert>()).await;
+        let alerts = failed.or_default(alerts.map(|scan| Some(scan.records.len())));
+        // Last, so that it has the records that these reads came across.
+        let undecodable = self.records.undecodable().await;
         // A halted node's own roster means nothing: it is judged as a node outside any cluster.
         let is_id_in_use = self.id_refused_at.lock().is_some_and(|at| at.elapsed() < REFUSAL_COUNTS_FOR);
         let (roster, standing) = match self.catalog.why_halted() {
@@ -487,27 +490,20 @@ impl Cluster {
             standing,
             keys_at_risk,
             undecodable: &undecodable,
-            keeps_history: matches!(keeps_history, Ok(true)),
+            keeps_history,
         };
         let mut health = api::Health { alerts, backups, ..health::judge(facts, nodes) };
-        if let Err(error) = keeps_history {
-            let error = format!("{:#}", anyhow::Error::new(error));
-            health.add_problems([health::unreadable_catalog(self.handles.me, &error)]);
-        }
+        health.add_problems(failed.problem(self.handles.me));
         health.add_problems(backup_problems);
         if backups == Some(0) {
             health.add_problems(roster.and_then(health::without_backup));
         }
-        health.add_problems(Box::pin(backups::repair_notes(&self.records)).await);
+        health.add_problems(repairs);
         health.add_problems(certificate.map(|text| {
             api::HealthProblem::new(api::ProblemKind::CERTIFICATE, api::HealthStatus::Degraded, text)
         }));
-        health.add_problems(Box::pin(dynamic_dns::problem(&self.handles, &self.records)).await);
-        match Box::pin(self.syncs.problems()).await {
-            Ok(problems) => health.add_problems(problems),
-            // Health names the cause: an unreadable catalog or record, or a missing majority.
-            Err(error) => debug!(%error, "health lacks the stuck syncs"),
-        }
+        health.add_problems(dns);
+        health.add_problems(syncs);
         self.onsets.lock().date(&mut health.problems, wall_clock());
         health
     }

@@ -12,7 +12,6 @@ use futures::FutureExt as _;
 use kepler_api::{FollowStatus, HealthProblem, HealthStatus, NewFollow, ProblemKind};
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
-use kepler_chunks::health::reaches_majority;
 use kepler_offsite::webhook::{self, dynamic_dns};
 use kepler_records::dynamic_dns::{Claimant, FollowSettings, Following, UpdateFailure};
 use kepler_replication::Handles;
@@ -139,12 +138,13 @@ pub async fn status(handles: &Handles, records: &Records) -> Result<Option<Follo
     Ok(read(records).await?.status(&alive(handles)))
 }
 
-/// A problem for health, while the name is not being updated. Health reports an unreadable record by itself.
-pub async fn problem(handles: &Handles, records: &Records) -> Option<HealthProblem> {
-    let cause = status(handles, records).await.ok()??.problem?;
+/// A problem for health, while the name is not being updated.
+pub async fn problem(handles: &Handles, records: &Records) -> Result<Option<HealthProblem>, ReadError> {
+    let cause = status(handles, records).await?.and_then(|status| status.problem);
     let text = "the dynamic DNS name is not being updated";
     let problem = HealthProblem::new(ProblemKind::DYNAMIC_DNS, HealthStatus::Degraded, text);
-    Some(problem.caused_by(&cause).remedy("fix the cause, then run `kepler https follow` again"))
+    Ok(cause
+        .map(|cause| problem.caused_by(&cause).remedy("fix the cause, then run `kepler https follow` again")))
 }
 
 async fn read(records: &Records) -> Result<Following, ReadError> {
@@ -230,9 +230,8 @@ impl Updater {
     fn observe(&mut self, following: &Following) {
         let Handles { me, view, roster_status, swarm, store, .. } = &self.dns.handles;
         let view = view.borrow().clone();
-        let status = roster_status.borrow();
-        let has_majority = status.standing().is_ok()
-            && status.roster().is_some_and(|roster| reaches_majority(*me, roster, &view));
+        let may_vote = roster_status.borrow().standing().is_ok();
+        let has_majority = may_vote && self.dns.handles.reaches_majority();
         self.claimant.observe(following, has_majority, store.now());
         let location = Location {
             announced: view.member(me).map(|member| member.metadata.addr),

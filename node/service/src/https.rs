@@ -168,9 +168,9 @@ impl Https {
 }
 
 /// A reason for health, if the certificate is missing or overdue.
-pub async fn warning(records: &Records) -> Option<String> {
-    let (renewal, issued) = read(records).await.ok()?;
-    renewal.warning(issued.as_ref(), wall_clock())
+pub async fn warning(records: &Records) -> Result<Option<String>, ReadError> {
+    let (renewal, issued) = read(records).await?;
+    Ok(renewal.warning(issued.as_ref(), wall_clock()))
 }
 
 /// The records in this node's catalog. There is no certificate while https is off.

@@ -151,17 +151,25 @@ pub fn why_not_forgettable(roster: &Roster, answered: &BTreeSet<NodeId>, node: &
     ))
 }
 
-/// Why writes would stop if all `nodes` were forgotten. `most_held` is the most bytes that any other member holds.
-pub fn why_needed(roster: &Roster, nodes: &BTreeSet<NodeId>, most_held: u64) -> Option<String> {
-    (roster.scarce_space_without(nodes, roster.copies_needed())? < most_held).then(|| {
-        let was = verb(nodes.len() as u64, "was", "were");
-        let its = verb(nodes.len() as u64, "its", "their");
+/// Why writes would stop if all `nodes` were forgotten. `held` has the bytes of the members that have just answered. Any other
+/// member may be full.
+pub fn why_needed(roster: &Roster, nodes: &BTreeSet<NodeId>, held: &BTreeMap<NodeId, u64>) -> Option<String> {
+    let left = roster.scarce_space_without(nodes, roster.copies_needed())?;
+    let was = verb(nodes.len() as u64, "was", "were");
+    let its = verb(nodes.len() as u64, "its", "their");
+    let cause = if held.iter().any(|(node, bytes)| !nodes.contains(node) && *bytes > left) {
+        format!("the other members are too small for {its} copies, so writes would stop")
+    } else {
+        let mut staying = roster.members.iter().filter(|(node, _)| !nodes.contains(*node));
+        let (silent, _) = staying.find(|(node, entry)| !held.contains_key(*node) && entry.capacity > left)?;
         format!(
-            "{} {was} not removed: the other members are too small for {its} copies, so writes would stop. Add {its} \
-             replacement first, or keep one copy with `kepler cluster redundancy 1`",
-            listed(nodes)
+            "the other members may be too small for {its} copies, and {silent} does not say how much it stores"
         )
-    })
+    };
+    Some(format!(
+        "{} {was} not removed: {cause}. Add {its} replacement first, or keep one copy with `kepler cluster redundancy 1`",
+        listed(nodes)
+    ))
 }
 
 /// The problem that `node` failed to read its catalog while it gathered the [`Facts`].

@@ -35,7 +35,7 @@ use super::{Backups, failed, on_own_thread};
 use crate::chores::step_after;
 use crate::members::Members;
 use crate::records::Records;
-use crate::{Limits, WriteError};
+use crate::{Limits, ReadError, WriteError};
 
 /// How often the members are asked for their losses, unless all is [calm](LossWatch::is_calm).
 const LOOK_EVERY: Duration = Duration::from_secs(5);
@@ -209,7 +209,7 @@ impl Worker for LastReplica {
 }
 
 /// The notes on recent repairs. Health reports an unreadable catalog by itself.
-pub async fn repair_notes(records: &Records) -> Vec<HealthProblem> {
-    let all = records.scan::<Repairs>().await.unwrap_or_default().records;
-    all.iter().filter_map(|stored| stored.value.note(&stored.key, wall_clock())).collect()
+pub async fn repair_notes(records: &Records) -> Result<Vec<HealthProblem>, ReadError> {
+    let all = records.scan::<Repairs>().await?.records;
+    Ok(all.iter().filter_map(|stored| stored.value.note(&stored.key, wall_clock())).collect())
 }

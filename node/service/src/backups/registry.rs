@@ -208,18 +208,17 @@ impl Backups {
 }
 
 /// How many backups there are, if that is known, and their problems.
-pub async fn problems(records: &Records) -> (Option<usize>, Vec<HealthProblem>) {
+pub async fn problems(records: &Records) -> Result<(Option<usize>, Vec<HealthProblem>), ReadError> {
     match local(records).await {
         Ok(all) => {
             let problems =
                 all.iter().flat_map(|(name, backup, state)| state.problems(name, backup, wall_clock()));
-            (Some(all.len()), problems.collect())
+            Ok((Some(all.len()), problems.collect()))
         }
-        // Health reports an unreadable catalog by itself.
-        Err(ReadError::Store(_)) => (None, Vec::new()),
+        Err(error @ ReadError::Store(_)) => Err(error),
         Err(error) => {
             let text = format!("the state of the backups is unknown: {error}");
-            (None, vec![HealthProblem::new(ProblemKind::BACKUP_LATE, HealthStatus::Degraded, text)])
+            Ok((None, vec![HealthProblem::new(ProblemKind::BACKUP_LATE, HealthStatus::Degraded, text)]))
         }
     }
 }

@@ -566,3 +566,18 @@ fn forgetting_a_member_needs_a_majority_of_the_roster() {
     assert_eq!(why(3, &["n0", "n1"], "n2"), None);
     assert_eq!(why(2, &["n0"], "stranger"), None);
 }
+
+#[test]
+fn a_silent_member_may_hold_more_than_fits_without_the_forgotten_one() {
+    let mut roster = roster(5, 2);
+    for small in ["n2", "n3", "n4"] {
+        roster.members.get_mut(&id(small)).unwrap().capacity = 1 << 20;
+    }
+    let why = |gone: &str, answered: &str, bytes: u64| {
+        why_needed(&roster, &[id(gone)].into(), &[(id(answered), bytes)].into())
+    };
+    assert_eq!(why("n0", "n1", 1_000), None);
+    assert!(why("n0", "n1", 1 << 29).unwrap().contains("are too small"));
+    assert!(why("n0", "n2", 0).unwrap().contains("n1 does not say"));
+    assert_eq!(why("n4", "n2", 0), None);
+}
