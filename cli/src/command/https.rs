@@ -69,40 +69,42 @@ pub async fn enable(client: &Client, output: &Output, request: &EnableHttps) -> 
 }
 
 /// Waits until no order is under way, and reports the result.
-async fn wait(client: &Client, output: &Output, mut status: HttpsStatus) -> Result<()> {
+async fn wait(client: &Client, output: &Output, status: HttpsStatus) -> Result<()> {
     if status.is_ordering {
         output.note("ordering the certificate, which usually takes under a minute");
     }
-    let began = Instant::now();
-    while status.is_ordering {
-        let why = "no node has finished the order, and they keep trying: see `kepler health`";
-        ensure!(began.elapsed() < PATIENCE, Failure::Unavailable(why.to_owned()));
-        tokio::time::sleep(POLL_EVERY).await;
-        status = client
-            .call(GetHttps)
-            .send()
-            .await
-            .context("the order goes on, and `kepler https status` shows its result")?;
-    }
+    let status = poll(client, status, "order", |status| status.is_ordering).await?;
     report(output, &status)
 }
 
 /// Turns dynamic DNS on, and waits for the first update.
 async fn follow(client: &Client, output: &Output, new: &NewFollow) -> Result<()> {
-    let mut status = client.call_with(StartFollowing, new).send().await?;
+    let status = client.call_with(StartFollowing, new).send().await?;
+    let is_updating = |status: &HttpsStatus| status.follow.as_ref().is_some_and(|follow| follow.is_updating);
+    let status = poll(client, status, "update", is_updating).await?;
+    output.print(&status, describe)?;
+    check_follow(&status)
+}
+
+/// Reads the status until the nodes' `work` has ended.
+async fn poll(
+    client: &Client,
+    mut status: HttpsStatus,
+    work: &str,
+    is_under_way: fn(&HttpsStatus) -> bool,
+) -> Result<HttpsStatus> {
     let began = Instant::now();
-    while status.follow.as_ref().is_some_and(|follow| follow.is_updating) {
-        let why = "no node has updated the name yet, and they keep trying: see `kepler health`";
-        ensure!(began.elapsed() < PATIENCE, Failure::Unavailable(why.to_owned()));
+    while is_under_way(&status) {
+        let why = format!("no node has finished the {work}, and they keep trying: see `kepler health`");
+        ensure!(began.elapsed() < PATIENCE, Failure::Unavailable(why));
         tokio::time::sleep(POLL_EVERY).await;
         status = client
             .call(GetHttps)
             .send()
             .await
-            .context("the update goes on, and `kepler https status` shows its result")?;
+            .with_context(|| format!("the {work} goes on, and `kepler https status` shows its result"))?;
     }
-    output.print(&status, describe)?;
-    check_follow(&status)
+    Ok(status)
 }
 
 fn check_follow(status: &HttpsStatus) -> Result<()> {
