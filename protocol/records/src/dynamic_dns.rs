@@ -141,7 +141,7 @@ impl Claimant {
 
 impl Following {
     /// The level from which members update the name.
-    pub const LEVEL: Level = level::RENEWAL;
+    pub const LEVEL: Level = level::DYNAMIC_DNS;
 
     /// New settings. Their first update is due at once.
     pub fn new(settings: FollowSettings) -> Self {

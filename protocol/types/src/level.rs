@@ -79,6 +79,9 @@ pub const PROBLEMS: Level = 8;
 /// A member renews a certificate on request, and follows the CA's renewal information.
 pub const RENEWAL: Level = 8;
 
+/// A member updates the dynamic DNS name.
+pub const DYNAMIC_DNS: Level = 8;
+
 /// A member obeys the excluded folders, the retention and the bandwidth limit of a backup.
 pub const BACKUP_OPTIONS: Level = 8;
 
