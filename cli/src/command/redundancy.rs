@@ -6,7 +6,7 @@ use anyhow::{Context as _, Result, bail, ensure};
 use kepler_protocol::api::endpoint::{GetRedundancy, SetRedundancy};
 use kepler_protocol::api::{NewRedundancy, Outlook, RedundancyPlan, RedundancyStatus};
 use kepler_protocol::shard::Redundancy;
-use kepler_requests::{Client, Failure};
+use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::{Output, count, list, size, table};
 
@@ -64,6 +64,7 @@ pub async fn run(client: &Client, output: &Output, flags: Recode) -> Result<()> 
             output.note(&note);
         }
     }
+    status = confirm(client, status).await?;
     if flags.wait {
         status = wait(client, output, status).await?;
     }
@@ -109,6 +110,24 @@ fn bytes_left(status: &RedundancyStatus) -> u64 {
     status.unconverted_bytes.max(status.lacking_bytes)
 }
 
+async fn look(client: &Client) -> Result<RedundancyStatus> {
+    confirm(client, client.call(GetRedundancy::default()).send().await?).await
+}
+
+/// Checks a status that says that everything is coded. It is as old as the members' inventories, and a write may have fallen
+/// back to copies since. For a plan they look again.
+async fn confirm(client: &Client, status: RedundancyStatus) -> Result<RedundancyStatus> {
+    if !status.complete || status.plan.is_some() || status.redundancy == Redundancy::Copies {
+        return Ok(status);
+    }
+    match client.call(GetRedundancy { to: Some(status.redundancy), ..GetRedundancy::default() }).send().await
+    {
+        // Only an admin gets a plan.
+        Err(error) if matches!(error.status(), Some(401 | 403)) => Ok(status),
+        planned => planned,
+    }
+}
+
 /// Follows the conversion until it is complete.
 async fn wait(client: &Client, output: &Output, mut status: RedundancyStatus) -> Result<RedundancyStatus> {
     let goal = label(status.redundancy, status.outlook.as_ref());
@@ -135,7 +154,7 @@ async fn wait(client: &Client, output: &Output, mut status: RedundancyStatus) ->
             STALLED_AFTER.as_secs() / 60
         );
         tokio::time::sleep(LOOK_EVERY).await;
-        let next = match client.call(GetRedundancy::default()).send().await {
+        let next = match look(client).await {
             Err(_) if answered.elapsed() < AWAY => continue,
             other => other?,
         };

@@ -52,6 +52,7 @@ use tokio::sync::{Semaphore, broadcast};
 use tracing::debug;
 
 use self::locate::Located;
+pub use self::wrong_shards::ReportedFold;
 use crate::{Budget, Handles, Share};
 
 /// Held while one chunk is being sent to one node.

@@ -111,6 +111,11 @@ impl Handle {
         self.ask(|done| Command::Steer(Input::DiskChanged, done)).await
     }
 
+    /// Has the copies that writes have fallen back to counted and coded soon.
+    pub async fn report_uncoded(&self) -> Option<()> {
+        self.ask(|done| Command::Steer(Input::Uncoded, done)).await
+    }
+
     /// The most bytes that any one member holds. If too much waits, the next measurement says it again.
     pub fn report_most_held(&self, bytes: u64) {
         let (done, _) = oneshot::channel();

@@ -5,11 +5,14 @@ use std::time::{Duration, Instant};
 
 use kepler_api as api;
 use kepler_api::HostStatus;
-use kepler_api::wire::{Answer, Checked, Copied, CopyState, MAX_CHUNKS, MAX_DETAIL_BYTES, Page, Question};
+use kepler_api::wire::{
+    Answer, Checked, Copied, CopyState, Forms, MAX_CHUNKS, MAX_DETAIL_BYTES, Page, Question,
+};
 use kepler_base::clock::wall_clock;
 use kepler_base::config::ApiTokens;
 use kepler_base::machine;
 use kepler_base::tasks::Tasks;
+use kepler_chunks::coding::codec::fold;
 use kepler_net::swarm;
 use kepler_replication::{Handles, RosterStatus, replicator};
 use kepler_store::{DatabaseError, ReadError, Store};
@@ -128,10 +131,7 @@ impl Responder {
             Question::Changes(query) => {
                 Some(self.change_log.answer(query).await.unwrap_or_else(|error| refused(&error.to_string())))
             }
-            Question::Forms => {
-                let load = self.store.space().load().await.ok()?;
-                Some(Answer::Forms(self.store.holdings().forms(load).await.ok()?))
-            }
+            Question::Forms => Some(Answer::Forms(self.forms().await?)),
             Question::Verify(after) => {
                 let _turn = self.hashing.acquire().await.ok()?;
                 Some(
@@ -183,6 +183,21 @@ impl Responder {
         Some(health)
     }
 
+    /// What this node stores in each form. The asker may be waiting for copies to be coded, so that begins now.
+    async fn forms(&self) -> Option<Forms> {
+        let load = self.store.space().load().await.ok()?;
+        let mut forms = self.store.holdings().forms(load).await.ok()?;
+        let scheme = self.roster_status.borrow().roster().and_then(|roster| roster.redundancy().scheme());
+        if scheme.is_some() {
+            let uncoded = self.store.holdings().uncoded().await.ok()?;
+            if uncoded.copies > 0 {
+                self.replicator.report_uncoded().await?;
+            }
+            forms.uncoded = Some(uncoded);
+        }
+        Some(forms)
+    }
+
     fn own_host(&self) -> HostStatus {
         let file_system = self.store.space().file_system();
         HostStatus {
@@ -206,7 +221,9 @@ impl Responder {
             // A step whose chunks were all deleted since it was listed ends the page as if there were no more.
             let mut last = true;
             for (id, held) in step {
-                let state = match self.store.chunks().read(id).await {
+                let read = self.store.chunks().read(id).await;
+                let fold = read.as_ref().ok().and_then(fold::of);
+                let state = match read {
                     Ok(_) => CopyState::Intact,
                     Err(ReadError::Database(error)) => return Err(error),
                     // It may have been deleted since the page was read.
@@ -223,7 +240,7 @@ impl Responder {
                     self.replicator.report_bad(id).await;
                 }
                 (last, after) = (false, Some(id));
-                chunks.push(Checked { id, bytes: held.size, state, unneeded: None, in_doubt: None });
+                chunks.push(Checked { id, bytes: held.size, state, unneeded: None, in_doubt: None, fold });
             }
             if last || chunks.len() + STEP > MAX_CHUNKS || begun.elapsed() >= PAGE_FOR {
                 let kept =

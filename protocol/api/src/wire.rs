@@ -12,6 +12,7 @@ use kepler_types::shard::Redundancy;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Content, Context, Dot, Version};
 use kepler_types::wire::{Load, Message};
+use minicbor::bytes::ByteArray;
 use minicbor::{Decode, Encode};
 
 use crate::{Action, NodeHealth, Sample};
@@ -219,6 +220,21 @@ pub struct Forms {
     #[n(4)]
     #[cbor(default, skip_if = "BTreeMap::is_empty")]
     pub large_promised: BTreeMap<Redundancy, u64>,
+    /// In a coded cluster, the copies that writes have fallen back to. Health counts them only after the next inventory.
+    #[n(5)]
+    pub uncoded: Option<Uncoded>,
+}
+
+/// Needed copies that are still to be coded.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct Uncoded {
+    /// Their number.
+    #[n(0)]
+    pub copies: u64,
+    /// Their size.
+    #[n(1)]
+    pub bytes: u64,
 }
 
 /// What a version had that does not survive.
@@ -331,7 +347,16 @@ pub struct Checked {
     /// node of an earlier version takes it for needed.
     #[n(4)]
     pub in_doubt: Option<bool>,
+    /// Of an intact shard. A node of an earlier version sends none.
+    #[n(5)]
+    pub fold: Option<ShardFold>,
 }
+
+/// The size of a [`ShardFold`]. It is prime, so that errors at the strides of memory do not cancel.
+pub const FOLD_BYTES: usize = 31;
+
+/// The XOR of a shard's payload in rows of [`FOLD_BYTES`].
+pub type ShardFold = ByteArray<FOLD_BYTES>;
 
 /// How a copy is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
@@ -391,7 +416,14 @@ mod tests {
         let repairing = NodeHealth { repair: Some(repair), ..health.clone() };
         let comparing = NodeHealth { comparing: true, comparing_secs: Some(7), ..health.clone() };
         let full = NodeHealth { room_left: Some(5), ..health.clone() };
-        let checked = Checked { id, bytes: 7, state: CopyState::Unreadable, unneeded: None, in_doubt: None };
+        let checked = Checked {
+            id,
+            bytes: 7,
+            state: CopyState::Unreadable,
+            unneeded: None,
+            in_doubt: None,
+            fold: None,
+        };
         let unneeded = Checked { unneeded: Some(true), ..checked };
         let in_doubt = Checked { in_doubt: Some(true), ..checked };
         let answers = vec![
@@ -423,7 +455,7 @@ mod tests {
         (questions, answers)
     }
 
-    fn answers_about_coding() -> [Answer; 3] {
+    fn answers_about_coding() -> [Answer; 5] {
         let [b, c] = ["b", "c"].map(|node| node.parse().unwrap());
         let margin = MarginReport {
             redundancy: Redundancy::Coded(Scheme::EightPlusThree),
@@ -445,9 +477,26 @@ mod tests {
             surplus: 10,
             large_surplus: [(Redundancy::Copies, 8)].into(),
             large_promised: BTreeMap::new(),
+            uncoded: None,
         };
         let promised = Forms { large_promised: [(Redundancy::Copies, 5)].into(), ..forms.clone() };
-        [Answer::Health(Box::new(health)), Answer::Forms(forms), Answer::Forms(promised)]
+        let uncoded = Forms { uncoded: Some(Uncoded { copies: 1, bytes: 2 }), ..forms.clone() };
+        let folded = Checked {
+            id: ChunkId::of(Codec::Raw, b"a"),
+            bytes: 7,
+            state: CopyState::Unreadable,
+            unneeded: None,
+            in_doubt: None,
+            fold: Some([9; FOLD_BYTES].into()),
+        };
+        let page = Page { chunks: vec![folded], last: true, total: 1 };
+        [
+            Answer::Health(Box::new(health)),
+            Answer::Forms(forms),
+            Answer::Forms(promised),
+            Answer::Forms(uncoded),
+            Answer::Page(page),
+        ]
     }
 
     fn health_after_faults() -> Answer {
@@ -559,7 +608,9 @@ mod tests {
     fn the_longest_answers_fit_into_a_call() {
         let id = ChunkId::of(Codec::Raw, b"a");
         let state = CopyState::Unreadable;
-        let checked = Checked { id, bytes: u64::MAX, state, unneeded: Some(true), in_doubt: Some(true) };
+        let fold = Some([0xff; FOLD_BYTES].into());
+        let checked =
+            Checked { id, bytes: u64::MAX, state, unneeded: Some(true), in_doubt: Some(true), fold };
         let page = Answer::Page(Page { chunks: vec![checked; MAX_CHUNKS], last: false, total: u64::MAX });
         assert!(minicbor::to_vec(&page).unwrap().len() < 1 << 20);
         let mut health = crate::NodeHealth::idle("a".parse().unwrap());

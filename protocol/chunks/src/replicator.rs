@@ -238,6 +238,7 @@ impl Replicator {
             Input::Review(piece) => self.review(now, piece),
             Input::Unreadable(chunk) => self.unreadable(now, chunk),
             Input::Readable => self.rechecks.hurry(now),
+            Input::Uncoded => self.rounds.grace_over(now, now),
             Input::DiskChanged => {
                 // A disk that is back may have what was looked for in vain. The next pass finds the rest again.
                 self.fetches = Fetches::new(self.config.limits);

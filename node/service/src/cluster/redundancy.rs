@@ -94,7 +94,8 @@ impl Cluster {
         goal: Goal,
     ) -> Result<(api::Health, api::RedundancyPlan), OperatorError> {
         let recoder = self.recoder();
-        let (health, stored) = tokio::join!(self.health_now(), recoder.stored(roster));
+        let (mut health, stored) = tokio::join!(self.health_now(), recoder.stored(roster));
+        conversion::count_uncoded(&mut health, stored.values());
         let change = recoder.change(roster, goal);
         let roster = roster.clone();
         let planned = calculate(move || {

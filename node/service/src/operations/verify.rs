@@ -14,7 +14,7 @@ use kepler_api::{VerifyLine, VerifyTotal};
 use kepler_catalog::command::Consistency;
 use kepler_chunks::coding::inspection::{Completeness, Found};
 use kepler_replication::Handles;
-use kepler_replication::chunks::{Chunks, HOLDERS_WITHIN};
+use kepler_replication::chunks::{Chunks, HOLDERS_WITHIN, ReportedFold};
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::ring::Ring;
@@ -93,8 +93,8 @@ impl Ended {
     }
 }
 
-/// The bad copies and shards of one chunk, by holder.
-type Bad = BTreeMap<(NodeId, Option<Shard>), CopyState>;
+/// The bad copies and shards of one chunk, by holder, each with its problem.
+type Bad = BTreeMap<(NodeId, Option<Shard>), &'static str>;
 
 /// A chunk that an owner seems to lack.
 struct Suspect {
@@ -236,6 +236,7 @@ impl<'a> Run<'a> {
             let (mut intact, mut bad) = (Found { chunk: id, pieces: Vec::new() }, Bad::new());
             self.total.chunks += 1;
             let mut needed = false;
+            let mut folds = Vec::new();
             for (node, copies) in nodes.iter_mut() {
                 while let Some((_, checked)) =
                     copies.arrived.pop_front_if(|(_, checked)| checked.id.whole() == id)
@@ -247,19 +248,33 @@ impl<'a> Run<'a> {
                     needed |= checked.unneeded != Some(true);
                     if checked.state == CopyState::Intact {
                         intact.pieces.push(piece);
+                        if let Some((shard, fold)) = checked.id.shard().zip(checked.fold) {
+                            folds.push(ReportedFold { node: *node, shard, fold });
+                        }
                     } else if checked.unneeded != Some(true) {
                         // Copies of deleted files that a disk has lost are not made again.
-                        bad.insert(piece, checked.state);
+                        bad.insert(piece, problem(checked.state));
                     }
                     self.await_next(copies).await?;
                 }
             }
             // Each node collects an unreferenced chunk in its own time.
             if needed {
+                bad.extend(self.wrong_shards(id, folds).await);
+                intact.pieces.retain(|piece| !bad.contains_key(piece));
                 self.judge(&intact, bad).await?;
             }
             self.progress().await?;
         }
+    }
+
+    /// The shards that pass their own checksums, and are not what the chunk encodes to.
+    async fn wrong_shards(&self, id: ChunkId, folds: Vec<ReportedFold>) -> Bad {
+        let (wrong, problem) = match self.parts.chunks.check_folds(id, &folds).await {
+            Ok(wrong) => (wrong, "wrong content under a valid checksum: check that node's memory"),
+            Err(_) => (folds, "the shards contradict each other, and did not give the chunk"),
+        };
+        wrong.into_iter().map(|one| ((one.node, Some(one.shard)), problem)).collect()
     }
 
     /// Judges the pieces of a chunk that at least one holder considers needed.
@@ -296,9 +311,10 @@ impl<'a> Run<'a> {
     }
 
     async fn bad_copies(&mut self, cid: ChunkId, bad: &Bad) -> Result<(), Ended> {
-        for ((node, shard), state) in bad {
+        for ((node, shard), problem) in bad {
             self.total.bad_copies += 1;
-            let (problem, shard) = (problem(*state).to_owned(), shard.map(Shard::index));
+            let problem = (*problem).to_owned();
+            let shard = shard.map(Shard::index);
             self.tell(VerifyLine::BadCopy { cid, node: *node, problem, shard }).await?;
         }
         Ok(())

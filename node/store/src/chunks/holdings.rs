@@ -13,7 +13,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_api::DiskId;
-use kepler_api::wire::Forms;
+use kepler_api::wire::{Forms, Uncoded};
 use kepler_chunks::coding::stripe::Piece;
 use kepler_chunks::coding::{MIN_CODED_BYTES, is_codable};
 use kepler_chunks::replicator::holding::{Note, PAGE, Page, digest_of};
@@ -289,6 +289,33 @@ impl Holdings {
                 }
             }
             Ok(forms)
+        };
+        self.db.query(read).await
+    }
+
+    /// The needed copies that are large enough to be coded, among the chunks that no pass has settled.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn uncoded(&self) -> Result<Uncoded, DatabaseError> {
+        let read = |db: &Connection| -> Result<_, DatabaseError> {
+            let sql = "SELECT id FROM pending_chunks CROSS JOIN chunks ON id = chunk_id
+                 WHERE gone = 0 AND size >= ?1 AND NOT instr(id, '.')";
+            let mut statement = db.prepare(sql)?;
+            let mut rows = statement.query([MIN_CODED_BYTES.cast_signed()])?;
+            let mut judge = Judge::new(db);
+            let mut uncoded = Uncoded::default();
+            while let Some(row) = rows.next()? {
+                let id = chunk_at(row, 0)?;
+                if let Some(kept) = judge.kept(&id)?
+                    && !kept.dots.is_empty()
+                    && is_codable(&id, kept.size)
+                {
+                    uncoded.copies += 1;
+                    uncoded.bytes += kept.size;
+                }
+            }
+            Ok(uncoded)
         };
         self.db.query(read).await
     }

@@ -5,6 +5,8 @@
 //!
 //! These functions take milliseconds, so async callers run them on a blocking thread.
 
+pub mod fold;
+
 use std::ops::Range;
 use std::sync::LazyLock;
 

@@ -1,5 +1,6 @@
 //! Whether a conversion is complete.
 
+use kepler_api::wire::Forms;
 use kepler_api::{Health, NodeHealth};
 use kepler_types::shard::Redundancy;
 use kepler_types::view::{State, View};
@@ -17,6 +18,17 @@ pub fn is_complete(redundancy: Redundancy, health: &Health, view: &View) -> bool
         && (health.unconverted, lacking) == (0, 0)
         && health.nodes.iter().all(|node| node.answered || is_dead(node))
         && redundancy.scheme().is_none_or(|scheme| view.ring().len() >= scheme.width())
+}
+
+/// Adds the copies that writes have fallen back to, unless the members' inventories have found work already.
+pub fn count_uncoded<'a>(health: &mut Health, stored: impl Iterator<Item = &'a Forms>) {
+    if health.unconverted > 0 {
+        return;
+    }
+    for uncoded in stored.filter_map(|forms| forms.uncoded) {
+        health.unconverted = health.unconverted.saturating_add(uncoded.copies);
+        health.unconverted_bytes = health.unconverted_bytes.saturating_add(uncoded.bytes);
+    }
 }
 
 #[cfg(test)]

@@ -103,6 +103,8 @@ pub enum Input {
     Readable,
     /// One of the node's disks was lost or came back with its chunks: what the last pass counted is void.
     DiskChanged,
+    /// Copies that are to be coded have arrived since the last pass, and an operator waits for their conversion.
+    Uncoded,
     /// An operator steers repair. Paused, nothing is sent, fetched or deleted; to start it begins a pass over the disk now.
     Repair(api::Action),
     /// The same of the scrub. Paused, nothing is hashed; to start it hashes all chunks now, as fast as the disk gives.
