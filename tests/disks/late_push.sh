@@ -18,7 +18,7 @@ answers() {
 cluster 3
 # An absent member keeps the tombstone from being collected.
 crash 3
-for name in gone/diary kept/notes; do eventually kepler put --quiet --force password "$name"; done
+for name in gone/diary gone/list; do eventually kepler put --quiet --force password "$name"; done
 sql "CREATE TABLE saved.first AS SELECT * FROM files WHERE name = 'gone/diary'"
 echo second >second
 eventually kepler put --quiet --force second gone/diary
@@ -26,6 +26,10 @@ kepler rm gone/diary
 crash 2
 sql 'INSERT INTO files SELECT * FROM saved.first'
 
-for path in 'files?prefix=gone/' 'files?delimiter=/' 'search?q=diary' 'archive/gone/' files/gone/diary; do answers 503 "$path"; done
-answers 200 'files?prefix=kept/'
-ok 'no listing shows the deleted file, and other folders are still listed'
+for path in 'files?prefix=gone/' 'files?prefix=gone/&limit=1' 'search?q=i' archive/gone/; do
+  answers 200 "$path"
+  grep -q list body || fail "$path lacks the other file"
+  if grep -q diary body; then fail "$path shows the deleted file"; fi
+done
+answers 503 files/gone/diary
+ok 'listings leave out the deleted file, and show the others'

@@ -16,7 +16,6 @@ use aws_lc_rs::digest;
 use kepler_base::tasks::Tasks;
 use kepler_catalog::command::Consistency;
 use kepler_replication::{Budget, Handles, Share};
-use kepler_store::Store;
 use kepler_types::chunk::ChunkId;
 use kepler_types::file_meta::FileMeta;
 use kepler_types::version::{Dot, Version};
@@ -27,7 +26,7 @@ use self::zip::Member;
 use crate::names::Names;
 use crate::reader::Reader;
 use crate::scope::Scope;
-use crate::{Missing, ReadError};
+use crate::{ListQuery, Missing, ReadError};
 
 /// The most files and folders of an archive.
 const MAX_ENTRIES: usize = 100_000;
@@ -60,7 +59,6 @@ pub enum ArchiveError {
 
 /// Plans archives.
 pub struct Archives {
-    store: Store,
     tasks: Tasks,
     names: Arc<Names>,
     reader: Arc<Reader>,
@@ -101,10 +99,8 @@ struct Source {
 
 impl Archives {
     pub fn new(handles: &Handles, names: Arc<Names>, reader: Arc<Reader>) -> Self {
-        let Handles { store, tasks, .. } = handles.clone();
         Self {
-            store,
-            tasks,
+            tasks: handles.tasks.clone(),
             names,
             reader,
             memory: Budget::new(MEMORY_BYTES),
@@ -151,19 +147,15 @@ impl Archives {
     ) -> Result<usize, ArchiveError> {
         let prefix = match scope {
             Scope::File(name) => {
-                let first = self.store.catalog().list(name.to_string(), None, None, 1).await;
-                let mut page = first.map_err(ReadError::from)?;
-                page.files.retain(|listed| listed.head.name == *name);
-                self.names.check_not_deleted(&page, consistency).await?;
-                return plan.add(page.files.into_iter().map(|listed| listed.head).collect());
+                let listed = self.names.listed(name.as_str(), consistency).await?;
+                return plan.add(Vec::from_iter(listed.map(|listed| listed.head)));
             }
             Scope::Prefix(prefix) => prefix,
         };
         let (mut found, mut after) = (0, None);
         loop {
-            let page = self.store.catalog().list(prefix.clone(), None, after, PAGE).await;
-            let page = page.map_err(ReadError::from)?;
-            self.names.check_not_deleted(&page, consistency).await?;
+            let query = ListQuery { prefix: prefix.clone(), delimiter: None, after, limit: PAGE };
+            let page = self.names.read_page(query, consistency).await?;
             found += plan.add(page.files.into_iter().map(|listed| listed.head).collect())?;
             after = page.next;
             if after.is_none() {

@@ -19,7 +19,7 @@ use kepler_types::view::View;
 use kepler_types::{level, name};
 use tokio::sync::{OnceCell, watch};
 
-use crate::{ListQuery, Missing, Page, ReadError, WriteError};
+use crate::{ListQuery, Listed, Missing, Page, ReadError, WriteError};
 
 /// The catalog's read side.
 pub struct Names {
@@ -294,20 +294,45 @@ impl Names {
             return Ok((Page::default(), Consistency::Majority));
         }
         let consistency = *caught_up.get_or_try_init(|| self.catch_up()).await?;
-        let ListQuery { prefix, delimiter, after, limit } = query;
-        let page = self.store.catalog().list(prefix, delimiter, after, limit).await?;
-        self.check_not_deleted(&page, consistency).await?;
-        Ok((page, consistency))
+        Ok((self.read_page(query, consistency).await?, consistency))
     }
 
-    /// Refuses a local page with a name that may be deleted. Leaving the name out could hide a concurrent write.
-    pub async fn check_not_deleted(&self, page: &Page, consistency: Consistency) -> Result<(), ReadError> {
-        if consistency == Consistency::Majority {
+    /// A page of this node's catalog. A local one leaves out the files that may be deleted, and so can be short.
+    pub async fn read_page(&self, query: ListQuery, consistency: Consistency) -> Result<Page, ReadError> {
+        let ListQuery { prefix, delimiter, mut after, limit } = query;
+        loop {
+            let mut page = self.store.catalog().list(prefix.clone(), delimiter.clone(), after, limit).await?;
+            if consistency == Consistency::Local {
+                self.drop_deleted(&mut page).await?;
+            }
+            // Callers take an empty page for a missing folder.
+            if page.next.is_none() || !page.files.is_empty() || !page.prefixes.is_empty() {
+                return Ok(page);
+            }
+            after = page.next;
+        }
+    }
+
+    /// The entry that a listing has for one name.
+    pub async fn listed(&self, name: &str, consistency: Consistency) -> Result<Option<Listed>, ReadError> {
+        let first = ListQuery { prefix: name.to_owned(), delimiter: None, after: None, limit: 1 };
+        let mut page = self.read_page(first, consistency).await?;
+        Ok(page.files.pop().filter(|listed| listed.head.name.as_str() == name))
+    }
+
+    /// Nearly every page has no such file, which takes one query to see.
+    async fn drop_deleted(&self, page: &mut Page) -> Result<(), ReadError> {
+        let catalog = self.store.catalog();
+        let names: Vec<String> = page.files.iter().map(|listed| listed.head.name.to_string()).collect();
+        if !catalog.any_may_be_deleted(names).await? {
             return Ok(());
         }
-        let mut entries = page.prefixes.clone();
-        entries.extend(page.files.iter().map(|listed| listed.head.name.to_string()));
-        if self.store.catalog().any_may_be_deleted(entries).await? { Err(self.no_quorum()) } else { Ok(()) }
+        for listed in std::mem::take(&mut page.files) {
+            if !catalog.any_may_be_deleted(vec![listed.head.name.to_string()]).await? {
+                page.files.push(listed);
+            }
+        }
+        Ok(())
     }
 
     /// The error for a [`Names::sync`] that heard too few members. It can do without fewer than a majority of N.

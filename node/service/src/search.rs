@@ -61,11 +61,9 @@ impl Search {
                 page.prefixes.push(name);
             } else {
                 // The file may have been deleted since.
-                let first = self.store.catalog().list(name.clone(), None, None, 1).await?.files;
-                page.files.extend(first.into_iter().filter(|listed| listed.head.name.as_str() == name));
+                page.files.extend(self.names.listed(&name, consistency).await?);
             }
         }
-        self.names.check_not_deleted(&page, consistency).await?;
         Ok((page, consistency))
     }
 
