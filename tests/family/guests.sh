@@ -34,12 +34,12 @@ ok 'moving or deleting a shared folder on a laptop does not empty it'
 for issuer in "$ben_key" "$api_token"; do
   key=$(curl --fail --silent --oauth2-bearer "$issuer" "$KEPLER_URL/v1/keys" --json \
     '{"grants": [{"right": "read", "on": "Family/"}, {"right": "write", "on": "Family/"}]}' | jq --raw-output '"\(.id).\(.secret)"')
-  rm -rf tablet
-  by "$key" kepler sync --quiet --two-way tablet kepler:
-  rm -r tablet/Family
-  tells 'Family/ is fetched again' by "$key" kepler sync --two-way tablet kepler:
+  tablet=tablet-${key%.*}
+  by "$key" kepler sync --quiet --two-way "$tablet" kepler:
+  rm -r "$tablet/Family"
+  tells 'Family/ is fetched again' by "$key" kepler sync --two-way "$tablet" kepler:
   lists 'files?prefix=Family/' Family/a
-  curl --fail --silent --oauth2-bearer "$key" "$KEPLER_URL/v1/sharing?protected=true" |
+  curl --fail --silent --oauth2-bearer "$key" "$KEPLER_URL/v1/sharing?protected=1" |
     jq --exit-status '.people == [] and [.folders[] | [.folder, .members]] == [["Family/", []]]' >/dev/null
 done
 ok "neither does a sync with an app key or a plain key, which learns no user's name"

@@ -43,7 +43,7 @@ sees GET /v1/keys
 sees GET /v1/quotas
 sees GET /v1/users
 sees GET /v1/sharing
-open GET /v1/sharing?protected=true
+open GET /v1/sharing?protected=1
 does GET /v1/sharing/anna/
 does PATCH /v1/sharing/anna/ {"user": "ben", "role": "read"}
 does PATCH /v1/sharing/ben/ {"user": "anna", "role": "owner"}
