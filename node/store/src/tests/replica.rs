@@ -249,3 +249,33 @@ async fn a_replica_that_cannot_write_ends_all_writes_aloud() {
         "nothing of it is kept"
     );
 }
+
+#[tokio::test(flavor = "multi_thread")]
+async fn each_request_of_a_batch_takes_a_place_in_the_queue() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path());
+    let _said = Said::by(&store, founder()).await;
+    let offer = || {
+        let push =
+            catalog_message::Request::Push(catalog_message::Push { roster: None, versions: Vec::new() });
+        let from = council::Peer { node: "node-b".parse().unwrap(), key: [7; 32] };
+        let request = Request::Batch(vec![push; 64]);
+        store.database().try_tell_replica(Input::Request { from, token: 1, request }).unwrap()
+    };
+    let (entered, has_entered) = tokio::sync::oneshot::channel();
+    let (release, released) = std::sync::mpsc::channel();
+    let blocking = store.database().execute(move |_| {
+        entered.send(()).unwrap();
+        released.recv().unwrap();
+        Ok(())
+    });
+    let offering = async {
+        has_entered.await.unwrap();
+        let accepted = (0..100).filter(|_| offer()).count();
+        release.send(()).unwrap();
+        accepted
+    };
+    let (blocked, accepted) = tokio::join!(blocking, offering);
+    blocked.unwrap();
+    assert_eq!(accepted, 4_096 / 64);
+}
