@@ -71,6 +71,10 @@ fn describe(handler: &Handler, schemas: &mut SchemaGenerator) -> Value {
             content["example"] = example;
         }
         described["requestBody"] = json!({ "required": true, "content": { media_type: content } });
+        if media_type == "application/json" {
+            let limit = format!("At most {} KiB.", operation.max_json_bytes >> 10);
+            described["requestBody"]["description"] = limit.into();
+        }
     }
     described
 }
