@@ -265,8 +265,8 @@ fn reachability_advice(addresses: &[IpAddr]) -> String {
     match addresses.first() {
         Some(address) if addresses.iter().all(IpAddr::is_ipv6) => format!(
             "the name has only IPv6, so the node with the address {address} must itself listen on IPv6 port 443: run \
-             `kepler init --set HTTP_BIND_ADDR=:: --set HTTP_PORT=443` there, with the sysctl \
-             net.ipv4.ip_unprivileged_port_start=443, and open that port in your router's firewall"
+             `kepler init --set HTTP_BIND_ADDR=:: --set HTTP_PORT=443` there, and open that port in \
+             your router's firewall"
         ),
         _ => "the name must resolve to your public address, and your router must forward TCP port 443 to a node's HTTP \
               port (3000 by default)"
