@@ -1,7 +1,13 @@
-//! Runs the commands of the manual, and checks its reference pages against the programs.
+//! Runs the commands of the manual, and generates its reference of commands, settings and routes from the programs.
+
+mod commands;
+mod help;
+mod markdown;
+mod routes;
+mod schemas;
+mod variables;
 
 use std::path::Path;
-use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_tests::cluster::{Cluster, binary};
@@ -10,9 +16,7 @@ use serde_json::{Value, json};
 
 use crate::readme::{pages_in, read, root, runnable_blocks};
 
-const CLI_PAGE: &str = "docs/reference/CLI.md";
-const SETTINGS_PAGE: &str = "docs/reference/SETTINGS.md";
-const OPENAPI: &str = "docs/openapi.json";
+const UPDATE: &str = "UPDATE_DOCS=1 make cluster T=manual";
 
 /// The address of an installed node, as the manual writes it.
 const DOCUMENTED_URL: &str = "http://127.0.0.1:3000";
@@ -75,53 +79,39 @@ async fn the_commands_for_other_clients_work() -> Result<()> {
     run_pages(uses_a_client).await
 }
 
-fn help(program: &str) -> Result<String> {
-    Ok(String::from_utf8(Command::new(binary(program)).arg("--help").env_clear().output()?.stdout)?)
-}
-
-#[test]
-fn the_cli_page_lists_the_commands_of_the_help() -> Result<()> {
-    let help = help("kepler")?;
-    let mut tables = String::new();
-    for section in help.split("\n\n") {
-        let Some((group, lines)) = section.split_once(" commands:\n") else { continue };
-        tables += &format!("\n| {} | purpose |\n| --- | --- |\n", group.to_lowercase());
-        for (verb, purpose) in lines.lines().filter_map(|line| line.trim().split_once(' ')) {
-            tables += &format!("| `{verb}` | {} |\n", purpose.trim());
-        }
-    }
-    ensure!(tables.contains("| `put` |"), "{help}");
-    let written = read(CLI_PAGE)?;
-    let (before, rest) = written.split_once(" -->\n").context("the start marker")?;
-    let (_, after) = rest.split_once("<!-- end -->").context("the end marker")?;
-    let expected = format!("{before} -->\n{tables}\n<!-- end -->{after}");
+/// Fails if a generated file is out of date. With `UPDATE_DOCS`, writes it instead.
+fn check_file(path: &str, expected: &str) -> Result<()> {
     if std::env::var_os("UPDATE_DOCS").is_some() {
-        return Ok(std::fs::write(root().join(CLI_PAGE), expected)?);
+        return Ok(std::fs::write(root().join(path), expected)?);
     }
-    ensure!(written == expected, "{CLI_PAGE} is outdated: run UPDATE_DOCS=1 make cluster T=manual");
+    let is_current = read(path)? == expected;
+    ensure!(is_current, "{path} is outdated: run {UPDATE}");
     Ok(())
 }
 
+/// Like [`check_file`], for a page of the reference. Its first line tells it from the hand-written pages.
+fn check_page(name: &str, text: &str) -> Result<()> {
+    let page = format!("<!-- Generated: do not edit. Update with {UPDATE} -->\n\n{}\n", text.trim_end());
+    check_file(&format!("docs/reference/{name}"), &page)
+}
+
 #[test]
-fn the_settings_page_has_every_variable_with_its_default() -> Result<()> {
-    let (help, page) = (help("kepler-node")?, read(SETTINGS_PAGE)?);
-    // Each setting is shown as `--flag <VARIABLE>`, followed by its description.
-    let help = help.split_whitespace().collect::<Vec<_>>().join(" ");
-    let settings: Vec<_> = help.split(" <").filter_map(|setting| setting.split_once('>')).collect();
-    ensure!(settings.len() > 30, "{help}");
-    for (variable, description) in settings {
-        let name = format!("`{variable}`");
-        let is_its_row = |row: &&str| row.split(" | ").next().is_some_and(|cell| cell.contains(&name));
-        let row = page.lines().filter(|line| line.starts_with("| `")).find(is_its_row);
-        let row = row.with_context(|| format!("{SETTINGS_PAGE} has no row for {name}"))?;
-        let default =
-            description.split_once("[default: ").and_then(|(_, rest)| rest.split([']', ';']).next());
-        if let Some(default) = default {
-            let listed = row.split(" | ").nth(1).unwrap_or_default().replace('`', "");
-            ensure!(listed == default, "{name} has the default {default}, not {listed}");
-        }
-    }
-    Ok(())
+fn the_generated_commands_are_those_of_the_help() -> Result<()> {
+    check_page("COMMANDS.md", &commands::page()?)
+}
+
+#[test]
+fn the_generated_variables_are_those_of_the_help() -> Result<()> {
+    check_page("VARIABLES.md", &variables::page()?)
+}
+
+#[tokio::test]
+async fn the_generated_routes_are_those_that_a_node_serves() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let document: Value = cluster.nodes[0].json("/v1/openapi.json").await?;
+    check_file("docs/openapi.json", &(json_lines(&document, 3) + "\n"))?;
+    check_page("ROUTES.md", &routes::page(&document))?;
+    check_page("SCHEMAS.md", &schemas::page(&document))
 }
 
 /// JSON with a line for each member of the objects down to `depth`, so that a change to the API makes a small diff.
@@ -130,16 +120,4 @@ fn json_lines(value: &Value, depth: usize) -> String {
     let line =
         |(key, member): (&String, &Value)| format!("{}: {}", json!(key), json_lines(member, depth - 1));
     format!("{{\n{}\n}}", members.iter().map(line).collect::<Vec<_>>().join(",\n"))
-}
-
-#[tokio::test]
-async fn the_openapi_document_is_the_one_that_a_node_serves() -> Result<()> {
-    let cluster = Cluster::start(1).await?;
-    let expected = json_lines(&cluster.nodes[0].json("/v1/openapi.json").await?, 3) + "\n";
-    if std::env::var_os("UPDATE_DOCS").is_some() {
-        return Ok(std::fs::write(root().join(OPENAPI), expected)?);
-    }
-    let is_current = read(OPENAPI)? == expected;
-    ensure!(is_current, "{OPENAPI} is outdated: run UPDATE_DOCS=1 make cluster T=manual");
-    Ok(())
 }

@@ -279,7 +279,7 @@ fn local_links(page: &str) -> Vec<&str> {
 }
 
 /// The anchor that GitHub gives a heading, or `None` for any other line.
-fn anchor(line: &str) -> Option<String> {
+pub fn anchor(line: &str) -> Option<String> {
     let title = line.strip_prefix('#')?.trim_start_matches('#').trim().to_lowercase().replace(' ', "-");
     Some(title.chars().filter(|&c| c.is_alphanumeric() || c == '-' || c == '_').collect())
 }

@@ -1,53 +1,15 @@
 import { readFileSync } from 'node:fs';
 import { describe, expect, it } from 'vitest';
 import { encodeName, filePath, readAttributes, readCounters } from './client';
-import { EVENT_KINDS, EventParser, readEvent } from './events';
+import { EventParser, readEvent } from './events';
 import { mismatches } from './schemas';
-import type { Health } from './types';
 
-const description = readFileSync(new URL('../../../../docs/reference/API.md', import.meta.url), 'utf8');
+const reference = readFileSync(new URL('../../../../docs/reference/API.md', import.meta.url), 'utf8');
 
-/** The first block of JSON under each heading of the description. */
-function jsonUnder(heading: string): string {
-	const section = description.split(/^## /m).find((part) => part.startsWith(heading));
-	const block = section?.match(/```json\n([\s\S]*?)```/)?.[1];
-	if (!block) throw new Error(`docs/reference/API.md has no JSON under "${heading}"`);
-	return block;
-}
-
-function example(heading: string): unknown {
-	// "…" stands for the other fields of a node's health.
-	return JSON.parse(jsonUnder(heading), (_, value: unknown) => {
-		if (typeof value !== 'object' || value === null || !('…' in value)) return value;
-		const [whole] = (JSON.parse(jsonUnder('GET /v1/health')) as Health).nodes;
-		return { ...whole, ...Object.fromEntries(Object.entries(value).filter(([key]) => key !== '…')) };
-	});
-}
-
-describe('docs/reference/API.md agrees with docs/openapi.json', () => {
-	const cases: [string, string][] = [
-		['Errors', 'Problem'],
-		['PUT /v1/files/{name}', 'Receipt'],
-		['GET /v1/files\n', 'Listing'],
-		['GET /v1/stat/{name}', 'Stat'],
-		['GET /v1/earlier/{name}', 'Earlier'],
-		['GET /v1/recent', 'Recent'],
-		['POST /v1/links', 'Link'],
-		['GET /v1/cluster', 'Cluster'],
-		['GET /v1/ring', 'RingDump'],
-		['GET /v1/status', 'NodeStatus'],
-		['GET /v1/health', 'Health']
-	];
-	for (const [heading, schema] of cases) {
-		it(heading.trim(), () => {
-			expect(mismatches(schema, example(heading))).toEqual([]);
-		});
-	}
-
-	it('every kind of event is listed', () => {
-		const section = description.split('## GET /v1/events')[1]?.split(/^## /m)[0] ?? '';
-		const kinds = [...section.matchAll(/^\| (`[^|]*)\|/gm)].flatMap((row) => row[1]?.match(/\w+/g) ?? []).filter((kind) => kind !== 'type');
-		expect(kinds.sort()).toEqual(Object.keys(EVENT_KINDS).sort());
+describe('docs/openapi.json', () => {
+	it("accepts the manual's example of an error", () => {
+		const example = /^## Errors$[\s\S]*?```json\n([\s\S]*?)```/m.exec(reference)?.[1] ?? '';
+		expect(mismatches('Problem', JSON.parse(example))).toEqual([]);
 	});
 
 	it('a missing field and an unknown one are noticed', () => {
