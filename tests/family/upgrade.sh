@@ -3,8 +3,18 @@
 . "$(dirname "$0")/lib.sh"
 . "$root/tests/vectors/lib.sh"
 start_server
-open_archive family-1
+start_updater 127.0.0.1
+open_archive "${ARCHIVE:-family-1}"
 start_recorded
+
+# Releases before 0.3.0 have none of these records.
+if [ -e access.json ]; then
+  still_says access.json access
+  by "$(cut -d '#' -f 2 selection.url)" lists files 'Films/film anna/diary'
+  [ "$(s3_request GET Films/film --user wiki.app:chosen-secret)" = Films/film ]
+  eventually last_update_by node-a
+  ok 'owners, the link to a selection, chosen credentials and dynamic DNS still work'
+fi
 
 still_says users.json user list
 refuses 'the name or the password is wrong' on_device new login "$KEPLER_URL" --user ben <<<'password of anna'
@@ -53,7 +63,7 @@ ok 'the certificate is served'
 still_says alerts.json alert list
 kepler alert test
 [ -s ntfy ] || fail 'the alert did not reach its URL'
-jq '.backups[] |= {name, target, every_secs, append_only, last}' backups.json >settings.json
+jq '.backups[] |= {name, target, every_secs, append_only, last} + ({options: (.options | values)} // {})' backups.json >settings.json
 still_says settings.json backup status
 kepler backup run usb --wait
 kepler backup check usb

@@ -3,7 +3,7 @@
 . "$(dirname "$0")/lib.sh"
 . "$root/tests/vectors/lib.sh"
 demand restic
-open_archive family-1
+open_archive "${ARCHIVE:-family-1}"
 export RESTIC_REPOSITORY=$work/usb/repo
 cluster 1
 

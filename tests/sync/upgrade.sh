@@ -2,8 +2,11 @@
 # A folder that an earlier release synchronized continues, with the changes that both sides had made since.
 . "$(dirname "$0")/lib.sh"
 . "$root/tests/vectors/lib.sh"
-open_archive folder-1
+demand sqlite3
+open_archive "${ARCHIVE:-folder-1}"
 start_recorded
+# An unpacked state is a copy, which would be set aside. One that names no origin is trusted.
+sqlite3 laptop/.kepler/state.db "DELETE FROM meta WHERE key = 'origin'"
 
 cp --archive laptop expected
 echo edited >expected/edited-there

@@ -1,7 +1,7 @@
 #!/bin/bash
 # Records the data of a release as a test fixture. README.md describes each kind.
 #
-#   record.sh node|cluster|family|folder FOLDER_WITH_THE_RELEASE ARCHIVE
+#   record.sh node|cluster|unequal|family|folder FOLDER_WITH_THE_RELEASE ARCHIVE
 set -eu
 
 # The nodes and the firewall rule get namespaces of their own, which needs root.
@@ -153,6 +153,33 @@ record_cluster() {
     pack node-a node-a.disk node-b node-c version-ids.txt
 }
 
+has_mirrored_pack() { compgen -G 'node-a.disk/database-copies/sealed-packs/*.pack'; }
+
+has_complete_copy() {
+    rm -rf exported
+    kepler-node export node-a.disk --to exported && diff -r files exported/files
+}
+
+record_unequal() {
+    mkdir node-a.disk files
+    start a CAPACITY=3GB CHUNK_DIRS="$PWD/node-a.disk" DATABASE_COPY_INTERVAL_SECS=1
+    start b CAPACITY=1GB
+    start c CAPACITY=1GB
+    eventually has_members 3
+    # This fits the tokens, so that node-a has a copy of nearly every chunk.
+    eventually kepler cluster redundancy 2 --force
+    # A node seals no less than 1 MiB.
+    for number in {1..20}; do content "$number" 60000 >"files/$number"; done
+    content tiny 100 >files/tiny
+    kepler put --recursive --durability all files files
+    eventually has_mirrored_pack
+    eventually has_complete_copy
+    curl -fsS "$KEPLER_URL/v1/cluster" | jq '.roster | {members, copies, voters, redundancy}' >roster.json
+    curl -fsS "$KEPLER_URL/v1/ring" | jq -r '.tokens[].node' | sort | uniq -c >tokens.txt
+    for node in c b a; do stop "$node"; done
+    pack node-a node-a.disk node-b node-c files roster.json tokens.txt
+}
+
 # start_with_secrets [VARIABLE=VALUE...] starts node-a, and saves its settings for lib.sh.
 start_with_secrets() {
     export KEPLER_TOKEN=a-token-for-these-tests
@@ -201,20 +228,30 @@ record_family() {
     on_device ben sync files kepler:Family/files
     for file in anna/diary Films/film Family/deleted; do echo "$file" | kepler put - "$file"; done
 
+    kepler access Family/ --owner anna
+    kepler share anna/diary Films/film --for 7d >selection.url
+    kepler key create --id wiki.app --secret-file - --read Films/ <<<'chosen-secret'
+
     enable_https
+    python3 "$vectors/../family/updater.py" 127.0.0.1 &
+    eventually curl -s http://127.0.0.1:8245/
+    kepler https follow - --nodes node-a <<<'http://anna:dns-password@127.0.0.1:8245/{node}'
     kepler alert add http://127.0.0.1:8000/ntfy/recorded --after 2h
     echo 'correct horse' >password
-    kepler backup add usb "node-a:$PWD/usb/repo" --password-file password >/dev/null
+    kepler backup add usb "node-a:$PWD/usb/repo" --password-file password \
+        --exclude /cache --keep-daily 9 --bandwidth 50 >/dev/null
     kepler backup run usb --wait --json >earlier-run.json
     kepler rm Family/deleted
     kepler backup run usb --wait
 
     kepler user list --json >users.json
+    kepler access --json >access.json
     kepler alert list --json >alerts.json
     kepler backup status --json >backups.json
     stop a
     date +%s >recorded-at
-    pack node-a node.env recorded-at devices television.key root.pem usb password files {welcome,users,alerts,backups,earlier-run}.json
+    pack node-a node.env recorded-at devices television.key selection.url root.pem usb password files \
+        {welcome,users,access,alerts,backups,earlier-run}.json
 }
 
 record_folder() {
