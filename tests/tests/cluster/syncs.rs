@@ -45,6 +45,7 @@ fn after<'a>(calls: &'a [Call], line: usize, what: &str, is: impl Fn(&str) -> bo
 fn made_durable(calls: &[Call], folder: &Path, chunk: &str) -> Result<usize> {
     let folder = folder.display().to_string();
     let name = format!("{folder}/{chunk}\"");
+    // The first attempt fails where the folder is yet to be made.
     let is_rename = |text: &str| text.starts_with("rename") && text.contains(&name) && text.ends_with("= 0");
     let renamed = after(calls, 0, "rename", is_rename)?;
     let temporary = renamed.text.split('"').nth(1).context("a rename has two paths")?;
@@ -57,15 +58,10 @@ fn made_durable(calls: &[Call], folder: &Path, chunk: &str) -> Result<usize> {
     // Nothing had its name there before, so its folder is new, and is an entry of another.
     let parent = format!("<{}>", Path::new(&folder).parent().context("a folder in chunks")?.display());
     let parent = after(calls, 0, "sync of its parent", |text| is_sync(text) && text.contains(&parent))?;
-    // So is that one, which must be durable before it has an entry: later writes take any entry as proof.
-    let chunks = format!("<{}>", Path::new(&folder).ancestors().nth(2).context("chunks")?.display());
-    let chunks = after(calls, 0, "sync of chunks", |text| is_sync(text) && text.contains(&chunks))?;
-    let is_creation = |text: &str| text.starts_with("mkdir") && text.contains(&format!("{folder}\""));
-    after(calls, chunks.ended, "creation of its folder", is_creation)?;
     let of = format!("<{folder}>");
     let folder =
         after(calls, renamed.ended, "sync of its folder", |text| is_sync(text) && text.contains(&of))?;
-    for call in [synced, chunks, parent, folder] {
+    for call in [synced, parent, folder] {
         ensure!(call.text.ends_with("= 0"), "{call:?}");
     }
     Ok(folder.ended.max(parent.ended))
@@ -82,7 +78,7 @@ async fn an_answer_leaves_after_file_name_folder_and_database_are_synced_on_all_
         "-s",
         "200",
         "-e",
-        "trace=fsync,fdatasync,/^mkdir,rename,renameat,renameat2,write,writev,sendto",
+        "trace=fsync,fdatasync,rename,renameat,renameat2,write,writev,sendto",
     ]);
     for node in &cluster.nodes {
         strace.args(["-p", &node.pid().context("it runs")?.to_string()]);

@@ -12,7 +12,6 @@ use std::os::unix::fs::OpenOptionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
-use std::thread;
 
 use kepler_api::DiskId;
 use kepler_types::chunk::{Chunk, ChunkId, MAX_CHUNK_BYTES, Verifier};
@@ -153,24 +152,26 @@ impl Sink {
     }
 
     fn make_durable(&mut self) -> Result<(), DiskError> {
-        let folder = self.claim.layout.folder(&self.id);
-        let path = self.claim.layout.chunk(&self.id);
-        if folder.exists() {
-            self.sync()?;
-        } else {
-            self.sync_with_new_folder(&folder)?;
-        }
+        self.appender.file.sync_all().map_err(DiskError::when("sync", &self.path))?;
         if !self.is_cached {
             // Drop the pages that were not written directly. Reusing them at once costs a third of the CPU time of fresh
             // pages, and evicts none that readers need.
             let _ = rustix::fs::fadvise(&self.appender.file, 0, None, rustix::fs::Advice::DontNeed);
         }
+        let (folder, path) = (self.claim.layout.folder(&self.id), self.claim.layout.chunk(&self.id));
         let has_predecessor = path.exists();
         // An unreadable predecessor is quarantined, so that its bad sectors are not used again.
         if has_predecessor && matches!(read_path(&path, self.id, self.expected), Err(ReadError::Io(_))) {
             quarantine_file(&self.claim.layout, self.id).map_err(DiskError::when("quarantine", &path))?;
         }
-        fs::rename(&self.path, &path).map_err(DiskError::when("rename", &path))?;
+        match fs::rename(&self.path, &path) {
+            Err(error) if error.kind() == ErrorKind::NotFound => {
+                create_folder(&folder)?;
+                fs::rename(&self.path, &path)
+            }
+            other => other,
+        }
+        .map_err(DiskError::when("rename", &path))?;
         self.kept = true;
         let synced = sync_folder(&folder);
         if synced.is_err() && !has_predecessor {
@@ -179,25 +180,6 @@ impl Sink {
             let _ = fs::remove_file(&path);
         }
         synced.map_err(DiskError::when("sync", &folder))
-    }
-
-    fn sync(&self) -> Result<(), DiskError> {
-        self.appender.file.sync_all().map_err(DiskError::when("sync", &self.path))
-    }
-
-    /// Syncs the file while another thread creates its folder. Most of a disk's first few thousand chunks need a new folder,
-    /// and an upload holds a chunk in memory for as long as its syncs take.
-    fn sync_with_new_folder(&self, folder: &Path) -> Result<(), DiskError> {
-        thread::scope(|scope| {
-            let creating = thread::Builder::new().spawn_scoped(scope, || create_folder(folder));
-            let synced = self.sync();
-            let created = match creating {
-                Ok(creating) => creating.join().unwrap_or_else(|panic| std::panic::resume_unwind(panic)),
-                // A limit on threads is no fault of the disk.
-                Err(_) => create_folder(folder),
-            };
-            synced.and(created)
-        })
     }
 
     fn wrong_size(&self) -> WriteError {
@@ -217,24 +199,17 @@ impl Drop for Sink {
 /// Creates `chunks/ab/cd` and makes both entries durable.
 fn create_folder(folder: &Path) -> Result<(), DiskError> {
     let outer = folder.parent().expect("a chunk's folder has a parent");
-    // `chunks/ab` gets its first entry only once it is durable, so any entry proves that it is.
-    let is_durable = fs::read_dir(outer).is_ok_and(|mut entries| matches!(entries.next(), Some(Ok(_))));
-    if !is_durable {
-        create_durably(outer)?;
-    }
-    create_durably(folder)
-}
-
-/// Creates a folder and syncs its parent.
-fn create_durably(folder: &Path) -> Result<(), DiskError> {
-    let parent = folder.parent().expect("it lies in chunks/");
-    match fs::create_dir(folder) {
-        Err(error) if error.kind() != ErrorKind::AlreadyExists => {
-            Err(DiskError::when("create", folder)(error))
+    let chunks = outer.parent().expect("it lies in chunks/");
+    for (path, parent) in [(outer, chunks), (folder, outer)] {
+        match fs::create_dir(path) {
+            Err(error) if error.kind() != ErrorKind::AlreadyExists => {
+                return Err(DiskError::when("create", path)(error));
+            }
+            // Also if it existed: the thread that made it may not have synced it yet.
+            _ => sync_folder(parent).map_err(DiskError::when("sync", parent))?,
         }
-        // Also if it existed: the thread that made it may not have synced it yet.
-        _ => sync_folder(parent).map_err(DiskError::when("sync", parent)),
     }
+    Ok(())
 }
 
 /// Reads a chunk and verifies it.
