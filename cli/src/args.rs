@@ -37,7 +37,7 @@ pub use self::groups::{command, parse};
 pub use self::history::{History, Log, Purge, Restore, Snapshot};
 pub use self::https::{Authority, Https};
 pub use self::mount::{Mount, from_fstab};
-pub use self::setup::{Init, Invite, Join, Reset};
+pub use self::setup::{Init, Invite, Join, Reset, UnitHook};
 pub use self::sharing::Sharing;
 pub use self::user::{Permissions, User};
 
@@ -604,6 +604,12 @@ In /etc/fstab:
     Completions {
         /// The shell.
         shell: clap_complete::Shell,
+    },
+    /// Read kepler.env for systemd; the package's unit and generator use this.
+    #[command(hide = true)]
+    Service {
+        /// What to do.
+        hook: UnitHook,
     },
     /// Write a manual page for each command into a folder; `make package` uses this.
     #[command(hide = true)]

@@ -74,6 +74,8 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         Command::Stop(scope) => return setup::stop(output, scope),
         #[cfg(target_os = "linux")]
         Command::Reset(flags) => return setup::reset::run(output, flags).await,
+        #[cfg(target_os = "linux")]
+        Command::Service { hook } => return setup::hooks::run(hook),
         Command::Doctor => return doctor::run(client.await?, output, given).await,
         #[cfg(target_os = "linux")]
         Command::Dev(options) => return dev::run(output, options).await,
@@ -84,6 +86,7 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         | Command::Start(_)
         | Command::Stop(_)
         | Command::Reset(_)
+        | Command::Service { .. }
         | Command::Dev(_) => anyhow::bail!("nodes run only on Linux: use `kepler login` to reach one"),
         Command::Key(args::Key::Generate) => return key(output),
         Command::Completions { shell } => return completions(shell),
@@ -204,6 +207,7 @@ async fn run_on(client: Client, output: &Output, command: Command) -> Result<()>
         | Command::Start(_)
         | Command::Stop(_)
         | Command::Reset(_)
+        | Command::Service { .. }
         | Command::Doctor
         | Command::Dev(_)
         | Command::Key(args::Key::Generate)

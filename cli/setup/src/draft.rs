@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 use std::net::{IpAddr, ToSocketAddrs as _, UdpSocket};
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 
 use anyhow::{Context as _, Result, bail};
 use kepler_local::platform::{files, host_name};
@@ -12,7 +12,7 @@ use kepler_protocol::node_id::NodeId;
 use kepler_protocol::typed;
 use kepler_requests::Failure;
 
-use super::service::{Review, Service};
+use super::service::{Review, Service, holds_node};
 use super::settings::{Port, Settings};
 use crate::flags::Setup;
 
@@ -30,6 +30,8 @@ pub struct Draft {
     /// As they will be saved.
     pub settings: Settings,
     saved: Settings,
+    /// A folder has become usable, which the node finds out at its start.
+    has_new_disk: bool,
 }
 
 impl Draft {
@@ -39,7 +41,7 @@ impl Draft {
     /// A flag is invalid, or would separate the node from its data.
     pub fn open(flags: &Setup) -> Result<Self> {
         let service = Service::open(flags.scope.user)?;
-        let saved = Settings::load(&service.settings_file())?;
+        let saved = service.settings()?;
         let mut settings = saved.clone();
         let named = [
             ("NODE_ID", flags.name.map(|name| name.to_string())),
@@ -61,7 +63,7 @@ impl Draft {
                 _ => settings.set(name, value)?,
             }
         }
-        let draft = Self { service, settings, saved };
+        let draft = Self { service, settings, saved, has_new_disk: false };
         draft.keeps_its_data()?;
         Ok(draft)
     }
@@ -157,11 +159,11 @@ impl Draft {
         Ok(())
     }
 
-    /// Checks everything that can be known before the node starts, and creates the data directory.
+    /// Checks everything that can be known before the node starts, and makes its folders ready.
     ///
     /// # Errors
-    /// The node would refuse a setting, a port is in use, or the folder is not fit for the node.
-    pub fn check(&self, flags: &Setup) -> Result<()> {
+    /// The node would refuse a setting, a port is in use, or a path is not fit for the node.
+    pub fn check(&mut self, flags: &Setup) -> Result<()> {
         let mut settings = self.settings.clone();
         settings.set("NODE_ID", self.name()?.as_str())?;
         if !settings.has_cluster() {
@@ -184,6 +186,8 @@ impl Draft {
         if self.is_new() || self.data_dir() != self.service.data_dir(&self.saved) {
             self.claim_data_dir()?;
         }
+        let given: Vec<&str> = flags.set.iter().map(|(name, _)| name.as_str()).collect();
+        self.has_new_disk = self.service.claim_paths(&self.settings, &self.saved, &given)?;
         Ok(())
     }
 
@@ -226,8 +230,7 @@ impl Draft {
             );
             return Err(Failure::Usage(why).into());
         }
-        self.service.create_data_dir(&path)?;
-        self.service.hand_over_chunk_dirs(&self.settings)
+        self.service.create_data_dir(&path)
     }
 
     /// Saves the settings and runs the node with them. A running node that fails with them gets its old ones back.
@@ -236,7 +239,7 @@ impl Draft {
     /// The disk fails, or the node does not start.
     pub fn apply(&mut self) -> Result<()> {
         let (service, file) = (&self.service, self.service.settings_file());
-        let restarts = self.settings != self.saved && service.is_running();
+        let restarts = (self.settings != self.saved || self.has_new_disk) && service.is_running();
         if restarts {
             service.stop()?;
         }
@@ -253,13 +256,8 @@ impl Draft {
         }
         started?;
         self.saved = self.settings.clone();
-        service.enable(&self.settings)
+        service.enable()
     }
-}
-
-/// Whether a node has run in this folder.
-pub fn holds_node(data_dir: &Path) -> bool {
-    ["identity.key", "kepler.db", "chunks"].iter().any(|name| data_dir.join(name).exists())
 }
 
 /// The address from which this machine uses its default route. No packet is sent.

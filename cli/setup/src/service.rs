@@ -3,6 +3,8 @@
 //! With the package, systemd runs it as the user `kepler`. Otherwise it is a background process of the current user. That
 //! process inherits a lock on its pid file, so the file is locked exactly while the pid in it is the node's.
 
+mod access;
+
 use std::fs::{self, File, TryLockError};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 use std::net::{IpAddr, SocketAddr, TcpStream};
@@ -15,10 +17,13 @@ use kepler_local::platform::users::{self, User};
 use kepler_local::platform::{files, process};
 use kepler_protocol::api::LEFT_FILE;
 use kepler_protocol::api::endpoint::{CheckLiveness, Endpoint as _};
+use kepler_protocol::typed;
 use kepler_requests::Failure;
 use kepler_requests::login::user_folder;
 
-use super::settings::{Port, Settings};
+pub use self::access::SettingPath;
+use self::access::{Obstacle, UnitAccess};
+use super::settings::{Port, Settings, Syntax, replace_private};
 
 const UNIT: &str = "kepler-node.service";
 
@@ -34,8 +39,20 @@ const UNIT_FOLDERS: [&str; 4] = [
     "/etc/systemd/system",
 ];
 
-/// Folders that the unit's sandbox hides or makes read-only.
-const SANDBOXED: [&str; 8] = ["/home", "/root", "/run/user", "/tmp", "/var/tmp", "/usr", "/etc", "/boot"];
+/// Root's folder for the unit, until the next boot.
+const RUNTIME_FOLDER: &str = "/run/kepler";
+
+/// The file there from which the unit takes its environment.
+const ENVIRONMENT_FILE: &str = "environment";
+
+/// While this file is there, a disk that returns does not start the node.
+const STOPPED_FILE: &str = "stopped";
+
+/// The settings that list folders.
+const FOLDER_LISTS: [&str; 2] = ["CHUNK_DIRS", "BACKUP_DIRS"];
+
+/// The settings that name a file.
+const FILE_SETTINGS: [&str; 4] = ["CLUSTER_KEY_FILE", "API_TOKEN_FILE", "TLS_CERT_FILE", "TLS_KEY_FILE"];
 
 /// How long a node may take to stop; the unit allows the same.
 const STOP_WITHIN: Duration = Duration::from_secs(60);
@@ -107,6 +124,14 @@ impl Service {
         own.or_else(|| is_packaged().then(|| Self::of(true).ok().filter(is_set_up))?)
     }
 
+    /// The package's node. Nothing is created or locked.
+    ///
+    /// # Errors
+    /// Its user does not exist.
+    pub fn packaged() -> Result<Self> {
+        Self::of(true)
+    }
+
     fn of(is_packaged: bool) -> Result<Self> {
         let (folder, default_data_dir, manager) = if is_packaged {
             let user = User::find("kepler").context(
@@ -119,6 +144,37 @@ impl Service {
             (user_folder("XDG_CONFIG_HOME", ".config")?, data_dir, Manager::Background { state })
         };
         Ok(Self { folder, default_data_dir, manager, lock: None })
+    }
+
+    /// The saved settings; a missing file has none.
+    ///
+    /// # Errors
+    /// The file cannot be read.
+    pub fn settings(&self) -> Result<Settings> {
+        if !self.starts_at_boot() {
+            return Settings::load(&self.settings_file(), Syntax::Plain);
+        }
+        let mut settings = Settings::load(&self.settings_file(), Syntax::Packaged)?;
+        // A node stays in the folder that it got while systemd read, and misread, the file.
+        let former =
+            settings.as_systemd_read("DATA_DIR").map_or_else(|| self.default_data_dir.clone(), PathBuf::from);
+        let meant = self.data_dir(&settings);
+        if former != meant && former.is_absolute() && holds_node(&former) && !holds_node(&meant) {
+            settings.set("DATA_DIR", &former.to_string_lossy())?;
+        }
+        Ok(settings)
+    }
+
+    /// Writes the environment of the unit, which runs this before each start.
+    ///
+    /// # Errors
+    /// A file cannot be read or written.
+    pub fn prepare_start(&self) -> Result<()> {
+        let file = self.settings_file();
+        let environment = self.settings()?.for_systemd();
+        ensure!(!environment.contains('\0'), "a value in {} contains a NUL character", file.display());
+        replace_private(&runtime_file(ENVIRONMENT_FILE)?, &environment)?;
+        remove_if_present(&runtime_file(STOPPED_FILE)?)
     }
 
     /// Whether the node has left its cluster, and has not joined again.
@@ -143,11 +199,28 @@ impl Service {
         Ok(Ok(Review { known, warnings: warnings.collect() }))
     }
 
-    /// A sentence for each line of the settings file that has no effect.
+    /// A sentence for each line of the settings file that has no effect, and for each path that the unit cannot use.
     pub fn mistakes(&self, settings: &Settings, review: &Review) -> Vec<String> {
         let known: Vec<&str> = review.known.iter().map(String::as_str).collect();
-        let mistakes = settings.mistakes(&known, self.starts_at_boot()).into_iter();
+        let mistakes = settings.mistakes(&known).into_iter().chain(self.obstacles(settings));
         mistakes.map(|mistake| format!("{}, {mistake}", self.settings_file().display())).collect()
+    }
+
+    /// A folder that is missing is left to the node, since its disk may be unplugged on purpose.
+    fn obstacles(&self, settings: &Settings) -> Vec<String> {
+        let Some(access) = self.access() else { return Vec::new() };
+        let obstacle = |named: &SettingPath| match access.check(named) {
+            Ok(()) | Err(Obstacle::Missing | Obstacle::Unmounted(_)) => None,
+            Err(obstacle) => Some(obstacle.describe(named)),
+        };
+        self.paths(settings).iter().filter_map(obstacle).collect()
+    }
+
+    fn access(&self) -> Option<UnitAccess<'_>> {
+        match &self.manager {
+            Manager::Systemd(user) => Some(UnitAccess::query(user)),
+            Manager::Background { .. } => None,
+        }
     }
 
     /// The environment file.
@@ -162,10 +235,32 @@ impl Service {
 
     /// The data directory under these settings.
     pub fn data_dir(&self, settings: &Settings) -> PathBuf {
-        let home = std::env::var_os("HOME").map(PathBuf::from);
-        let clean =
-            |text: String| kepler_protocol::typed::path(&text, home.as_deref()).unwrap_or(text.into());
+        let clean = |text: String| typed::path(&text, self.home().as_deref()).unwrap_or(text.into());
         settings.get("DATA_DIR").map_or_else(|| self.default_data_dir.clone(), clean)
+    }
+
+    /// The folders and files that these settings name, the data directory first. The node reports those that are invalid.
+    pub fn paths(&self, settings: &Settings) -> Vec<SettingPath> {
+        let home = self.home();
+        let named = |setting, path: PathBuf| SettingPath { setting, path: Path::new("/").join(path) };
+        let mut paths = vec![named("DATA_DIR", self.data_dir(settings))];
+        for setting in FOLDER_LISTS {
+            let folders = settings.get(setting).and_then(|text| typed::folders(&text, home.as_deref()).ok());
+            paths.extend(folders.into_iter().flatten().map(|folder| named(setting, folder)));
+        }
+        for setting in FILE_SETTINGS {
+            let file = settings.get(setting).and_then(|text| typed::path(&text, home.as_deref()).ok());
+            paths.extend(file.map(|file| named(setting, file)));
+        }
+        paths
+    }
+
+    /// What `~` means to the node.
+    fn home(&self) -> Option<PathBuf> {
+        match &self.manager {
+            Manager::Systemd(user) => Some(user.home.clone()),
+            Manager::Background { .. } => std::env::var_os("HOME").map(PathBuf::from),
+        }
     }
 
     /// Whether the node starts by itself after a reboot.
@@ -199,48 +294,66 @@ impl Service {
         let Manager::Systemd(user) = &self.manager else {
             return files::create_private_folder(path).with_context(failed);
         };
-        check_sandbox(path, "a --data-dir")?;
+        let named = SettingPath { setting: "DATA_DIR", path: path.to_owned() };
+        UnitAccess::query(user)
+            .check_place(&named)
+            .map_err(|obstacle| Failure::Usage(obstacle.describe(&named)))?;
         fs::create_dir_all(path).and_then(|()| user.take_over(path)).with_context(failed)
     }
 
-    /// Gives the empty folders of `CHUNK_DIRS` to the unit's user. None is created, since its disk may not be mounted.
+    /// Gives new, empty disks to the unit's user, and says whether there was one. `given` are the settings that the
+    /// command line has.
     ///
     /// # Errors
-    /// The unit could not reach one, or its owner cannot be changed.
-    pub fn hand_over_chunk_dirs(&self, settings: &Settings) -> Result<()> {
-        let (Manager::Systemd(user), Some(text)) = (&self.manager, settings.get("CHUNK_DIRS")) else {
-            return Ok(());
-        };
-        // The node reports a list that is invalid.
-        for path in kepler_protocol::typed::folders(&text, None).into_iter().flatten() {
-            check_sandbox(&path, "CHUNK_DIRS")?;
-            let is_empty = fs::read_dir(&path)
-                .is_ok_and(|entries| entries.flatten().all(|entry| entry.file_name() == "lost+found"));
-            if is_empty {
-                user.take_over(&path).with_context(|| format!("change the owner of {}", path.display()))?;
+    /// The unit cannot use a path that is not among the `saved` settings. The others are only [`Service::mistakes`].
+    pub fn claim_paths(
+        &self,
+        settings: &Settings,
+        saved: &Settings,
+        given: &[&str],
+    ) -> Result<bool, Failure> {
+        let Some(access) = self.access() else { return Ok(false) };
+        let known = self.paths(saved);
+        let mut has_new_disk = false;
+        for named in self.paths(settings) {
+            has_new_disk |= access.hand_over(&named, given.contains(&named.setting));
+            if known.contains(&named) {
+                continue;
+            }
+            match access.check(&named) {
+                Ok(()) => {}
+                // A restore only reads, and a backup may go to a writable folder below this one.
+                Err(Obstacle::Unwritable) if named.setting == "BACKUP_DIRS" => {}
+                Err(obstacle) => return Err(Failure::Usage(obstacle.describe(&named))),
             }
         }
-        Ok(())
+        Ok(has_new_disk)
     }
 
-    /// Has systemd start the node at boot, once its data directory is mounted.
+    /// Has systemd start the node at boot. systemd then also runs the generator, which finds the node's disks.
     ///
     /// # Errors
     /// `systemctl` fails.
-    pub fn enable(&self, settings: &Settings) -> Result<()> {
-        if !self.starts_at_boot() {
-            return Ok(());
-        }
+    pub fn enable(&self) -> Result<()> {
+        if self.starts_at_boot() { systemctl(&["enable", UNIT]) } else { Ok(()) }
+    }
+
+    /// Has the unit wait for the disk of the data directory, and for no former one.
+    fn require_data_disk(&self, settings: &Settings) -> Result<()> {
+        let drop_in = Path::new(DROP_INS).join(DATA_DIR_DROP_IN);
         let data_dir = self.data_dir(settings);
+        let present = fs::read_to_string(&drop_in).unwrap_or_default();
+        // An administrator may have chosen the same name.
+        let is_own = present.lines().all(|line| line == "[Unit]" || line.starts_with("RequiresMountsFor=\""));
         if data_dir != self.default_data_dir {
-            let folder = Path::new(DROP_INS);
             let text = format!("[Unit]\nRequiresMountsFor=\"{}\"\n", data_dir.display()).replace('%', "%%");
-            let written =
-                fs::create_dir_all(folder).and_then(|()| fs::write(folder.join(DATA_DIR_DROP_IN), text));
-            written.with_context(|| format!("write to {}", folder.display()))?;
-            systemctl(&["daemon-reload"])?;
+            let written = fs::create_dir_all(DROP_INS).and_then(|()| fs::write(&drop_in, text));
+            written.with_context(|| format!("write {}", drop_in.display()))?;
+        } else if is_own {
+            remove_if_present(&drop_in)?;
         }
-        systemctl(&["enable", UNIT])
+        // Also without a change here: /etc/fstab may name another disk by now.
+        systemctl(&["daemon-reload"])
     }
 
     /// Undoes [`Service::enable`].
@@ -251,10 +364,9 @@ impl Service {
         if !self.starts_at_boot() {
             return Ok(());
         }
-        let drop_in = Path::new(DROP_INS).join(DATA_DIR_DROP_IN);
-        if drop_in.exists() {
-            fs::remove_file(&drop_in).with_context(|| format!("remove {}", drop_in.display()))?;
-        }
+        remove_if_present(&Path::new(DROP_INS).join(DATA_DIR_DROP_IN))?;
+        // It has the secrets.
+        remove_if_present(&runtime_file(ENVIRONMENT_FILE)?)?;
         systemctl(&["disable", UNIT])
     }
 
@@ -285,6 +397,9 @@ impl Service {
     /// # Errors
     /// It exits; the error has the end of its log.
     pub fn start(&self, settings: &Settings) -> Result<()> {
+        if self.starts_at_boot() {
+            self.require_data_disk(settings)?;
+        }
         let state = match &self.manager {
             _ if self.is_running() => return Ok(()),
             Manager::Systemd(_) => return systemctl(&["start", UNIT]).with_context(|| self.failure()),
@@ -327,7 +442,10 @@ impl Service {
     /// It does not end in time.
     pub fn stop(&self) -> Result<()> {
         let pid_file = match &self.manager {
-            Manager::Systemd(_) => return systemctl(&["stop", UNIT]),
+            Manager::Systemd(_) => {
+                replace_private(&runtime_file(STOPPED_FILE)?, "")?;
+                return systemctl(&["stop", UNIT]);
+            }
             Manager::Background { .. } if !self.is_running() => return Ok(()),
             Manager::Background { state } => state.join("node.pid"),
         };
@@ -364,13 +482,22 @@ fn is_packaged() -> bool {
     has_unit && Path::new("/run/systemd/system").is_dir()
 }
 
-/// Refuses a folder that the unit cannot write. `setting` is where it was given.
-fn check_sandbox(path: &Path, setting: &str) -> Result<(), Failure> {
-    match SANDBOXED.iter().find(|folder| path.starts_with(folder)) {
-        Some(hidden) => Err(Failure::Usage(format!(
-            "{UNIT} may not write below {hidden}: choose {setting} below /srv, /mnt or /var/lib"
-        ))),
-        None => Ok(()),
+/// Whether a node has run in this folder.
+pub fn holds_node(data_dir: &Path) -> bool {
+    ["identity.key", "kepler.db", "chunks"].iter().any(|name| data_dir.join(name).exists())
+}
+
+/// The path of a file in [`RUNTIME_FOLDER`], which this creates.
+fn runtime_file(name: &str) -> Result<PathBuf> {
+    let folder = Path::new(RUNTIME_FOLDER);
+    files::create_private_folder(folder).with_context(|| format!("create {RUNTIME_FOLDER}"))?;
+    Ok(folder.join(name))
+}
+
+fn remove_if_present(file: &Path) -> Result<()> {
+    match fs::remove_file(file) {
+        Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(()),
+        removed => removed.with_context(|| format!("remove {}", file.display())),
     }
 }
 
@@ -419,8 +546,12 @@ fn answers(gateway: SocketAddr) -> bool {
 }
 
 fn systemctl(arguments: &[&str]) -> Result<()> {
+    systemctl_output(arguments).map(drop)
+}
+
+fn systemctl_output(arguments: &[&str]) -> Result<String> {
     let output = Command::new("systemctl").args(arguments).output().context("run systemctl")?;
     let complaint = String::from_utf8_lossy(&output.stderr);
     ensure!(output.status.success(), "systemctl {}: {}", arguments.join(" "), complaint.trim());
-    Ok(())
+    Ok(String::from_utf8_lossy(&output.stdout).into_owned())
 }

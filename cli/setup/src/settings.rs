@@ -1,5 +1,7 @@
 //! A node's environment file. Lines that a person wrote, comments included, survive every change.
 
+mod syntax;
+
 use std::fs;
 use std::io;
 use std::net::{Ipv4Addr, TcpListener, UdpSocket};
@@ -10,28 +12,37 @@ use kepler_local::replace::{Readers, replace};
 use kepler_protocol::typed;
 use kepler_requests::Failure;
 
+use self::syntax::SettingsLine;
+pub use self::syntax::Syntax;
+
 const HEADER: &str = "# Settings of this machine's KeplerFS node, and the cluster's secrets. `kepler-node --help` lists all settings.
 # After a change, run `kepler stop` and `kepler start`.";
 
 /// The lines of the file.
 #[derive(Clone, PartialEq, Eq)]
-pub struct Settings(Vec<String>);
+pub struct Settings {
+    lines: Vec<SettingsLine>,
+    has_byte_order_mark: bool,
+}
 
 impl Settings {
     /// Reads the file; a missing one has no settings.
     ///
     /// # Errors
     /// It cannot be read.
-    pub fn load(path: &Path) -> Result<Self> {
+    pub fn load(path: &Path, syntax: Syntax) -> Result<Self> {
         match fs::read(path) {
-            Ok(bytes) => Ok(Self::parse(&typed::decode(&bytes))),
-            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::parse(HEADER)),
+            Ok(bytes) => Ok(Self {
+                has_byte_order_mark: bytes.starts_with("\u{feff}".as_bytes()),
+                ..Self::parse(&typed::decode(&bytes), syntax)
+            }),
+            Err(error) if error.kind() == io::ErrorKind::NotFound => Ok(Self::parse(HEADER, syntax)),
             Err(error) => Err(error).with_context(|| format!("read {}", path.display())),
         }
     }
 
-    fn parse(text: &str) -> Self {
-        Self(typed::every_line(text).map(str::to_owned).collect())
+    fn parse(text: &str, syntax: Syntax) -> Self {
+        Self { lines: syntax::parse(text, syntax), has_byte_order_mark: false }
     }
 
     /// Replaces the file durably.
@@ -39,12 +50,29 @@ impl Settings {
     /// # Errors
     /// The disk fails.
     pub fn save(&self, path: &Path) -> Result<()> {
-        replace_private(path, &(self.0.join("\n") + "\n"))
+        replace_private(path, &self.text())
+    }
+
+    fn text(&self) -> String {
+        self.lines.iter().flat_map(|line| [line.text.as_str(), "\n"]).collect()
+    }
+
+    /// The settings in a form that systemd cannot misread.
+    pub fn for_systemd(&self) -> String {
+        self.variables().map(|(name, value)| syntax::for_systemd(name, &value)).collect()
+    }
+
+    /// The value that systemd found when it read the file itself. A byte order mark hid the first line from it.
+    pub fn as_systemd_read(&self, name: &str) -> Option<&str> {
+        let mut lines = self.lines.iter().skip(usize::from(self.has_byte_order_mark));
+        let line = lines.rfind(|line| line.name() == Some(name))?;
+        line.variable.as_ref().map(|variable| variable.with_comment.as_str())
     }
 
     /// All assignments in order. Of two with the same name, the later one counts.
     pub fn variables(&self) -> impl Iterator<Item = (&str, String)> {
-        self.0.iter().filter_map(|line| assignment(line)).map(|(name, value)| (name, unquote(value)))
+        let variables = self.lines.iter().filter_map(|line| line.variable.as_ref());
+        variables.map(|variable| (variable.name.as_str(), variable.value.clone()))
     }
 
     /// The value of a setting. An empty one counts as unset, as it does for the node.
@@ -54,18 +82,18 @@ impl Settings {
     }
 
     /// A sentence for each line that has no effect: No value is repeated, since it may be a secret. `known` are the node's
-    /// settings, and `is_for_systemd` says that systemd reads the file.
-    pub fn mistakes(&self, known: &[&str], is_for_systemd: bool) -> Vec<String> {
-        let mistake = |line: &str| {
-            let line = line.trim();
+    /// settings.
+    pub fn mistakes(&self, known: &[&str]) -> Vec<String> {
+        let mistake = |parsed: &SettingsLine| {
+            let line = parsed.text.trim();
             if line.is_empty() || line.starts_with(['#', ';']) {
                 return None;
             }
             let word =
                 line.trim_start_matches("export ").split(['=', ':', ' ', '\t']).next().unwrap_or_default();
-            match (assignment(line).map(|(name, _)| name), typed::likely_meant(word, known, 3)) {
-                (Some(name), _) if is_for_systemd && line.starts_with("export ") => {
-                    Some(format!("systemd ignores `export {name}`; remove the word export"))
+            match (parsed.name(), typed::likely_meant(word, known, 3)) {
+                (None, _) if line.starts_with("export ") && line.contains('=') => {
+                    Some(format!("the service ignores `export {word}`; remove the word export"))
                 }
                 (Some(name), _) if known.contains(&name) || is_for_runtime(name) => None,
                 (Some(name), Some(meant)) => Some(format!("{name} is no setting; did you mean {meant}?")),
@@ -74,10 +102,13 @@ impl Settings {
                 (None, None) => Some("this is neither NAME=VALUE nor a comment".to_owned()),
             }
         };
-        let numbered = (1..).zip(&self.0);
-        numbered
-            .filter_map(|(number, line)| Some(format!("line {number} has no effect: {}", mistake(line)?)))
-            .collect()
+        let mut number = 1;
+        let mut mistakes = Vec::new();
+        for line in &self.lines {
+            mistakes.extend(mistake(line).map(|why| format!("line {number} has no effect: {why}")));
+            number += line.text.split('\n').count();
+        }
+        mistakes
     }
 
     /// Whether they were ever given a cluster.
@@ -96,10 +127,10 @@ impl Settings {
         if self.get(name).unwrap_or_default() == value {
             return Ok(());
         }
-        let line = format!("{name}={}", quote(value));
-        match self.0.iter_mut().rfind(|line| assignment(line).is_some_and(|(found, _)| found == name)) {
+        let line = SettingsLine::assigning(name, value);
+        match self.lines.iter_mut().rfind(|line| line.name() == Some(name)) {
             Some(old) => *old = line,
-            None => self.0.push(line),
+            None => self.lines.push(line),
         }
         Ok(())
     }
@@ -175,34 +206,16 @@ fn is_for_runtime(name: &str) -> bool {
         || ["RUST_", "TOKIO_", "MALLOC_", "LD_", "SSL_"].iter().any(|prefix| name.starts_with(prefix))
 }
 
-fn assignment(line: &str) -> Option<(&str, &str)> {
-    let (name, value) = line.trim_start().trim_start_matches("export ").split_once('=')?;
-    let name = name.trim();
-    (!name.is_empty() && name.chars().all(|c| c.is_ascii_alphanumeric() || c == '_')).then_some((name, value))
-}
-
-/// Quotes a value so that systemd and a shell both read it unchanged.
-fn quote(value: &str) -> String {
-    if value.chars().all(|c| c.is_ascii_alphanumeric() || "-_.,:/@%+=".contains(c)) {
-        value.to_owned()
-    } else {
-        format!("'{}'", value.replace('\'', r"'\''"))
-    }
-}
-
-fn unquote(text: &str) -> String {
-    let quoted = text.trim().strip_prefix('\'').and_then(|rest| rest.strip_suffix('\''));
-    quoted.map_or_else(|| typed::value(text).to_owned(), |inside| inside.replace(r"'\''", "'"))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
 
     #[test]
     fn a_change_keeps_what_a_person_wrote() {
-        let mut settings =
-            Settings::parse("# ZONE=old\r\nZONE = \"attic\" # upstairs\nexport A=1\nA=2\nB=\n");
+        let mut settings = Settings::parse(
+            "# ZONE=old\r\nZONE = \"attic\" # upstairs\nexport A=1\nA=2\nB=\n",
+            Syntax::Plain,
+        );
         assert_eq!(
             ["ZONE", "A", "B"].map(|name| settings.get(name)),
             [Some("attic".into()), Some("2".into()), None]
@@ -212,7 +225,7 @@ mod tests {
         }
         settings.set_default("A", "5").expect("a plain value");
         assert_eq!(
-            settings.0,
+            settings.text().lines().collect::<Vec<_>>(),
             ["# ZONE=old", "ZONE = \"attic\" # upstairs", "export A=1", "A=3", "B=", "C=4"]
         );
     }
@@ -227,10 +240,10 @@ mod tests {
             "line 5 has no effect: ZONE is not set this way; write ZONE=VALUE",
             "line 8 has no effect: COLOUR is no setting; `kepler-node --help` lists them",
             "line 9 has no effect: this is neither NAME=VALUE nor a comment",
-            "line 10 has no effect: systemd ignores `export ZONE`; remove the word export",
+            "line 10 has no effect: the service ignores `export ZONE`; remove the word export",
         ];
-        assert_eq!(Settings::parse(text).mistakes(&known, true), expected);
-        assert_eq!(Settings::parse(text).mistakes(&known, false), expected[..5]);
+        assert_eq!(Settings::parse(text, Syntax::Packaged).mistakes(&known), expected);
+        assert_eq!(Settings::parse(text, Syntax::Plain).mistakes(&known), expected[..5]);
     }
 
     #[test]
@@ -238,14 +251,17 @@ mod tests {
         let folder = tempfile::tempdir().expect("a folder");
         let path = folder.path().join("kepler.env");
         for value in ["/mnt/Disk # 1", "it's", "$HOME `id` \\\"", "[::1]:4000,nas:4000"] {
-            let mut settings = Settings::load(&path).expect("readable");
+            let mut settings = Settings::load(&path, Syntax::Plain).expect("readable");
             settings.set("A", value).expect("one line");
             settings.save(&path).expect("written");
-            assert_eq!(Settings::load(&path).expect("readable").get("A").as_deref(), Some(value));
+            assert_eq!(
+                Settings::load(&path, Syntax::Plain).expect("readable").get("A").as_deref(),
+                Some(value)
+            );
             let mut shell = std::process::Command::new("sh");
             let read = shell.args(["-c", ". \"$0\"; printf %s \"$A\""]).arg(&path).output().expect("a shell");
             assert_eq!(read.stdout, value.as_bytes());
         }
-        assert!(Settings::parse("").set("A", "1\nLD_PRELOAD=x").is_err());
+        assert!(Settings::parse("", Syntax::Plain).set("A", "1\nLD_PRELOAD=x").is_err());
     }
 }

@@ -51,3 +51,12 @@ pub struct Invite {
 fn size(text: &str) -> Result<u64, &'static str> {
     typed::size(typed::value(text)).ok_or("expected a size, such as 500GB or 1.5TiB")
 }
+
+/// What systemd needs from the settings of the package's node.
+#[derive(Clone, Copy, Debug, clap::ValueEnum)]
+pub enum UnitHook {
+    /// Write the environment of the unit.
+    Prepare,
+    /// List the node's folders, each after its setting.
+    Folders,
+}

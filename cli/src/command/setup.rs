@@ -1,6 +1,7 @@
 //! `kepler init`, `join`, `start`, `stop` and `reset`.
 
 mod finish;
+pub mod hooks;
 pub mod reset;
 
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _};
@@ -14,9 +15,9 @@ use kepler_protocol::invitation::{Invitation, Malformed, Secret, is_private_host
 use kepler_protocol::typed;
 use kepler_requests::login::Given;
 use kepler_requests::{Client, Failure};
-use kepler_setup::draft::{Draft, holds_node, own_address};
+use kepler_setup::draft::{Draft, own_address};
 use kepler_setup::redeem::redeem;
-use kepler_setup::service::Service;
+use kepler_setup::service::{Service, holds_node};
 use kepler_setup::settings::{Settings, replace_private};
 use kepler_terminal::confirm::{is_interactive, is_yes};
 use kepler_terminal::output::{Output, complain, visible};
@@ -209,7 +210,7 @@ fn refuse_if_left(service: &Service, settings: &Settings) -> Result<(), Failure>
     if service.has_left(settings) { Err(Failure::Exists(why.to_owned())) } else { Ok(()) }
 }
 
-/// Names the lines of the settings file that have no effect. The node starts anyway.
+/// Names the lines of the settings file that have no effect, and the paths that are unusable. The node starts anyway.
 fn warn_of_mistakes(service: &Service, settings: &Settings) {
     // Settings that the node refuses are reported by its start.
     if let Ok(Ok(review)) = service.review(settings) {
@@ -247,6 +248,7 @@ fn refuse_other_node(draft: &Draft, is_named: bool) -> Result<(), Failure> {
 pub fn start(output: &Output, scope: Scope) -> Result<()> {
     let (service, settings) = existing(scope)?;
     refuse_if_left(&service, &settings)?;
+    service.claim_paths(&settings, &settings, &[])?;
     warn_of_mistakes(&service, &settings);
     let (was_running, data_dir) = (service.is_running(), service.data_dir(&settings));
     if !was_running && settings.get("CLUSTER_ID").is_some() && !holds_node(&data_dir) {
@@ -258,7 +260,7 @@ pub fn start(output: &Output, scope: Scope) -> Result<()> {
     }
     service.start(&settings)?;
     // Purging the package disables the unit.
-    service.enable(&settings)?;
+    service.enable()?;
     let text = if was_running {
         "the node is already running"
     } else {
@@ -286,7 +288,8 @@ fn existing(scope: Scope) -> Result<(Service, Settings)> {
         );
         return Err(Failure::NotFound(why).into());
     }
-    Ok((service, Settings::load(&file)?))
+    let settings = service.settings()?;
+    Ok((service, settings))
 }
 
 /// The invitation in the arguments, or else on standard input, where it may span lines.
@@ -302,8 +305,11 @@ fn read_invitation(words: &[String]) -> Result<Invitation> {
     let (mut input, mut bytes) = (io::stdin().lock().take(MAX_INPUT), Vec::new());
     loop {
         let length = input.read_until(b'\n', &mut bytes).context("read the invitation")?;
-        let parsed = typed::decode(&bytes).parse();
-        if parsed.is_ok() || length == 0 || (is_terminal && length == 1) {
+        let text = typed::decode(&bytes);
+        let parsed = text.parse();
+        // An empty line ends the input only after some text.
+        let is_finished = is_terminal && length == 1 && !text.trim().is_empty();
+        if parsed.is_ok() || length == 0 || is_finished {
             return Ok(parsed.map_err(usage)?);
         }
     }

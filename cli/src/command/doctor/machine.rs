@@ -4,8 +4,8 @@ use std::net::{IpAddr, UdpSocket};
 
 use kepler_requests::Client;
 use kepler_requests::login::Given;
-use kepler_setup::draft::{holds_node, own_address, resolve};
-use kepler_setup::service::{Review, Service};
+use kepler_setup::draft::{own_address, resolve};
+use kepler_setup::service::{Review, Service, holds_node};
 use kepler_setup::settings::{Port, Settings};
 
 use super::findings::{Finding, Severity, finding};
@@ -36,7 +36,7 @@ impl Machine {
         let file = service.settings_file();
         let mut machine =
             Self { address: own_address(), settings_file: file.display().to_string(), ..Self::default() };
-        let Ok(settings) = Settings::load(&file) else {
+        let Ok(settings) = service.settings() else {
             let problem = format!("this machine's node was not examined: {} cannot be read", file.display());
             machine.add(Severity::Note, problem, "run `sudo kepler doctor`");
             return Some(machine);

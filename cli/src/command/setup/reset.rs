@@ -12,7 +12,7 @@ use kepler_protocol::api::LEFT_FILE;
 use kepler_protocol::typed;
 use kepler_requests::Failure;
 use kepler_requests::login::{self, Given, Login};
-use kepler_setup::draft::holds_node;
+use kepler_setup::service::holds_node;
 use kepler_setup::settings::Settings;
 use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::Output;
