@@ -108,7 +108,7 @@ on attic grep -q 'RequiresMountsFor="/var/disk/kepler"' /etc/systemd/system/kepl
 as_visitor kepler put -q /etc/hosts first/hosts
 follow attic INSTALL "Add a machine" 2 <<<"$invitation" >/dev/null
 secret() { on nas sed -n "s/^$1=//p" /etc/kepler/kepler.env; }
-follow pi DEPLOYMENT "Set up by hand" 1 "cluster_key=$(secret CLUSTER_KEY)" "api_token=$(secret API_TOKEN)"
+follow pi DEPLOYMENT "Set up by hand" 1 "cluster_key=$(secret CLUSTER_KEY)" "api_token=$(secret API_TOKEN)" >/dev/null
 eventually alive 3 on nas kepler
 ok "init, invite and join set up the package's nodes, and a node that is set up by hand joins them"
 
@@ -144,6 +144,41 @@ follow nas DISKS "Replace a dead disk" >/dev/null
 eventually alive 3 on nas kepler --url https://nas:3000
 eventually on nas kepler --url https://nas:3000 verify --all
 ok "the founder refills a replaced disk"
+
+# refused SETTING=VALUE REASON
+refused() { [[ $(on attic kepler init --set "$1" 2>&1) == *"$2"* ]] || fail "$1 was not refused with '$2'"; }
+on attic sh -ec 'mount -t tmpfs -o mode=755 tmpfs /mnt && cd /mnt && mkdir -p disk2 disk3 absent used/photos && mkdir -m 700 closed closed/in
+  ln -s /home link && mount -t tmpfs -o mode=755 tmpfs disk2 && cp /etc/kepler/node.key root.key
+  echo LABEL=absent /mnt/absent ext4 nofail 0 0 > /etc/fstab'
+refused CHUNK_DIRS=/mnt/absent 'is not mounted'
+refused BACKUP_DIRS=/mnt/link/usb 'may not write below /home'
+refused BACKUP_DIRS=/mnt/closed/in 'cannot enter /mnt/closed:'
+refused BACKUP_DIRS=/mnt/disk3/kepler 'does not exist'
+refused CHUNK_DIRS=/mnt/used 'cannot write'
+refused TLS_KEY_FILE=/mnt/root.key 'cannot read'
+follow attic DISKS "Add a disk" >/dev/null
+eventually on attic test -e /mnt/disk2/kepler-disk.json -a -e /mnt/disk3/kepler-disk.json
+ok "init hands new disks to the service, and refuses paths that it cannot use"
+
+# systemd ignored a line after a byte order mark, so such a node has its data in the default folder.
+on pi sed -i '1i\\xef\xbb\xbfDATA_DIR=/srv/unused\nBACKUP_DIRS="/mnt/usb disk/kepler" # in the drawer' /etc/kepler/kepler.env
+on pi kepler service prepare
+[ "$(on pi head -n 2 /run/kepler/environment)" = $'DATA_DIR="/var/lib/kepler"\nBACKUP_DIRS="/mnt/usb disk/kepler"' ] ||
+  fail "the unit gets other settings than the file has"
+on pi tee /etc/fstab >/dev/null <<'END'
+UUID=1234 /var/lib/kepler ext4 nofail 0 0
+LABEL="usb" /mnt/usb\040disk ext4 nofail 0 0
+/dev/other /mnt/usb ext4 nofail 0 0
+kepler: /mnt/store fuse.kepler _netdev,nofail 0 0
+kepler: /mnt/before-logins fuse.kepler _netdev 0 0
+END
+on pi sh -ec 'mkdir units && /usr/local/lib/systemd/system-generators/kepler-generator units'
+diff - <(on pi sh -c 'cd units && ls -d */*') <<'END'
+dev-disk-by\x2dlabel-usb.device.wants/kepler-disk@mnt-usb\x20disk.service
+dev-disk-by\x2duuid-1234.device.wants/kepler-disk@var-lib-kepler.service
+mnt-store.mount.d/kepler.conf
+END
+ok "the unit gets its settings from kepler, and the generator ties disks and mounts to it"
 
 before=$(on attic cat /run/kepler-node/pid)
 on attic sh -c 'dpkg --install keplerfs_*.deb' >/dev/null
