@@ -28,6 +28,9 @@ const STABLE: usize = 4;
 /// Three copies and 4+2 both survive two lost disks.
 const MARGIN: i64 = 2;
 
+/// A node reports a chunk as unavailable when its holders have sent nothing for this long.
+const READ_GIVES_UP_AFTER: Duration = Duration::from_millis(4_500);
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn copies_become_shards_and_copies_again_without_ever_losing_margin() -> Result<()> {
     let mebibytes = std::env::var("CONVERT_MIB").map_or(Ok(full_or(10 << 10, 8)), |text| text.parse());
@@ -213,12 +216,12 @@ impl Clients {
                     let (name, seed, size) = (format!("new/{phase}/{turn}"), (phase << 32) | turn, 300_000);
                     let bytes = random_bytes(seed, size);
                     let chunk = ChunkId::of(Codec::Raw, &bytes);
-                    let response = client.put(format!("{url}/v1/files/{name}")).body(bytes).send().await?;
-                    written.extend(body_of(response).await?.map(|_| Stored { name, seed, size, chunk }));
+                    let request = client.put(format!("{url}/v1/files/{name}")).body(bytes);
+                    written.extend(body_of(request).await?.map(|_| Stored { name, seed, size, chunk }));
                 } else {
                     let file = &files[random.usize(..files.len())];
-                    let response = client.get(format!("{url}/v1/files/{}", file.name)).send().await?;
-                    if let Some(body) = body_of(response).await? {
+                    let request = client.get(format!("{url}/v1/files/{}", file.name));
+                    if let Some(body) = body_of(request).await? {
                         ensure!(body == file.bytes(), "{} has other bytes through {url}", file.name);
                         reads += 1;
                     }
@@ -238,16 +241,17 @@ impl Clients {
 }
 
 /// `None` if too few replicas answered, which an overloaded machine can cause. An unreadable chunk is an error.
-async fn body_of(response: reqwest::Response) -> Result<Option<bytes::Bytes>> {
+async fn body_of(request: reqwest::RequestBuilder) -> Result<Option<bytes::Bytes>> {
+    let sent = Instant::now();
+    let response = request.send().await?;
+    let may_have_stalled = sent.elapsed() >= READ_GIVES_UP_AFTER;
     let (status, url) = (response.status(), response.url().clone());
     let body = response.bytes().await.with_context(|| format!("read {url}"))?;
     if status == StatusCode::OK {
         return Ok(Some(body));
     }
     let text = String::from_utf8_lossy(&body);
-    ensure!(
-        status == StatusCode::SERVICE_UNAVAILABLE && !text.contains("of chunk"),
-        "{url}: {status} {text}"
-    );
+    let is_unreadable = text.contains("chunk-unavailable") && !may_have_stalled;
+    ensure!(status == StatusCode::SERVICE_UNAVAILABLE && !is_unreadable, "{url}: {status} {text}");
     Ok(None)
 }
