@@ -160,6 +160,12 @@ follow attic DISKS "Add a disk" >/dev/null
 eventually on attic test -e /mnt/disk2/kepler-disk.json -a -e /mnt/disk3/kepler-disk.json
 ok "init hands new disks to the service, and refuses paths that it cannot use"
 
+drop_in=/etc/systemd/system/kepler-node.service.d/data-dir.conf
+on nas sh -c "mkdir -p ${drop_in%/*} && printf '# f\\374r Anna\\n' >$drop_in"
+on nas kepler start >/dev/null
+on nas rm $drop_in || fail "start deleted an administrator's drop-in"
+ok "start keeps a drop-in that it cannot read"
+
 # systemd ignored a line after a byte order mark, so such a node has its data in the default folder.
 on pi sed -i '1i\\xef\xbb\xbfDATA_DIR=/srv/unused\nBACKUP_DIRS="/mnt/usb disk/kepler" # in the drawer' /etc/kepler/kepler.env
 on pi kepler service prepare

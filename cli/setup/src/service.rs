@@ -52,7 +52,8 @@ const STOPPED_FILE: &str = "stopped";
 const FOLDER_LISTS: [&str; 2] = ["CHUNK_DIRS", "BACKUP_DIRS"];
 
 /// The settings that name a file.
-const FILE_SETTINGS: [&str; 4] = ["CLUSTER_KEY_FILE", "API_TOKEN_FILE", "TLS_CERT_FILE", "TLS_KEY_FILE"];
+const FILE_SETTINGS: [&str; 5] =
+    ["CLUSTER_KEY_FILE", "API_TOKEN_FILE", "TLS_CERT_FILE", "TLS_KEY_FILE", "S3_SECRET_KEY_FILE"];
 
 /// How long a node may take to stop; the unit allows the same.
 const STOP_WITHIN: Duration = Duration::from_secs(60);
@@ -342,9 +343,10 @@ impl Service {
     fn require_data_disk(&self, settings: &Settings) -> Result<()> {
         let drop_in = Path::new(DROP_INS).join(DATA_DIR_DROP_IN);
         let data_dir = self.data_dir(settings);
-        let present = fs::read_to_string(&drop_in).unwrap_or_default();
         // An administrator may have chosen the same name.
-        let is_own = present.lines().all(|line| line == "[Unit]" || line.starts_with("RequiresMountsFor=\""));
+        let is_own = fs::read_to_string(&drop_in).is_ok_and(|text| {
+            text.lines().all(|line| line == "[Unit]" || line.starts_with("RequiresMountsFor=\""))
+        });
         if data_dir != self.default_data_dir {
             let text = format!("[Unit]\nRequiresMountsFor=\"{}\"\n", data_dir.display()).replace('%', "%%");
             let written = fs::create_dir_all(DROP_INS).and_then(|()| fs::write(&drop_in, text));
