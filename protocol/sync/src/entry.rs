@@ -41,8 +41,8 @@ pub struct Entry {
     #[serde(skip_serializing_if = "std::ops::Not::not")]
     is_kept: bool,
     /// What it takes over from its old path, if the move of its folder has taken effect.
-    #[serde(skip_serializing_if = "Option::is_none")]
-    heritage: Option<Box<Heritage>>,
+    #[serde(rename = "heritage", skip_serializing_if = "Option::is_none")]
+    base_before_move: Option<Box<Heritage>>,
     /// A version that was deleted or emptied, and that the user wants back.
     #[serde(skip_serializing_if = "Option::is_none")]
     wanted_back: Option<String>,
@@ -208,7 +208,7 @@ impl Entry {
     pub fn is_empty(&self) -> bool {
         let has_intent = !self.sent.is_empty()
             || self.fetched.is_some()
-            || self.heritage.is_some()
+            || self.base_before_move.is_some()
             || self.wanted_back.is_some();
         self.local.is_none() && self.remote.is_none() && self.base.is_none() && !has_intent
     }
@@ -282,7 +282,7 @@ impl Entry {
     /// Takes the state from a listing after a gap in the feed.
     pub fn relist(&mut self, remote: Option<Remote>) {
         self.base.take_if(|_| Bug::ForgetsBase.is_planted());
-        let inherited = self.heritage.as_mut().map(|heritage| &mut heritage.base);
+        let inherited = self.base_before_move.as_mut().map(|heritage| &mut heritage.base);
         for base in self.base.iter_mut().chain(self.fetched.as_deref_mut()).chain(inherited) {
             let is_listed = remote.as_ref().is_some_and(|remote| remote.version == base.version);
             if !is_listed && !Bug::AbsenceIsDeletion.is_planted() {
@@ -370,7 +370,7 @@ impl Entry {
         {
             self.rebase(Some(Base { local_mode, ..*fetched }));
         }
-        if let Some(heritage) = self.heritage.take() {
+        if let Some(heritage) = self.base_before_move.take() {
             self.take_over(*heritage);
         }
         let is_void = |content: Option<&Content>| content.is_none_or(Content::is_empty_file);
@@ -463,7 +463,7 @@ impl Entry {
 
     /// Notes that the folder was moved, whatever has happened to this path since.
     pub(crate) fn confirm_heritage(&mut self) {
-        let Some(Heritage { proof, .. }) = self.heritage.as_deref_mut() else { return };
+        let Some(Heritage { proof, .. }) = self.base_before_move.as_deref_mut() else { return };
         match proof {
             Proof::OnDisk => *proof = Proof::Given,
             Proof::Stored(Some(_)) => *proof = Proof::InStore,
@@ -473,24 +473,24 @@ impl Entry {
 
     /// The old path, if the rename of the local folder was begun and its result is not known.
     pub(crate) fn unconfirmed_source(&self) -> Option<&str> {
-        let heritage = self.heritage.as_deref()?;
+        let heritage = self.base_before_move.as_deref()?;
         (heritage.proof == Proof::OnDisk).then_some(heritage.from.as_str())
     }
 
     /// The old path and the new folder, if a move in the store was begun and has not reached this path.
     pub(crate) fn awaited_move(&self) -> Option<(&str, &str)> {
-        let Heritage { proof, from, folder, .. } = self.heritage.as_deref()?;
+        let Heritage { proof, from, folder, .. } = self.base_before_move.as_deref()?;
         let is_awaited =
             matches!(proof, Proof::Stored(Some(_))) && self.remote.is_none() && self.base.is_none();
         is_awaited.then_some((from.as_str(), folder.as_deref()?))
     }
 
     pub(crate) fn inherit(&mut self, heritage: Heritage) {
-        self.heritage = Some(Box::new(heritage));
+        self.base_before_move = Some(Box::new(heritage));
     }
 
     pub(crate) fn disinherit(&mut self) {
-        self.heritage = None;
+        self.base_before_move = None;
     }
 
     /// Records the result of a step that was planned for the entry `planned`. The feed may have been read since.

@@ -81,7 +81,7 @@ pub fn reconcile(entries: &mut [Entry]) -> Vec<usize> {
 }
 
 /// The index of the stored path that this client's move of a folder may still bring to the entry `heir`. The node's job
-/// outlives a client that was killed, so the entry keeps its heritage meanwhile.
+/// outlives a client that was killed, so the entry keeps its `base_before_move` meanwhile.
 pub fn pending_source(entries: &[Entry], heir: usize) -> Option<usize> {
     let (from, _) = entries[heir].awaited_move()?;
     find(entries, from).filter(|at| entries[*at].remote.is_some() && entries[*at].local.is_none())
