@@ -18,6 +18,7 @@ use futures::{StreamExt as _, stream};
 use kepler_api::S3Credentials;
 use kepler_backup::format::MAX_BYTES;
 use kepler_backup::io::{CONFIG, Folder, Listed};
+use kepler_types::backoff::Backoff;
 use md5::{Digest as _, Md5};
 use parking_lot::Mutex;
 use reqwest::header::{CONTENT_LENGTH, RANGE};
@@ -111,7 +112,7 @@ impl S3 {
             } else {
                 used += 1;
             }
-            tokio::time::sleep(self.first_pause * (1 << (used - 1))).await;
+            tokio::time::sleep(Backoff::uncapped(self.first_pause).delay(used - 1)).await;
             if !is_costly || self.is_answering().await {
                 result = self.attempt(request).await;
             }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kepler_api::{DAY, Health, HealthProblem, ProblemId};
+use kepler_types::backoff::Backoff;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::{Instant, UnixMillis};
 
@@ -187,7 +188,7 @@ impl Announcer {
 fn settling_time(after: Duration, returns: u32) -> Duration {
     match returns {
         0 => after.min(SETTLED_AFTER),
-        _ => after.saturating_mul(FLAPPING_FACTOR.saturating_mul(2_u32.saturating_pow(returns - 1))).min(DAY),
+        _ => Backoff::new(after.saturating_mul(FLAPPING_FACTOR), DAY).delay(returns - 1),
     }
 }
 

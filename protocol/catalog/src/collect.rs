@@ -12,6 +12,7 @@ use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kepler_types::backoff::Backoff;
 use kepler_types::identity::DatabaseId;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
@@ -208,7 +209,7 @@ impl Peers {
             (false, true) => (peer.quiet + 1).min(MAX_QUIET),
             (false, false) => peer.quiet,
         };
-        peer.not_before = now + interval * if done { 1 << peer.quiet } else { 2 };
+        peer.not_before = now + Backoff::uncapped(interval).delay(if done { peer.quiet } else { 1 });
     }
 }
 

@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use kepler_types::backoff::Backoff;
 use kepler_types::durability::Durability;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
@@ -15,8 +16,7 @@ use crate::storage::Result;
 use crate::{Catalog, Purpose, REQUEST_TIMEOUT, Step, Unreachable};
 
 const RETRY_NOT_READY: Duration = Duration::from_millis(250);
-const RETRY_FIRST: Duration = Duration::from_millis(100);
-const RETRY_MOST: Duration = Duration::from_secs(1);
+const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
 
 /// How long a read waits for the replicas that it needs before it asks the others too.
 const HEDGE: Duration = Duration::from_millis(25);
@@ -205,8 +205,7 @@ impl Catalog {
                 Err(Unreachable) if !is_newest => {}
                 Err(Unreachable) => {
                     target.failures += 1;
-                    let most = RETRY_FIRST * (1 << target.failures.min(4));
-                    let micros = most.min(RETRY_MOST).as_micros() as u64;
+                    let micros = RETRY_BACKOFF.delay(target.failures).as_micros() as u64;
                     let wait = Duration::from_micros(micros / 2 + self.rng.u64(..=micros / 2));
                     target.not_before = Some(step.now + wait);
                 }

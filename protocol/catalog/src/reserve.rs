@@ -13,6 +13,7 @@
 
 use std::time::Duration;
 
+use kepler_types::backoff::Backoff;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::version::{Version, head};
@@ -24,9 +25,7 @@ use crate::operation::{Operation, Progress, Reserving, Stage, Target, Verdict};
 use crate::storage::Result;
 use crate::{Catalog, Purpose, REQUEST_TIMEOUT, Step};
 
-/// In microseconds.
-const BACK_OFF_FIRST: u64 = 40_000;
-const BACK_OFF_DOUBLINGS: u32 = 5;
+const RESERVE_BACKOFF: Backoff = Backoff::new(Duration::from_millis(40), Duration::from_millis(1_280));
 
 /// So long before its end an attempt tries again, however long it would wait: mostly what a dead node had reserved has run out by then.
 const LAST_TRY: Duration = Duration::from_millis(600);
@@ -155,13 +154,14 @@ impl Catalog {
             return Ok(Progress::Waiting);
         }
         self.release_all(step, op, &reserving)?;
-        let most = BACK_OFF_FIRST << reserving.attempts.min(BACK_OFF_DOUBLINGS);
+        let most = RESERVE_BACKOFF.delay(reserving.attempts).as_micros() as u64;
         let usual = Duration::from_micros(most / 2 + self.rng.u64(..most));
         let mut wait = usual;
         if let Some(end) = op.deadline
             && let Some(last) = end.since(step.now).checked_sub(LAST_TRY)
         {
-            wait = wait.min(last + Duration::from_micros(self.rng.u64(..BACK_OFF_FIRST)));
+            let spread = RESERVE_BACKOFF.delay(0).as_micros() as u64;
+            wait = wait.min(last + Duration::from_micros(self.rng.u64(..spread)));
         }
         // Whoever was waiting with it comes back at the same time.
         let attempts = if wait < usual { 0 } else { reserving.attempts + 1 };

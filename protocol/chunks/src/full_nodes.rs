@@ -6,12 +6,12 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kepler_types::backoff::Backoff;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 
 /// The pause before the first probe. Each probe doubles it, up to the longest.
-const FIRST_PAUSE: Duration = Duration::from_secs(2);
-const LONGEST_PAUSE: Duration = Duration::from_secs(30);
+const PROBE_BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::from_secs(30));
 
 /// How long a refusal counts. Probes of chunks that cannot be read must not hold back the others for ever.
 const REFUSAL_LASTS: Duration = Duration::from_secs(15 * 60);
@@ -25,7 +25,7 @@ struct Full {
     /// The size of the smallest chunk that it has refused.
     refused_bytes: u64,
     expires: Instant,
-    pause: Duration,
+    probes: u32,
     next_probe: Instant,
 }
 
@@ -44,8 +44,8 @@ impl FullNodes {
         if now < full.next_probe {
             return false;
         }
-        full.pause = (full.pause * 2).min(LONGEST_PAUSE);
-        full.next_probe = now + full.pause;
+        full.probes = full.probes.saturating_add(1);
+        full.next_probe = now + PROBE_BACKOFF.delay(full.probes);
         true
     }
 
@@ -53,7 +53,8 @@ impl FullNodes {
     pub fn handle_refused(&mut self, now: Instant, node: NodeId, bytes: u64) {
         self.0.retain(|_, full| now < full.expires);
         let expires = now + REFUSAL_LASTS;
-        let first = Full { refused_bytes: bytes, expires, pause: FIRST_PAUSE, next_probe: now + FIRST_PAUSE };
+        let first =
+            Full { refused_bytes: bytes, expires, probes: 0, next_probe: now + PROBE_BACKOFF.delay(0) };
         let full = self.0.entry(node).or_insert(first);
         full.refused_bytes = full.refused_bytes.min(bytes);
         full.expires = expires;

@@ -14,6 +14,7 @@ use std::time::Duration;
 
 use kepler_api::Durability;
 use kepler_catalog::roster::Roster;
+use kepler_types::backoff::Backoff;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
@@ -34,7 +35,7 @@ const STRAGGLER_PATIENCE: u32 = 2;
 const RETRIES: u32 = 2;
 
 /// How long after its first failure; twice as long after each further one.
-const RETRY_AFTER: Duration = Duration::from_millis(250);
+const RETRY_BACKOFF: Backoff = Backoff::uncapped(Duration::from_millis(250));
 
 /// How a chunk is placed.
 #[derive(Clone, Copy, Debug)]
@@ -262,8 +263,7 @@ impl Placement {
         if matches!(attempt.state, State::Acked | State::Failed(_)) {
             return;
         }
-        let pause = RETRY_AFTER * (1 << attempt.failures);
-        let retry_at = (attempt.failures < RETRIES).then(|| now + pause);
+        let retry_at = (attempt.failures < RETRIES).then(|| now + RETRY_BACKOFF.delay(attempt.failures));
         *attempt = Attempt { state: State::Failed(retry_at), failures: attempt.failures + 1, ..*attempt };
         self.decide(now);
     }

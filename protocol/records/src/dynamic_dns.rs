@@ -8,6 +8,7 @@
 use std::time::Duration;
 
 use kepler_api::FollowStatus;
+use kepler_types::backoff::Backoff;
 use kepler_types::level::{self, Level};
 use kepler_types::node_id::NodeId;
 use kepler_types::record::{Cbor, Record, Singleton};
@@ -23,10 +24,9 @@ const TAKE_OVER_AFTER: Duration = Duration::from_secs(5);
 /// How long a preferred node needs a majority before it takes the name from a live holder.
 const TAKE_BACK_AFTER: Duration = Duration::from_secs(60);
 
-/// The pause after a failure doubles from the first to the second. After a refusal it doubles on to the third.
-const FIRST_RETRY: Duration = Duration::from_secs(30);
-const SLOW_RETRY: Duration = Duration::from_secs(30 * 60);
-const SLOWEST_RETRY: Duration = Duration::from_secs(12 * 3600);
+/// The pause after a failed update, and after one that the provider has refused.
+const FAILURE_BACKOFF: Backoff = Backoff::new(Duration::from_secs(30), Duration::from_mins(30));
+const REFUSAL_BACKOFF: Backoff = Backoff::new(Duration::from_mins(30), Duration::from_hours(12));
 
 /// Each pause of this length takes one update off [`Following::burst`].
 const COOL_DOWN: Duration = Duration::from_secs(5 * 60);
@@ -246,11 +246,9 @@ impl Following {
     }
 
     fn retry_pause(&self) -> Duration {
-        let factor = 2_u32.saturating_pow(self.attempts - 1);
-        let own = match &self.failure {
-            Some(failure) if failure.is_refusal => (SLOW_RETRY * factor).min(SLOWEST_RETRY),
-            _ => (FIRST_RETRY * factor).min(SLOW_RETRY),
-        };
+        let is_refused = self.failure.as_ref().is_some_and(|failure| failure.is_refusal);
+        let backoff = if is_refused { REFUSAL_BACKOFF } else { FAILURE_BACKOFF };
+        let own = backoff.delay(self.attempts - 1);
         own.max(Duration::from_secs(self.failure.as_ref().map_or(0, |failure| failure.retry_after_secs)))
     }
 }

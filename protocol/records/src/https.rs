@@ -10,6 +10,7 @@ mod window;
 use std::time::Duration;
 
 use kepler_api::HttpsStatus;
+use kepler_types::backoff::Backoff;
 use kepler_types::node_id::NodeId;
 use kepler_types::record::{Cbor, Record, Singleton};
 use kepler_types::time::UnixMillis;
@@ -28,8 +29,9 @@ pub const ORDER_WITHIN: Duration = Duration::from_secs(180);
 /// The first order waits so long, until all nodes accept TLS connections.
 const SETTLE: u64 = 5_000;
 
-/// The pause after a failure doubles from the first to the second.
-const RETRY_AFTER: (u64, u64) = (15 * MINUTE, 12 * HOUR);
+/// The pause after a failed order, and the delay for each node that goes before this one.
+const ORDER_BACKOFF: Backoff = Backoff::new(Duration::from_mins(15), Duration::from_hours(12));
+const PLACE_BACKOFF: Backoff = Backoff::new(Duration::from_mins(15), Duration::from_hours(16));
 
 /// Let's Encrypt allows five.
 const FAILURES_PER_HOUR: usize = 4;
@@ -278,7 +280,7 @@ impl Renewal {
         failed_nodes.truncate(MAX_FAILED_NODES);
         // Enough to reach the longest pause.
         self.failures.truncate(6);
-        let pause = (RETRY_AFTER.0 << self.failures.len()).min(RETRY_AFTER.1);
+        let pause = ORDER_BACKOFF.delay(self.failures.len() as u32).as_millis() as u64;
         self.failures.insert(0, now);
         Some(Self { order: Some(id), challenge: None, paused_until: UnixMillis(now.0 + pause), ..self })
     }
@@ -401,7 +403,7 @@ impl Renewal {
             failed[position + 1..].iter().filter(|node| candidate.alive.contains(node)).count();
         let has_untried = candidate.alive.iter().any(|node| !failed.contains(node));
         let place = failed_earlier as u64 + u64::from(has_untried);
-        place * (RETRY_AFTER.0 << self.failures.len().saturating_sub(1).min(6))
+        place * PLACE_BACKOFF.delay(self.failures.len().saturating_sub(1) as u32).as_millis() as u64
     }
 
     fn weekly_limit_until(&self, now: UnixMillis) -> Option<UnixMillis> {

@@ -6,6 +6,8 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
+use kepler_types::backoff::Backoff;
+
 use crate::planted::Bug;
 
 /// How long a file that stays open must be unchanged. Office programs keep a document open after they have saved it.
@@ -23,10 +25,9 @@ const RAPID: Duration = Duration::from_secs(5);
 /// The strikes of a file are forgotten once it has not changed for this long.
 const CALM: Duration = Duration::from_secs(120);
 
-/// After this many strikes a file has to be quiet for [`FIRST_QUIET`]. Each time as many again double that.
+/// After this many strikes a file has to be quiet for the first delay of [`QUIET_BACKOFF`]. As many again double it.
 const STRIKES_PER_LEVEL: u32 = 10;
-const FIRST_QUIET: Duration = Duration::from_millis(500);
-const MAX_LEVEL: u32 = 8;
+const QUIET_BACKOFF: Backoff = Backoff::new(Duration::from_millis(500), Duration::from_secs(64));
 
 /// A closed file waits at most this many times as long as it has to be quiet.
 const MAX_WAIT_FACTOR: u32 = 10;
@@ -107,9 +108,9 @@ impl Changing {
 
     /// How long the file must be unchanged if it is closed.
     fn quiet(&self) -> Duration {
-        match (self.strikes / STRIKES_PER_LEVEL).min(MAX_LEVEL) {
+        match self.strikes / STRIKES_PER_LEVEL {
             0 => Duration::ZERO,
-            level => FIRST_QUIET * (1 << (level - 1)),
+            level => QUIET_BACKOFF.delay(level - 1),
         }
     }
 }

@@ -5,7 +5,7 @@
 //! | module | owns |
 //! | --- | --- |
 //! | [`name`], [`node_id`], [`identity`] | validated names of files and nodes; the random ids of clusters and databases |
-//! | [`time`] | monotonic instants and wall-clock times, which the caller supplies |
+//! | [`time`], [`backoff`] | monotonic instants and wall-clock times, which the caller supplies; the delays between retries |
 //! | [`chunk`], [`chunker`], [`shard`] | bytes and their CIDs; cutting a file; erasure coding schemes and the format of a shard |
 //! | [`manifest`], [`holes`] | the DAG that lists a file's chunks, and the chunks of a byte range; the ranges that a damaged file lacks |
 //! | [`version`], [`attributes`], [`sums`] | which version supersedes which; a file's metadata and S3 checksums |
@@ -25,6 +25,7 @@
 
 pub mod access;
 pub mod attributes;
+pub mod backoff;
 pub mod chunk;
 pub mod chunker;
 pub mod crc;

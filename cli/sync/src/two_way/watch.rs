@@ -10,6 +10,7 @@ use kepler_requests::{Cause, Client, ErrorExt as _};
 use kepler_terminal::exit;
 use kepler_terminal::output::Output;
 use kepler_transfer::upload::snapshot::RECENT_SECS;
+use kepler_types::backoff::Backoff;
 use serde_json::json;
 use tokio::time::{Instant, sleep, sleep_until};
 
@@ -39,8 +40,8 @@ const TICK: Duration = Duration::from_secs(1);
 /// The longest pause after a round has failed.
 const MAX_ROUND_DELAY: Duration = Duration::from_secs(30);
 
-/// The longest pause before files that failed are tried again.
-const MAX_FILE_DELAY: Duration = Duration::from_secs(300);
+/// The pause before files that failed are tried again.
+const FILE_BACKOFF: Backoff = Backoff::new(TICK, Duration::from_secs(300));
 
 /// Runs until the key is refused or the program is stopped.
 pub async fn run(client: &Client, output: &Output, local: &Path, config: &Config) -> Result<()> {
@@ -97,7 +98,7 @@ impl Watch<'_> {
     ) -> Result<Infallible> {
         let _following = folder.hints.clone().follow(&folder.home.root, config.clone());
         let mut timers = Timers::new();
-        let mut round_delay = TICK;
+        let mut failed_rounds = 0;
         let mut report = None;
         loop {
             timers.fire(folder, session);
@@ -110,11 +111,11 @@ impl Watch<'_> {
                 report.end_quietly();
             }
             let Some(condition) = self.judge(session, ended)? else {
-                session.beside(sleep(round_delay)).await;
-                round_delay = MAX_ROUND_DELAY.min(2 * round_delay);
+                session.beside(sleep(Backoff::new(TICK, MAX_ROUND_DELAY).delay(failed_rounds))).await;
+                failed_rounds = failed_rounds.saturating_add(1);
                 continue;
             };
-            round_delay = TICK;
+            failed_rounds = 0;
             timers.set(session)?;
             let question = session.question().map(str::to_owned);
             notices.after_round(question.as_deref(), &mut session.new_conflicts);
@@ -162,20 +163,14 @@ struct Timers {
     poll_at: Option<Instant>,
     /// When the files that failed are tried again.
     retry_at: Option<Instant>,
-    retry_delay: Duration,
+    retries: u32,
     /// The files that were new at their scan, and when they are read again.
     reread: Option<(Instant, Vec<String>)>,
 }
 
 impl Timers {
     fn new() -> Self {
-        Self {
-            rescan_at: Instant::now() + RESCAN,
-            poll_at: None,
-            retry_at: None,
-            retry_delay: TICK,
-            reread: None,
-        }
+        Self { rescan_at: Instant::now() + RESCAN, poll_at: None, retry_at: None, retries: 0, reread: None }
     }
 
     /// Adds what is due to the next round.
@@ -190,7 +185,7 @@ impl Timers {
         }
         if self.retry_at.take_if(|at| now >= *at).is_some() {
             session.retry();
-            self.retry_delay = MAX_FILE_DELAY.min(2 * self.retry_delay);
+            self.retries = self.retries.saturating_add(1);
         }
         if let Some((_, paths)) = self.reread.take_if(|(at, _)| now >= *at) {
             paths.iter().for_each(|path| folder.hints.add(path));
@@ -200,10 +195,10 @@ impl Timers {
     /// Sets the timers after a round.
     fn set(&mut self, session: &Session<'_>) -> Result<()> {
         if session.failures().next().is_some() {
-            self.retry_at.get_or_insert_with(|| Instant::now() + self.retry_delay);
+            self.retry_at.get_or_insert_with(|| Instant::now() + FILE_BACKOFF.delay(self.retries));
         } else if !session.has_work() {
             self.retry_at = None;
-            self.retry_delay = TICK;
+            self.retries = 0;
         }
         if session.unwatched().is_some() {
             self.poll_at.get_or_insert_with(|| Instant::now() + POLL);

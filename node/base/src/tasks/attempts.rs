@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use kepler_api::{TaskState, TaskStatus};
+use kepler_types::backoff::Backoff;
 use kepler_types::time::{Instant, UnixMillis};
 
 use super::Spec;
@@ -131,8 +132,8 @@ impl Attempts {
 
     /// The pause before the next attempt, after a failure.
     pub fn backoff(&self) -> Duration {
-        let factor = 2_u32.saturating_pow(self.failures().saturating_sub(1));
-        self.patience.first_backoff.saturating_mul(factor).min(self.spec.longest_backoff)
+        let backoff = Backoff::new(self.patience.first_backoff, self.spec.longest_backoff);
+        backoff.delay(self.failures().saturating_sub(1))
     }
 
     pub fn status(&self, now: Instant) -> TaskStatus {

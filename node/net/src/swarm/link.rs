@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
+use kepler_types::backoff::Backoff;
 use libp2p::core::ConnectedPoint;
 use libp2p::core::transport::PortUse;
 use libp2p::swarm::ConnectionId;
@@ -24,9 +25,8 @@ const HANDOVER: Duration = Duration::from_secs(5);
 /// How long a second relayed connection is kept: enough for three attempts at hole punching.
 const PUNCHING: Duration = Duration::from_secs(40);
 
-/// The first wait before a relayed link is dialled again; doubled [`RETRY_DOUBLINGS`] times.
-const RETRY_DIRECT: Duration = Duration::from_secs(1);
-const RETRY_DOUBLINGS: u32 = 10;
+/// The wait before a relayed link is dialled again.
+const DIAL_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(1_024));
 
 /// A direct connection that has lasted this long resets that wait. One that breaks sooner counts as a failed attempt.
 const STABLE: Duration = Duration::from_secs(60);
@@ -183,7 +183,7 @@ impl Link {
     }
 
     fn backoff(&self) -> Duration {
-        RETRY_DIRECT * (1 << self.retries.min(RETRY_DOUBLINGS))
+        DIAL_BACKOFF.delay(self.retries)
     }
 
     fn take(&mut self, is_taken: impl Fn(&Connected) -> bool) -> Vec<ConnectionId> {
@@ -234,7 +234,7 @@ mod tests {
         assert_eq!(link.best().map(|best| best.id), Some(id(2)));
         assert_eq!(link.expire(now, false), []);
         assert_eq!(link.expire(now + HANDOVER, false), [id(1)]);
-        assert!(!link.retries_direct(now + RETRY_DIRECT * 100));
+        assert!(!link.retries_direct(now + DIAL_BACKOFF.delay(0) * 100));
     }
 
     #[test]

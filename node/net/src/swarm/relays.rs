@@ -11,6 +11,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use kepler_base::config::UseRelay;
+use kepler_types::backoff::Backoff;
 use kepler_types::level;
 use kepler_types::node_id::NodeId;
 use kepler_types::view::{MAX_RELAYS, State, View, key_tag};
@@ -25,9 +26,8 @@ use tracing::info;
 use super::addresses::{circuit, local_addr, multiaddr, peer_id, transfer_addr};
 use super::limits::CONNECTIONS;
 
-/// The first wait after a member could not be used as a relay; doubled [`RETRY_DOUBLINGS`] times.
-const RETRY: Duration = Duration::from_secs(1);
-const RETRY_DOUBLINGS: u32 = 8;
+/// The wait after a member could not be used as a relay.
+const RELAY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(256));
 
 /// Circuits that one member may have through this node; at most [`MAX_CIRCUITS`] for all together.
 const MAX_CIRCUITS_PER_PEER: usize = 256;
@@ -238,7 +238,7 @@ impl Relays {
 
 impl Attempt {
     fn fail(&mut self, now: Instant) {
-        self.stage = Stage::FailedUntil(now + RETRY * (1 << self.failures.min(RETRY_DOUBLINGS)));
+        self.stage = Stage::FailedUntil(now + RELAY_BACKOFF.delay(self.failures));
         self.failures = self.failures.saturating_add(1);
     }
 }

@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use kepler_base::clock::{elapsed, to_millis, wall_millis};
 use kepler_chunks::upload::Owed;
+use kepler_types::backoff::Backoff;
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
@@ -25,11 +26,8 @@ use crate::error::DatabaseError;
 /// How long a row that was handed out is not handed out again without an answer.
 const LEASE: Duration = Duration::from_secs(120);
 
-/// The wait after the first failure; doubled by each further one.
-const FIRST_RETRY: Duration = Duration::from_secs(1);
-
-/// The longest wait between two attempts.
-const LAST_RETRY: Duration = Duration::from_secs(60);
+/// The wait between two attempts.
+const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
 /// The most rows handed out at once.
 const MAX_DUE: usize = 4_096;
@@ -293,7 +291,7 @@ impl Queue {
 /// The wait before the next attempt, a quarter shorter to a quarter longer by the chunk, so that rows
 /// that failed together are not tried together.
 fn back_off(attempts: u32, chunk: &ChunkId) -> Duration {
-    let wait = FIRST_RETRY.saturating_mul(1 << attempts.min(16)).min(LAST_RETRY);
+    let wait = RETRY_BACKOFF.delay(attempts);
     let share = u32::from(chunk.digest()[31]);
     wait * 3 / 4 + wait * share / 510
 }

@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use kepler_api::DAY;
+use kepler_types::backoff::Backoff;
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
@@ -13,10 +14,10 @@ use kepler_types::time::Instant;
 const AWAITED_FOR: Duration = Duration::from_secs(3_600);
 
 /// The pause after a search. It doubles with each one that brings nothing back, up to a day.
-const FIRST_PAUSE: Duration = Duration::from_secs(5);
+const SEARCH_BACKOFF: Backoff = Backoff::new(Duration::from_secs(5), DAY);
 
-/// The longest pause for a target that cannot be opened, such as an unplugged disk. Such an attempt costs little.
-const REOPEN_WITHIN: Duration = Duration::from_secs(60);
+/// The pause for a target that cannot be opened, such as an unplugged disk. Such an attempt costs little.
+const REOPEN_BACKOFF: Backoff = Backoff::new(Duration::from_secs(5), Duration::from_secs(60));
 
 /// A chunk that is still reported this long after it came back is unreadable again, whatever its holders list.
 const REPORTS_LAG: Duration = Duration::from_secs(15 * 60);
@@ -82,7 +83,7 @@ impl Pacing {
 
     /// The repository could not be opened.
     pub fn handle_unopened(&mut self, now: Instant) {
-        self.not_before = Some(now + doubled(self.unopened).min(REOPEN_WITHIN));
+        self.not_before = Some(now + REOPEN_BACKOFF.delay(self.unopened));
         self.unopened = self.unopened.saturating_add(1);
     }
 
@@ -96,17 +97,13 @@ impl Pacing {
     ) {
         self.unopened = 0;
         self.fruitless = if searched.chunks > 0 { 0 } else { self.fruitless.saturating_add(1) };
-        self.not_before = Some(now + doubled(self.fruitless).min(DAY));
+        self.not_before = Some(now + SEARCH_BACKOFF.delay(self.fruitless));
         if searched.error.is_none() {
             self.searched =
                 lost.iter().map(|id| (*id, searched.readable.contains(id).then_some(now))).collect();
             self.unlisted = unlisted;
         }
     }
-}
-
-const fn doubled(times: u32) -> Duration {
-    FIRST_PAUSE.saturating_mul(2_u32.saturating_pow(times))
 }
 
 #[cfg(test)]

@@ -8,6 +8,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use kepler_types::backoff::Backoff;
 use kepler_types::chunk::ChunkId;
 use kepler_types::time::Instant;
 
@@ -18,6 +19,7 @@ const MAX_FETCHING: usize = 4;
 
 /// After so many tries in vain the time to the next grows no more: 64 s.
 const MAX_TRIES: u8 = 6;
+const FETCH_BACKOFF: Backoff = Backoff::uncapped(Duration::from_secs(1));
 
 /// After so many tries in vain nobody who answers seems to have it.
 const IN_VAIN: u8 = 2;
@@ -172,7 +174,7 @@ impl Fetches {
     pub fn fetched(&mut self, now: Instant, chunk: ChunkId, done: bool) {
         let Some(fetch) = self.wanted.get_mut(&chunk) else { return };
         fetch.tries = (fetch.tries + 1).min(MAX_TRIES);
-        (fetch.under_way, fetch.due) = (false, now + Duration::from_secs(1 << fetch.tries));
+        (fetch.under_way, fetch.due) = (false, now + FETCH_BACKOFF.delay(fetch.tries.into()));
         self.unneeded.remove(&chunk);
         if done {
             self.wanted.remove(&chunk);
@@ -203,7 +205,7 @@ impl Fetches {
     /// It can be had, but there is no room for it: it is lacking, not lost.
     pub fn postpone(&mut self, now: Instant, chunk: ChunkId) {
         let Some(fetch) = self.wanted.get_mut(&chunk) else { return };
-        (fetch.tries, fetch.under_way, fetch.due) = (0, false, now + Duration::from_secs(1 << MAX_TRIES));
+        (fetch.tries, fetch.under_way, fetch.due) = (0, false, now + FETCH_BACKOFF.delay(MAX_TRIES.into()));
         self.in_vain.remove(&chunk);
         self.unneeded.remove(&chunk);
     }

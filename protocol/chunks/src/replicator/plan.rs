@@ -13,6 +13,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use kepler_types::backoff::Backoff;
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
@@ -35,6 +36,7 @@ const MAX_BYTES_TOGETHER: u64 = 1 << 20;
 
 /// How often a sending is tried.
 const MAX_TRIES: u8 = 4;
+const SEND_BACKOFF: Backoff = Backoff::uncapped(Duration::from_secs(1));
 
 /// What is done about a copy, and in which step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -349,7 +351,7 @@ impl Plan {
         let Some(mut want) = self.remove(chunk, to) else { return };
         want.tries += 1;
         if want.tries < MAX_TRIES {
-            (want.due, want.state) = (now + Duration::from_secs(1 << want.tries), State::Waiting);
+            (want.due, want.state) = (now + SEND_BACKOFF.delay(want.tries.into()), State::Waiting);
             self.put(chunk, to, want);
             return;
         }

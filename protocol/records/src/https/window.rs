@@ -2,6 +2,9 @@
 //!
 //! Every node asks, and keeps its schedule in memory. A record is written only when the planned renewal leaves the window.
 
+use std::time::Duration;
+
+use kepler_types::backoff::Backoff;
 use kepler_types::time::UnixMillis;
 
 use super::{DAY, HOUR, Issued, MINUTE};
@@ -11,6 +14,7 @@ const DEFAULT_WAIT: u64 = 6 * HOUR;
 
 /// How often a temporary error is retried before it counts as lasting.
 const RETRIES: u32 = 4;
+const RETRY_BACKOFF: Backoff = Backoff::uncapped(Duration::from_mins(1));
 
 /// The time in which the CA wants a certificate renewed.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -66,7 +70,8 @@ impl Polling {
 
     /// Plans the request that follows a temporary error.
     pub fn back_off(&mut self, retry_at: Option<UnixMillis>, now: UnixMillis) {
-        let backoff = if self.retries < RETRIES { MINUTE << self.retries } else { DEFAULT_WAIT };
+        let delay = RETRY_BACKOFF.delay(self.retries).as_millis() as u64;
+        let backoff = if self.retries < RETRIES { delay } else { DEFAULT_WAIT };
         let asked = retry_at.map_or(0, |at| at.0.saturating_sub(now.0));
         self.next = UnixMillis(now.0 + asked.clamp(backoff, DAY));
         self.retries = self.retries.saturating_add(1);

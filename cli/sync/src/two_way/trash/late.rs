@@ -8,6 +8,7 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::Result;
 use kepler_local::platform::{files, host_name, names};
 use kepler_protocol::chunk::ChunkId;
+use kepler_types::backoff::Backoff;
 
 use super::{Trash, folder_for};
 use crate::two_way::disk::{Disk, Place};
@@ -18,9 +19,8 @@ use crate::two_way::{Config, hashing, scan, stamp};
 /// How many of the last trashed files are checked in each round and between rounds.
 const RECENT_FILES: u32 = 256;
 
-/// The first and the longest pause between such checks.
-const FIRST_PAUSE: Duration = Duration::from_secs(1);
-const MAX_PAUSE: Duration = Duration::from_secs(60);
+/// The pause between such checks.
+const CHECK_BACKOFF: Backoff = Backoff::new(Duration::from_secs(1), Duration::from_secs(60));
 
 /// How often the whole trash is checked.
 const ALL_EVERY: Duration = Duration::from_secs(3_600);
@@ -44,14 +44,12 @@ impl<'a> LateWrites<'a> {
         let failed: BTreeSet<String> = self.failed.keys().cloned().collect();
         async move {
             let is_new = |file: &Trashed| !failed.contains(&file.origin) && trash.has_changed(file);
-            let mut pause = FIRST_PAUSE;
-            loop {
-                tokio::time::sleep(pause).await;
+            for checks in 0..=u32::MAX {
+                tokio::time::sleep(CHECK_BACKOFF.delay(checks)).await;
                 // The next round reports an error of the database.
                 if !trash.state.last_trashed(RECENT_FILES, is_new).is_ok_and(|files| files.is_empty()) {
                     return;
                 }
-                pause = MAX_PAUSE.min(2 * pause);
             }
         }
     }

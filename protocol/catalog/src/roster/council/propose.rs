@@ -12,6 +12,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use kepler_types::backoff::Backoff;
 use kepler_types::level;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
@@ -133,7 +134,7 @@ impl Council {
         let proposing = &mut self.proposing;
         proposing.attempt = None;
         proposing.lost = (proposing.lost + 1).min(8);
-        let most = MAX_BACK_OFF.min(BACK_OFF * 2u32.pow(proposing.lost));
+        let most = Backoff::new(BACK_OFF, MAX_BACK_OFF).delay(proposing.lost);
         proposing.rests_until = self.now + most.mul_f64(self.rng.f64());
     }
 
