@@ -40,15 +40,15 @@ pub(crate) use self::holds::HoldSweeper;
 pub(crate) use self::last_replica::{LastReplica, repair_notes};
 pub(crate) use self::registry::problems;
 pub use self::restore::BackupRestoreStream;
-use crate::history::past_versions::Past;
 use crate::history::{History, Sweeper};
-use crate::keys::Keys;
-use crate::names::Names;
-use crate::procedures::Procedures;
-use crate::reader::Reader;
-use crate::recoder::Recoder;
-use crate::records::Records;
-use crate::writer::Writer;
+use crate::people::keys::Keys;
+use crate::storage::names::Names;
+use crate::storage::past_versions::Past;
+use crate::storage::procedures::Procedures;
+use crate::storage::reader::Reader;
+use crate::storage::recoder::Recoder;
+use crate::storage::records::Records;
+use crate::storage::writer::Writer;
 
 /// The cluster's backups.
 pub struct Backups {

@@ -1,6 +1,12 @@
 //! The cluster's members, status and health, and the operator's commands that change its membership.
 
+pub(crate) mod alerts;
+pub(crate) mod dynamic_dns;
 mod failed_reads;
+pub(crate) mod health_watch;
+pub(crate) mod https;
+pub(crate) mod invitations;
+pub(crate) mod operations;
 mod redundancy;
 mod release;
 
@@ -30,13 +36,13 @@ use tokio::time::Instant;
 use tracing::{info, warn};
 
 use self::failed_reads::FailedReads;
-use crate::keys::Keys;
-use crate::members::Members;
-use crate::recoder::not_followed;
-use crate::records::Records;
-use crate::responder::Responder;
-use crate::syncs::Syncs;
-use crate::{EventStream, OperatorError, ReadError, backups, dynamic_dns, https};
+use crate::people::keys::Keys;
+use crate::people::syncs::Syncs;
+use crate::storage::members::Members;
+use crate::storage::recoder::not_followed;
+use crate::storage::records::Records;
+use crate::storage::responder::Responder;
+use crate::{EventStream, OperatorError, ReadError, backups};
 
 /// How long a health check waits for members that are still comparing their inventories.
 const COMPARISON: Duration = Duration::from_secs(3);

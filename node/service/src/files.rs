@@ -1,5 +1,11 @@
 //! Single files: write, open, delete, move, and what is known about a name.
 
+pub(crate) mod changes;
+pub(crate) mod folders;
+pub(crate) mod locks;
+pub(crate) mod multipart;
+pub(crate) mod quotas;
+
 use std::ops::Range;
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,12 +26,12 @@ use kepler_types::name::Name;
 use kepler_types::version::{Dot, Version};
 use tokio::sync::watch;
 
-use crate::history::past_versions::Past;
-use crate::inspection::{Storing, find};
-use crate::names::{Found, Names};
-use crate::procedures::Procedures;
-use crate::reader::Reader;
-use crate::writer::{Options, Role, Writer};
+use crate::storage::inspection::{Storing, find};
+use crate::storage::names::{Found, Names};
+use crate::storage::past_versions::Past;
+use crate::storage::procedures::Procedures;
+use crate::storage::reader::Reader;
+use crate::storage::writer::{Options, Role, Writer};
 use crate::{ByteStream, ReadError, Receipt, WriteError, WriteRequest};
 
 /// Chunks of one file that `stat` asks the members about in one request.

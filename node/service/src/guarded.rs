@@ -46,7 +46,7 @@ use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use crate::error::Revoked;
+use crate::common::error::Revoked;
 use crate::{
     Body, BodyError, ChosenPart, Description, EventStream, FolderStream, Freshness, InviteError, ListQuery,
     Missing, OpenChunk, OpenFile, OperatorError, Page, Piece, ReadError, Receipt, Services, Source,

@@ -13,15 +13,11 @@
 //!
 //! None of them checks permissions. [`Guarded`](crate::Guarded) does.
 
-pub(crate) mod bucket_cache;
 mod buckets;
-pub(crate) mod chains;
 mod clock_watch;
 mod counter;
 mod drift;
-pub(crate) mod leases;
 pub(crate) mod object_versions;
-pub(crate) mod past_versions;
 mod policies;
 pub(crate) mod purges;
 pub(crate) mod reader;
@@ -29,7 +25,6 @@ pub(crate) mod restore;
 mod restore_room;
 mod snapshots;
 mod sweeper;
-pub(crate) mod timeline;
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -39,18 +34,18 @@ use kepler_base::clock::wall_clock;
 use kepler_replication::Handles;
 
 use self::buckets::Buckets;
-use self::leases::Leases;
-use self::past_versions::Past;
 use self::policies::PolicyStore;
 use self::purges::Purges;
 use self::restore_room::RestoreRooms;
 use self::snapshots::Snapshots;
 pub use self::sweeper::Sweeper;
-use crate::admission::Admission;
-use crate::members::Members;
-use crate::names::Names;
-use crate::procedures::Procedures;
-use crate::records::Records;
+use crate::storage::admission::Admission;
+use crate::storage::leases::Leases;
+use crate::storage::members::Members;
+use crate::storage::names::Names;
+use crate::storage::past_versions::Past;
+use crate::storage::procedures::Procedures;
+use crate::storage::records::Records;
 use crate::{Limits, ReadError};
 
 /// How often a node checks whether a pass of the sweep or a count is due.

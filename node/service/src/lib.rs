@@ -25,48 +25,17 @@
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
-mod admission;
-mod alerts;
-mod approvals;
-mod archives;
 mod backups;
-mod change_log;
-mod changes;
-mod chores;
+mod browsing;
 mod cluster;
-mod dynamic_dns;
-mod error;
+mod common;
 mod files;
-mod folders;
 mod guarded;
-mod health_watch;
 mod history;
-mod https;
 mod initial_key;
-mod inspection;
-mod invitations;
-mod keys;
-mod limits;
-mod locks;
-mod members;
-mod multipart;
-mod names;
-mod operations;
-mod procedures;
-mod quotas;
-mod random;
-mod reader;
-mod recent;
-mod recoder;
-mod records;
-mod requests;
-mod responder;
-mod scope;
-mod search;
-mod sizes;
-mod syncs;
-mod thumbnails;
-mod writer;
+mod people;
+mod services;
+mod storage;
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -80,65 +49,66 @@ use kepler_replication::{Handles, replicator};
 pub use kepler_store::{HistoryPage, Listed, NameHistory, Page, PastUsage, Select};
 use tokio::sync::{Mutex, Notify, Semaphore};
 
-use self::admission::Admission;
-pub use self::alerts::Alerts;
-use self::approvals::Approvals;
-use self::archives::Archives;
-pub use self::archives::{Archive, ArchiveError};
 pub use self::backups::{BackupRestoreStream, Backups};
-use self::change_log::ChangeLog;
-use self::changes::Feed;
-pub use self::changes::{ChangeCursor, ChangeQuery, FeedError, FeedPage};
+use self::browsing::archives::Archives;
+pub use self::browsing::archives::{Archive, ArchiveError};
+use self::browsing::search::Search;
+pub use self::browsing::search::{Matcher, SearchQuery};
+use self::browsing::thumbnails::Thumbnails;
+pub use self::browsing::thumbnails::{NoThumbnail, ThumbnailError, ThumbnailSize};
 pub use self::cluster::Cluster;
 use self::cluster::HealthSources;
-use self::dynamic_dns::DynamicDns;
-pub use self::error::{AdminError, BodyError, Missing, OperatorError, ReadError, WriteError};
-use self::files::Files;
-pub use self::files::OpenFile;
-use self::folders::Folders;
-pub use self::guarded::Guarded;
-use self::health_watch::HealthWatch;
-use self::history::bucket_cache::LocalBuckets;
-use self::history::chains::Chains;
-pub use self::history::chains::{VersionPage, VersionQuery, VersionRow};
-use self::history::leases::Leases;
-pub use self::history::object_versions::Removal;
-use self::history::{History, Sweeper};
-pub use self::https::{Https, Served};
-pub use self::initial_key::InitialKeyCreator;
-pub use self::invitations::{Invitations, InviteError};
-pub use self::keys::{ChosenKey, Keys, PasswordError, SignInError, is_same};
-pub use self::limits::Limits;
-use self::locks::Locks;
-pub use self::locks::Submitted;
-use self::members::Members;
-use self::multipart::Multipart;
-pub use self::multipart::{Upload, UploadPart, is_part};
-pub use self::names::Freshness;
-use self::names::Names;
-use self::operations::Operations;
-use self::procedures::Procedures;
-use self::quotas::Quotas;
-use self::reader::Reader;
-pub use self::records::Records;
-pub use self::requests::{
+pub use self::cluster::alerts::Alerts;
+use self::cluster::dynamic_dns::DynamicDns;
+use self::cluster::health_watch::HealthWatch;
+pub use self::cluster::https::{Https, Served};
+pub use self::cluster::invitations::{Invitations, InviteError};
+use self::cluster::operations::Operations;
+pub use self::common::config::Limits;
+pub use self::common::error::{AdminError, BodyError, Missing, OperatorError, ReadError, WriteError};
+use self::common::random;
+pub use self::common::requests::{
     Body, ByteStream, Description, EventStream, FolderStream, ListQuery, OpenChunk, Piece, Receipt, Source,
     SumsLater, VerifyStream, WriteRequest,
 };
-pub use self::responder::Responder;
-use self::search::Search;
-pub use self::search::{Matcher, SearchQuery};
-pub use self::syncs::Syncs;
-use self::thumbnails::Thumbnails;
-pub use self::thumbnails::{NoThumbnail, ThumbnailError, ThumbnailSize};
-use self::writer::Writer;
+use self::files::Files;
+pub use self::files::OpenFile;
+use self::files::changes::Feed;
+pub use self::files::changes::{ChangeCursor, ChangeQuery, FeedError, FeedPage};
+use self::files::folders::Folders;
+use self::files::locks::Locks;
+pub use self::files::locks::Submitted;
+use self::files::multipart::Multipart;
+pub use self::files::multipart::{Upload, UploadPart, is_part};
+use self::files::quotas::Quotas;
+pub use self::guarded::Guarded;
+pub use self::history::object_versions::Removal;
+use self::history::{History, Sweeper};
+pub use self::initial_key::InitialKeyCreator;
+use self::people::approvals::Approvals;
+pub use self::people::keys::{ChosenKey, Keys, PasswordError, SignInError, is_same};
+pub use self::people::syncs::Syncs;
+use self::storage::admission::Admission;
+use self::storage::bucket_cache::LocalBuckets;
+use self::storage::chains::Chains;
+pub use self::storage::chains::{VersionPage, VersionQuery, VersionRow};
+use self::storage::change_log::ChangeLog;
+use self::storage::leases::Leases;
+use self::storage::members::Members;
+pub use self::storage::names::Freshness;
+use self::storage::names::Names;
+use self::storage::procedures::Procedures;
+use self::storage::reader::Reader;
+pub use self::storage::records::Records;
+pub use self::storage::responder::Responder;
+use self::storage::writer::Writer;
 use crate::history::object_versions::ObjectVersions;
-pub use crate::history::past_versions::Past;
 pub use crate::history::reader::HistoryError;
 use crate::history::reader::HistoryReader;
 use crate::history::restore::Restorer;
 pub use crate::history::restore::{Restore, RestoreStream, Subject};
-use crate::recent::RecentActivity;
+pub use crate::storage::past_versions::Past;
+use crate::storage::recent::RecentActivity;
 
 /// The settings that the services need.
 #[derive(Clone, Debug)]
@@ -201,7 +171,7 @@ pub struct Services {
     files: Files,
     archives: Archives,
     search: Search,
-    sizes: sizes::Sizes,
+    sizes: browsing::sizes::Sizes,
     thumbnails: Thumbnails,
     folders: Arc<Folders>,
     chains: Arc<Chains>,
@@ -388,7 +358,7 @@ impl Services {
                 procedures.clone(),
             ),
             archives: Archives::new(handles, names.clone(), reader.clone()),
-            sizes: sizes::Sizes::new(handles.store.clone(), names.clone(), config.limits),
+            sizes: browsing::sizes::Sizes::new(handles.store.clone(), names.clone(), config.limits),
             search: Search::new(handles.store.clone(), names.clone()),
             thumbnails: Thumbnails::new(
                 handles,
@@ -440,10 +410,10 @@ impl Services {
             self.limits,
         ));
         tasks.spawn_worker(HealthWatch::new(handles, self.cluster.clone()));
-        tasks.spawn_worker(thumbnails::Prerenderer(self.clone()));
+        tasks.spawn_worker(browsing::thumbnails::Prerenderer(self.clone()));
         tasks.spawn_worker(self.dynamic_dns.clone().worker());
         self.sweeper.spawn_workers();
-        chores::spawn(self, handles);
+        services::chores::spawn(self, handles);
     }
 
     /// Waits until the writes in progress have ended.

@@ -38,11 +38,21 @@ const MODULES: [(&str, &[&str]); 17] = [
     ("gateway::dav", &["kepler_dav"]),
     ("gateway", &["kepler_node::gateway", "kepler_http", "kepler_s3", "kepler_dav"]),
     ("service::restorer", &["kepler_service::history::restore"]),
-    ("service", &["kepler_service"]),
+    // A filter may leave out the group of a module, as in `service::keys` or `store::scrub`.
+    (
+        "service",
+        &[
+            "kepler_service",
+            "kepler_service::browsing",
+            "kepler_service::cluster",
+            "kepler_service::files",
+            "kepler_service::people",
+            "kepler_service::storage",
+        ],
+    ),
     ("replication::healer", &["kepler_replication::replicator"]),
     ("replication", &["kepler_replication"]),
     ("store::mounts", &["kepler_store::disks::watch"]),
-    // A filter may leave out the group of a module, as in `store::scrub`.
     ("store", &["kepler_store", "kepler_store::catalog", "kepler_store::chunks", "kepler_store::recovery"]),
     ("swarm", &["kepler_net::swarm"]),
     ("gossip", &["kepler_net::gossip"]),
@@ -274,6 +284,12 @@ mod tests {
         ] {
             assert_eq!(debug_lines(filter), [true, true, false, false, false], "{filter}");
         }
+    }
+
+    #[test]
+    fn a_filter_may_leave_out_the_subject_of_a_service() {
+        let filter = with_crate_targets("kepler_node::service::keys=debug");
+        assert!(filter.contains("kepler_service::people::keys=debug"), "{filter}");
     }
 
     #[test]

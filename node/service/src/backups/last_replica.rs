@@ -32,9 +32,9 @@ use self::search::Search;
 use super::registry::{disk_node, local};
 use super::sharers::Returned;
 use super::{Backups, failed, on_own_thread};
-use crate::chores::step_after;
-use crate::members::Members;
-use crate::records::Records;
+use crate::services::chores::step_after;
+use crate::storage::members::Members;
+use crate::storage::records::Records;
 use crate::{Limits, ReadError, WriteError};
 
 /// How often the members are asked for their losses, unless all is [calm](LossWatch::is_calm).

@@ -23,7 +23,7 @@ use minicbor::{Decode, Encode};
 
 use super::Backups;
 use crate::is_same;
-use crate::keys::ChosenKey;
+use crate::people::keys::ChosenKey;
 
 /// `/cluster/settings.cbor`. A later release may add optional fields.
 #[derive(Default, Encode, Decode)]

@@ -12,7 +12,7 @@ use kepler_chunks::outlook;
 
 use super::Cluster;
 use crate::OperatorError;
-use crate::recoder::{Recoder, calculate};
+use crate::storage::recoder::{Recoder, calculate};
 
 /// What a roster achieves. It is kept, because clients poll the redundancy while a conversion runs.
 #[derive(Clone)]

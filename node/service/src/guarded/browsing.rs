@@ -5,7 +5,7 @@ use kepler_catalog::command::Consistency;
 use kepler_types::name::Name;
 
 use super::Guarded;
-use crate::scope::Scope;
+use crate::browsing::scope::Scope;
 use crate::{Archive, ArchiveError, OpenFile, Page, ReadError, SearchQuery, ThumbnailError, ThumbnailSize};
 
 impl Guarded {

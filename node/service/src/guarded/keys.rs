@@ -5,8 +5,8 @@ use kepler_api as api;
 use kepler_types::access::{CallerId, Grant, InvalidKey, Key, KeyId, KeyKind, Owner, Right};
 
 use super::Guarded;
-use crate::error::Revoked;
-use crate::keys::Maker;
+use crate::common::error::Revoked;
+use crate::people::keys::Maker;
 use crate::{AdminError, Missing, ReadError, SignInError, WriteError};
 
 impl Guarded {

@@ -7,7 +7,7 @@ use kepler_records::history::snapshot::SnapshotId;
 use kepler_types::access::{KeyId, Right};
 
 use super::Guarded;
-use crate::error::Revoked;
+use crate::common::error::Revoked;
 use crate::history::purges::writable_parts;
 use crate::{FolderStream, PasswordError, WriteError};
 

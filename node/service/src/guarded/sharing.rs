@@ -15,7 +15,7 @@ use kepler_types::name::Name;
 use tracing::warn;
 
 use super::Guarded;
-use crate::keys::moved_name;
+use crate::people::keys::moved_name;
 use crate::{AdminError, ListQuery, Missing, ReadError, Source, WriteError};
 
 /// All users and the folders in use, for a caller that may see them.

@@ -12,8 +12,8 @@ use kepler_types::level;
 use kepler_types::name::Name;
 
 use super::Base;
-use super::bucket_cache::BucketCache;
-use super::leases::EXPIRE_WITHIN;
+use crate::storage::bucket_cache::BucketCache;
+use crate::storage::leases::EXPIRE_WITHIN;
 use crate::{ReadError, WriteError};
 
 /// The settings of buckets, each under the name of its folder.

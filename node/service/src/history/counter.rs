@@ -12,8 +12,8 @@ use tokio::sync::Mutex;
 
 use super::{Base, CHECK_EVERY, History, OVERDUE_AFTER, drift};
 use crate::WriteError;
-use crate::admission::Recount;
-use crate::chores::step_after;
+use crate::services::chores::step_after;
+use crate::storage::admission::Recount;
 
 /// With more changed names than this, everything is counted again.
 const MAX_CHANGED: usize = 65_536;

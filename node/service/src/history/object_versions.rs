@@ -13,10 +13,10 @@ use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
 use kepler_types::version::Dot;
 
-use super::past_versions::Past;
 use crate::WriteError;
-use crate::procedures::Procedures;
-use crate::writer::Writer;
+use crate::storage::past_versions::Past;
+use crate::storage::procedures::Procedures;
+use crate::storage::writer::Writer;
 
 /// Versions of one name that are marked as removed concurrently.
 const REMOVED_AT_ONCE: usize = 16;

@@ -19,7 +19,7 @@ use tracing::{info, warn};
 
 use super::Base;
 use super::reader::trash_of;
-use crate::procedures::Runner;
+use crate::storage::procedures::Runner;
 use crate::{FolderStream, ListQuery, Missing, Select, WriteError};
 
 /// The names of a folder that are purged between two progress lines, and by one procedure.

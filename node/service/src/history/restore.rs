@@ -28,12 +28,12 @@ use tokio::sync::mpsc;
 use tokio::time::{Instant, MissedTickBehavior};
 
 use super::History;
-use super::past_versions::Past;
 use super::reader::{HistoryError, HistoryReader, Moment, trash_of};
 use super::restore_room::RestoreRoom;
-use crate::keys::Keys;
-use crate::procedures::{Procedures, Runner};
-use crate::writer::Writer;
+use crate::people::keys::Keys;
+use crate::storage::past_versions::Past;
+use crate::storage::procedures::{Procedures, Runner};
+use crate::storage::writer::Writer;
 use crate::{ReadError, WriteError};
 
 /// Names that are restored at the same time, so that their writes share commits and round trips.

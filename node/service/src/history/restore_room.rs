@@ -11,7 +11,7 @@ use kepler_types::version::Content;
 
 use super::Base;
 use crate::WriteError;
-use crate::admission::Admitted;
+use crate::storage::admission::Admitted;
 
 /// Changes that are weighed by one procedure.
 const CHANGES_AT_ONCE: usize = 512;

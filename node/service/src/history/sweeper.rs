@@ -24,8 +24,8 @@ use super::counter::{Counter, Recounter};
 use super::drift::{self, TrashCheck};
 use super::object_versions::ObjectVersions;
 use super::{Base, CHECK_EVERY, History, OVERDUE_AFTER};
-use crate::chores::step_after;
-use crate::multipart::Multipart;
+use crate::files::multipart::Multipart;
+use crate::services::chores::step_after;
 use crate::{ReadError, WriteError};
 
 /// The background work of history. The first reachable home replica of one fixed name sweeps for the whole cluster, so the

@@ -23,7 +23,7 @@ use super::report::Report;
 use crate::backups::repair::{Outcome, Repairer};
 use crate::backups::sharers::Returned;
 use crate::backups::{Backups, failed};
-use crate::writer::{self, Role};
+use crate::storage::writer::{self, Role};
 use crate::{Body, BodyError, Description, Piece, Receipt, WriteError, WriteRequest};
 
 /// A page ends with this many files and blobs together.

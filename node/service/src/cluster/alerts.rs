@@ -1,0 +1,125 @@
+//! Adds, tests and removes alerts and heartbeats. `watch` sends their messages.
+
+mod watch;
+
+use std::sync::Arc;
+
+use kepler_alerts::announced_status;
+use kepler_alerts::records::{Alert, AnnouncedStatus, Notice};
+use kepler_api::{AlertInfo, DAY, Durability, HealthStatus, NewAlert};
+use kepler_offsite::webhook;
+use kepler_offsite::webhook::{Message, Occasion};
+use kepler_replication::Handles;
+use kepler_types::level;
+use tracing::info;
+
+use crate::cluster::Cluster;
+use crate::people::keys::Keys;
+use crate::storage::names::Names;
+use crate::storage::records::Records;
+use crate::storage::responder::Responder;
+use crate::{AdminError, ReadError, random};
+
+const MAX_ALERTS: usize = 16;
+
+const DEFAULT_AFTER_SECS: u64 = 600;
+
+/// The cluster's alerts.
+pub struct Alerts {
+    pub(crate) handles: Handles,
+    pub(crate) names: Arc<Names>,
+    pub(crate) records: Records,
+    pub(crate) keys: Arc<Keys>,
+    pub(crate) cluster: Arc<Cluster>,
+    pub(crate) responder: Arc<Responder>,
+}
+
+impl Alerts {
+    pub(crate) async fn add(
+        &self,
+        NewAlert { url, heartbeat, after_secs }: NewAlert,
+    ) -> Result<AlertInfo, AdminError> {
+        let invalid = |why: &str| AdminError::Invalid(why.to_owned());
+        let url = webhook::as_pasted(&url);
+        let server = webhook::server(url)
+            .ok_or_else(|| invalid("expected an http or https URL on one line, of up to 2,048 bytes"))?;
+        let after_secs = after_secs.unwrap_or(DEFAULT_AFTER_SECS);
+        if !(1..=30 * DAY.as_secs()).contains(&after_secs) {
+            return Err(invalid("the delay of an alert must be from a second to 30 days"));
+        }
+        self.names.requires(level::BACKUPS).await?;
+        let url = url.as_bytes();
+        let others = self.list().await?;
+        for other in &others {
+            if self.keys.unseal(&other.sealed).await? == url {
+                return Err(AdminError::Conflict(format!(
+                    "the alert {} has this URL already",
+                    other.info.id
+                )));
+            }
+        }
+        if others.len() >= MAX_ALERTS {
+            return Err(AdminError::Conflict(format!("a cluster has at most {MAX_ALERTS} alerts")));
+        }
+        let info = AlertInfo { id: hex::encode(random::bytes::<4>()?), server, heartbeat, after_secs };
+        self.records
+            .put(
+                &info.id,
+                &Alert { info: info.clone(), sealed: self.keys.seal(url).await? },
+                Durability::Quorum,
+            )
+            .await?;
+        info!(alert = info.id, server = info.server, "added an alert");
+        Ok(info)
+    }
+
+    pub(crate) async fn list(&self) -> Result<Vec<Alert>, ReadError> {
+        self.names.catch_up().await?;
+        self.local().await
+    }
+
+    pub(crate) async fn remove(&self, id: &String) -> Result<(), AdminError> {
+        self.find(id).await?;
+        // The alert goes first: a watcher that still had it without its notices would announce everything again.
+        self.records.delete::<Alert>(id).await?;
+        for notice in self.notices(id).await? {
+            self.records.delete::<Notice>(&Notice::key(id, notice.id)).await?;
+        }
+        Ok(self.records.delete::<AnnouncedStatus>(id).await?)
+    }
+
+    /// Sends a test message from this node.
+    pub(crate) async fn test(&self, id: &String) -> Result<(), AdminError> {
+        let alert = self.find(id).await?;
+        let text = format!("This is a test of KeplerFS's alerts (sent by {}).", self.handles.me);
+        // A monitor takes a test for a success, which would clear a real alarm.
+        let occasion = match announced_status(self.notices(id).await?) {
+            HealthStatus::Ok => Occasion::Test,
+            status => Occasion::News(status),
+        };
+        webhook::post(&self.url(&alert).await?, Message { text: &text, occasion })
+            .await
+            .map_err(|error| AdminError::Target(format!("post to {}: {error}", alert.info.server)))
+    }
+
+    async fn url(&self, alert: &Alert) -> Result<String, ReadError> {
+        String::from_utf8(self.keys.unseal(&alert.sealed).await?)
+            .map_err(|error| ReadError::Store(error.into()))
+    }
+
+    async fn notices(&self, id: &str) -> Result<Vec<Notice>, ReadError> {
+        let scan = self.records.scan_prefix(&Notice::key_prefix(id)).await?;
+        Ok(scan.records.into_iter().map(|stored| stored.value).collect())
+    }
+
+    async fn local(&self) -> Result<Vec<Alert>, ReadError> {
+        Ok(self.records.scan().await?.records.into_iter().map(|stored| stored.value).collect())
+    }
+
+    /// The error does not repeat `id`, which may be a pasted URL.
+    async fn find(&self, id: &String) -> Result<Alert, AdminError> {
+        let missing =
+            || AdminError::NotFound("no alert has this id: `kepler alert list` shows them".to_owned());
+        Ok(self.records.get_local_first(id).await?.ok_or_else(missing)?.value)
+    }
+}

@@ -1,0 +1,216 @@
+//! The change feed: the names that changed after a cursor.
+//!
+//! Each node has a log of its own, and a cursor is a position in one of them. A node that gets another member's cursor, as
+//! happens behind a load balancer, reads that member's log. It waits by itself, so that no call between members is held open.
+
+use std::fmt;
+use std::num::ParseIntError;
+use std::pin::pin;
+use std::str::FromStr;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kepler_api::Event;
+use kepler_api::wire::{Answer, FeedChange, FeedChanges, FeedPosition, FeedQuery, Question};
+use kepler_catalog::command::Consistency;
+use kepler_replication::Handles;
+use kepler_types::access::Grant;
+use kepler_types::chunk::{ChunkId, Codec};
+use kepler_types::name::Name;
+use kepler_types::node_id::NodeId;
+use tokio::sync::broadcast;
+
+use crate::ReadError;
+use crate::storage::change_log::{ChangeLog, filter};
+use crate::storage::members::Members;
+
+/// How long another member has to catch up and read a page.
+const ANSWER_WITHIN: Duration = Duration::from_secs(10);
+
+/// A write can reach this node before the member whose log is read. That member is asked again after this time, and then
+/// after pauses that grow by [`RECHECK_GROWTH`].
+const FIRST_RECHECK: Duration = Duration::from_millis(250);
+const RECHECK_GROWTH: u32 = 4;
+
+/// The bits of a cursor's first number that hold the row's number. Those above hold the hint.
+const ROW_BITS: u32 = 40;
+
+/// The hints are the numbers from 1 to this.
+const MAX_HINT: u64 = (1 << (63 - ROW_BITS)) - 1;
+
+/// A position in one member's log.
+///
+/// As text it has the form of earlier releases, whose nodes therefore refuse it as expired and not as malformed.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub struct ChangeCursor {
+    /// A hash of the member's id. It is 0 in a cursor of an earlier release, which only its own node accepts.
+    hint: u64,
+    position: FeedPosition,
+}
+
+impl fmt::Display for ChangeCursor {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let number = (self.hint << ROW_BITS) | self.position.number.cast_unsigned();
+        write!(f, "{number}.{:016x}", self.position.tag)
+    }
+}
+
+impl FromStr for ChangeCursor {
+    type Err = ParseIntError;
+
+    fn from_str(text: &str) -> Result<Self, ParseIntError> {
+        let (number, tag) = text.split_once('.').unwrap_or_default();
+        let number: u64 = number.parse()?;
+        let position = FeedPosition {
+            number: (number % (1 << ROW_BITS)).cast_signed(),
+            tag: u64::from_str_radix(tag, 16)?.cast_signed(),
+        };
+        Ok(Self { hint: number >> ROW_BITS, position })
+    }
+}
+
+/// What to read of the feed.
+#[derive(Debug)]
+pub struct ChangeQuery {
+    /// Only names with this prefix.
+    pub prefix: String,
+    /// Without one, the answer has only the current cursor.
+    pub cursor: Option<ChangeCursor>,
+    /// The most names.
+    pub limit: usize,
+}
+
+/// An answer of the feed.
+#[derive(Debug)]
+pub struct FeedPage {
+    /// Each name once, in the order of their last change.
+    pub changes: Vec<FeedChange>,
+    /// Where the next page begins.
+    pub cursor: ChangeCursor,
+    /// Whether further changes may be waiting.
+    pub more: bool,
+    /// Whether the log had every write that was acknowledged before the request.
+    pub consistency: Consistency,
+    /// `CHUNK_SIZE_MB`, in bytes.
+    pub chunk_size: usize,
+}
+
+/// Why the feed was not read.
+#[derive(Debug, thiserror::Error)]
+pub enum FeedError {
+    /// The client has to list again.
+    #[error(
+        "the cursor has expired, or is from another database or a node that is down: get a new one, then list again"
+    )]
+    CursorGone,
+    /// The caller lost its access while it waited.
+    #[error("the key was revoked, expired or lost a permission during the request")]
+    Revoked,
+    /// The catalog could not be read.
+    #[error(transparent)]
+    Read(#[from] ReadError),
+}
+
+/// Reads and trims the feed.
+pub struct Feed {
+    me: NodeId,
+    log: ChangeLog,
+    members: Arc<Members>,
+    events: broadcast::Sender<Event>,
+    chunk_size: usize,
+}
+
+impl Feed {
+    pub(crate) fn new(handles: &Handles, log: ChangeLog, members: Arc<Members>, chunk_size: usize) -> Self {
+        Self { me: handles.me, log, members, events: handles.events.clone(), chunk_size }
+    }
+
+    /// The next page of the names that `grants` allow to list. While there are none, it waits until `timeout` ends.
+    pub async fn read(
+        &self,
+        ChangeQuery { prefix, cursor, limit }: ChangeQuery,
+        grants: Vec<Grant>,
+        timeout: impl Future<Output = ()>,
+    ) -> Result<FeedPage, FeedError> {
+        let node = self.node_of(cursor)?;
+        let mut may_wait = cursor.is_some();
+        let cursor = cursor.map(|cursor| cursor.position);
+        let mut query = FeedQuery { prefix, grants, cursor, limit, catches_up: true };
+        let mut timeout = pin!(timeout);
+        let mut consistency = Consistency::Local;
+        let mut recheck = FIRST_RECHECK;
+        loop {
+            // Before the read, so that no write falls between the two.
+            let events = self.events.subscribe();
+            let FeedChanges { changes, cursor, more, has_caught_up } = self.read_log(node, &query).await?;
+            if has_caught_up {
+                consistency = Consistency::Majority;
+            }
+            if !may_wait || more || !changes.is_empty() {
+                let cursor = ChangeCursor { hint: hint_of(node), position: cursor };
+                return Ok(FeedPage { changes, cursor, more, consistency, chunk_size: self.chunk_size });
+            }
+            query.cursor = Some(cursor);
+            query.catches_up = false;
+            tokio::select! {
+                biased;
+                () = &mut timeout => may_wait = false,
+                () = next_write(events, filter(&query)) => recheck = FIRST_RECHECK,
+                () = tokio::time::sleep(recheck), if node != self.me => recheck *= RECHECK_GROWTH,
+            }
+        }
+    }
+
+    /// Forgets old changes.
+    pub async fn sweep(&self) -> Result<(), ReadError> {
+        Ok(self.log.store.catalog().trim_changes().await?)
+    }
+
+    /// The member whose log a cursor is in. If two members share a hint, the cursor's tag refuses the wrong one.
+    fn node_of(&self, cursor: Option<ChangeCursor>) -> Result<NodeId, FeedError> {
+        let hint = cursor.map_or(0, |cursor| cursor.hint);
+        if hint == 0 || hint == hint_of(self.me) {
+            return Ok(self.me);
+        }
+        self.log.names.check_caught_up()?;
+        self.members.reachable().into_iter().find(|node| hint_of(*node) == hint).ok_or(FeedError::CursorGone)
+    }
+
+    async fn read_log(&self, node: NodeId, query: &FeedQuery) -> Result<FeedChanges, FeedError> {
+        if node == self.me {
+            return self.log.read(query).await?.ok_or(FeedError::CursorGone);
+        }
+        match self.members.ask_one(node, &Question::Changes(query.clone()), ANSWER_WITHIN).await {
+            Some(Answer::Changes(Some(page))) => Ok(page),
+            _ => Err(FeedError::CursorGone),
+        }
+    }
+}
+
+fn hint_of(node: NodeId) -> u64 {
+    1 + ChunkId::of(Codec::Raw, node.as_str().as_bytes()).key() % MAX_HINT
+}
+
+/// Ends when a wanted name is written, or events were dropped.
+async fn next_write(mut events: broadcast::Receiver<Event>, is_wanted: impl Fn(&Name) -> bool) {
+    while let Ok(event) = events.recv().await {
+        if matches!(&event, Event::Written { name, .. } if is_wanted(name)) {
+            return;
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn cursors_of_this_and_of_earlier_releases_are_read_by_both() {
+        let position = FeedPosition { number: 12, tag: -1 };
+        assert_eq!("12.ffffffffffffffff".parse(), Ok(ChangeCursor { hint: 0, position }));
+        let cursor = ChangeCursor { hint: MAX_HINT, position };
+        let text = cursor.to_string();
+        assert_eq!(text.parse(), Ok(cursor));
+        assert!(text.split('.').next().unwrap().parse::<i64>().is_ok(), "{text}");
+    }
+}

@@ -1,0 +1,210 @@
+//! WebDAV locks, which hold on every node. A lock ends when it expires, or with the key that set it.
+//!
+//! Edits to the locks of one top-level folder wait for the update that is running, and then share the next one.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use kepler_base::clock::wall_clock;
+use kepler_base::tasks::Tasks;
+use kepler_records::lock;
+use kepler_records::lock::update::{Edit, Edited, Refused};
+use kepler_records::lock::{Lock, LockTable, Scope, is_within, top_of};
+use kepler_replication::Handles;
+use kepler_types::access::{Caller, CallerId, Right};
+use kepler_types::name::Name;
+use kepler_types::record;
+use kepler_types::time::UnixMillis;
+use parking_lot::Mutex;
+use tokio::sync::oneshot;
+
+use crate::people::keys::Keys;
+use crate::storage::names::{Freshness, Names};
+use crate::storage::procedures::Procedures;
+use crate::storage::records::Records;
+use crate::{ReadError, WriteError};
+
+/// The locks that a request may use: those of its caller whose tokens it submits.
+#[derive(Clone, Debug, Default)]
+pub struct Submitted {
+    /// The caller's id.
+    pub holder: String,
+    /// The request's `If` header.
+    pub tokens: String,
+}
+
+impl Submitted {
+    /// Whether a lock is one of them.
+    pub fn has(&self, lock: &Lock) -> bool {
+        let mut words = self.tokens.split(['<', '>', '(', ')', '[', ']', ' ', '\t']);
+        lock.holder == self.holder && words.any(|word| word == lock.token)
+    }
+}
+
+/// An edit and the request that waits for it. Requests are limited by the gateway's connection limit.
+type Waiter = (Edit, oneshot::Sender<Result<Edited, WriteError>>);
+
+/// WebDAV locks.
+pub struct Locks {
+    tasks: Tasks,
+    names: Arc<Names>,
+    records: Records,
+    procedures: Arc<Procedures>,
+    keys: Arc<Keys>,
+    /// The edits for the next update, by top-level folder. A folder has an entry while an update of it is running.
+    waiting: Mutex<BTreeMap<String, Vec<Waiter>>>,
+}
+
+impl Locks {
+    pub fn new(
+        handles: &Handles,
+        names: Arc<Names>,
+        records: Records,
+        procedures: Arc<Procedures>,
+        keys: Arc<Keys>,
+    ) -> Self {
+        let Handles { tasks, .. } = handles.clone();
+        Self { tasks, names, records, procedures, keys, waiting: Mutex::default() }
+    }
+
+    /// The locks on a path, above it and below it.
+    pub async fn locks(&self, path: &str) -> Result<Vec<Lock>, ReadError> {
+        if path.is_empty() {
+            return Ok(Vec::new());
+        }
+        let tables = self.records.versions(&top_of(path).to_owned(), Freshness::Acknowledged).await?;
+        let LockTable(mut locks) = LockTable::merge(tables, wall_clock());
+        locks.retain(|lock| is_within(&lock.path, path) || is_within(path, &lock.path));
+        let orphans = self.orphans(&locks).await?;
+        locks.retain(|lock| !orphans.contains(lock));
+        Ok(locks)
+    }
+
+    /// Fails if a lock forbids creating or removing a name.
+    pub async fn check_entry(&self, name: &Name, submitted: &Submitted) -> Result<(), WriteError> {
+        let path = name.as_str().trim_end_matches('/');
+        let locks = self.locks(path).await?;
+        lock::check(&locks, path, Scope::Entry, |lock| submitted.has(lock))
+            .map_err(|_| WriteError::Locked(name.clone()))
+    }
+
+    /// Sets a lock, or returns one that conflicts with it.
+    pub async fn lock(self: &Arc<Self>, lock: Lock) -> Result<Result<(), Lock>, WriteError> {
+        match self.edit(top_of(&lock.path).to_owned(), Edit::Set(lock)).await? {
+            Ok(_) => Ok(Ok(())),
+            Err(Refused::Conflict(other)) => Ok(Err(other)),
+            Err(Refused::Full) => Err(WriteError::TooManyLocks),
+        }
+    }
+
+    /// Refreshes or releases a lock, and returns it if it exists.
+    pub async fn end_lock(
+        self: &Arc<Self>,
+        path: &str,
+        token: &str,
+        ends: Option<UnixMillis>,
+    ) -> Result<Option<Lock>, WriteError> {
+        let edit = Edit::End { path: path.to_owned(), token: token.to_owned(), ends };
+        Ok(self.edit(top_of(path).to_owned(), edit).await?.ok().flatten())
+    }
+
+    /// Releases the locks on a path and below it.
+    pub async fn drop_locks(self: &Arc<Self>, path: &str) -> Result<(), WriteError> {
+        self.edit(top_of(path).to_owned(), Edit::ReleaseBelow(path.to_owned())).await.map(drop)
+    }
+
+    /// Deletes the tables whose locks have all expired.
+    pub async fn sweep(&self) -> Result<(), WriteError> {
+        let mut result = Ok(());
+        for table in self.records.scan::<LockTable>().await?.records {
+            if table.value.0.iter().all(|lock| lock.ends <= wall_clock())
+                && record::name_of::<LockTable>(&table.key).is_ok_and(|name| self.names.looks_after(&name))
+            {
+                result = result.and(self.procedures.delete_if_unchanged(&table).await.map(drop));
+            }
+        }
+        result
+    }
+
+    async fn edit(self: &Arc<Self>, top: String, edit: Edit) -> Result<Edited, WriteError> {
+        if top.is_empty() {
+            return Err(WriteError::Denied("the root folder cannot be locked".to_owned()));
+        }
+        let (sender, receiver) = oneshot::channel();
+        {
+            let mut waiting = self.waiting.lock();
+            if !waiting.contains_key(&top) {
+                self.tasks.spawn(self.clone().run_updates(top.clone()));
+            }
+            waiting.entry(top.clone()).or_default().push((edit.clone(), sender));
+        }
+        match receiver.await {
+            Ok(result) => result,
+            // The shared update failed and another request got its error. This one tries alone, to get an answer of its own.
+            Err(_) => Ok(self.update(top, vec![edit]).await?.remove(0)),
+        }
+    }
+
+    /// Updates a table until no edit is waiting.
+    async fn run_updates(self: Arc<Self>, top: String) {
+        while let Some(waiters) = self.take_waiters(&top) {
+            let (edits, mut senders): (Vec<_>, Vec<_>) = waiters.into_iter().unzip();
+            match self.update(top.clone(), edits).await {
+                Ok(results) => {
+                    senders.into_iter().zip(results).for_each(|(to, result)| drop(to.send(Ok(result))))
+                }
+                Err(error) => drop(senders.swap_remove(0).send(Err(error))),
+            }
+        }
+    }
+
+    fn take_waiters(&self, top: &str) -> Option<Vec<Waiter>> {
+        let mut waiting = self.waiting.lock();
+        let waiters = std::mem::take(waiting.get_mut(top)?);
+        if waiters.is_empty() {
+            waiting.remove(top);
+            return None;
+        }
+        Some(waiters)
+    }
+
+    /// Applies edits after releasing the orphaned locks that this node knows of.
+    async fn update(&self, top: String, edits: Vec<Edit>) -> Result<Vec<Edited>, WriteError> {
+        let known =
+            self.records.get_local::<LockTable>(&top).await?.map(|table| table.value).unwrap_or_default();
+        let orphans = self.orphans(&known.0).await?;
+        let count = orphans.len();
+        let releases =
+            orphans.into_iter().map(|Lock { path, token, .. }| Edit::End { path, token, ends: None });
+        let update = lock::update::edit(top, releases.chain(edits).collect(), wall_clock());
+        Ok(self.procedures.run(update, None).await?.split_off(count))
+    }
+
+    /// The locks whose holders have lost their access. Only an admin could release them.
+    async fn orphans(&self, locks: &[Lock]) -> Result<Vec<Lock>, ReadError> {
+        let holders: BTreeSet<&str> = locks.iter().map(|lock| lock.holder.as_str()).collect();
+        let mut orphans = Vec::new();
+        for holder in holders {
+            let caller = match holder.parse() {
+                Ok(CallerId::Key(id)) => match self.keys.key(&id).await {
+                    Err(ReadError::Undecodable(_)) => continue,
+                    key => key?.map(|key| key.caller()),
+                },
+                Ok(id @ CallerId::Anyone) => {
+                    Some(Caller { id, grants: self.keys.public().await?, knows_cluster: false })
+                }
+                _ => continue,
+            };
+            let is_orphan = |lock: &&Lock| {
+                lock.holder == holder && !caller.as_ref().is_some_and(|caller| may_write(caller, &lock.path))
+            };
+            orphans.extend(locks.iter().filter(is_orphan).cloned());
+        }
+        Ok(orphans)
+    }
+}
+
+fn may_write(caller: &Caller, path: &str) -> bool {
+    caller.may_all(Right::Write, &format!("{path}/"))
+        || path.parse().is_ok_and(|name| caller.may(Right::Write, &name))
+}

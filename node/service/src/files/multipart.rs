@@ -1,0 +1,339 @@
+//! Multipart uploads ([`kepler_records::multipart`]). Any node takes any part, and any node completes the upload by referring
+//! to the parts' chunks.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use kepler_api::{Durability, MAX_PARTS, NewUpload};
+use kepler_base::clock::wall_clock;
+use kepler_base::tasks::Tasks;
+use kepler_catalog::command::{Consistency, Precondition};
+use kepler_records::history::object_version::{Label, Protection, without_label};
+use kepler_records::multipart;
+use kepler_records::multipart::{CompleteRequest, OpenUpload, UPLOAD_ATTRIBUTE, UploadId, UploadRecord};
+use kepler_records::procedure::Failure;
+use kepler_replication::Handles;
+use kepler_store::Store;
+use kepler_types::access::CallerId;
+use kepler_types::attributes::Attributes;
+use kepler_types::chunk::ChunkId;
+use kepler_types::name::Name;
+use kepler_types::record;
+use kepler_types::record::Stored;
+use kepler_types::sums::Sums;
+use kepler_types::time::UnixMillis;
+use kepler_types::version::{Dot, Version};
+use tracing::warn;
+
+use crate::storage::admission::Admission;
+use crate::storage::names::Names;
+use crate::storage::procedures::Procedures;
+use crate::storage::records::Records;
+use crate::storage::writer::{Options, Writer};
+use crate::{
+    Description, Limits, Missing, Piece, ReadError, Receipt, SumsLater, WriteError, WriteRequest, random,
+};
+
+/// Parts that are deleted concurrently.
+const DELETE_CONCURRENCY: usize = 8;
+
+/// After this time an unfinished upload is aborted and a completed one forgotten.
+const KEPT_FOR: Duration = Duration::from_secs(7 * 86_400);
+
+/// A multipart upload.
+#[derive(Clone, Debug)]
+pub struct Upload {
+    /// Its id.
+    pub id: UploadId,
+    /// The name that the file will have.
+    pub name: Name,
+    /// The file's MIME type.
+    pub content_type: Option<String>,
+    /// The file's attributes.
+    pub attributes: Attributes,
+    /// When it was started.
+    pub created_at: UnixMillis,
+    /// The size of its chunks. If every part but the last is a multiple of it, the file gets the CID of a single PUT.
+    pub part_bytes: u64,
+    /// Its stored parts, if they were asked for.
+    pub parts: Vec<UploadPart>,
+    /// Whether it has been completed.
+    pub complete: bool,
+}
+
+/// A stored part of an [`Upload`].
+#[derive(Clone, Debug)]
+pub struct UploadPart {
+    /// Its position, from 1.
+    pub number: u32,
+    /// Bytes.
+    pub size: u64,
+    /// Its CID, as if it were a file.
+    pub cid: ChunkId,
+    /// Its version, which changes when the part is uploaded again.
+    pub version: Dot,
+    /// When it was stored.
+    pub created_at: UnixMillis,
+    /// The client's checksums.
+    pub sums: Option<Sums>,
+}
+
+impl From<Stored<UploadRecord>> for Upload {
+    fn from(Stored { key, value, written_at, .. }: Stored<UploadRecord>) -> Self {
+        Self {
+            id: key,
+            name: value.name,
+            content_type: value.content_type,
+            attributes: without_label(value.attributes),
+            created_at: written_at,
+            part_bytes: value.chunk_size as u64,
+            parts: Vec::new(),
+            complete: value.receipt.is_some(),
+        }
+    }
+}
+
+/// Multipart uploads.
+pub struct Multipart {
+    store: Store,
+    tasks: Tasks,
+    names: Arc<Names>,
+    records: Records,
+    procedures: Arc<Procedures>,
+    writer: Arc<Writer>,
+    admission: Arc<Admission>,
+    limits: Limits,
+}
+
+impl Multipart {
+    pub fn new(
+        handles: &Handles,
+        names: Arc<Names>,
+        records: Records,
+        procedures: Arc<Procedures>,
+        writer: Arc<Writer>,
+        admission: Arc<Admission>,
+        limits: Limits,
+    ) -> Self {
+        let Handles { store, tasks, .. } = handles.clone();
+        Self { store, tasks, names, records, procedures, writer, admission, limits }
+    }
+
+    pub async fn begin_upload(
+        &self,
+        new: NewUpload,
+        protection: Option<Protection>,
+    ) -> Result<Upload, WriteError> {
+        let id = UploadId(random::id()?);
+        let NewUpload { name, content_type, mut attributes, size } = new;
+        self.admission.admit(&name, None, size.unwrap_or(0)).await?;
+        // Attributes that were copied from another file may name its upload.
+        attributes.remove(UPLOAD_ATTRIBUTE);
+        let label = protection.map(|protection| Label { protection, ..Label::default() });
+        Label::write(label.as_ref(), &mut attributes)?;
+        let upload = UploadRecord {
+            name,
+            content_type,
+            attributes,
+            chunk_size: self.writer.chunk_size(),
+            receipt: None,
+        };
+        self.records.put(&id, &upload, Durability::Quorum).await?;
+        self.records.put(&id, &OpenUpload, Durability::Quorum).await?;
+        self.upload(&id).await
+    }
+
+    pub async fn put_part(
+        self: &Arc<Self>,
+        id: &UploadId,
+        number: u32,
+        piece: Piece,
+        sums: Option<SumsLater>,
+    ) -> Result<UploadPart, WriteError> {
+        let (this, id) = (self.clone(), *id);
+        self.writer.detached(async move { this.store_part(id, number, piece, sums).await }).await
+    }
+
+    /// An upload without its parts.
+    pub async fn upload(&self, id: &UploadId) -> Result<Upload, WriteError> {
+        Ok(self.records.get::<UploadRecord>(id).await?.ok_or_else(|| unknown(*id))?.into())
+    }
+
+    async fn is_open(&self, id: &UploadId) -> Result<bool, ReadError> {
+        Ok(self.records.get::<OpenUpload>(id).await?.is_some())
+    }
+
+    /// An upload with all parts that were acknowledged, since a client may complete it from this list.
+    pub async fn parts(&self, id: &UploadId) -> Result<Upload, WriteError> {
+        let upload = self.upload(id).await?;
+        if self.names.sync().await? != Consistency::Majority {
+            return Err(WriteError::NotReady("too few members are reachable to list all parts".to_owned()));
+        }
+        let parts = self.contents(*id).await?.into_iter().filter_map(|head| {
+            let (number, content) = (head.name.as_str().rsplit('/').next()?.parse().ok()?, head.content?);
+            let (created_at, version, sums) = (head.created_at, head.dot, Sums::read(&content));
+            Some(UploadPart { number, size: content.size, cid: content.root, version, created_at, sums })
+        });
+        Ok(Upload { parts: parts.collect(), ..upload })
+    }
+
+    /// The uploads that can be completed or aborted.
+    pub async fn uploads(&self) -> Result<Vec<Upload>, ReadError> {
+        self.names.catch_up().await?;
+        let mut open = Vec::new();
+        for upload in self.records.scan::<UploadRecord>().await?.records {
+            if upload.value.receipt.is_none() && self.names.local_head(&upload.key.marker()).await?.is_some()
+            {
+                open.push(upload.into());
+            }
+        }
+        Ok(open)
+    }
+
+    /// Makes a file of the parts. A repeated request gets the same answer from any node.
+    pub async fn complete_upload(
+        self: &Arc<Self>,
+        id: &UploadId,
+        request: CompleteRequest,
+        by: Option<CallerId>,
+    ) -> Result<Receipt, WriteError> {
+        let (this, id) = (self.clone(), *id);
+        self.writer.detached(this.complete(id, request, by)).await
+    }
+
+    pub async fn abort_upload(self: &Arc<Self>, id: &UploadId) -> Result<(), WriteError> {
+        let (this, id) = (self.clone(), *id);
+        let aborting = async move {
+            let aborted = this.procedures.run(multipart::abort(id), None).await;
+            // An abort that is repeated after an unknown outcome finds the upload gone, and its parts still there.
+            if matches!(aborted, Ok(()) | Err(WriteError::NotFound(_))) {
+                this.clean_up(id).await;
+            }
+            aborted
+        };
+        self.writer.detached(aborting).await
+    }
+
+    /// Cleans up after the uploads that have ended or expired. The parts of an undecodable upload stay.
+    pub async fn sweep(&self) -> Result<(), WriteError> {
+        let mut result = Ok(());
+        let (prefix, mut after) = (record::prefix_of::<UploadRecord>(), None);
+        loop {
+            // Parts can surface after their record is gone, so the folders are listed and not the records.
+            let page = self
+                .store
+                .catalog()
+                .list(prefix.clone(), Some("/".to_owned()), after, self.limits.uploads_at_once)
+                .await?;
+            let ids = page
+                .prefixes
+                .iter()
+                .filter_map(|folder| record::key_of::<UploadRecord>(&Name::stored(folder).ok()?));
+            for id in ids.filter(|id| self.names.looks_after(&id.name())) {
+                result = result.and(self.sweep_upload(id).await);
+            }
+            after = page.next;
+            if after.is_none() {
+                return result;
+            }
+        }
+    }
+
+    async fn sweep_upload(&self, id: UploadId) -> Result<(), WriteError> {
+        let upload = match self.records.get_local::<UploadRecord>(&id).await {
+            Err(ReadError::Undecodable(_)) => return Ok(()),
+            upload => upload?,
+        };
+        let is_expired = upload.is_some_and(|upload| upload.age(wall_clock()) > KEPT_FOR);
+        let contents = self.contents(id).await?;
+        if is_expired || !contents.is_empty() && contents.iter().all(|head| head.name != id.marker()) {
+            self.delete_parts(id, is_expired).await?;
+        }
+        Ok(())
+    }
+
+    async fn store_part(
+        &self,
+        id: UploadId,
+        number: u32,
+        piece: Piece,
+        sums: Option<SumsLater>,
+    ) -> Result<UploadPart, WriteError> {
+        let upload = self.upload(&id).await?;
+        if upload.complete {
+            return Err(unknown(id));
+        }
+        let request = WriteRequest {
+            name: id.part(number),
+            pieces: vec![piece],
+            description: Some(Description::default()),
+            precondition: Precondition::None,
+            durability: Durability::Quorum,
+            sums,
+        };
+        let options = Options { chunk_size: Some(upload.part_bytes as usize), ..Options::default() };
+        let Receipt { size, cid, version, created_at, .. } = self.writer.write(request, options).await?;
+        // Clients abort while parts are under way. If that cannot be told now, the sweep finds the part.
+        if let Ok(false) = self.is_open(&id).await {
+            self.clean_up(id).await;
+            return Err(unknown(id));
+        }
+        Ok(UploadPart { number, size, cid, version, created_at, sums: None })
+    }
+
+    async fn complete(
+        self: Arc<Self>,
+        id: UploadId,
+        request: CompleteRequest,
+        by: Option<CallerId>,
+    ) -> Result<Receipt, WriteError> {
+        let completed = self.procedures.run(multipart::complete(id, request), by).await;
+        let receipt = completed.map_err(name_missing_part)?.receipt;
+        let this = self.clone();
+        self.tasks.spawn(async move { this.clean_up(id).await });
+        Receipt::try_from(receipt).map_err(|error| WriteError::Store(error.into()))
+    }
+
+    /// The parts of an upload in this node's catalog, and its marker.
+    async fn contents(&self, id: UploadId) -> Result<Vec<Version>, ReadError> {
+        let prefix = id.name().to_string();
+        let page =
+            self.store.catalog().list(prefix.clone(), None, Some(prefix), MAX_PARTS as usize + 1).await?;
+        Ok(page.files.into_iter().map(|listed| listed.head).collect())
+    }
+
+    /// Deletes the parts of an upload that has ended, or leaves them to the sweep.
+    async fn clean_up(&self, id: UploadId) {
+        if let Err(error) = self.delete_parts(id, false).await {
+            warn!(%error, upload = %id, "deferred the cleanup of an upload's parts");
+        }
+    }
+
+    /// Deletes the parts of an upload that has ended or `is_expired`.
+    async fn delete_parts(&self, id: UploadId, is_expired: bool) -> Result<(), WriteError> {
+        let parts =
+            stream::iter(self.procedures.run(multipart::clean_up(id, is_expired), None).await?).map(Ok);
+        let delete = |part: Name| async move { self.writer.delete_if_present(&part, None).await };
+        parts.try_for_each_concurrent(DELETE_CONCURRENCY, delete).await
+    }
+}
+
+/// Whether a number is that of a part.
+pub const fn is_part(number: u32) -> bool {
+    number >= 1 && number <= MAX_PARTS
+}
+
+fn unknown(id: UploadId) -> WriteError {
+    Failure::NoSuchUpload(id.to_string()).into()
+}
+
+/// The only files that a completion reads are its parts.
+fn name_missing_part(error: WriteError) -> WriteError {
+    let WriteError::Read(ReadError::NotFound(Missing::Name(name) | Missing::Version(name, _))) = &error
+    else {
+        return error;
+    };
+    let number = name.as_str().rsplit('/').next().and_then(|number| number.parse().ok());
+    number.map_or(error, WriteError::NoSuchPart)
+}

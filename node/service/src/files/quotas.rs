@@ -1,0 +1,78 @@
+//! Quota settings. Each is a record, so every node knows it; `admission` enforces it.
+
+use std::collections::BTreeMap;
+use std::sync::Arc;
+use std::time::Duration;
+
+use kepler_store::Store;
+use kepler_types::name::Name;
+use kepler_types::quota::{Quota, QuotaLimit};
+use kepler_types::record;
+use tracing::{debug, warn};
+
+use crate::storage::names::Names;
+use crate::storage::procedures::Procedures;
+use crate::storage::records::Records;
+use crate::{ReadError, WriteError};
+
+/// How long a request waits for the usage of a folder to be counted.
+const COUNTED_WITHIN: Duration = Duration::from_secs(5);
+
+/// The quota settings.
+pub struct Quotas {
+    store: Store,
+    names: Arc<Names>,
+    records: Records,
+    procedures: Arc<Procedures>,
+}
+
+impl Quotas {
+    pub const fn new(store: Store, names: Arc<Names>, records: Records, procedures: Arc<Procedures>) -> Self {
+        Self { store, names, records, procedures }
+    }
+
+    /// All quotas with their usage.
+    pub async fn quotas(&self) -> Result<Vec<Quota>, ReadError> {
+        self.names.catch_up().await?;
+        self.refresh_briefly().await;
+        Ok(self.store.quotas().all().await?)
+    }
+
+    /// Sets the quota of a folder, or removes it with `None`.
+    pub async fn set_quota(&self, folder: Name, bytes: Option<u64>) -> Result<(), WriteError> {
+        match bytes {
+            None => self.records.delete::<QuotaLimit>(&folder).await?,
+            Some(bytes) => self.procedures.update(folder, move |_| Ok(Some(QuotaLimit(bytes)))).await?,
+        }
+        self.refresh_briefly().await;
+        Ok(())
+    }
+
+    /// Refreshes for up to [`COUNTED_WITHIN`], and leaves the rest to the background task.
+    async fn refresh_briefly(&self) {
+        match tokio::time::timeout(COUNTED_WITHIN, self.refresh()).await {
+            Ok(Ok(())) => {}
+            Ok(Err(error)) => warn!(%error, "deferred the quota refresh"),
+            Err(_) => debug!("the usage of a folder with a quota is still being counted"),
+        }
+    }
+
+    /// Hands the limits to the store, which counts the usage of new ones in batches.
+    pub async fn refresh(&self) -> Result<(), ReadError> {
+        while self.store.quotas().set(self.limits().await?).await? {}
+        Ok(())
+    }
+
+    /// The limits in this node's catalog. A folder whose record is undecodable keeps the limit that it had.
+    async fn limits(&self) -> Result<BTreeMap<Name, u64>, ReadError> {
+        let scan = self.records.scan::<QuotaLimit>().await?;
+        let mut limits: BTreeMap<Name, u64> =
+            scan.records.into_iter().map(|quota| (quota.key, quota.value.0)).collect();
+        for folder in scan.undecodable.iter().filter_map(|record| record::key_of::<QuotaLimit>(&record.name))
+        {
+            let before = self.store.quotas().all().await?.into_iter().find(|quota| quota.folder == folder);
+            limits.extend(before.map(|quota| (folder, quota.bytes)));
+        }
+        Ok(limits)
+    }
+}

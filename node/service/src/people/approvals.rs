@@ -1,0 +1,66 @@
+//! Stores and finds the deletions that users have approved; see [`kepler_records::approvals`].
+
+use std::collections::BTreeSet;
+use std::sync::Arc;
+
+use kepler_api::Durability;
+use kepler_base::clock::wall_clock;
+use kepler_records::approvals::{Approval, Digest, LIFETIME};
+use kepler_types::access::CallerId;
+use kepler_types::record;
+use tokio::sync::Mutex;
+
+use crate::storage::names::Names;
+use crate::storage::records::Records;
+use crate::{Limits, ReadError, WriteError, random};
+
+/// Approved deletions.
+pub(crate) struct Approvals {
+    names: Arc<Names>,
+    records: Records,
+    limits: Limits,
+    /// Held from counting to writing, so that concurrent requests to this node cannot exceed the caps.
+    adding: Mutex<()>,
+}
+
+impl Approvals {
+    pub fn new(names: Arc<Names>, records: Records, limits: Limits) -> Self {
+        Self { names, records, limits, adding: Mutex::default() }
+    }
+
+    /// Stores an approval, which counts against the cap of `account`.
+    pub async fn add(&self, account: &CallerId, approval: Approval) -> Result<(), WriteError> {
+        let _turn = self.adding.lock().await;
+        let key_prefix = format!("{account}/");
+        if self.records.count::<Approval>(&key_prefix).await? >= self.limits.approvals_of_a_user
+            || self.records.count::<Approval>("").await? >= self.limits.approvals
+        {
+            let why = "too many deletions were approved within 30 days: other machines will ask about these";
+            return Err(WriteError::Denied(why.to_owned()));
+        }
+        let key = format!("{key_prefix}{:032x}", random::id()?);
+        self.records.put(&key, &approval, Durability::Quorum).await.map(drop)
+    }
+
+    /// Those of `wanted` that are approved.
+    pub async fn find(&self, wanted: &BTreeSet<Digest>) -> Result<BTreeSet<Digest>, ReadError> {
+        self.names.catch_up().await?;
+        let now = wall_clock();
+        let stored = self.records.scan::<Approval>().await?.records.into_iter();
+        let approved = stored.filter(|stored| stored.age(now) < LIFETIME).flat_map(|stored| stored.value.0);
+        Ok(approved.filter(|digest| wanted.contains(digest)).collect())
+    }
+
+    /// Deletes the approvals that have expired.
+    pub async fn sweep(&self) -> Result<(), WriteError> {
+        let now = wall_clock();
+        for stored in self.records.scan::<Approval>().await?.records {
+            if stored.age(now) >= LIFETIME
+                && self.names.looks_after(&record::name_of::<Approval>(&stored.key)?)
+            {
+                self.records.delete::<Approval>(&stored.key).await?;
+            }
+        }
+        Ok(())
+    }
+}

@@ -1,0 +1,3 @@
+//! The wiring of the subjects.
+
+pub(crate) mod chores;

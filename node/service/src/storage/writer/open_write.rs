@@ -1,0 +1,429 @@
+//! One write, from its dot to its publication.
+//!
+//! A version is published only after every chunk and manifest node has its acknowledgements, so a reader never sees a file
+//! whose chunks are missing. Memory is bounded by the chunks in flight.
+
+use std::pin::pin;
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::StreamExt as _;
+use futures::stream::FuturesOrdered;
+use kepler_api::Durability;
+use kepler_catalog::command::{Command, Outcome, Precondition};
+use kepler_chunks::upload::{Progress, Rest};
+use kepler_replication::Handles;
+use kepler_replication::catalog::{CatalogHandle, CommandError};
+use kepler_replication::chunks::{Chunks, PLACEMENT_DEADLINE, Placed, Source};
+use kepler_types::access::CallerId;
+use kepler_types::chunk::{Chunk, ChunkId, SMALL_BYTES};
+use kepler_types::chunker::Leaf;
+use kepler_types::manifest::{Builder, Finished, Node};
+use kepler_types::name::Name;
+use kepler_types::time::Instant;
+use kepler_types::version::{Content, Dot, Moved};
+use tokio::sync::Notify;
+use tokio::task::JoinHandle;
+use tokio_util::task::AbortOnDropHandle;
+use tracing::warn;
+
+use super::clock::Clock;
+use super::originals::{Originals, StoredLeaf};
+use super::pieces::{Next, Pieces};
+use crate::common::error::refused;
+use crate::storage::admission::Admitted;
+use crate::{Description, Receipt, SumsLater, WriteError};
+
+/// A write is answered within this time after its last byte, or after the last progress of one of its chunks.
+const ANSWER_WITHIN: Duration = Duration::from_millis(9_500);
+
+/// How long the answer to a failed write waits for its dot to be closed.
+const CLOSED_WITHIN: Duration = Duration::from_secs(1);
+
+/// How often a young write checks whether this node's disk has stalled.
+const STALL_CHECK: Duration = Duration::from_millis(250);
+
+/// Chunks of one upload that are hashed, written and sent at the same time, within the budget of all uploads. Slow links
+/// get fewer, links with high latency more.
+const CHUNKS_IN_FLIGHT: usize = 6;
+
+/// The most stored leaves that get their references in one batch.
+const MOST_REFERRED: usize = 1_000;
+
+/// Chunks up to this size are hashed on the async thread: handing them to another would take longer.
+const HASH_INLINE_BYTES: usize = 64 << 10;
+
+/// The least time that the catalog gets to publish, however long the chunks took.
+const PUBLISH_WITHIN: Duration = Duration::from_millis(1_000);
+
+/// Owed copies are queued in batches of this size, so that memory does not grow with the file.
+const OWED_BATCH: usize = 1_024;
+
+/// A task that places leaves; it returns them with their sizes.
+type Storing = AbortOnDropHandle<Result<Vec<(Placed, usize)>, WriteError>>;
+
+/// What all writes share.
+pub(super) struct Backend {
+    pub handles: Handles,
+    pub catalog: CatalogHandle,
+    pub chunks: Chunks,
+    pub originals: Originals,
+    /// Notified when copies are added to the replication queue.
+    pub queue_grew: Arc<Notify>,
+    pub clock: Clock,
+}
+
+impl Backend {
+    /// The deadline of a write whose last byte has just arrived.
+    pub fn answer_due(&self) -> Instant {
+        self.handles.store.now() + ANSWER_WITHIN
+    }
+
+    /// The voters of a name and their majority.
+    pub fn replicas(&self) -> (usize, usize) {
+        self.handles.roster_status.borrow().replicas().unwrap_or((1, 1))
+    }
+
+    /// The copies of a chunk. A receipt claims no more, although a name may have more voters.
+    pub fn copies(&self) -> usize {
+        self.handles.roster_status.borrow().roster().map_or(1, |roster| roster.copies())
+    }
+
+    /// Waits for a step of the write that `began` then, but refuses the write if the disk stalls within [`ANSWER_WITHIN`] of
+    /// that. The client can then try another node at little cost; an older upload has more to lose, and waits for the disk.
+    async fn unless_stalled<T, E: Into<WriteError>>(
+        &self,
+        began: Instant,
+        mut step: impl Future<Output = Result<T, E>> + Unpin,
+    ) -> Result<T, WriteError> {
+        let store = &self.handles.store;
+        while store.now().since(began) < ANSWER_WITHIN {
+            if let Ok(done) = tokio::time::timeout(STALL_CHECK, &mut step).await {
+                return done.map_err(Into::into);
+            }
+            if let Some(why) = store.stall() {
+                return Err(WriteError::NotReady(why));
+            }
+        }
+        step.await.map_err(Into::into)
+    }
+
+    /// Removes the queued copies of a version that will never be published.
+    async fn forget_owed(&self, dot: Dot) {
+        if let Err(error) = self.handles.store.queue().forget_owed(dot).await {
+            warn!(version = %dot, %error, "could not remove the queued copies of a failed upload");
+        }
+    }
+}
+
+/// A write that has a dot and is not published yet.
+pub(super) struct OpenWrite {
+    backend: Arc<Backend>,
+    name: Name,
+    dot: OpenDot,
+    durability: Durability,
+    progress: Progress,
+    began: Instant,
+    /// The deadline; `None` while the client is still sending.
+    due: Option<Instant>,
+}
+
+impl OpenWrite {
+    /// Gets a dot from the catalog.
+    pub async fn begin(
+        backend: &Arc<Backend>,
+        name: &Name,
+        precondition: Precondition,
+        durability: Durability,
+        due: Option<Instant>,
+        moved: Option<Moved>,
+    ) -> Result<Self, WriteError> {
+        let begin = Command::Begin { name: name.clone(), precondition, durability, moved };
+        if let Some(why) = backend.handles.store.stall() {
+            return Err(WriteError::NotReady(why));
+        }
+        let began = backend.handles.store.now();
+        match backend.unless_stalled(began, pin!(backend.catalog.command(begin))).await? {
+            Outcome::Begun { dot } => Ok(Self {
+                backend: backend.clone(),
+                name: name.clone(),
+                dot: OpenDot { backend: backend.clone(), dot, is_open: true },
+                durability,
+                progress: Progress::new(dot),
+                began,
+                due,
+            }),
+            other => Err(refused(other, name)),
+        }
+    }
+
+    /// Stores the new leaves, adds references to the others, and stores the manifest.
+    pub async fn store(
+        &mut self,
+        pieces: Pieces,
+        description: Description,
+        admitted: &mut Admitted,
+    ) -> Result<Stored, WriteError> {
+        let backend = self.backend.clone();
+        backend.unless_stalled(self.began, pin!(self.store_pieces(pieces, description, admitted))).await
+    }
+
+    async fn store_pieces(
+        &mut self,
+        pieces: Pieces,
+        description: Description,
+        admitted: &mut Admitted,
+    ) -> Result<Stored, WriteError> {
+        let mut leaves = pin!(pieces.leaves());
+        let (mut kept, mut ended) = (Vec::new(), false);
+        let mut builder = Builder::default();
+        let (mut in_flight, mut depth) = (FuturesOrdered::new(), CHUNKS_IN_FLIGHT);
+        // Both at once, so that a refusal does not wait for a client that sends slowly.
+        loop {
+            tokio::select! {
+                next = leaves.next(), if !ended && in_flight.len() < depth => {
+                    let leaf = match next.transpose()? {
+                        Some(Next::New(leaf)) => {
+                            admitted.add(leaf.len()).await?;
+                            Some(leaf)
+                        }
+                        Some(Next::Stored(leaf)) => {
+                            admitted.add(leaf.size).await?;
+                            kept.push(leaf);
+                            if kept.len() < MOST_REFERRED {
+                                continue;
+                            }
+                            None
+                        }
+                        None => {
+                            ended = true;
+                            self.due.get_or_insert_with(|| self.backend.answer_due());
+                            None
+                        }
+                    };
+                    if !kept.is_empty() {
+                        in_flight.push_back(self.refer_to(std::mem::take(&mut kept)));
+                    }
+                    if let Some(leaf) = leaf {
+                        if leaf.len() > SMALL_BYTES && self.durability != Durability::Fast {
+                            let links = self.backend.handles.swarm.links();
+                            depth = match self.backend.chunks.is_coded_alone(leaf.len()) {
+                                true => 1,
+                                false => links.upload_depth(leaf.len() as u64, CHUNKS_IN_FLIGHT),
+                            };
+                        }
+                        in_flight.push_back(self.store_leaf(leaf).await);
+                    }
+                }
+                Some(finished) = in_flight.next(), if !in_flight.is_empty() => {
+                    let placed: Result<Vec<(Placed, usize)>, WriteError> = finished?;
+                    for (placed, size) in placed? {
+                        self.note_placed(&placed).await?;
+                        let full = builder.push(placed.id, size).map_err(|e| WriteError::Store(e.into()))?;
+                        for node in full {
+                            self.place_node(node).await?;
+                        }
+                    }
+                    if self.due.is_some() && !ended {
+                        // A copy of many chunks may take long, as long as it makes progress.
+                        self.due = Some(self.backend.answer_due());
+                    }
+                }
+                else => break,
+            }
+        }
+        let Finished { root, size, leaves, nodes } = builder.finish();
+        let links = root_links(root, nodes.last());
+        for node in nodes {
+            self.place_node(node).await?;
+        }
+        let Description { content_type, attributes } = description;
+        Ok(Stored { content: Content { root, size, chunks: leaves, content_type, attributes }, links })
+    }
+
+    /// How long placing a chunk may take.
+    fn time_left(&self) -> Duration {
+        self.due.map_or(PLACEMENT_DEADLINE, |due| due.since(self.backend.handles.store.now()))
+    }
+
+    /// Hashes a leaf and sends it to its owners.
+    async fn store_leaf(&self, leaf: Leaf) -> Storing {
+        let share = self.backend.chunks.upload_share(leaf.len(), self.durability).await;
+        let (backend, dot, durability) = (self.backend.clone(), self.dot.dot, self.durability);
+        // Dropping the handle ends the task, so nothing continues for a failed upload.
+        AbortOnDropHandle::new(self.backend.handles.tasks.spawn(async move {
+            let _share = share;
+            let chunk = if leaf.len() <= HASH_INLINE_BYTES {
+                leaf.into_chunk()
+            } else {
+                tokio::task::spawn_blocking(move || leaf.into_chunk()).await?
+            };
+            let size = chunk.bytes().len();
+            let placing =
+                backend.chunks.place_leaf(Source::Chunk(chunk), size, dot, durability, PLACEMENT_DEADLINE);
+            Ok(vec![(placing.await?, size)])
+        }))
+    }
+
+    fn refer_to(&self, leaves: Vec<StoredLeaf>) -> Storing {
+        let (backend, dot, durability) = (self.backend.clone(), self.dot.dot, self.durability);
+        let within = self.time_left();
+        let referring = async move { backend.originals.refer(leaves, dot, durability, within).await };
+        AbortOnDropHandle::new(self.backend.handles.tasks.spawn(referring))
+    }
+
+    async fn place_node(&mut self, node: Chunk) -> Result<(), WriteError> {
+        let (dot, within) = (self.dot.dot, self.time_left());
+        let placed = self.backend.chunks.place(Source::Chunk(node), dot, self.durability, within).await?;
+        self.note_placed(&placed).await
+    }
+
+    /// Counts a placed chunk, and queues the owed copies once there is a batch of them.
+    async fn note_placed(&mut self, placed: &Placed) -> Result<(), WriteError> {
+        self.due = self.due.map(|due| placed.progressed.map_or(due, |at| due.max(at + ANSWER_WITHIN)));
+        match placed.scheme {
+            Some(scheme) => self.progress.coded(scheme, &placed.acked),
+            None => self.progress.placed(placed.id, &placed.acked, &placed.owed),
+        }
+        if self.progress.unqueued() >= OWED_BATCH { self.queue_owed().await } else { Ok(()) }
+    }
+
+    async fn queue_owed(&mut self) -> Result<(), WriteError> {
+        let owed = self.progress.take_owed();
+        if !owed.is_empty() {
+            self.backend.handles.store.queue().enqueue(owed).await?;
+            self.backend.queue_grew.notify_one();
+        }
+        Ok(())
+    }
+
+    /// Queues the remaining owed copies and publishes the version, or aborts the write if storing failed. For `source_file`,
+    /// see [`Command::Publish`].
+    pub async fn finish(
+        mut self,
+        stored: Result<Stored, WriteError>,
+        source_file: Option<Box<Dot>>,
+        by: Option<CallerId>,
+    ) -> Result<Receipt, WriteError> {
+        let queued = match stored {
+            Ok(stored) => {
+                let backend = self.backend.clone();
+                backend.unless_stalled(self.began, pin!(self.queue_owed())).await.map(|()| stored)
+            }
+            failed => failed,
+        };
+        let Stored { content, links } = match queued {
+            Ok(stored) => stored,
+            Err(error) => {
+                self.dot.abort().await;
+                return Err(error);
+            }
+        };
+        let (within, created_at) = (self.time_left().max(PUBLISH_WITHIN), self.backend.clock.now());
+        let Self { backend, name, dot: open, durability, progress, .. } = self;
+        let dot = open.dot;
+        let command = Command::Publish { dot, content: Some(content), source_file, created_at, by, within };
+        let outcome = match backend.catalog.command(command).await {
+            Ok(outcome) => {
+                // The catalog owns the dot now, and closes it if it refuses.
+                open.hand_over();
+                outcome
+            }
+            // The catalog took the command and then stopped, so the outcome is unknown.
+            Err(CommandError::Lost) => {
+                open.hand_over();
+                let (replicas, majority) = backend.replicas();
+                let needed = durability.needs(replicas, majority);
+                return Err(WriteError::Unknown { version: dot, answered: 0, needed });
+            }
+            // The catalog never took the command; dropping `open` closes the dot.
+            Err(error) => return Err(error.into()),
+        };
+        match progress.rest(durability, &outcome) {
+            Rest::Nothing => {}
+            // The chunks of a `fast` version have all reached their owners.
+            Rest::Settle => {
+                if let Err(error) = backend.catalog.command(Command::Settle { dot }).await {
+                    warn!(version = %dot, %error, "could not publish a fast write; retrying later");
+                }
+            }
+            Rest::Forget => backend.forget_owed(dot).await,
+        }
+        match outcome {
+            Outcome::Published { version, acked, wanted } => {
+                // The link of a one-chunk file was recorded with the version.
+                if links.len() > 1
+                    && let Err(error) = backend.handles.store.catalog().note_links(dot, &links).await
+                {
+                    warn!(version = %dot, %error, "could not record a file's direct links");
+                }
+                Ok(Receipt::new(
+                    &version,
+                    durability,
+                    progress.into_replicas(&acked, wanted.min(backend.copies())),
+                ))
+            }
+            other => Err(refused(other, &name)),
+        }
+    }
+}
+
+/// A file whose chunks are stored.
+pub(super) struct Stored {
+    content: Content,
+    /// The root's direct links, for people who read the database.
+    links: Vec<ChunkId>,
+}
+
+impl Stored {
+    /// Adds the client's checksums to the attributes.
+    pub async fn with_sums(mut self, sums: SumsLater) -> Result<Self, WriteError> {
+        let Content { root, attributes, .. } = &mut self.content;
+        if let Some(sums) = sums.await {
+            sums.keep(root, attributes)?;
+        }
+        Ok(self)
+    }
+}
+
+fn root_links(root: ChunkId, node: Option<&Chunk>) -> Vec<ChunkId> {
+    let node = node.filter(|node| node.id() == root).and_then(|node| Node::decode(node.bytes()).ok());
+    node.map_or_else(|| vec![root], |node| node.links().iter().map(|link| link.id).collect())
+}
+
+/// The dot of an unpublished write. Dropping it closes the dot, so an interrupted write leaves nothing open.
+struct OpenDot {
+    backend: Arc<Backend>,
+    dot: Dot,
+    is_open: bool,
+}
+
+impl OpenDot {
+    /// Closes the dot, and waits for that at most [`CLOSED_WITHIN`].
+    async fn abort(mut self) {
+        let _ = tokio::time::timeout(CLOSED_WITHIN, self.close()).await;
+    }
+
+    /// Leaves the dot to the catalog.
+    fn hand_over(mut self) {
+        self.is_open = false;
+    }
+
+    /// Closes the dot in a task of its own, because the catalog may be busy for a long time.
+    fn close(&mut self) -> JoinHandle<()> {
+        self.is_open = false;
+        let (backend, dot) = (self.backend.clone(), self.dot);
+        self.backend.handles.tasks.spawn(async move {
+            backend.catalog.close(dot, backend.handles.tasks.stop()).await;
+            backend.forget_owed(dot).await;
+        })
+    }
+}
+
+impl Drop for OpenDot {
+    fn drop(&mut self) {
+        if self.is_open {
+            drop(self.close());
+        }
+    }
+}

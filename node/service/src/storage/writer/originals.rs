@@ -1,0 +1,163 @@
+//! Stored files that a write copies from: finds them, and adds the new version's references to their chunks.
+//!
+//! What is read here is written again, so names are read from a majority.
+
+use std::sync::Arc;
+use std::time::Duration;
+
+use futures::{StreamExt as _, TryStreamExt as _, stream};
+use kepler_api::Durability;
+use kepler_catalog::command::Consistency;
+use kepler_replication::Budget;
+use kepler_replication::chunks::{Chunks, PlaceError, Placed, Source as ChunkSource, Unavailable};
+use kepler_store::Store;
+use kepler_types::chunk::{Chunk, ChunkId, Codec};
+use kepler_types::manifest::Node;
+use kepler_types::name::Name;
+use kepler_types::version::{Content, Dot, Version};
+
+use crate::storage::names::Names;
+use crate::{ReadError, Source, WriteError};
+
+/// Chunks that are copied at the same time to owners that lack them.
+const COPIED_AT_ONCE: usize = 6;
+
+/// The bytes of such chunks, over all writes. A folder job has hundreds of writes in flight.
+const COPIED_BYTES: usize = 32 << 20;
+
+/// How long members have to confirm that a chunk is gone, after copying it has failed.
+const LOOK_WITHIN: Duration = Duration::from_millis(500);
+
+/// A stored file that a write copies from.
+#[derive(Clone, Debug)]
+pub(super) struct Original {
+    pub content: Content,
+    /// Which version it is, unless it was named by its root.
+    pub version: Option<(Name, Dot)>,
+    /// The identity of that version's file.
+    pub file: Option<Dot>,
+}
+
+/// A leaf that is stored already.
+pub(super) struct StoredLeaf {
+    pub id: ChunkId,
+    pub size: usize,
+    /// The file that it is from.
+    pub of: Option<Name>,
+}
+
+/// Access to stored files; cheap to clone.
+#[derive(Clone)]
+pub(super) struct Originals {
+    names: Arc<Names>,
+    chunks: Chunks,
+    copying: Budget,
+    store: Store,
+}
+
+impl Originals {
+    pub fn new(names: Arc<Names>, chunks: Chunks, store: Store) -> Self {
+        Self { names, chunks, copying: Budget::new(COPIED_BYTES), store }
+    }
+
+    /// Fetches a chunk of `original`.
+    pub async fn fetch(&self, original: &Original, id: ChunkId) -> Result<Chunk, WriteError> {
+        let dot = original.version.as_ref().map(|(_, dot)| *dot);
+        self.chunks.fetch(id, dot).await.map_err(|unavailable| match (&original.version, unavailable) {
+            (_, Unavailable { id, nowhere: true }) => WriteError::Collected(id),
+            (Some((name, _)), unavailable) => ReadError::from(unavailable).of_file(name).into(),
+            (None, unavailable) => WriteError::Read(unavailable.into()),
+        })
+    }
+
+    /// Looks a source up.
+    pub async fn find(&self, source: Source) -> Result<Original, WriteError> {
+        let version = match source {
+            Source::Name(name, None) => self.names.head(&name).await?,
+            Source::Name(name, Some(dot)) => self.names.version(&name, dot, Consistency::Majority).await?.0,
+            Source::Version(version) => *version,
+            Source::Root(root) => {
+                return Ok(Original { content: self.content_of(root).await?, version: None, file: None });
+            }
+        };
+        let file = Some(version.file());
+        let Version { name, dot, content, .. } = version;
+        let content = content.ok_or_else(|| WriteError::NotFound((&name).into()))?;
+        Ok(Original { content, version: Some((name, dot)), file })
+    }
+
+    /// The content under a root CID. Its leaves are not counted.
+    async fn content_of(&self, root: ChunkId) -> Result<Content, WriteError> {
+        let mut content = Content::new(root, 0, 0);
+        let chunk =
+            self.fetch(&Original { content: content.clone(), version: None, file: None }, root).await?;
+        content.size = match root.codec() {
+            Codec::Raw => chunk.bytes().len() as u64,
+            Codec::DagPb => {
+                Node::decode(chunk.bytes()).map_err(|e| ReadError::Manifest(e.to_string()))?.size()
+            }
+        };
+        Ok(content)
+    }
+
+    /// Adds references to stored chunks, and sends a copy or shard to each owner that lacks its own.
+    pub async fn refer(
+        &self,
+        leaves: Vec<StoredLeaf>,
+        dot: Dot,
+        durability: Durability,
+        within: Duration,
+    ) -> Result<Vec<(Placed, usize)>, WriteError> {
+        let sized: Vec<(ChunkId, usize)> = leaves.iter().map(|leaf| (leaf.id, leaf.size)).collect();
+        let referred = self.chunks.refer(&sized, dot, durability).await;
+        let placing =
+            leaves.into_iter().zip(referred).map(async |(StoredLeaf { id, size, of }, referred)| {
+                if let Some(placed) = referred {
+                    return Ok((placed, size));
+                }
+                let placed = match self.copy(id, size, dot, durability, within).await {
+                    Err(error @ (PlaceError::NoQuorum { .. } | PlaceError::Fetch(_))) => {
+                        Err(self.or_collected(id, error.into()).await)
+                    }
+                    placed => placed.map_err(WriteError::from),
+                };
+                match (placed, of) {
+                    (Err(WriteError::Read(error)), Some(name)) => Err(error.of_file(&name).into()),
+                    (placed, _) => Ok((placed?, size)),
+                }
+            });
+        stream::iter(placing).buffered(COPIED_AT_ONCE).try_collect().await
+    }
+
+    /// Sends a stored chunk to the owners that lack it. The wait for memory does not count against the write's deadline.
+    async fn copy(
+        &self,
+        id: ChunkId,
+        size: usize,
+        dot: Dot,
+        durability: Durability,
+        within: Duration,
+    ) -> Result<Placed, PlaceError> {
+        let mut resumed = None;
+        let _share = match self.copying.try_take(size) {
+            Some(share) => share,
+            None => {
+                let share = self.copying.take(size).await;
+                resumed = Some(self.store.now());
+                share
+            }
+        };
+        let placed = self.chunks.place_leaf(ChunkSource::Id(id), size, dot, durability, within).await?;
+        Ok(Placed { progressed: placed.progressed.max(resumed), ..placed })
+    }
+
+    /// [`WriteError::Collected`] if no member has the chunk, or else the `error` that copying it failed with.
+    async fn or_collected(&self, id: ChunkId, error: WriteError) -> WriteError {
+        let looked = tokio::time::timeout(LOOK_WITHIN, self.chunks.fetch(id, None)).await;
+        match looked {
+            Ok(Err(Unavailable { nowhere: true, .. })) => WriteError::Collected(id),
+            Ok(Err(unavailable)) => WriteError::Read(unavailable.into()),
+            Ok(Ok(_)) | Err(_) => error,
+        }
+    }
+}
