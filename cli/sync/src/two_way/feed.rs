@@ -17,11 +17,10 @@ use kepler_transfer::look_up;
 
 use super::access::{Access, Scope, not_listable};
 use super::devices::Device;
-use super::state::State;
+use super::state::{CHUNK_BYTES, State};
 
 const CURSOR: &str = "cursor";
 const SCOPE: &str = "scope";
-pub const CHUNK_BYTES: &str = "chunk_bytes";
 
 /// How many listings in a row may be followed by a refused cursor, or by a change of permissions.
 const MAX_LISTINGS: usize = 3;

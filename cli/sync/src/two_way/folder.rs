@@ -14,8 +14,8 @@ use super::feed::check_is_no_file;
 use super::hints::Hints;
 use super::home::{Home, id_of};
 use super::settings::Settings;
-use super::state::State;
-use super::{Config, origin, pause, status};
+use super::state::{FOLDER, State};
+use super::{Config, origin, pause};
 use crate::pairing::cluster_id;
 
 pub struct Folder {
@@ -101,7 +101,7 @@ impl Folder {
         settings.cluster = settings.cluster.or(cluster);
         settings.folder = Some(config.prefix.clone());
         settings.save(&self.home)?;
-        self.state.set(status::FOLDER, &config.prefix)
+        self.state.set(FOLDER, &config.prefix)
     }
 
     pub fn disk(&self) -> Disk<'_> {

@@ -20,6 +20,9 @@ use same_file::Handle;
 /// The name of the folder. It is never synchronized, at any depth.
 pub const FOLDER: &str = ".kepler";
 
+/// The file with the user's answer and its paths. Only the sync itself writes to the database.
+pub const ANSWER: &str = "answer";
+
 const DATABASE: &str = "state.db";
 
 /// The folder has lost its state.

@@ -7,7 +7,8 @@ use kepler_requests::{Cause, ErrorExt as _};
 use kepler_terminal::output::{Output, count};
 use tokio::task::JoinSet;
 
-use super::folder::Folder;
+use super::home::Home;
+use super::state::State;
 
 /// The key of the lasting problem that was last shown. A sync that is restarted every minute does not show it again.
 const NOTIFIED: &str = "notified";
@@ -35,7 +36,8 @@ impl Conflicts {
 }
 
 pub struct Notices<'a> {
-    folder: &'a Folder,
+    home: &'a Home,
+    state: &'a State,
     output: Output,
     /// The title of the lasting problem that was last shown; empty if there is none.
     notified: String,
@@ -44,9 +46,9 @@ pub struct Notices<'a> {
 }
 
 impl<'a> Notices<'a> {
-    pub fn new(folder: &'a Folder, output: &Output) -> Self {
-        let notified = folder.state.get(NOTIFIED).ok().flatten().unwrap_or_default();
-        Self { folder, output: *output, notified, conflicts_shown_at: None, showing: JoinSet::new() }
+    pub fn new(home: &'a Home, state: &'a State, output: &Output) -> Self {
+        let notified = state.get(NOTIFIED).ok().flatten().unwrap_or_default();
+        Self { home, state, output: *output, notified, conflicts_shown_at: None, showing: JoinSet::new() }
     }
 
     /// Shows what is new after a round that has not failed.
@@ -88,7 +90,7 @@ impl<'a> Notices<'a> {
         if self.notified != title {
             title.clone_into(&mut self.notified);
             // If this fails, a restart shows the notification again.
-            let _ = self.folder.state.set(NOTIFIED, &title);
+            let _ = self.state.set(NOTIFIED, &title);
         }
     }
 
@@ -97,7 +99,7 @@ impl<'a> Notices<'a> {
         if self.showing.len() >= MAX_SHOWING {
             return;
         }
-        let text = format!("{}: {text}", self.folder.home.root.display());
+        let text = format!("{}: {text}", self.home.root.display());
         let output = self.output;
         self.showing.spawn(async move {
             if let Err(error) = desktop::notify(title, &text).await {

@@ -11,8 +11,7 @@ use kepler_sync::Origin;
 use kepler_terminal::output::Output;
 use serde_json::json;
 
-use super::home::{Home, id_of};
-use super::question::ANSWER;
+use super::home::{ANSWER, Home, id_of};
 use super::state::State;
 
 const ORIGIN: &str = "origin";

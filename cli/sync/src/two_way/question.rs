@@ -8,14 +8,11 @@ use anyhow::{Context as _, Result};
 use kepler_sync::{Answer, Entry, Pause, Question};
 use kepler_terminal::output::count;
 
-use super::home::Home;
+use super::home::{ANSWER, Home};
 use super::state::State;
 
 /// The key of the paths that the open question is about.
 pub const HELD: &str = "held";
-
-/// The file with an answer and its paths. Only the sync itself writes to the database.
-pub const ANSWER: &str = "answer";
 
 /// Records the open question, if there is one, and returns its text. `way_back` undoes a rename of the folder.
 pub fn ask(

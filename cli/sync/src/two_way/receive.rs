@@ -25,7 +25,7 @@ use super::disk::abilities::Abilities;
 use super::disk::{Disk, Place};
 use super::home::id_of;
 use super::trash::Trash;
-use super::{Config, exposure, hashing, scan, stamp};
+use super::{Config, exposure, hashing, stamp};
 
 /// The folder of unfinished downloads, in `DIR/.kepler/`.
 pub const INCOMING: &str = "incoming";
@@ -195,7 +195,7 @@ impl Receiver<'_> {
     /// Hashes a download that the store has cut otherwise than a scan would, so that a later scan recognizes it.
     async fn note_alias(&self, stored: &kepler_transfer::Remote, staged: &Place) -> Result<()> {
         let state = self.disk.state;
-        let chunk_bytes = scan::chunk_bytes(state)?;
+        let chunk_bytes = state.chunk_bytes()?;
         // Without the manifest, the hash tells as well.
         if has_even_chunks(self.client, stored, chunk_bytes).await.unwrap_or(false) {
             return Ok(());

@@ -14,7 +14,7 @@ use std::path::Path;
 use std::sync::{Arc, LazyLock};
 use std::time::{Duration, Instant, SystemTime};
 
-use anyhow::{Context as _, Result, bail};
+use anyhow::{Result, bail};
 use kepler_local::boundary::Boundary;
 use kepler_local::item::{Item, Kind, Skipped, Time};
 use kepler_local::paths::split;
@@ -22,7 +22,6 @@ use kepler_local::platform::{boot, files, names};
 use kepler_sync::{Busy, Content, EarlierSave, Entry, Local, enters_subfolder};
 
 use super::disk::abilities::Abilities;
-use super::feed::CHUNK_BYTES;
 use super::hashing::{Hashed, Request};
 use super::hints::Hints;
 use super::hints::watches::Gap;
@@ -263,11 +262,6 @@ impl Scan<'_> {
             && !names::below(self.root, old.as_bytes())?.exists();
         Ok(self.state.entry(&old)?.local.filter(|_| has_moved))
     }
-}
-
-/// The chunk size for local CIDs, which the feed stores with its first page.
-pub fn chunk_bytes(state: &State) -> Result<u64> {
-    state.get(CHUNK_BYTES)?.context("the store's chunk size is not known yet")
 }
 
 /// Whether a changed file is from before the system's start, and has the signs of a power cut.

@@ -11,8 +11,7 @@ use kepler_requests::Failure;
 use serde::{Deserialize, Serialize};
 
 use super::home::Home;
-use super::state::State;
-use super::status;
+use super::state::{FOLDER, State};
 use crate::exclude::Pattern;
 
 const FILE: &str = "settings.json";
@@ -54,7 +53,7 @@ impl Settings {
         } else if settings.folder.is_none() {
             // Earlier releases kept it only in the database. If that is damaged, opening it for the sync says so.
             let state = State::open(&home.database());
-            settings.folder = state.and_then(|state| state.get(status::FOLDER)).unwrap_or_default();
+            settings.folder = state.and_then(|state| state.get(FOLDER)).unwrap_or_default();
         }
         Ok(settings)
     }

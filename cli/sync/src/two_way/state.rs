@@ -37,6 +37,10 @@ const SCHEMA: &str = "
 /// Tables that states of earlier releases lack. Those releases ignore them.
 const ADDITIONS: &str = "CREATE TABLE IF NOT EXISTS deleted_versions (path TEXT PRIMARY KEY, version TEXT NOT NULL, at INTEGER NOT NULL);";
 
+/// The keys of the folder in the store, and of the store's chunk size.
+pub const FOLDER: &str = "folder";
+pub const CHUNK_BYTES: &str = "chunk_bytes";
+
 pub struct State(Connection);
 
 #[derive(Debug, thiserror::Error)]
@@ -136,6 +140,11 @@ impl State {
     /// Tells this database from those of other machines.
     pub fn random_id(&self) -> Result<String> {
         self.get("id")?.context("the state of the sync has no id")
+    }
+
+    /// The chunk size for local CIDs, which the feed stores with its first page.
+    pub fn chunk_bytes(&self) -> Result<u64> {
+        self.get(CHUNK_BYTES)?.context("the store's chunk size is not known yet")
     }
 
     pub fn entry(&self, path: &str) -> Result<Entry> {

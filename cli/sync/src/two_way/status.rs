@@ -12,15 +12,13 @@ use kepler_terminal::output::{Output, count, size};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::home::{Home, Missing};
+use super::home::{ANSWER, Home, Missing};
 use super::progress::Progress;
-use super::question::{ANSWER, HELD};
-use super::state::State;
+use super::question::HELD;
+use super::state::{FOLDER, State};
 use super::{log, pause};
 use crate::flags::Resume;
 
-/// The key of the folder in the store.
-pub const FOLDER: &str = "folder";
 const STATUS: &str = "status";
 
 /// The most names of one kind that are listed.

@@ -16,10 +16,9 @@ use tokio::time::{Instant, sleep, sleep_until};
 
 use super::Config;
 use super::folder::Folder;
-use super::home::Missing;
+use super::home::{ANSWER, Missing};
 use super::notices::Notices;
 use super::pause::{Paused, unless_paused};
-use super::question::ANSWER;
 use super::session::Session;
 use super::signals::Signals;
 use super::state::State;
@@ -77,7 +76,7 @@ impl Watch<'_> {
         let folder = Folder::open(local, &config, self.output)?;
         let disk = folder.disk();
         let mut session = Session::new(client, &config, &folder, &disk)?;
-        let mut notices = Notices::new(&folder, self.output);
+        let mut notices = Notices::new(&folder.home, &folder.state, self.output);
         let following =
             unless_paused(&folder.home, Box::pin(self.follow(&folder, &config, &mut session, &mut notices)));
         match signals.unless_stopped(following).await.and_then(|ended| ended) {

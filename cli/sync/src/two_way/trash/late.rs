@@ -14,7 +14,7 @@ use super::{Trash, folder_for};
 use crate::two_way::disk::{Disk, Place};
 use crate::two_way::state::trash::Trashed;
 use crate::two_way::unflushed::Unflushed;
-use crate::two_way::{Config, hashing, scan, stamp};
+use crate::two_way::{Config, hashing, stamp};
 
 /// How many of the last trashed files are checked in each round and between rounds.
 const RECENT_FILES: u32 = 256;
@@ -91,7 +91,7 @@ impl<'a> LateWrites<'a> {
         let trashed = Place::private(trash.path(&file.inside)?)?;
         let found = trashed.metadata()?;
         if found.len() == file.size {
-            let chunk_bytes = scan::chunk_bytes(state)?;
+            let chunk_bytes = state.chunk_bytes()?;
             if let Ok(own) = hashing::hash(&trashed.path, &found, chunk_bytes).await
                 && state.alias(own, Some(file.cid))? == file.cid
             {
