@@ -20,50 +20,12 @@
 //! | `status`, `progress`, `notices` | `--status`, `--list` and `--resume`; how far it has come; desktop notifications |
 //! | `install`, `log`, `pause`, `dry_run` | `--install` and `--uninstall`; that sync's log; `--pause`; `--dry-run` |
 
-mod access;
-mod approvals;
-mod counterpart;
-mod departures;
-mod devices;
 mod disk;
-mod dry_run;
-mod exposure;
-mod failures;
 mod feed;
-mod folder;
-mod hashing;
-mod heal;
-mod hints;
-mod history;
-mod home;
-mod install;
-mod lines;
-mod log;
-mod members;
-mod notices;
-mod once;
-mod origin;
-mod pause;
-mod progress;
-mod question;
-mod reader;
-mod receive;
-mod scan;
-mod send;
 mod session;
-mod settings;
-mod shared;
-mod signals;
-mod stamp;
 mod state;
 mod status;
-mod strays;
-mod trash;
-mod unflushed;
-mod waiting;
-mod watch;
-mod work;
-mod young;
+mod transfers;
 
 use std::path::Path;
 use std::sync::Arc;
@@ -82,9 +44,10 @@ use kepler_terminal::output::Output;
 use kepler_terminal::report::Report;
 use kepler_transfer::stage::is_partial;
 
-use self::home::Home;
-use self::settings::Settings;
-use self::state::State;
+use self::feed::store_folder;
+use self::session::{dry_run, install, once, watch};
+use self::state::{Home, Settings, State, home, origin};
+use self::status::{log, pause};
 use super::focus::lineage;
 use crate::exclude::{Filter, Pattern};
 use crate::flags::Sync;
@@ -173,7 +136,7 @@ pub async fn run(
     }
     let rules = if sync.rules.0.is_empty() { None } else { Some(Filter::new(&sync.rules.0)?.patterns()) };
     let home = Home::of(local)?;
-    let prefix = counterpart::choose(client, output, &home, given).await?;
+    let prefix = store_folder::choose(client, output, &home, given).await?;
     let config = Config {
         given_prefix: given.filter(|given| *given != prefix).map(str::to_owned),
         prefix,

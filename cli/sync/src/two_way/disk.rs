@@ -3,7 +3,16 @@
 //! No link is followed, and nothing is created over an existing name. So a disk that ignores case or Unicode form reports
 //! a twin as [`NameTaken`], and never merges two names.
 
-pub mod abilities;
+mod abilities;
+mod changed_paths;
+mod deferred_paths;
+pub mod excluded_files;
+pub mod hashing;
+mod recently_created;
+mod scan;
+pub mod stamp;
+mod trash;
+mod unflushed;
 
 use std::cell::RefCell;
 use std::collections::HashSet;
@@ -21,11 +30,15 @@ use kepler_local::platform::open_files;
 use kepler_sync::Entry;
 use unicode_normalization::UnicodeNormalization as _;
 
-use super::hints::Hints;
-use super::home::{Home, id_of};
-use super::stamp;
-use super::state::State;
-use super::unflushed::Unflushed;
+pub use self::abilities::Abilities;
+pub use self::changed_paths::Hints;
+pub use self::deferred_paths::Waiting;
+pub use self::recently_created::Young;
+pub use self::scan::{Scan, Unknown};
+pub use self::trash::Trash;
+pub use self::trash::late_writes::LateWrites;
+use self::unflushed::Unflushed;
+use super::state::{Home, State, id_of};
 use crate::focus::lineage;
 
 /// How long the list of open files is reused.

@@ -3,6 +3,14 @@
 //! Invariant: the tree is committed only at the end of the feed, so it holds nothing that is newer than its cursor. Every
 //! page since the last listing has covered the [stored scope](stored_scope), and paths outside it are left as they were.
 
+mod access;
+pub mod approvals;
+mod device_report;
+mod folder_rename;
+pub mod history;
+pub mod protected_folders;
+pub mod store_folder;
+
 use std::collections::HashSet;
 use std::pin::pin;
 
@@ -15,8 +23,11 @@ use kepler_requests::{Client, ErrorExt as _, Failure, Scoped, files, paged};
 use kepler_sync::{Content, Remote};
 use kepler_transfer::look_up;
 
-use super::access::{Access, Scope, not_listable};
-use super::devices::Device;
+pub use self::access::Access;
+use self::access::{Scope, not_listable};
+pub use self::approvals::Announcer;
+pub use self::device_report::Device;
+pub use self::folder_rename::Departures;
 use super::state::{CHUNK_BYTES, State};
 
 const CURSOR: &str = "cursor";

@@ -1,5 +1,13 @@
 //! The rounds of one folder: read both sides, plan, and work. Tasks go on from one round to the next.
 
+pub mod dry_run;
+pub mod install;
+mod locked_folder;
+pub mod once;
+mod reader;
+mod signals;
+pub mod watch;
+
 use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::pin::pin;
@@ -14,23 +22,13 @@ use kepler_sync::{Action, Content, Entry, Moves, Pause, Plan, Step, Task, is_git
 use kepler_terminal::report::Report;
 use tokio::time::{Instant, sleep, sleep_until};
 
-use super::approvals::Announcer;
-use super::departures::Departures;
-use super::disk::Disk;
-use super::disk::abilities::Abilities;
-use super::failures::Failures;
-use super::folder::Folder;
-use super::heal::Healer;
-use super::notices::Conflicts;
-use super::progress::Progress;
-use super::reader::Reader;
-use super::receive::INCOMING;
-use super::status::{self, Condition, Sample, Status};
-use super::trash::Trash;
-use super::trash::late::LateWrites;
-use super::work::{Ended, Ending, Work};
-use super::young::Young;
-use super::{Config, approvals, lines, question, shared};
+use self::locked_folder::Folder;
+use self::reader::Reader;
+use super::Config;
+use super::disk::{Abilities, Disk, LateWrites, Trash, Young};
+use super::feed::{Announcer, Departures, approvals, protected_folders};
+use super::status::{self, Condition, Conflicts, Progress, Sample, Status, question, step_lines};
+use super::transfers::{Ended, Ending, Failures, Healer, INCOMING, Work};
 use crate::ignore_files::{self, is_ignore_file};
 
 /// While there is a backlog, it gets at least this many times as long as the reading and planning before it took.
@@ -221,14 +219,14 @@ impl<'a> Session<'a> {
     ) -> Result<Condition> {
         let had_results = self.record(report)?;
         for path in self.work.beside(self.late_writes.bring_back()).await? {
-            lines::conflict(&path, report)?;
+            step_lines::conflict(&path, report)?;
         }
         let began = Instant::now();
         let client = self.read().await?;
         self.take_answer(&client).await?;
         let (entries, mut actions) = self.plan(&client).await?;
         for folder in self.kept_folders.drain(..) {
-            lines::kept_folder(&folder, report);
+            step_lines::kept_folder(&folder, report);
         }
         let running = self.running_entries()?;
         self.progress.plan(&entries, &actions, &running);
@@ -338,9 +336,10 @@ impl<'a> Session<'a> {
                 entries[at.unwrap_or_else(|at| at)].is_in_the_way = true;
             }
         }
-        let missing = self.work.beside(shared::missing(client, &self.config.prefix, &entries)).await?;
+        let missing =
+            self.work.beside(protected_folders::missing(client, &self.config.prefix, &entries)).await?;
         for folder in missing {
-            shared::keep(state, &folder, &mut entries)?;
+            protected_folders::keep(state, &folder, &mut entries)?;
             self.kept_folders.push(folder);
         }
         self.add_passengers(&mut entries)?;
@@ -485,7 +484,7 @@ impl<'a> Session<'a> {
                     self.moves.note(&task.entry.path, &outcome, self.epoch.elapsed());
                     self.progress.complete(&task);
                     self.progress.observe(report.bar.position());
-                    if lines::is_conflict(&task, &outcome) {
+                    if step_lines::is_conflict(&task, &outcome) {
                         self.new_conflicts.add(&task.entry.path);
                     }
                     task.paths()
@@ -501,7 +500,7 @@ impl<'a> Session<'a> {
         }
         self.publish(Condition::Working)?;
         state.commit_so_far()?;
-        done.iter().try_for_each(|(task, outcome)| lines::print(task, outcome, report))?;
+        done.iter().try_for_each(|(task, outcome)| step_lines::print(task, outcome, report))?;
         halt.map_or(Ok(has_acted), Err)
     }
 

@@ -1,7 +1,11 @@
 //! The database of one folder. A round reads only the entries that are not settled.
 
 mod aliases;
-pub mod trash;
+pub mod home;
+pub mod known_nodes;
+pub mod origin;
+mod settings;
+mod trash;
 
 use std::path::Path;
 use std::time::Duration;
@@ -13,6 +17,10 @@ use rusqlite::types::FromSql;
 use rusqlite::{Connection, DropBehavior, OptionalExtension as _, Params, Transaction, ffi, params};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
+
+pub use self::home::{ANSWER, Home, Missing, id_of, is_synchronized};
+pub use self::settings::Settings;
+pub use self::trash::Trashed;
 
 /// `record` is an entry's JSON. The other columns repeat parts of it for queries; those from `is_large` on are local.
 const SCHEMA: &str = "

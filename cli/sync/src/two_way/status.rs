@@ -1,5 +1,12 @@
 //! What a sync tells `--status`, and how `--resume` answers a pause. Both work whether or not the sync is running.
 
+pub mod log;
+mod notifications;
+pub mod pause;
+mod progress;
+pub mod question;
+pub mod step_lines;
+
 use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
@@ -12,11 +19,11 @@ use kepler_terminal::output::{Output, count, size};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-use super::home::{ANSWER, Home, Missing};
-use super::progress::Progress;
-use super::question::HELD;
-use super::state::{FOLDER, State};
-use super::{log, pause};
+pub use self::notifications::{Conflicts, Notices};
+pub use self::pause::{Paused, unless_paused};
+pub use self::progress::Progress;
+use self::question::HELD;
+use super::state::{ANSWER, FOLDER, Home, Missing, State};
 use crate::flags::Resume;
 
 const STATUS: &str = "status";

@@ -11,8 +11,7 @@ use kepler_sync::{Content, Entry, Local};
 use serde::{Deserialize, Serialize};
 
 use super::is_listed;
-use crate::two_way::home::Home;
-use crate::two_way::state::State;
+use crate::two_way::state::{Home, State};
 
 /// The key in the state, and the name of the probe's folder in `DIR/.kepler/`.
 const PROBE: &str = "probe";

@@ -1,0 +1,250 @@
+//! `--watch`: runs a round whenever a side may have changed, and outlasts outages.
+
+use std::collections::BTreeSet;
+use std::convert::Infallible;
+use std::path::Path;
+use std::time::Duration;
+
+use anyhow::Result;
+use kepler_requests::{Cause, Client, ErrorExt as _};
+use kepler_terminal::exit;
+use kepler_terminal::output::Output;
+use kepler_transfer::upload::snapshot::RECENT_SECS;
+use kepler_types::backoff::Backoff;
+use serde_json::json;
+use tokio::time::{Instant, sleep, sleep_until};
+
+use super::Session;
+use super::locked_folder::Folder;
+use super::signals::Signals;
+use crate::two_way::Config;
+use crate::two_way::state::{ANSWER, Missing, State};
+use crate::two_way::status::{Condition, Notices, Paused, unless_paused};
+
+/// Between full scans, which find what events missed.
+const RESCAN: Duration = Duration::from_secs(3_600);
+
+/// Between scans of the folders that cannot be watched.
+const POLL: Duration = Duration::from_secs(60);
+
+/// Until a file that was new at its scan is read again.
+const REREAD: Duration = Duration::from_secs(RECENT_SECS + 1);
+
+/// Between looks at `DIR/.kepler/`, and the first pause after a failure.
+const TICK: Duration = Duration::from_secs(1);
+
+/// The longest pause after a round has failed.
+const MAX_ROUND_DELAY: Duration = Duration::from_secs(30);
+
+/// The pause before files that failed are tried again.
+const FILE_BACKOFF: Backoff = Backoff::new(TICK, Duration::from_secs(300));
+
+/// Runs until the key is refused or the program is stopped.
+pub async fn run(client: &Client, output: &Output, local: &Path, config: &Config) -> Result<()> {
+    let mut signals = Signals::new()?;
+    let mut watch = Watch { output, config, warnings: BTreeSet::new(), was_unauthorized: false };
+    loop {
+        let Err(error) = watch.open_and_follow(client, local, &mut signals).await;
+        if !error.is::<Missing>() && !error.is::<Paused>() {
+            return Err(error);
+        }
+        watch.warn([error.to_string()].into());
+        signals.unless_stopped(sleep(TICK)).await?;
+    }
+}
+
+struct Watch<'a> {
+    output: &'a Output,
+    config: &'a Config,
+    /// Those of the last round, which are not repeated.
+    warnings: BTreeSet<String>,
+    /// Whether the last round was refused with 401.
+    was_unauthorized: bool,
+}
+
+impl Watch<'_> {
+    async fn open_and_follow(
+        &mut self,
+        client: &Client,
+        local: &Path,
+        signals: &mut Signals,
+    ) -> Result<Infallible> {
+        let config = self.config.for_folder(local)?;
+        let folder = Folder::open(local, &config, self.output)?;
+        let disk = folder.disk();
+        let mut session = Session::new(client, &config, &folder, &disk)?;
+        let mut notices = Notices::new(&folder.home, &folder.state, self.output);
+        let following =
+            unless_paused(&folder.home, Box::pin(self.follow(&folder, &config, &mut session, &mut notices)));
+        match signals.unless_stopped(following).await.and_then(|ended| ended) {
+            Ok(Err(error)) => {
+                notices.finish(&error).await;
+                Err(error)
+            }
+            Err(stopped) => session.stop(&mut self.config.report(self.output)).await.and(Err(stopped)),
+        }
+    }
+
+    async fn follow(
+        &mut self,
+        folder: &Folder,
+        config: &Config,
+        session: &mut Session<'_>,
+        notices: &mut Notices<'_>,
+    ) -> Result<Infallible> {
+        let _following = folder.hints.clone().follow(&folder.home.root, config.clone());
+        let mut timers = Timers::new();
+        let mut failed_rounds = 0;
+        let mut report = None;
+        loop {
+            timers.fire(folder, session);
+            let news = news(folder, session.store_changed(), session.trash_changed(), timers.next());
+            let ended =
+                session.round(report.get_or_insert_with(|| self.config.report(self.output)), news).await;
+            if !matches!(ended, Ok(Condition::Working))
+                && let Some(report) = report.take()
+            {
+                report.end_quietly();
+            }
+            let Some(condition) = self.judge(session, ended)? else {
+                session.beside(sleep(Backoff::new(TICK, MAX_ROUND_DELAY).delay(failed_rounds))).await;
+                failed_rounds = failed_rounds.saturating_add(1);
+                continue;
+            };
+            failed_rounds = 0;
+            timers.set(session)?;
+            let question = session.question().map(str::to_owned);
+            notices.after_round(question.as_deref(), &mut session.new_conflicts);
+            if condition != Condition::Working {
+                let until = session.next_look().map_or(timers.next(), |look| look.min(timers.next()));
+                self::news(folder, session.store_changed(), session.trash_changed(), until).await;
+            }
+        }
+    }
+
+    /// Warns of new problems. Returns `None` if the round failed, and a later one may succeed.
+    fn judge(&mut self, session: &Session<'_>, ended: Result<Condition>) -> Result<Option<Condition>> {
+        let problems = session.failures().chain(session.skipped());
+        let mut warnings: BTreeSet<_> = problems.map(|(path, why)| format!("{path}: {why}")).collect();
+        warnings.extend(session.question().map(|why| format!("paused: {why}")));
+        warnings.extend(
+            session
+                .unwatched()
+                .map(|why| format!("some folders are not watched, so they are scanned every minute: {why}")),
+        );
+        // A valid key also gets 401 if its permissions change during a request, so only a second one ends the sync.
+        let is_unauthorized = ended.as_ref().is_err_and(|error| error.status() == Some(401));
+        let was_unauthorized = std::mem::replace(&mut self.was_unauthorized, is_unauthorized);
+        let may_recover = is_unauthorized && !was_unauthorized;
+        match &ended {
+            Err(error) if is_final(error) && !may_recover => return ended.map(Some),
+            Err(error) => drop(warnings.insert(format!("{error:#}; retrying"))),
+            Ok(_) => {}
+        }
+        self.warn(warnings);
+        Ok(ended.ok())
+    }
+
+    fn warn(&mut self, warnings: BTreeSet<String>) {
+        for text in warnings.difference(&self.warnings) {
+            self.output.warn(&json!({ "type": "problem", "message": text }), text);
+        }
+        self.warnings = warnings;
+    }
+}
+
+/// The rounds that are due by time.
+struct Timers {
+    rescan_at: Instant,
+    poll_at: Option<Instant>,
+    /// When the files that failed are tried again.
+    retry_at: Option<Instant>,
+    retries: u32,
+    /// The files that were new at their scan, and when they are read again.
+    reread: Option<(Instant, Vec<String>)>,
+}
+
+impl Timers {
+    fn new() -> Self {
+        Self { rescan_at: Instant::now() + RESCAN, poll_at: None, retry_at: None, retries: 0, reread: None }
+    }
+
+    /// Adds what is due to the next round.
+    fn fire(&mut self, folder: &Folder, session: &mut Session<'_>) {
+        let now = Instant::now();
+        if now >= self.rescan_at {
+            folder.hints.add("");
+            self.rescan_at = now + RESCAN;
+        }
+        if self.poll_at.take_if(|at| now >= *at).is_some() {
+            folder.hints.poll(&folder.home.root);
+        }
+        if self.retry_at.take_if(|at| now >= *at).is_some() {
+            session.retry();
+            self.retries = self.retries.saturating_add(1);
+        }
+        if let Some((_, paths)) = self.reread.take_if(|(at, _)| now >= *at) {
+            paths.iter().for_each(|path| folder.hints.add(path));
+        }
+    }
+
+    /// Sets the timers after a round.
+    fn set(&mut self, session: &Session<'_>) -> Result<()> {
+        if session.failures().next().is_some() {
+            self.retry_at.get_or_insert_with(|| Instant::now() + FILE_BACKOFF.delay(self.retries));
+        } else if !session.has_work() {
+            self.retry_at = None;
+            self.retries = 0;
+        }
+        if session.unwatched().is_some() {
+            self.poll_at.get_or_insert_with(|| Instant::now() + POLL);
+        }
+        if self.reread.is_none() {
+            let paths = session.recent_files()?;
+            self.reread = (!paths.is_empty()).then(|| (Instant::now() + REREAD, paths));
+        }
+        Ok(())
+    }
+
+    fn next(&self) -> Instant {
+        let reread_at = self.reread.as_ref().map(|(at, _)| *at);
+        self.retry_at.into_iter().chain(reread_at).chain(self.poll_at).fold(self.rescan_at, Instant::min)
+    }
+}
+
+/// Waits until there may be something to do.
+async fn news(
+    folder: &Folder,
+    store_changed: impl Future<Output = Result<()>>,
+    trash_changed: impl Future<Output = ()>,
+    until: Instant,
+) {
+    let store = async {
+        // The next round reports what is wrong.
+        if let Err(error) = store_changed.await {
+            sleep(if error.status() == Some(429) { MAX_ROUND_DELAY } else { TICK }).await;
+        }
+    };
+    let home = async {
+        while folder.home.check().is_ok() && !folder.home.path(ANSWER).exists() {
+            sleep(TICK).await;
+        }
+    };
+    tokio::select! {
+        biased;
+        () = folder.hints.wait() => {}
+        () = home => {}
+        () = trash_changed => {}
+        () = sleep_until(until) => {}
+        () = store => {}
+    }
+    folder.hints.quiet().await;
+}
+
+fn is_final(error: &anyhow::Error) -> bool {
+    error.is::<Missing>()
+        || State::is_damage(error)
+        || error.status() == Some(401)
+        || Cause::of(error) == Cause::Usage
+        || exit::reader_left(error)
+}

@@ -1,0 +1,82 @@
+//! What a folder remembers of its set-up. It is kept beside the database, so that the rules outlast a damaged one.
+//!
+//! It holds no address: another person who can write to the folder could otherwise send the key elsewhere.
+
+use std::fs;
+use std::io::ErrorKind;
+
+use anyhow::{Context as _, Result, bail};
+use kepler_local::replace::{Readers, replace};
+use kepler_requests::Failure;
+use serde::{Deserialize, Serialize};
+
+use super::home::Home;
+use super::{FOLDER, State};
+use crate::exclude::Pattern;
+
+const FILE: &str = "settings.json";
+
+#[derive(Clone, Default, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Settings {
+    /// The prefix in the store; `None` until a node has answered.
+    pub folder: Option<String>,
+    /// The prefix that was given at the set-up, if `folder` is the one of that name in the user's home.
+    pub given_folder: Option<String>,
+    /// `None` if no node has told.
+    pub cluster: Option<String>,
+    pub rules: Vec<Pattern>,
+    /// False for folders of earlier releases, which go on synchronizing such files.
+    pub skips_clutter: bool,
+}
+
+impl Settings {
+    pub fn load(home: &Home) -> Result<Self> {
+        let has_state = home.database().exists();
+        let path = home.path(FILE);
+        let mut settings = match fs::read(&path) {
+            Ok(json) => serde_json::from_slice(&json).map_err(|error| {
+                let path = path.display();
+                Failure::Usage(format!(
+                    "{path} is damaged ({error}): remove it, and give the exclude rules again"
+                ))
+            })?,
+            Err(error) if error.kind() == ErrorKind::NotFound || !path.exists() => {
+                Self { skips_clutter: !has_state, ..Self::default() }
+            }
+            Err(error) => return Err(error).with_context(|| format!("read {}", path.display())),
+        };
+        if !has_state {
+            settings.folder = None;
+            settings.given_folder = None;
+            settings.cluster = None;
+        } else if settings.folder.is_none() {
+            // Earlier releases kept it only in the database. If that is damaged, opening it for the sync says so.
+            let state = State::open(&home.database());
+            settings.folder = state.and_then(|state| state.get(FOLDER)).unwrap_or_default();
+        }
+        Ok(settings)
+    }
+
+    /// Writes nothing if they are unchanged.
+    pub fn save(&self, home: &Home) -> Result<()> {
+        let path = home.path(FILE);
+        let json = serde_json::to_vec_pretty(self)?;
+        if fs::read(&path).is_ok_and(|saved| saved == json) {
+            return Ok(());
+        }
+        replace(&path, &home.path("settings.tmp"), Readers::Umask, &json)
+            .with_context(|| format!("write {}", path.display()))
+    }
+
+    /// Fails if the folder is synchronized with another folder of the store.
+    pub fn check_folder(&self, home: &Home, prefix: &str) -> Result<()> {
+        let Some(known) = self.folder.as_ref().filter(|known| *known != prefix) else { return Ok(()) };
+        let root = home.root.display();
+        bail!(Failure::Usage(format!(
+            "{root} is synchronized with kepler:{known}; to merge it with another folder, remove {} and run \
+             `kepler sync --resume keep \"{root}\"`",
+            home.database().display()
+        )))
+    }
+}

@@ -1,0 +1,126 @@
+//! A question to the user about changes that look like an accident, and its answer. It holds only its own paths.
+
+use std::collections::BTreeSet;
+use std::fs;
+use std::io::ErrorKind;
+
+use anyhow::{Context as _, Result};
+use kepler_sync::{Answer, Entry, Pause, Question};
+use kepler_terminal::output::count;
+
+use crate::two_way::state::{ANSWER, Home, State};
+
+/// The key of the paths that the open question is about.
+pub const HELD: &str = "held";
+
+/// Records the open question, if there is one, and returns its text. `way_back` undoes a rename of the folder.
+pub fn ask(
+    state: &State,
+    home: &Home,
+    entries: &[Entry],
+    question: Option<&Question>,
+    way_back: &str,
+) -> Result<Option<String>> {
+    let held = question.iter().flat_map(|question| &question.held);
+    let held: Vec<&str> = held.map(|at| entries[*at].path.as_str()).collect();
+    let transaction = state.begin()?;
+    state.set(HELD, &held)?;
+    match question.map(|question| question.pause) {
+        Some(Pause::FolderGone) => {
+            held.iter().try_for_each(|path| state.update(path, Entry::hold_as_departed))?
+        }
+        Some(Pause::MassDeletion { .. }) => {
+            held.iter().try_for_each(|path| state.update(path, Entry::hold))?
+        }
+        Some(Pause::Unexplained | Pause::Torn) => {}
+        // While a question is open, its answer may still want these back.
+        None => state.forget_old_deletions()?,
+    }
+    transaction.commit()?;
+    let Some(question) = question else { return Ok(None) };
+    Ok(Some(describe(question.pause, &held, state.deletions()?.len(), home, way_back)))
+}
+
+/// Applies the answer that `--resume` has left, if there is one. Returns the paths and stored versions whose deletion it
+/// approves.
+pub fn apply_answer(state: &State, home: &Home) -> Result<Vec<(String, String)>> {
+    let json = match fs::read(home.path(ANSWER)) {
+        Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
+        json => json?,
+    };
+    // After a crash the user is asked again, which is safer than applying an answer twice.
+    fs::remove_file(home.path(ANSWER))?;
+    let (answer, held): (Answer, Vec<String>) =
+        serde_json::from_slice(&json).context("read the answer to the question")?;
+    let transaction = state.begin()?;
+    let mut entries = state;
+    let approved = kepler_sync::apply_answer(&mut entries, answer, &held, state.deletions()?)?;
+    state.forget_deletions()?;
+    transaction.commit()?;
+    Ok(approved)
+}
+
+/// The paths and versions that a question would delete or empty on this disk, because another machine has done so in the store.
+pub fn incoming_deletions(entries: &[Entry], question: &Question) -> Vec<(String, String)> {
+    let held = question.held.iter().map(|at| &entries[*at]).filter(|entry| is_incoming(entry));
+    held.filter_map(with_version).collect()
+}
+
+/// Answers for the paths whose deletion the user has approved on another machine.
+pub fn accept(
+    state: &State,
+    entries: &[Entry],
+    question: &Question,
+    approved: &BTreeSet<String>,
+) -> Result<()> {
+    let transaction = state.begin()?;
+    for entry in question.held.iter().map(|at| &entries[*at]) {
+        if is_incoming(entry) && approved.contains(&entry.path) {
+            state.update(&entry.path, |entry| entry.answer(Answer::Apply))?;
+        }
+    }
+    Ok(transaction.commit()?)
+}
+
+fn with_version(entry: &Entry) -> Option<(String, String)> {
+    Some((entry.path.clone(), entry.base_version()?.to_owned()))
+}
+
+fn is_incoming(entry: &Entry) -> bool {
+    !entry.is_folder() && entry.remote_content().is_none_or(kepler_sync::Content::is_empty_file)
+}
+
+/// `done` is the number of deletions that were carried out before the question.
+fn describe(pause: Pause, held: &[&str], done: usize, home: &Home, way_back: &str) -> String {
+    let files = count(held.iter().filter(|path| !path.ends_with('/')).count() as u64, "file");
+    let (what, keep, apply) = match pause {
+        Pause::Unexplained => (
+            format!(
+                "the store no longer has the synchronized version of {files}, and its history does not say why: it may \
+                 have been restored from a backup, or this machine was away for long",
+            ),
+            "upload them again",
+            "accept the store's state",
+        ),
+        Pause::FolderGone => (
+            format!(
+                "the folder seems to be renamed or moved in the store, with {files} (`{way_back}` undoes that)"
+            ),
+            "store the files under the old name again",
+            "delete the unchanged ones here",
+        ),
+        Pause::Torn => (
+            format!("a power cut may have damaged {files}, saved before this machine last started"),
+            "fetch the stored versions",
+            "send the files as they are",
+        ),
+        Pause::MassDeletion { local, remote } => {
+            let earlier = if done > 0 { format!(", after {done} just before") } else { String::new() };
+            let what =
+                format!("{} would be deleted here and {remote} in the store{earlier}", count(local, "file"));
+            (what, "bring them back", "delete them")
+        }
+    };
+    let root = home.root.display();
+    format!("{what}; run `kepler sync --resume keep \"{root}\"` to {keep}, or `--resume apply` to {apply}")
+}
