@@ -1,24 +1,13 @@
 //! `kepler sync --two-way`: carries out the plans of `kepler-sync`. It may be killed at any moment.
 //!
-//! | module | owns |
+//! | subject | owns. Each imports only those below it |
 //! | --- | --- |
-//! | `once`, `watch`, `signals` | when rounds run, and when the sync stops |
-//! | `session`, `reader`, `work`, `lines` | a round; reading both sides; running the planned tasks; printing them |
-//! | `question`, `approvals`, `young` | changes that look like an accident; answers from other machines; temporary files |
-//! | `failures`, `strays`, `heal` | the steps that failed; writes that may still surface; files that the cluster has lost |
-//! | `scan`, `hints`, `waiting`, `stamp` | the local tree; the paths that may have changed; those that are put off |
-//! | `hashing` | the CIDs of local files, in the background for large ones |
-//! | `feed`, `access`, `history` | the remote tree; the part of it that the key may list; whether a version has ended |
-//! | `departures` | whether the store's folder itself was renamed |
-//! | `shared` | the shared folders that the user has removed here, but may not remove for all |
-//! | `exposure` | the excluded files that a rename or a delete would let through |
-//! | `devices` | what a running sync tells the cluster about itself |
-//! | `send`, `receive` | the steps that change the store; those that change the folder |
-//! | `disk`, `trash`, `unflushed` | local changes: checking them, undoing them, making them durable |
-//! | `folder`, `home`, `state`, `members` | the locked folder, `DIR/.kepler/` and its database; the nodes to fail over to |
-//! | `settings`, `counterpart`, `origin` | what a folder remembers; its folder in the store; whether its state was made here |
-//! | `status`, `progress`, `notices` | `--status`, `--list` and `--resume`; how far it has come; desktop notifications |
-//! | `install`, `log`, `pause`, `dry_run` | `--install` and `--uninstall`; that sync's log; `--pause`; `--dry-run` |
+//! | `session` | the rounds: read both sides, plan, and work. Start reading here |
+//! | `transfers` | the planned steps, which change the store or the local folder |
+//! | `feed` | the remote tree, and the other questions to the store |
+//! | `status` | what the user sees and answers |
+//! | `disk` | the local tree, and the trash |
+//! | `state` | what a folder remembers between runs |
 
 mod disk;
 mod feed;

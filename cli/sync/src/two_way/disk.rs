@@ -1,7 +1,14 @@
-//! Finds the places of paths in the local folder, and checks that they are as the last scan saw them.
+//! The local folder. [`Disk`] finds the places of paths, and checks that they are as the last scan saw them.
 //!
 //! No link is followed, and nothing is created over an existing name. So a disk that ignores case or Unicode form reports
 //! a twin as [`NameTaken`], and never merges two names.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | `scan`, `stamp`, `hashing` | the local tree; whether a file is unchanged; its CID |
+//! | `changed_paths`, `deferred_paths` | the paths that the next scan looks at; those that a scan has put off |
+//! | `trash`, `unflushed`, `abilities` | replaced and deleted files; making changes durable; what the disk can hold |
+//! | `excluded_files`, `recently_created` | files that a rename must not expose; files that may be deleted without a question |
 
 mod abilities;
 mod changed_paths;

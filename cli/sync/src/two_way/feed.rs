@@ -1,7 +1,13 @@
-//! Brings the remote tree up to date, from the change feed or a listing.
+//! What the store says of the folder. [`Feed`] brings the remote tree up to date, from the change feed or a listing.
 //!
 //! Invariant: the tree is committed only at the end of the feed, so it holds nothing that is newer than its cursor. Every
 //! page since the last listing has covered the [stored scope](stored_scope), and paths outside it are left as they were.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | `store_folder`, `access`, `protected_folders` | which folder it is; what the key may do there; the folders that it may not remove |
+//! | `history`, `folder_rename` | whether a version has ended; whether the whole folder was renamed |
+//! | `approvals`, `device_report` | answers that are shared with other machines; the sync's report on itself |
 
 mod access;
 pub mod approvals;

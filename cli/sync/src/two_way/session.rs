@@ -1,4 +1,9 @@
 //! The rounds of one folder: read both sides, plan, and work. Tasks go on from one round to the next.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | `locked_folder`, `reader` | opening a folder for one sync; reading both sides |
+//! | `once`, `watch`, `dry_run`, `install`, `signals` | when rounds run: by default and under each of these flags; when they stop |
 
 pub mod dry_run;
 pub mod install;

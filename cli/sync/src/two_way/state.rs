@@ -1,4 +1,10 @@
-//! The database of one folder. A round reads only the entries that are not settled.
+//! What a folder remembers. [`State`] is its database, of which a round reads only the entries that are not settled.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | `aliases`, `trash` | the database's tables of equivalent CIDs, and of trashed files |
+//! | `home`, `origin` | `DIR/.kepler/` and its lock; whether the database was made in this folder |
+//! | `settings`, `known_nodes` | the folder's set-up; the nodes to fail over to |
 
 mod aliases;
 pub mod home;

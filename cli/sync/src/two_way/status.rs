@@ -1,4 +1,10 @@
-//! What a sync tells `--status`, and how `--resume` answers a pause. Both work whether or not the sync is running.
+//! What the user sees and answers. `--status`, `--list` and `--resume` work whether or not the sync is running.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | `question`, `pause` | changes that look like an accident; `--pause` and `--unpause` |
+//! | `progress`, `step_lines` | how far the sync has come; the line that it prints for each step |
+//! | `notifications`, `log` | desktop notifications; the log of an installed sync |
 
 pub mod log;
 mod notifications;

@@ -2,6 +2,11 @@
 //!
 //! Invariants: a task's intent is committed before it runs. Its result is committed only after its changes to the disk are
 //! durable, and never while a side is being read.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | `send`, `receive` | the steps that change the store; those that change the local folder |
+//! | `failures`, `strays`, `reupload` | the steps that failed; writes that may still surface; files that the cluster has lost |
 
 mod failures;
 mod receive;
