@@ -18,9 +18,7 @@ use kepler_requests::{Condition, Effect, ErrorExt as _};
 use serde::{Deserialize, Serialize};
 
 use crate::remote::Remote;
-
-/// The attribute with the id of a marked attempt.
-pub const ATTEMPT: &str = "attempt";
+use crate::strays::{ATTEMPT, Attempt, has_mark};
 
 /// The most unanswered attempts at one write that are remembered.
 const MAX_UNANSWERED: usize = 256;
@@ -88,17 +86,6 @@ pub struct Attempts {
     unanswered: Vec<(String, u64)>,
     /// The id of an attempt that was refused. The next one reuses it, and so resumes its multipart upload.
     unused: Option<String>,
-}
-
-/// An attempt that may still surface as a version, although its write is over.
-#[derive(Serialize, Deserialize)]
-pub struct Attempt {
-    /// The value of its attribute [`ATTEMPT`].
-    pub id: String,
-    /// The size of what it wrote.
-    pub size: u64,
-    /// Its root CID, which is known if it had the bytes of the attempt that succeeded.
-    pub root: Option<ChunkId>,
 }
 
 /// A write that succeeded.
@@ -244,8 +231,7 @@ impl Attempts {
     }
 
     fn has_mark(&self, attributes: &Attributes, size: u64) -> bool {
-        let mark = attributes.get(ATTEMPT);
-        self.unanswered.iter().any(|(id, sent)| mark == Some(id.as_bytes()) && size == *sent)
+        self.unanswered.iter().any(|(id, sent)| has_mark(attributes, id) && size == *sent)
     }
 
     /// Whether the name has gained a version of another client beside `ours`.

@@ -3,7 +3,7 @@
 //! | module | owns |
 //! | --- | --- |
 //! | [`upload`] | a file's way to a node |
-//! | [`attempts`] | whether a write happened, after its answer was lost |
+//! | [`attempts`], [`strays`] | whether a write happened, after its answer was lost; recognizing one that surfaces later |
 //! | [`download`] | a file's way back, each chunk verified |
 //! | [`stage`] | the partial file that a download resumes, and its final name |
 //! | `remote` | [`Remote`]: a version of a stored file, and its lookup |
@@ -16,6 +16,7 @@ pub mod compare;
 pub mod download;
 mod remote;
 pub mod stage;
+pub mod strays;
 pub mod upload;
 
 pub use self::remote::{Remote, head_of, look_up};

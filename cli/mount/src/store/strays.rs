@@ -1,8 +1,5 @@
-//! Writes that lost their answer and were done again.
-//!
-//! The first attempt may still surface, days later, when its node comes back: a *stray*. Beside the file it is a conflict
-//! that nobody made. After the file was deleted it brings it back, and an old journal that comes back ruins a database. So
-//! each attempt has an id among its attributes, and the mount deletes a stray as soon as it meets one.
+//! The [strays](kepler_transfer::strays) of a mount. It deletes one as soon as it meets it, since an old journal that comes
+//! back ruins a database.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
@@ -12,7 +9,7 @@ use anyhow::Result;
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
-use kepler_transfer::attempts::{ATTEMPT, Attempt};
+use kepler_transfer::strays::{Attempt, has_mark, remember};
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
 
@@ -60,9 +57,7 @@ impl Strays {
             return;
         }
         let (mut all, now) = (self.all.lock(), SystemTime::now());
-        all.push_back(Stray { name: name.clone(), attempts, noted: now, missed: now, is_ended });
-        let excess = all.len().saturating_sub(MOST);
-        all.drain(..excess);
+        remember(&mut all, Stray { name: name.clone(), attempts, noted: now, missed: now, is_ended }, MOST);
         self.save(&all);
     }
 
@@ -81,13 +76,9 @@ impl Strays {
 
     /// Notes what a look at a name has found, by the attributes of its head.
     pub fn saw(&self, name: &Name, head: Option<&Attributes>) {
-        let is_head =
-            |attempt: &Attempt| head.and_then(|head| head.get(ATTEMPT)) == Some(attempt.id.as_bytes());
-        for stray in self
-            .all
-            .lock()
-            .iter_mut()
-            .filter(|stray| stray.name == *name && !stray.attempts.iter().any(is_head))
+        let is_head = |attempt: &Attempt| head.is_some_and(|head| has_mark(head, &attempt.id));
+        let mut all = self.all.lock();
+        for stray in all.iter_mut().filter(|stray| stray.name == *name && !stray.attempts.iter().any(is_head))
         {
             stray.missed = SystemTime::now();
         }
@@ -104,8 +95,7 @@ impl Strays {
         self.all.lock().iter().any(|stray| stray.name == *name)
     }
 
-    /// Whether a version is to be deleted. `is_alone`: no other of its name lives. A client that changes part of a file keeps
-    /// its attributes, so a version with our id and other bytes stays.
+    /// Whether a version is to be deleted. `is_alone`: no other of its name lives.
     pub fn is_one(
         &self,
         name: &Name,
@@ -113,10 +103,7 @@ impl Strays {
         attributes: &Attributes,
         is_alone: bool,
     ) -> bool {
-        let wrote = |attempt: &Attempt| {
-            (Some(attempt.id.as_bytes()), attempt.size) == (attributes.get(ATTEMPT), size)
-                && attempt.root.is_none_or(|ours| ours == root)
-        };
+        let wrote = |attempt: &Attempt| attempt.wrote(root, size, attributes);
         let is_unwanted = |stray: &&Stray| {
             let is_new = stray.missed.elapsed().is_ok_and(|since| since < UNNOTICED);
             stray.name == *name && (stray.is_ended || !is_alone || is_new)
@@ -135,6 +122,7 @@ impl Strays {
 #[cfg(test)]
 mod tests {
     use kepler_protocol::chunk::Codec;
+    use kepler_transfer::strays::ATTEMPT;
 
     use super::*;
 

@@ -26,6 +26,7 @@ use futures::{FutureExt as _, StreamExt as _};
 use indicatif::ProgressBar;
 use kepler_requests::{Cause, Client, ErrorExt as _};
 use kepler_sync::{Outcome, Scheduler, Step, Task};
+use kepler_transfer::strays::Sign;
 use kepler_transfer::upload::Unanswered;
 use tokio::time::{Instant, sleep_until};
 
@@ -34,7 +35,7 @@ pub use self::receive::INCOMING;
 use self::receive::Receiver;
 pub use self::reupload::Healer;
 use self::send::Sender;
-use self::strays::{Sign, Strays};
+use self::strays::Strays;
 use super::Config;
 use super::disk::{Disk, Trash};
 use super::state::Missing;

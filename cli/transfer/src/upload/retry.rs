@@ -10,9 +10,10 @@ use kepler_protocol::name::Name;
 use kepler_requests::{Client, Effect, ErrorExt as _, Failover};
 
 use super::{Change, Request, Source, Upload};
-use crate::attempts::{ATTEMPT, Attempts, Base, Channel, Write};
+use crate::attempts::{Attempts, Base, Channel, Write};
 use crate::compare::is_same;
 use crate::remote::{Remote, head_of, look_up};
+use crate::strays::ATTEMPT;
 
 /// The pauses before all nodes are tried again for a write that is in doubt. Right after a node has died, the others may
 /// refuse requests for a moment.

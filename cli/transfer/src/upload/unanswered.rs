@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 pub struct Unanswered(Arc<Mutex<Vec<Option<String>>>>);
 
 impl Unanswered {
-    /// Their values of the attribute [`ATTEMPT`](crate::attempts::ATTEMPT).
+    /// Their values of the attribute [`ATTEMPT`](crate::strays::ATTEMPT).
     pub fn marks(&self) -> Vec<String> {
         self.0.lock().iter().flatten().cloned().collect()
     }

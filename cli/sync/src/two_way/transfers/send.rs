@@ -14,9 +14,9 @@ use kepler_protocol::name::Name;
 use kepler_requests::{Cause, Client, ErrorExt as _, Failure};
 use kepler_sync::{Content, Entry, Expect, Outcome, Remote, Save};
 use kepler_transfer::look_up;
+use kepler_transfer::strays::Sign;
 use kepler_transfer::upload::{Condition, LARGE, Reuse, Source, Unanswered, Upload, store_described};
 
-use super::strays::Sign;
 use crate::two_way::Config;
 use crate::two_way::disk::{Disk, stamp};
 use crate::two_way::feed::history;
