@@ -18,10 +18,11 @@ mod transfers;
 
 use std::path::Path;
 use std::sync::Arc;
+use std::time::SystemTime;
 
 use anyhow::Result;
 use kepler_local::paths::{conflict_path, split};
-use kepler_local::platform::{desktop, names};
+use kepler_local::platform::{desktop, host_name, names};
 use kepler_protocol::api::Durability;
 use kepler_protocol::name::{MAX_NAME_BYTES, Name};
 use kepler_protocol::time::UnixMillis;
@@ -98,6 +99,11 @@ impl Config {
             &format!(" (conflict {label})"),
             &format!("-conflict-{}", label.replace([' ', '.'], "-")),
         )
+    }
+
+    /// The conflict name that this machine gives `path` now.
+    fn own_conflict_path(&self, path: &str) -> String {
+        self.conflict_path(path, &host_name(), SystemTime::now().into())
     }
 
     fn report<'a>(&self, output: &'a Output) -> Report<'a> {

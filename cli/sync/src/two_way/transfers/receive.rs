@@ -6,12 +6,11 @@
 use std::fs::{File, Metadata};
 use std::io::{self, ErrorKind};
 use std::sync::Arc;
-use std::time::SystemTime;
 
 use anyhow::{Context as _, Result, ensure};
 use indicatif::ProgressBar;
 use kepler_local::item::Time;
-use kepler_local::platform::{files, flush, host_name};
+use kepler_local::platform::{files, flush};
 use kepler_local::restore::restore;
 use kepler_protocol::chunk::ChunkId;
 use kepler_requests::{Cause, Client, Failure};
@@ -118,7 +117,7 @@ impl Receiver<'_> {
             self.disk.state.note_alias(*cid, stored.root)?;
             return Ok(Outcome::SameBytes);
         }
-        let copy = self.config.conflict_path(&entry.path, &host_name(), SystemTime::now().into());
+        let copy = self.config.own_conflict_path(&entry.path);
         self.disk.unchanged(entry)?.move_to(&self.disk.place(&copy)?)?;
         self.disk.hints.add(&copy);
         Ok(Outcome::Gone)

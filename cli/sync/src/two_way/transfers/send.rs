@@ -6,7 +6,6 @@ use std::time::SystemTime;
 use anyhow::{Context as _, Result, ensure};
 use indicatif::ProgressBar;
 use kepler_local::item::Item;
-use kepler_local::platform::host_name;
 use kepler_protocol::api::endpoint::{CopyFile, DeleteFile, ListVersions, MoveFile, MoveFolder, StatFile};
 use kepler_protocol::api::{CopyRequest, FolderLine, FolderRequest, Receipt, VersionInfo};
 use kepler_protocol::file_meta::FileMeta;
@@ -74,9 +73,7 @@ impl Sender<'_> {
     pub async fn rename(&self, from: &Entry, to: &Entry) -> Result<Outcome> {
         self.disk.check_absent(&from.path)?;
         let version = from.base_version().context("it has no stored version")?;
-        let request = self.relocation(&from.path, version, &to.path)?;
-        let receipt =
-            self.client.call_with(MoveFile::default(), &request).condition(&Condition::Absent).send().await?;
+        let receipt = self.move_version(&from.path, version, &to.path).await?;
         Ok(Outcome::Moved { version: receipt.version, from: Box::new(from.clone()) })
     }
 
@@ -95,9 +92,7 @@ impl Sender<'_> {
     /// Moves a save to where its folder has gone.
     pub async fn follow(&self, entry: &Entry, target: &str) -> Result<Outcome> {
         let remote = entry.remote.as_ref().context("it has no stored version")?;
-        let request = self.relocation(&entry.path, &remote.version, target)?;
-        match self.client.call_with(MoveFile::default(), &request).condition(&Condition::Absent).send().await
-        {
+        match self.move_version(&entry.path, &remote.version, target).await {
             // The folder's move has reached it after all, or it has to stay where it is.
             Err(error) if matches!(error.status(), Some(400 | 403 | 404 | 409 | 412)) => Ok(Outcome::Changed),
             moved => moved.map(|_| Outcome::Changed),
@@ -119,19 +114,13 @@ impl Sender<'_> {
 
     /// Gives a stored file or folder a conflict name.
     pub async fn move_aside(&self, entry: &Entry) -> Result<Outcome> {
-        let copy = self.config.conflict_path(
-            entry.path.trim_end_matches('/'),
-            &host_name(),
-            SystemTime::now().into(),
-        );
+        let copy = self.config.own_conflict_path(entry.path.trim_end_matches('/'));
         if entry.is_folder() {
             self.run_folder_job(&entry.path, &format!("{copy}/")).await?;
             return Ok(Outcome::Changed);
         }
         let remote = entry.remote.as_ref().context("it has no stored version")?;
-        let request = self.relocation(&entry.path, &remote.version, &copy)?;
-        match self.client.call_with(MoveFile::default(), &request).condition(&Condition::Absent).send().await
-        {
+        match self.move_version(&entry.path, &remote.version, &copy).await {
             // Another machine was first.
             Err(error) if Cause::of(&error) == Cause::NotFound => Ok(Outcome::Split { has_copies: false }),
             moved => moved.map(|_| Outcome::Changed),
@@ -155,16 +144,9 @@ impl Sender<'_> {
     /// Stores a version again that this sync has deleted or emptied.
     pub async fn revive(&self, entry: &Entry) -> Result<Outcome> {
         let version = entry.wanted_back().context("no version is wanted back")?;
-        let request = self.relocation(&entry.path, version, &entry.path)?;
-        match self
-            .client
-            .call_with(CopyFile::default(), &request.into())
-            .condition(&condition(entry))
-            .send()
-            .await
-        {
+        match self.copy_version(&entry.path, version, &entry.path, &condition(entry)).await {
             Err(error) if Cause::of(&error) == Cause::NotFound => Ok(Outcome::Lost),
-            copied => copied.map(|_| Outcome::Changed),
+            copied => copied.map(|()| Outcome::Changed),
         }
     }
 
@@ -230,21 +212,24 @@ impl Sender<'_> {
         let parts: Vec<_> = other.version.rsplitn(3, '.').collect();
         let [sequence, _, node] = parts[..] else { anyhow::bail!("invalid version {}", other.version) };
         let copy = self.config.conflict_path(path, &format!("{node}-{sequence}"), other.created_at);
-        let request = self.relocation(path, &other.version, &copy)?;
-        match self
-            .client
-            .call_with(CopyFile::default(), &request.into())
-            .condition(&Condition::Absent)
-            .send()
-            .await
-        {
+        match self.copy_version(path, &other.version, &copy, &Condition::Absent).await {
             Err(error) if Cause::of(&error) == Cause::PreconditionFailed => {
                 let found = look_up(self.client, &self.config.name(&copy)?, None).await?;
                 ensure!(found.root == other.cid, "{copy} is in the way of a conflict copy: rename it");
                 Ok(())
             }
-            copied => copied.map(drop),
+            copied => copied,
         }
+    }
+
+    async fn move_version(&self, from: &str, version: &str, to: &str) -> Result<Receipt> {
+        let request = self.relocation(from, version, to)?;
+        self.client.call_with(MoveFile::default(), &request).condition(&Condition::Absent).send().await
+    }
+
+    async fn copy_version(&self, from: &str, version: &str, to: &str, condition: &Condition) -> Result<()> {
+        let request = self.relocation(from, version, to)?.into();
+        self.client.call_with(CopyFile::default(), &request).condition(condition).send().await.map(drop)
     }
 
     fn relocation(&self, from: &str, version: &str, to: &str) -> Result<CopyRequest> {

@@ -6,7 +6,7 @@ use std::path::Path;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::Result;
-use kepler_local::platform::{files, host_name, names};
+use kepler_local::platform::{files, names};
 use kepler_protocol::chunk::ChunkId;
 use kepler_types::backoff::Backoff;
 
@@ -99,7 +99,7 @@ impl<'a> LateWrites<'a> {
                     .map(|()| false);
             }
         }
-        let copy = self.config.conflict_path(&file.origin, &host_name(), SystemTime::now().into());
+        let copy = self.config.own_conflict_path(&file.origin);
         let place = self.disk.place(&copy)?;
         trashed.move_to(&place)?;
         hints.add(&copy);
