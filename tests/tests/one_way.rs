@@ -170,6 +170,32 @@ fn no_subject_of_the_store_imports_itself_by_a_detour() {
 }
 
 #[test]
+fn no_subject_of_the_services_imports_itself_by_a_detour() {
+    let modules = modules("node/service");
+    let mut subjects = of_parts(&imports(&modules));
+    // A name that `lib.rs` re-exports counts as an import of the subject that defines it.
+    let exports = paths(&modules[&Module::new()], "self");
+    for (module, text) in modules.iter().filter(|(module, _)| !module.is_empty()) {
+        for path in paths(text, "crate") {
+            let sources = exports.iter().filter(|from| from.last() == path.get(1) && from[1] != module[0]);
+            subjects.entry(module[..1].to_vec()).or_default().extend(sources.map(|from| from[1..2].to_vec()));
+        }
+    }
+    assert_eq!(circle(&subjects), None, "subjects in a circle");
+}
+
+#[test]
+fn no_subject_of_two_way_sync_imports_itself_by_a_detour() {
+    let inside = |module: &Module| module.strip_prefix(&["two_way".to_owned()]).map(<[String]>::to_vec);
+    let all = imports(&modules("cli/sync"));
+    let own =
+        all.iter().filter_map(|(from, to)| Some((inside(from)?, to.iter().filter_map(inside).collect())));
+    let subjects = of_parts(&own.collect());
+    assert!(subjects.values().map(BTreeSet::len).sum::<usize>() > 5, "its imports were not read");
+    assert_eq!(circle(&subjects), None, "subjects in a circle");
+}
+
+#[test]
 fn the_command_line_calls_unix_only_in_its_platform_module_and_the_mount() {
     let mut callers = Vec::new();
     for package in crates_in("cli") {

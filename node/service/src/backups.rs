@@ -36,44 +36,70 @@ use tokio::runtime::Handle;
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 
-pub(crate) use self::holds::HoldSweeper;
-pub(crate) use self::last_replica::{LastReplica, repair_notes};
+use self::holds::HoldSweeper;
+use self::last_replica::LastReplica;
+pub(crate) use self::last_replica::repair_notes;
 pub(crate) use self::registry::problems;
 pub use self::restore::BackupRestoreStream;
-use crate::history::{History, Sweeper};
+use crate::history::{History, HistoryServices, Sweeper};
 use crate::people::keys::Keys;
-use crate::storage::names::Names;
-use crate::storage::past_versions::Past;
-use crate::storage::procedures::Procedures;
-use crate::storage::reader::Reader;
 use crate::storage::recoder::Recoder;
-use crate::storage::records::Records;
-use crate::storage::writer::Writer;
+use crate::storage::{Members, Names, Past, Procedures, Reader, Records, Storage, Writer};
 
 /// The cluster's backups.
 pub struct Backups {
-    pub(crate) handles: Handles,
-    pub(crate) chunks: Chunks,
-    pub(crate) names: Arc<Names>,
-    pub(crate) records: Records,
-    pub(crate) procedures: Arc<Procedures>,
-    pub(crate) keys: Arc<Keys>,
-    pub(crate) history: Arc<History>,
-    pub(crate) past: Arc<Past>,
-    pub(crate) reader: Arc<Reader>,
-    pub(crate) writer: Arc<Writer>,
-    pub(crate) recoder: Recoder,
-    /// It knows which time to believe.
-    pub(crate) sweeper: Arc<Sweeper>,
+    handles: Handles,
+    chunks: Chunks,
+    names: Arc<Names>,
+    records: Records,
+    procedures: Arc<Procedures>,
+    keys: Arc<Keys>,
+    history: Arc<History>,
+    past: Arc<Past>,
+    reader: Arc<Reader>,
+    writer: Arc<Writer>,
+    recoder: Recoder,
+    /// Supplies a time that is safe to use after a clock has jumped.
+    sweeper: Arc<Sweeper>,
     /// `BACKUP_DIRS`.
-    pub(crate) backup_dirs: Vec<PathBuf>,
+    backup_dirs: Vec<PathBuf>,
     /// A permit for each restore that may run at once.
-    pub(crate) restores: Arc<Semaphore>,
+    restores: Arc<Semaphore>,
     /// The same for listings of snapshots, each of which derives a key in 32 MiB.
-    pub(crate) listings: Arc<Semaphore>,
+    listings: Arc<Semaphore>,
 }
 
 impl Backups {
+    pub(crate) fn new(storage: &Storage, keys: &Arc<Keys>, history: &HistoryServices) -> Self {
+        let Storage { handles, catalog, chunks, names, records, procedures, past, reader, writer, .. } =
+            storage.clone();
+        Self {
+            recoder: Recoder { handles: handles.clone(), catalog, members: storage.members.clone() },
+            handles,
+            chunks,
+            names,
+            records,
+            procedures,
+            keys: keys.clone(),
+            history: history.history.clone(),
+            past,
+            reader,
+            writer,
+            sweeper: history.sweeper.clone(),
+            backup_dirs: storage.config.backup_dirs.clone(),
+            restores: Arc::new(Semaphore::new(1)),
+            listings: Arc::new(Semaphore::new(2)),
+        }
+    }
+
+    /// Starts the workers that run backups, release abandoned holds and fetch lost chunks.
+    pub(crate) fn spawn_workers(self: &Arc<Self>, members: Arc<Members>, limits: crate::Limits) {
+        let tasks = &self.handles.tasks;
+        tasks.spawn_worker(self.clone().worker());
+        tasks.spawn_worker(HoldSweeper::new(self.clone()));
+        tasks.spawn_worker(LastReplica::new(self.clone(), members, limits));
+    }
+
     /// This node as the user of the repository of the backup `name`.
     fn client(&self, name: &str) -> Result<Client> {
         let roster_status = self.handles.roster_status.borrow();

@@ -1,7 +1,43 @@
-//! Views of files.
+//! Read-only views of many files at once.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | `search`, `sizes` | search by name; the sizes of folders |
+//! | `archives` | folders as ZIP files |
+//! | `thumbnails` | small versions of images, and their cache |
+//! | `scope` | the names that a caller may list |
 
 pub(crate) mod archives;
 pub(crate) mod scope;
 pub(crate) mod search;
 pub(crate) mod sizes;
 pub(crate) mod thumbnails;
+
+use std::sync::Arc;
+
+use self::archives::Archives;
+use self::search::Search;
+use self::sizes::Sizes;
+use self::thumbnails::Thumbnails;
+use crate::storage::Storage;
+
+/// The parts of this subject.
+pub(crate) struct BrowsingServices {
+    pub search: Search,
+    pub sizes: Sizes,
+    pub archives: Archives,
+    pub thumbnails: Arc<Thumbnails>,
+}
+
+impl BrowsingServices {
+    pub fn new(storage: &Storage) -> Self {
+        let Storage { config, handles, .. } = storage;
+        let cache = config.thumbnail_cache.clone();
+        Self {
+            search: Search::new(storage),
+            sizes: Sizes::new(storage),
+            archives: Archives::new(storage),
+            thumbnails: Arc::new(Thumbnails::new(handles, cache, config.thumbnail_cache_bytes)),
+        }
+    }
+}

@@ -1,4 +1,13 @@
-//! The cluster's members, status and health, and the operator's commands that change its membership.
+//! Operating the cluster. [`Cluster`] reports its members, status and health, and runs the commands that change membership.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | `invitations` | invitations for new machines |
+//! | `redundancy`, `release` | changing the redundancy; releasing the chunks that no file names |
+//! | `operations` | locate, verify, scrub, repair and disks |
+//! | `alerts`, `health_watch` | messages and events about health |
+//! | `failed_reads` | the reads that failed while health was gathered |
+//! | `https`, `dynamic_dns` | the certificate; the DNS name that follows a live node |
 
 pub(crate) mod alerts;
 pub(crate) mod dynamic_dns;
@@ -35,13 +44,16 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
+use self::alerts::Alerts;
+use self::dynamic_dns::DynamicDns;
 use self::failed_reads::FailedReads;
+use self::https::Https;
+use self::invitations::Invitations;
+use self::operations::Operations;
 use crate::people::keys::Keys;
-use crate::people::syncs::Syncs;
-use crate::storage::members::Members;
+use crate::people::{PeopleServices, Syncs};
 use crate::storage::recoder::not_followed;
-use crate::storage::records::Records;
-use crate::storage::responder::Responder;
+use crate::storage::{Members, Records, Responder, Storage};
 use crate::{EventStream, OperatorError, ReadError, backups};
 
 /// How long a health check waits for members that are still comparing their inventories.
@@ -75,18 +87,29 @@ struct Heard {
     at: Option<UnixMillis>,
 }
 
-/// The parts that health is gathered from.
-pub(crate) struct HealthSources {
-    /// Asks the other members.
-    pub members: Arc<Members>,
-    /// Answers for this node.
-    pub responder: Arc<Responder>,
-    /// Knows whether the access keys are at risk.
-    pub keys: Arc<Keys>,
-    /// Knows the undecodable records.
-    pub records: Records,
-    /// Knows the devices that are stuck.
-    pub syncs: Arc<Syncs>,
+/// The parts of this subject.
+pub(crate) struct ClusterServices {
+    pub cluster: Arc<Cluster>,
+    pub invitations: Arc<Invitations>,
+    pub operations: Operations,
+    pub alerts: Arc<Alerts>,
+    pub https: Arc<Https>,
+    pub dynamic_dns: Arc<DynamicDns>,
+}
+
+impl ClusterServices {
+    pub fn new(storage: &Storage, people: &PeopleServices) -> Self {
+        let keys = &people.keys;
+        let cluster = Arc::new(Cluster::new(storage, people));
+        Self {
+            invitations: Arc::new(Invitations::new(storage, cluster.clone(), keys.clone())),
+            operations: Operations::new(storage),
+            alerts: Arc::new(Alerts::new(storage, keys.clone(), cluster.clone())),
+            https: Arc::new(Https::new(storage, keys.clone())),
+            dynamic_dns: Arc::new(DynamicDns::new(storage, keys.clone())),
+            cluster,
+        }
+    }
 }
 
 /// The cluster as this node sees it.
@@ -110,27 +133,20 @@ pub struct Cluster {
 }
 
 impl Cluster {
-    pub(crate) fn new(
-        handles: &Handles,
-        catalog: CatalogHandle,
-        replicator: replicator::Handle,
-        sources: HealthSources,
-        forget_after: Duration,
-    ) -> Self {
-        let HealthSources { members, responder, keys, records, syncs } = sources;
-        let (handles, started, heard) = (handles.clone(), handles.store.now(), Mutex::default());
+    fn new(storage: &Storage, people: &PeopleServices) -> Self {
+        let Storage { handles, catalog, replicator, members, responder, records, .. } = storage.clone();
         Self {
+            started: handles.store.now(),
             handles,
             catalog,
             replicator,
             members,
             responder,
-            keys,
+            keys: people.keys.clone(),
             records,
-            syncs,
-            forget_after,
-            started,
-            heard,
+            syncs: people.syncs.clone(),
+            forget_after: storage.config.forget_after,
+            heard: Mutex::default(),
             id_refused_at: Mutex::default(),
             onsets: Mutex::default(),
             assessment: tokio::sync::Mutex::default(),

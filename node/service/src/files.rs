@@ -1,4 +1,12 @@
-//! Single files: write, open, delete, move, and what is known about a name.
+//! Files and folders. [`Files`] writes, opens, deletes and moves a single file, and reports what is known about its name.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | `folders` | moving, copying and deleting whole folders |
+//! | `multipart` | multipart uploads |
+//! | `locks` | WebDAV locks |
+//! | `quotas` | quota settings |
+//! | `changes` | the change feed |
 
 pub(crate) mod changes;
 pub(crate) mod folders;
@@ -26,12 +34,15 @@ use kepler_types::name::Name;
 use kepler_types::version::{Dot, Version};
 use tokio::sync::watch;
 
+use self::changes::Feed;
+use self::folders::Folders;
+use self::locks::Locks;
+use self::multipart::Multipart;
+use self::quotas::Quotas;
+use crate::people::keys::Keys;
 use crate::storage::inspection::{Storing, find};
 use crate::storage::names::{Found, Names};
-use crate::storage::past_versions::Past;
-use crate::storage::procedures::Procedures;
-use crate::storage::reader::Reader;
-use crate::storage::writer::{Options, Role, Writer};
+use crate::storage::{Options, Past, Procedures, Reader, Role, Storage, Writer};
 use crate::{ByteStream, ReadError, Receipt, WriteError, WriteRequest};
 
 /// Chunks of one file that `stat` asks the members about in one request.
@@ -42,6 +53,30 @@ const MAX_STAT_CHUNKS: u64 = 65_536;
 
 /// How long members have to say which chunks they hold.
 const LOOK_WITHIN: Duration = Duration::from_secs(3);
+
+/// The parts of this subject.
+pub(crate) struct FileServices {
+    pub files: Arc<Files>,
+    pub folders: Arc<Folders>,
+    pub multipart: Arc<Multipart>,
+    pub locks: Arc<Locks>,
+    pub quotas: Quotas,
+    pub feed: Feed,
+}
+
+impl FileServices {
+    pub fn new(storage: &Storage, keys: &Arc<Keys>) -> Self {
+        let locks = Arc::new(Locks::new(storage, keys.clone()));
+        Self {
+            files: Arc::new(Files::new(storage)),
+            folders: Arc::new(Folders::new(storage, keys.clone(), locks.clone())),
+            multipart: Arc::new(Multipart::new(storage)),
+            locks,
+            quotas: Quotas::new(storage),
+            feed: Feed::new(storage),
+        }
+    }
+}
 
 /// A file opened for reading.
 pub struct OpenFile {
@@ -83,16 +118,9 @@ pub struct Files {
 }
 
 impl Files {
-    pub fn new(
-        handles: &Handles,
-        chunks: Chunks,
-        names: Arc<Names>,
-        reader: Arc<Reader>,
-        writer: Arc<Writer>,
-        past: Arc<Past>,
-        procedures: Arc<Procedures>,
-    ) -> Self {
-        let Handles { store, roster_status, .. } = handles.clone();
+    fn new(storage: &Storage) -> Self {
+        let Storage { handles, chunks, names, reader, writer, past, procedures, .. } = storage.clone();
+        let Handles { store, roster_status, .. } = handles;
         Self { store, chunks, roster_status, names, reader, writer, past, procedures }
     }
 

@@ -2,16 +2,15 @@
 //!
 //! | module | owns |
 //! | --- | --- |
-//! | `past_versions`, `timeline` | reading and ending past versions; the queries that procedures make about them |
 //! | `reader` | the versions of a name, a folder at a time or in a snapshot, the trash, and the space that they take |
 //! | `restore`, `restore_room` | bringing files and folders back, within their quotas |
-//! | `policies`, `snapshots`, `buckets`, `bucket_cache`, `leases` | the settings that decide what is kept |
-//! | `chains`, `object_versions` | reading and changing S3's versions, delete markers and object locks |
-//! | `sweeper`, `purges` | what ends past versions: the background sweep, and purges |
+//! | `policies`, `snapshots`, `buckets` | the settings that decide what is kept |
+//! | `object_versions` | changing S3's versions, delete markers and object locks |
+//! | `sweeper`, `purges` | ending past versions, in the background and on request |
 //! | `counter`, `clock_watch` | counting the history under quotas; noticing a clock that has jumped |
 //! | `drift` | checking the index of the trash, and reporting what any check has corrected |
 //!
-//! None of them checks permissions. [`Guarded`](crate::Guarded) does.
+//! Writes and procedures need past versions too, so [`Past`] and the cache of bucket settings are in `storage`.
 
 mod buckets;
 mod clock_watch;
@@ -31,22 +30,20 @@ use std::time::Duration;
 
 use kepler_api::HistoryStatus;
 use kepler_base::clock::wall_clock;
-use kepler_replication::Handles;
 
 use self::buckets::Buckets;
+use self::object_versions::ObjectVersions;
 use self::policies::PolicyStore;
 use self::purges::Purges;
+use self::reader::HistoryReader;
+use self::restore::Restorer;
 use self::restore_room::RestoreRooms;
 use self::snapshots::Snapshots;
 pub use self::sweeper::Sweeper;
-use crate::storage::admission::Admission;
-use crate::storage::leases::Leases;
-use crate::storage::members::Members;
-use crate::storage::names::Names;
-use crate::storage::past_versions::Past;
-use crate::storage::procedures::Procedures;
-use crate::storage::records::Records;
-use crate::{Limits, ReadError};
+use crate::ReadError;
+use crate::files::FileServices;
+use crate::people::keys::Keys;
+use crate::storage::{Past, Storage};
 
 /// How often a node checks whether a pass of the sweep or a count is due.
 const CHECK_EVERY: Duration = Duration::from_secs(2);
@@ -54,18 +51,25 @@ const CHECK_EVERY: Duration = Duration::from_secs(2);
 /// How long a pass or a count may take. Either can read every version in the store.
 const OVERDUE_AFTER: Duration = Duration::from_secs(12 * 3_600);
 
-/// What the parts of [`History`] are built on; cheap to clone.
-#[derive(Clone)]
-pub(crate) struct Base {
-    pub handles: Handles,
-    pub names: Arc<Names>,
-    pub records: Records,
-    pub procedures: Arc<Procedures>,
-    pub past: Arc<Past>,
-    pub leases: Arc<Leases>,
-    pub members: Arc<Members>,
-    pub admission: Arc<Admission>,
-    pub limits: Limits,
+/// The parts of this subject.
+pub(crate) struct HistoryServices {
+    pub history: Arc<History>,
+    pub reader: Arc<HistoryReader>,
+    pub restorer: Arc<Restorer>,
+    pub object_versions: Arc<ObjectVersions>,
+    pub sweeper: Arc<Sweeper>,
+}
+
+impl HistoryServices {
+    pub fn new(storage: &Storage, keys: &Arc<Keys>, files: &FileServices) -> Self {
+        let history = Arc::new(History::new(storage));
+        let reader = Arc::new(HistoryReader::new(storage.past.clone(), history.clone(), storage.limits));
+        let restorer = Arc::new(Restorer::new(storage, keys.clone(), history.clone(), reader.clone()));
+        let object_versions = Arc::new(ObjectVersions::new(storage));
+        let sweeper =
+            Sweeper::new(storage.clone(), history.clone(), files.multipart.clone(), object_versions.clone());
+        Self { history, reader, restorer, object_versions, sweeper: Arc::new(sweeper) }
+    }
 }
 
 /// The rules of history.
@@ -83,14 +87,14 @@ pub struct History {
 }
 
 impl History {
-    pub(crate) fn new(base: Base) -> Self {
+    fn new(storage: &Storage) -> Self {
         Self {
-            policies: PolicyStore(base.clone()),
-            snapshots: Snapshots(base.clone()),
-            buckets: Buckets::new(base.clone()),
-            restore_rooms: RestoreRooms(base.clone()),
-            past: base.past.clone(),
-            purges: Purges(base),
+            policies: PolicyStore(storage.clone()),
+            snapshots: Snapshots(storage.clone()),
+            buckets: Buckets::new(storage.clone()),
+            restore_rooms: RestoreRooms(storage.clone()),
+            past: storage.past.clone(),
+            purges: Purges(storage.clone()),
         }
     }
 

@@ -15,7 +15,7 @@ use kepler_types::access::{Grant, Right};
 use kepler_types::attributes::Attributes;
 use tracing::{info, warn};
 
-use crate::services::chores::step_after;
+use crate::common::steps::step_after;
 use crate::{ChosenKey, Guarded, Services, WriteError, is_same};
 
 const RETRY_AFTER: Duration = Duration::from_millis(250);

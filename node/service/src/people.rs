@@ -1,5 +1,32 @@
-//! Keys and users.
+//! The people and devices that use the store.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | `keys` | access keys, users, share links, and the members of shared folders |
+//! | `approvals` | the deletions that users have approved for two-way sync |
+//! | `syncs` | the state of each device's two-way sync |
 
-pub(crate) mod approvals;
+mod approvals;
 pub(crate) mod keys;
-pub(crate) mod syncs;
+mod syncs;
+
+use std::sync::Arc;
+
+pub(crate) use self::approvals::Approvals;
+use self::keys::Keys;
+pub use self::syncs::Syncs;
+use crate::storage::Storage;
+
+/// The parts of this subject.
+pub(crate) struct PeopleServices {
+    pub keys: Arc<Keys>,
+    pub approvals: Approvals,
+    pub syncs: Arc<Syncs>,
+}
+
+impl PeopleServices {
+    pub fn new(storage: &Storage) -> Self {
+        let keys = Arc::new(Keys::new(storage));
+        Self { approvals: Approvals::new(storage), syncs: Arc::new(Syncs::new(storage, keys.clone())), keys }
+    }
+}

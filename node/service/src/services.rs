@@ -1,3 +1,142 @@
-//! The wiring of the subjects.
+//! Builds the subjects in the order of their imports, and starts their background work.
 
-pub(crate) mod chores;
+mod chores;
+
+use std::sync::Arc;
+use std::sync::atomic::AtomicBool;
+
+use kepler_replication::catalog::CatalogHandle;
+use kepler_replication::chunks::Chunks;
+use kepler_replication::{Handles, replicator};
+use tokio::sync::Notify;
+
+use crate::backups::Backups;
+use crate::browsing::thumbnails::Prerenderer;
+use crate::cluster::health_watch::HealthWatch;
+use crate::{Config, Limits, browsing, cluster, files, history, people, storage};
+
+/// The parts of all subjects. The public ones have methods for the node itself. Clients use [`Guarded`](crate::Guarded).
+pub struct Services {
+    /// Typed records under system names.
+    pub records: storage::Records,
+    /// Past versions.
+    pub past: Arc<storage::Past>,
+    /// Answers other members' questions about this node.
+    pub responder: Arc<storage::Responder>,
+    pub(crate) names: Arc<storage::Names>,
+    pub(crate) reader: Arc<storage::Reader>,
+    pub(crate) writer: Arc<storage::Writer>,
+    pub(crate) chains: Arc<storage::chains::Chains>,
+    pub(crate) members: Arc<storage::Members>,
+    recent: Arc<storage::recent::RecentActivity>,
+    /// Access keys.
+    pub keys: Arc<people::keys::Keys>,
+    /// The state of each device's two-way sync.
+    pub syncs: Arc<people::Syncs>,
+    pub(crate) approvals: people::Approvals,
+    /// Multipart uploads.
+    pub multipart: Arc<files::multipart::Multipart>,
+    pub(crate) files: Arc<files::Files>,
+    pub(crate) folders: Arc<files::folders::Folders>,
+    pub(crate) locks: Arc<files::locks::Locks>,
+    pub(crate) quotas: files::quotas::Quotas,
+    pub(crate) feed: files::changes::Feed,
+    pub(crate) search: browsing::search::Search,
+    pub(crate) sizes: browsing::sizes::Sizes,
+    pub(crate) archives: browsing::archives::Archives,
+    pub(crate) thumbnails: Arc<browsing::thumbnails::Thumbnails>,
+    pub(crate) history: Arc<history::History>,
+    pub(crate) history_reader: Arc<history::reader::HistoryReader>,
+    pub(crate) restorer: Arc<history::restore::Restorer>,
+    pub(crate) object_versions: Arc<history::object_versions::ObjectVersions>,
+    pub(crate) sweeper: Arc<history::Sweeper>,
+    pub(crate) backups: Arc<Backups>,
+    /// Status, health and membership.
+    pub cluster: Arc<cluster::Cluster>,
+    /// Invitations for new machines.
+    pub invitations: Arc<cluster::invitations::Invitations>,
+    /// Messages about health.
+    pub alerts: Arc<cluster::alerts::Alerts>,
+    /// Automatic https.
+    pub https: Arc<cluster::https::Https>,
+    pub(crate) dynamic_dns: Arc<cluster::dynamic_dns::DynamicDns>,
+    pub(crate) operations: cluster::operations::Operations,
+    pub(crate) limits: Limits,
+    /// The node's probes fail while this is set, because applications start as soon as the probes pass.
+    pub(crate) awaits_initial_key: AtomicBool,
+}
+
+impl Services {
+    /// Builds all subjects. `queue_grew` is notified when copies are added to the replication queue.
+    pub fn new(
+        config: Config,
+        handles: &Handles,
+        catalog: CatalogHandle,
+        chunks: Chunks,
+        replicator: replicator::Handle,
+        queue_grew: Arc<Notify>,
+    ) -> Self {
+        let storage = storage::Storage::new(config, handles, catalog, chunks, replicator, queue_grew);
+        let people = people::PeopleServices::new(&storage);
+        let files = files::FileServices::new(&storage, &people.keys);
+        let browsing = browsing::BrowsingServices::new(&storage);
+        let history = history::HistoryServices::new(&storage, &people.keys, &files);
+        let backups = Arc::new(Backups::new(&storage, &people.keys, &history));
+        let cluster = cluster::ClusterServices::new(&storage, &people);
+        Self {
+            records: storage.records,
+            past: storage.past,
+            responder: storage.responder,
+            names: storage.names,
+            reader: storage.reader,
+            writer: storage.writer,
+            chains: storage.chains,
+            members: storage.members,
+            recent: storage.recent,
+            keys: people.keys,
+            syncs: people.syncs,
+            approvals: people.approvals,
+            multipart: files.multipart,
+            files: files.files,
+            folders: files.folders,
+            locks: files.locks,
+            quotas: files.quotas,
+            feed: files.feed,
+            search: browsing.search,
+            sizes: browsing.sizes,
+            archives: browsing.archives,
+            thumbnails: browsing.thumbnails,
+            history: history.history,
+            history_reader: history.reader,
+            restorer: history.restorer,
+            object_versions: history.object_versions,
+            sweeper: history.sweeper,
+            backups,
+            cluster: cluster.cluster,
+            invitations: cluster.invitations,
+            alerts: cluster.alerts,
+            https: cluster.https,
+            dynamic_dns: cluster.dynamic_dns,
+            operations: cluster.operations,
+            limits: storage.limits,
+            awaits_initial_key: AtomicBool::new(false),
+        }
+    }
+
+    /// Starts the background work of all parts but [`Self::alerts`] and [`Self::https`].
+    pub fn spawn_workers(self: &Arc<Self>, handles: &Handles) {
+        let tasks = &handles.tasks;
+        tasks.spawn_worker(self.recent.clone().worker());
+        self.backups.spawn_workers(self.members.clone(), self.limits);
+        tasks.spawn_worker(HealthWatch::new(handles, self.cluster.clone()));
+        tasks.spawn_worker(Prerenderer { files: self.files.clone(), thumbnails: self.thumbnails.clone() });
+        tasks.spawn_worker(self.dynamic_dns.clone().worker());
+        self.sweeper.spawn_workers();
+        chores::spawn(self, handles);
+    }
+
+    /// Waits until the writes in progress have ended.
+    pub async fn finish_writes(&self) {
+        self.writer.finish_writes().await;
+    }
+}

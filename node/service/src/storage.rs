@@ -1,4 +1,15 @@
-//! The replicated store as this node uses it.
+//! Reads and writes the replicated store. Every subject builds on these parts.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | `names`, `reader` | reading the versions of names; streaming a file's bytes |
+//! | `writer`, `admission` | storing chunks and publishing versions; reserving quota for writes in progress |
+//! | `records`, `procedures` | typed records under system names; the calls of the procedures that use them |
+//! | `past_versions`, `timeline`, `chains` | reading and ending past versions; the procedures' queries about them; S3's versions |
+//! | `bucket_cache`, `leases` | the cached bucket settings that every write follows, and how long they are valid |
+//! | `members`, `responder` | asking other members about themselves; answering their questions |
+//! | `change_log`, `recent` | this node's log of changes and its last hour of measurements, which members ask for |
+//! | `inspection`, `recoder` | finding the copies and shards of chunks; the vote on a new redundancy |
 
 pub(crate) mod admission;
 pub(crate) mod bucket_cache;
@@ -17,3 +28,121 @@ pub(crate) mod records;
 pub(crate) mod responder;
 pub(crate) mod timeline;
 pub(crate) mod writer;
+
+use std::sync::Arc;
+
+use kepler_replication::catalog::CatalogHandle;
+use kepler_replication::chunks::Chunks;
+use kepler_replication::{Handles, replicator};
+use tokio::sync::Notify;
+
+pub(crate) use self::admission::Admission;
+use self::bucket_cache::LocalBuckets;
+use self::chains::Chains;
+use self::change_log::ChangeLog;
+use self::leases::Leases;
+pub(crate) use self::members::Members;
+pub use self::names::Freshness;
+pub(crate) use self::names::Names;
+pub use self::past_versions::Past;
+pub(crate) use self::procedures::{Procedures, Runner};
+pub(crate) use self::reader::{Dag, Reader};
+use self::recent::RecentActivity;
+pub use self::records::Records;
+pub use self::responder::Responder;
+pub(crate) use self::writer::{Options, Role, Writer};
+use crate::{Config, Limits};
+
+/// The parts that the subjects are built on; cheap to clone.
+#[derive(Clone)]
+pub struct Storage {
+    pub config: Arc<Config>,
+    pub handles: Handles,
+    pub catalog: CatalogHandle,
+    pub chunks: Chunks,
+    pub replicator: replicator::Handle,
+    pub limits: Limits,
+    pub names: Arc<Names>,
+    pub reader: Arc<Reader>,
+    pub writer: Arc<Writer>,
+    pub admission: Arc<Admission>,
+    pub records: Records,
+    pub procedures: Arc<Procedures>,
+    pub past: Arc<Past>,
+    pub chains: Arc<Chains>,
+    pub leases: Arc<Leases>,
+    pub members: Arc<Members>,
+    pub responder: Arc<Responder>,
+    pub(crate) change_log: ChangeLog,
+    pub recent: Arc<RecentActivity>,
+}
+
+impl Storage {
+    pub fn new(
+        config: Config,
+        handles: &Handles,
+        catalog: CatalogHandle,
+        chunks: Chunks,
+        replicator: replicator::Handle,
+        queue_grew: Arc<Notify>,
+    ) -> Self {
+        let Config { chunk_size, gc_grace, limits, .. } = config;
+        let store = &handles.store;
+        let names = Arc::new(Names::new(handles, catalog.clone()));
+        let reader = Arc::new(Reader::new(handles, chunks.clone(), chunk_size));
+
+        let recent = Arc::new(RecentActivity::new(handles, replicator.clone()));
+        let leases = Arc::new(Leases::new(names.clone()));
+        let change_log = ChangeLog { store: store.clone(), names: names.clone() };
+        let responder =
+            Responder::new(handles, replicator.clone(), recent.clone(), leases.clone(), change_log.clone());
+        let responder = Arc::new(responder);
+        let members = Arc::new(Members::new(handles, responder.clone()));
+
+        let admission = Arc::new(Admission::new(store.clone()));
+        let writer = Arc::new(Writer::new(
+            handles,
+            catalog.clone(),
+            chunks.clone(),
+            names.clone(),
+            LocalBuckets::new(names.clone(), members.clone(), &leases),
+            admission.clone(),
+            chunk_size,
+            queue_grew,
+        ));
+        let records = Records::new(store.clone(), names.clone(), reader.clone(), writer.clone());
+        let past =
+            Arc::new(Past::new(store.clone(), names.clone(), writer.clone(), members.clone(), gc_grace));
+        let chains = Arc::new(Chains::new(past.clone(), records.clone(), limits));
+        let procedures = Arc::new(Procedures {
+            store: store.clone(),
+            names: names.clone(),
+            records: records.clone(),
+            writer: writer.clone(),
+            past: past.clone(),
+            members: members.clone(),
+            chains: chains.clone(),
+        });
+        Self {
+            config: Arc::new(config),
+            handles: handles.clone(),
+            catalog,
+            chunks,
+            replicator,
+            limits,
+            names,
+            reader,
+            writer,
+            admission,
+            records,
+            procedures,
+            past,
+            chains,
+            leases,
+            members,
+            responder,
+            change_log,
+            recent,
+        }
+    }
+}

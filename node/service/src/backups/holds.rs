@@ -14,7 +14,7 @@ use tracing::warn;
 
 use super::Backups;
 use super::registry::snapshot_prefix;
-use crate::services::chores::step_after;
+use crate::common::steps::step_after;
 use crate::{ReadError, WriteError};
 
 const LOOK_EVERY: Duration = Duration::from_secs(15);

@@ -32,9 +32,8 @@ use self::search::Search;
 use super::registry::{disk_node, local};
 use super::sharers::Returned;
 use super::{Backups, failed, on_own_thread};
-use crate::services::chores::step_after;
-use crate::storage::members::Members;
-use crate::storage::records::Records;
+use crate::common::steps::step_after;
+use crate::storage::{Members, Records};
 use crate::{Limits, ReadError, WriteError};
 
 /// How often the members are asked for their losses, unless all is [calm](LossWatch::is_calm).

@@ -18,7 +18,7 @@ use kepler_types::record::Stored;
 use tracing::info;
 
 use super::{Backups, failed, options};
-use crate::storage::records::Records;
+use crate::storage::Records;
 use crate::{AdminError, ListQuery, ReadError, Select, WriteError, random};
 
 const MAX_BACKUPS: usize = 8;

@@ -25,7 +25,7 @@ use super::registry::{disk_node, local, snapshot_prefix};
 use super::source::ClusterSource;
 use super::{Backups, failed, on_own_thread};
 use crate::WriteError;
-use crate::services::chores::{is_no_fault_of_task, step_after};
+use crate::common::steps::{is_no_fault_of_task, step_after};
 
 /// How often the records are read while the node is not idle.
 const LOOK_EVERY: Duration = Duration::from_secs(1);

@@ -27,7 +27,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
 
 use super::{Backups, failed};
-use crate::storage::reader::Dag;
+use crate::storage::Dag;
 use crate::{ListQuery, NameHistory, Select};
 
 /// Names, or past versions of one name, that are read at a time.

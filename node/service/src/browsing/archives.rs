@@ -15,7 +15,7 @@ use std::sync::Arc;
 use aws_lc_rs::digest;
 use kepler_base::tasks::Tasks;
 use kepler_catalog::command::Consistency;
-use kepler_replication::{Budget, Handles, Share};
+use kepler_replication::{Budget, Share};
 use kepler_types::chunk::ChunkId;
 use kepler_types::file_meta::FileMeta;
 use kepler_types::version::{Dot, Version};
@@ -24,8 +24,7 @@ use parking_lot::Mutex;
 use self::checksums::Checksums;
 use self::zip::Member;
 use crate::browsing::scope::Scope;
-use crate::storage::names::Names;
-use crate::storage::reader::Reader;
+use crate::storage::{Names, Reader, Storage};
 use crate::{ListQuery, Missing, ReadError};
 
 /// The most files and folders of an archive.
@@ -98,15 +97,11 @@ struct Source {
 }
 
 impl Archives {
-    pub fn new(handles: &Handles, names: Arc<Names>, reader: Arc<Reader>) -> Self {
-        Self {
-            tasks: handles.tasks.clone(),
-            names,
-            reader,
-            memory: Budget::new(MEMORY_BYTES),
-            checksums: Arc::new(Checksums::new(MAX_ENTRIES)),
-            comparing: Arc::default(),
-        }
+    pub fn new(storage: &Storage) -> Self {
+        let Storage { handles, names, reader, .. } = storage.clone();
+        let memory = Budget::new(MEMORY_BYTES);
+        let checksums = Arc::new(Checksums::new(MAX_ENTRIES));
+        Self { tasks: handles.tasks, names, reader, memory, checksums, comparing: Arc::default() }
     }
 
     /// Plans an archive with paths relative to `folder`. Each part is a selected name with the scopes that the caller may

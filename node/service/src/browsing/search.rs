@@ -13,7 +13,7 @@ use tokio::sync::Semaphore;
 
 pub use self::matcher::Matcher;
 use crate::browsing::scope::Scope;
-use crate::storage::names::Names;
+use crate::storage::{Names, Storage};
 use crate::{Page, ReadError};
 
 /// Batches of names that are searched at once. Further searches take turns, so other queries still get a connection.
@@ -40,8 +40,9 @@ pub struct Search {
 }
 
 impl Search {
-    pub fn new(store: Store, names: Arc<Names>) -> Self {
-        Self { store, names, turns: Semaphore::new(BATCHES_AT_ONCE) }
+    pub fn new(storage: &Storage) -> Self {
+        let Storage { handles, names, .. } = storage.clone();
+        Self { store: handles.store, names, turns: Semaphore::new(BATCHES_AT_ONCE) }
     }
 
     /// A page of the matches in `scopes`, which are in order and lie in the query's folder.

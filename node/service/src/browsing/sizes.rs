@@ -6,9 +6,9 @@ use kepler_api::{FolderSize, FolderSizes};
 use kepler_store::Store;
 use kepler_types::name::Name;
 
+use crate::ReadError;
 use crate::browsing::scope::Scope;
-use crate::storage::names::Names;
-use crate::{Limits, ReadError};
+use crate::storage::{Names, Storage};
 
 /// The names that are read at a time. A page ends once it has as many sums.
 const BATCH: usize = 1_000;
@@ -21,8 +21,9 @@ pub struct Sizes {
 }
 
 impl Sizes {
-    pub const fn new(store: Store, names: Arc<Names>, limits: Limits) -> Self {
-        Self { store, names, names_a_page: limits.names_examined }
+    pub fn new(storage: &Storage) -> Self {
+        let Storage { handles, names, limits, .. } = storage.clone();
+        Self { store: handles.store, names, names_a_page: limits.names_examined }
     }
 
     /// A page of sums of the names in `scopes`, which are in order and lie in `folder`.

@@ -13,9 +13,8 @@ use std::sync::Arc;
 use std::time::SystemTime;
 
 use futures::TryStreamExt as _;
-use kepler_api::MissingDecoder;
 use kepler_base::clock::wall_clock;
-use kepler_media::{Converter, DECODING_BYTES, Excerpt, Format, Rendered, Sandbox, Unrendered};
+use kepler_media::{Converter, DECODING_BYTES, Excerpt, Format, Rendered, Sandbox};
 pub use kepler_media::{NoThumbnail, ThumbnailSize};
 use kepler_replication::{Budget, Handles, Share};
 use kepler_store::Store;
@@ -239,12 +238,6 @@ impl Thumbnails {
     async fn is_nearly_full(&self) -> bool {
         !self.store.space().usage().await.is_ok_and(|usage| usage.room_left().is_none())
     }
-}
-
-/// The kinds of files that this node makes no thumbnails of.
-pub fn missing_decoders() -> Vec<MissingDecoder> {
-    let describe = |Unrendered { kinds, cause, fix }| MissingDecoder { kinds: kinds.to_owned(), cause, fix };
-    Sandbox::default().unrendered().into_iter().map(describe).collect()
 }
 
 /// What a thread is to render.

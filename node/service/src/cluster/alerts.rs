@@ -15,9 +15,7 @@ use tracing::info;
 
 use crate::cluster::Cluster;
 use crate::people::keys::Keys;
-use crate::storage::names::Names;
-use crate::storage::records::Records;
-use crate::storage::responder::Responder;
+use crate::storage::{Names, Records, Responder, Storage};
 use crate::{AdminError, ReadError, random};
 
 const MAX_ALERTS: usize = 16;
@@ -26,15 +24,20 @@ const DEFAULT_AFTER_SECS: u64 = 600;
 
 /// The cluster's alerts.
 pub struct Alerts {
-    pub(crate) handles: Handles,
-    pub(crate) names: Arc<Names>,
-    pub(crate) records: Records,
-    pub(crate) keys: Arc<Keys>,
-    pub(crate) cluster: Arc<Cluster>,
-    pub(crate) responder: Arc<Responder>,
+    handles: Handles,
+    names: Arc<Names>,
+    records: Records,
+    keys: Arc<Keys>,
+    cluster: Arc<Cluster>,
+    responder: Arc<Responder>,
 }
 
 impl Alerts {
+    pub(super) fn new(storage: &Storage, keys: Arc<Keys>, cluster: Arc<Cluster>) -> Self {
+        let Storage { handles, names, records, responder, .. } = storage.clone();
+        Self { handles, names, records, keys, cluster, responder }
+    }
+
     pub(crate) async fn add(
         &self,
         NewAlert { url, heartbeat, after_secs }: NewAlert,

@@ -20,11 +20,9 @@ use kepler_types::record::Singleton;
 use kepler_types::time::UnixMillis;
 use tracing::{info, warn};
 
+use crate::common::steps::step_after;
 use crate::people::keys::Keys;
-use crate::services::chores::step_after;
-use crate::storage::names::Names;
-use crate::storage::procedures::Procedures;
-use crate::storage::records::Records;
+use crate::storage::{Names, Procedures, Records, Storage};
 use crate::{AdminError, ReadError, WriteError, random};
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
@@ -33,14 +31,19 @@ const PERIOD_SECS: RangeInclusive<u64> = 300..=30 * 86_400;
 const DEFAULT_PERIOD_SECS: u64 = 3600;
 
 pub(crate) struct DynamicDns {
-    pub handles: Handles,
-    pub names: Arc<Names>,
-    pub records: Records,
-    pub procedures: Arc<Procedures>,
-    pub keys: Arc<Keys>,
+    handles: Handles,
+    names: Arc<Names>,
+    records: Records,
+    procedures: Arc<Procedures>,
+    keys: Arc<Keys>,
 }
 
 impl DynamicDns {
+    pub(super) fn new(storage: &Storage, keys: Arc<Keys>) -> Self {
+        let Storage { handles, names, records, procedures, .. } = storage.clone();
+        Self { handles, names, records, procedures, keys }
+    }
+
     /// Replaces the settings. `https_name` is that of automatic https.
     pub async fn start(&self, new: NewFollow, https_name: Option<String>) -> Result<(), AdminError> {
         let url = webhook::as_pasted(&new.url);

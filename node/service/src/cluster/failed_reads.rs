@@ -1,4 +1,4 @@
-//! Keeps a failed read from making a health report look better than it is.
+//! Prevents a failed read from making a health report look better than it is.
 
 use kepler_api::HealthProblem;
 use kepler_chunks::health;

@@ -1,4 +1,4 @@
-//! Tells the clients that follow events when the cluster's health changes.
+//! Sends an event to subscribed clients when the cluster's health changes.
 
 use std::sync::Arc;
 use std::time::Duration;

@@ -25,9 +25,7 @@ use tracing::debug;
 use self::orders::Orders;
 use super::dynamic_dns;
 use crate::people::keys::Keys;
-use crate::storage::names::Names;
-use crate::storage::procedures::Procedures;
-use crate::storage::records::Records;
+use crate::storage::{Names, Procedures, Records, Storage};
 use crate::{AdminError, ReadError};
 
 /// How often a node looks for new settings and certificates.
@@ -66,18 +64,24 @@ impl Served {
 pub struct Https {
     /// What the gateway serves.
     pub served: Served,
-    pub(crate) handles: Handles,
-    pub(crate) names: Arc<Names>,
-    pub(crate) records: Records,
-    pub(crate) procedures: Arc<Procedures>,
-    pub(crate) keys: Arc<Keys>,
+    handles: Handles,
+    names: Arc<Names>,
+    records: Records,
+    procedures: Arc<Procedures>,
+    keys: Arc<Keys>,
     /// When the last read of the challenge began, and its result. Anyone can ask, so all who wait share one read.
-    pub(crate) challenges: Mutex<Option<(Instant, Option<Certificate>)>>,
+    challenges: Mutex<Option<(Instant, Option<Certificate>)>>,
 }
 
 impl Https {
     /// The ALPN name by which a CA asks for [`Https::challenge`].
     pub const CHALLENGE_PROTOCOL: &[u8] = acme::CHALLENGE_PROTOCOL;
+
+    pub(super) fn new(storage: &Storage, keys: Arc<Keys>) -> Self {
+        let Storage { handles, names, records, procedures, .. } = storage.clone();
+        let challenges = Mutex::default();
+        Self { served: Served::default(), handles, names, records, procedures, keys, challenges }
+    }
 
     pub(crate) async fn enable(&self, request: EnableHttps) -> Result<HttpsStatus, AdminError> {
         let site = site(request).map_err(|error| AdminError::Invalid(error.to_string()))?;

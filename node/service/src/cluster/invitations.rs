@@ -31,10 +31,8 @@ use tracing::{debug, info};
 
 use crate::cluster::Cluster;
 use crate::people::keys::Keys;
-use crate::storage::names::Names;
-use crate::storage::procedures::Procedures;
 use crate::storage::recoder::calculate;
-use crate::storage::records::Records;
+use crate::storage::{Names, Procedures, Records, Storage};
 use crate::{ReadError, WriteError};
 
 /// Requests to join that are decided at once. Each costs a majority read before its secret is known to be valid.
@@ -81,28 +79,12 @@ pub struct Invitations {
 }
 
 impl Invitations {
-    pub(crate) fn new(
-        handles: &Handles,
-        cluster: Arc<Cluster>,
-        names: Arc<Names>,
-        records: Records,
-        procedures: Arc<Procedures>,
-        keys: Arc<Keys>,
-        chunk_size: usize,
-    ) -> Self {
-        let (view, roster_status) = (handles.view.clone(), handles.roster_status.clone());
-        Self {
-            me: handles.me,
-            cluster,
-            view,
-            roster_status,
-            names,
-            records,
-            procedures,
-            keys,
-            chunk_size,
-            secrets: Mutex::default(),
-        }
+    pub(crate) fn new(storage: &Storage, cluster: Arc<Cluster>, keys: Arc<Keys>) -> Self {
+        let Storage { handles, names, records, procedures, .. } = storage.clone();
+        let Handles { me, view, roster_status, .. } = handles;
+        let chunk_size = storage.config.chunk_size;
+        let secrets = Mutex::default();
+        Self { me, cluster, view, roster_status, names, records, procedures, keys, chunk_size, secrets }
     }
 
     /// Sets the keys and tokens that new machines get from now on.

@@ -22,9 +22,7 @@ use tokio::sync::Semaphore;
 
 use self::verify::Verifier;
 use crate::storage::inspection::{Storing, find};
-use crate::storage::members::Members;
-use crate::storage::names::Names;
-use crate::storage::reader::Reader;
+use crate::storage::{Members, Names, Reader, Storage};
 use crate::{Limits, OperatorError, ReadError, VerifyStream};
 
 /// The most leaves of a file whose chunks are located: the answer is built in memory.
@@ -43,16 +41,9 @@ pub struct Operations {
 }
 
 impl Operations {
-    pub fn new(
-        handles: &Handles,
-        chunks: Chunks,
-        names: Arc<Names>,
-        reader: Arc<Reader>,
-        members: Arc<Members>,
-        limits: Limits,
-    ) -> Self {
-        let verifying = Arc::new(Semaphore::new(1));
-        Self { handles: handles.clone(), chunks, names, reader, members, verifying, limits }
+    pub fn new(storage: &Storage) -> Self {
+        let Storage { handles, chunks, names, reader, members, limits, .. } = storage.clone();
+        Self { handles, chunks, names, reader, members, verifying: Arc::new(Semaphore::new(1)), limits }
     }
 
     pub async fn locate(&self, name: &Name, if_down: Option<NodeId>) -> Result<api::Located, ReadError> {

@@ -64,7 +64,7 @@ impl Cluster {
         self.redundancy(&GetRedundancy::default()).await
     }
 
-    pub(crate) fn recoder(&self) -> Recoder {
+    pub(super) fn recoder(&self) -> Recoder {
         Recoder {
             handles: self.handles.clone(),
             catalog: self.catalog.clone(),

@@ -1,8 +1,30 @@
-//! The caps of the services that no setting changes. They are parameters so that tests can exceed them.
+//! The settings of the services, and their fixed caps. The caps are parameters so that tests can exceed them.
 
+use std::path::PathBuf;
 use std::time::Duration;
 
 use kepler_base::tasks::Patience;
+
+/// The settings that the services need.
+#[derive(Clone, Debug)]
+pub struct Config {
+    /// The folder of cached thumbnails.
+    pub thumbnail_cache: PathBuf,
+    /// `THUMBNAIL_CACHE_MB`, in bytes.
+    pub thumbnail_cache_bytes: u64,
+    /// `BACKUP_DIRS`.
+    pub backup_dirs: Vec<PathBuf>,
+    /// `FORGET_AFTER_SECS`.
+    pub forget_after: Duration,
+    /// `CHUNK_SIZE_MB`, in bytes.
+    pub chunk_size: usize,
+    /// `GC_GRACE_SECS`.
+    pub gc_grace: Duration,
+    /// How long garbage collection takes at most to free a chunk.
+    pub frees_after: Duration,
+    /// The caps that no setting changes.
+    pub limits: Limits,
+}
 
 /// Caps on the memory and time that one request takes, and on how long background work may fail unreported.
 #[derive(Clone, Copy, Debug)]

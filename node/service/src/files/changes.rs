@@ -13,7 +13,6 @@ use std::time::Duration;
 use kepler_api::Event;
 use kepler_api::wire::{Answer, FeedChange, FeedChanges, FeedPosition, FeedQuery, Question};
 use kepler_catalog::command::Consistency;
-use kepler_replication::Handles;
 use kepler_types::access::Grant;
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::name::Name;
@@ -22,7 +21,7 @@ use tokio::sync::broadcast;
 
 use crate::ReadError;
 use crate::storage::change_log::{ChangeLog, filter};
-use crate::storage::members::Members;
+use crate::storage::{Members, Storage};
 
 /// How long another member has to catch up and read a page.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
@@ -121,8 +120,9 @@ pub struct Feed {
 }
 
 impl Feed {
-    pub(crate) fn new(handles: &Handles, log: ChangeLog, members: Arc<Members>, chunk_size: usize) -> Self {
-        Self { me: handles.me, log, members, events: handles.events.clone(), chunk_size }
+    pub(crate) fn new(storage: &Storage) -> Self {
+        let Storage { config, handles, change_log: log, members, .. } = storage.clone();
+        Self { me: handles.me, log, members, events: handles.events, chunk_size: config.chunk_size }
     }
 
     /// The next page of the names that `grants` allow to list. While there are none, it waits until `timeout` ends.

@@ -30,10 +30,7 @@ use tracing::{info, warn};
 
 use crate::files::locks::{Locks, Submitted};
 use crate::people::keys::Keys;
-use crate::storage::admission::Admission;
-use crate::storage::names::Names;
-use crate::storage::procedures::Procedures;
-use crate::storage::records::Records;
+use crate::storage::{Admission, Names, Procedures, Records, Storage};
 use crate::{FolderStream, WriteError, random};
 
 /// How often a node tries to catch up before a job. One attempt may fail because a member is busy.
@@ -99,16 +96,9 @@ impl Drop for Running {
 }
 
 impl Folders {
-    pub fn new(
-        handles: &Handles,
-        keys: Arc<Keys>,
-        names: Arc<Names>,
-        records: Records,
-        procedures: Arc<Procedures>,
-        locks: Arc<Locks>,
-        admission: Arc<Admission>,
-    ) -> Self {
-        let Handles { me, store, tasks, .. } = handles.clone();
+    pub fn new(storage: &Storage, keys: Arc<Keys>, locks: Arc<Locks>) -> Self {
+        let Storage { handles, names, records, procedures, admission, .. } = storage.clone();
+        let Handles { me, store, tasks, .. } = handles;
         let (running, takeover) = (Mutex::default(), Mutex::new(Takeover::new(me)));
         Self { me, store, tasks, keys, names, records, procedures, locks, admission, running, takeover }
     }

@@ -10,7 +10,6 @@ use kepler_base::tasks::Tasks;
 use kepler_records::lock;
 use kepler_records::lock::update::{Edit, Edited, Refused};
 use kepler_records::lock::{Lock, LockTable, Scope, is_within, top_of};
-use kepler_replication::Handles;
 use kepler_types::access::{Caller, CallerId, Right};
 use kepler_types::name::Name;
 use kepler_types::record;
@@ -19,9 +18,7 @@ use parking_lot::Mutex;
 use tokio::sync::oneshot;
 
 use crate::people::keys::Keys;
-use crate::storage::names::{Freshness, Names};
-use crate::storage::procedures::Procedures;
-use crate::storage::records::Records;
+use crate::storage::{Freshness, Names, Procedures, Records, Storage};
 use crate::{ReadError, WriteError};
 
 /// The locks that a request may use: those of its caller whose tokens it submits.
@@ -56,15 +53,9 @@ pub struct Locks {
 }
 
 impl Locks {
-    pub fn new(
-        handles: &Handles,
-        names: Arc<Names>,
-        records: Records,
-        procedures: Arc<Procedures>,
-        keys: Arc<Keys>,
-    ) -> Self {
-        let Handles { tasks, .. } = handles.clone();
-        Self { tasks, names, records, procedures, keys, waiting: Mutex::default() }
+    pub fn new(storage: &Storage, keys: Arc<Keys>) -> Self {
+        let Storage { handles, names, records, procedures, .. } = storage.clone();
+        Self { tasks: handles.tasks, names, records, procedures, keys, waiting: Mutex::default() }
     }
 
     /// The locks on a path, above it and below it.

@@ -26,11 +26,7 @@ use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Version};
 use tracing::warn;
 
-use crate::storage::admission::Admission;
-use crate::storage::names::Names;
-use crate::storage::procedures::Procedures;
-use crate::storage::records::Records;
-use crate::storage::writer::{Options, Writer};
+use crate::storage::{Admission, Names, Options, Procedures, Records, Storage, Writer};
 use crate::{
     Description, Limits, Missing, Piece, ReadError, Receipt, SumsLater, WriteError, WriteRequest, random,
 };
@@ -107,16 +103,9 @@ pub struct Multipart {
 }
 
 impl Multipart {
-    pub fn new(
-        handles: &Handles,
-        names: Arc<Names>,
-        records: Records,
-        procedures: Arc<Procedures>,
-        writer: Arc<Writer>,
-        admission: Arc<Admission>,
-        limits: Limits,
-    ) -> Self {
-        let Handles { store, tasks, .. } = handles.clone();
+    pub fn new(storage: &Storage) -> Self {
+        let Storage { handles, names, records, procedures, writer, admission, limits, .. } = storage.clone();
+        let Handles { store, tasks, .. } = handles;
         Self { store, tasks, names, records, procedures, writer, admission, limits }
     }
 

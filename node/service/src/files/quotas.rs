@@ -10,9 +10,7 @@ use kepler_types::quota::{Quota, QuotaLimit};
 use kepler_types::record;
 use tracing::{debug, warn};
 
-use crate::storage::names::Names;
-use crate::storage::procedures::Procedures;
-use crate::storage::records::Records;
+use crate::storage::{Names, Procedures, Records, Storage};
 use crate::{ReadError, WriteError};
 
 /// How long a request waits for the usage of a folder to be counted.
@@ -27,8 +25,9 @@ pub struct Quotas {
 }
 
 impl Quotas {
-    pub const fn new(store: Store, names: Arc<Names>, records: Records, procedures: Arc<Procedures>) -> Self {
-        Self { store, names, records, procedures }
+    pub fn new(storage: &Storage) -> Self {
+        let Storage { handles, names, records, procedures, .. } = storage.clone();
+        Self { store: handles.store, names, records, procedures }
     }
 
     /// All quotas with their usage.

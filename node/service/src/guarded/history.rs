@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 
 use super::{Guarded, listing};
 use crate::history::reader::Moment;
-use crate::storage::names::Freshness;
+use crate::storage::Freshness;
 use crate::{
     HistoryError, ListQuery, Missing, OpenFile, Page, Piece, ReadError, Restore, RestoreStream, Services,
     Source, Subject, WriteError,

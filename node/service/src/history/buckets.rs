@@ -11,19 +11,19 @@ use kepler_records::procedure::CallError as _;
 use kepler_types::level;
 use kepler_types::name::Name;
 
-use super::Base;
+use crate::storage::Storage;
 use crate::storage::bucket_cache::BucketCache;
 use crate::storage::leases::EXPIRE_WITHIN;
 use crate::{ReadError, WriteError};
 
 /// The settings of buckets, each under the name of its folder.
 pub struct Buckets {
-    base: Base,
+    base: Storage,
     lifecycles: BucketCache<Arc<Lifecycle>>,
 }
 
 impl Buckets {
-    pub(super) fn new(base: Base) -> Self {
+    pub(super) fn new(base: Storage) -> Self {
         Self { lifecycles: BucketCache::default(), base }
     }
 
@@ -132,7 +132,7 @@ impl Buckets {
     /// Waits until no member uses settings that it read before now. Only a member that does not confirm it makes this wait for
     /// the leases to expire.
     async fn revoke_leases(&self) {
-        let Base { names, members, .. } = &self.base;
+        let Storage { names, members, .. } = &self.base;
         let revoking = async {
             let is_understood = names.requires(level::BUCKET_LEASES).await.is_ok();
             let is_accepted = |answer: &Option<Answer>| *answer == Some(Answer::Accepted);

@@ -10,9 +10,10 @@ use kepler_records::history::space::{self, Counted};
 use kepler_types::time::Instant;
 use tokio::sync::Mutex;
 
-use super::{Base, CHECK_EVERY, History, OVERDUE_AFTER, drift};
+use super::{CHECK_EVERY, History, OVERDUE_AFTER, drift};
 use crate::WriteError;
-use crate::services::chores::step_after;
+use crate::common::steps::step_after;
+use crate::storage::Storage;
 use crate::storage::admission::Recount;
 
 /// With more changed names than this, everything is counted again.
@@ -32,7 +33,7 @@ pub struct RunningCount {
 }
 
 impl RunningCount {
-    async fn refresh(&mut self, base: &Base) -> Result<(), WriteError> {
+    async fn refresh(&mut self, base: &Storage) -> Result<(), WriteError> {
         let store = &base.handles.store;
         if !store.quotas().any() {
             self.counted = Counted::default();
@@ -65,13 +66,13 @@ impl RunningCount {
 
 /// The periodic count, which also sets the metrics of history.
 pub struct Counter {
-    base: Base,
+    base: Storage,
     history: Arc<History>,
     count: Arc<Mutex<RunningCount>>,
 }
 
 impl Counter {
-    pub const fn new(base: Base, history: Arc<History>, count: Arc<Mutex<RunningCount>>) -> Self {
+    pub const fn new(base: Storage, history: Arc<History>, count: Arc<Mutex<RunningCount>>) -> Self {
         Self { base, history, count }
     }
 
@@ -112,13 +113,13 @@ impl Worker for Counter {
 ///
 /// A failed count is not retried: its writes are decided by the last one, and the [`Counter`] meets the same fault.
 pub struct Recounter {
-    base: Base,
+    base: Storage,
     requests: Vec<Recount>,
     count: Arc<Mutex<RunningCount>>,
 }
 
 impl Recounter {
-    pub const fn new(base: Base, count: Arc<Mutex<RunningCount>>) -> Self {
+    pub const fn new(base: Storage, count: Arc<Mutex<RunningCount>>) -> Self {
         Self { base, requests: Vec::new(), count }
     }
 }

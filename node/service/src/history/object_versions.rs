@@ -14,9 +14,7 @@ use kepler_types::name::Name;
 use kepler_types::version::Dot;
 
 use crate::WriteError;
-use crate::storage::past_versions::Past;
-use crate::storage::procedures::Procedures;
-use crate::storage::writer::Writer;
+use crate::storage::{Past, Procedures, Storage, Writer};
 
 /// Versions of one name that are marked as removed concurrently.
 const REMOVED_AT_ONCE: usize = 16;
@@ -32,7 +30,8 @@ pub struct ObjectVersions {
 }
 
 impl ObjectVersions {
-    pub const fn new(past: Arc<Past>, procedures: Arc<Procedures>, writer: Arc<Writer>) -> Self {
+    pub fn new(storage: &Storage) -> Self {
+        let Storage { past, procedures, writer, .. } = storage.clone();
         Self { past, procedures, writer }
     }
 

@@ -10,16 +10,16 @@ use kepler_records::history::{Folder, policy};
 use kepler_types::time::UnixMillis;
 use tracing::info;
 
-use super::Base;
+use crate::storage::Storage;
 use crate::{ReadError, WriteError};
 
 /// The policies.
-pub struct PolicyStore(pub(super) Base);
+pub struct PolicyStore(pub(super) Storage);
 
 impl PolicyStore {
     /// All policies in this node's catalog.
     pub async fn all(&self) -> Result<Policies, ReadError> {
-        let Base { records, names, .. } = &self.0;
+        let Storage { records, names, .. } = &self.0;
         let policies = Policies::new(names.default_history(), records.scan().await?, &records.scan().await?);
         Ok(policies.with_evicted(records.scan().await?))
     }

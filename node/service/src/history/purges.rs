@@ -17,9 +17,8 @@ use tokio::sync::{mpsc, watch};
 use tokio::time::timeout;
 use tracing::{info, warn};
 
-use super::Base;
 use super::reader::trash_of;
-use crate::storage::procedures::Runner;
+use crate::storage::{Runner, Storage};
 use crate::{FolderStream, ListQuery, Missing, Select, WriteError};
 
 /// The names of a folder that are purged between two progress lines, and by one procedure.
@@ -30,7 +29,7 @@ const BATCH: usize = 32;
 const PROGRESS_EVERY: Duration = Duration::from_millis(500);
 
 /// Starts purges.
-pub struct Purges(pub(super) Base);
+pub struct Purges(pub(super) Storage);
 
 impl Purges {
     /// Starts a purge, of a user's `own` history if that is given. That of a folder goes on only while the stream is read.
@@ -58,7 +57,7 @@ impl Purges {
 }
 
 struct Purge {
-    base: Base,
+    base: Storage,
     request: Request,
     caller: Caller,
     own: Option<OwnHistory>,
@@ -226,7 +225,7 @@ pub fn writable_parts(caller: &Caller, folder: &Folder) -> Vec<Folder> {
 }
 
 /// The lines that `work` sends from a task of its own.
-fn in_background<F>(base: &Base, work: impl FnOnce(mpsc::Sender<FolderLine>) -> F) -> FolderStream
+fn in_background<F>(base: &Storage, work: impl FnOnce(mpsc::Sender<FolderLine>) -> F) -> FolderStream
 where
     F: Future<Output = Option<()>> + Send + 'static,
 {

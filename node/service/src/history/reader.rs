@@ -28,7 +28,7 @@ use kepler_types::version::{Version, head};
 use tokio::sync::Semaphore;
 
 use super::History;
-use crate::storage::past_versions::Past;
+use crate::storage::Past;
 use crate::{Limits, ListQuery, Listed, Page, ReadError, WriteError};
 
 /// How far a client's clock may be ahead when it means the present.

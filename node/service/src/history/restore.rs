@@ -18,7 +18,6 @@ use kepler_records::history::{Folder, as_of};
 use kepler_records::procedure::{CallError as _, ErrorKind};
 use kepler_records::sharing::history_access::HistoryAccess;
 use kepler_records::sharing::{Participant, SharedFolder};
-use kepler_replication::Handles;
 use kepler_store::{NameHistory, Select};
 use kepler_types::access::CallerId;
 use kepler_types::name::Name;
@@ -31,9 +30,7 @@ use super::History;
 use super::reader::{HistoryError, HistoryReader, Moment, trash_of};
 use super::restore_room::RestoreRoom;
 use crate::people::keys::Keys;
-use crate::storage::past_versions::Past;
-use crate::storage::procedures::{Procedures, Runner};
-use crate::storage::writer::Writer;
+use crate::storage::{Past, Procedures, Runner, Storage, Writer};
 use crate::{ReadError, WriteError};
 
 /// Names that are restored at the same time, so that their writes share commits and round trips.
@@ -136,15 +133,13 @@ enum Outcome {
 
 impl Restorer {
     pub fn new(
-        handles: &Handles,
+        storage: &Storage,
         keys: Arc<Keys>,
-        past: Arc<Past>,
         history: Arc<History>,
         reader: Arc<HistoryReader>,
-        procedures: Arc<Procedures>,
-        writer: Arc<Writer>,
     ) -> Self {
-        Self { tasks: handles.tasks.clone(), keys, past, history, reader, procedures, writer }
+        let Storage { handles, past, procedures, writer, .. } = storage.clone();
+        Self { tasks: handles.tasks, keys, past, history, reader, procedures, writer }
     }
 
     /// Restores a file, or starts to restore a folder. Only the versions that `access` sees count.

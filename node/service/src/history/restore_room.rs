@@ -9,15 +9,15 @@ use kepler_types::name::Name;
 use kepler_types::quota::Quota;
 use kepler_types::version::Content;
 
-use super::Base;
 use crate::WriteError;
+use crate::storage::Storage;
 use crate::storage::admission::Admitted;
 
 /// Changes that are weighed by one procedure.
 const CHANGES_AT_ONCE: usize = 512;
 
 /// Makes reservations.
-pub struct RestoreRooms(pub(super) Base);
+pub struct RestoreRooms(pub(super) Storage);
 
 /// The reservations of one restore, which last until it is dropped.
 #[derive(Default)]
@@ -29,7 +29,7 @@ pub struct RestoreRoom {
 
 /// The changes of a restore that is about to begin.
 pub struct RestorePlan<'a> {
-    base: &'a Base,
+    base: &'a Storage,
     quotas: Vec<Quota>,
     growth: Growth,
     /// The changes that are not in `growth` yet.

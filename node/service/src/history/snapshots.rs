@@ -9,11 +9,11 @@ use kepler_types::access::{CallerId, KeyId};
 use kepler_types::record::{self, Stored};
 use tracing::info;
 
-use super::Base;
+use crate::storage::Storage;
 use crate::{Missing, ReadError, WriteError};
 
 /// The snapshots.
-pub struct Snapshots(pub(super) Base);
+pub struct Snapshots(pub(super) Storage);
 
 impl Snapshots {
     /// The snapshots on, above and below a folder in this node's catalog, the oldest first. Incomplete ones have no `seen`.

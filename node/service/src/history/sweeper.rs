@@ -23,15 +23,16 @@ use super::clock_watch::ClockWatch;
 use super::counter::{Counter, Recounter};
 use super::drift::{self, TrashCheck};
 use super::object_versions::ObjectVersions;
-use super::{Base, CHECK_EVERY, History, OVERDUE_AFTER};
+use super::{CHECK_EVERY, History, OVERDUE_AFTER};
+use crate::common::steps::step_after;
 use crate::files::multipart::Multipart;
-use crate::services::chores::step_after;
+use crate::storage::Storage;
 use crate::{ReadError, WriteError};
 
 /// The background work of history. The first reachable home replica of one fixed name sweeps for the whole cluster, so the
 /// next one takes over as soon as gossip misses it.
 pub struct Sweeper {
-    base: Base,
+    base: Storage,
     history: Arc<History>,
     multipart: Arc<Multipart>,
     object_versions: Arc<ObjectVersions>,
@@ -42,12 +43,12 @@ pub struct Sweeper {
 
 impl Sweeper {
     pub(crate) fn new(
-        base: Base,
+        base: Storage,
         history: Arc<History>,
         multipart: Arc<Multipart>,
         object_versions: Arc<ObjectVersions>,
-        frees_after: Duration,
     ) -> Self {
+        let frees_after = base.config.frees_after;
         let clock = ClockWatch::new(base.handles.store.clone());
         Self { base, history, multipart, object_versions, frees_after, clock }
     }

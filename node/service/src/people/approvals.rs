@@ -10,8 +10,7 @@ use kepler_types::access::CallerId;
 use kepler_types::record;
 use tokio::sync::Mutex;
 
-use crate::storage::names::Names;
-use crate::storage::records::Records;
+use crate::storage::{Names, Records, Storage};
 use crate::{Limits, ReadError, WriteError, random};
 
 /// Approved deletions.
@@ -24,7 +23,8 @@ pub(crate) struct Approvals {
 }
 
 impl Approvals {
-    pub fn new(names: Arc<Names>, records: Records, limits: Limits) -> Self {
+    pub fn new(storage: &Storage) -> Self {
+        let Storage { names, records, limits, .. } = storage.clone();
         Self { names, records, limits, adding: Mutex::default() }
     }
 

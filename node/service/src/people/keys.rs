@@ -1,4 +1,4 @@
-//! Access keys and users: the callers that are admitted beside the holder of the API token.
+//! Access keys and users: all callers other than the holder of the API token.
 //!
 //! Keys, revocations and the master secret are records, so each node checks every key by itself, also during a partition. It
 //! asks a majority only before it refuses a key that it does not know. A revocation takes effect on a node within [`FRESH`] of
@@ -29,7 +29,6 @@ use kepler_base::clock::wall_clock;
 use kepler_base::config::ClusterKey;
 use kepler_base::tasks::Tasks;
 use kepler_records::keys::{FormerKey, LinkSelection, TypedPassword};
-use kepler_replication::Handles;
 use kepler_store::Store;
 use kepler_types::access::{
     Caller, CallerId, Grant, InvalidKey, Key, KeyId, KeyKind, MAX_PASSWORD_CHARS, Owner, Right,
@@ -48,9 +47,7 @@ use self::passwords::Passwords;
 pub use self::secret::is_same;
 use self::secret::{Purpose, Secret};
 pub use self::signins::SignInError;
-use crate::storage::names::Names;
-use crate::storage::procedures::Procedures;
-use crate::storage::records::Records;
+use crate::storage::{Names, Procedures, Records, Storage};
 use crate::{Limits, Missing, ReadError, WriteError, random};
 
 /// How long a key is cached.
@@ -95,17 +92,11 @@ pub struct Keys {
 }
 
 impl Keys {
-    pub(crate) fn new(
-        handles: &Handles,
-        names: Arc<Names>,
-        records: Records,
-        procedures: Arc<Procedures>,
-        limits: Limits,
-    ) -> Self {
-        let Handles { store, tasks, .. } = handles.clone();
+    pub(crate) fn new(storage: &Storage) -> Self {
+        let Storage { handles, names, records, procedures, limits, .. } = storage.clone();
         Self {
-            store,
-            tasks,
+            store: handles.store,
+            tasks: handles.tasks,
             names,
             records,
             procedures,

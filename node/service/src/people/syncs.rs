@@ -1,4 +1,4 @@
-//! Keeps what each device's two-way sync reports; see [`kepler_records::syncs`].
+//! Stores the reports of each device's two-way sync; see [`kepler_records::syncs`].
 //!
 //! Reports wait in memory for a periodic job, so no request waits for a write, and no client decides how often one happens.
 
@@ -15,8 +15,7 @@ use parking_lot::Mutex;
 use tracing::debug;
 
 use crate::people::keys::Keys;
-use crate::storage::names::Names;
-use crate::storage::records::Records;
+use crate::storage::{Names, Records, Storage};
 use crate::{Limits, ReadError, WriteError};
 
 /// The most stuck syncs that health lists, beginning with the oldest.
@@ -48,15 +47,10 @@ enum KeyState {
 }
 
 impl Syncs {
-    pub(crate) fn new(names: Arc<Names>, records: Records, keys: Arc<Keys>, limits: Limits) -> Self {
-        Self {
-            names,
-            records,
-            keys,
-            limits,
-            pending: Mutex::default(),
-            storing: tokio::sync::Mutex::default(),
-        }
+    pub(crate) fn new(storage: &Storage, keys: Arc<Keys>) -> Self {
+        let Storage { names, records, limits, .. } = storage.clone();
+        let storing = tokio::sync::Mutex::default();
+        Self { names, records, keys, limits, pending: Mutex::default(), storing }
     }
 
     /// Queues a report. One that exceeds a cap is dropped, and the sync's next request brings it again.

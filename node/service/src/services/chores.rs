@@ -9,7 +9,9 @@ use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_replication::Handles;
 use kepler_store::Activity;
 
-use crate::{ReadError, Services, WriteError};
+use super::Services;
+use crate::WriteError;
+use crate::common::steps::step_after;
 
 /// How often the frequent jobs run, and a sweep checks whether it can begin.
 const TIDY_EVERY: Duration = Duration::from_secs(5);
@@ -26,7 +28,7 @@ const OVERDUE_AFTER: Duration = Duration::from_secs(6 * 3_600);
 type Job = for<'a> fn(&'a Services) -> BoxFuture<'a, Result<(), WriteError>>;
 
 /// Starts all jobs.
-pub(crate) fn spawn(services: &Arc<Services>, handles: &Handles) {
+pub(super) fn spawn(services: &Arc<Services>, handles: &Handles) {
     let start = |spec: Spec, is_sweep: bool, job: Job| {
         handles.tasks.spawn_worker(Chore {
             services: services.clone(),
@@ -59,38 +61,6 @@ pub(crate) fn spawn(services: &Arc<Services>, handles: &Handles) {
     sweep("sync-sweep", "forgets two-way syncs that have ended", |s| s.syncs.sweep().boxed());
     sweep("lock-sweep", "deletes expired WebDAV locks", |s| s.locks.sweep().boxed());
     sweep("move-sweep", "forgets partial moves that were never retried", |s| s.folders.sweep().boxed());
-}
-
-/// How a worker's step ends after work with this result.
-pub(crate) fn step_after(result: Result<(), WriteError>) -> anyhow::Result<Step> {
-    match result {
-        Ok(()) => Ok(Step::Idle),
-        Err(error) if is_no_fault_of_task(&error) => Ok(Step::Skipped),
-        Err(error) => Err(error.into()),
-    }
-}
-
-/// Whether the cause is an upgrade in progress, or a problem that health reports by itself: absent members, full disks,
-/// missing chunks or an undecodable record. Each task that meets it would otherwise repeat that problem.
-pub(crate) const fn is_no_fault_of_task(error: &WriteError) -> bool {
-    matches!(
-        error,
-        WriteError::NotReady(_)
-            | WriteError::NoQuorum { .. }
-            | WriteError::Stalled { .. }
-            | WriteError::Unknown { .. }
-            | WriteError::MemberTooOld(_)
-            | WriteError::DiskFull { .. }
-            | WriteError::AtCapacity { .. }
-            | WriteError::NoRoom
-            | WriteError::Read(
-                ReadError::NotReady(_)
-                    | ReadError::NoQuorum { .. }
-                    | ReadError::ChunkUnavailable(_)
-                    | ReadError::FileUnavailable { .. }
-                    | ReadError::Undecodable(_)
-            )
-    )
 }
 
 struct Chore {
@@ -127,19 +97,5 @@ impl Worker for Chore {
             tokio::time::sleep(SWEEP_EVERY).await;
         }
         self.activity.pause(TIDY_EVERY).await;
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn a_missing_majority_is_not_a_failure_of_a_task_but_a_broken_database_is() {
-        let no_majority = ReadError::NoQuorum { answered: 1, needed: 2 };
-        assert_eq!(step_after(Err(no_majority.into())).ok(), Some(Step::Skipped));
-        let broken = ReadError::Store(anyhow::anyhow!("no such table"));
-        let error = step_after(Err(broken.into())).expect_err("it is a failure");
-        assert_eq!(format!("{error:#}"), "reading failed: no such table");
     }
 }

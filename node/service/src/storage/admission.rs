@@ -1,6 +1,6 @@
 //! Enforces quotas on writes.
 //!
-//! Each node counts the usage of folders itself (`store/quotas.rs`). A write of known size is refused before its body is
+//! Each node counts the usage of folders itself (in `kepler_store`). A write of known size is refused before its body is
 //! read; any other is refused once it has outgrown the room. History is counted in the background, so a write that
 //! the last count would refuse first asks for a new one.
 

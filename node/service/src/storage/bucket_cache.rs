@@ -64,14 +64,9 @@ pub struct LocalBuckets {
 
 impl LocalBuckets {
     pub fn new(names: Arc<Names>, members: Arc<Members>, leases: &Arc<Leases>) -> Self {
-        Self {
-            names,
-            members,
-            leases: leases.clone(),
-            local: BucketCache::default(),
-            recent: BucketCache::default(),
-            agreed: Mutex::default(),
-        }
+        let local = BucketCache::default();
+        let recent = BucketCache::default();
+        Self { names, members, leases: leases.clone(), local, recent, agreed: Mutex::default() }
     }
 
     /// The settings without asking other members. They can be outdated on a node that was cut off.

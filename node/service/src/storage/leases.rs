@@ -1,4 +1,4 @@
-//! How long this node may use the settings of buckets that it has cached.
+//! Leases that limit how long this node may use cached bucket settings.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};

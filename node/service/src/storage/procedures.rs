@@ -25,13 +25,13 @@ use crate::{Description, Missing, Piece, ReadError, Source, SumsLater, WriteErro
 
 /// Runs procedures on this node.
 pub struct Procedures {
-    store: Store,
-    names: Arc<Names>,
-    records: Records,
-    writer: Arc<Writer>,
-    past: Arc<Past>,
-    members: Arc<Members>,
-    chains: Arc<Chains>,
+    pub(super) store: Store,
+    pub(super) names: Arc<Names>,
+    pub(super) records: Records,
+    pub(super) writer: Arc<Writer>,
+    pub(super) past: Arc<Past>,
+    pub(super) members: Arc<Members>,
+    pub(super) chains: Arc<Chains>,
 }
 
 /// How a procedure is run.
@@ -46,18 +46,6 @@ pub struct Runner<'a> {
 }
 
 impl Procedures {
-    pub const fn new(
-        store: Store,
-        names: Arc<Names>,
-        records: Records,
-        writer: Arc<Writer>,
-        past: Arc<Past>,
-        members: Arc<Members>,
-        chains: Arc<Chains>,
-    ) -> Self {
-        Self { store, names, records, writer, past, members, chains }
-    }
-
     /// Runs a procedure to its end. `by` is recorded in the files that it writes and deletes.
     pub async fn run<T>(&self, procedure: Procedure<T>, by: Option<CallerId>) -> Result<T, WriteError> {
         self.run_as(procedure, Runner { by, ..Runner::default() }).await

@@ -70,14 +70,8 @@ pub struct Reader {
 impl Reader {
     pub fn new(handles: &Handles, chunks: Chunks, chunk_size: usize) -> Self {
         let Handles { swarm, tasks, .. } = handles.clone();
-        Self {
-            swarm,
-            tasks,
-            chunks,
-            chunk_size,
-            manifests: Manifests::default(),
-            lent: Budget::new(LENT_BYTES),
-        }
+        let lent = Budget::new(LENT_BYTES);
+        Self { swarm, tasks, chunks, chunk_size, manifests: Manifests::default(), lent }
     }
 
     /// Fetches a chunk by its id.

@@ -1,4 +1,4 @@
-//! Has the members vote on a redundancy, for an operator or for the restore of a backup.
+//! Proposes a new redundancy to the members' vote, for an operator or for the restore of a backup.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;

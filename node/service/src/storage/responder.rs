@@ -1,18 +1,19 @@
-//! Answers members' questions about this node. It looks at this node alone.
+//! Answers members' questions about this node. It reads only local state.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use kepler_api as api;
-use kepler_api::HostStatus;
 use kepler_api::wire::{
     Answer, Checked, Copied, CopyState, Forms, MAX_CHUNKS, MAX_DETAIL_BYTES, Page, Question,
 };
+use kepler_api::{HostStatus, MissingDecoder};
 use kepler_base::clock::wall_clock;
 use kepler_base::config::ApiTokens;
 use kepler_base::machine;
 use kepler_base::tasks::Tasks;
 use kepler_chunks::coding::codec::fold;
+use kepler_media::{Sandbox, Unrendered};
 use kepler_net::swarm;
 use kepler_replication::{Handles, RosterStatus, replicator};
 use kepler_store::{DatabaseError, ReadError, Store};
@@ -206,7 +207,7 @@ impl Responder {
             file_system_warning: file_system.warning(),
             open_files_limit: machine::open_files_limit(),
             kernel: machine::kernel(),
-            missing_decoders: Some(crate::browsing::thumbnails::missing_decoders()),
+            missing_decoders: Some(missing_decoders()),
             tokens: self.token_fingerprints.lock().clone(),
             ..HostStatus::default()
         }
@@ -261,6 +262,12 @@ impl Responder {
             }
         }
     }
+}
+
+/// The kinds of files that this node makes no thumbnails of.
+fn missing_decoders() -> Vec<MissingDecoder> {
+    let describe = |Unrendered { kinds, cause, fix }| MissingDecoder { kinds: kinds.to_owned(), cause, fix };
+    Sandbox::default().unrendered().into_iter().map(describe).collect()
 }
 
 fn refused(why: &str) -> Answer {

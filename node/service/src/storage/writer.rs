@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | `pieces` | cuts a request's pieces into leaves |
 //! | `originals` | finds stored files that a write copies from, and adds references to their chunks |
-//! | `labels` | what a write is to S3: its version id and its lock |
+//! | `labels` | the S3 version id and object lock of a write |
 //! | `clock` | the time of a write |
 //! | `open_write` | one write from its dot to its publication |
 
@@ -85,22 +85,10 @@ impl Writer {
         queue_grew: Arc<Notify>,
     ) -> Self {
         let originals = Originals::new(names.clone(), chunks.clone(), handles.store.clone());
-        let backend = Backend {
-            handles: handles.clone(),
-            catalog,
-            chunks,
-            originals,
-            queue_grew,
-            clock: Clock::default(),
-        };
-        Self {
-            backend: Arc::new(backend),
-            names,
-            admission,
-            buckets,
-            chunk_size,
-            in_progress: TaskTracker::new(),
-        }
+        let clock = Clock::default();
+        let backend = Backend { handles: handles.clone(), catalog, chunks, originals, queue_grew, clock };
+        let in_progress = TaskTracker::new();
+        Self { backend: Arc::new(backend), names, admission, buckets, chunk_size, in_progress }
     }
 
     /// The size into which this node cuts new files.

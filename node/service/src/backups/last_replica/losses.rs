@@ -13,7 +13,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 
 use crate::backups::Backups;
-use crate::storage::members::Members;
+use crate::storage::Members;
 
 /// How often the members are asked while nothing suggests a loss.
 const ASK_EVERY: Duration = Duration::from_secs(120);

@@ -8,7 +8,7 @@ use kepler_types::version::{Dot, Version};
 
 use crate::ReadError;
 use crate::backups::{Backups, failed};
-use crate::storage::reader::Dag;
+use crate::storage::Dag;
 
 /// Versions that are read at a time, and chunks that are returned.
 const BATCH: usize = 256;

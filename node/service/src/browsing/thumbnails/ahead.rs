@@ -11,9 +11,10 @@ use kepler_types::name::Name;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-use super::{IDLE_NICE, MAX_WAITING, ThumbnailError, ThumbnailSize};
-use crate::services::chores::step_after;
-use crate::{ReadError, Services};
+use super::{IDLE_NICE, MAX_WAITING, ThumbnailError, ThumbnailSize, Thumbnails};
+use crate::ReadError;
+use crate::common::steps::step_after;
+use crate::files::Files;
 
 /// The most photos that wait. The default cache has room for about as many.
 const MAX_QUEUED: usize = 1_000;
@@ -48,11 +49,14 @@ pub(super) fn is_heic(name: &Name) -> bool {
 }
 
 /// Works off the queue, one photo at a time.
-pub struct Prerenderer(pub Arc<Services>);
+pub struct Prerenderer {
+    pub files: Arc<Files>,
+    pub thumbnails: Arc<Thumbnails>,
+}
 
 impl Prerenderer {
     async fn render(&self, name: &Name) -> Result<(), ThumbnailError> {
-        let Services { files, thumbnails, .. } = &*self.0;
+        let Self { files, thumbnails } = self;
         if thumbnails.is_nearly_full().await {
             thumbnails.count("skipped");
             return Ok(());
@@ -70,7 +74,7 @@ impl Worker for Prerenderer {
     }
 
     async fn step(&mut self) -> anyhow::Result<Step> {
-        let thumbnails = &self.0.thumbnails;
+        let thumbnails = &self.thumbnails;
         if thumbnails.waiting.available_permits() < MAX_WAITING {
             return Ok(Step::NotDue);
         }
@@ -87,7 +91,7 @@ impl Worker for Prerenderer {
     }
 
     async fn wait(&mut self) {
-        let queue = &self.0.thumbnails.uploaded;
+        let queue = &self.thumbnails.uploaded;
         let is_empty = queue.names.lock().is_empty();
         if is_empty { queue.grew.notified().await } else { tokio::time::sleep(PAUSE).await }
     }

@@ -1,4 +1,4 @@
-//! The worker that checks health, and sends what [`kepler_alerts`] finds due.
+//! The worker that checks health, and sends the messages that [`kepler_alerts`] schedules.
 //!
 //! It keeps each alert's URL and notices in memory, so that it can still announce that the catalog has become unreadable.
 

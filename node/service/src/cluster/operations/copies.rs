@@ -11,7 +11,7 @@ use kepler_types::node_id::NodeId;
 use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
-use crate::storage::members::Members;
+use crate::storage::Members;
 
 /// How long a page may take, waiting for a turn included.
 const PAGE_WITHIN: Duration = Duration::from_secs(25);

@@ -27,9 +27,7 @@ use tracing::warn;
 
 use super::copies::{Copies, problem};
 use crate::storage::inspection::{Storing, find};
-use crate::storage::members::Members;
-use crate::storage::names::Names;
-use crate::storage::reader::{Dag, Reader};
+use crate::storage::{Dag, Members, Names, Reader};
 use crate::{ReadError, VerifyStream};
 
 /// How often progress is reported.

@@ -1,4 +1,4 @@
-//! What a node remembers of keys for a moment, so that a request does not ask the database for them each time.
+//! A short-lived cache of keys, so that not every request reads them from the database.
 
 use std::sync::Arc;
 use std::time::Duration;
