@@ -1,4 +1,4 @@
-//! What a node knows of its cluster at one instant. Reads and writes of chunks decide by it.
+//! A snapshot of what a node knows of its cluster. Reads and writes of chunks base their decisions on it.
 
 use kepler_catalog::roster::Roster;
 use kepler_types::chunk::ChunkId;

@@ -25,7 +25,7 @@ pub struct Volume {
     pub device: u64,
     /// Bytes free.
     pub free: u64,
-    /// Bytes in all.
+    /// The total size in bytes.
     pub size: u64,
 }
 
@@ -63,9 +63,9 @@ pub fn choose(folders: &[Volume], reserve: u64, chunk: &ChunkId, bytes: u64) -> 
 pub struct Total {
     /// Bytes free.
     pub free: u64,
-    /// Those of them that chunks can use.
+    /// The free bytes that chunks can use.
     pub room: u64,
-    /// Bytes in all.
+    /// The total size in bytes.
     pub size: u64,
 }
 
@@ -110,7 +110,7 @@ pub struct DoesNotFit {
 /// Checks that the `remaining` folders can take the bytes on the `leaving` ones, which are given as (device, bytes).
 ///
 /// # Errors
-/// They cannot.
+/// The bytes do not fit.
 pub fn check_drain(leaving: &[(u64, u64)], remaining: &[Volume], reserve: u64) -> Result<(), DoesNotFit> {
     let needed_for = |&(device, bytes): &(u64, u64)| {
         // Within one file system each chunk that moves frees the room for the next.

@@ -19,7 +19,7 @@ pub const MIN_BYTES: u64 = 512 << 10;
 /// How long a pair of members is not used after forwarding between them has failed.
 const SUSPENDED_FOR: Duration = Duration::from_secs(600);
 
-/// How long either hop may move nothing, beyond four round trips.
+/// How long either hop may go without progress, in addition to four round trips.
 const SILENCE: Duration = Duration::from_secs(2);
 
 /// A follower does not wait for a source whose link is this many times slower than its own. Links that share an uplink
@@ -42,16 +42,16 @@ pub struct Target {
 /// How the copies of one chunk travel. Targets that are not named here get theirs directly.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Chain {
-    /// Gets the chunk from the writer.
+    /// The member that gets the chunk from the writer.
     pub source: NodeId,
-    /// Fetch it from the source; at least one.
+    /// The members that fetch the chunk from the source; at least one.
     pub followers: Vec<NodeId>,
 }
 
-/// What a writer remembers of forwarding.
+/// The pairs of members between which forwarding has recently failed.
 #[derive(Clone, Debug, Default)]
 pub struct Forwarding {
-    /// Until when, by source and follower.
+    /// When the suspension of each (source, follower) pair ends.
     suspended: BTreeMap<(NodeId, NodeId), Instant>,
 }
 
@@ -98,7 +98,7 @@ pub fn should_bypass(now: Instant, since: Instant, source: &Link, follower: &Lin
     now.since(moved) >= silence(source) || is_much_slower(source, follower)
 }
 
-/// How long a hop may move nothing before it is given up.
+/// The timeout of a hop that makes no progress.
 pub fn silence(link: &Link) -> Duration {
     SILENCE + link.round_trip().unwrap_or_default().min(SILENCE / 2) * 4
 }

@@ -11,8 +11,8 @@
 //!
 //! While chunks are coded, a [`margin`] of zero is `at-risk` too, and one below zero `unavailable`.
 //!
-//! A member counts as up if it answered the question, whatever the view says of it: that is what a
-//! client's request would meet.
+//! A member counts as up if it answered the health query, whatever its state in the view. A client's request would see the
+//! same.
 
 mod awaited;
 mod background;
@@ -40,21 +40,21 @@ use kepler_types::view::{State, View};
 pub use self::copies::without_backup;
 pub use self::onsets::Onsets;
 
-/// The most members that a sentence names.
+/// The maximum number of members that a message lists.
 const MOST_NAMED: usize = 8;
 
-/// What is known of a cluster.
+/// The answering node's own knowledge of the cluster.
 #[derive(Clone, Copy, Debug)]
 pub struct Facts<'a> {
     /// The agreed list of members; `None` before admission.
     pub roster: Option<&'a Roster>,
-    /// Members by the asked node's view.
+    /// The member states in this node's view.
     pub states: &'a BTreeMap<NodeId, State>,
-    /// Members under whose id another identity is here: the successor of a lost disk, which is not admitted yet.
+    /// Members whose id gossip shows with another identity: the successor of a lost disk, which is not admitted yet.
     pub successors: &'a BTreeSet<NodeId>,
-    /// Whether the asked node serves, else what it waits for.
+    /// `Ok` if this node serves requests, else what it waits for.
     pub standing: Result<(), &'a str>,
-    /// What threatens the keys by which people are let in.
+    /// A threat to the access keys, if there is one.
     pub keys_at_risk: Option<&'a str>,
     /// The records that the asked node cannot decode.
     pub undecodable: &'a [Undecodable],
@@ -62,7 +62,7 @@ pub struct Facts<'a> {
     pub keeps_history: bool,
 }
 
-/// The members to be asked: all of the roster, and of the view those that are not gone.
+/// The members to query: the whole roster, and the members of the view that are neither dead nor left.
 pub fn members(roster: Option<&Roster>, states: &BTreeMap<NodeId, State>) -> BTreeSet<NodeId> {
     let roster = roster.into_iter().flat_map(|roster| roster.members.keys());
     let here = states.iter().filter(|(_, state)| !matches!(state, State::Dead | State::Left));
@@ -76,7 +76,7 @@ pub fn successors(roster: Option<&Roster>, view: &View) -> BTreeSet<NodeId> {
     replaced.map(|(id, _)| *id).collect()
 }
 
-/// Sums up what the members said, and says in a word how the cluster is.
+/// Aggregates the members' reports into the health of the cluster.
 pub fn judge(facts: Facts<'_>, mut nodes: Vec<NodeHealth>) -> Health {
     let mut findings = Findings::default();
     let sum = |count: fn(&NodeHealth) -> u64| nodes.iter().map(count).fold(0_u64, u64::saturating_add);
@@ -188,17 +188,16 @@ fn undecodable(record: &Undecodable) -> HealthProblem {
         .remedy(format!("{first} delete it with `kepler cluster discard {}`", record.version))
 }
 
-/// How long the copies that owners lack take, if it goes on like this: as long as the node that takes longest, and no less
-/// than all take at the rate of all, so that a node without progress counts too.
+/// The estimated seconds until repair ends at the current rate. It is the time of the slowest node, but at least the total
+/// work at the total rate, so that a node without progress counts too.
 fn time_left(nodes: &[NodeHealth], lacking: u64, all: RepairProgress) -> Option<u64> {
     let each = nodes.iter().filter_map(|node| node.repair?.secs_left(node.under_replicated));
     each.chain(all.secs_left(lacking)).max()
 }
 
-/// How many chunks nobody was found to have, and how many others are being fetched anew. Each owner that knows a
-/// chunk looks for it, and an owner that took the place of a dead one may not know it: so no rule says which
-/// owner counts it, and what they named is united instead. What is beyond the lists is not known to differ: it is no less
-/// than any node says, nor than all say together, where each chunk has so many `owners` that count it.
+/// The number of lost chunks, and of other chunks that are being fetched. Each owner that knows a chunk reports it, but the
+/// successor of a dead owner may not know it. So no single owner can count it, and the lists are merged instead. Unlisted
+/// chunks may overlap. Their lower bound is the largest count of one node, or the sum of all divided by `owners`.
 fn lost(nodes: &[NodeHealth], owners: usize) -> (u64, u64) {
     let missing: BTreeSet<ChunkId> = nodes.iter().flat_map(|n| &n.lost).copied().collect();
     let fetching: BTreeSet<ChunkId> = nodes.iter().flat_map(|n| &n.fetching).copied().collect();
@@ -211,7 +210,7 @@ fn lost(nodes: &[NodeHealth], owners: usize) -> (u64, u64) {
 /// The problems that were found so far, the most important of each severity first.
 type Findings = Vec<HealthProblem>;
 
-/// Something that is going on and is no fault.
+/// An informational finding, which does not degrade the status.
 fn note(kind: ProblemKind, text: String) -> HealthProblem {
     HealthProblem::new(kind, HealthStatus::Ok, text)
 }

@@ -1,8 +1,8 @@
-//! Where a copy that is owed goes, as the roster changes under the queue.
+//! Hinted handoff: where a queued copy goes when the roster changes before its delivery.
 //!
-//! A hint names a target that was an owner when it was written. Owners by the ring over the whole
-//! roster count, dead ones included: a member that is away keeps its hints, one that the roster
-//! dropped, that leaves or that lost the range does not.
+//! A hint names a target that was an owner when the hint was written. Ownership follows the ring over the whole roster,
+//! including dead members, so an absent member keeps its hints. A hint is redirected if its target is removed from the
+//! roster, is leaving, or no longer owns the range.
 
 use std::collections::BTreeSet;
 
@@ -12,19 +12,19 @@ use kepler_types::ring::Ring;
 use kepler_types::version::Dot;
 use kepler_types::view::View;
 
-/// What becomes of a hint.
+/// The decision for a hint.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Aim {
-    /// Its target is an owner: deliver it, or wait until that can be done.
+    /// The target is still an owner: deliver the copy, now or when the target is reachable.
     Keep,
-    /// These are the owners now. Who of them has the chunk already is found out by offering it.
+    /// Redirect the hint to these current owners. Offering the chunk shows which of them already have it.
     Instead(Vec<NodeId>),
 }
 
-/// Decides on hints; before there is a roster, as before admission, it changes none.
+/// Decides the targets of hints. It redirects none before this node has a roster.
 #[derive(Clone, Debug, Default)]
 pub struct Aims {
-    /// The roster's number and who of it leaves.
+    /// The roster's number and its leaving members, from which `ring` was built.
     by: Option<(u64, BTreeSet<NodeId>)>,
     ring: Ring,
     wanted: usize,
@@ -32,7 +32,7 @@ pub struct Aims {
 }
 
 impl Aims {
-    /// Follows the roster and who leaves it. Returns whether hints may have to go elsewhere now.
+    /// Applies the current roster and its leaving members. Returns whether hints may need to be redirected.
     pub fn follow(&mut self, roster: &Roster, view: &View) -> bool {
         let leaves = |id: &&NodeId| view.member(id).is_some_and(|member| member.state.is_departing());
         let mut leaving: BTreeSet<NodeId> = roster.members.keys().filter(leaves).copied().collect();
@@ -49,12 +49,12 @@ impl Aims {
         true
     }
 
-    /// Whether anything may be owed to `target` at all.
+    /// Whether `target` can own any chunk, and so can receive hints.
     pub fn is_owed(&self, target: &NodeId) -> bool {
         self.ring.contains(target)
     }
 
-    /// Whom copies of the chunk of `key` are owed to.
+    /// The owners that should get a copy of the chunk with this key.
     pub fn owners(&self, key: u64) -> Vec<NodeId> {
         self.ring.owners(key, self.wanted)
     }

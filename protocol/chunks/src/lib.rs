@@ -1,12 +1,12 @@
-//! Decides where the copies and shards of chunks go, and how they are repaired.
+//! Decides where the replicas and shards of chunks are stored, and how they are repaired.
 //!
 //! | module | owns |
 //! | --- | --- |
-//! | [`upload`] | what a write has left to do, from its first chunk to its end |
-//! | [`cluster`] | the members and links that reads and writes decide by |
+//! | [`upload`] | the steps of a file's write, from its first chunk to its publication |
+//! | [`cluster`] | the snapshot of members and links that reads and writes use |
 //! | [`retrieval`] | the read of one chunk, from copies or shards |
 //! | [`write`](mod@write), [`reference`](mod@reference) | the write of one chunk, as shards or copies; the reuse of stored pieces |
-//! | [`quorum`], [`hint`] | when enough owners have a copy, and where an owed copy goes when the owners change |
+//! | [`quorum`], [`hint`] | the quorum write of one chunk; the targets of hinted handoff when the owners change |
 //! | [`coding`] | erasure coding: the codec, and the placement and conversion of shards |
 //! | [`replicator`] | repair, handoff, scrub, garbage collection and decommissioning |
 //! | [`unclaimed`] | when chunks that no file names are kept for an operator |
@@ -14,8 +14,8 @@
 //! | [`disks`], [`space`] | which of a node's disks gets a chunk; how much a cluster can still store |
 //! | [`outlook`] | what a set of machines achieves, and which setting suits it better |
 //! | [`eviction`] | whether evicting history helps a node that is short of space |
-//! | [`full_nodes`] | which copies are held back from a node that has no room |
-//! | [`health`] | one word for the state of a cluster, and its reasons |
+//! | [`full_nodes`] | backoff for background copies to a node that is full |
+//! | [`health`] | the health status of a cluster, and the problems that cause it |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 

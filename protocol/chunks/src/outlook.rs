@@ -89,16 +89,16 @@ pub fn suit_to_data(roster: &Roster, advised: Option<Advice>, stored: u64) -> Op
     advised.filter(|advice| advice.outlook.usable_bytes >= stored)
 }
 
-/// What a node knows of its cluster beside the roster.
+/// What a node knows of its cluster in addition to the roster.
 #[derive(Debug, Default)]
 pub struct Present {
-    /// The cluster stores at least so many bytes of files.
+    /// A lower bound on the bytes of files in the cluster.
     pub stored: u64,
     /// The members that are down.
     pub down: Vec<NodeId>,
 }
 
-/// What the machine `node` would bring. If a member has that name, it takes its place.
+/// The forecast for adding the machine `node`. If a member has that name, the machine replaces it.
 pub fn with_newcomer(roster: &Roster, present: &Present, node: NodeId, offer: Offer) -> JoinForecast {
     let Offer { capacity, zone } = offer;
     let entry = Entry { key: [0; 32], database: DatabaseId([0; 16]), zone, capacity };

@@ -1,13 +1,15 @@
-//! When enough replicas have a chunk, and which node to try instead of one that does not answer.
+//! The quorum write of one chunk: when enough replicas have acknowledged, and which node replaces one that does not answer.
 //!
-//! A [`Placement`] leads one chunk (or manifest node) to the durability its writer asked for. Its
-//! invariants: success is reported only with acknowledgements of as many *distinct* nodes as the
-//! durability needs; it fails when the transfers that it needs have stalled for its deadline, never because they
-//! are slow; every owner that has not acknowledged at the end is owed the chunk. Deliberately absent: the queue that
-//! delivers what is owed, and the votes on names.
+//! A [`Placement`] brings one chunk or manifest node to the requested durability level. Its invariants are:
 //!
-//! Writing to the nodes beyond the owners where owners do not answer is the sloppy quorum of Dynamo
-//! (DeCandia et al., 2007, section 4.6). It is sound here because chunks are immutable.
+//! - It succeeds only with acknowledgements from as many *distinct* nodes as the level requires.
+//! - It times out only when transfers that it needs have stalled for the deadline, never because they are slow.
+//! - Every owner that has not acknowledged at the end is *owed* the chunk, and gets it by hinted handoff.
+//!
+//! The handoff queue and the quorums on names are not part of this module.
+//!
+//! Writing to fallback nodes when owners do not answer is Dynamo's sloppy quorum (DeCandia et al., 2007, section 4.6). It is
+//! safe here because chunks are immutable.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -20,34 +22,34 @@ use kepler_types::time::Instant;
 use kepler_types::view;
 use kepler_types::view::View;
 
-/// Nodes beyond the owners that may take over for those that do not answer.
+/// The number of fallback nodes after the owners in the preference list.
 const FALLBACKS: usize = 8;
 
-/// How long a transfer may make no progress before the next node clockwise is tried beside it.
+/// How long a transfer may make no progress before the next node clockwise is tried in parallel.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(2);
 
 /// A straggler that keeps receiving is waited for this many times as long as the majority took. Peers that share an uplink
 /// end within that; a much slower one must not set the pace of the write.
 const STRAGGLER_PATIENCE: u32 = 2;
 
-/// How often a node that failed is tried again where no other is left to try.
+/// The number of retries for a failed node. Retries happen only when no untried candidate is left.
 const RETRIES: u32 = 2;
 
-/// How long after its first failure; twice as long after each further one.
+/// The backoff after a node's first failure. It doubles with each further failure.
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
-/// How a chunk is placed.
+/// The parameters of a quorum write.
 #[derive(Clone, Copy, Debug)]
 pub struct Config {
-    /// What is asked for.
+    /// The durability level that the writer requested.
     pub durability: Durability,
     /// N: the roster's number of copies; at least 1.
     pub wanted: usize,
-    /// The least number of copies that is a majority of N; at least 1.
+    /// The size of the write quorum; at least 1.
     pub majority: usize,
     /// How long a straggler without progress is waited for once a majority has the chunk (`ACK_GRACE_MS`).
     pub ack_grace: Duration,
-    /// How long the placement may go without the progress that it needs.
+    /// How long the transfers that the write needs may go without progress.
     pub deadline: Duration,
 }
 
@@ -74,7 +76,7 @@ impl Config {
         Self { majority: roster.copies_needed().min(wanted), ..Self::new(durability, wanted) }
     }
 
-    /// Acknowledgements without which there is no success.
+    /// The number of acknowledgements that the write needs to succeed.
     pub const fn needed(&self) -> usize {
         match self.durability {
             Durability::Fast => 1,
@@ -83,20 +85,18 @@ impl Config {
         }
     }
 
-    /// Copies that the placement tries to make. Those beyond the local one of `fast` are the
-    /// queue's.
+    /// The number of replicas that the write tries to make. A `fast` write leaves all but the local one to hinted handoff.
     const fn copies(&self) -> usize {
         if matches!(self.durability, Durability::Fast) { 1 } else { self.wanted }
     }
 }
 
-/// The nodes to try for the chunk of `key`, in order: the `wanted` owners by the view's ring, a few
-/// fallbacks clockwise, and, where the ring is smaller than the roster asks, those of the roster's
-/// owners that are reachable though not on the ring yet.
+/// The nodes to try for the chunk of `key`, in order. The `wanted` owners on the view's ring come first, and then fallback
+/// nodes clockwise. If that ring is too small, the roster's reachable `owners` that are not on it follow.
 ///
-/// The last are members that were just admitted: the roster counts them from its adoption on, the
-/// ring only once they are ready. They can hold a chunk before they can vote, and without them no
-/// write would succeed in between. A leaving member takes none, unless all are leaving.
+/// Those are newly admitted members, which the roster counts at once but the ring only when they are ready. They can store a
+/// chunk before they can vote, and without them no write would succeed in between. A leaving member is a candidate only if
+/// all owners are leaving.
 pub fn candidates(view: &View, key: u64, wanted: usize, owners: &[NodeId]) -> Vec<NodeId> {
     let mut candidates = view.ring().candidates(key, wanted, wanted + FALLBACKS);
     if candidates.len() < wanted {
@@ -112,32 +112,32 @@ pub fn candidates(view: &View, key: u64, wanted: usize, owners: &[NodeId]) -> Ve
     candidates
 }
 
-/// How a placement ended.
+/// The result of a quorum write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
-    /// The chunk has its durability.
+    /// The write has reached its durability level.
     Done {
-        /// The nodes that have it durably, in the order of the acknowledgements: where a copy can be had.
+        /// The nodes that have stored the chunk durably, in the order of their acknowledgements.
         acked: Vec<NodeId>,
-        /// Owners that have not acknowledged, dead ones included: queue the chunk for them.
+        /// The owners that have not acknowledged, including dead ones. Queue a hint for each.
         owed: Vec<NodeId>,
     },
-    /// It has not, and will not within the deadline.
+    /// The write has timed out, or too few candidates are left to reach the level.
     Failed {
-        /// How many distinct nodes that count acknowledged.
+        /// The number of distinct nodes that acknowledged.
         answered: usize,
-        /// How many had to.
+        /// The number of acknowledgements required.
         needed: usize,
     },
 }
 
-/// The way of one chunk to its durability.
+/// The state machine of one chunk's quorum write.
 ///
-/// Drive it so: send the chunk to every [`Placement::poll_transmit`], report what becomes of it
-/// with [`Placement::handle_ack`] and [`Placement::handle_failure`], report the latest progress with
-/// [`Placement::handle_progress`] before each of these calls, and call
-/// [`Placement::handle_timeout`] at [`Placement::poll_timeout`], until there is an
-/// [`Placement::outcome`]. Transfers still under way then may go on: what they report changes nothing.
+/// The driver sends the chunk to each node from [`Placement::poll_transmit`]. It reports the results with
+/// [`Placement::handle_ack`] and [`Placement::handle_failure`], and calls [`Placement::handle_timeout`] at
+/// [`Placement::poll_timeout`]. Before each of these calls it reports the latest progress with
+/// [`Placement::handle_progress`]. Once there is an [`Placement::outcome`], transfers may continue, but their results change
+/// nothing.
 #[derive(Clone, Debug)]
 pub struct Placement {
     config: Config,
@@ -145,12 +145,12 @@ pub struct Placement {
     owners: Vec<NodeId>,
     /// The nodes to try next: owners by the view's ring, then the others clockwise.
     candidates: VecDeque<NodeId>,
-    /// Everyone tried.
+    /// The state of each node that was tried.
     attempts: BTreeMap<NodeId, Attempt>,
-    /// In the order in which they came; distinct, but for a planted fault.
+    /// The nodes that acknowledged, in order. They are distinct unless a bug is planted.
     acked: Vec<NodeId>,
     started: Instant,
-    /// When enough nodes had acknowledged.
+    /// When the required number of acknowledgements was reached.
     enough_at: Option<Instant>,
     transmits: VecDeque<NodeId>,
     outcome: Option<Outcome>,
@@ -168,11 +168,11 @@ struct Attempt {
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
-    /// Sent; slow after the instant.
+    /// In flight. The attempt becomes `Slow` at this instant unless it makes progress.
     Waiting(Instant),
-    /// Too slow to be waited for, but what it acknowledges still counts.
+    /// Stalled, so another candidate is tried. A late acknowledgement still counts.
     Slow,
-    /// Failed; may be tried again at the instant.
+    /// Failed, with the time of its retry if one is left.
     Failed(Option<Instant>),
     Acked,
 }
@@ -180,10 +180,10 @@ enum State {
 impl Placement {
     /// Begins to place a chunk.
     ///
-    /// `preference` is the preference list by the view's ring: who could take the chunk now, owners
-    /// first, then fallbacks clockwise ([`kepler_types::ring::Ring::candidates`]). `owners` are the owners
-    /// by the ring over the whole roster, dead members included. `local` is this node; it is sent
-    /// the chunk like any other where the list names it, and for `fast` in any case.
+    /// `preference` is the preference list on the view's ring: the owners, and then fallback nodes clockwise
+    /// ([`kepler_types::ring::Ring::candidates`]). `owners` are the owners on the ring over the whole roster, including dead
+    /// members. `local` is this node. It gets the chunk like any other node if it is in the list, and always in a `fast`
+    /// write.
     pub fn new(
         now: Instant,
         config: Config,
@@ -194,7 +194,7 @@ impl Placement {
         let candidates: VecDeque<NodeId> = match config.durability {
             Durability::Fast => VecDeque::from([local]),
             Durability::Quorum => distinct(preference).into(),
-            // A copy elsewhere is no copy on an owner, so nobody takes over.
+            // Only replicas on owners count for `all`, so there are no fallback nodes.
             Durability::All => distinct(preference).into_iter().take(config.copies()).collect(),
         };
         let mut placement = Self {
@@ -244,9 +244,9 @@ impl Placement {
         self.enough_at.map(|at| at + patience(at))
     }
 
-    /// `node` has the chunk, synced to its disk.
+    /// Records that `node` has synced the chunk to its disk.
     pub fn handle_ack(&mut self, now: Instant, node: NodeId) {
-        // A node that was never asked has promised nothing.
+        // Ignore an acknowledgement from a node that was never sent the chunk.
         let Some(attempt) = self.attempts.get_mut(&node) else { return };
         if attempt.state == State::Acked && !Bug::CountRepeats.is_planted() {
             return;
@@ -256,7 +256,7 @@ impl Placement {
         self.decide(now);
     }
 
-    /// `node` did not take the chunk: no connection, no room, an error, a deadline of the transport.
+    /// Records that the transfer to `node` failed: no connection, no room, an error, or a transport timeout.
     pub fn handle_failure(&mut self, now: Instant, node: NodeId) {
         let Some(attempt) = self.attempts.get_mut(&node) else { return };
         if matches!(attempt.state, State::Acked | State::Failed(_)) {
@@ -268,7 +268,7 @@ impl Placement {
         self.decide(now);
     }
 
-    /// Time has passed.
+    /// Marks stalled attempts as slow, starts due retries, and checks the deadline.
     pub fn handle_timeout(&mut self, now: Instant) {
         for attempt in self.attempts.values_mut() {
             if matches!(attempt.state, State::Waiting(until) if until <= now) {
@@ -293,12 +293,12 @@ impl Placement {
         attempts.chain(self.grace_end()).chain([self.deadline()]).min()
     }
 
-    /// How it ended, once it has. It does not change any more then.
+    /// The result, once the write has ended. It never changes afterwards.
     pub const fn outcome(&self) -> Option<&Outcome> {
         self.outcome.as_ref()
     }
 
-    /// Ends, or sends the chunk to as many as are wanted. Once it is over nothing changes any more.
+    /// Ends the write if it is decided. Otherwise starts transfers until enough replicas are stored or in flight.
     fn decide(&mut self, now: Instant) {
         if self.outcome.is_some() {
             return;
@@ -317,7 +317,7 @@ impl Placement {
             attempt.state = State::Waiting(until);
             self.transmits.push_back(node);
         }
-        // With nobody left to send to, that may have been the end.
+        // The write may be decided now if no candidate is left.
         self.outcome = self.verdict(now);
     }
 
@@ -332,7 +332,7 @@ impl Placement {
         let nobody_left = self.in_flight() == 0 && self.candidates.is_empty();
         let only_laggards =
             self.awaited().next().is_none() && (self.candidates.is_empty() || !self.wants_more());
-        // As many as are wanted, or every node that answers promptly.
+        // All wanted replicas are stored, or every node that answers promptly has one.
         let settled = self.acked.len() >= self.config.copies() || only_laggards;
         if enough && (settled || !in_time) {
             let acked: BTreeSet<&NodeId> = self.acked.iter().collect();
@@ -346,8 +346,8 @@ impl Placement {
         None
     }
 
-    /// When fewer transfers than are still needed will have moved within the configured deadline. So a transfer that moves
-    /// does not hide another one that is needed too and has stalled.
+    /// When the write times out. If it lacks n acknowledgements, the timeout runs from the n-th most recent progress of a
+    /// transfer. So a transfer that moves cannot hide a stalled one that is needed too.
     fn deadline(&self) -> Instant {
         let open = self.attempts.values().filter(|attempt| attempt.state != State::Acked);
         let mut moved: Vec<Instant> = open.map(|attempt| attempt.moved).collect();
@@ -378,7 +378,7 @@ impl Placement {
         self.attempts.values().filter(|attempt| matches!(attempt.state, State::Waiting(_))).count()
     }
 
-    /// Nodes that may still acknowledge though none of them is waited for.
+    /// The number of nodes that are not in flight but may still acknowledge: slow ones, and those with a retry left.
     fn hopes(&self) -> usize {
         let may = |attempt: &&Attempt| matches!(attempt.state, State::Slow | State::Failed(Some(_)));
         self.attempts.values().filter(may).count()

@@ -3,10 +3,9 @@
 //! In a cluster that has been coded, a chunk may be stored in any form. The forms are tried one after another, the cluster's
 //! present one first. Conversion carries a reference over, because a piece is released only after its successors have it.
 //!
-//! If no form is complete enough, k shards will do.
-//! Such a write brings no bytes, so k shards with its reference leave the new name as safe as the old one. Making copies instead
-//! would fill the disks whenever a folder is renamed while a member is away. That member keeps its shard, because a shard is
-//! collected only if no other holder has a reference, and gets the reference by anti-entropy.
+//! If no form is complete enough, k shards suffice. Such a write brings no new bytes, so the new name is as safe as the old
+//! one. Making copies instead would fill the disks whenever a folder is renamed while a member is away. That member keeps its
+//! shard, because a shard is collected only if no other holder has a reference. It gets the reference by anti-entropy.
 //!
 //! That is the last resort: k shards may be the remains of a failed write, beside a complete set of pieces in another form.
 

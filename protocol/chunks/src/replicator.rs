@@ -39,6 +39,13 @@
 //! | [`Action::Rebuild`] | nothing | decodes the chunk of a local shard, checks the CID, and replaces the shard if it differs |
 //! | [`Action::Scrub`] | [`Done::Scrubbed`] | hashes the chunks after the durable cursor, quarantines corrupt ones, and advances the cursor |
 //!
+//! # Terms
+//!
+//! - A *pass* is one scan of the local chunks. A *round* is one cycle of anti-entropy: passes, and comparisons with peers.
+//! - A *survey* asks other nodes which copies or shards they hold. A *sheet* is a batch of chunks in one survey.
+//! - A *surplus* copy is on a node that does not own it. That node *releases* (deletes) it once each owner has *vouched*,
+//!   which means that the owner has promised to keep its own copy for a while.
+//!
 //! # The parts
 //!
 //! | part | decides |
@@ -135,13 +142,13 @@ use survey::Survey;
 
 use crate::throttle::Pace;
 
-/// How long a question may take.
+/// The timeout of a request to a peer.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-/// How long a question for a promise may take: the owner hashes its copy first.
+/// The timeout of a request for a promise. It is longer because the owner hashes its copy first.
 const VOUCH_DEADLINE: Duration = Duration::from_secs(20);
 
-/// The machine.
+/// The state machine for repair, handoff, scrub and garbage collection on one node.
 #[derive(Debug)]
 pub struct Replicator {
     config: Config,
@@ -160,21 +167,21 @@ pub struct Replicator {
     rechecks: Rechecks,
     ready: bool,
     paused: bool,
-    /// References that were lost are being found again.
+    /// Whether an [`Action::Recount`] is in flight.
     recounting: bool,
     pass: Pass,
     collection: Collection,
     repaired: (u64, u64),
     rate: Rate,
     calls: Calls,
-    /// Questions of peers that wait for the store.
+    /// The number of peer requests that wait for the store.
     serving: usize,
     actions: VecDeque<Action>,
     events: VecDeque<Event>,
 }
 
 impl Replicator {
-    /// A machine that knows nothing yet. It does nothing before it is told a view and a roster.
+    /// Creates a replicator. It is idle until it has received a view and a roster.
     pub fn new(now: Instant, config: Config) -> Self {
         let delay = if Bug::NoRepairDelay.is_planted() { Duration::ZERO } else { config.repair_delay };
         Self {
@@ -206,7 +213,7 @@ impl Replicator {
         }
     }
 
-    /// Takes one input.
+    /// Handles one input.
     pub fn handle(&mut self, now: Instant, input: Input) {
         match input {
             Input::View(view) => {
@@ -240,7 +247,7 @@ impl Replicator {
             Input::Readable => self.rechecks.hurry(now),
             Input::Uncoded => self.rounds.grace_over(now, now),
             Input::DiskChanged => {
-                // A disk that is back may have what was looked for in vain. The next pass finds the rest again.
+                // A disk that is back may hold chunks that were reported as lost. The next pass finds the others again.
                 self.fetches = Fetches::new(self.config.limits);
                 self.pass.outdate();
                 self.pass.must_read_all = true;
@@ -265,7 +272,7 @@ impl Replicator {
         self.pump(now);
     }
 
-    /// Does what is due.
+    /// Starts the work that is due at `now`.
     pub fn handle_timeout(&mut self, now: Instant) {
         let change = self.rings.advance(now);
         self.rings_changed(now, change);
@@ -288,28 +295,28 @@ impl Replicator {
         work.chain(rest.into_iter().chain(losses).flatten()).min()
     }
 
-    /// The next thing to be done.
+    /// The next action for the executor.
     pub fn poll_action(&mut self) -> Option<Action> {
         self.actions.pop_front()
     }
 
-    /// The next thing to tell people.
+    /// The next event to report to operators.
     pub fn poll_event(&mut self) -> Option<Event> {
         self.events.pop_front()
     }
 
-    /// Whether so many members are dead, as of the last view and roster told, that nothing may be
-    /// deleted: for the executor's transactions ([`rules::release`], [`rules::collect`]).
+    /// Whether the circuit breaker is open: so many members are dead in the latest view and roster that nothing may be
+    /// deleted. The executor passes this to [`rules::release`] and [`rules::collect`] in its transactions.
     pub fn breaker(&self) -> bool {
         self.rings.breaker()
     }
 
-    /// Whether this node leaves and the last pass found nothing that is still to be handed over.
+    /// Whether this node is leaving, and the last pass found no chunk left to hand off.
     pub fn is_drained(&self) -> bool {
         self.pass.drained && self.rings.is_leaving()
     }
 
-    /// Has something done; the call says what follows from it.
+    /// Queues an action, and records `call` to dispatch its result.
     fn act(&mut self, call: Call, action: impl FnOnce(ActionId) -> Action) {
         let id = self.calls.begin(call);
         self.actions.push_back(action(id));
@@ -340,7 +347,7 @@ impl Replicator {
         self.plan.retain(|chunk, to| rings.is_reachable(to) && rings.owners(chunk).contains(to));
     }
 
-    /// Gives out everything that may be done now.
+    /// Queues all actions that can start now.
     fn pump(&mut self, now: Instant) {
         if !self.rings.is_known() {
             return;
@@ -383,7 +390,7 @@ impl Replicator {
         self.recheck(now);
         self.survey_losses(now);
         self.resume();
-        // What is left out is looked for already.
+        // A scan for overflowed copies is already under way, and finds this work too.
         if !self.resume.copies()
             && std::mem::take(&mut self.plan.again) | std::mem::take(&mut self.releases.again)
         {
@@ -411,15 +418,15 @@ impl Replicator {
         may && !self.paused && (!self.breaker() || Bug::BreakerIgnored.is_planted())
     }
 
-    /// After members died together nothing is sent before all peers have said what they lack: only then
-    /// is it known which copies are the last, and those go first.
+    /// After correlated failures, repair waits until all peers have reported what they lack. Only then does it know which
+    /// chunks have a single replica left, and those are sent first.
     fn waits_for_peers(&self) -> bool {
         let asking = !self.survey.is_idle() && !self.resume.copies();
         self.rings.died_together() && (!self.rounds.is_idle() || asking)
     }
 
     fn step(&mut self, Step { chunks, to, check, single }: Step) {
-        // Who owns a chunk may have changed since it was found to be lacking.
+        // The owners may have changed since the missing replica was found.
         let reachable = self.rings.is_reachable(&to);
         let still = |chunk: &ChunkId| reachable && self.rings.owners(chunk).contains(&to);
         let (chunks, others): (Vec<_>, Vec<_>) = chunks.into_iter().partition(still);

@@ -39,7 +39,7 @@ const LOCAL_HEDGE_AFTER: Duration = Duration::from_secs(2);
 /// A node with the shard that it holds; `None` stands for a whole copy.
 pub type Holder = (NodeId, Option<Shard>);
 
-/// What is to be read.
+/// The parameters of a read.
 #[derive(Clone, Debug)]
 pub struct Wanted {
     /// The chunk.
@@ -68,7 +68,7 @@ impl Request {
     }
 }
 
-/// How a request ended.
+/// The result of a [`Request`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// The bytes have arrived.
@@ -96,7 +96,7 @@ pub enum Step {
     Take(usize),
     /// The answers to these requests are k distinct shards.
     Decode(Vec<usize>),
-    /// Too few pieces can be had.
+    /// The read fails, because too few pieces are available.
     GiveUp,
 }
 
@@ -181,7 +181,7 @@ impl Retrieval {
         (self.holders, self.is_stale, self.is_looking) = (holders, false, false);
     }
 
-    /// A request has ended.
+    /// Handles the result of a request.
     pub fn handle_answer(&mut self, now: Instant, number: usize, answer: Answer) {
         let holder = self.holder_of(number);
         // The chunk may have no shard to spare, so a node that still answers a lookup gets a second try.
@@ -197,7 +197,7 @@ impl Retrieval {
         self.is_stale |= !fails_again;
     }
 
-    /// From now on only the whole chunk will do, verified against its CID.
+    /// Switches the read to the whole chunk, verified against its CID.
     pub fn want_whole(&mut self) {
         self.wanted.part = None;
     }
@@ -231,7 +231,7 @@ impl Retrieval {
         }
     }
 
-    /// What is being read. Its part is what [`Step::Decode`] has to give.
+    /// The parameters of the read. [`Step::Decode`] must produce their `part`.
     pub const fn wanted(&self) -> &Wanted {
         &self.wanted
     }
@@ -372,7 +372,7 @@ fn guess(cluster: &Cluster<'_>, wanted: &Wanted, form: Redundancy) -> Vec<Holder
         let peers = ring.owners(key, cluster.copies()).into_iter().filter(|node| *node != cluster.me);
         return peers.chain((!wanted.is_background).then_some(cluster.me)).map(|node| (node, None)).collect();
     };
-    // If no node can stand in for those that are away, the others still have their places.
+    // If the ring is too small to replace absent members, the shards are still at their positions on the roster's ring.
     let ring = if ring.len() < scheme.width() { cluster.roster_ring } else { ring };
     ring.spread(key, scheme.width()).into_iter().zip(scheme.shards().map(Some)).collect()
 }
@@ -401,7 +401,7 @@ pub fn is_readable(holders: &[Holder]) -> bool {
     forms().any(|form| distinct(holders, form) >= needs(form))
 }
 
-/// Whether these pieces are shards alone, and no scheme has all of its.
+/// Whether these pieces include no copy, and no complete stripe of any scheme.
 pub fn lacks_shards(holders: &[Holder]) -> bool {
     let is_complete = |form: Redundancy| distinct(holders, form) >= form.scheme().map_or(1, Scheme::width);
     !holders.is_empty() && !forms().any(is_complete)

@@ -1,54 +1,52 @@
-//! The bound on background traffic: when how many bytes may pass.
+//! The bandwidth limit for background traffic.
 //!
-//! Two token buckets: one of the whole cap, from which every byte takes, and one of a tenth of it, from which bytes of
-//! [`Pace::Tenth`] take before. The caller keeps the order of those who ask: only the first of a bucket asks, until it
-//! has all it wanted.
+//! There are two token buckets. Every byte takes from the one with the full cap. Bytes of [`Pace::Tenth`] first take from one
+//! with a tenth of the cap. The caller queues the waiters of each bucket: only the first one asks, until it has all its
+//! tokens.
 //!
-//! Invariants: within any stretch of time `t` at most `rate * (t + 1/20 s)` bytes pass a bucket, so no second holds
-//! more than the cap and a twentieth, which leaves room for framing; a change of the cap counts at once and gives
-//! nobody a second burst.
+//! Invariants: in any period `t`, at most `rate * (t + 1/20 s)` bytes pass a bucket. So no second exceeds the cap by more
+//! than a twentieth, which leaves room for framing. A change of the cap applies at once, and grants no second burst.
 //!
-//! Small chunks and names cost processors and disks, and hardly any bytes: what no cap holds up gives way to [`Clients`].
+//! Small chunks and names cost CPU and disk time but few bytes. The cap misses that work, so it yields to [`Clients`].
 
 use std::time::Duration;
 
 use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 
-/// Bytes of a background transfer that pass at once, at most.
+/// The maximum bytes of a background transfer that are sent at once.
 pub const PIECE_BYTES: u64 = 64 << 10;
 
-/// The smallest cap, in bytes a second: below it transfers would outlast their deadlines.
+/// The smallest cap, in bytes per second. Below it, transfers would time out.
 pub const MIN_CAP: u64 = 64 << 10;
 
-/// The part of a second whose bytes may pass at once.
+/// The burst size is the bytes of one second divided by this.
 const BURST_PARTS: u64 = 20;
 
 const MICROS: u128 = 1_000_000;
 
-/// A second in so many parts tells how busy clients keep this node: in how many of them one was served.
+/// Client load is measured by dividing a second into this many slots, and counting those in which a client was served.
 const PARTS: u32 = 20;
 const PART_MICROS: u64 = 1_000_000 / PARTS as u64;
 
-/// Up to so many parts the clients are few, and get what they ask for beside anything.
+/// Up to this many busy slots, client load is light and background work does not pause.
 const FEW: u32 = 4;
 
-/// How many times as long as it took background work rests beside clients that are served all the time, and how long at
-/// most.
+/// Under full client load, background work pauses this many times as long as it ran, up to `LONGEST_REST`.
 pub const REST: u32 = 6;
 const LONGEST_REST: Duration = Duration::from_secs(2);
 
-/// How busy clients keep this node, and how background work gives way to them: most of the time is theirs, and it never stops.
+/// Measures client load, and paces background work by it. Clients get most of the time, but background work never starves.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Clients {
-    /// One bit for each part of the last second, the last one lowest.
+    /// One bit for each slot of the last second. The lowest bit is the latest slot.
     served: u32,
-    /// Which part since the origin of time that is.
+    /// The number of the latest slot since the origin of time.
     part: u64,
 }
 
 impl Clients {
-    /// One is served.
+    /// Records that a client was served.
     pub fn served(&mut self, now: Instant) {
         self.served = self.until(now) | 1;
         self.part = Self::part(now).max(self.part);
@@ -58,19 +56,19 @@ impl Clients {
         now.as_micros() / PART_MICROS
     }
 
-    /// The parts of the second before `now`.
+    /// The slots of the second before `now`.
     fn until(&self, now: Instant) -> u32 {
         let passed = Self::part(now).saturating_sub(self.part);
         let served = u32::try_from(passed).ok().and_then(|passed| self.served.checked_shl(passed));
         served.unwrap_or(0) & ((1 << PARTS) - 1)
     }
 
-    /// Whether they are many: then background work goes on piece by piece.
+    /// Whether client load is high, so that background work proceeds in small steps.
     pub fn are_many(&self, now: Instant) -> bool {
         self.until(now).count_ones() > FEW
     }
 
-    /// For how long background work rests that took so long.
+    /// How long background work pauses after it ran for `took`.
     pub fn rest(&self, now: Instant, took: Duration) -> Duration {
         if !self.are_many(now) {
             return Duration::ZERO;
@@ -79,18 +77,17 @@ impl Clients {
     }
 }
 
-/// How fast background bytes may pass.
+/// The bandwidth class of background traffic.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Pace {
     /// As fast as the cap allows.
     #[default]
     Full,
-    /// At a tenth of it, together with all others of this pace: much is to be repaired at once, and other things are
-    /// more urgent.
+    /// A tenth of the cap, shared by all transfers of this class. It is for mass repair while other work is more urgent.
     Tenth,
 }
 
-/// Tokens that come at a steady rate, up to a burst.
+/// A token bucket, which refills at a steady rate up to its burst size.
 #[derive(Clone, Copy, Debug)]
 struct Bucket {
     /// Bytes a second; at least 1.
@@ -135,7 +132,7 @@ impl Bucket {
     }
 }
 
-/// The machine.
+/// The rate limiter for background traffic.
 #[derive(Clone, Copy, Debug)]
 pub struct Throttle {
     all: Bucket,
@@ -143,7 +140,7 @@ pub struct Throttle {
 }
 
 impl Throttle {
-    /// A bound of `cap` bytes a second, at least [`MIN_CAP`].
+    /// Creates a limit of `cap` bytes per second, at least [`MIN_CAP`].
     pub fn new(now: Instant, cap: u64) -> Self {
         let cap = cap.max(MIN_CAP);
         Self { all: Bucket::new(now, cap), tenth: Bucket::new(now, cap / 10) }
@@ -154,24 +151,24 @@ impl Throttle {
         self.all.rate
     }
 
-    /// Changes the cap; at least [`MIN_CAP`]. Who waits is to ask anew.
+    /// Changes the cap, to at least [`MIN_CAP`]. Waiting callers must ask again.
     pub fn set_cap(&mut self, now: Instant, cap: u64) {
         let cap = cap.max(MIN_CAP);
         self.all.set_rate(now, cap);
         self.tenth.set_rate(now, cap / 10);
     }
 
-    /// How much of a transfer should pass at once, in bytes: what is paid for in several goes and then sent in one
-    /// would leave more unevenly than it was let through.
+    /// The bytes of a transfer to send at once. A larger piece would collect tokens over several calls, and then leave as a
+    /// burst.
     pub fn piece(&self) -> u64 {
         PIECE_BYTES.min(self.all.burst)
     }
 
-    /// Takes tokens for some of these bytes from the bucket of this pace: for how many, at least one unless `bytes` is
-    /// 0, or when to ask again.
+    /// Takes tokens for up to `bytes` from the bucket of this pace. Returns the bytes granted, at least one unless `bytes` is
+    /// 0.
     ///
     /// # Errors
-    /// The instant at which there will be enough, if nobody else takes any.
+    /// The instant at which enough tokens will be available, unless another caller takes some.
     pub fn take(&mut self, now: Instant, bucket: Pace, bytes: u64) -> Result<u64, Instant> {
         match bucket {
             Pace::Full => self.all.take(now, bytes),

@@ -38,10 +38,10 @@ pub struct Restored {
     pub database: Option<DatabaseId>,
 }
 
-/// What follows from the [`Evidence`].
+/// The action that the [`Evidence`] requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
-    /// Nothing, or nothing yet.
+    /// No action is needed yet.
     Wait,
     /// Files may be lost: open a hold, then record that the evidence was acted on.
     Hold,

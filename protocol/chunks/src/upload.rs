@@ -1,13 +1,13 @@
-//! What a write still has to do, from its first chunk to its end.
+//! The steps of a file's write, from its first chunk to its publication.
 //!
-//! A write has begun when the catalog gave it a dot. Then, in this order:
+//! A write begins when the catalog gives it a dot. These steps follow, in order:
 //!
 //! 1. Each of its chunks is placed ([`crate::write`]) under that dot.
-//! 2. What is still owed to owners is queued on disk, so that a crash forgets none of it.
+//! 2. Hints for the owners that lack a replica are queued on disk, so that they survive a crash.
 //! 3. The catalog publishes the version. From here on it owns the dot, and closes it if it refuses.
-//! 4. [`Progress::rest`] says what follows from its answer.
+//! 4. [`Progress::rest`] returns the follow-up work for the catalog's answer.
 //!
-//! A write that fails before 3 closes its dot itself, and drops what it queued.
+//! A write that fails before step 3 closes its dot itself, and drops its hints.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,33 +18,33 @@ use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Redundancy, Scheme};
 use kepler_types::version::Dot;
 
-/// A copy that is owed.
+/// A hint: a replica that an owner has yet to receive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct Owed {
-    /// Of what.
+    /// The chunk to deliver.
     pub chunk: ChunkId,
-    /// To whom.
+    /// The owner that lacks it.
     pub target: NodeId,
     /// The version that refers to it.
     pub dot: Dot,
 }
 
-/// What follows from the catalog's answer to a version that was to be published.
+/// The follow-up work after the catalog has answered a request to publish a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Rest {
-    /// Nothing; what was queued is delivered by and by.
+    /// No work is needed. Any hints are delivered in the background.
     Nothing,
-    /// Every owner has every chunk already: a `fast` version is known to others from now on.
+    /// Every owner already has every chunk, so the `fast` version can be announced to other nodes.
     Settle,
-    /// There will be no such version: drop what was queued for it.
+    /// The version will never exist, so drop its hints.
     Forget,
 }
 
-/// How far a write has come.
+/// The replicas and hints of a write so far.
 #[derive(Clone, Debug)]
 pub struct Progress {
     dot: Dot,
-    /// The least number of copies over all chunks.
+    /// The minimum number of replicas over all chunks.
     least: usize,
     /// The weakest scheme that a chunk was coded with.
     scheme: Option<Scheme>,
@@ -52,12 +52,12 @@ pub struct Progress {
     nodes: BTreeSet<NodeId>,
     /// How many chunks each node is owed.
     queued: BTreeMap<NodeId, u64>,
-    /// What is owed and not handed over yet.
+    /// The hints that [`Progress::take_owed`] has not returned yet.
     owed: Vec<Owed>,
 }
 
 impl Progress {
-    /// A write has its dot.
+    /// Starts to track the write with this dot.
     pub fn new(dot: Dot) -> Self {
         Self {
             dot,
@@ -69,7 +69,7 @@ impl Progress {
         }
     }
 
-    /// A chunk is as durable as the write asked.
+    /// Records a chunk that has reached the requested durability level as copies.
     pub fn placed(&mut self, chunk: ChunkId, acked: &[NodeId], owed: &[NodeId]) {
         self.count(acked);
         for target in owed {
@@ -90,13 +90,13 @@ impl Progress {
         self.nodes.extend(acked);
     }
 
-    /// How many copies are owed and not queued yet.
+    /// The number of hints that are not queued on disk yet.
     pub const fn unqueued(&self) -> usize {
         self.owed.len()
     }
 
-    /// Hands over what is owed, to be queued on disk: all of it before the version is published, and some of it
-    /// before, where memory must not grow with the file.
+    /// Takes the hints, for the caller to queue on disk. All must be queued before the version is published. The caller may
+    /// also take them earlier, so that memory does not grow with the file.
     pub fn take_owed(&mut self) -> Vec<Owed> {
         std::mem::take(&mut self.owed)
     }
@@ -107,14 +107,14 @@ impl Progress {
             Outcome::Published { .. } if self.queued.is_empty() && durability == Durability::Fast => {
                 Rest::Settle
             }
-            // It may surface yet, so its copies stay on their way.
+            // The version may still appear, so its hints are kept.
             Outcome::Published { .. } | Outcome::Refused(Refusal::Unknown { .. }) => Rest::Nothing,
             _ if self.queued.is_empty() => Rest::Nothing,
             _ => Rest::Forget,
         }
     }
 
-    /// What the receipt says of a version that `acked` keep, of `wanted` home replicas.
+    /// The replica counts for the write's receipt. `acked` are the nodes that stored the version, of `wanted` home replicas.
     pub fn into_replicas(mut self, acked: &[NodeId], wanted: usize) -> Replicas {
         self.count(acked);
         Replicas {

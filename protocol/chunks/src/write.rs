@@ -1,7 +1,7 @@
-//! The write of one chunk: as shards if the cluster has a scheme and all their owners take them, else as copies.
+//! The write of one chunk: as shards if the cluster uses erasure coding and all shard owners accept them, else as copies.
 //!
-//! [`ChunkWrite`] is what the node and the simulator drive. It runs the rules for shards ([`placement`]), and then if necessary
-//! those for copies ([`quorum`]). Each answer names its request, so a late shard never counts as a copy.
+//! The node and the simulator drive a [`ChunkWrite`]. It tries shards first ([`placement`]), and falls back to a quorum write
+//! of copies ([`quorum`]). Each answer names its request, so a late shard never counts as a copy.
 
 use std::collections::BTreeSet;
 use std::iter::from_fn;
@@ -18,42 +18,42 @@ use crate::coding::placement;
 use crate::coding::placement::Transmit;
 use crate::quorum;
 
-/// A write is refused when it has made no progress for this long.
+/// A write fails when it has made no progress for this long.
 pub const PLACEMENT_DEADLINE: Duration = Duration::from_secs(9);
 
 /// How often the links to the owners of shards are sampled.
 const CHECK_EVERY: Duration = Duration::from_millis(250);
 
-/// The least time that copies may go without progress after shards have stalled.
+/// The minimum progress timeout for copies after a fallback from stalled shards.
 const FALLBACK_WITHIN: Duration = Duration::from_secs(2);
 
-/// How a chunk is written.
+/// The parameters of a chunk's write.
 #[derive(Clone, Copy, Debug)]
 pub struct Terms {
-    /// The size of a leaf that may be coded; `None` for copies in any case.
+    /// The size of a leaf chunk that may be erasure coded; `None` if the chunk is always stored as copies.
     pub leaf_size: Option<u64>,
-    /// What is asked for.
+    /// The durability level that the writer requested.
     pub durability: Durability,
     /// See [`quorum::Config::ack_grace`].
     pub ack_grace: Duration,
-    /// How long a client's write may go without progress, up to [`PLACEMENT_DEADLINE`]. `None` for background work, which
-    /// has no deadlines and places only shards.
+    /// The progress timeout of a client's write, capped at [`PLACEMENT_DEADLINE`]. `None` for background work, which has no
+    /// timeouts and places only shards.
     pub within: Option<Duration>,
 }
 
-/// What a node is asked to do, which may be this one.
+/// A request from the coordinator to a storing node, which may be the coordinator itself.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Request {
-    /// Add the reference to the shards that it holds under this scheme, and verify them.
+    /// Verify the local shards of this scheme, and add the write's reference to them.
     Refer(Scheme),
     /// Store this shard with the reference; `None` stands for a whole copy.
     Store(Option<Shard>),
 }
 
-/// How a request ended.
+/// The result of a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// These intact shards, which may be none, have the reference durably.
+    /// The node has durably added the reference to these intact shards. The list may be empty.
     Referred(Vec<Shard>),
     /// The piece is synced to the node's disk.
     Stored,
@@ -63,33 +63,33 @@ pub enum Answer {
     Failed,
 }
 
-/// What the writer does next.
+/// The coordinator's next step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// Send these requests, and report how each ends.
+    /// Send these requests, and report each result to [`ChunkWrite::handle_answer`].
     Send(Vec<(NodeId, Request)>),
-    /// Drop the open requests, because copies follow. Tell the links to these peers that their shards were late.
+    /// Cancel the open requests, because the write falls back to copies. Record a late shard on the links to these peers.
     FallBack(Vec<NodeId>),
     /// Wait for an answer, or call [`ChunkWrite::handle_timeout`] at this time.
     Wait(Option<Instant>),
-    /// The write is over.
+    /// The write has ended with this result.
     End(Result<Placed, Failure>),
 }
 
-/// Where a chunk went.
+/// Where a written chunk is stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Placed {
     /// The chunk.
     pub id: ChunkId,
     /// The nodes that hold it durably.
     pub acked: Vec<NodeId>,
-    /// The scheme, if each of them holds a distinct shard instead of a copy.
+    /// The coding scheme, if each node in `acked` holds a distinct shard instead of a copy.
     pub scheme: Option<Scheme>,
-    /// Owners that do not, yet.
+    /// The owners that have no copy yet. They get one by hinted handoff.
     pub owed: Vec<NodeId>,
-    /// When a transfer for it last made progress.
+    /// When a transfer of the chunk last made progress.
     pub progressed: Option<Instant>,
-    /// Whether its stripe is incomplete, so that a replicator should review it.
+    /// Whether the chunk's stripe is incomplete, so that a replicator should review it.
     pub needs_review: bool,
 }
 
@@ -104,18 +104,18 @@ impl Placed {
     }
 }
 
-/// Why a chunk did not reach its durability.
+/// Why a write did not reach its durability level.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Failure {
     /// No copies were tried: this node has no roster yet, or the write is background work.
     NotTried,
-    /// There were enough nodes, but some are full.
+    /// The write missed its quorum only because some nodes are full.
     NoRoom,
     /// Too few nodes acknowledged in time.
     NoQuorum {
-        /// How many acknowledged.
+        /// The number of acknowledgements received.
         answered: usize,
-        /// How many were needed.
+        /// The number of acknowledgements required.
         needed: usize,
     },
 }
@@ -189,7 +189,7 @@ impl ChunkWrite {
         }
     }
 
-    /// A request has ended.
+    /// Handles the result of a request to `node`.
     pub fn handle_answer(&mut self, now: Instant, node: NodeId, request: Request, answer: Answer) {
         self.has_begun_stripe |= matches!(request, Request::Store(Some(_)));
         match (&mut self.stage, request, answer) {
@@ -208,7 +208,7 @@ impl ChunkWrite {
         }
     }
 
-    /// The piece for `node` made progress at this instant: it was encoded, or bytes moved that it waits for.
+    /// Records progress of the piece for `node`: it was encoded, or bytes moved on the link on which it is queued.
     pub fn handle_progress(&mut self, at: Instant, node: NodeId) {
         self.progressed = self.progressed.max(Some(at));
         match &mut self.stage {
@@ -218,7 +218,7 @@ impl ChunkWrite {
         }
     }
 
-    /// The time of [`Step::Wait`] has come. Report progress first.
+    /// Handles the timeout of [`Step::Wait`]. Report progress before this call.
     pub fn handle_timeout(&mut self, cluster: &Cluster<'_>) {
         self.sample_links(cluster);
         match &mut self.stage {

@@ -24,13 +24,13 @@ const BLOCK: usize = 16 << 10;
 /// The best SIMD code for this CPU. It is tested before its first use, because the tests have not run on every kind of CPU.
 static KERNELS: LazyLock<Kernels> = LazyLock::new(|| proven(rusty_erasure::best_kernels()));
 
-/// Why shards did not give their chunk.
+/// Why shards could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// Equal shards count once.
     #[error("too few distinct shards to decode the chunk")]
     TooFew,
-    /// They cannot be combined.
+    /// The shards cannot be combined.
     #[error("the shards differ in chunk, scheme or size")]
     Mismatched,
     /// A shard has a valid checksum, but the wrong content.

@@ -1,4 +1,4 @@
-//! What a change of the redundancy would do: the space before and after, the traffic, and what speaks against it.
+//! The forecast for a change of the redundancy: the space before and after, the traffic, and any warnings.
 //!
 //! The content is estimated from the stored bytes, as if every chunk had all its pieces. After a join, former owners keep
 //! surplus pieces for the handoff grace; these are left out. While pieces move, no node knows how many each chunk has, and the

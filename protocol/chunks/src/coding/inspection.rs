@@ -1,4 +1,4 @@
-//! What operators are told of one chunk: where it belongs, which pieces exist, and whether any is lacking.
+//! Reports on one chunk for operators: where it belongs, which pieces exist, and whether any is missing.
 
 use std::collections::{BTreeMap, BTreeSet};
 

@@ -5,8 +5,8 @@
 //! course ends in [`Outcome::Copies`], and the writer places copies, which the replicator converts later. So a degraded
 //! cluster never writes without redundancy.
 //!
-//! A fallback costs the uplink the chunk once or twice more, so an owner is given up only if it has stalled, or if it is many
-//! times slower than the others.
+//! A fallback sends the chunk over the uplink once or twice more. So the write abandons an owner only if it has stalled, or
+//! if it is many times slower than the others.
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -63,14 +63,14 @@ pub struct Placement {
     layout: Layout,
     durability: Durability,
     stripe: Stripe,
-    /// The owners that are waited for.
+    /// The owners with an outstanding request.
     open: BTreeMap<NodeId, Awaited>,
     /// The links to the other owners, as last reported.
     links: BTreeMap<NodeId, Link>,
     is_sending: bool,
     /// The owners that have acknowledged a shard.
     stored: Vec<NodeId>,
-    /// When k of them had.
+    /// When k owners had acknowledged.
     readable_at: Option<Instant>,
     progressed: Instant,
     stragglers: Vec<NodeId>,
@@ -148,7 +148,7 @@ impl Placement {
         }
     }
 
-    /// An owner has its shard, synced to its disk.
+    /// Records that an owner has synced its shard to disk.
     pub fn handle_ack(&mut self, now: Instant, node: NodeId) {
         if self.is_sending && self.open.remove(&node).is_some() {
             self.progressed = now;
@@ -177,8 +177,8 @@ impl Placement {
         }
     }
 
-    /// What is known now of the link to one of [`Placement::peers`]. Report each before the first transmit and before
-    /// [`Placement::handle_timeout`]. Any chunk that moves on the link counts as progress, because the request queues behind it.
+    /// Updates the link to one of [`Placement::peers`]. Report each before the first transmit and before
+    /// [`Placement::handle_timeout`]. Any chunk that moves on the link is progress, because the request queues behind it.
     pub fn handle_link(&mut self, now: Instant, node: NodeId, link: &Link) {
         self.links.insert(node, *link);
         let half = link.half(Direction::Send);
@@ -193,7 +193,7 @@ impl Placement {
         }
     }
 
-    /// Time has passed.
+    /// Fails the requests whose deadlines have passed.
     pub fn handle_timeout(&mut self, now: Instant) {
         let overdue: Vec<NodeId> =
             self.deadlines().filter(|(_, due)| *due <= now).map(|(node, _)| node).collect();
@@ -210,13 +210,13 @@ impl Placement {
         self.deadlines().map(|(_, due)| due).min()
     }
 
-    /// How it ended, once it has.
+    /// The result, once the placement has ended.
     pub const fn outcome(&self) -> Option<&Outcome> {
         self.outcome.as_ref()
     }
 
-    /// The peers that were given up although k owners had stored their shards. Tell their links
-    /// ([`Link::handle_late_shard`]), so that the next chunks do not wait for them.
+    /// The peers that timed out although k owners had stored their shards. Report them to [`Link::handle_late_shard`], so
+    /// that the next chunks do not wait for them.
     pub fn stragglers(&self) -> &[NodeId] {
         &self.stragglers
     }
@@ -226,7 +226,7 @@ impl Placement {
         self.progressed
     }
 
-    /// When each owner that is waited for is given up.
+    /// The deadline of each outstanding request.
     fn deadlines(&self) -> impl Iterator<Item = (NodeId, Instant)> {
         self.open.iter().map(|(node, awaited)| {
             let stalls = awaited.moved + self.patience(*node, awaited);

@@ -1,4 +1,4 @@
-//! What follows from the pieces that nodes hold of one chunk.
+//! The analysis of a stripe: its margin, the assignment of shards to owners, and the repair work that follows.
 //!
 //! An index is not tied to a ring position, because a join shifts positions. Each owner keeps an index that it already holds
 //! where that is possible, so a change of owners moves only the shards that must move. Nodes that see the same pieces reach
@@ -42,7 +42,7 @@ pub struct Layout {
     pub redundancy: Redundancy,
     /// In ring order; after [`Stripe::with_stand_ins`], a stand-in counts as an owner.
     pub owners: Vec<NodeId>,
-    /// How many owners it takes; a small ring has fewer.
+    /// The required number of owners. A small ring has fewer.
     pub wanted: usize,
 }
 
@@ -65,7 +65,7 @@ pub struct Slot {
     pub node: NodeId,
     /// The id of the piece.
     pub piece: ChunkId,
-    /// What the owner said of it, if it holds it.
+    /// The piece as the owner reported it, if the owner holds it.
     pub held: Option<Piece>,
 }
 
@@ -89,14 +89,14 @@ pub struct Verdict {
 pub struct Stripe {
     chunk: ChunkId,
     answers: BTreeMap<NodeId, Vec<Piece>>,
-    /// Those that have no room for another piece.
+    /// The nodes that have no room for another piece.
     full: BTreeSet<NodeId>,
-    /// Those that wait for one of their disks.
+    /// The nodes that wait for one of their disks.
     waiting: BTreeSet<NodeId>,
 }
 
 impl Stripe {
-    /// No node has answered yet.
+    /// Creates a stripe without any answers.
     pub fn new(chunk: ChunkId) -> Self {
         Self {
             chunk: chunk.whole(),
@@ -111,23 +111,23 @@ impl Stripe {
         self.chunk
     }
 
-    /// A node says which pieces it holds, if any.
+    /// Records the pieces that a node holds, if any.
     pub fn answer(&mut self, node: NodeId, mut pieces: Vec<Piece>) {
         pieces.sort_by_key(|piece| piece.shard);
         self.answers.insert(node, pieces);
     }
 
-    /// A node says that it has no room for another piece.
+    /// Records that a node has no room for another piece.
     pub fn mark_full(&mut self, node: NodeId) {
         self.full.insert(node);
     }
 
-    /// A node says that it waits for one of its disks. It gets neither a piece nor a stand-in meanwhile.
+    /// Records that a node waits for one of its disks. It gets neither a piece nor a stand-in meanwhile.
     pub fn mark_waiting(&mut self, node: NodeId) {
         self.waiting.insert(node);
     }
 
-    /// Whether a node has said so.
+    /// Whether a node waits for one of its disks.
     pub fn is_waiting(&self, node: &NodeId) -> bool {
         self.waiting.contains(node)
     }
@@ -166,8 +166,8 @@ impl Stripe {
         self.of(node).iter().filter_map(|piece| piece.shard).filter(move |shard| shard.scheme() == scheme)
     }
 
-    /// How many of these nodes may be lost, whichever they are, with the chunk still readable; at least that many, where
-    /// forms are mixed. Below zero it is unreadable, and the number says how many shards are missing.
+    /// How many of the holders may be lost, in the worst case, with the chunk still readable. With mixed forms this is a
+    /// lower bound. A negative margin means that the chunk is unreadable, and gives the number of missing shards.
     pub fn margin(&self) -> i8 {
         let (copies, others): (Vec<NodeId>, Vec<NodeId>) =
             self.answers.keys().copied().partition(|node| self.find(node, None).is_some());

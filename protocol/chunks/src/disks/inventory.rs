@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use super::Volume;
 
-/// What the operator wants of a disk.
+/// The role that the operator has given a disk.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "kebab-case")]
 pub enum Role {
@@ -19,16 +19,16 @@ pub enum Role {
     InUse,
     /// Its chunks move to the other disks.
     Draining,
-    /// They have all moved.
+    /// All its chunks have moved.
     Drained,
 }
 
-/// What is remembered of a disk.
+/// The stored record of a disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Known {
     /// Where it was last found.
     pub path: String,
-    /// What the operator wants of it.
+    /// The role that the operator has given it.
     pub role: Role,
     /// The device number of its file system when it was first found there, or last moved.
     pub device: u64,

@@ -13,7 +13,7 @@ pub const AFTER_START: Duration = Duration::from_secs(300);
 /// The longest wait for the scan of a disk that is back. The scan may hang.
 const SCANNED_WITHIN: Duration = Duration::from_secs(3_600);
 
-/// Whether one disk is waited for.
+/// The state of one disk's outage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Outage {
     /// It has not been examined since the start.
@@ -28,7 +28,7 @@ pub enum Outage {
     },
     /// It is back, but the database does not have its files yet.
     Scanning {
-        /// As before its return. A disk that keeps dropping out during its scans gets no new delay.
+        /// The deadline from before its return. A disk that keeps dropping out during its scans gets no new delay.
         repair_at: Instant,
         /// When it came back.
         since: Instant,

@@ -20,7 +20,7 @@ pub const FAILED_AFTER: Duration = Duration::from_secs(30);
 pub struct Traffic {
     /// When each began. The threads of the node bound their number.
     running: Vec<Instant>,
-    /// When an operation last took a free place or ended.
+    /// When an operation last took a free slot or ended.
     moved: Instant,
 }
 

@@ -1,7 +1,7 @@
 //! The margin: how many further disks may be lost with every chunk still readable.
 //!
-//! It is a lower bound, the least of what copies and what shards allow. A member that is down counts as a lost disk until
-//! every other member has given its place to another owner; from then on their counts show what repair has not made up for.
+//! It is a lower bound: the minimum of the margins of copies and of shards. A member that is down counts as a lost disk until
+//! all others have dropped it from their repair rings. From then on, their counts show what is still missing.
 
 use std::collections::BTreeSet;
 
@@ -48,7 +48,7 @@ pub(super) fn report(
     if is_coded(health) {
         explain(roster, health, &members, bound, findings);
     } else if bound < 0 && health.missing == 0 {
-        // No chunk need have had all its copies on the members that are down.
+        // It is not certain that any chunk had all its copies on the members that are down.
         return None;
     }
     is_known.then(|| i8::try_from(bound).unwrap_or(if bound < 0 { i8::MIN } else { i8::MAX }))

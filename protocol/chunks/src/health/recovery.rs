@@ -1,4 +1,4 @@
-//! Findings after databases were lost or restored, each with the command that ends it.
+//! Findings after databases were lost or restored, each with the command that resolves it.
 
 use std::collections::BTreeSet;
 
@@ -32,9 +32,9 @@ pub(super) fn cause(node: &NodeHealth) -> String {
     why.map(|why| format!(": {why}")).unwrap_or_default()
 }
 
-/// The way out if members run without the databases that the roster names, and too few others are left to readmit them.
+/// The problem and its remedy if members run without their registered databases, and too few others are left to readmit them.
 ///
-/// It rests on what each of them says of itself in this round of answers, and on the newest roster that any of them holds.
+/// It uses each member's own report from this health query, and the newest roster that any of them holds.
 pub(super) fn replaced_majority(facts: &Facts<'_>, nodes: &[NodeHealth]) -> Option<HealthProblem> {
     let standings = || nodes.iter().filter_map(|node| Some((node.node, node.standing.as_ref()?)));
     let newest = standings().map(|(_, standing)| standing.roster).max()?;

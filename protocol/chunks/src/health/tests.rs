@@ -223,7 +223,7 @@ fn a_chunk_without_a_copy_is_worse_than_one_with_one_which_is_worse_than_one_tha
     assert_eq!(order, ["2 chunks h", "1 chunk ha", "2 chunks a"], "the worst first");
 }
 
-/// Each owner looks for what it lacks; one that took over from a dead one may not know of it.
+/// Each owner reports the chunks that it lacks, but the successor of a dead owner may not know a chunk.
 #[test]
 fn a_chunk_that_several_owners_lack_counts_once_whoever_knows_of_it() {
     let [a, b, c] = [1, 2, 3].map(|n| ChunkId::of(kepler_types::chunk::Codec::Raw, &[n]));
@@ -245,10 +245,10 @@ fn a_chunk_that_several_owners_lack_counts_once_whoever_knows_of_it() {
     assert_eq!(one_down.missing, 2);
     assert!(one_down.reasons[0].contains("start the nodes that are down"), "{one_down:?}");
 
-    // More than the lists hold: not fewer than any node says, and nothing twice.
+    // Beyond the lists, the count is at least that of any node, and includes no chunk twice.
     let many = health(3, &[], move |_, node| (node.missing, node.lost) = (10, vec![a, b]));
     assert_eq!(many.missing, 10);
-    // With more nodes than owners each knows of some: eight nodes that miss 3,000 each, three of them each chunk.
+    // With more nodes than owners, each knows only a part: eight nodes miss 3,000 chunks each, and three report each chunk.
     let spread = health(8, &[], |_, node| node.missing = 3_000);
     assert_eq!(spread.missing, 8_000);
 }
@@ -345,7 +345,7 @@ fn a_member_that_is_alive_and_silent_counts_as_down() {
     assert_eq!(health.status, HealthStatus::Unavailable, "{health:?}");
 }
 
-/// The disk of one of two is lost, and its blank successor is there: it answers, but the other has nobody to admit it with.
+/// One of two members lost its disk. Its blank successor answers, but the other member has no majority to admit it.
 #[test]
 fn the_successor_of_a_lost_disk_is_no_part_of_a_majority() {
     for (factor, down) in [(2, None), (3, Some(2))] {

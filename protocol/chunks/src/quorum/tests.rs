@@ -300,7 +300,7 @@ enum Event {
     Failed,
 }
 
-/// Everything that happened, from which the model tells by brute force what ought to be so.
+/// The event history, from which the model computes the expected result by brute force.
 #[derive(Default)]
 struct History(Vec<(u64, NodeId, Event)>);
 
@@ -338,7 +338,7 @@ impl History {
         self.acks().len() + nodes.iter().filter(waits).count()
     }
 
-    /// `None`: it ought to go on. `Some(true)`: success.
+    /// The expected result: `None` if the write should continue, and `Some(true)` for success.
     fn verdict(&self, case: &Case, now: u64) -> Option<bool> {
         let quorum = case.config.durability == Durability::Quorum;
         let needed = match case.config.durability {

@@ -1,4 +1,4 @@
-//! What a replicator is told, at its start and later, and what it wants done.
+//! The replicator's interface: its settings, inputs, actions and events.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -18,22 +18,22 @@ use super::rules::{Claim, Databases, GcGrace, Kept, PROMISE};
 use super::sums::{Cuts, PassScope, Sums};
 use crate::throttle::Pace;
 
-/// Settings; durations are running time.
+/// The replicator's settings. Durations count only the time in which the node runs.
 #[derive(Clone, Copy, Debug)]
 pub struct Config {
     /// This node.
     pub node: NodeId,
-    /// `REPAIR_DELAY_SECS`: how long a dead member keeps its place before its chunks are copied.
+    /// `REPAIR_DELAY_SECS`: how long repair waits for a dead member before it copies that member's chunks.
     pub repair_delay: Duration,
-    /// `HANDOFF_GRACE_SECS`: how long a superfluous copy is kept.
+    /// `HANDOFF_GRACE_SECS`: how long a surplus copy is kept.
     pub handoff_grace: Duration,
     /// `PROMISE_SECS`: how long owners are asked to keep a chunk when this node releases its copy. At most [`PROMISE`].
     pub promise: Duration,
     /// `GC_GRACE_SECS`: how long a chunk is kept after its last reference ended.
     pub gc_grace: GcGrace,
-    /// `INVENTORY_INTERVAL_SECS`: between two passes over the disk.
+    /// `INVENTORY_INTERVAL_SECS`: the time between two anti-entropy rounds.
     pub inventory_interval: Duration,
-    /// `SCRUB_INTERVAL_SECS`: for one pass of re-hashing.
+    /// `SCRUB_INTERVAL_SECS`: the period in which every chunk is hashed again.
     pub scrub_interval: Duration,
     /// The capacities of queues, and the sizes of batches.
     pub limits: Limits,
@@ -55,45 +55,45 @@ impl Config {
     }
 }
 
-/// Names an action until it is done; never reused by a machine.
+/// Identifies an action in flight. A replicator never reuses an id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ActionId(pub u64);
 
-/// What a replicator is told.
+/// An input to the replicator.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// Who is here has changed.
+    /// The membership view has changed.
     View(Arc<View>),
     /// A decided roster was adopted.
     Roster(Roster),
     /// The most bytes that any one member is known to hold.
     MostHeld(u64),
-    /// Whether the catalog is ready: as the council's standing.
+    /// Whether the catalog is ready, according to the council's standing.
     Ready(bool),
-    /// A peer asks; answered by one [`Action::Answer`].
+    /// A request from a peer. The replicator replies with one [`Action::Answer`].
     Question {
-        /// Who, as the transport proved.
+        /// The sender, as authenticated by the transport.
         from: NodeId,
-        /// Comes back with the answer.
+        /// The correlation token, which the reply repeats.
         token: u64,
-        /// What.
+        /// The request.
         question: Question,
     },
-    /// A peer answered, or did not.
+    /// A request to a peer was answered, or has failed.
     Answer {
-        /// The [`Action::Ask`].
+        /// The id of the [`Action::Ask`].
         id: ActionId,
         /// The answer.
         result: Result<Answer, Unreachable>,
     },
-    /// An action was carried out.
+    /// The executor has finished an action.
     Done {
-        /// The action.
+        /// The id of the action.
         id: ActionId,
-        /// What came of it.
+        /// The action's result.
         done: Done,
     },
-    /// Somebody found that this node's copy is gone or rotten, and set it aside: fetch it.
+    /// The local copy of this chunk is missing, or was corrupt and is quarantined. It must be fetched again.
     Lost(ChunkId),
     /// A reader or writer found that the stripe of this piece lacks a shard or a reference.
     Review(ChunkId),
@@ -101,148 +101,148 @@ pub enum Input {
     Unreadable(ChunkId),
     /// A piece that is marked as unreadable was read intact, so the others may have recovered too.
     Readable,
-    /// One of the node's disks was lost or came back with its chunks: what the last pass counted is void.
+    /// A local disk was lost, or came back with its chunks. The counts of the last pass are invalid.
     DiskChanged,
     /// Copies that are to be coded have arrived since the last pass, and an operator waits for their conversion.
     Uncoded,
-    /// An operator steers repair. Paused, nothing is sent, fetched or deleted; to start it begins a pass over the disk now.
+    /// An operator controls repair. While it is paused, nothing is sent, fetched or deleted. A start begins a pass at once.
     Repair(api::Action),
-    /// The same of the scrub. Paused, nothing is hashed; to start it hashes all chunks now, as fast as the disk gives.
+    /// An operator controls the scrub. While it is paused, nothing is hashed. A start hashes all chunks at full disk speed.
     Scrub(api::Action),
-    /// At the start: an earlier process completed a scrub, and no other has begun since.
+    /// Sent at startup if an earlier process completed a scrub, and no other scrub has begun since.
     LastScrub(LastScrub),
 }
 
-/// What a replicator wants done; see the table in the [module](super).
+/// Work for the executor. The table in the [module](super) has the details.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Action {
     /// Bring the sums of the settled chunks up to date, and read them.
     Sum {
-        /// The action.
+        /// The id of the action.
         id: ActionId,
-        /// Where ranges must end.
+        /// The keys at which ranges must end.
         cuts: Cuts,
         /// Whether ended references may be deleted.
         may_prune: bool,
     },
-    /// Read what the disk holds.
+    /// Read one page of the local inventory.
     Page {
-        /// The action.
+        /// The id of the action.
         id: ActionId,
-        /// Where settled chunks are read too.
+        /// The key prefixes in which settled chunks are read too.
         scope: PassScope,
-        /// The last chunk of the page before; none for the first.
+        /// The last chunk of the previous page; `None` for the first page.
         after: Option<ChunkId>,
     },
-    /// Keep these marks.
+    /// Store these marks durably.
     Note(Note),
-    /// Ask a peer.
+    /// Send a request to a peer.
     Ask {
-        /// The action.
+        /// The id of the action.
         id: ActionId,
         /// The peer.
         to: NodeId,
-        /// What.
+        /// The request.
         question: Question,
-        /// After so long report [`Unreachable`].
+        /// The timeout after which the executor reports [`Unreachable`].
         deadline: Duration,
     },
-    /// Answer a peer.
+    /// Reply to a peer's request.
     Answer {
-        /// The question's.
+        /// The token of the [`Input::Question`].
         token: u64,
-        /// What.
+        /// The reply.
         answer: Answer,
     },
-    /// Look which of these chunks are here.
+    /// Look up which of these chunks are stored locally.
     Look {
-        /// The action.
+        /// The id of the action.
         id: ActionId,
-        /// With the references that the asker knows.
+        /// The chunks, each with a digest of the references that the requester knows.
         items: Vec<Item>,
     },
     /// Look up the pieces that are here of these chunks, and whether there is room for another.
     Inspect {
-        /// The action.
+        /// The id of the action.
         id: ActionId,
         /// Ids of whole chunks.
         chunks: Vec<ChunkId>,
     },
-    /// Bring pieces of a chunk to their owners, each with the references of all pieces that are here.
+    /// Send pieces of a chunk to their owners, each with the references of all local pieces.
     Mend {
-        /// The action.
+        /// The id of the action.
         id: ActionId,
         /// The whole chunk.
         chunk: ChunkId,
         /// The pieces that exist, with their holders. This node is one.
         holders: Vec<(NodeId, ChunkId)>,
-        /// The pieces to bring, with their owners, of which this node may be one. An owner that holds its piece gets only the
-        /// references.
+        /// The pieces to send, with their owners, which may include this node. An owner that already holds its piece gets
+        /// only the references.
         targets: Vec<(NodeId, ChunkId)>,
-        /// How fast.
+        /// The bandwidth class.
         pace: Pace,
     },
     /// Promise to keep chunks.
     Promise {
-        /// The action.
+        /// The id of the action.
         id: ActionId,
         /// The chunks, with references to be adopted.
         vouches: Vec<Vouch>,
     },
     /// Read the references of chunks.
     References {
-        /// The action.
+        /// The id of the action.
         id: ActionId,
         /// The chunks.
         chunks: Vec<ChunkId>,
     },
     /// Send a chunk, or many small ones together.
     Send {
-        /// The chunks; each is an action of its own.
+        /// The chunks. Each has its own action id and result.
         chunks: Vec<(ActionId, ChunkId)>,
-        /// To whom.
+        /// The receiver.
         to: NodeId,
-        /// How fast.
+        /// The bandwidth class.
         pace: Pace,
     },
     /// Fetch a chunk.
     Fetch {
-        /// The action.
+        /// The id of the action.
         id: ActionId,
         /// The chunk.
         chunk: ChunkId,
-        /// Who should have it, most likely first.
+        /// The nodes that should hold it, the most likely first.
         from: Vec<NodeId>,
     },
-    /// Delete a copy that its owners vouched for.
+    /// Delete a surplus copy that its owners have promised to keep.
     Release {
-        /// The action.
+        /// The id of the action.
         id: ActionId,
-        /// What it rests on.
+        /// The promises that justify the deletion.
         claim: Claim,
     },
-    /// Delete chunks that nothing refers to.
+    /// Garbage-collect unreferenced chunks.
     Collect {
-        /// The action.
+        /// The id of the action.
         id: ActionId,
         /// The chunks.
         chunks: Vec<ChunkId>,
     },
     /// Record the references that known versions have to chunks in doubt. The chunks stay in doubt.
     Refer {
-        /// The action.
+        /// The id of the action.
         id: ActionId,
     },
-    /// Find the references again that were lost with a database: record those that surviving versions have to chunks
-    /// here; then the references of each chunk are known again.
+    /// Rebuild the references that were lost with a database: record those that surviving versions have to local chunks.
+    /// Afterwards no chunk is in doubt.
     Recount {
-        /// The action.
+        /// The id of the action.
         id: ActionId,
     },
-    /// Look in all files for chunks that belong here, are unknown here and nobody has: then [`Input::Lost`] for each. Not
-    /// where that was done for these members before, by an earlier process too.
+    /// Search all files for chunks that this node owns but has no record of, and that no node holds. Report [`Input::Lost`]
+    /// for each. Skip the search if this process or an earlier one has done it for these members.
     Search {
-        /// The action.
+        /// The id of the action.
         id: ActionId,
         /// The members' databases, as the roster binds them.
         members: Databases,
@@ -254,9 +254,9 @@ pub enum Action {
     },
     /// Read some pieces again that are marked as unreadable, or are needed and exist only in the quarantine.
     Recheck {
-        /// The action.
+        /// The id of the action.
         id: ActionId,
-        /// [`Rechecked::next`] of the step before.
+        /// [`Rechecked::next`] of the previous step.
         after: Option<ChunkId>,
     },
     /// Compare a local shard with what its chunk encodes to, and replace it if it differs.
@@ -264,26 +264,26 @@ pub enum Action {
         /// The shard.
         shard: ChunkId,
     },
-    /// Hash chunks again.
+    /// Hash a batch of chunks to detect corruption.
     Scrub {
-        /// The action.
+        /// The id of the action.
         id: ActionId,
-        /// Where to go on: from the first chunk, or after where the last one ended (kept on disk).
+        /// Whether to start at the first chunk, instead of at the durable cursor.
         restart: bool,
-        /// How many at most.
+        /// The maximum number of chunks to hash.
         limit: usize,
     },
 }
 
-/// What came of an action.
+/// The result of an action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Done {
     /// Of [`Action::Sum`]; `None` if the store failed.
     Summed(Option<Sums>),
     /// Of [`Action::Page`]; `None` if the store failed.
     Page(Option<Page>),
-    /// Of [`Action::Look`]: one for each, [`Holds::Lacks`] where the chunk is not here, is marked gone,
-    /// or has no file. ([`Holds::NotMine`] is said by the machine.)
+    /// Of [`Action::Look`]: one for each chunk. It is [`Holds::Lacks`] if the chunk is unknown, is marked gone or has no
+    /// file. Only the replicator produces [`Holds::NotMine`].
     Looked(Vec<Holds>),
     /// Of [`Action::Inspect`]; `None` if the store failed.
     Inspected(Option<Inspected>),
@@ -295,7 +295,7 @@ pub enum Done {
     References(Vec<Option<Vec<Dot>>>),
     /// Of one chunk of [`Action::Send`].
     Sent(Sent),
-    /// Of [`Action::Fetch`]: its size, if it is here now.
+    /// Of [`Action::Fetch`]: the chunk's size if it is now stored locally.
     Fetched(Option<u64>),
     /// Of [`Action::Fetch`]: a peer has the chunk, but this node has no room for it.
     NoRoom,
@@ -304,20 +304,20 @@ pub enum Done {
         /// Whether such a reference may have been lost with a database.
         in_doubt: bool,
     },
-    /// Of [`Action::Release`]: the bytes freed, or why it stays.
+    /// Of [`Action::Release`]: the bytes freed, or why the copy was kept.
     Released(Result<u64, Kept>),
     /// Of [`Action::Collect`]: what was freed.
     Collected {
-        /// Chunks.
+        /// The number of chunks deleted.
         chunks: u64,
-        /// Bytes.
+        /// The bytes freed.
         bytes: u64,
     },
-    /// Of [`Action::Refer`]: whether all files could be looked at.
+    /// Of [`Action::Refer`]: whether all files could be examined.
     Referred(bool),
     /// Of [`Action::Recount`], whether it succeeded or not.
     Recounted,
-    /// Of [`Action::Search`]: whether all files could be looked at.
+    /// Of [`Action::Search`]: whether all files could be examined.
     Searched(bool),
     /// Of [`Action::Recheck`].
     Rechecked(Rechecked),
@@ -336,14 +336,14 @@ impl Done {
     }
 }
 
-/// What came of a sending.
+/// The result of sending one chunk or shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Sent {
-    /// It is durable there with its references; so many bytes went over the wire, none where it was held.
+    /// The receiver has stored it durably with its references. Holds the bytes sent, which are zero if the receiver had it.
     Stored(u64),
-    /// It is not here any more, or not intact: the latter was set aside and [`Input::Lost`] is told.
+    /// The local copy is missing or corrupt. The executor quarantines a corrupt copy, and reports [`Input::Lost`].
     NotHere,
-    /// It did not get there.
+    /// The transfer failed.
     Failed,
 }
 
@@ -361,15 +361,15 @@ pub struct LastScrub {
 pub struct Scrubbed {
     /// Chunks hashed.
     pub checked: u64,
-    /// Rotten ones, set aside.
+    /// The corrupt chunks, which are now quarantined.
     pub bad: Vec<ChunkId>,
     /// Chunks that could not be tried since the pass began, in this step or an earlier one.
     pub untried: u64,
-    /// Whether that was the last.
+    /// Whether this step ended the pass.
     pub finished: bool,
 }
 
-/// What came of reading failed pieces again.
+/// The result of reading failed pieces again.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Rechecked {
     /// The pieces that are intact, and count again.
@@ -382,40 +382,40 @@ pub struct Rechecked {
     pub next: Option<ChunkId>,
 }
 
-/// What people are told.
+/// An event for operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// Chunks of a member that is gone are being copied, so many as known so far.
+    /// Repair has begun to copy the chunks of an absent or removed member.
     RepairStarted {
-        /// Who is gone.
+        /// That member.
         node: NodeId,
     },
     /// A copy was made.
     Moved {
         /// The chunk.
         chunk: ChunkId,
-        /// Where.
+        /// The node that received the copy.
         to: NodeId,
         /// Its bytes.
         bytes: u64,
     },
-    /// Nothing is left to be sent.
+    /// The repair queue is empty again.
     Repaired {
-        /// Chunks sent since there was nothing.
+        /// The chunks sent since the queue was last empty.
         chunks: u64,
         /// Their bytes.
         bytes: u64,
     },
-    /// A superfluous copy was deleted.
+    /// A surplus copy was deleted.
     Released {
         /// The chunk.
         chunk: ChunkId,
         /// Its bytes.
         bytes: u64,
     },
-    /// Chunks that nothing refers to were deleted.
+    /// Garbage collection has deleted unreferenced chunks.
     Collected {
-        /// How many.
+        /// The number of chunks.
         chunks: u64,
         /// Their bytes.
         bytes: u64,
@@ -424,23 +424,23 @@ pub enum Event {
     Scrubbed {
         /// Chunks hashed.
         checked: u64,
-        /// Rotten ones.
+        /// Corrupt chunks found.
         bad: u64,
     },
     /// A pass of the scrub is over, but has left chunks to the next one.
     ScrubIncomplete {
         /// Chunks hashed.
         checked: u64,
-        /// Rotten ones.
+        /// Corrupt chunks found.
         bad: u64,
         /// Chunks that could not be tried.
         untried: u64,
     },
-    /// This node is leaving, and so many chunks are left here.
+    /// This node is leaving, and still holds chunks.
     Leaving {
-        /// How many.
+        /// The number of chunks left to hand off.
         left: u64,
     },
-    /// This node was leaving and every chunk has its copies elsewhere: it may say that it left.
+    /// This node is leaving and has handed off all its chunks, so it may announce that it has left.
     Drained,
 }

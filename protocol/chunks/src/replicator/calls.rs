@@ -1,8 +1,8 @@
-//! Actions that were given out, what each was given out for, and what follows from its answer. And what peers ask: which
-//! chunks are here, and whether a copy is promised to stay.
+//! Tracks the actions in flight, and dispatches their results. Also serves the requests of peers, such as inventory queries
+//! and requests for promises.
 //!
-//! An id is used once; an answer too many is an answer to nothing. The store is asked for at most [`MAX_SERVING`]
-//! questions of peers at a time; who comes then is told nothing that it could act upon.
+//! An action id is used once, so a duplicate result is ignored. At most [`MAX_SERVING`] peer requests wait for the store.
+//! Further requests get an empty reply or a refusal, on which the peer cannot act.
 
 use std::collections::BTreeMap;
 
@@ -15,28 +15,28 @@ use super::rings::Rings;
 use super::rules::Kept;
 use super::{Action, ActionId, Done, Event, Replicator, Sent};
 
-/// Questions of peers that wait for the store.
+/// The maximum number of peer requests that wait for the store.
 const MAX_SERVING: usize = 1024;
 
-/// Counts the batches of copies to be released: what was asked for an earlier one counts for nothing.
+/// The number of a batch of releases. Replies that belong to an earlier batch are ignored.
 pub(super) type Batch = u64;
 
-/// Names a sheet of the survey.
+/// Identifies a sheet, which is a batch of chunks in one survey.
 pub(super) type SheetId = u64;
 
-/// What an action was given out for.
+/// The purpose of an action in flight, which selects the handler of its result.
 #[derive(Debug)]
 pub(super) enum Call {
-    /// For the pass that begins.
+    /// The sums for a new pass.
     Sum,
-    /// For the pass under way.
+    /// A page for the current pass.
     Page,
-    /// For copies that owners lack and that there was no room to remember.
+    /// A page to find the missing replicas that overflowed the repair queue.
     LeftOut,
-    /// For another list that was full.
+    /// A page to refill another queue that overflowed.
     Resumed(List),
     Compare(NodeId),
-    /// Whether it is there.
+    /// A liveness check of a returning member.
     Presence(NodeId),
     Survey(Asked),
     Check(Vec<ChunkId>, NodeId),
@@ -58,43 +58,43 @@ pub(super) enum Call {
     Pieces(Asked),
     /// For a peer's survey, whose question has this token.
     Inspect(u64),
-    /// The present step of the job on a stripe with this number.
+    /// The current step of the stripe job with this number.
     Job(u64),
-    /// A peer was told to look at a stripe; its answer changes nothing.
+    /// A request that a peer review a stripe. The reply is ignored.
     Told,
 }
 
-/// A question about chunks of a sheet.
+/// A request to one node about some chunks of a sheet.
 #[derive(Debug)]
 pub(super) struct Asked {
     pub(super) sheet: SheetId,
     pub(super) owner: NodeId,
-    /// Which chunks of the sheet.
+    /// The indexes of those chunks in the sheet.
     pub(super) places: Vec<usize>,
 }
 
-/// Who asked for promises.
+/// A peer's request for promises that waits for the store.
 #[derive(Debug)]
 pub(super) struct Asker {
     pub(super) token: u64,
-    /// For each chunk whether it belongs here.
+    /// For each chunk, whether this node may promise it and has asked the store to.
     pub(super) mine: Vec<bool>,
-    /// Whether the question was one about many.
+    /// Whether the request was a [`Question::VouchAll`].
     pub(super) many: bool,
 }
 
-/// A list that goes on where it stopped once it has room again.
+/// A bounded queue whose scan resumes at the point of overflow once it has room.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum List {
-    /// Chunks that nothing refers to.
+    /// Unreferenced chunks to garbage-collect.
     Collection,
-    /// Superfluous copies.
+    /// Surplus copies to release.
     Releases,
-    /// Chunks that should be here and whose files are gone.
+    /// Owned chunks whose files are missing.
     Fetches,
 }
 
-/// The actions under way.
+/// The actions in flight.
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     under_way: BTreeMap<ActionId, Call>,
@@ -102,7 +102,7 @@ pub(super) struct Calls {
 }
 
 impl Calls {
-    /// The id of another action.
+    /// Registers a new action, and returns its id.
     pub(super) fn begin(&mut self, call: Call) -> ActionId {
         self.last += 1;
         let id = ActionId(self.last);
@@ -111,7 +111,7 @@ impl Calls {
     }
 }
 
-/// What a peer has of so many chunks that it was asked about; nothing if it did not say so of each.
+/// A peer's state of each of the `asked` chunks; `None` unless the reply has exactly one entry for each.
 fn held(answer: Option<Answer>, asked: usize) -> Option<Vec<Holds>> {
     match answer {
         Some(Answer::Holds(holds)) if holds.len() == asked => Some(holds),
@@ -120,7 +120,7 @@ fn held(answer: Option<Answer>, asked: usize) -> Option<Vec<Holds>> {
 }
 
 impl Replicator {
-    /// A peer answered, or did not.
+    /// Handles a peer's reply; `None` means that the request failed.
     pub(super) fn answer(&mut self, now: Instant, id: ActionId, answer: Option<Answer>) {
         let Some(call) = self.calls.under_way.remove(&id) else { return };
         match call {
@@ -149,12 +149,12 @@ impl Replicator {
             }
             Call::Job(job) => self.job_vouched(now, job, answer == Some(Answer::Vouched(true))),
             Call::Told => {}
-            // Not a question's id: the executor is confused, the action is still awaited.
+            // The id is not that of a request, which is a bug in the executor. Keep waiting for the real result.
             other => drop(self.calls.under_way.insert(id, other)),
         }
     }
 
-    /// The executor has done something, or failed to.
+    /// Handles the result of a local action.
     pub(super) fn done(&mut self, now: Instant, id: ActionId, done: Done) {
         let Some(call) = self.calls.under_way.remove(&id) else { return };
         match (call, done) {
@@ -193,7 +193,7 @@ impl Replicator {
             (Call::Job(job), Done::Promised(given)) => self.job_vouched(now, job, given == [true]),
             (Call::Job(job), Done::Released(result)) => self.job_released(now, job, result),
             (Call::Refer, Done::Referred(is_complete)) => self.referred(now, is_complete),
-            // What it could not do is found by the next pass.
+            // The next pass finds any chunks that are still in doubt.
             (Call::Recount, Done::Recounted) => self.recounting = false,
             (Call::Search, Done::Searched(whole)) => self.search.ended(now, whole),
             (Call::Recheck, Done::Rechecked(step)) => self.rechecked(now, &step),
@@ -204,7 +204,7 @@ impl Replicator {
                 }
                 self.events.extend(over);
             }
-            // Done with something else than was asked: the executor is confused, the action is still awaited.
+            // The result does not match the action, which is a bug in the executor. Keep waiting for the real result.
             (call, _) => drop(self.calls.under_way.insert(id, call)),
         }
     }
@@ -238,7 +238,7 @@ impl Replicator {
                 self.rounds.progress();
                 self.events.push_back(Event::Released { chunk, bytes });
             }
-            // Nothing else would have it looked at just when that is over.
+            // Schedule a pass for when this node's own promise has expired. Nothing else would trigger one then.
             Err(Kept::Promised) => self.rounds.grace_over(now, now + self.config.promise),
             Err(_) => {}
         }
@@ -284,11 +284,11 @@ impl Replicator {
         self.actions.push_back(Action::Answer { token, answer: refusal });
     }
 
-    /// The store says what it has of what a peer asked about.
+    /// Replies to a peer's inventory query with the result of the store's lookup.
     pub(super) fn looked(&mut self, token: u64, items: &[Item], holds: Vec<Holds>) {
         self.serving -= 1;
         if holds.contains(&Holds::Lacks) {
-            // It will be brought.
+            // The peer will send the missing chunks.
             self.rounds.progress();
         }
         let of = |(item, holds): (&Item, Holds)| match holds {
@@ -299,7 +299,7 @@ impl Replicator {
         self.actions.push_back(Action::Answer { token, answer });
     }
 
-    /// Has the store promise to keep those of these copies that belong here.
+    /// Asks the store to record promises for the chunks that `belongs` accepts, and refuses the others.
     fn promise(
         &mut self,
         token: u64,
@@ -319,7 +319,7 @@ impl Replicator {
         self.act(Call::Promise(asker), |id| Action::Promise { id, vouches: own });
     }
 
-    /// The store has promised to keep them, or not.
+    /// Replies to a request for promises. `given` has the store's result for each accepted chunk.
     pub(super) fn promised(&mut self, asker: Asker, given: Vec<bool>) {
         self.serving -= 1;
         let mut given = given.into_iter();

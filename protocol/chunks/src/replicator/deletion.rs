@@ -1,13 +1,12 @@
-//! Copies on their way out: superfluous ones, and chunks whose references have all ended.
+//! Deletion of surplus copies, and garbage collection of chunks whose references have all ended.
 //!
-//! A copy is to be *released* once it has been superfluous for its grace. Some go at a time: all N owners of each are asked
-//! at once, with the references; when all have vouched, the claim goes to the store, whose transaction decides.
-//! Nothing here survives a change of owners, a refusal or the process: a copy that could not be
-//! released is a candidate again in a later pass.
+//! A surplus copy is *released* after its grace period, in batches. This node sends the copy's references to all N owners in
+//! parallel, and asks each for a promise. Once all have promised, the store checks the claim in a transaction. A change of
+//! owners, a refusal or a restart aborts the attempt, and a later pass finds the copy again.
 //!
-//! Chunks without references are *collected*, one batch at a time: its owners are asked first, for a reference that this
-//! node missed may be on its way to it, and only what none of them refers to is left to the store to decide. An owner that
-//! does not answer keeps all that it was asked about.
+//! Unreferenced chunks are *collected*, one batch at a time. The owners are asked first, because they may know a reference
+//! that has not reached this node. Only chunks for which no owner has a reference go to the store's transaction. If an owner
+//! does not answer, all chunks that it was asked about are kept.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -25,7 +24,7 @@ use super::rules::Claim;
 use super::stripes::{Purpose, Subject};
 use super::{Action, Event, Limits, Replicator, VOUCH_DEADLINE};
 
-/// The bytes of the copies that are released at a time: owners hash them before they answer.
+/// The maximum bytes in a batch of releases. Owners hash all of them before they answer.
 const MAX_BATCH_BYTES: u64 = 32 << 20;
 
 #[derive(Debug)]
@@ -34,24 +33,24 @@ enum State {
     Reading,
     /// The owners are being asked.
     Asking { claim: Claim, outstanding: BTreeMap<NodeId, usize> },
-    /// The store decides.
+    /// The store's transaction is running.
     Releasing,
 }
 
-/// The copies that are on their way out.
+/// The surplus copies that are queued for release or being released.
 #[derive(Debug, Default)]
 pub(super) struct Releases {
     limits: Limits,
-    /// With their bytes.
+    /// The queued copies, with their sizes.
     candidates: VecDeque<(ChunkId, u64)>,
     known: BTreeSet<ChunkId>,
-    /// Those of them that the last pass over the disk has counted so far.
+    /// The queued or active copies that the latest pass has counted so far.
     pub(super) counted: BTreeSet<ChunkId>,
     under_way: BTreeMap<ChunkId, State>,
     batch: Batch,
-    /// Some were refused: look again soon.
+    /// Whether a release was refused, so that another pass should follow soon.
     pub(super) again: bool,
-    /// With [`Bug::StalePromises`]: earlier attempts.
+    /// The claims of earlier attempts. Only [`Bug::StalePromises`] uses them.
     old: BTreeMap<ChunkId, Claim>,
 }
 
@@ -60,7 +59,7 @@ impl Releases {
         Self { limits, ..Self::default() }
     }
 
-    /// A copy may go, if its owners vouch for theirs. Whether there was room for it.
+    /// Queues a surplus copy for release. Returns `false` if the queue is full.
     pub(super) fn candidate(&mut self, chunk: ChunkId, size: u64) -> bool {
         if !self.known.contains(&chunk) {
             if self.known.len() >= self.limits.releases {
@@ -73,12 +72,12 @@ impl Releases {
         true
     }
 
-    /// Whether there is room for more than a few.
+    /// Whether the queue is at most half full.
     pub(super) fn has_room(&self) -> bool {
         self.known.len() <= self.limits.releases / 2
     }
 
-    /// The owners changed: all is void but what the store decides on already.
+    /// Aborts all releases after a change of owners, except those that the store is already executing.
     pub(super) fn void(&mut self) {
         self.candidates.clear();
         self.batch += 1;
@@ -87,8 +86,8 @@ impl Releases {
         self.counted.retain(|chunk| self.known.contains(chunk));
     }
 
-    /// The references of a copy were read: what each of its `owners` is to be asked, in parts that fit one question.
-    /// Without references (`None`) nobody is asked, and the copy stays.
+    /// Takes the references of a copy, and returns the requests for each of its `owners`, split to fit into messages. If
+    /// `dots` is `None`, no owner is asked and the copy is kept.
     fn references(
         &mut self,
         now: Instant,
@@ -129,7 +128,7 @@ impl Releases {
         vouches
     }
 
-    /// An owner answered one question about a copy; the claim, once all have vouched.
+    /// Records an owner's reply to one request. Returns the claim once all owners have promised.
     fn answered(&mut self, chunk: ChunkId, owner: NodeId, vouched: bool) -> Option<Claim> {
         let Some(State::Asking { claim, outstanding }) = self.under_way.get_mut(&chunk) else { return None };
         let left = outstanding.get_mut(&owner)?;
@@ -146,7 +145,7 @@ impl Releases {
             return Some(claim);
         }
         if Bug::StalePromises.is_planted() {
-            // As if the refusal would not matter: what was given is kept for the next attempt.
+            // The planted bug ignores the refusal, and reuses these promises in the next attempt.
             if outstanding.values().all(|left| *left == 0) || !vouched {
                 let claim = claim.clone();
                 self.drop(&chunk);
@@ -158,13 +157,13 @@ impl Releases {
         None
     }
 
-    /// The store decided. Whether the last pass had counted the copy already.
+    /// Ends a release after the store's decision. Returns whether the latest pass had counted the copy.
     pub(super) fn released(&mut self, chunk: &ChunkId, done: bool) -> bool {
         self.again |= !done;
         self.forget(chunk)
     }
 
-    /// These copies were deleted because nothing refers to them. One that is stored again has a grace of its own.
+    /// Forgets chunks that went to garbage collection. A chunk that is stored again must get a new grace period.
     pub(super) fn collected(&mut self, chunks: &[ChunkId]) {
         for chunk in chunks {
             if !matches!(self.under_way.get(chunk), Some(State::Releasing)) {
@@ -174,13 +173,13 @@ impl Releases {
         self.candidates.retain(|(chunk, _)| self.known.contains(chunk));
     }
 
-    /// It was refused.
+    /// Aborts the release of a copy, and requests a retry.
     fn drop(&mut self, chunk: &ChunkId) {
         self.forget(chunk);
         self.again = true;
     }
 
-    /// Whether the last pass had counted the copy already.
+    /// Removes a copy from all sets. Returns whether the latest pass had counted it.
     fn forget(&mut self, chunk: &ChunkId) -> bool {
         self.under_way.remove(chunk);
         self.known.remove(chunk);
@@ -189,7 +188,7 @@ impl Releases {
 }
 
 impl Replicator {
-    /// Begins with the next superfluous copies once the last are through: their references are read.
+    /// Starts the next batch of releases by reading its references, unless a batch is in flight.
     pub(super) fn release_some(&mut self) {
         let releases = &mut self.releases;
         if !releases.under_way.is_empty() || releases.candidates.is_empty() {
@@ -211,7 +210,7 @@ impl Replicator {
         });
     }
 
-    /// The references of these copies were read: each owner is asked about all of its own together.
+    /// Asks for promises once the references of a batch are read. The requests are grouped by owner.
     pub(super) fn ask_for_promises(
         &mut self,
         now: Instant,
@@ -247,7 +246,7 @@ impl Replicator {
         }
     }
 
-    /// An owner has vouched for some of these copies, or has not answered.
+    /// Handles an owner's reply to a request for promises. A failed request counts as a refusal.
     pub(super) fn vouched(
         &mut self,
         batch: Batch,
@@ -271,7 +270,7 @@ impl Replicator {
     }
 }
 
-/// What goes into one question each: as many as may.
+/// Packs requests into messages of at most `max_chunks` chunks and [`MAX_DOTS`] references.
 fn bundles(vouches: Vec<Vouch>, max_chunks: usize) -> Vec<Vec<Vouch>> {
     let mut bundles: Vec<Vec<Vouch>> = Vec::new();
     let mut room = 0;
@@ -290,22 +289,22 @@ fn bundles(vouches: Vec<Vouch>, max_chunks: usize) -> Vec<Vec<Vouch>> {
     bundles
 }
 
-/// The batch that is being collected.
+/// The state of the current batch of garbage collection.
 #[derive(Debug, Default)]
 enum Collecting {
     #[default]
     Nothing,
-    /// So many owners are still to say whether they know of a reference that this node does not.
+    /// The remaining candidates, and the number of outstanding replies. An owner may know a reference that this node lacks.
     Asking(BTreeSet<ChunkId>, usize),
-    /// The store decides about what is left.
+    /// The store's transaction is running for the remaining candidates.
     Deciding,
 }
 
-/// What is to be collected.
+/// The queue of garbage collection.
 #[derive(Debug, Default)]
 pub(super) struct Collection {
     limits: Limits,
-    /// As the pass under way, or the last one, found them.
+    /// The chunks that the latest pass has found.
     pub(super) candidates: VecDeque<ChunkId>,
     batch: Collecting,
 }
@@ -315,12 +314,12 @@ impl Collection {
         Self { limits, ..Self::default() }
     }
 
-    /// Whether there is room for more than a few.
+    /// Whether the queue is at most half full.
     pub(super) fn has_room(&self) -> bool {
         self.candidates.len() <= self.limits.garbage / 2
     }
 
-    /// A chunk's grace is over. Whether there was room for it.
+    /// Queues a chunk whose grace period has ended. Returns `false` if the queue is full.
     pub(super) fn candidate(&mut self, chunk: ChunkId) -> bool {
         let room = self.candidates.len() < self.limits.garbage;
         if room {
@@ -331,7 +330,7 @@ impl Collection {
 }
 
 impl Replicator {
-    /// Takes up the next batch, unless one is under way: its owners are asked about it.
+    /// Starts the next batch by asking its owners for references, unless a batch is in flight.
     pub(super) fn collect_some(&mut self) {
         let candidates = &mut self.collection.candidates;
         if !matches!(self.collection.batch, Collecting::Nothing) || candidates.is_empty() {
@@ -357,11 +356,11 @@ impl Replicator {
         self.decide();
     }
 
-    /// An owner said what it has, or nothing: what it knows a reference to stays.
+    /// Handles an owner's reply, and keeps the chunks for which the owner knows a reference.
     pub(super) fn known(&mut self, asked: &[ChunkId], holds: Option<Vec<Holds>>) {
         let Collecting::Asking(chunks, outstanding) = &mut self.collection.batch else { return };
         *outstanding -= 1;
-        // Who does not answer may know one to each.
+        // An owner that does not answer may have a reference to any of the chunks.
         let holds = holds.unwrap_or_else(|| vec![Holds::Other; asked.len()]);
         for (chunk, _) in asked.iter().zip(holds).filter(|(_, holds)| *holds == Holds::Other) {
             chunks.remove(chunk);
@@ -369,7 +368,7 @@ impl Replicator {
         self.decide();
     }
 
-    /// The holders of the batch's shards have answered: those of these chunks stay.
+    /// Handles the survey of the batch's shards, and keeps the shards of the `kept` chunks.
     pub(super) fn stripes_known(&mut self, kept: &BTreeSet<ChunkId>) {
         let Collecting::Asking(chunks, outstanding) = &mut self.collection.batch else { return };
         *outstanding -= 1;
@@ -377,7 +376,7 @@ impl Replicator {
         self.decide();
     }
 
-    /// Once all owners have answered the store decides about what is left.
+    /// Passes the remaining candidates to the store once all owners have answered.
     fn decide(&mut self) {
         let Collecting::Asking(chunks, 0) = &mut self.collection.batch else { return };
         let chunks: Vec<ChunkId> = std::mem::take(chunks).into_iter().collect();
@@ -389,7 +388,7 @@ impl Replicator {
         self.act(Call::Collect(chunks.clone()), |id| Action::Collect { id, chunks });
     }
 
-    /// The store has decided about these, and so many of them are gone.
+    /// Ends the batch. The store has examined `decided`, and deleted `chunks` of them.
     pub(super) fn collected(&mut self, decided: &[ChunkId], chunks: u64, bytes: u64) {
         self.collection.batch = Collecting::Nothing;
         self.releases.collected(decided);

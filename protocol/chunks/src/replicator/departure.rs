@@ -1,17 +1,17 @@
-//! Leaving for good: whether it may begin, when it may end, and when it is called off.
+//! Decommissioning: whether a node may start to leave, when it may stop, and when its leave is cancelled.
 //!
-//! Who leaves owns nothing and takes no copies: one that came between its last look at the disk and its end would
-//! count for a client and be gone. It ends once it is drained and the others know all that its catalog knows;
-//! until then it looks again and again. An operator may call it off at any time before that.
+//! A leaving node owns nothing and refuses new replicas. One that arrived after its final scan would be acknowledged and then
+//! lost. The node stops once it is drained and the other members have everything in its catalog. It polls until both hold. An
+//! operator may cancel the leave at any time before that.
 //!
-//! Any number may leave, and the rest is then the cluster, however few: N is never more than the members. Where that
-//! takes copies away it is confirmed first. Two that are told at the same moment do not see each other yet: so who was
-//! told without a confirmation looks again once they do, and of them those with the smallest ids stay, as many as there
-//! are to be copies. But somebody stays. A leave is refused where nobody else owns anything. Where all that are here
-//! began at once nobody could ever take what they hold: then the one with the smallest id calls its own leave off once
-//! that has been so for a while, and the others leave.
+//! Any number of nodes may leave, because N is capped at the number of members. A leave that reduces the number of replicas
+//! needs the operator's confirmation. Nodes that start to leave concurrently do not see each other yet, so a node without
+//! that confirmation checks again after [`HEARD_WITHIN`]. Those with the smallest ids then stay, as many as N requires.
 //!
-//! A coded cluster keeps k+m members in the same way, and no confirmation lifts that: a shard would have no node to go to.
+//! At least one node always stays. A leave is refused if no other node is on the ring. If all nodes start to leave at once,
+//! none can take over the data. After a timeout, the node with the smallest id then cancels its leave.
+//!
+//! A coded cluster keeps k+m members in the same way. No confirmation overrides that, because each shard needs its own node.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -23,30 +23,30 @@ use kepler_types::shard::Scheme;
 use kepler_types::time::Instant;
 use kepler_types::view::{State as Member, View};
 
-/// How often who is drained looks whether the others know all that its catalog knows.
+/// How often a drained node checks whether the other members have everything in its catalog.
 pub const LOOK: Duration = Duration::from_secs(1);
 
-/// By then members that are told to leave at the same moment have heard of each other.
+/// The time within which gossip informs concurrently leaving members of each other.
 pub const HEARD_WITHIN: Duration = Duration::from_secs(2);
 
-/// Why a node stays that was told to leave.
+/// Why a leave is refused or cancelled.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Stays {
-    /// No other member is here that stays: there is nobody to take its chunks.
+    /// No other reachable member stays to take over the chunks.
     #[error("this node is the only reachable member that is not leaving: no other node can take its data")]
     Alone,
-    /// There would be fewer copies of everything, and nobody said that this is meant.
+    /// The number of replicas would drop, and the operator has not confirmed that.
     #[error(
         "without this node there would be {copies} copies of everything instead of {wanted}: add a \
          node first, or confirm with fewer_copies=1 (kepler cluster leave --fewer-copies)"
     )]
     FewerCopies {
-        /// Copies that there would be.
+        /// The number of replicas after the leave.
         copies: usize,
-        /// The copies that the cluster is set to.
+        /// The configured number of replicas.
         wanted: u8,
     },
-    /// A witness would have to hold a part of everything, and nobody said that this is meant.
+    /// A witness would have to store data, and the operator has not confirmed that.
     #[error(
         "without this node its data would go to {0}, which is only a witness: add a node first, or lower the redundancy \
          with `kepler cluster redundancy`. If the data fits there, confirm with `kepler cluster leave --fewer-copies`"
@@ -58,7 +58,7 @@ pub enum Stays {
          list`, and mount the disk or give it up with `kepler disk forget`"
     )]
     Disk,
-    /// Its shards would have no node to go to.
+    /// Too few members would remain to hold each shard on its own node.
     #[error(
         "{scheme} needs {} members, and without this node {staying} would remain: add a node first, or \
          convert to copies or a narrower scheme with `kepler cluster redundancy`",
@@ -72,14 +72,14 @@ pub enum Stays {
     },
 }
 
-/// What is to be done.
+/// The driver's next step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
-    /// It stays after all: note it, and say so.
+    /// The leave is cancelled: record that, and announce it.
     Stay(Stays),
-    /// Ask the catalog whether this node may go; then [`Departure::answered`].
+    /// Ask the catalog whether this node may stop, and pass the result to [`Departure::answered`].
     Ask,
-    /// It has left: note it, say so, and end the process.
+    /// The node has left: record that, announce it, and end the process.
     End,
 }
 
@@ -87,28 +87,28 @@ pub enum Step {
 enum State {
     #[default]
     Stays,
-    /// Looks at that time whether others than these were told to leave as well. The flag says that fewer copies are accepted.
+    /// Waits for concurrent leaves. Holds the deadline, the earlier leavers, and whether fewer copies are accepted.
     Told(Instant, BTreeSet<NodeId>, bool),
-    /// Until all is handed over.
+    /// Waits until all chunks are handed off.
     Drains,
     /// The catalog is being asked.
     Asks,
-    /// It said that it is too early.
+    /// The catalog has refused, and is asked again at this time.
     Waits(Instant),
     Ends,
 }
 
-/// The machine of one node.
+/// The state machine of one node's decommissioning.
 #[derive(Debug)]
 pub struct Departure {
     me: NodeId,
     state: State,
-    /// Since when nobody would stay.
+    /// Since when no node is on the ring, and this node is the one that would have to stay.
     deserted: Option<Instant>,
     patience: Duration,
 }
 
-/// Who leaves already, or has left.
+/// The members that are leaving or have left.
 fn leaving(view: &View) -> BTreeSet<NodeId> {
     view.members().filter(|member| member.state.is_departing()).map(|member| member.id).collect()
 }
@@ -120,16 +120,16 @@ fn members_needed(fewer_copies: bool, roster: &Roster) -> usize {
 }
 
 impl Departure {
-    /// Of a node that stays. `patience`: how long nobody may be left before one of those that leave stays.
+    /// The state of a node that is not leaving. `patience` is how long the ring may be empty before a leaving node stays.
     pub const fn new(me: NodeId, patience: Duration) -> Self {
         Self { me, state: State::Stays, deserted: None, patience }
     }
 
-    /// An operator tells this node to leave. Harmless to repeat. `fewer_copies`: also where there are fewer of everything
-    /// then; otherwise it may stay after all while it [is undecided](Departure::is_undecided).
+    /// Starts the leave that an operator requested. The call is idempotent. `fewer_copies` confirms that the number of
+    /// replicas may drop. A concurrent leave may still cancel this one while it [is undecided](Departure::is_undecided).
     ///
     /// # Errors
-    /// Why it does not even begin.
+    /// Why the leave is refused.
     pub fn tell(
         &mut self,
         now: Instant,
@@ -150,12 +150,12 @@ impl Departure {
         Ok(())
     }
 
-    /// It was leaving before its last restart, and goes on.
+    /// Resumes a leave that began before the last restart.
     pub fn resume(&mut self) {
         self.state = State::Drains;
     }
 
-    /// It is to stay after all; `false` where it has left, or never was to.
+    /// Cancels the leave. Returns `false` if the node has already left, or was not leaving.
     pub fn cancel(&mut self) -> bool {
         let may = !matches!(self.state, State::Stays | State::Ends);
         if may {
@@ -168,23 +168,23 @@ impl Departure {
         (self.state, self.deserted) = (State::Stays, None);
     }
 
-    /// Whether others may have been told to leave at the same moment, and this node stays in their place.
+    /// Whether this node still waits to detect concurrent leaves, which could force it to stay.
     pub const fn is_undecided(&self) -> bool {
         matches!(self.state, State::Told(..))
     }
 
-    /// Whether this node is on its way out.
+    /// Whether this node is leaving or has left.
     pub fn is_leaving(&self) -> bool {
         self.state != State::Stays
     }
 
-    /// Whether copies that others bring may be taken.
+    /// Whether this node accepts new replicas.
     pub fn takes_copies(&self) -> bool {
         !self.is_leaving() || Bug::LeaverTakesCopies.is_planted()
     }
 
-    /// What is to be done now. `drained`: every chunk here has its copies elsewhere. `ready`: this node may vote; one
-    /// that is cut off cannot tell who stays.
+    /// Returns the next step, if any. `drained` means that all local chunks are handed off. `ready` means that this node may
+    /// vote. A partitioned node cannot know which members stay.
     pub fn look(
         &mut self,
         now: Instant,
@@ -226,7 +226,7 @@ impl Departure {
         Some(Step::Ask)
     }
 
-    /// The catalog says whether this node may go. A chunk may have come meanwhile.
+    /// Handles the catalog's answer to [`Step::Ask`]. `drained` is checked again, because a chunk may have arrived meanwhile.
     pub fn answered(&mut self, now: Instant, may: bool, drained: bool) -> Option<Step> {
         if self.state != State::Asks {
             return None;
@@ -239,7 +239,7 @@ impl Departure {
         (self.state == State::Ends).then_some(Step::End)
     }
 
-    /// When to look again, beside whenever anything has changed.
+    /// When to call [`Departure::look`] again. Also call it after every change of its arguments.
     pub fn poll_timeout(&self) -> Option<Instant> {
         let waits = match self.state {
             State::Stays | State::Ends => return None,
@@ -268,7 +268,7 @@ impl Departure {
         }
     }
 
-    /// Whether this node is one of those that stay, of all that were told since it saw these leave.
+    /// Whether this node is among the concurrently leaving members that must stay. `before` were already leaving.
     fn gives_way(&self, before: &BTreeSet<NodeId>, needed: usize, view: &View, roster: &Roster) -> bool {
         let mut leaving = leaving(view);
         leaving.insert(self.me);
@@ -278,8 +278,7 @@ impl Departure {
         told.into_iter().take(lacking).any(|id| *id == self.me)
     }
 
-    /// Whether nobody would stay, and it is this node that has to: none is on the ring, and of the members that leave
-    /// and can be reached it has the smallest id.
+    /// Whether the ring is empty, and this node must stay because it has the smallest id of the reachable leaving members.
     fn is_deserted(&self, view: &View, roster: &Roster) -> bool {
         let leaves = |id: &&NodeId| view.member(id).is_some_and(|member| member.state == Member::Leaving);
         view.ring().nodes().next().is_none() && roster.members.keys().find(leaves) == Some(&self.me)
@@ -409,7 +408,7 @@ mod tests {
             assert_eq!(departure.look(heard, true, true, &after, Some(&roster)), comes, "{me}");
             assert!(!departure.is_undecided());
         }
-        // Who is told later sees the other leave.
+        // A node that starts later sees that the other one is leaving.
         let mut late = Departure::new("a".parse().expect("an id"), 30 * SECOND);
         assert_eq!(late.tell(now, false, &after, &roster), Err(Stays::FewerCopies { copies: 1, wanted: 3 }));
         assert!(!late.is_leaving());

@@ -1,7 +1,7 @@
-//! Chunks that should be here and are not: which are fetched, and what is said of those that nobody has.
+//! The queue of owned chunks that are missing locally: which are fetched next, and which are reported as lost.
 //!
-//! Invariant: at most [`Limits::fetches`] are remembered. A chunk that was tried in vain gives its place to one that was not
-//! tried yet. It is still counted, and each pass over the disk finds it again.
+//! Invariant: the queue holds at most [`Limits::fetches`] chunks. A chunk that failed repeatedly is evicted for an untried
+//! one. It is still counted, and each pass over the disk finds it again.
 //!
 //! A chunk that no version needs is fetched like any other, but it counts as neither lacking nor lost once an attempt has failed.
 
@@ -13,13 +13,13 @@ use kepler_types::time::Instant;
 
 use super::Limits;
 
-/// Fetches under way.
+/// The maximum number of fetches in flight.
 const MAX_FETCHING: usize = 4;
 
-/// After so many tries in vain the time to the next grows no more: 64 s.
+/// The number of failed attempts after which the backoff stops growing, at 64 s.
 const MAX_TRIES: u8 = 6;
 
-/// After so many tries in vain nobody who answers seems to have it.
+/// The number of failed attempts after which a chunk is reported as lost.
 const IN_VAIN: u8 = 2;
 
 #[derive(Debug)]
@@ -27,9 +27,9 @@ pub(super) struct Fetch {
     due: Instant,
     tries: u8,
     under_way: bool,
-    /// Passes over all holdings since it was last found to be lacking.
+    /// The number of passes that have ended since the chunk was last found missing.
     passes: u8,
-    /// Whether this pass, or the last one, has found it to be lacking.
+    /// Whether the latest pass has found the chunk missing.
     found: bool,
 }
 
@@ -38,17 +38,17 @@ pub(super) struct Fetch {
 pub(super) struct Fetches {
     limits: Limits,
     pub(super) wanted: BTreeMap<ChunkId, Fetch>,
-    /// Those of them that were tried in vain.
+    /// The chunks that have failed at least [`IN_VAIN`] times.
     in_vain: BTreeSet<ChunkId>,
     /// Those that no version needed when their last attempt failed. None of them is in `in_vain`.
     unneeded: BTreeSet<ChunkId>,
-    /// How many are to be fetched and there was no room for.
+    /// The number of missing chunks that did not fit into the queue.
     pub(super) left_out: Counted,
-    /// How many nobody seems to have and gave their place to others.
+    /// The number of lost chunks that were evicted from the queue.
     pub(super) given_up: Counted,
 }
 
-/// What this pass has counted so far, and what the one before it had.
+/// A count of the current pass so far, and that of the previous pass.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Counted {
     now: u64,
@@ -70,15 +70,15 @@ impl Fetches {
         Self { limits, ..Self::default() }
     }
 
-    /// A chunk is to be fetched. Whether there was room for it; if not it is counted.
+    /// Queues a missing chunk. If the queue is full, counts the chunk and returns `false`.
     pub fn want(&mut self, now: Instant, chunk: ChunkId) -> bool {
         let room = self.remember(now, chunk);
         self.left_out.now += u64::from(!room);
         room
     }
 
-    /// A chunk was found to be gone between two passes. Whether it is remembered: it may be one of those that there was no
-    /// room for, so only the next pass counts it.
+    /// Queues a chunk that was found missing between two passes, and returns `false` if the queue is full. The chunk is not
+    /// counted then, because the overflow count may already include it.
     pub fn lost(&mut self, now: Instant, chunk: ChunkId) -> bool {
         let room = self.wanted.len() < self.limits.fetches || self.wanted.contains_key(&chunk);
         if room {
@@ -87,12 +87,12 @@ impl Fetches {
         room
     }
 
-    /// As [`Fetches::want`], of a chunk that had been left out.
+    /// Like [`Fetches::want`], for a chunk that overflowed the queue earlier.
     pub fn takes_up(&mut self, now: Instant, chunk: ChunkId) -> bool {
         let known = self.wanted.contains_key(&chunk);
         let room = self.remember(now, chunk);
         if room && !known {
-            // Whether it was left out or given up is not known. In the end all of both are taken up, so the sum is right.
+            // Either counter may include the chunk. Both drain completely in the end, so their sum stays correct.
             let counted = if self.left_out.now > 0 { &mut self.left_out } else { &mut self.given_up };
             counted.now = counted.now.saturating_sub(1);
         }
@@ -111,37 +111,37 @@ impl Fetches {
         room
     }
 
-    /// Forgets one that no version needs, or else one that was tried in vain.
+    /// Evicts a chunk that no version needs, or else one that is reported as lost.
     fn make_room(&mut self) -> bool {
         if let Some(chunk) = self.unneeded.pop_first() {
             self.wanted.remove(&chunk);
             return true;
         }
         let Some(chunk) = self.in_vain.pop_first() else { return false };
-        // One that this pass has not found yet is counted when it does.
+        // If this pass has not reached the chunk yet, it counts the chunk when it does.
         self.given_up.now += u64::from(self.wanted.remove(&chunk).is_some_and(|fetch| fetch.found));
         true
     }
 
-    /// Whether there is room for more than a few that may be had.
+    /// Whether the chunks that cannot be evicted fill at most half of the queue.
     pub fn has_room(&self) -> bool {
         self.wanted.len() - self.in_vain.len() - self.unneeded.len() <= self.limits.fetches / 2
     }
 
-    /// All that was left out has been looked for again.
+    /// Resets the overflow count once the scan for overflowed chunks is complete.
     pub fn found_again(&mut self) {
         self.left_out = Counted::default();
     }
 
-    /// A pass over all holdings begins, which finds again what was left out.
+    /// Starts the counts of a new pass, which finds the overflowed chunks again.
     pub fn begin_pass(&mut self) {
         self.left_out.begin_pass();
         self.given_up.begin_pass();
         self.wanted.values_mut().for_each(|fetch| fetch.found = false);
     }
 
-    /// A pass over all holdings ended. What could not be had is lost for as long as passes find it
-    /// lacking, and is forgotten when two did not: nothing refers to it any more.
+    /// Ends a pass. A chunk is reported as lost while passes find it missing. It is forgotten after two passes that did not,
+    /// because nothing refers to it any more.
     pub fn end_of_pass(&mut self) {
         (self.left_out.before, self.given_up.before) = (0, 0);
         self.wanted.retain(|_, fetch| {
@@ -156,19 +156,19 @@ impl Fetches {
         self.wanted.values().filter(|fetch| fetch.under_way).count()
     }
 
-    /// The next chunk to fetch; then [`Fetches::fetched`].
+    /// The next chunk to fetch. Report the result to [`Fetches::fetched`].
     pub fn next(&mut self, now: Instant) -> Option<ChunkId> {
         if self.busy() >= MAX_FETCHING {
             return None;
         }
-        // The one that waits longest: so chunks that nobody has keep no other waiting.
+        // The longest-waiting chunk goes first, so that lost chunks cannot starve the others.
         let due = self.wanted.iter_mut().filter(|(_, f)| !f.under_way && f.due <= now);
         let (chunk, fetch) = due.min_by_key(|(_, f)| f.due)?;
         fetch.under_way = true;
         Some(*chunk)
     }
 
-    /// It is here, or could not be had.
+    /// Records the result of a fetch. A failed fetch is retried with backoff.
     pub fn fetched(&mut self, now: Instant, chunk: ChunkId, done: bool) {
         let Some(fetch) = self.wanted.get_mut(&chunk) else { return };
         fetch.tries = (fetch.tries + 1).min(MAX_TRIES);
@@ -182,7 +182,7 @@ impl Fetches {
         }
     }
 
-    /// It could not be had, and no version needs it.
+    /// Records a failed fetch of a chunk that no version needs.
     pub fn not_needed(&mut self, now: Instant, chunk: ChunkId) {
         self.fetched(now, chunk, false);
         if self.wanted.contains_key(&chunk) {
@@ -200,7 +200,7 @@ impl Fetches {
         }
     }
 
-    /// It can be had, but there is no room for it: it is lacking, not lost.
+    /// Retries later a chunk for which this node has no room. A peer has the chunk, so it is not lost.
     pub fn postpone(&mut self, now: Instant, chunk: ChunkId) {
         let Some(fetch) = self.wanted.get_mut(&chunk) else { return };
         (fetch.tries, fetch.under_way, fetch.due) = (0, false, now + Duration::from_secs(1 << MAX_TRIES));
@@ -208,7 +208,7 @@ impl Fetches {
         self.unneeded.remove(&chunk);
     }
 
-    /// When [`Fetches::next`] has something.
+    /// When the next fetch is due.
     pub fn poll_timeout(&self) -> Option<Instant> {
         if self.busy() >= MAX_FETCHING {
             return None;
@@ -216,7 +216,7 @@ impl Fetches {
         self.wanted.values().filter(|fetch| !fetch.under_way).map(|fetch| fetch.due).min()
     }
 
-    /// Which were tried in vain, so that nobody who answers seems to have them; or the others that may be needed.
+    /// The chunks reported as lost if `in_vain` is set, else those still being fetched. Unneeded ones are left out.
     pub fn which(&self, in_vain: bool) -> BTreeSet<ChunkId> {
         let needed = self.wanted.keys().filter(|chunk| !self.unneeded.contains(chunk));
         needed.filter(|chunk| self.in_vain.contains(chunk) == in_vain).copied().collect()

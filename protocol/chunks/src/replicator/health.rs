@@ -1,4 +1,4 @@
-//! What a node can say of the health of what it holds, in numbers: also how fast copies are made, for people who wait.
+//! The replicator's health report: counts of missing and surplus replicas, and the rate of repair.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -11,38 +11,38 @@ use kepler_types::time::Instant;
 
 use super::Replicator;
 
-/// What this node knows to be amiss, and what it does about it. Numbers are of the last complete pass
-/// over the disk and of the work that came of it.
+/// The problems that this node knows of, and its repair work. The counts come from the last complete pass over the disk and
+/// the work that it caused.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Health {
-    /// For how long this node has not compared what it holds with every peer, since it started or the rings changed:
-    /// until it has, the counts say less than the truth.
+    /// How long this node has lacked a complete comparison with all peers, since its start or a change of the rings. While
+    /// this is set, the counts may be too low.
     pub comparing: Option<Duration>,
-    /// Whether it has yet to look what was lost with the disks of former members, or whether a file needs an unreadable
-    /// chunk whose references are in doubt. No comparison shows either.
+    /// Whether a search is outstanding: for chunks lost with the disks of former members, or for files that need an
+    /// unreadable chunk in doubt. Anti-entropy reveals neither.
     pub searching: bool,
     /// The number of the roster that the counts refer to.
     pub roster: Option<u64>,
-    /// Chunks that an owner lacks and for which this node is the first that can send them.
+    /// Chunks that an owner lacks, and for which this node is the first sender.
     pub under_replicated: u64,
     /// Of these, chunks of which no other owner has a copy.
     pub single_copy: u64,
-    /// Bytes of the copies that are to be made of them.
+    /// The total bytes of their missing replicas.
     pub lacking_bytes: u64,
     /// The chunks that these counts leave out during the repair delay; `None` if there is none.
     pub awaited: Option<Awaited>,
-    /// Copies made a second, over the last ten seconds.
+    /// Replicas sent per second, averaged over the last ten seconds.
     pub copies_per_second: u64,
     /// Their bytes on the wire.
     pub bytes_per_second: u64,
-    /// Chunks that a version needs and that should be here, whose file is gone or rotten, and that no node was found to have
-    /// in at least two attempts.
+    /// Lost chunks. A version needs each of them, its local file is missing or corrupt, and at least two attempts to fetch it
+    /// have failed.
     pub missing: BTreeSet<ChunkId>,
-    /// How many more of them there are.
+    /// The number of lost chunks that `missing` does not list.
     pub missing_unlisted: u64,
-    /// The same of which nobody can say so yet: they are being fetched anew.
+    /// Chunks that are missing locally and being fetched, and do not count as lost yet.
     pub fetching: BTreeSet<ChunkId>,
-    /// How many more there are that are to be fetched once these are here.
+    /// The number of further chunks to fetch, which did not fit into the queue.
     pub to_fetch: u64,
     /// The fewest lost nodes that any coded chunk survives, among those that this node surveys; below zero one is unreadable.
     /// `None` if it had no reason to survey any. It counts only while [`Health::comparing`] is `None` on all nodes.
@@ -57,7 +57,7 @@ pub struct Health {
     pub unconverted: u64,
     /// Their bytes.
     pub unconverted_bytes: u64,
-    /// Copies here that others own.
+    /// Local copies of chunks that this node does not own.
     pub surplus: u64,
     /// Copies and shards here that are needed, and whose last read failed.
     pub unreadable: u64,
@@ -69,20 +69,20 @@ pub struct Health {
     pub breaker: bool,
     /// Whether an operator paused repair.
     pub paused: bool,
-    /// The scrub.
+    /// The progress of the scrub.
     pub scrub: Scrub,
-    /// What is waited for, and for how much longer, as far as known.
+    /// What the replicator waits for, with the remaining time if it is known.
     pub waiting: Vec<Waiting>,
 }
 
 impl Health {
-    /// How many chunks that should be here nobody was found to have.
+    /// The total number of lost chunks, listed or not.
     pub fn all_missing(&self) -> u64 {
         self.missing.len() as u64 + self.missing_unlisted
     }
 }
 
-/// How far the scrub is.
+/// The progress of the scrub.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Scrub {
     /// Whether it is neither paused nor between two passes.
@@ -91,12 +91,12 @@ pub struct Scrub {
     pub paused: bool,
     /// Chunks checked in this pass.
     pub checked: u64,
-    /// Of them, chunks that were rotten.
+    /// Corrupt chunks found in this pass.
     pub bad: u64,
 }
 
 impl Replicator {
-    /// How what this node holds is, in numbers.
+    /// The current health report of this node.
     pub fn health(&self, now: Instant) -> Health {
         let (copies_per_second, bytes_per_second) = self.rate.per_second(now);
         let mut waiting = Vec::new();
@@ -157,18 +157,18 @@ impl Replicator {
     }
 }
 
-/// Seconds over which copies are counted.
+/// The seconds over which the repair rate is averaged.
 const WINDOW: u64 = 10;
 
-/// Copies made within the last seconds.
+/// A sliding window of the replicas that were sent.
 #[derive(Debug, Default)]
 pub(super) struct Rate {
-    /// By whole second: copies and their bytes.
+    /// Entries of (second, replicas, bytes).
     seconds: VecDeque<(u64, u64, u64)>,
 }
 
 impl Rate {
-    /// A copy was made.
+    /// Counts a replica that was sent.
     pub(super) fn add(&mut self, now: Instant, bytes: u64) {
         let second = second_of(now);
         while self.seconds.front().is_some_and(|(at, ..)| at + WINDOW < second) {
@@ -180,13 +180,13 @@ impl Rate {
         }
     }
 
-    /// Copies and bytes a second, over the last whole seconds.
+    /// Replicas and bytes per second, averaged over the complete seconds of the window.
     pub(super) fn per_second(&self, now: Instant) -> (u64, u64) {
         let this = second_of(now);
         let whole = self.seconds.iter().filter(|(at, ..)| *at < this && at + WINDOW >= this);
         let (copies, bytes) =
             whole.clone().fold((0, 0), |sum, (_, copies, bytes)| (sum.0 + copies, sum.1 + bytes));
-        // What has only begun is not taken for slow.
+        // Average only over the time since the first entry, so that a repair that has just begun does not look slow.
         let seconds = whole.map(|(at, ..)| this - at).max().unwrap_or(1);
         (copies / seconds, bytes / seconds)
     }

@@ -1,15 +1,14 @@
-//! What the disk holds, as the executor shows it to the replicator; what is to be noted of it; and how two nodes compare
-//! it, at a cost in proportion to what differs.
+//! The local inventory as the executor reports it, the marks that the replicator stores, and the Merkle tree for
+//! anti-entropy. A comparison costs in proportion to the difference.
 //!
-//! Of the chunks that two nodes both should hold, each counts what it holds by prefixes of their keys:
-//! a tree of fan-out 16 and [`MAX_DEPTH`] levels, of which the leaves are kept and the rest is their
-//! sum. Equal roots cost one small message. Where they differ the asker descends, and lists the chunks
-//! of the leaves that differ. (Merkle trees for replica synchronization: DeCandia et al., *Dynamo*,
-//! 2007, section 4.7; sums in place of hashes of hashes, so that one pass in any order makes all of
-//! them: Bellare and Micciancio, *Incremental hashing*, 1997.)
+//! Two nodes compare the chunks that both own. Each sums its chunks by key prefix, in a tree of fan-out 16 and [`MAX_DEPTH`]
+//! levels. Only the leaves are stored, and an inner node is the sum of its leaves. Equal roots cost one small message.
+//! Otherwise the requester descends, and lists the chunks of the leaves that differ. See DeCandia et al., *Dynamo*, 2007,
+//! section 4.7. Sums replace hashes of hashes, so that one pass in any order builds the tree (Bellare and Micciancio,
+//! *Incremental hashing*, 1997).
 //!
-//! Nothing secret and nothing final rests on a fingerprint: whoever could forge one is a member, and
-//! what it would hide, a scrub and a deletion still find out chunk by chunk.
+//! No secret and no irreversible step depends on a fingerprint. Only a member could forge one, and scrub and deletion still
+//! check each chunk individually.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -51,9 +50,9 @@ pub struct Holding {
     pub age: Duration,
     /// [`digest_of`] its references that have not ended.
     pub references: u64,
-    /// For how much running time it is noted as [`Note::unreferenced`].
+    /// The running time since it was marked as [`Note::unreferenced`].
     pub unreferenced_for: Option<Duration>,
-    /// Whether it is noted as [`Note::surplus`].
+    /// Set if it is marked as [`Note::surplus`].
     pub surplus: Option<Surplus>,
 }
 
@@ -80,16 +79,16 @@ pub enum Need {
     Nothing,
 }
 
-/// A copy noted as surplus.
+/// The mark of a surplus copy.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Surplus {
-    /// Who owned the chunk when it was noted.
+    /// The chunk's owners when the mark was set.
     pub owners: Vec<NodeId>,
-    /// For how much running time it is.
+    /// The running time since the mark was set.
     pub held_for: Duration,
 }
 
-/// Holdings in the order of the store, which may be any that does not change and keeps the pieces of a chunk together.
+/// A page of the inventory. The store may use any stable order that keeps the pieces of a chunk together.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Page {
     /// At most [`PAGE`].
@@ -98,16 +97,16 @@ pub struct Page {
     pub more: bool,
 }
 
-/// What is to be kept on disk about chunks, in one transaction, before the next page is read.
+/// Marks that the store writes in one transaction, before it reads the next page.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Note {
-    /// Copies that this node does not own, with who does: their grace begins, anew if it had begun.
+    /// Copies that this node does not own, with their owners. The handoff grace period starts, or restarts.
     pub surplus: Vec<(ChunkId, Vec<NodeId>)>,
-    /// Copies that are surplus no more.
+    /// Copies that are no longer surplus.
     pub wanted: Vec<ChunkId>,
-    /// Chunks all of whose references have ended: their grace begins.
+    /// Chunks whose references have all ended. The grace period of garbage collection starts.
     pub unreferenced: Vec<ChunkId>,
-    /// Chunks with a reference again. (Whoever records a reference clears the mark too.)
+    /// Chunks that are referenced again. Any transaction that records a reference also clears the mark.
     pub referenced: Vec<ChunkId>,
     /// Chunks that enter the [sums](super::sums). One that has changed since the pass began stays pending, and so do
     /// several pieces of one chunk.
@@ -155,7 +154,7 @@ impl Prefix {
     /// The range of all chunks.
     pub const ROOT: Self = Self { depth: 0, digits: 0 };
 
-    /// The prefix of a key, of so many digits, [`MAX_DEPTH`] at most.
+    /// The first `depth` digits of a key, capped at [`MAX_DEPTH`].
     pub fn of(key: u64, depth: u8) -> Self {
         let depth = depth.min(MAX_DEPTH);
         let digits = if depth == 0 { 0 } else { (key >> (64 - 4 * u32::from(depth))) as u16 };
@@ -163,11 +162,11 @@ impl Prefix {
     }
 }
 
-/// What is held in a range: how many chunks, and the sum of their hashes.
+/// The fingerprint of a key range: the number of its chunks, and the sum of their hashes.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Fingerprint {
-    /// How many chunks.
+    /// The number of chunks.
     #[n(0)]
     pub count: u64,
     /// The sum, mod 2^128, of a hash of each chunk's id and references; its upper half.
@@ -203,10 +202,10 @@ pub(super) fn hash_of(chunk: &ChunkId, references: u64) -> u128 {
     u128::from_be_bytes(*hash.first_chunk().expect("a hash has 32 bytes"))
 }
 
-/// The leaves of one tree: what this node holds of what it and one other should hold.
+/// The leaves of the tree for one peer. They cover the local chunks that both nodes own.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Summary {
-    /// By their digits.
+    /// The fingerprints, keyed by the digits of the leaf.
     leaves: BTreeMap<u32, Fingerprint>,
 }
 
@@ -223,7 +222,7 @@ impl Summary {
         self.leaves.entry(leaf.digits.into()).or_default().add(chunks.count, chunks.sum());
     }
 
-    /// What is held under a prefix.
+    /// The fingerprint of the chunks under a prefix.
     pub fn fingerprint(&self, prefix: Prefix) -> Fingerprint {
         let width = 1 << (4 * (MAX_DEPTH - prefix.depth.min(MAX_DEPTH)));
         let first = u32::from(prefix.digits) * width;
@@ -234,7 +233,7 @@ impl Summary {
         sum
     }
 
-    /// The children of a prefix under which anything is held.
+    /// The non-empty children of a prefix.
     pub fn children(&self, prefix: Prefix) -> Vec<Prefix> {
         let child = |digit| Prefix { depth: prefix.depth + 1, digits: prefix.digits << 4 | digit };
         (0..16).map(child).filter(|child| self.fingerprint(*child).count > 0).collect()

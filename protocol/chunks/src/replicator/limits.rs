@@ -5,11 +5,11 @@ use super::message::MAX_CHUNKS;
 /// How much a replicator remembers and handles at a time. Nodes use the defaults; tests lower them to exceed them quickly.
 #[derive(Clone, Copy, Debug)]
 pub struct Limits {
-    /// Copies that are remembered as lacking on other nodes.
+    /// Queued replicas that other nodes lack.
     pub wants: usize,
     /// Small chunks that are sent to one node together.
     pub sent_together: usize,
-    /// Chunks that are remembered as lacking on this node.
+    /// Queued chunks that this node lacks.
     pub fetches: usize,
     /// Surplus copies that wait to be released.
     pub releases: usize,

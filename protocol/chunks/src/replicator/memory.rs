@@ -1,7 +1,7 @@
-//! What a store keeps about its chunks, in memory, for tests and simulation: rows, references, grace
-//! marks and promises, each method one transaction that is durable when it returns.
+//! A test double of the chunk store's database, for tests and the simulator. It holds rows, references, grace marks and
+//! promises in memory. Each method is one transaction that is durable when it returns.
 //!
-//! Files are the caller's: a chunk marked gone is to be unlinked and then [`ChunkRows::forget`]-ed.
+//! The caller manages the files. It unlinks a chunk that is marked gone, and then calls [`ChunkRows::forget`].
 
 mod summing;
 
@@ -33,28 +33,28 @@ pub enum Settled {
 /// A chunk's row.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Row {
-    /// Bytes.
+    /// The size in bytes.
     pub size: u64,
     /// When it was stored, in running time.
     pub entered: Duration,
-    /// References, ended ones too.
+    /// The references, including ended ones.
     pub dots: BTreeSet<Dot>,
     /// Whether references may have been lost.
     pub recovered: bool,
     /// Whether it is being deleted.
     pub gone: bool,
-    /// Whether it failed its hash and was set aside: no copy any more, but what it was kept for is known still.
+    /// Whether it is quarantined. It no longer counts as a copy, but keeps its references.
     pub aside: bool,
     /// Whether its last read failed.
     pub unreadable: bool,
     /// Since when, in running time, all references have ended.
     pub unreferenced: Option<Duration>,
-    /// Since when it is superfluous, and who owned it then.
+    /// The owners when it became surplus, and the running time at that moment.
     pub surplus: Option<(Vec<NodeId>, Duration)>,
-    /// Planted: it was set aside and counts as held.
+    /// Set by a planted bug: the chunk is quarantined, but counts as held.
     #[doc(hidden)]
     pub still_held: bool,
-    /// Whether it was promised, and the promise not yet found to be over.
+    /// Whether it has a promise that is not known to have expired.
     pub promised: bool,
     /// `None` while it is pending.
     pub settled: Option<Settled>,
@@ -66,7 +66,7 @@ impl Row {
         self.dots.iter().filter(|dot| !worth(dot).has_ended()).collect()
     }
 
-    /// Whether it is a copy.
+    /// Whether it is neither being deleted nor quarantined.
     pub fn is_here(&self) -> bool {
         !self.gone && !self.aside
     }
@@ -77,10 +77,10 @@ impl Row {
     }
 }
 
-/// What a transaction has to know beside the rows.
+/// The inputs of a transaction other than the rows.
 #[derive(Clone, Copy)]
 pub struct Judge<'a> {
-    /// What a reference is worth.
+    /// Returns the state of a reference.
     pub worth: &'a dyn Fn(&Dot) -> Reference,
     /// The process's clock.
     pub now: Instant,
@@ -96,25 +96,25 @@ pub struct Judge<'a> {
 #[derive(Clone, Debug, Default)]
 pub struct ChunkRows {
     rows: BTreeMap<ChunkId, Row>,
-    /// Running time of earlier processes, and of this one as far as a transaction has told.
+    /// The running time of all processes, up to the last transaction.
     before: Duration,
     told: Instant,
     cursor: Option<ChunkId>,
     /// When the last scrub began, and when it ended, in running time.
     scrub_began: Duration,
     scrub_ended: Option<Duration>,
-    /// Since when references have ended.
+    /// The running time at which each reference was first seen as ended.
     ended: BTreeMap<Dot, Duration>,
     /// The last chunk whose file was sampled.
     sampled: Option<ChunkId>,
     surveyed: Option<u64>,
-    /// Of this process: until when chunks are promised.
+    /// When each promise expires, by the clock of this process.
     promised_until: BTreeMap<ChunkId, Instant>,
 }
 
 impl ChunkRows {
-    /// A copy failed its hash, or its file is gone: it is none from now on, and its references hold again once it
-    /// is fetched anew. The caller sets the file aside.
+    /// Quarantines a copy that is corrupt or has lost its file. Its references apply again once it is fetched. The caller
+    /// moves the file.
     pub fn set_aside(&mut self, chunk: &ChunkId) {
         if let Some(row) = self.rows.get_mut(chunk) {
             (row.aside, row.still_held) =
@@ -128,7 +128,7 @@ impl ChunkRows {
         row.is_some_and(|row| std::mem::replace(&mut row.unreadable, is_unreadable) != is_unreadable)
     }
 
-    /// A process opens the store: promises count anew. Returns what is marked gone: to be unlinked.
+    /// Opens the store, which restarts all promises. Returns the chunks marked gone, for the caller to unlink.
     pub fn open(&mut self, now: Instant) -> Vec<ChunkId> {
         self.told = now;
         if Bug::PromiseNotDurable.is_planted() {
@@ -142,21 +142,21 @@ impl ChunkRows {
         self.rows.iter().filter(|(_, row)| row.gone).map(|(chunk, _)| *chunk).collect()
     }
 
-    /// Running time as it stands.
+    /// Advances the running time to `now`, and returns it.
     fn running(&mut self, now: Instant) -> Duration {
         self.before += now.since(self.told);
         self.told = now;
         self.before
     }
 
-    /// Time passed in which no process ran. It counts for nothing, but for a planted bug.
+    /// Simulates downtime. It counts as running time only under a planted bug.
     pub fn pass_down(&mut self, time: Duration) {
         if Bug::DowntimeCounts.is_planted() {
             self.before += time;
         }
     }
 
-    /// This database was found to be behind what it once was: references may have been lost.
+    /// Marks all references as possibly incomplete, because the database was found to be rolled back.
     pub fn doubt(&mut self) {
         self.rows.values_mut().for_each(|row| row.recovered = true);
     }
@@ -171,13 +171,13 @@ impl ChunkRows {
         self.rows.get(chunk)
     }
 
-    /// Whether a chunk is here: neither marked gone nor set aside.
+    /// Whether a chunk is stored, and neither marked gone nor quarantined.
     pub fn has(&self, chunk: &ChunkId) -> bool {
         self.rows.get(chunk).is_some_and(Row::is_here)
     }
 
-    /// A chunk's file is durable: its row, with references. Refused while it is marked gone: it is to be
-    /// unlinked first.
+    /// Records a chunk whose file is durable, with its references. Returns `false` while the chunk is marked gone, because
+    /// the old file must be unlinked first.
     pub fn enter(&mut self, chunk: ChunkId, size: u64, dots: &[Dot], recovered: bool) -> bool {
         if let Some(row) = self.rows.get(&chunk) {
             if row.gone {
@@ -201,7 +201,7 @@ impl ChunkRows {
         true
     }
 
-    /// The file was unlinked: the row goes.
+    /// Deletes the row of a chunk whose file was unlinked.
     pub fn forget(&mut self, chunk: &ChunkId) {
         self.rows.remove(chunk);
         self.promised_until.remove(chunk);
@@ -241,13 +241,13 @@ impl ChunkRows {
         let rows = rows.filter(|(chunk, row)| row.settled.is_none() || scope.contains(chunk.key()));
         let rows = rows.filter_map(|(chunk, row)| {
             let alive = row.alive(judge.worth);
-            // What was set aside is looked for only where something needs it.
+            // A quarantined chunk is listed only if something needs it.
             (!row.aside || !alive.is_empty()).then_some((chunk, row, alive))
         });
         let mut holdings: Vec<Holding> = rows
             .take(limit + 1)
             .map(|(chunk, row, alive)| {
-                // Of what was set aside only its references count.
+                // Only the references of a quarantined chunk count.
                 let here = !row.aside;
                 let (surplus, unreferenced) = (row.surplus.as_ref(), row.unreferenced);
                 Holding {
@@ -278,7 +278,7 @@ impl ChunkRows {
         Page { holdings, more }
     }
 
-    /// Carries out [`Action::Note`](super::Action::Note). What was set aside or deleted since is not marked.
+    /// Carries out [`Action::Note`](super::Action::Note). Chunks that were quarantined or deleted meanwhile get no mark.
     pub fn note(&mut self, now: Instant, note: Note) {
         let running = self.running(now);
         for (chunk, owners) in note.surplus {
@@ -348,7 +348,7 @@ impl ChunkRows {
         rows.filter(|(id, row)| row.counts() && (row.still_held || file(id))).map(piece).collect()
     }
 
-    /// Carries out [`Action::Promise`](super::Action::Promise), the file being whole.
+    /// Carries out [`Action::Promise`](super::Action::Promise) for a chunk whose file is intact.
     pub fn promise(&mut self, now: Instant, chunk: ChunkId, dots: &[Dot], period: Duration) -> bool {
         let Some(row) = self.rows.get_mut(&chunk) else { return false };
         if !rules::promise(!row.aside, row.gone) {
@@ -390,7 +390,7 @@ impl ChunkRows {
         row.size
     }
 
-    /// The transaction of [`Action::Release`](super::Action::Release): the file is then to be unlinked.
+    /// The transaction of [`Action::Release`](super::Action::Release). The caller then unlinks the file.
     ///
     /// # Errors
     /// Why the copy stays.
@@ -400,7 +400,7 @@ impl ChunkRows {
         Ok(self.mark(&claim.chunk))
     }
 
-    /// The transaction of [`Action::Collect`](super::Action::Collect): what is then to be unlinked.
+    /// The transaction of [`Action::Collect`](super::Action::Collect). Returns the chunks for the caller to unlink.
     pub fn collect(&mut self, judge: &Judge<'_>, chunks: &[ChunkId]) -> Vec<(ChunkId, u64)> {
         let mut marked = Vec::new();
         for chunk in chunks {
@@ -451,8 +451,8 @@ impl ChunkRows {
         Some(LastScrub { began_ago: self.before.saturating_sub(self.scrub_began), ended_ago })
     }
 
-    /// Carries out [`Action::Scrub`](super::Action::Scrub); `whole` hashes a file. What is bad is to be
-    /// set aside by the caller: [`ChunkRows::set_aside`].
+    /// Carries out [`Action::Scrub`](super::Action::Scrub). `whole` verifies a file. The caller quarantines corrupt chunks
+    /// with [`ChunkRows::set_aside`].
     pub fn scrub(&mut self, restart: bool, limit: usize, whole: impl Fn(&ChunkId) -> bool) -> Scrubbed {
         let after = if restart { None } else { self.cursor };
         let rows = self.rows.range(after.unwrap_or(ChunkId::LEAST)..);

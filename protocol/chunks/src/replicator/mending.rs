@@ -26,10 +26,10 @@ use super::{Action, DEADLINE, Event, Limits, Replicator, Sent, VOUCH_DEADLINE};
 use crate::coding::stripe::{Slot, Stripe, Verdict};
 use crate::throttle::Pace;
 
-/// Jobs under way.
+/// The maximum number of running jobs.
 const MAX_RUNNING: usize = 4;
 
-/// How long a holder waits for each one before it, and for how many of them at most.
+/// How long a holder waits for each holder ahead of it, and the maximum number of such turns.
 const TURN: Duration = Duration::from_secs(15);
 const MAX_TURNS: usize = 2;
 
@@ -54,7 +54,7 @@ enum Step {
     Making(Vec<(NodeId, ChunkId)>),
     /// The references of this surplus piece are being read.
     Reading(ChunkId, Vec<Slot>),
-    /// So many promises are still awaited.
+    /// The claim, and the number of outstanding promises.
     Asking(Claim, usize),
     Releasing(ChunkId),
 }
@@ -76,14 +76,14 @@ struct Job {
 pub(super) struct Mending {
     limits: Limits,
     waiting: BTreeMap<ChunkId, Waiting>,
-    /// The waiting jobs that are due, and the others by when they are.
+    /// The waiting jobs that are due. `delayed` has the others, ordered by due time.
     ready: BTreeSet<Key>,
     delayed: BTreeSet<(Instant, Key)>,
     running: BTreeMap<u64, Job>,
     last: u64,
     /// Owners that have lately failed to take a piece, and until when that counts.
     refusing: BTreeMap<NodeId, Instant>,
-    /// Stripes have changed since the last round: health is due for another once the jobs have run out.
+    /// Whether stripes have changed since the last round. Another round then updates health once the jobs are done.
     has_progressed: bool,
 }
 
@@ -92,7 +92,7 @@ impl Mending {
         Self { limits, ..Self::default() }
     }
 
-    /// Remembers a job in place of an earlier one for the stripe, or of the least urgent one if there is no room.
+    /// Queues a job, merging it with an earlier one for the stripe. A full queue drops the least urgent job.
     fn want(&mut self, mut key: Key, mut due: Instant, mut subject: Subject) {
         if let Some(before) = self.forget(&key.3) {
             (key, due) = (key.min(before.key), due.min(before.due));
@@ -158,7 +158,7 @@ impl Mending {
 }
 
 impl Replicator {
-    /// Remembers a job if a round's verdict leaves this node something to do, and says whether it does.
+    /// Queues a job if a round's verdict gives this node work. Returns whether it does.
     pub(super) fn plan_job(
         &mut self,
         now: Instant,
@@ -182,7 +182,7 @@ impl Replicator {
         true
     }
 
-    /// Has the stripe of a piece surveyed soon, and whatever it needs done.
+    /// Queues a job that surveys and repairs the stripe of a piece.
     pub(super) fn review(&mut self, now: Instant, piece: ChunkId) {
         let key = (0, 0, self.shuffled(&piece), piece.whole());
         self.mending.want(key, now, Subject::of(piece));
@@ -199,8 +199,8 @@ impl Replicator {
         fastrand::Rng::with_seed(seed ^ chunk.key()).u64(..)
     }
 
-    /// A piece here that may go now. A shard that only belongs to other nodes first waits for the handoff grace, so that an
-    /// owner that bounces moves nothing back.
+    /// A local piece that may be released now. A shard that is only misplaced waits for the handoff grace period, so that an
+    /// owner's brief restart moves nothing back.
     fn releasable(&self, subject: &Subject, verdict: &Verdict) -> Option<ChunkId> {
         let me = self.config.node;
         let is_owner = verdict.complete.iter().any(|slot| slot.node == me);
@@ -280,7 +280,7 @@ impl Replicator {
         }
     }
 
-    /// A job's pieces were sent, or not: the stripe is surveyed again.
+    /// Handles the results of a job's transfers, and surveys the stripe again.
     pub(super) fn job_made(&mut self, now: Instant, number: u64, sent: &[Sent]) {
         let Some(job) = self.mending.running.get_mut(&number) else { return };
         let Step::Making(targets) = std::mem::replace(&mut job.step, Step::Surveying) else { return };
@@ -305,7 +305,7 @@ impl Replicator {
         self.survey_stripes(Purpose::Job(number), vec![subject]);
     }
 
-    /// The references of a job's surplus piece were read: each owner is to adopt them and promise its piece.
+    /// Takes the references of a job's surplus piece, and asks each owner to adopt them and promise its own piece.
     pub(super) fn job_read(&mut self, now: Instant, number: u64, dots: Option<Vec<Dot>>) {
         let Some(Job { step: Step::Reading(chunk, slots), .. }) = self.mending.running.get(&number) else {
             return;
@@ -340,7 +340,7 @@ impl Replicator {
         self.set_step(number, Step::Asking(claim, slots.len() * parts.len()));
     }
 
-    /// An owner promised its piece, or did not.
+    /// Handles an owner's promise or refusal.
     pub(super) fn job_vouched(&mut self, now: Instant, number: u64, is_promised: bool) {
         let Some(Job { step: Step::Asking(claim, awaited), .. }) = self.mending.running.get_mut(&number)
         else {
@@ -375,7 +375,7 @@ impl Replicator {
         self.end_job(now, number);
     }
 
-    /// A round finds whatever the job has left undone: soon after progress, and less and less often without.
+    /// Ends a job. A later round finds any remaining work: soon if the job made progress, else with backoff.
     fn end_job(&mut self, now: Instant, number: u64) {
         match self.mending.running.remove(&number) {
             Some(job) if job.has_progressed && !job.has_failed => self.mending.has_progressed = true,

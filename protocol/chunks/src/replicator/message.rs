@@ -1,4 +1,4 @@
-//! What replicators ask of each other, and the limits of it on the wire.
+//! The requests and replies between replicators, and their limits on the wire.
 //!
 //! An encoded message is at most [`MAX_MESSAGE_BYTES`]. Fields that a reader does not know are
 //! ignored. Decoding checks every count, so a decoded message is safe to act upon.
@@ -18,7 +18,7 @@ use crate::coding::stripe::{MAX_PIECES, Piece};
 /// The longest encoded question or answer: [`MAX_DOTS`] dots of the longest node ids fit.
 pub const MAX_MESSAGE_BYTES: usize = 512 << 10;
 
-/// The most chunks asked after in one question.
+/// The most chunks in one question.
 pub const MAX_CHUNKS: usize = 1024;
 
 /// The most references in one question; a chunk with more is vouched for in several.
@@ -30,10 +30,10 @@ pub const MAX_FINGERPRINTS: usize = 1024;
 /// What one replicator asks of another.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Question {
-    /// Of the chunks that both of us should hold: is what I hold under these prefixes what you hold?
+    /// Compares fingerprints of the chunks that both nodes own.
     #[n(0)]
     Compare(#[n(0)] Compare),
-    /// Which of these chunks do you hold?
+    /// Asks which of these chunks the receiver holds.
     #[n(1)]
     Held(#[n(0)] Held),
     /// Adopt these references, and promise to keep the chunk.
@@ -43,19 +43,19 @@ pub enum Question {
     /// [`PROMISES`](kepler_types::level::PROMISES).
     #[n(3)]
     VouchAll(#[n(0)] Vec<Vouch>),
-    /// Which shards and copies do you hold of these chunks, at most [`MAX_CHUNKS`]? Since [`CODING`](kepler_types::level::CODING).
+    /// Asks for the pieces held of at most [`MAX_CHUNKS`] chunks. Since [`CODING`](kepler_types::level::CODING).
     #[n(4)]
     Pieces(#[n(0)] Vec<ChunkId>),
-    /// Look at the stripe of this piece soon: there is work for you. Since [`CODING`](kepler_types::level::CODING).
+    /// Asks the receiver to survey and repair the stripe of this piece soon. Since [`CODING`](kepler_types::level::CODING).
     #[n(5)]
     Review(#[n(0)] ChunkId),
-    /// As [`Question::Vouch`], for a shard that you hold in place of a full owner. Since [`CODING`](kepler_types::level::CODING).
+    /// As [`Question::Vouch`], for a shard held in place of a full owner. Since [`CODING`](kepler_types::level::CODING).
     #[n(6)]
     VouchAsStandIn(#[n(0)] Vouch),
-    /// As [`Question::Vouch`], for a shard that I hand to you because I am leaving. Since [`CODING`](kepler_types::level::CODING).
+    /// As [`Question::Vouch`], for a shard that the leaving sender hands off. Since [`CODING`](kepler_types::level::CODING).
     #[n(7)]
     VouchAsHeir(#[n(0)] Vouch),
-    /// Your shard has a valid checksum and the wrong content: rebuild it. Earlier releases ignore this question.
+    /// Asks the receiver to rebuild a shard that has a valid checksum but wrong content. Earlier releases ignore this.
     #[n(8)]
     Rebuild(#[n(0)] ChunkId),
 }
@@ -64,24 +64,24 @@ pub enum Question {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Compare {
-    /// Of what the asker holds; at most [`MAX_FINGERPRINTS`].
+    /// The requester's fingerprints; at most [`MAX_FINGERPRINTS`].
     #[n(0)]
     pub ranges: Vec<Range>,
 }
 
-/// A prefix with what the asker holds under it.
+/// A key prefix with the requester's fingerprint for it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Range {
-    /// The range.
+    /// The key prefix.
     #[n(0)]
     pub prefix: Prefix,
-    /// What is held in it.
+    /// The fingerprint of the requester's chunks under the prefix.
     #[n(1)]
     pub fingerprint: Fingerprint,
 }
 
-/// Asks after chunks.
+/// An inventory query for specific chunks.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Held {
@@ -90,7 +90,7 @@ pub struct Held {
     pub chunks: Vec<Item>,
 }
 
-/// Asks only whether they are there.
+/// The items of a query that only checks whether the chunks exist.
 pub(super) fn without_references(chunks: &[ChunkId]) -> Vec<Item> {
     chunks.iter().map(|chunk| Item { chunk: *chunk, references: 0 }).collect()
 }
@@ -102,7 +102,7 @@ pub struct Vouch {
     /// The chunk.
     #[n(0)]
     pub chunk: ChunkId,
-    /// References that the asker holds: to be adopted. At most [`MAX_DOTS`].
+    /// The requester's references, which the receiver adopts. At most [`MAX_DOTS`].
     #[n(1)]
     pub dots: Vec<Dot>,
     /// The length of the promise, if it is shorter than [`PROMISE`]. Earlier releases ignore it and keep the chunk longer.
@@ -130,7 +130,7 @@ pub enum Answer {
     /// To [`Question::Compare`]: the ranges in which something differs.
     #[n(0)]
     Differ(#[n(0)] Vec<Prefix>),
-    /// To [`Question::Compare`] or [`Question::Pieces`]: this node cannot say now; ask again.
+    /// To [`Question::Compare`] or [`Question::Pieces`]: this node cannot answer yet, so retry later.
     #[n(1)]
     Later,
     /// To [`Question::Held`]: one for each chunk, in the order asked.
@@ -165,26 +165,26 @@ pub struct Inspected {
     pub awaits_disk: Option<bool>,
 }
 
-/// What a node has of a chunk that it was asked after.
+/// A node's state of one chunk in an inventory query.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(index_only)]
 pub enum Holds {
-    /// The chunk, with the same references.
+    /// The node has the chunk with the same references.
     #[n(0)]
     Same,
-    /// The chunk, with other references.
+    /// The node has the chunk with different references.
     #[n(1)]
     Other,
-    /// Not the chunk, and it should: it is an owner in its own rings.
+    /// The node lacks the chunk, and owns it according to its own rings.
     #[n(2)]
     Lacks,
-    /// Not the chunk, and it is no owner in its own rings.
+    /// The node lacks the chunk, and does not own it according to its own rings.
     #[n(3)]
     NotMine,
 }
 
 impl Question {
-    /// Whether it has the peer look up or read so much that clients go first.
+    /// Whether the request is expensive enough for the receiver that it must yield to clients.
     pub fn is_work(&self) -> bool {
         match self {
             Self::Held(held) => !held.chunks.is_empty(),

@@ -1,7 +1,7 @@
-//! The pass over what is held: what becomes of each chunk that the disk shows.
+//! A pass over the local inventory, and the decision for each chunk that it finds.
 //!
-//! Each is counted for the peers that own it too. Where a round lists it, they are asked about it. Its graces begin
-//! and end here. A pass reads no further while too many answers about what it found are still awaited.
+//! The pass adds each chunk to the fingerprints for its other owners, and asks them about it if the round lists it. Grace
+//! periods start and end here. For backpressure, the pass pauses while too many surveys are outstanding.
 
 use std::time::Duration;
 
@@ -29,9 +29,9 @@ pub(super) struct Counts {
     /// Whether a disk changed during the pass, which may then have missed its chunks.
     is_outdated: bool,
     pub(super) awaited: Awaited,
-    /// Whether references of any may have been lost.
+    /// Whether any chunk may have lost references with a database.
     pub(super) recovered: bool,
-    /// When the first grace of what was seen is over.
+    /// When the earliest grace period of these chunks ends.
     pub(super) grace_over: Option<Instant>,
 }
 
@@ -42,7 +42,7 @@ pub(super) struct Pass {
     pub(super) counted: Counts,
     /// Whether it has begun, and has yet to ask for the sums.
     pub(super) needs_sums: bool,
-    /// Where it reads settled chunks too.
+    /// The key prefixes in which it reads settled chunks too.
     pub(super) scope: PassScope,
     /// Whether it looks for the files of all chunks.
     pub(super) reads_all: bool,
@@ -50,15 +50,15 @@ pub(super) struct Pass {
     pub(super) must_read_all: bool,
     /// Whether it leaves copies pending that a peer may have missed.
     pub(super) keeps_pending: bool,
-    /// What owners are to be asked about next.
+    /// The next batch of chunks to survey.
     sheet: Sheet,
-    /// The last chunk that was looked at.
+    /// The last chunk that was processed.
     pub(super) last: Option<ChunkId>,
     /// The chunk of the last piece of a stripe that had its file.
     pub(super) last_stripe: Option<ChunkId>,
-    /// Where the pass goes on once fewer answers are awaited.
+    /// The cursor at which the pass resumes once fewer surveys are outstanding.
     held_back: Option<ChunkId>,
-    /// The last pass found nothing that who leaves has still to hand over.
+    /// Whether this node is leaving, and the last pass found nothing left to hand off.
     pub(super) drained: bool,
     /// The store gave no sums, so only this pass can tell the scrub how many chunks there are.
     pub(super) lacks_sums: bool,
@@ -70,7 +70,7 @@ impl Pass {
         (self.drained, self.counting.is_outdated) = (false, true);
     }
 
-    /// A superfluous copy is gone, which the pass under way had `counted` or has not come to.
+    /// Uncounts a released copy. `counted` says whether the current pass had already counted it.
     pub(super) fn released(&mut self, counted: bool) {
         self.counted.surplus = self.counted.surplus.saturating_sub(1);
         self.counting.surplus = self.counting.surplus.saturating_sub(u64::from(counted));
@@ -90,7 +90,7 @@ impl Replicator {
         self.pass.needs_sums = true;
     }
 
-    /// Reads a page of what the disk holds.
+    /// Requests a page of the local inventory.
     pub(super) fn read(&mut self, purpose: Call, after: Option<ChunkId>) {
         let mut scope = self.pass.scope.clone();
         if matches!(purpose, Call::LeftOut) {
@@ -99,7 +99,7 @@ impl Replicator {
         self.act(purpose, |id| Action::Page { id, scope, after });
     }
 
-    /// Goes on with the pass, if it waited for answers.
+    /// Resumes a paused pass once few enough surveys are outstanding.
     pub(super) fn read_on(&mut self) {
         if !self.awaits_answers()
             && let Some(last) = self.pass.held_back.take()
@@ -180,9 +180,9 @@ impl Replicator {
         if self.rings.is_striped(holding) {
             return self.piece(now, holding, note);
         }
-        // What nothing refers to is not sent any more: else two nodes that delete it bring it back to each other.
+        // Unreferenced chunks are not repaired. Otherwise two nodes that delete one would keep restoring it to each other.
         if !kept && !Bug::OffersTheDead.is_planted() {
-            // The owners may know of a reference that was never told here: then it is superfluous.
+            // The owners may know a reference that never reached this node, which makes this a surplus copy.
             if !mine && holding.file {
                 self.superfluous(now, holding, note);
             }
@@ -210,7 +210,7 @@ impl Replicator {
         }
     }
 
-    /// Counts `chunks` with the owners of `chunk`, if one is away and keeps its place, and this node is the first that is not.
+    /// Counts `chunks` that have the owners of `chunk`, if repair waits for one of them and this node is the first live one.
     pub(super) fn count_awaited(&mut self, chunk: &ChunkId, chunks: u64, bytes: u64) {
         if !self.rings.awaits_any() || !self.rings.leads(chunk) {
             return;
@@ -227,21 +227,21 @@ impl Replicator {
         }
     }
 
-    /// A chunk that nothing refers to is to be collected once its grace is over. Whether there was room for it.
+    /// Queues an unreferenced chunk for garbage collection if its grace period has ended. Returns `false` on overflow.
     pub(super) fn collect(&mut self, holding: &Holding) -> bool {
         holding.kept || !self.is_over(holding) || self.collection.candidate(holding.chunk)
     }
 
-    /// Whether nothing has referred to a chunk for as long as it is kept then.
+    /// Whether a chunk has been unreferenced for its whole grace period.
     pub(super) fn is_over(&self, holding: &Holding) -> bool {
         let grace = self.config.gc_grace.of(holding.lost);
         holding.unreferenced_for.is_some_and(|waited| waited >= grace || Bug::NoGcGrace.is_planted())
     }
 
-    /// A chunk that should be here was found to be gone; if there is no room for it, the next round finds it again.
+    /// Starts the repair of a piece that was found missing locally. If the queue is full, the next round finds it again.
     pub(super) fn lost(&mut self, now: Instant, chunk: ChunkId) {
         self.rechecks.hurry(now);
-        // Files seldom vanish alone.
+        // Other files are probably missing too.
         self.pass.must_read_all = true;
         if chunk.shard().is_some() {
             // Only a round shows what is left of the stripe, and health must not rest on the last one.
@@ -258,18 +258,18 @@ impl Replicator {
         }
     }
 
-    /// A copy that belongs elsewhere is to be released once its grace is over. Whether there was room for it.
+    /// Queues a surplus copy for release if its grace period has ended. Returns `false` on overflow.
     pub(super) fn release(&mut self, now: Instant, holding: &Holding, note: &mut Note) -> bool {
         !self.is_past_grace(now, holding, note)
             || self.rings.present_owners(&holding.chunk).len() < self.rings.promises_needed()
             || self.releases.candidate(holding.chunk, holding.size)
     }
 
-    /// Whether a copy or shard that belongs elsewhere has waited for its grace, which begins here if it has not yet.
+    /// Whether the handoff grace period of a surplus copy or shard has ended. Starts the period if necessary.
     pub(super) fn is_past_grace(&mut self, now: Instant, holding: &Holding, note: &mut Note) -> bool {
         let chunk = holding.chunk;
         if holding.lost && !holding.kept && !self.is_over(holding) {
-            // It waits for a member that was given up. Owners who are asked about theirs would keep it as long.
+            // It is kept in case a removed member returns. A release would make the owners keep their copies just as long.
             return false;
         }
         let owners = self.rings.present_owners(&chunk);
@@ -293,18 +293,18 @@ impl Replicator {
         true
     }
 
-    /// Something that was seen in this pass may go after so long.
+    /// Schedules a pass for when a grace period ends, after `wait`.
     pub(super) fn grace(&mut self, now: Instant, wait: Duration) {
         let at = now + wait;
         if !self.rounds.is_reading() {
-            // Read for the list of those to be released: no pass will say when to look again.
+            // This page refills the release queue outside a pass, so no end of a pass will schedule the next one.
             self.rounds.grace_over(now, at);
         }
         self.pass.counting.grace_over = Some(self.pass.counting.grace_over.map_or(at, |first| first.min(at)));
     }
 
-    /// Has lost references found again. A version may be known only to a member that is away. References of uploads that are
-    /// under way are in no catalog: the other owners bring them within an interval. So all must have been here for as long.
+    /// Rebuilds lost references once all members have been up for an interval. An absent member may be the only one that
+    /// knows a version. References of running uploads are in no catalog, and the other owners send them within an interval.
     fn recount(&mut self, now: Instant) {
         let whole = self.rings.is_whole_for(now, self.config.inventory_interval);
         if self.ready && whole && !self.recounting {
@@ -325,7 +325,7 @@ impl Replicator {
         if self.pass.counted.has_missing {
             self.rechecks.want(now);
         }
-        // Without a file there is nothing here, whatever the database says.
+        // A node without files counts as blank, whatever its database says.
         let blank = self.pass.counted.kept == 0 && !self.rings.is_leaving();
         self.rounds.end(now, self.rings.epoch(), blank, self.rings.peers());
         if let Some(at) = self.pass.counted.grace_over {
@@ -337,7 +337,7 @@ impl Replicator {
         if !self.rings.is_leaving() {
             return;
         }
-        // A peer whose view is behind may still bring a copy: it is looked for until the process ends.
+        // A peer with a stale view may still send a copy, so passes continue until the process ends.
         self.rounds.grace_over(now, now + Duration::from_secs(2));
         if !self.pass.drained {
             self.events.push_back(Event::Leaving { left });

@@ -1,14 +1,14 @@
-//! Who sends a chunk to an owner that lacks it, when, and in which order.
+//! The repair queue: which holder sends a missing replica to its owner, when, and in which order.
 //!
-//! The first live node in ring order that is expected to hold it sends at once; the k-th after it waits for k [turns](Turn), asks
-//! whether it is still lacking, and then sends itself. So a sender that dies, stalls or never knew is replaced. The first
-//! goes through its chunks in one order and the others in the opposite one, so that they meet once instead of sending the
-//! same side by side. Who has only just got a chunk may not know who else lacks it, so nobody waits for such a node
-//! ([`Turn::Beside`]). Chunks of which no other owner has a copy go first. Small ones for the same node go many at a time.
+//! The first live holder in ring order sends at once. The k-th holder after it waits k [turns](Turn), checks that the replica
+//! is still missing, and then sends it. This replaces a sender that dies, stalls or never noticed. The first holder works
+//! through its chunks in one order and the others in reverse, so they meet once and do not duplicate transfers. A node that
+//! has just received a chunk may not know which owners lack it, so no holder waits for it ([`Turn::Beside`]). Chunks with a
+//! single replica go first. Small chunks for the same node are batched.
 //!
-//! Invariant: at most [`Limits::wants`] are remembered and [`MAX_STEPS`] under way. What does not fit is counted, and looked
-//! for again as soon as half of the room is free (`resume`). What this node is to send first takes the place of what it
-//! is not, and single copies that of others: so they go first over the whole disk.
+//! Invariant: at most [`Limits::wants`] replicas are queued, and [`MAX_STEPS`] steps are in flight. Overflow is counted, and
+//! `resume` scans for it once the queue is half empty. A single replica evicts other entries, and so does an entry with an
+//! earlier turn. So these priorities hold across the whole disk.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,19 +24,19 @@ use super::message::Holds;
 use super::resume::{Amount, Overflow};
 use super::survey::{Lack, Missing, Turn};
 
-/// Sendings and questions about them under way, each of one chunk or of many small ones: in all, to one node, and to one
-/// that is learning the names. Only with these it serves anybody, and its disk is the bound for both.
+/// The limits on transfers and checks in flight, each for one chunk or a batch of small ones: in total, per node, and per
+/// joining node. A joining node serves clients only once it has synced its catalog, and repair competes for its disk.
 const MAX_STEPS: usize = 16;
 const MAX_STEPS_EACH: usize = 4;
 const MAX_STEPS_JOINING: usize = 1;
 
-/// The most bytes of the small chunks that are sent together.
+/// The maximum bytes in a batch of small chunks.
 const MAX_BYTES_TOGETHER: u64 = 1 << 20;
 
-/// How often a sending is tried.
+/// The maximum number of attempts for one transfer.
 const MAX_TRIES: u8 = 4;
 
-/// What is done about a copy, and in which step.
+/// The state of a queued replica, with the number of its step if it is in flight.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 enum State {
     Waiting,
@@ -44,7 +44,7 @@ enum State {
     Sending(u64),
 }
 
-/// What is lacking on one node.
+/// A replica, or its references, that one owner lacks.
 #[derive(Clone, Copy, Debug)]
 pub(super) struct Want {
     found: Instant,
@@ -57,42 +57,42 @@ pub(super) struct Want {
 }
 
 impl Want {
-    /// Whether the owner is asked first if it still lacks it: others may have sent it meanwhile.
+    /// Whether to check first that the owner still lacks the chunk. Another holder may have sent it meanwhile.
     fn is_doubtful(&self) -> bool {
         (self.turn > Turn::First || self.tries > 0) && matches!(self.lack, Lack::Chunk(_))
     }
 }
 
-/// The next thing to do about some chunks, at least one, that a node lacks.
+/// The next check or transfer, for one or more chunks that a node lacks.
 #[derive(Clone, Debug)]
 pub(super) struct Step {
     pub(super) chunks: Vec<ChunkId>,
     pub(super) to: NodeId,
-    /// Ask whether they are still lacking, then [`Plan::checked`]. Otherwise send them; then, for each,
-    /// [`Plan::copied`], [`Plan::remove`] or [`Plan::failed`].
+    /// If set, ask whether the chunks are still missing, and call [`Plan::checked`]. Otherwise send them, and call
+    /// [`Plan::copied`], [`Plan::remove`] or [`Plan::failed`] for each.
     pub(super) check: bool,
-    /// No other owner has them.
+    /// Whether no other owner has a replica.
     pub(super) single: bool,
 }
 
-/// Not single, due, place, chunk.
+/// The sort key of the queue: (has other replicas, due time, position in this node's order, chunk).
 type Key = (bool, Instant, u64, ChunkId);
 
-/// What is known to be lacking, and what is done about it.
+/// The missing replicas that this node knows of, and the transfers that restore them.
 #[derive(Debug, Default)]
 pub(super) struct Plan {
     limits: Limits,
     wants: BTreeMap<(ChunkId, NodeId), Want>,
-    /// Those that wait, by node: single copies first, then by when they are due. None is empty.
+    /// The waiting entries for each target: single replicas first, then by due time. No set is empty.
     queues: BTreeMap<NodeId, BTreeSet<Key>>,
-    /// To whom, and how many chunks of it are not answered yet.
+    /// The target of each step in flight, and the number of its chunks without a result.
     steps: BTreeMap<u64, (NodeId, usize)>,
     last_step: u64,
-    /// Who is learning the names.
+    /// The members that are still syncing their catalogs.
     pub(super) joining: BTreeSet<NodeId>,
-    /// Something was tried in vain too often, or left to others: look again later.
+    /// Whether an entry ran out of retries or was left to other holders, so that another round should follow.
     pub(super) again: bool,
-    /// What this node is to send, and remembers nothing else of.
+    /// Counts of the replicas that this node must send, but that are not in the queue.
     pub(super) overflow: Overflow,
 }
 
@@ -106,7 +106,7 @@ impl Plan {
         Self { limits, ..Self::default() }
     }
 
-    /// Owners lack a chunk. Told again, corrects the turn and whether it is single.
+    /// Queues the missing replicas of a chunk. For an entry that is already queued, updates its turn and priority.
     pub fn lacks(&mut self, now: Instant, missing: &Missing) {
         let new = self.unknown(missing);
         while new > 0 && self.wants.len() + new > self.limits.wants {
@@ -119,13 +119,13 @@ impl Plan {
         }
     }
 
-    /// The same of a chunk that had been left out and that this node is to send now, if there is room.
+    /// Like [`Plan::lacks`], for a chunk that overflowed earlier and is due now. Returns `false` if it still does not fit.
     pub fn takes_up(&mut self, now: Instant, missing: &Missing) -> bool {
         let new = self.unknown(missing);
         if self.wants.len() + new > self.limits.wants {
             return false;
         }
-        // Of one that is partly remembered it is not known whether the rest had been left out: rather twice than not at all.
+        // If some owners are queued, the overflow count may not include the others. Counting twice is safer than not at all.
         if new > 0 && new == missing.owners.len() {
             self.overflow.take_up(Amount::of(missing.lack, new, missing.single));
         }
@@ -155,7 +155,7 @@ impl Plan {
         self.put(chunk, to, Want { found: now, due, turn, tries: 0, lack, state: State::Waiting, single });
     }
 
-    /// Remembers what is lacking, in its place in the queue if it waits.
+    /// Stores an entry, and adds it to its target's queue if it is waiting.
     fn put(&mut self, chunk: ChunkId, to: NodeId, want: Want) {
         if want.state == State::Waiting {
             self.queues.entry(to).or_default().insert(key_of(chunk, &want));
@@ -172,7 +172,7 @@ impl Plan {
         }
     }
 
-    /// Changes anything but the state, and with it the place in the queue.
+    /// Updates an entry and its position in the queue. `change` must not alter the state.
     fn change(&mut self, chunk: ChunkId, to: NodeId, change: impl FnOnce(&mut Want)) {
         let Some(mut want) = self.wants.get(&(chunk, to)).copied() else { return };
         if want.state == State::Waiting {
@@ -182,7 +182,7 @@ impl Plan {
         self.put(chunk, to, want);
     }
 
-    /// Forgets the last that waits, if it matters less than what is missing.
+    /// Evicts the last waiting entry if its priority is lower than that of `missing`. Returns whether it did.
     fn make_room(&mut self, missing: &Missing) -> bool {
         let lasts = self.queues.iter().filter_map(|(to, queue)| Some((*queue.last()?, *to)));
         let Some(((.., chunk), to)) = lasts.max() else { return false };
@@ -197,31 +197,31 @@ impl Plan {
 
     fn leave_out(&mut self, lack: Lack, owners: usize, turn: Turn, single: bool) {
         if turn.is_others() {
-            // Others are at it.
+            // An earlier holder is responsible for it.
             self.again |= !Bug::FullListWaits.is_planted();
         } else {
             self.overflow.leave_out(Amount::of(lack, owners, single));
         }
     }
 
-    /// Whether there is room for more than a few.
+    /// Whether the queue is at most half full.
     pub fn has_room(&self) -> bool {
         self.wants.len() <= self.limits.wants / 2
     }
 
-    /// It lacks it no more.
+    /// Drops a waiting entry, because the owner now has the chunk.
     pub fn has(&mut self, chunk: ChunkId, to: NodeId) {
         if self.wants.get(&(chunk, to)).is_some_and(|want| want.state == State::Waiting) {
             self.remove(chunk, to);
         }
     }
 
-    /// It is not to be sent, or not here to be sent.
+    /// Removes an entry in any state, and returns it.
     pub fn remove(&mut self, chunk: ChunkId, to: NodeId) -> Option<Want> {
         let want = self.wants.remove(&(chunk, to))?;
         match want.state {
             State::Waiting => self.dequeue(to, &key_of(chunk, &want)),
-            // One chunk of the step needs no answer any more.
+            // The step has one outstanding chunk fewer.
             State::Checking(step) | State::Sending(step) => {
                 if let Some((_, left)) = self.steps.get_mut(&step) {
                     *left -= 1;
@@ -234,7 +234,7 @@ impl Plan {
         Some(want)
     }
 
-    /// Keeps only what `keep` says, and what is under way.
+    /// Drops the waiting entries that `keep` rejects. Entries in flight stay.
     pub fn retain(&mut self, keep: impl Fn(&ChunkId, &NodeId) -> bool) {
         let waiting = self.wants.iter().filter(|(_, want)| want.state == State::Waiting);
         let gone: Vec<(ChunkId, NodeId)> =
@@ -244,7 +244,7 @@ impl Plan {
         }
     }
 
-    /// What to do next.
+    /// Starts the next step that is due, if the limits allow one.
     pub fn next(&mut self, now: Instant) -> Option<Step> {
         let due = |single| self.first(single).filter(|(key, _)| key.1 <= now);
         let (first, to) = due(true).or_else(|| due(false))?;
@@ -269,7 +269,7 @@ impl Plan {
         Some(Step { chunks, to, check, single: !first.0 })
     }
 
-    /// The first that waits for a node that is not busy, if anything may be done.
+    /// The first waiting entry of this priority whose target is below its limit of steps.
     fn first(&self, single: bool) -> Option<(Key, NodeId)> {
         if self.steps.len() >= MAX_STEPS {
             return None;
@@ -283,7 +283,7 @@ impl Plan {
             .min()
     }
 
-    /// The first, and if it is small, others like it for the same node that are due too.
+    /// Builds a batch: `first` and, if it is small, similar entries for the same node that are due.
     fn together(&self, now: Instant, first: Key, to: NodeId) -> Vec<Key> {
         let want = &self.wants[&(first.3, to)];
         if !want.lack.is_small() {
@@ -308,7 +308,7 @@ impl Plan {
             .collect()
     }
 
-    /// The owner says what it has of these, or does not answer: what is still lacking is to be sent.
+    /// Handles the owner's reply to a check, or its failure. Returns the transfer of the chunks that are still missing.
     pub fn checked(
         &mut self,
         now: Instant,
@@ -335,7 +335,7 @@ impl Plan {
         (!still.is_empty()).then_some(Step { chunks: still, to, check: false, single })
     }
 
-    /// It was sent: there is one copy more.
+    /// Records a successful transfer. The chunk no longer has a single replica.
     pub fn copied(&mut self, chunk: ChunkId, to: NodeId) {
         self.remove(chunk, to);
         let others: Vec<NodeId> = self.lacking(chunk).map(|(other, _)| other).collect();
@@ -344,7 +344,7 @@ impl Plan {
         }
     }
 
-    /// It could not be sent: it is tried again, a few times.
+    /// Records a failed transfer, which is retried with backoff up to [`MAX_TRIES`] attempts.
     pub fn failed(&mut self, now: Instant, chunk: ChunkId, to: NodeId) {
         let Some(mut want) = self.remove(chunk, to) else { return };
         want.tries += 1;
@@ -359,7 +359,7 @@ impl Plan {
         }
     }
 
-    /// When [`Plan::next`] may have something, with nothing else happening.
+    /// When the next step is due, unless another input arrives first.
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.first(true).into_iter().chain(self.first(false)).map(|(key, _)| key.1).min()
     }
@@ -376,7 +376,7 @@ impl Plan {
         self.wants.is_empty() && !self.overflow.any()
     }
 
-    /// What owners lack and this node is to send now, whether remembered or left out: in health, with nothing else.
+    /// A health report with only the repair counts: the replicas that this node must send now, including overflow.
     pub fn health(&self) -> Health {
         let Amount { chunks: under_replicated, single: single_copy, bytes: lacking_bytes, .. } =
             self.overflow.count();

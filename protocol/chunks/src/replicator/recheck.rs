@@ -28,7 +28,7 @@ pub(super) struct Rechecks {
     due: Option<Instant>,
     is_under_way: bool,
     wait: Duration,
-    /// Where the walk over the failed pieces goes on.
+    /// The cursor of the walk over the failed pieces.
     after: Option<ChunkId>,
     /// Whether this walk has met pieces that are still unreadable.
     has_unreadable: bool,
@@ -71,7 +71,7 @@ impl Rechecks {
         self.has_unreadable |= step.unreadable > 0;
         self.has_corrupt |= step.corrupt > 0;
         let wait = if step.recovered.is_empty() { self.wait.max(FIRST_WAIT) } else { FIRST_WAIT };
-        // A disk that gives nothing is left in peace between the steps of a walk too.
+        // A disk on which every read fails also gets a pause between the steps of a walk.
         let is_failing = step.unreadable > 0 && step.recovered.is_empty();
         let due = if step.next.is_some() && !is_failing {
             now

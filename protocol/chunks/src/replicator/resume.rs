@@ -1,10 +1,10 @@
-//! Lists that were full go on where they stopped, as soon as they have room, beside the rounds.
+//! Refills queues that overflowed. Their scans resume at the point of overflow once there is room, independently of rounds.
 //!
-//! Each reads the disk from there on, a page at a time, and takes up what belongs on it until it is full again. So the disk
-//! is read through once more for all that did not fit, and not once for each time that the list is full.
+//! Each scan reads the inventory page by page until its queue is full again. So all overflow costs one more read of the
+//! inventory in total, instead of one for each time that the queue fills.
 //!
-//! What this node is to send and has no room to remember is counted meanwhile, so that health never says less than the
-//! truth. A round over the disk finds it again too; until that has ended, what the one before it had left out still counts.
+//! Missing replicas that do not fit are counted meanwhile, so that health never under-reports. A new round counts them again.
+//! Until that round ends, the count of the previous one still applies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,22 +18,22 @@ use super::holding::{Holding, Note, Page};
 use super::survey::{Found, Lack, Sheet};
 use super::{Action, Replicator};
 
-/// Where a list goes on.
+/// The cursor of the scan that refills a queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) enum Place {
-    /// It holds everything.
+    /// The queue has not overflowed.
     #[default]
     Nowhere,
-    /// After this chunk, or at the first, once there is room.
+    /// The scan resumes after this chunk, or at the start, once there is room.
     Waits(Option<ChunkId>),
-    /// The page after this chunk is being read or judged.
+    /// The page after this chunk is being read or surveyed.
     Reading(Option<ChunkId>),
-    /// The disk could not be read, or an owner did not answer: a round tries first, which waits longer each time.
+    /// A page could not be read, or an owner did not answer. The next round retries, with backoff.
     Failed,
 }
 
 impl Place {
-    /// Where to read, if it waits for that: it is being read from now on.
+    /// Starts a waiting scan, and returns its cursor.
     fn begin(&mut self) -> Option<Option<ChunkId>> {
         let Self::Waits(after) = *self else { return None };
         *self = Self::Reading(after);
@@ -41,17 +41,17 @@ impl Place {
     }
 }
 
-/// Where each list goes on.
+/// The refill cursors of all queues.
 #[derive(Debug, Default)]
 pub(super) struct Resume {
     copies: Place,
-    /// Only chunks of which no other owner has a copy are looked for: they go first.
+    /// Whether the scan looks only for chunks with a single replica, which go first.
     single: bool,
-    /// What of a page the owners are being asked about, and where the next page begins, if there is one.
+    /// The sheet that is being surveyed, and the cursor of the next page if there is one.
     asked: Option<(SheetId, Option<ChunkId>)>,
-    /// What came to whom since they were asked.
+    /// The replicas that were delivered since that survey began.
     came: BTreeSet<(ChunkId, NodeId)>,
-    /// The other lists.
+    /// The cursors of the queues other than the repair queue.
     lists: BTreeMap<List, Place>,
 }
 
@@ -60,7 +60,7 @@ impl Resume {
         self.lists.entry(list).or_default()
     }
 
-    /// Something after this chunk did not fit on a list.
+    /// Records that a queue overflowed after this chunk. An earlier cursor is kept.
     pub(super) fn full(&mut self, list: List, after: Option<ChunkId>) {
         let place = self.place(list);
         if *place == Place::Nowhere {
@@ -68,12 +68,12 @@ impl Resume {
         }
     }
 
-    /// A round lists again what the owners lack.
+    /// Drops the repair queue's cursor, because a listing pass finds the missing replicas again.
     pub(super) fn listing(&mut self) {
         (self.copies, self.asked) = (Place::Nowhere, None);
     }
 
-    /// A round finds all the rest again.
+    /// Drops the other cursors, and a failed one, because a new pass finds that work again.
     pub(super) fn reading(&mut self) {
         self.lists.clear();
         if self.copies == Place::Failed {
@@ -81,39 +81,39 @@ impl Resume {
         }
     }
 
-    /// An owner did not say what it lacks of a page.
+    /// Fails the scan if an owner did not answer the survey of its sheet.
     pub(super) fn missed(&mut self, sheet: SheetId) {
         if self.asked.is_some_and(|(asked, _)| asked == sheet) {
             self.copies = Place::Failed;
         }
     }
 
-    /// An owner has a copy, whatever it may have said a moment ago.
+    /// Records a delivered replica, which overrides the owner's earlier reply to the survey.
     pub(super) fn copied(&mut self, chunk: ChunkId, to: NodeId) {
         if self.asked.is_some() {
             self.came.insert((chunk, to));
         }
     }
 
-    /// Whether copies that were left out are being looked for.
+    /// Whether a scan for overflowed replicas is open.
     pub(super) fn copies(&self) -> bool {
         self.copies != Place::Nowhere
     }
 
-    /// Whether that goes on by itself.
+    /// Whether that scan continues without a new round.
     pub(super) fn copies_go_on(&self) -> bool {
         self.copies() && self.copies != Place::Failed
     }
 }
 
 impl Replicator {
-    /// Begins to read for every list that has room again.
+    /// Resumes the scan of every queue that has room again.
     pub(super) fn resume(&mut self) {
         if Bug::FullListWaits.is_planted() {
             return;
         }
         let (any, single) = (self.plan.overflow.any(), self.plan.overflow.any_single());
-        // A round first ends: until then it is not known which copies are the last.
+        // The round must end first. Until then it is unknown which chunks have a single replica.
         if any && !self.resume.copies() && self.rounds.ended && self.survey.is_idle() {
             (self.resume.copies, self.resume.single) = (Place::Waits(None), single);
         }
@@ -122,7 +122,7 @@ impl Replicator {
         {
             self.read(Call::LeftOut, after);
         }
-        // A pass that runs still finds some of it.
+        // A running pass still adds to these queues.
         if self.rounds.is_reading() {
             return;
         }
@@ -138,7 +138,7 @@ impl Replicator {
         }
     }
 
-    /// A page was read for a list.
+    /// Refills a queue from a page.
     pub(super) fn resumed(&mut self, now: Instant, list: List, page: Option<Page>) {
         if page.is_none() {
             self.rounds.undone(now);
@@ -163,7 +163,7 @@ impl Replicator {
         }
     }
 
-    /// A page was read for copies that were left out.
+    /// Surveys a page to find the missing replicas that overflowed the repair queue.
     pub(super) fn resumed_copies(&mut self, now: Instant, page: Option<Page>) {
         if page.is_none() {
             self.rounds.undone(now);
@@ -194,7 +194,7 @@ impl Replicator {
         }
     }
 
-    /// The owners have said what they lack of a page. Whether it was read for the plan.
+    /// Refills the repair queue from a completed survey. Returns `false` if the sheet does not belong to the refill scan.
     pub(super) fn resumed_sheet(&mut self, now: Instant, sheet: SheetId, found: &mut [Found]) -> bool {
         let Some((_, next)) = self.resume.asked.take_if(|(asked, _)| *asked == sheet) else { return false };
         let Place::Reading(mut after) = self.resume.copies else { return true };
@@ -213,13 +213,13 @@ impl Replicator {
         self.plan.overflow.found_again(self.resume.single);
         self.resume.copies = if self.resume.single { Place::Waits(None) } else { Place::Nowhere };
         if !std::mem::take(&mut self.resume.single) {
-            // What came meanwhile, and what could not be sent.
+            // A round finds the chunks that arrived meanwhile, and those whose transfers failed.
             self.rounds.undone(now);
         }
         true
     }
 
-    /// Whether there was room for what is lacking of a chunk, as far as this node is to send it now.
+    /// Queues what this node must send now of a chunk. Returns `false` on overflow.
     fn take_up(&mut self, now: Instant, found: &Found) -> bool {
         let [references, copies] = self.judge(found);
         let others = copies.turn.is_others();
@@ -231,7 +231,7 @@ impl Replicator {
     }
 }
 
-/// Goes through a page until `take` finds no room; where the list goes on.
+/// Passes holdings to `take` until it reports overflow. Returns the new cursor.
 fn on(after: Option<ChunkId>, page: Option<Page>, mut take: impl FnMut(&Holding) -> bool) -> Place {
     let Some(page) = page else { return Place::Failed };
     let mut before = after;
@@ -244,20 +244,20 @@ fn on(after: Option<ChunkId>, page: Option<Page>, mut take: impl FnMut(&Holding)
     if page.more { Place::Waits(before) } else { Place::Nowhere }
 }
 
-/// How much was left out.
+/// Counts of repair work that is not in the queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub(super) struct Amount {
-    /// Chunks of which owners lack anything, if only references.
+    /// Chunks for which an owner lacks the replica or only references.
     all: u64,
     pub(super) chunks: u64,
-    /// Those of them of which no other owner has a copy.
+    /// Chunks that have a single replica.
     pub(super) single: u64,
-    /// Of all copies to be made.
+    /// The total bytes of the missing replicas.
     pub(super) bytes: u64,
 }
 
 impl Amount {
-    /// What so many owners lack of one chunk.
+    /// The work for one chunk that `owners` owners lack.
     pub fn of(lack: Lack, owners: usize, single: bool) -> Self {
         match lack {
             Lack::Chunk(size) => {
@@ -268,7 +268,7 @@ impl Amount {
         }
     }
 
-    /// Field by field.
+    /// Combines two amounts field by field.
     fn with(self, other: Self, join: fn(u64, u64) -> u64) -> Self {
         Self {
             all: join(self.all, other.all),
@@ -283,19 +283,19 @@ impl Amount {
     }
 }
 
-/// What was left out in this round and in the one before it.
+/// The repair work that the current and the previous round could not keep in the queue.
 #[derive(Debug, Default)]
 pub(super) struct Overflow {
-    /// For want of room.
+    /// Work that did not fit.
     left_out: Amount,
     left_out_before: Amount,
-    /// Tried in vain too often.
+    /// Work that ran out of retries.
     given_up: Amount,
     given_up_before: Amount,
 }
 
 impl Overflow {
-    /// There is no room for it.
+    /// Counts work that did not fit.
     pub fn leave_out(&mut self, mut more: Amount) {
         if Bug::HealthReportsItsList.is_planted() {
             (more.chunks, more.single) = (0, 0);
@@ -303,18 +303,18 @@ impl Overflow {
         self.left_out = self.left_out.and(more);
     }
 
-    /// It was tried in vain too often.
+    /// Counts work that ran out of retries.
     pub fn give_up(&mut self, more: Amount) {
         self.given_up = self.given_up.and(more);
     }
 
-    /// There is room for it now.
+    /// Uncounts work that has now been queued.
     pub fn take_up(&mut self, one: Amount) {
         self.left_out = self.left_out.with(one, u64::saturating_sub);
         self.left_out_before = self.left_out_before.with(one, u64::saturating_sub);
     }
 
-    /// All that was left out has been looked for again; `single`: of that, only single copies.
+    /// Resets the overflow counts after a complete scan. With `single`, the scan covered only single replicas.
     pub fn found_again(&mut self, single: bool) {
         if single {
             (self.left_out.single, self.left_out_before.single) = (0, 0);
@@ -323,15 +323,15 @@ impl Overflow {
         }
     }
 
-    /// A round begins, which finds again what was left out.
+    /// Starts the counts of a new round, which finds the overflow again.
     pub fn begin_round(&mut self) {
-        // The one before may not have come to its end.
+        // The previous round may have been aborted.
         self.end_round(false);
         self.left_out_before = std::mem::take(&mut self.left_out);
         self.given_up_before = std::mem::take(&mut self.given_up);
     }
 
-    /// The round is over. If it was not `whole`, what the one before it had found still counts.
+    /// Ends a round. Unless it was `whole`, the counts of the previous round still apply.
     pub fn end_round(&mut self, whole: bool) {
         let (left_out, given_up) =
             (std::mem::take(&mut self.left_out_before), std::mem::take(&mut self.given_up_before));
@@ -341,19 +341,19 @@ impl Overflow {
         }
     }
 
-    /// Whether anything was left out in this round.
+    /// Whether the queue overflowed in this round.
     pub const fn any(&self) -> bool {
         self.left_out.all > 0
     }
 
-    /// Whether single copies were.
+    /// Whether the overflow includes chunks with a single replica.
     pub const fn any_single(&self) -> bool {
         self.left_out.single > 0
     }
 
-    /// All that is to be sent and not remembered.
+    /// All work that this node must do and that is not in the queue.
     pub fn count(&self) -> Amount {
-        // Until a round has found it all again, what the last one left out is the better count.
+        // Until this round has caught up, the count of the previous round is more accurate.
         let left_out = self.left_out.with(self.left_out_before, u64::max);
         left_out.and(self.given_up).and(self.given_up_before)
     }

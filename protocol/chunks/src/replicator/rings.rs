@@ -1,12 +1,12 @@
-//! Where chunks should be for healing: the ring on which the newly absent still have their place.
+//! Placement for repair: a ring that still includes the members that recently became absent.
 //!
-//! Two rings. The *present* one is the view's: by it clients write and promises are given. The
-//! *repair* ring has beside it the members of the roster that were on the ring and are not any more,
-//! for [`Config::repair_delay`](super::Config::repair_delay) of this process's running time: dead,
-//! restarting, or not heard of yet since this process began. So a bounce moves nothing, a death shows
-//! up as a change of the repair ring once the delay is over, and a join at once. A leaving member gives its
-//! place up at once. A member that is back and not ready yet keeps it for as long as it answers: it can take copies, and to
-//! learn a million names takes longer than the delay. Absent members also keep their places for as long as the others
+//! There are two rings. The *present* ring is that of the view, and governs client writes and promises. The *repair* ring
+//! also keeps roster members that are dead, restarting, or not heard from since this process started. It keeps them for
+//! [`Config::repair_delay`](super::Config::repair_delay) of running time. So a brief restart moves no data, a death changes
+//! the repair ring after the delay, and a join or a leave changes it at once.
+//!
+//! A member that is back but not ready keeps its place while it answers. It can accept replicas, and syncing a million names
+//! takes longer than the delay. Absent members also keep their places while the others
 //! [cannot hold their chunks](super::stand_in).
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -31,46 +31,46 @@ use crate::coding::{FORMER_OWNERS, is_codable};
 /// What a new view or the passing of time has changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub(super) struct Change {
-    /// The present ring or the repair ring changed, or how many copies there are to be: what was found before is void.
+    /// Whether either ring or the number of replicas changed, which invalidates earlier results.
     pub(super) rings: bool,
     /// Members that lost their place on the repair ring because they were absent for too long, or were forgotten.
     pub(super) given_up: Vec<NodeId>,
 }
 
-/// The rings, and who is absent since when.
+/// The two rings, and the history of absent members.
 #[derive(Debug)]
 pub(super) struct Rings {
     me: NodeId,
     delay: Duration,
-    /// How long after a death no surplus copy goes.
+    /// How long surplus copies are kept after an owner's death.
     handoff_grace: Duration,
     opened: Instant,
     view: Option<Arc<View>>,
     roster: Option<Roster>,
     repair: Ring,
-    /// Members of the roster that are not on the view's ring and keep their place until the delay is
-    /// over, since when: of those that are on their way back, when they answered last.
+    /// The roster members that are off the present ring and within the repair delay, with the start of that delay. Each
+    /// answer of a returning member restarts its delay.
     absent: BTreeMap<NodeId, Instant>,
     /// Members that keep their places beyond the delay, because the others are too small.
     irreplaceable: BTreeSet<NodeId>,
     /// The most bytes that any one member is known to hold.
     most_held: u64,
-    /// When those that are on their way back were asked last whether they are there.
+    /// When each returning member was last sent a liveness check.
     asked: BTreeMap<NodeId, Instant>,
-    /// Who was on the present ring in some view of this process.
+    /// The members that this process has seen on the present ring.
     known: BTreeSet<NodeId>,
-    /// When members that are dead now were first seen so.
+    /// When each currently dead member was first seen dead.
     died: BTreeMap<NodeId, Instant>,
-    /// When members died last, whether they came back or not.
+    /// When each member last died, even if it has returned since.
     last_death: BTreeMap<NodeId, Instant>,
-    /// Since when the whole roster is here, if it is.
+    /// Since when all roster members have been up, if they are.
     whole_since: Option<Instant>,
     /// Counts changes of either ring.
     epoch: u64,
 }
 
 impl Rings {
-    /// Rings of nobody.
+    /// Creates empty rings.
     pub fn new(me: NodeId, delay: Duration, handoff_grace: Duration, now: Instant) -> Self {
         Self {
             me,
@@ -96,7 +96,7 @@ impl Rings {
         self.view.as_ref()?.member(id)
     }
 
-    /// Takes a view.
+    /// Applies a new view.
     pub fn handle_view(&mut self, now: Instant, view: Arc<View>) -> Change {
         let needed = self.promises_needed();
         let before = self.view.replace(view);
@@ -104,7 +104,7 @@ impl Rings {
         let dead: BTreeSet<NodeId> =
             view.members().filter(|m| m.state == State::Dead).map(|m| m.id).collect();
         self.died.retain(|id, _| dead.contains(id));
-        // Who was never seen on the ring died before this process began, or has not been heard yet.
+        // A member never seen on the ring died before this process started, or has not been heard from yet.
         for id in dead.into_iter().filter(|id| self.known.contains(id)) {
             let at = *self.died.entry(id).or_insert(now);
             if at == now {
@@ -112,18 +112,18 @@ impl Rings {
             }
         }
         self.known.extend(view.ring().nodes());
-        // Who leaves and dies may come back, so that more promises are needed than were asked for.
+        // A leaving member that dies may return, so more promises may be needed than were requested.
         let moved =
             before.is_none_or(|before| before.ring() != view.ring()) || self.promises_needed() != needed;
         self.moved(now, moved)
     }
 
-    /// Takes a roster.
+    /// Applies a new roster.
     pub fn handle_roster(&mut self, now: Instant, roster: Roster) -> Change {
         let (replicas, needed) = (self.replicas(), self.promises_needed());
         let is_recoded =
             self.redundancy() != roster.redundancy() || self.keeps_surplus() != roster.keeps_surplus();
-        // A member with another database has lost its disk, or cannot say what is on it.
+        // A member with a new database has lost its disk, or no longer knows what is on it.
         let replaced = self.roster.as_ref().is_some_and(|before| {
             let before = |id| before.members.get(id).map(|entry| entry.database);
             roster.members.iter().any(|(id, now)| before(id).is_some_and(|database| database != now.database))
@@ -133,7 +133,7 @@ impl Rings {
         let on_ring = |id: &NodeId| self.view.as_ref().is_some_and(|view| view.ring().contains(id));
         self.known.retain(|id| roster.members.contains_key(id) || on_ring(id));
         self.roster = Some(roster);
-        // N may be another, or what N will be without those who leave.
+        // N may have changed, either now or for the time after the leaving members are gone.
         let moved = replaced || is_recoded || self.replicas() != replicas || self.promises_needed() != needed;
         self.moved(now, moved)
     }
@@ -144,7 +144,7 @@ impl Rings {
         self.advance(now)
     }
 
-    /// As [`Rings::advance`]. `moved`: what was counted or asked before is void.
+    /// Like [`Rings::advance`]. `moved` forces a new epoch, which invalidates earlier counts and requests.
     fn moved(&mut self, now: Instant, moved: bool) -> Change {
         self.epoch += u64::from(moved);
         let mut change = self.advance(now);
@@ -152,7 +152,7 @@ impl Rings {
         change
     }
 
-    /// Time has passed: who is absent for too long loses its place.
+    /// Recomputes the repair ring. Members that have been absent for the repair delay lose their places.
     pub fn advance(&mut self, now: Instant) -> Change {
         let (Some(view), Some(roster)) = (&self.view, &self.roster) else { return Change::default() };
         let here =
@@ -167,7 +167,7 @@ impl Rings {
         };
         let absent: Vec<NodeId> =
             roster.members.keys().filter(|id| **id != self.me && absent(id)).copied().collect();
-        // Who was taken off the roster is not waited for.
+        // Repair does not wait for a member that was removed from the roster.
         let removed = |id: &&NodeId| !roster.members.contains_key(*id);
         let mut given_up: Vec<NodeId> = self.absent.keys().filter(removed).copied().collect();
         let mut since = BTreeMap::new();
@@ -197,13 +197,13 @@ impl Rings {
             zone: m.metadata.zone.as_deref(),
             capacity: m.metadata.capacity,
         });
-        // Whoever waits to be ready again has not given its own place up.
+        // This node keeps its own place while it waits to become ready again.
         let waits = !view.ring().contains(&self.me)
             && view.member(&self.me).is_some_and(|m| m.state == State::Joining)
             && roster.members.contains_key(&self.me);
         let kept = self.absent.keys().chain(&self.irreplaceable).chain(waits.then_some(&self.me));
         let kept = kept.filter_map(|id| Some(roster.members.get(id)?.weighted(*id)));
-        // Where nobody is missing the two rings are one.
+        // If no member is absent, the two rings are equal.
         let like = if !self.awaits_any() && !waits { view.ring() } else { &self.repair };
         let repair = roster.ring_of(present.chain(kept), like);
         let rings = repair != self.repair;
@@ -212,21 +212,21 @@ impl Rings {
         Change { rings, given_up }
     }
 
-    /// The next that is on its way back and to be asked whether it is there; if so, [`Rings::is_there`].
+    /// The next returning member that is due for a liveness check. Report a reply to [`Rings::is_there`].
     pub fn ask(&mut self, now: Instant) -> Option<NodeId> {
         let (node, _) = self.to_be_asked().find(|(_, at)| *at <= now)?;
         self.asked.insert(node, now);
         Some(node)
     }
 
-    /// It answered.
+    /// Restarts the repair delay of a returning member that has answered.
     pub fn is_there(&mut self, now: Instant, node: &NodeId) {
         if let Some(since) = self.absent.get_mut(node) {
             *since = now;
         }
     }
 
-    /// Who is on its way back, and when to ask it: often enough that one answer may be lost.
+    /// The returning members, each with the time of its next check. Checks are frequent enough that one reply may be lost.
     fn to_be_asked(&self) -> impl Iterator<Item = (NodeId, Instant)> {
         let joins = |id: &NodeId| self.member(id).is_some_and(|member| member.state == State::Joining);
         let waiting = self.absent.iter().filter(move |(id, _)| joins(id));
@@ -245,12 +245,12 @@ impl Rings {
         self.roster.as_ref().map(|roster| roster.number)
     }
 
-    /// When the first that is absent loses its place.
+    /// When the repair delay of the first absent member ends.
     pub fn next_given_up(&self) -> Option<Instant> {
         self.absent.values().min().map(|since| *since + self.delay)
     }
 
-    /// When [`Rings::advance`] changes something, or [`Rings::ask`] has somebody.
+    /// When [`Rings::advance`] or [`Rings::ask`] is next due.
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.next_given_up().into_iter().chain(self.to_be_asked().map(|(_, at)| at)).min()
     }
@@ -260,7 +260,7 @@ impl Rings {
         self.view.is_some() && self.roster.is_some()
     }
 
-    /// The members that are off the ring without leaving, and those of them that have lost their place for healing.
+    /// The members that are off the ring without leaving, and those of them that are also off the repair ring.
     pub fn absences(&self) -> (Vec<NodeId>, Vec<NodeId>) {
         let (Some(view), Some(roster)) = (&self.view, &self.roster) else { return Default::default() };
         let is_leaving = |id: &NodeId| view.member(id).is_some_and(|member| member.state == State::Leaving);
@@ -300,7 +300,7 @@ impl Rings {
         self.roster.as_ref().map(Roster::redundancy).unwrap_or_default()
     }
 
-    /// The nodes that should hold a chunk, or the shards of a shard's scheme, in order, for healing.
+    /// The owners on the repair ring, in order: of a chunk's copies, or of all shards of a shard's scheme.
     pub fn owners(&self, chunk: &ChunkId) -> Vec<NodeId> {
         self.owners_on(&self.repair, chunk, Redundancy::of(chunk.shard()))
     }
@@ -312,7 +312,7 @@ impl Rings {
         }
     }
 
-    /// Where the pieces of a chunk belong under a redundancy, for healing.
+    /// Where the pieces of a chunk belong on the repair ring under a redundancy.
     pub fn layout(&self, chunk: &ChunkId, redundancy: Redundancy) -> Layout {
         let wanted = redundancy.scheme().map_or_else(|| self.promises_needed(), Scheme::width);
         Layout { redundancy, owners: self.owners_on(&self.repair, chunk, redundancy), wanted }
@@ -332,14 +332,14 @@ impl Rings {
         self.repair.candidates(chunk.key(), self.replicas(), width + FORMER_OWNERS)
     }
 
-    /// Whether a holding is healed as part of a stripe: a shard, or a copy for whose shards there are enough nodes.
+    /// Whether a holding is repaired as part of a stripe: a shard, or a copy for whose shards there are enough nodes.
     pub fn is_striped(&self, holding: &Holding) -> bool {
         let fits = |scheme: Scheme| self.repair.len() >= scheme.width();
         holding.chunk.shard().is_some()
             || (self.redundancy().scheme().is_some_and(fits) && is_codable(&holding.chunk, holding.size))
     }
 
-    /// Whether this node is the first owner of a shard's stripe that can be asked.
+    /// Whether this node is the first reachable owner of a piece.
     pub fn leads(&self, shard: &ChunkId) -> bool {
         self.owners(shard).into_iter().find(|owner| *owner == self.me || self.is_reachable(owner))
             == Some(self.me)
@@ -359,7 +359,7 @@ impl Rings {
         nodes
     }
 
-    /// Those of them that can be asked: not this node.
+    /// The reachable owners on the repair ring, without this node.
     pub fn reachable_owners(&self, chunk: &ChunkId) -> Vec<NodeId> {
         self.owners(chunk).into_iter().filter(|owner| self.is_reachable(owner)).collect()
     }
@@ -369,25 +369,25 @@ impl Rings {
         self.owners(chunk).into_iter().filter(|owner| *owner != self.me).collect()
     }
 
-    /// Whether a member owns chunks, for healing.
+    /// Whether a member is on the repair ring.
     pub fn has_place(&self, node: &NodeId) -> bool {
         self.repair.contains(node)
     }
 
-    /// Who owns a chunk now, in order.
+    /// The owners of a chunk on the present ring, in order.
     pub fn present_owners(&self, chunk: &ChunkId) -> Vec<NodeId> {
         self.view
             .as_ref()
             .map_or_else(Vec::new, |view| self.owners_on(view.ring(), chunk, Redundancy::of(chunk.shard())))
     }
 
-    /// The others that chunks belong to and that can be asked.
+    /// The other members of the repair ring that are reachable.
     pub fn peers(&self) -> impl Iterator<Item = NodeId> {
         let members = self.view.iter().flat_map(|view| view.members().map(|member| member.id));
         members.filter(|id| self.repair.contains(id) && self.is_reachable(id))
     }
 
-    /// Whether this node owns the chunk by either ring, or is to keep it all the same.
+    /// Whether this node owns the chunk on either ring, or the roster makes it keep surplus copies.
     pub fn is_mine(&self, chunk: &ChunkId) -> bool {
         self.is_owner(chunk)
             || self.is_owner_on(&self.repair, chunk)
@@ -422,15 +422,14 @@ impl Rings {
         }
     }
 
-    /// How many nodes come before this one clockwise from a chunk, owners not counted; at most `limit`.
+    /// The number of non-owners before this node, clockwise from a chunk; at most `limit`.
     pub fn strays_before(&self, chunk: &ChunkId, limit: usize) -> usize {
         let n = self.replicas();
         let after = self.repair.candidates(chunk.key(), n, n + limit);
         after.iter().skip(n).position(|id| *id == self.me).unwrap_or(limit)
     }
 
-    /// How many owners must vouch for a copy: N by the roster. Of a node that leaves, N as it will be
-    /// without those who leave.
+    /// The number of promises that a release needs: the roster's N. For a leaving node, it is N after all leaves complete.
     pub fn promises_needed(&self) -> usize {
         let (Some(view), Some(roster)) = (&self.view, &self.roster) else { return usize::MAX };
         if !self.is_leaving() {
@@ -439,7 +438,7 @@ impl Rings {
         roster.copies().min(roster.staying(view)).max(1)
     }
 
-    /// Whether a member can be asked.
+    /// Whether `node` is a reachable member other than this node.
     pub fn is_reachable(&self, node: &NodeId) -> bool {
         *node != self.me && self.member(node).is_some_and(|m| m.state.is_reachable())
     }
@@ -449,12 +448,12 @@ impl Rings {
         self.member(node).map_or(0, |member| member.metadata.level)
     }
 
-    /// Whether all members of the roster have been here, and ready, for so long.
+    /// Whether all roster members have been up and ready for at least `time`.
     pub fn is_whole_for(&self, now: Instant, time: Duration) -> bool {
         self.whole_since.is_some_and(|since| now.since(since) >= time)
     }
 
-    /// Whether this node is on its way out.
+    /// Whether this node is leaving.
     pub fn is_leaving(&self) -> bool {
         self.member(&self.me).is_some_and(|m| m.state == State::Leaving)
     }
@@ -464,8 +463,8 @@ impl Rings {
         self.roster.as_ref().is_some_and(|roster| !roster.members.contains_key(&self.me))
     }
 
-    /// Until when copies stay because one of these owners has died, off the roster since or not. Whoever has just started
-    /// does not know.
+    /// Until when surplus copies are kept because one of `owners` died, even one that has left the roster since. The start of
+    /// this process counts as a death, because earlier ones are unknown.
     pub fn grace_after_death(&self, now: Instant, owners: &[NodeId]) -> Option<Instant> {
         let last = owners.iter().filter_map(|id| self.last_death.get(id)).fold(self.opened, |a, b| a.max(*b));
         Some(last + self.handoff_grace).filter(|until| now < *until)

@@ -1,9 +1,8 @@
-//! Rounds: when the disk is read through, and with whom the count is compared.
+//! Anti-entropy rounds: when the inventory is scanned, and with which peers it is compared.
 //!
-//! A round is a pass over the sums and the pending chunks, which counts them for every peer; a comparison with each of
-//! them, level by level of the tree where something differs; and, if anything does, a second pass that
-//! lists the chunks of the leaves that differ. A round begins at each interval, after each change of
-//! the rings, and sooner where something was left undone.
+//! A round has up to three phases. A *counting* pass builds a tree for each peer from the sums and the pending chunks. Then
+//! each tree is compared with the peer's, descending where they differ. If any leaves differ, a *listing* pass surveys their
+//! chunks. A round starts at each interval, after each change of the rings, and sooner if work is unfinished.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::Duration;
@@ -17,27 +16,27 @@ use super::message::{Answer, Compare, Item, MAX_FINGERPRINTS, Range};
 use super::sampling::Sampling;
 use super::sums::KeyRange;
 
-/// A range that differs and has at most so many chunks is listed at once, without comparing its parts.
+/// A differing range with at most this many chunks is listed without descending further.
 const SMALL: u64 = 16;
 
-/// How often a peer that is still counting is asked again, and how long after.
+/// The number of retries for a peer that is still counting, and the delay before each.
 const PATIENCE: u8 = 15;
 const LATER: Duration = Duration::from_secs(1);
 
-/// For how long a peer that is not on the ring is told to ask again. Less than its patience.
+/// How long a peer that is not on the ring is told to retry. This is shorter than its retries last.
 const RETURN_WITHIN: Duration = Duration::from_secs(10);
 
-/// Peers compared with at a time.
+/// The maximum number of concurrent comparisons.
 const MAX_DESCENTS: usize = 64;
 
-/// The least time between a change of the rings and the pass that follows: changes come in bursts.
+/// The minimum delay between a change of the rings and the next pass, because changes come in bursts.
 const SETTLE: Duration = Duration::from_millis(200);
 
-/// The first wait before what was left undone is looked at again; twice as long after each further one.
+/// The initial backoff before a round retries unfinished work. It doubles with each retry.
 const BACKOFF: Duration = Duration::from_secs(5);
 
-/// The same after a change of the rings: members come one after another, and the first files with them, so what
-/// could not be compared a moment ago mostly can be now.
+/// The initial backoff after a change of the rings. Members start one after another, and the first files arrive with them, so
+/// a comparison that has just failed usually succeeds soon.
 const FIRST_BACKOFF: Duration = Duration::from_secs(1);
 
 /// What is listed for one peer.
@@ -56,7 +55,7 @@ type Differences = BTreeMap<NodeId, Difference>;
 struct Pass {
     epoch: u64,
     began: Instant,
-    /// What is listed for whom; `None` while counting.
+    /// What to list for each peer; `None` in a counting pass.
     list: Option<Differences>,
     summaries: BTreeMap<NodeId, Summary>,
 }
@@ -70,7 +69,7 @@ struct Counted {
 }
 
 impl Counted {
-    /// What this node holds under a prefix of what `peer` should hold too.
+    /// The local fingerprint under a prefix, of the chunks that `peer` owns too.
     fn fingerprint(&self, peer: &NodeId, prefix: Prefix) -> Fingerprint {
         self.summaries.get(peer).map_or_else(Fingerprint::default, |summary| summary.fingerprint(prefix))
     }
@@ -102,25 +101,25 @@ pub(super) struct Rounds {
     /// A sample has shown that everything must be listed, so the next round does not wait.
     is_urgent: bool,
     next: Instant,
-    /// When the last one began.
+    /// When the last round began.
     last: Instant,
-    /// Whether a list that was full is being filled again (`resume`). That finds what a round would find, and each round
-    /// makes it start from the beginning: so until it is through, rounds begin no sooner than at each interval.
+    /// Whether `resume` is refilling the repair queue. That scan finds the same work as a round, and each round restarts it.
+    /// So until it ends, rounds start only at the regular interval.
     pub(super) held: bool,
     backoff: Duration,
-    /// Who got copies from this node and has not compared since with all that it should have.
+    /// The peers that received replicas from this node, and have not shown a matching root fingerprint since.
     pub(super) filled: BTreeSet<NodeId>,
     /// When peers that are not on the ring first asked to compare.
     returning: BTreeMap<NodeId, Instant>,
-    /// Who did not answer in this round.
+    /// The peers that did not answer in this round.
     missed: BTreeSet<NodeId>,
-    /// The last round went to its end, and there is none since.
+    /// Whether the last round ran to its end, and no other has begun.
     pub(super) ended: bool,
-    /// Something of this round was left undone.
+    /// Whether this round left work unfinished.
     undone: bool,
-    /// Something may be lacking that this round did not see.
+    /// Whether this round may have overlooked missing replicas.
     unsure: bool,
-    /// Since when no round has seen everything; `None` once one has after the last change of the rings.
+    /// Since when a complete round is outstanding; `None` once one has succeeded after the last change of the rings.
     pub(super) incomplete: Option<Instant>,
     took: Duration,
 }
@@ -139,7 +138,7 @@ impl Rounds {
         }
     }
 
-    /// The rings are others: what was counted is void.
+    /// Discards the comparisons after a change of the rings, and schedules a new round.
     pub fn restart(&mut self, now: Instant) {
         self.returning.clear();
         self.samplings.clear();
@@ -149,55 +148,55 @@ impl Rounds {
         self.backoff = FIRST_BACKOFF.min(self.interval);
         self.ended = false;
         self.incomplete.get_or_insert(now);
-        // A pass that runs goes on, and its end begins the next: passes never take more than half of
-        // the time, however often the rings change.
+        // A running pass continues, and its end schedules the next. So passes take at most half of the time, however often
+        // the rings change.
         self.next = self.next.min(now + SETTLE.max(self.took));
     }
 
-    /// Looks at the disk again at this instant at the latest.
+    /// Schedules the next round no later than `at`.
     pub fn sooner(&mut self, at: Instant) {
         self.next = self.next.min(at);
     }
 
-    /// Something will be worth a look at this instant: not so soon that passes follow each other closely.
+    /// Schedules a round for `at`, but late enough that passes do not run back to back.
     pub fn grace_over(&mut self, now: Instant, at: Instant) {
         self.sooner(at.max(now + self.took.max(Duration::from_secs(1))));
     }
 
-    /// Something was left undone: looks at it again, soon at first and then less often.
+    /// Schedules a round to retry unfinished work, with exponential backoff.
     pub fn undone(&mut self, now: Instant) {
         if !self.is_idle() {
             self.undone = true;
             return;
         }
         let again = now + self.backoff.max(self.took);
-        // Much that is left undone at once is looked at again at once.
+        // A burst of calls schedules one round, and doubles the backoff only once.
         if again < self.next {
             self.next = again;
             self.backoff = (self.backoff * 2).min(self.interval);
         }
     }
 
-    /// Something may be lacking, and it is not known what: health must not say that all is well until a round is whole.
+    /// Records that unknown replicas may be missing. The round then does not count as complete for health.
     pub fn unsure(&mut self, now: Instant) {
         self.unsure = true;
         self.undone(now);
     }
 
-    /// Pieces on this disk have failed or recovered, so the counts of the last round are void. Another round follows soon.
+    /// Pieces on this disk have failed or recovered, so the counts of the last round are stale. Another round follows soon.
     pub fn invalidate(&mut self, now: Instant) {
         self.incomplete.get_or_insert(now);
         self.backoff = self.backoff.min(FIRST_BACKOFF);
         self.unsure(now);
     }
 
-    /// A peer did not say what it lacks.
+    /// Records that a peer did not answer a survey.
     pub fn missed(&mut self, now: Instant, peer: NodeId) {
         self.missed.insert(peer);
         self.unsure(now);
     }
 
-    /// The last round waits for no more answers. Whether it went to its end and everybody has answered.
+    /// Concludes a round that has no outstanding requests. Returns whether it ran to its end and all peers answered.
     pub fn settle(&mut self) -> bool {
         if self.ended && !self.unsure && !self.is_sampling() {
             self.incomplete = None;
@@ -220,7 +219,7 @@ impl Rounds {
         self.is_urgent |= self.samplings.entry(peer).or_default().found(is_pending);
     }
 
-    /// Something came of the work that rounds have found: what is still undone is worth a look soon.
+    /// Resets the backoff, because repair has made progress.
     pub fn progress(&mut self) {
         self.backoff = BACKOFF.min(self.interval);
     }
@@ -262,12 +261,12 @@ impl Rounds {
         self.pass = Some(Pass { epoch, began: now, list, summaries: BTreeMap::new() });
     }
 
-    /// Whether this is the pass that counts, in which strays are offered.
+    /// Whether a counting pass is running. That pass also offers surplus copies to their owners.
     pub fn is_counting(&self) -> bool {
         self.pass.as_ref().is_some_and(|pass| pass.list.is_none())
     }
 
-    /// Counts a chunk that this node and `peer` both should hold; whether to list it for the peer.
+    /// Counts a chunk that both this node and `peer` own. Returns whether to list it for the peer.
     pub fn count(&mut self, peer: NodeId, item: &Item) -> bool {
         let Some(pass) = &mut self.pass else { return false };
         pass.summaries.entry(peer).or_default().add(&item.chunk, item.references);
@@ -297,15 +296,15 @@ impl Rounds {
         contains(&self.listed, peer, chunk)
     }
 
-    /// The store could not be read.
+    /// Aborts the round because the store could not be read.
     pub fn fail(&mut self, now: Instant) {
         (self.pass, self.undone, self.unsure) = (None, true, true);
         self.close(now);
         self.ended = false;
     }
 
-    /// All was read. Now it is compared with those `peers` that should own some of it, or with all where this disk is
-    /// `blank`: they may have what belongs here.
+    /// Ends a pass. A counting pass is followed by comparisons with the `peers` that own some of its chunks. A `blank` node
+    /// compares with all peers, because any of them may hold its chunks.
     pub fn end(&mut self, now: Instant, epoch: u64, blank: bool, peers: impl Iterator<Item = NodeId>) {
         let Some(pass) = self.pass.take() else { return };
         self.took = now.since(pass.began);
@@ -314,7 +313,7 @@ impl Rounds {
             return;
         }
         if let Some(list) = pass.list {
-            // For those that did not answer this time the list before is still the best there is.
+            // For peers that did not answer in this round, the previous list is still the best available.
             let before = std::mem::replace(&mut self.listed, list);
             self.listed.extend(before.into_iter().filter(|(peer, _)| self.missed.contains(peer)));
         } else {
@@ -341,7 +340,7 @@ impl Rounds {
         self.next = self.next.min(now + wait).max(now + SETTLE);
     }
 
-    /// The next question to a peer, if one is to be asked.
+    /// The next comparison request that is due.
     pub fn ask(&mut self, now: Instant) -> Option<(NodeId, Compare)> {
         while self.descents.len() < MAX_DESCENTS
             && let Some(peer) = self.peers.pop_front()
@@ -359,7 +358,7 @@ impl Rounds {
         Some((*peer, Compare { ranges: descent.asked.iter().map(of).collect() }))
     }
 
-    /// A peer answered, or did not. Whether a pass begins that lists what differs.
+    /// Handles a peer's reply, or its failure. Returns whether a listing pass begins.
     pub fn answered(&mut self, now: Instant, epoch: u64, peer: NodeId, answer: Option<Answer>) -> bool {
         let Some(descent) = self.descents.get_mut(&peer) else { return false };
         let asked = std::mem::take(&mut descent.asked);
@@ -372,7 +371,7 @@ impl Rounds {
             }
             (Some(Answer::Differ(prefixes)), Some(counted)) => {
                 let differing: BTreeSet<Prefix> = prefixes.into_iter().collect();
-                // This node has nothing of what the peer has: until it gets some of it, nothing is known of the rest.
+                // This node has none of the chunks that it shares with the peer, so it cannot tell how many it lacks.
                 if differing.contains(&Prefix::ROOT) && counted.fingerprint(&peer, Prefix::ROOT).count == 0 {
                     (self.undone, self.unsure) = (true, true);
                 }
@@ -409,7 +408,7 @@ impl Rounds {
         true
     }
 
-    /// Turns the results of the comparisons into what the next pass lists. Those of an earlier epoch are void.
+    /// Turns the results of the comparisons into what the next pass lists. Those of an earlier epoch are discarded.
     fn choose_samples(&mut self, epoch: u64) -> Differences {
         self.samplings.retain(|peer, _| self.differing.contains_key(peer) || self.missed.contains(peer));
         let mut list = Differences::new();
@@ -430,7 +429,7 @@ impl Rounds {
         now.since(*self.returning.entry(peer).or_insert(now)) < RETURN_WITHIN
     }
 
-    /// Answers a peer's question.
+    /// Answers a peer's comparison request.
     pub fn compare(&mut self, now: Instant, epoch: u64, from: &NodeId, compare: &Compare) -> Answer {
         if let Some(root) = compare.ranges.iter().find(|range| range.prefix == Prefix::ROOT) {
             self.samplings.entry(*from).or_default().peer_holds = root.fingerprint.count;
@@ -442,11 +441,11 @@ impl Rounds {
         let differs = |range: &&Range| counted.fingerprint(from, range.prefix) != range.fingerprint;
         let prefixes: Vec<Prefix> = compare.ranges.iter().filter(differs).map(|range| range.prefix).collect();
         if prefixes.is_empty() && compare.ranges.iter().any(|range| range.prefix == Prefix::ROOT) {
-            // It has counted all that it should have, and so compares all of that with others.
+            // The peer has counted all shared chunks, so its own comparisons now cover them.
             self.filled.remove(from);
         }
-        // Much may have come since this was counted: count again rather than list it all. Who has nothing has a blank disk,
-        // and does not wait for the interval.
+        // If the count is stale, counting again is cheaper than listing all that has arrived since. A peer without chunks has
+        // a blank disk, and must not wait for the interval.
         let blank = compare.ranges.iter().any(|r| r.prefix == Prefix::ROOT && r.fingerprint.count == 0);
         let old = now.since(counted.at) >= if blank { BACKOFF } else { self.interval / 4 };
         let counts_soon = !self.held && (self.is_idle() || self.is_reading());
@@ -457,7 +456,7 @@ impl Rounds {
         Answer::Differ(prefixes)
     }
 
-    /// When something is due, if it is not an answer that is waited for.
+    /// When the next round or retry is due; `None` while only replies are outstanding.
     pub fn poll_timeout(&self) -> Option<Instant> {
         if self.is_idle() {
             return Some(self.due());

@@ -1,19 +1,17 @@
-//! The rules by which a copy may be deleted and vouched for: pure predicates.
+//! Pure predicates that decide whether a copy may be deleted or promised.
 //!
-//! The store evaluates them *inside* the one transaction that then marks the chunk *gone* or records
-//! the promise, on facts read in that transaction. Whatever the machine believed when it asked for
-//! the step is only a reason to try.
+//! The store evaluates them *inside* the transaction that marks the chunk *gone* or records the promise, on facts read in
+//! that transaction. The replicator's earlier knowledge is only a reason to try.
 //!
-//! Why no two nodes delete against each other: whoever releases has promises of all N owners, each
-//! given after hashing its copy and sent less than [`PROMISE_VALID`] after the question; whoever gave
-//! one releases and collects nothing for [`PROMISE`], which is longer, and gives none for a chunk that
-//! is marked. So at the instant of a release N other copies exist, none of which can be released or
-//! collected before the release is over. The same holds of k+m distinct shards in place of N copies, whatever form is
-//! released, and whether owners or stand-ins hold them. Promises that follow each other closely may share one hash of an
-//! unchanged file.
+//! Concurrent releases cannot delete the last replicas. A releasing node holds promises from all N owners, each given after
+//! hashing the copy. It acts on them less than [`PROMISE_VALID`] after it sent the request. An owner that promised neither
+//! releases nor collects the chunk for [`PROMISE`], which is longer, and never promises a chunk that is marked gone. So N
+//! other copies exist at the instant of a release, and none can be deleted before it ends. The same holds for k+m distinct
+//! shards in place of N copies, whichever form is released, and whether owners or stand-ins hold them. Promises in quick
+//! succession may share one hash of an unchanged file.
 //!
-//! Both periods are those of the node that asks. It may name a [shorter promise](super::message::Vouch::period), and then
-//! acts on it for [half of that](valid_for). So members with different settings are safe together.
+//! The requester determines both periods. It may ask for a [shorter promise](super::message::Vouch::period), and then relies
+//! on it for [half of that time](valid_for). So members with different settings are safe together.
 //!
 //! A leaving node may also [hand a shard over](crate::coding::stripe::Stripe::hand_over) against one promise for the very same shard. That
 //! loses no shard, whether the chunk is garbage or its other holders return.
@@ -32,8 +30,8 @@ use kepler_types::time::Instant;
 use kepler_types::version::{Dot, Origin};
 use kepler_types::view::{State, View};
 
-/// For how long an owner that gave a promise keeps the chunk, whatever happens; again from the start
-/// after a restart. This is the default and the maximum of `PROMISE_SECS`.
+/// How long an owner keeps a chunk that it has promised. A restart begins the period again. This is the default and the
+/// maximum of `PROMISE_SECS`.
 pub const PROMISE: Duration = Duration::from_secs(120);
 
 /// For how long a promise of the default length may be acted upon.
@@ -44,15 +42,15 @@ pub const fn valid_for(period: Duration) -> Duration {
     Duration::from_secs(period.as_secs() / 2)
 }
 
-/// What a reference is worth.
+/// The state of a reference, according to the local catalog.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Reference {
     /// A surviving version has the dot.
     Live,
-    /// Nothing is known of the dot: an upload under way, or a version that is still to come.
+    /// The dot is unknown. Its upload is still running, or its version has not arrived yet.
     Unseen,
-    /// Nobody here has seen the dot, and no log is bound any more that it could be of. Counts as ended, but for a longer
-    /// [grace](GcGrace): a member that was given up may come back with the version.
+    /// The dot was never seen, and the roster has dropped the database of its log. It counts as ended, but with a longer
+    /// [grace period](GcGrace), because a removed member may return with the version.
     Lost,
     /// The dot was seen and no version that has it survives.
     Ended,
@@ -74,29 +72,29 @@ impl Reference {
         }
     }
 
-    /// Whether nothing that members know of needs what it refers to.
+    /// Whether the reference no longer keeps its chunk.
     pub const fn has_ended(self) -> bool {
         matches!(self, Self::Lost | Self::Ended)
     }
 }
 
-/// How long a chunk is kept that nothing refers to, in running time.
+/// How long garbage collection keeps an unreferenced chunk, in running time.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct GcGrace {
     /// `GC_GRACE_SECS`.
     pub ended: Duration,
-    /// Where one of its references is [lost](Reference::Lost).
+    /// The period for a chunk with a [lost](Reference::Lost) reference.
     pub lost: Duration,
 }
 
 impl GcGrace {
-    /// What may come back is kept a hundred times as long, for some minutes at least: four days by default. It is what was
-    /// being written when a member disappeared, and little.
+    /// A chunk with a lost reference is kept 100 times as long: at least 100 s, and four days by default. That costs little
+    /// space, because it affects only the writes that were running when a member disappeared.
     pub fn new(ended: Duration) -> Self {
         Self { ended, lost: ended.max(Duration::from_secs(1)).saturating_mul(100) }
     }
 
-    /// That of a chunk. `lost`: whether any of its references is.
+    /// The period for a chunk. `lost` says whether it has a lost reference.
     pub const fn of(&self, lost: bool) -> Duration {
         if lost { self.lost } else { self.ended }
     }
@@ -110,11 +108,11 @@ pub fn databases(roster: &Roster) -> Databases {
     roster.members.iter().map(|(node, entry)| (*node, entry.database)).collect()
 }
 
-/// Nodes a database of which was dropped by a roster, with the database that they have now.
+/// The nodes that have had a database dropped from the roster, each with its current database.
 pub type Dropped = BTreeMap<NodeId, Option<DatabaseId>>;
 
-/// What was dropped once the databases bound are `after`: what was known to be, what `before` bound that `after` does not,
-/// and whatever those had before that are new: they may have come and gone while this node saw no roster.
+/// Extends `known` for a change of the roster's databases from `before` to `after`. It adds nodes that lost a database, and
+/// nodes with a new one, whose earlier databases may have come and gone in rosters that this node missed.
 pub fn dropped(known: &Dropped, before: &Databases, after: &Databases) -> Dropped {
     let other = |one: &Databases, (node, database): (&NodeId, &DatabaseId)| one.get(node) != Some(database);
     let lost = before.iter().filter(|bound| other(after, *bound));
@@ -123,45 +121,45 @@ pub fn dropped(known: &Dropped, before: &Databases, after: &Databases) -> Droppe
     nodes.map(|node| (*node, after.get(node).copied())).collect()
 }
 
-/// Which databases a node has seen rosters bind and drop: durable, in the database that it is about.
+/// The databases that this node has seen rosters bind and drop. The record is durable in the node's own database.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Bound {
-    /// By the roster that was last noted.
+    /// The databases of the last recorded roster.
     pub databases: Databases,
-    /// Those that were dropped by then.
+    /// The databases that were dropped up to that roster.
     pub dropped: Dropped,
 }
 
 impl Bound {
-    /// What is to be noted of a roster, if that is anything new. `ready`: this node has seen all that the others
-    /// know of the logs that end with it; before that nothing is noted, for what is still to come is not lost.
+    /// The new record for a roster, if it differs. `ready` means that this node has all that the others know of the logs that
+    /// the roster ends. Nothing is recorded before that, because a version that is still in transit is not lost.
     pub fn follow(&self, roster: &Roster, ready: bool) -> Option<Self> {
         let bound = roster.members.iter().map(|(node, entry)| (node, &entry.database));
         if !ready || self.databases.iter().eq(bound) {
             return None;
         }
         let databases = databases(roster);
-        // What came before the first roster that is noted is over, whatever it was: else a node that lost its own
-        // database would keep for ever what others know to be lost.
+        // All databases before the first recorded roster count as dropped. Otherwise a node that lost its own database would
+        // keep forever what the others know to be lost.
         let dropped = dropped(&self.dropped, &self.databases, &databases);
         Some(Self { databases, dropped })
     }
 
-    /// Whether what nobody saw of a log is ended.
+    /// Whether the unseen dots of a log count as ended.
     pub fn is_ended(&self, origin: &Origin) -> bool {
         let any = Bug::SuccessorIsDropped.is_planted() && self.dropped.contains_key(&origin.node);
         (any || is_dropped(origin, &self.dropped)) && !Bug::LostLogsLive.is_planted()
     }
 }
 
-/// Whether the dots of a log that the floor lacks are ended for collection: a database of its node was
-/// dropped, and the log does not belong to the one that the node has now.
+/// Whether garbage collection treats a log's dots that the floor lacks as ended. That is so if a database of its node was
+/// dropped, and the log does not belong to the node's current database.
 pub fn is_dropped(origin: &Origin, dropped: &Dropped) -> bool {
     let began_in = |now: &Option<DatabaseId>| now.is_some_and(|database| database.began(origin.generation));
     dropped.get(&origin.node).is_some_and(|now| !began_in(now))
 }
 
-/// Why a copy stays.
+/// Why the store refuses to delete a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Kept {
     /// It is being deleted already, or is not here.
@@ -179,7 +177,7 @@ pub enum Kept {
     /// The oldest promise is too old.
     #[error("the promises are too old")]
     Stale,
-    /// A reference came that the owners were not told of, or one that has not ended.
+    /// A reference has not ended. In a release, it is one that the owners have not adopted.
     #[error("there is a reference that keeps the chunk")]
     Referenced,
     /// The grace is not over.
@@ -190,18 +188,18 @@ pub enum Kept {
     NotReady,
 }
 
-/// What the transaction finds out about a chunk.
+/// The state of a chunk, as read in the transaction.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Facts {
     /// Whether its row is here and not marked gone.
     pub here: bool,
-    /// Until when it is promised. After a restart each promise on disk counts from the start.
+    /// When its promise expires. A restart begins each stored promise again.
     pub promised_until: Option<Instant>,
     /// Its references.
     pub references: BTreeMap<Dot, Reference>,
     /// Whether references may have been lost with a database.
     pub recovered: bool,
-    /// For how much running time it is noted as unreferenced.
+    /// The running time since it was marked as unreferenced.
     pub unreferenced_for: Option<Duration>,
 }
 
@@ -217,18 +215,18 @@ impl Facts {
     }
 }
 
-/// What a release rests on: the machine's account of the promises it got.
+/// The evidence for a release: the promises that the replicator has collected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claim {
     /// The chunk.
     pub chunk: ChunkId,
-    /// When the first of the questions was *sent*; of this process.
+    /// When the first request was *sent*, by the clock of this process.
     pub asked_at: Instant,
     /// For how long the owners were asked to keep their pieces.
     pub period: Duration,
     /// All owners: N of copies, or k+m of shards with the stand-ins for full ones. Or the one heir of a shard.
     pub owners: BTreeSet<NodeId>,
-    /// Those that gave a promise.
+    /// The owners that gave a promise.
     pub promises: BTreeSet<NodeId>,
     /// The references that the questions carried.
     pub references: BTreeSet<Dot>,
@@ -255,7 +253,7 @@ impl Claim {
 /// [`breaker`] at `now`.
 ///
 /// # Errors
-/// Why it stays.
+/// Why the copy must be kept.
 pub fn release(claim: &Claim, facts: &Facts, now: Instant, breaker: bool) -> Result<(), Kept> {
     facts.free(now, breaker)?;
     let is_replaced = claim.covers_scheme() || claim.is_inherited();
@@ -274,7 +272,7 @@ pub fn release(claim: &Claim, facts: &Facts, now: Instant, breaker: bool) -> Res
 /// its roster's majority answers.
 ///
 /// # Errors
-/// Why it stays.
+/// Why the copy must be kept.
 pub fn collect(
     facts: &Facts,
     now: Instant,
@@ -308,8 +306,8 @@ pub fn promise(here: bool, gone: bool) -> bool {
     here && (!gone || Bug::GoneIsAHit.is_planted())
 }
 
-/// Whether so much of the roster is dead in a view that nothing may be unlinked: at least two
-/// members and more than a third of them. A member that the view does not know counts as dead.
+/// The circuit breaker: whether so many roster members are dead that nothing may be deleted. It opens when at least two
+/// members and more than a third are dead. A member that the view does not know counts as dead.
 pub fn breaker(roster: &Roster, view: &View) -> bool {
     let is_dead = |id: &&NodeId| view.member(id).is_none_or(|member| member.state == State::Dead);
     let dead = roster.members.keys().filter(is_dead).count();

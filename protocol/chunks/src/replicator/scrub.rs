@@ -1,11 +1,11 @@
-//! What disks have lost: when this node looks for it.
+//! The schedules of two checks for data loss: the scrub, and the search for lost chunks.
 //!
-//! [`Scrub`] has all chunks hashed again once in an interval, a few at a time. It ends early in the interval, so that
-//! idle disks can spin down for the rest of it.
+//! [`Scrub`] hashes every chunk once per interval, in small steps. It ends early in the interval, so that idle disks can spin
+//! down for the rest of it.
 //!
-//! [`Search`] says when all files are walked for chunks that were lost with every disk that had them. An owner misses a
-//! chunk that it once had. Where all owners are new, by blank disks or because the old ones were given up, nobody does. So each
-//! member looks once for each set of members' databases, as soon as it may rely on its catalog.
+//! [`Search`] walks all files to find chunks that were lost with every disk that held them. An owner notices the loss of a
+//! chunk that it once had. If all owners are new, because their disks are blank or the old owners were removed, none notices.
+//! So each member searches once for each set of member databases, as soon as its catalog is ready.
 
 use std::time::Duration;
 
@@ -15,7 +15,7 @@ use super::action::{Event, LastScrub, Scrubbed};
 use super::health::Scrub as Health;
 use super::rules::Databases;
 
-/// Chunks of one step.
+/// The number of chunks hashed in one step.
 const STEP: usize = 16;
 
 /// The longest time between two steps, and after a failed one.
@@ -33,7 +33,7 @@ pub(super) struct Scrub {
     interval: Duration,
     next: Instant,
     pass_began: Instant,
-    /// Between two steps, by what the store held at the last pass over it.
+    /// The pause between two steps, computed from the number of chunks at the last inventory pass.
     gap: Duration,
     hurried: bool,
     restart: bool,
@@ -42,7 +42,7 @@ pub(super) struct Scrub {
 }
 
 impl Scrub {
-    /// Goes on where an earlier process stopped.
+    /// Creates a scrub that resumes at the cursor of an earlier process.
     pub fn new(now: Instant, interval: Duration) -> Self {
         let gap = interval.min(SLOWEST);
         let health = Health { running: true, ..Health::default() };
@@ -57,7 +57,7 @@ impl Scrub {
         self.health.running = false;
     }
 
-    /// So many chunks are held.
+    /// Adjusts the pace to a store with `total` chunks.
     pub fn counted(&mut self, now: Instant, total: u64) {
         let steps = (total / STEP as u64 + 1).min(u64::from(u32::MAX));
         self.gap = (self.interval / PACED_SHARE / steps as u32).min(SLOWEST);
@@ -66,7 +66,7 @@ impl Scrub {
         }
     }
 
-    /// Whether to restart, and how many chunks to hash, if it is time to.
+    /// Starts a step if one is due. Returns whether to restart at the first chunk, and how many chunks to hash.
     pub fn next(&mut self, now: Instant) -> Option<(bool, usize)> {
         if self.poll_timeout().is_none_or(|due| now < due) {
             return None;
@@ -78,7 +78,7 @@ impl Scrub {
         Some((std::mem::take(&mut self.restart), STEP))
     }
 
-    /// A step is over; what the pass came to, if that was its last.
+    /// Records the result of a step. Returns the event for the pass if this was its last step.
     pub fn stepped(&mut self, now: Instant, step: &Scrubbed) -> Option<Event> {
         self.under_way = false;
         self.health.checked += step.checked;
@@ -96,7 +96,7 @@ impl Scrub {
         })
     }
 
-    /// All of it now.
+    /// Restarts the scrub now, without pauses between steps.
     pub fn hurry(&mut self, now: Instant) {
         (self.hurried, self.restart, self.health.paused) = (true, true, false);
         self.begin_pass(now);
@@ -108,16 +108,16 @@ impl Scrub {
         self.pass_began = now;
     }
 
-    /// When there is something to do.
+    /// When the next step is due.
     pub fn poll_timeout(&self) -> Option<Instant> {
         (!self.under_way && !self.health.paused).then_some(self.next)
     }
 }
 
-/// How long it waits after a failure of the disk, or where a manifest could not be had that somebody has.
+/// The delay before a retry, after a disk error or when an existing manifest could not be fetched.
 const RETRY: Duration = Duration::from_secs(30);
 
-/// For which members it is known what was lost.
+/// Tracks the set of member databases for which the search for lost chunks is complete.
 #[derive(Debug)]
 pub(super) struct Search {
     pub(super) members: Databases,
@@ -127,12 +127,12 @@ pub(super) struct Search {
 }
 
 impl Search {
-    /// Nothing is known yet, of nobody.
+    /// Creates the state before any search.
     pub const fn new(now: Instant) -> Self {
         Self { members: Databases::new(), known: Databases::new(), under_way: None, next: now }
     }
 
-    /// For which members to look, if it is time to; then [`Search::ended`].
+    /// Starts a search if one is due, and returns its members. Report the result to [`Search::ended`].
     pub fn next(&mut self, now: Instant) -> Option<Databases> {
         if self.poll_timeout().is_none_or(|due| now < due) {
             return None;
@@ -141,7 +141,7 @@ impl Search {
         self.under_way.clone()
     }
 
-    /// It is over, whether or not all could be looked at.
+    /// Ends a search. It is retried unless it examined all files (`whole`).
     pub fn ended(&mut self, now: Instant, whole: bool) {
         match self.under_way.take() {
             Some(members) if whole => self.known = members,
@@ -149,12 +149,12 @@ impl Search {
         }
     }
 
-    /// Whether it is known what was lost with the disks of all that are no members any more.
+    /// Whether the search is complete for the current members.
     pub fn is_over(&self) -> bool {
         self.members == self.known
     }
 
-    /// When there is something to do.
+    /// When the next search is due.
     pub fn poll_timeout(&self) -> Option<Instant> {
         (!self.is_over() && self.under_way.is_none()).then_some(self.next)
     }

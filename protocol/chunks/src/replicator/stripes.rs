@@ -1,4 +1,4 @@
-//! The pass over coded chunks: which stripes are surveyed in a round, and what health is told of them.
+//! The pass over erasure-coded chunks: which stripes a round surveys, and what it reports to health.
 //!
 //! Comparing summaries shows that an owner lacks a shard or a reference, but not that two owners hold the same index. That
 //! can happen only when a shard is stored or owners change. So beside what differs, a round surveys the pending pieces. A
@@ -92,7 +92,7 @@ impl Subject {
     }
 }
 
-/// What a survey is for.
+/// The purpose of a survey.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     /// The round under way.
@@ -165,7 +165,7 @@ impl Stripes {
         self.open() == 0
     }
 
-    /// Whether reading is to wait for answers.
+    /// Whether the pass must pause until surveys complete.
     pub(super) fn is_busy(&self) -> bool {
         self.open() >= MAX_OPEN
     }
@@ -187,7 +187,7 @@ impl Stripes {
         self.tally.unconverted_bytes = self.tally.unconverted_bytes.saturating_sub(bytes);
     }
 
-    /// Adds what is known of stripes.
+    /// Adds the counts of stripes to a health report.
     pub(super) fn report(&self, health: &mut Health) {
         let tally = &self.tally;
         // A round that is under way may lower the margin at once, but only its end confirms a loss.
@@ -240,7 +240,7 @@ impl Replicator {
         }
     }
 
-    /// The pass meets a shard, or a copy that is to be coded.
+    /// Processes a shard that the pass has found, or a copy that is due for coding.
     pub(super) fn piece(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
         let Holding { chunk, size, file, kept, live, recovered: in_doubt, age, references, .. } = *holding;
         let is_converted = Redundancy::of(chunk.shard()) == self.rings.redundancy();
@@ -310,7 +310,7 @@ impl Replicator {
         }
     }
 
-    /// Asks this node and all that may hold pieces of at least one stripe which pieces they hold.
+    /// Asks this node and all possible holders which pieces of these stripes they have. `subjects` must not be empty.
     pub(super) fn survey_stripes(&mut self, purpose: Purpose, subjects: Vec<Subject>) {
         let mut questions: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
         for (place, subject) in subjects.iter().enumerate() {
@@ -332,7 +332,7 @@ impl Replicator {
         self.stripes.surveys.insert(sheet, Survey { purpose, subjects, outstanding, all_answered: true });
     }
 
-    /// A node said which pieces it holds, or did not answer.
+    /// Handles a node's reply to a survey of stripes; `None` means that the request failed.
     pub(super) fn pieces_told(&mut self, now: Instant, asked: &Asked, told: Option<Inspected>) {
         let Some(mut survey) = self.stripes.surveys.remove(&asked.sheet) else { return };
         match told.filter(|told| told.pieces.len() == asked.places.len()) {

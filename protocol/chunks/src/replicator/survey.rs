@@ -1,8 +1,7 @@
-//! Which owners lack what is here, and whose turn it is to send it.
+//! Surveys of copies: which owners lack the local chunks, and which holder sends each one first.
 //!
-//! Chunks are gathered on sheets, and the owners of a sheet's chunks are asked about many at a time. A
-//! chunk is judged once all of them have answered: only then is it known which copies are the last, and
-//! whose turn it is to send.
+//! Chunks are batched in *sheets*, and each owner gets one request per sheet. A chunk is evaluated once all its owners have
+//! answered. Only then is it known whether it has a single replica, and which holder sends first.
 
 use std::collections::BTreeMap;
 use std::collections::btree_map::Entry;
@@ -17,13 +16,13 @@ use super::calls::{Asked, Call, SheetId};
 use super::holding::Holding;
 use super::message::{Holds, Item};
 
-/// Sheets about which owners are being asked before a pass stops reading.
+/// The number of outstanding sheets at which a pass pauses.
 const MAX_SHEETS: usize = 8;
 
-/// How long each further holder waits for those before it.
+/// How long a holder waits for each holder ahead of it.
 const TURN: Duration = Duration::from_secs(15);
 
-/// What owners lack of a chunk that is here, and when this node is to send it.
+/// What some owners lack of a local chunk, and when this node sends it.
 #[derive(Clone, Debug)]
 pub(super) struct Missing {
     pub(super) chunk: ChunkId,
@@ -34,17 +33,17 @@ pub(super) struct Missing {
     pub(super) single: bool,
 }
 
-/// What an owner lacks of a chunk of so many bytes.
+/// What an owner lacks, with the size of the chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Lack {
-    /// All of it.
+    /// The replica itself.
     Chunk(u64),
     /// Only references.
     References(u64),
 }
 
 impl Lack {
-    /// Of the chunk.
+    /// The size of the chunk in bytes.
     pub(super) const fn size(self) -> u64 {
         let (Self::Chunk(size) | Self::References(size)) = self;
         size
@@ -55,19 +54,19 @@ impl Lack {
     }
 }
 
-/// When it is this node's turn to send what an owner lacks.
+/// This node's position among the holders that could send a missing replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Turn {
-    /// Now, as the first that has it.
+    /// This node is the first holder, and sends at once.
     First,
-    /// Now, beside another that has it and may not know that it is to send it: the owner is asked first.
+    /// An earlier holder may not know that it should send. This node checks with the owner, and then sends at once.
     Beside,
-    /// When so many others have had theirs, one at least.
+    /// This node waits for the turns of this many earlier holders, at least one.
     After(u32),
 }
 
 impl Turn {
-    /// Whether others are at it, who count what is lacking and send it.
+    /// Whether an earlier holder is responsible for counting and sending the replica.
     pub(super) const fn is_others(self) -> bool {
         matches!(self, Self::After(_))
     }
@@ -80,31 +79,31 @@ impl Turn {
     }
 }
 
-/// What owners said of a chunk that is here.
+/// The owners' replies about one local chunk.
 #[derive(Clone, Debug)]
 pub(super) struct Found {
     pub(super) chunk: ChunkId,
     size: u64,
     is_pending: bool,
-    /// Owners without it.
+    /// The owners that lack the chunk.
     pub(super) lacks: Vec<NodeId>,
-    /// Owners that have it with other references.
+    /// The owners that have it with different references.
     differs: Vec<NodeId>,
-    /// Owners that have it with the same.
+    /// The owners that have it with the same references.
     has: Vec<NodeId>,
 }
 
-/// Chunks, in the order in which they came, and what their owners are asked.
+/// A batch of chunks in scan order, with the request for each of their owners.
 #[derive(Debug, Default)]
 pub(super) struct Sheet {
     chunks: Vec<Found>,
-    /// Which chunks each owner is asked about, with their places on the sheet.
+    /// The chunks to ask each owner about, with their indexes in `chunks`.
     questions: BTreeMap<NodeId, Vec<(usize, Item)>>,
     outstanding: usize,
 }
 
 impl Sheet {
-    /// An owner is to be asked about a chunk. All owners of a chunk are named one after another.
+    /// Adds a chunk to an owner's request. The calls for one chunk must be consecutive.
     pub(super) fn add(&mut self, owner: NodeId, holding: &Holding) {
         let Holding { chunk, size, references, pending: is_pending, .. } = *holding;
         if self.chunks.last().is_none_or(|last| last.chunk != chunk) {
@@ -119,7 +118,7 @@ impl Sheet {
     }
 }
 
-/// The sheets about which owners are being asked.
+/// The sheets that have outstanding requests.
 #[derive(Debug, Default)]
 pub(super) struct Survey {
     sheets: BTreeMap<SheetId, Sheet>,
@@ -127,24 +126,24 @@ pub(super) struct Survey {
 }
 
 impl Survey {
-    /// Whether owners are still being asked about a sheet.
+    /// Whether a sheet has outstanding requests.
     pub(super) fn has(&self, sheet: SheetId) -> bool {
         self.sheets.contains_key(&sheet)
     }
 
-    /// Whether nobody is being asked.
+    /// Whether no request is outstanding.
     pub(super) fn is_idle(&self) -> bool {
         self.sheets.is_empty()
     }
 
-    /// Whether reading is to wait for answers.
+    /// Whether the pass must pause until surveys complete.
     pub(super) fn is_busy(&self) -> bool {
         self.sheets.len() >= MAX_SHEETS
     }
 }
 
 impl Replicator {
-    /// Asks the owners of the chunks on a sheet what they have: nobody if it is empty.
+    /// Sends the requests of a sheet to the owners. An empty sheet sends none.
     pub(super) fn survey(&mut self, mut sheet: Sheet) -> SheetId {
         self.survey.last += 1;
         let id = self.survey.last;
@@ -160,14 +159,14 @@ impl Replicator {
         id
     }
 
-    /// An owner said what it has of the chunks that it was asked about, or nothing.
+    /// Handles an owner's reply to a survey; `None` means that the request failed.
     pub(super) fn surveyed(&mut self, now: Instant, asked: &Asked, holds: Option<Vec<Holds>>) {
         match &holds {
             None => {
                 self.rounds.missed(now, asked.owner);
                 self.resume.missed(asked.sheet);
             }
-            // Our rings differ, and one of us is behind.
+            // The two nodes have different rings, so one of them is stale.
             Some(holds) if holds.contains(&Holds::NotMine) => self.rounds.unsure(now),
             Some(_) => {}
         }
@@ -201,7 +200,7 @@ impl Replicator {
         self.read_on();
     }
 
-    /// What is lacking of a chunk, by what its owners said: references, and the chunk itself.
+    /// Derives the repair work for a chunk from the owners' replies: missing references, and missing replicas.
     pub(super) fn judge(&mut self, found: &Found) -> [Missing; 2] {
         let Found { chunk, size, .. } = *found;
         for owner in &found.has {
@@ -221,12 +220,12 @@ impl Replicator {
         let known = self.plan.lacking(chunk).filter(|(_, lack)| matches!(lack, Lack::Chunk(_)));
         lacks.extend(known.map(|(owner, _)| owner).filter(|owner| !found.lacks.contains(owner)));
         let me = self.config.node;
-        // Whether another is expected to have it, and so to send it before this node does.
+        // Whether another owner is expected to hold the chunk, and so could send it.
         let has = |owner: &&NodeId| **owner != me && !lacks.contains(owner) && self.rings.is_reachable(owner);
         copies.single = !owners.iter().any(|owner| has(&owner));
         let place = owners.iter().position(|owner| *owner == me);
         let before = &owners[..place.unwrap_or(owners.len())];
-        // Who is being filled counted its disk before this came, and does not know that others lack it.
+        // A node that is being filled counted its disk before this chunk arrived, and does not know that others lack it.
         let knows = |owner: &&NodeId| !self.rounds.filled.contains(owner);
         let strays = if place.is_none() { self.rings.strays_before(&chunk, 3) } else { 0 };
         copies.turn = match before.iter().filter(has).filter(knows).count() + strays {

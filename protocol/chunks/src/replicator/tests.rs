@@ -1,4 +1,4 @@
-//! The machines together, in a toy cluster.
+//! Tests of several replicators in a toy cluster.
 
 mod beyond;
 mod coding;
@@ -173,7 +173,7 @@ fn a_newcomer_gets_its_share_and_the_old_copies_go_after_the_grace() {
     world.kill(4);
     world.run(60 * SECOND);
     assert_placed(&world, 200, "without the fifth");
-    // It returns with all it had: its own are wanted again, the others' are superfluous.
+    // The node returns with all its data. It owns its chunks again, and their replacements become surplus.
     let before = world.sent;
     world.start(4);
     world.run(19 * SECOND);
@@ -268,8 +268,8 @@ fn nothing_is_deleted_while_too_many_are_dead() {
             health.waiting
         );
     }
-    // Two died together: the full cap is for last copies alone, and the first that is sent is one. (A last
-    // copy whose other owners do not agree yet on owning it is not known for one.)
+    // Two nodes died together, so only single replicas get the full cap, and the first transfer is one. A single replica is
+    // not recognized while its other owners disagree about owning it.
     let fast = world.paces.iter().filter(|(pace, _)| *pace == Pace::Full).count();
     assert!(fast > 0 && fast < world.paces.len(), "{:?}", world.paces);
     assert!(
@@ -290,7 +290,7 @@ fn nothing_is_deleted_while_too_many_are_dead() {
     assert!(world.broken.is_empty(), "{:#?}", world.broken);
 }
 
-/// Minutes of crashes, deaths, wrong beliefs, uploads and deletes, and then quiet.
+/// Minutes of crashes, deaths, wrong views, uploads and deletes, followed by a quiet period.
 fn chaos(seed: u64, minutes: u64) -> World {
     let mut world = World::new(seed, 3 + (seed % 4) as usize);
     world.run(SECOND);
@@ -399,7 +399,7 @@ fn split(seed: u64) -> Result<(), String> {
             for about in (0..nodes).filter(|about| *about != at) {
                 world.believe(at, about, State::Alive);
             }
-            // Two of seven: nobody's breaker is on.
+            // Two dead of seven opens no circuit breaker.
             for _ in 0..2 {
                 let about = world.random.usize(0..nodes);
                 if about != at {
@@ -431,7 +431,7 @@ fn nodes_with_different_views_never_delete_against_each_other() {
     }
 }
 
-/// Runs seeds with a bug until one shows it; without it they pass, as the tests above say.
+/// Runs seeds with a planted bug until one fails. The tests above show that they pass without it.
 fn found(name: &str, budget: u64, trial: fn(u64) -> Result<(), String>, bug: Bug) -> Option<String> {
     let _planted = Bugs::from([bug]).plant();
     for seed in 0..budget {

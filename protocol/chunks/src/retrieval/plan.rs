@@ -26,7 +26,7 @@ const SUSPECT_COST: Duration = Duration::from_secs(60);
 /// A link that has delivered nothing for this long may have become faster.
 const REMEASURE_AFTER: Duration = Duration::from_secs(600);
 
-/// One way to the wanted bytes.
+/// One set of requests that yields the wanted bytes.
 #[derive(Debug, Default)]
 pub(super) struct Plan {
     pub(super) decodes: bool,
@@ -83,7 +83,7 @@ impl Retrieval {
         plans.flatten().min_by_key(|plan| (!plan.new.is_empty(), plan.cost, plan.decodes))
     }
 
-    /// Reads the wanted bytes from where they lie. `offer` gives the cheapest new request for a span.
+    /// Plans a read of the wanted ranges without decoding. `offer` gives the cheapest new request for a span.
     fn plan_parts(
         &self,
         form: Redundancy,

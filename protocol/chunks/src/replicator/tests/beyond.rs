@@ -1,4 +1,4 @@
-//! More chunks than the lists of a machine hold.
+//! Tests with more chunks than the replicator's queues hold.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -27,18 +27,18 @@ fn filled(seed: u64, nodes: usize, files: u64) -> World {
     world
 }
 
-/// A node comes back with a blank disk. However long the list of what it lacks: nobody waits for an interval, health
-/// says at each moment at least what is true, and says that all is well soon after it is.
+/// A node returns with a blank disk. However many chunks it lacks, repair never waits for an interval. Health never
+/// under-reports, and becomes ok soon after the repair ends.
 fn refill(seed: u64) -> Result<(), String> {
     refill_slowly(seed, 1)
 }
 
-/// The same where each copy takes so many times as long.
+/// The same with transfers that take `lag` times as long.
 fn refill_slowly(seed: u64, lag: u32) -> Result<(), String> {
     refill_all(seed, lag, 0, &[2])
 }
 
-/// The same with more than one blank disk, and this part of all messages lost until all is there.
+/// The same with several blank disks, and a message loss of `loss` until the repair ends.
 fn refill_all(seed: u64, lag: u32, loss: u32, blank: &[usize]) -> Result<(), String> {
     let files = 10 * LIMITS.wants as u64;
     let mut world = filled(seed, 3, files);
@@ -80,13 +80,13 @@ fn a_blank_disk_is_filled_at_once_however_much_it_lacks_and_health_says_so() {
     refill(0).unwrap_or_else(|why| panic!("{why}"));
 }
 
-/// What was not yet known at the first looks is looked at soon after the copies have come, and not ever later.
+/// A round soon after the repair resolves what the first rounds left unknown.
 #[test]
 fn health_says_ok_soon_after_a_disk_that_took_long_to_fill() {
     refill_slowly(0, 30).unwrap_or_else(|why| panic!("{why}"));
 }
 
-/// What a full list leaves out is found by reading on from where it stopped, however long that takes.
+/// The scan for overflow resumes at its cursor, however long the repair takes.
 #[test]
 fn disks_are_read_through_a_few_times_while_another_fills_and_not_again_and_again() {
     let files = 10 * LIMITS.wants as u64;
@@ -106,7 +106,7 @@ fn disks_are_read_through_a_few_times_while_another_fills_and_not_again_and_agai
     assert!(times <= 40, "all that is held was shown {times} times within {seconds} s");
 }
 
-/// Nor does it keep a peer waiting, which finds by the answer what is lacking here.
+/// The refill must not delay a peer, which learns from the reply what this node lacks.
 #[test]
 fn who_takes_up_a_full_list_answers_peers_by_what_it_counted_last() {
     let peer = "peer".parse().unwrap();
@@ -123,7 +123,7 @@ fn who_takes_up_a_full_list_answers_peers_by_what_it_counted_last() {
     assert_eq!(rounds.compare(later, 1, &peer, &compare), Answer::Later, "it counts anew");
 }
 
-/// Who has just got a copy does not know yet that others lack it: nobody leaves that to such a node.
+/// A node that has just received a replica does not know that others lack it, so no holder relies on that node.
 #[test]
 fn health_is_not_ok_while_one_of_two_blank_disks_lacks_anything() {
     let wrong: Vec<String> =
@@ -131,7 +131,7 @@ fn health_is_not_ok_while_one_of_two_blank_disks_lacks_anything() {
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-/// Who has too much to do answers late or never: what it was found to lack still counts, and is brought.
+/// An overloaded node answers late or never. Its known missing replicas are still counted and sent.
 #[test]
 fn what_a_busy_node_lacks_is_not_forgotten_while_it_does_not_answer() {
     let wrong: Vec<String> =
@@ -151,8 +151,7 @@ fn planted_bugs_of_full_lists_are_found() {
     assert!(missed.is_empty(), "{missed:#?}");
 }
 
-/// Two disks are lost, and other nodes hold far more than their lists: what has one copy left is sent before the rest, all over
-/// the disk.
+/// Two disks are lost, and the repair queues overflow. Chunks with a single replica still go first, across the whole disk.
 #[test]
 fn single_copies_go_first_however_many_there_are() {
     let files = 20 * LIMITS.wants as u64;
@@ -175,7 +174,7 @@ fn single_copies_go_first_however_many_there_are() {
     assert!(before < all / 3, "{before} of {all} others went before the last of {single} single copies");
 }
 
-/// A node comes back with all it had, and the others have far more to release than they remember.
+/// A node returns with all its data, and the release queues of the others overflow.
 #[test]
 fn more_than_fits_is_released_without_waiting_for_an_interval() {
     let files = 12 * LIMITS.wants as u64;
@@ -194,7 +193,7 @@ fn more_than_fits_is_released_without_waiting_for_an_interval() {
     assert!(world.broken.is_empty(), "{:#?}", world.broken);
 }
 
-/// What an owner did not vouch for is asked about again soon, however much there was before.
+/// A refused promise is retried soon, however many attempts failed before.
 #[test]
 fn what_was_not_released_in_a_bad_time_goes_soon_after_it() {
     let files = 12 * LIMITS.wants as u64;
@@ -211,7 +210,7 @@ fn what_was_not_released_in_a_bad_time_goes_soon_after_it() {
     assert!(world.broken.is_empty(), "{:#?}", world.broken);
 }
 
-/// The disk of a node that fills a blank one fails to show what it holds, while its list is full.
+/// A node refills a blank peer. While its repair queue is full, its own inventory becomes unreadable.
 #[test]
 fn a_disk_that_cannot_be_read_is_asked_now_and_then_and_the_rest_follows() {
     let files = 10 * LIMITS.wants as u64;
@@ -229,7 +228,7 @@ fn a_disk_that_cannot_be_read_is_asked_now_and_then_and_the_rest_follows() {
     assert_eq!(whole, files);
 }
 
-/// The chunk files of a node are gone and its database is not, and they are more than it remembers to fetch.
+/// A node loses its chunk files but keeps its database, and its fetch queue overflows.
 #[test]
 fn lost_files_come_back_without_waiting_for_an_interval() {
     let files = 5 * LIMITS.fetches as u64;
@@ -251,7 +250,7 @@ fn lost_files_come_back_without_waiting_for_an_interval() {
     assert_eq!((lacking, told), (0, 0));
 }
 
-/// So do those among which are more than it remembers that nobody has any more; and these are counted, all of them.
+/// The same with more unrecoverable chunks than the queue holds. The others are fetched, and all lost ones are counted.
 #[test]
 fn what_nobody_has_keeps_no_place_from_what_can_be_had() {
     let lost = 3 * LIMITS.fetches as u64;
@@ -272,7 +271,7 @@ fn what_nobody_has_keeps_no_place_from_what_can_be_had() {
     }
 }
 
-/// What was deleted goes as soon as its grace is over, however much it is.
+/// Garbage is collected as soon as its grace period ends, however much there is.
 #[test]
 fn more_than_fits_is_collected_without_waiting_for_an_interval() {
     let files = 4 * LIMITS.wants as u64;
@@ -280,7 +279,7 @@ fn more_than_fits_is_collected_without_waiting_for_an_interval() {
     let dots: Vec<_> = world.chunks.keys().copied().collect();
     dots.iter().for_each(|dot| world.end(*dot));
     world.run(10 * SECOND);
-    // So that the machines look for what has ended.
+    // The restart makes the replicators scan for ended references.
     (0..3).for_each(|at| world.restart(at));
     world.run(120 * SECOND);
     let left = (0..files).filter(|number| !world.holders(&chunk(*number)).is_empty()).count();

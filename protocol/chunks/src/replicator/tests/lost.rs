@@ -1,4 +1,4 @@
-//! What is lost: databases of members, and chunks that nobody has.
+//! Tests of lost databases and lost chunks.
 
 use kepler_catalog::roster::{Constants, Entry, Roster};
 use kepler_types::identity::{ClusterId, DatabaseId};
@@ -20,7 +20,7 @@ fn the_logs_of_a_database_that_the_roster_dropped_are_told_from_those_of_its_suc
     let after = Databases::from([(a, old), (b, new), (d, new)]);
     let dropped = rules::dropped(&Dropped::new(), &before, &after);
     assert_eq!(dropped, Dropped::from([(b, Some(new)), (c, None), (d, Some(new))]));
-    // One comes again, and what was dropped stays so.
+    // A member rejoins, and its dropped database stays dropped.
     let later = Databases::from([(a, old), (b, new), (c, new)]);
     let returned = rules::dropped(&dropped, &after, &later);
     assert_eq!(returned, Dropped::from([(b, Some(new)), (c, Some(new)), (d, None)]));
@@ -37,7 +37,7 @@ fn the_logs_of_a_database_that_the_roster_dropped_are_told_from_those_of_its_suc
     assert_ne!(old.generation(1), old.generation(2), "each start draws another");
 }
 
-/// An owner that lost its copy while nobody else has one says so for as long as that is so.
+/// An owner that lost the last replica reports the chunk for as long as it stays lost.
 #[test]
 fn a_chunk_that_nobody_has_is_missing_until_it_is_here_or_nothing_refers_to_it() {
     let mut fetches = Fetches::default();
@@ -58,7 +58,7 @@ fn a_chunk_that_nobody_has_is_missing_until_it_is_here_or_nothing_refers_to_it()
     fetches.end_of_pass();
     assert!(fetches.wanted.is_empty(), "two passes did not find it lacking");
 
-    // Its file was deleted just when the disk was lost: nobody is told for minutes that it is missing.
+    // The file was deleted just when the disk was lost. The chunk must not be reported as missing for minutes.
     fetches.want(now, lost);
     while fetches.which(true).is_empty() {
         now = fetches.poll_timeout().expect("it is tried again");

@@ -1,4 +1,4 @@
-//! Promises and releases alone, without the machine that asks for them.
+//! Tests of promises and releases, without a replicator.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -12,8 +12,8 @@ use super::world::chunk;
 use crate::replicator::memory::{ChunkRows, Judge};
 use crate::replicator::rules::{self, Claim, Facts, GcGrace, Kept, PROMISE, Reference};
 
-/// Promises alone, step by step: nodes with any idea of who the owners are ask, vouch, release, restart and
-/// get copies again, in any order and with pauses. Whoever releases leaves N copies elsewhere.
+/// Nodes with arbitrary views of the owners request promises, promise, release, restart and receive copies, in any order and
+/// with pauses. Every release must leave N copies on other nodes.
 pub fn promises(seed: u64) -> Result<(), String> {
     promises_of(seed, &[PROMISE; 6])
 }
@@ -86,14 +86,14 @@ fn promises_of(seed: u64, periods: &[Duration]) -> Result<(), String> {
                 }
             }
             10 if random.u8(0..4) == 0 => {
-                // Killed and started: what was marked is unlinked.
+                // A crash and restart, which unlinks the chunks that are marked gone.
                 (origins[at], claims[at]) = (now, None);
                 for gone in stores[at].open(Instant::ZERO) {
                     stores[at].forget(&gone);
                 }
             }
             _ => {
-                // What was marked is unlinked, and somebody sends the chunk anew.
+                // A chunk marked gone is unlinked, and a peer sends it again.
                 if stores[at].row(&chunk).is_none_or(|row| row.gone) && random.bool() {
                     stores[at].forget(&chunk);
                     stores[at].enter(chunk, 1, &[], true);

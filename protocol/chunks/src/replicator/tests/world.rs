@@ -1,5 +1,5 @@
-//! A toy cluster: replicators with their stores, messages that are late or lost, crashes, and each node's
-//! own and sometimes wrong idea of who is alive.
+//! A toy cluster: replicators with their stores, delayed and lost messages, and crashes. Each node has its own view, which
+//! may be wrong.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -84,43 +84,43 @@ pub struct World {
     pub config: fn(NodeId) -> Config,
     /// Carries questions and answers.
     pub network: Network,
-    /// Of every chunk and shard.
+    /// The size of every chunk and shard.
     pub size: u64,
     /// The least margin that the release of a stripe's piece may leave.
     pub least_margin: i8,
-    /// Takes no new pieces.
+    /// The node that refuses new pieces.
     pub full: Option<usize>,
     /// The node that says that it waits for a disk. It still takes pieces, so that a test sees any that is sent.
     pub awaits_disk: Option<usize>,
-    /// Looks alive and answers no question.
+    /// The node that looks alive but answers no request.
     pub silent: Option<usize>,
     /// Stripes that the stores were asked about.
     pub inspected: usize,
     /// Questions for promises take up to 15 s, and files are unlinked up to two after they were marked.
     pub slow: bool,
-    /// How many times longer each sending takes.
+    /// The factor by which each transfer is slowed down.
     pub lag: u32,
-    /// Sends nothing, and does not say so.
+    /// The node whose transfers hang without a result.
     pub stalled: Option<usize>,
-    /// Whose store fails to give pages, and how often it was asked for one since.
+    /// The node whose store fails to read pages. `refused` counts the failed reads.
     pub unreadable: Option<usize>,
     pub refused: u64,
     /// The node whose store has no sums, so that it reads every chunk as earlier releases do.
     pub without_sums: Option<usize>,
     /// Chunks that peers asked the stores about.
     pub looked: usize,
-    /// Holdings that were shown to the machines.
+    /// The number of holdings that the replicators have read.
     pub shown: usize,
-    /// By dot: what became of it; and which chunks it keeps.
+    /// The fate of each dot. `chunks` has the chunks that each dot references.
     pub fates: BTreeMap<Dot, Fate>,
     pub chunks: BTreeMap<Dot, Vec<ChunkId>>,
     pub sent: u64,
-    /// Of every sending: how fast, and how many copies could be reached when it began.
+    /// The pace of each transfer, and the number of reachable copies when it began.
     pub paces: Vec<(Pace, usize)>,
     pub broken: Vec<String>,
     events: ClockHeap<Event>,
     tokens: u64,
-    /// Of all nodes: others take over what is the same, for most of a test would be making rings.
+    /// A ring that all nodes reuse where theirs is equal. Otherwise building rings would dominate the test time.
     ring: Ring,
 }
 
@@ -229,7 +229,7 @@ impl World {
         self.nodes[at].machine.is_some()
     }
 
-    /// A process starts; what was marked gone is unlinked first.
+    /// Starts a node's process, which first unlinks the chunks that are marked gone.
     pub fn start(&mut self, at: usize) {
         if self.is_up(at) {
             return;
@@ -262,7 +262,7 @@ impl World {
         self.rumour(at, State::Dead);
     }
 
-    /// Its disk is replaced by a blank one, while it is down, and the others agree that it has another database.
+    /// Replaces the disk of a stopped node with a blank one, and registers its new database in the roster.
     pub fn blank(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         (node.rows, node.files, node.rotten) = (ChunkRows::default(), BTreeSet::new(), BTreeSet::new());
@@ -280,12 +280,12 @@ impl World {
         self.restart(at);
     }
 
-    /// What a running node says of itself.
+    /// The health report of a running node.
     pub fn health(&self, at: usize) -> Health {
         self.nodes[at].machine.as_ref().expect("it runs").health(self.clock(at))
     }
 
-    /// Killed and started at once, so that nobody notices.
+    /// Restarts a node so quickly that no other node notices.
     pub fn restart(&mut self, at: usize) {
         let node = &mut self.nodes[at];
         (node.machine, node.wake, node.died) = (None, None, self.events.now());
@@ -301,7 +301,7 @@ impl World {
         }
     }
 
-    /// One node believes something of another, right or wrong.
+    /// Sets a member's state in one node's view, whether it is true or not.
     pub fn believe(&mut self, at: usize, about: usize, state: State) {
         self.nodes[at].believes[about] = state;
         self.view(at);
@@ -329,7 +329,7 @@ impl World {
         }
     }
 
-    /// What a reference is worth to a node that learns of everything late.
+    /// The state of a reference on a node whose catalog lags.
     fn worth(fates: &BTreeMap<Dot, Fate>, now: Instant, at: usize, dot: &Dot) -> Reference {
         let fate = fates.get(dot).copied().unwrap_or_default();
         let known = |when: Option<Instant>| when.is_some_and(|when| when + lag(at) <= now);
@@ -359,7 +359,7 @@ impl World {
             .copied()
     }
 
-    /// Nodes with a whole copy that is not on its way out.
+    /// The nodes with an intact copy that is not being deleted.
     pub fn holders(&self, chunk: &ChunkId) -> BTreeSet<usize> {
         let whole =
             |node: &Node| node.rows.has(chunk) && node.files.contains(chunk) && !node.rotten.contains(chunk);
@@ -385,7 +385,7 @@ impl World {
         self.nodes.iter().position(|node| node.id == *id).unwrap()
     }
 
-    /// Who should hold a chunk, as whoever knows all would say.
+    /// The true owners of a chunk, independent of any node's view.
     pub fn owners(&self, chunk: &ChunkId) -> BTreeSet<usize> {
         let members =
             self.roster.members.keys().map(|id| self.nodes.iter().position(|n| n.id == *id).unwrap());
@@ -395,8 +395,8 @@ impl World {
         owners.iter().map(|id| self.nodes.iter().position(|n| n.id == *id).unwrap()).collect()
     }
 
-    /// A client stores a file of these chunks through a node: on whom that node believes to own them. It
-    /// fails where too few do.
+    /// Uploads a file of these chunks through a node, to the owners in that node's view. The upload fails if too few store
+    /// them.
     pub fn upload(&mut self, through: usize, number: u64, chunks: &[ChunkId]) -> Dot {
         let origin = Origin { node: self.nodes[through].id, generation: self.nodes[through].run };
         let dot = Dot { origin, sequence: number + 1 };
@@ -427,7 +427,7 @@ impl World {
         self.fates.get_mut(&dot).unwrap().ended.get_or_insert(self.events.now());
     }
 
-    /// What the nodes believe of a chunk, for whoever looks into a failure.
+    /// Each node's state of a chunk, for failure messages.
     pub fn describe(&self, chunk: &ChunkId) -> String {
         let of = |(at, node): (usize, &Node)| {
             let machine = node.machine.as_ref();
@@ -687,7 +687,7 @@ impl World {
         self.carried(at, chunk);
     }
 
-    /// I7: whatever keeps this copy here keeps one elsewhere.
+    /// I7: each reference that keeps this copy also keeps a copy on another node.
     fn carried(&mut self, at: usize, chunk: &ChunkId) {
         let row = self.nodes[at].rows.row(chunk).cloned().unwrap_or_default();
         let holders = self.holders(chunk);
@@ -744,7 +744,7 @@ impl World {
                 }
                 self.drain(at);
             }
-            // Old rumours are overtaken by what is so.
+            // The true state overrides stale gossip.
             Event::Believe { at, about, state }
                 if (state == State::Dead) != self.is_up(about) && self.nodes[at].believes[about] != state =>
             {
