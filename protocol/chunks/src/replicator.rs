@@ -90,6 +90,7 @@ mod fetches;
 pub mod health;
 pub mod holding;
 mod limits;
+#[path = "replicator/tests/memory/rows.rs"]
 pub mod memory;
 mod mending;
 pub mod message;
