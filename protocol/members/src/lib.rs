@@ -1,10 +1,10 @@
-//! What a node does as a member of its cluster: it gossips, and it keeps a replica of the names.
+//! The two state machines of a cluster member: gossip, and its replica of the file metadata.
 //!
 //! | module | owns |
 //! | --- | --- |
-//! | [`swim`] | which members are alive |
+//! | [`swim`] | failure detection: probes, suspicion, and the spreading of membership updates |
 //! | [`wire`] | gossip messages, their encryption, and a node's signed statement about itself |
-//! | [`replica`] | the roster's council and the catalog on one storage, as the store's writer thread runs them |
+//! | [`replica`] | the council (roster consensus) and the catalog (quorum reads and writes) on one storage |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 

@@ -1,9 +1,8 @@
-//! A node's replica of names: council and catalog on one storage.
+//! A node's metadata replica: the council and the catalog on one storage.
 //!
-//! This is what sits on the writer thread of a node, and what the simulator runs as it is. Every
-//! step happens inside one transaction; what it says leaves only after the commit. The council
-//! decides who votes, the catalog what names mean; this file carries news from one to the other in
-//! the transaction in which it became true.
+//! The council agrees on the roster of voters. The catalog replicates the versions of names among them. This module
+//! passes each one's events to the other within the transaction that caused them. Outputs leave only after the commit.
+//! The store's writer thread and the simulator run this same code.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -29,7 +28,7 @@ mod message;
 #[cfg(test)]
 mod tests;
 
-/// How long a council waits for an answer.
+/// The timeout of a council request.
 const COUNCIL_DEADLINE: Duration = Duration::from_secs(5);
 
 /// Council and catalog of one node.
@@ -41,11 +40,12 @@ pub struct Replica {
     announced: Option<Announcement>,
     ready: Option<(Result<(), String>, bool)>,
     lost: BTreeSet<NodeId>,
-    /// What was seen when this node was first asked to leave: as a member, and again once it was none any more.
+    /// Whether this node was a roster member, and its seen dots: taken when it starts to leave, and again after
+    /// removal.
     leaving: Option<(bool, Seen)>,
 }
 
-/// How a replica is opened.
+/// The settings of a [`Replica`].
 #[derive(Clone, Debug)]
 pub struct Config {
     /// The council's settings.
@@ -54,16 +54,15 @@ pub struct Config {
     pub catalog: catalog::Config,
     /// Seeds back-off and the choice of peers.
     pub seed: u64,
-    /// 64 random bits, never given twice: with the database they name the log of this node's writes
-    /// until the next opening.
+    /// 64 fresh random bits. With the database id, they identify this node's write log until the next restart.
     pub generation: u64,
 }
 
 impl Replica {
-    /// Opens what `storage` holds.
+    /// Loads the replica from `storage`.
     ///
     /// # Errors
-    /// The storage failed, or holds what no replica wrote.
+    /// The storage failed, or its content is invalid.
     pub fn open(config: Config, storage: &mut dyn Storage, now: Instant) -> Result<Self> {
         let council = Council::open(config.council, storage, now)?;
         let random = if Bug::OneLogADatabase.is_planted() { 0 } else { config.generation };
@@ -88,7 +87,7 @@ impl Replica {
         Ok(replica)
     }
 
-    /// Takes one input.
+    /// Handles one input.
     ///
     /// # Errors
     /// The storage failed: throw the replica away.
@@ -122,7 +121,7 @@ impl Replica {
                 let mut handle = |catalog: &mut Catalog, step: &mut Step<'_>| {
                     results.try_for_each(|(id, result)| catalog.handle_response(step, id, from, result))
                 };
-                // An exchange needs the digest of what it has just learnt, and is never in a batch.
+                // Anti-entropy needs an up-to-date digest after each response, so it is never batched.
                 if is_batch { self.catalog.in_batch(step, handle)? } else { handle(&mut self.catalog, step)? }
             }
             Input::Response { id: CallId::Council(id), from, result } => {
@@ -148,12 +147,12 @@ impl Replica {
             }
         }
         self.settle(storage, now)?;
-        // What came of it leaves first.
+        // The response is queued last, after the outputs that the request caused.
         self.outputs.extend(answer);
         Ok(())
     }
 
-    /// Does what is due.
+    /// Runs the timers that are due.
     ///
     /// # Errors
     /// The storage failed: throw the replica away.
@@ -200,7 +199,7 @@ impl Replica {
         self.council.store_marks(storage)
     }
 
-    /// The next thing to be done; to be asked only after the commit.
+    /// The next output. Call it only after the commit.
     pub fn poll_output(&mut self) -> Option<Output> {
         if let Some(output) = self.outputs.pop_front().or_else(|| self.batches.poll()) {
             return Some(output);
@@ -217,12 +216,12 @@ impl Replica {
         })
     }
 
-    /// Who votes, and how the members agree on it.
+    /// The state machine that agrees on the roster.
     pub const fn council(&self) -> &Council {
         &self.council
     }
 
-    /// Names.
+    /// The state machine that replicates names.
     pub const fn catalog(&self) -> &Catalog {
         &self.catalog
     }
@@ -248,18 +247,18 @@ impl Replica {
             }
             Operator::Leave => {
                 self.catalog.set_closed(true);
-                // What is published later is to be known to the others too.
+                // Unfinished writes publish later, and the other members must learn of those versions too.
                 if let Some(unfinished) = self.catalog.unfinished(storage)? {
                     self.leaving = None;
                     return Ok(Err(OperatorRefused::NotYet(unfinished)));
                 }
-                // Until it is off the roster it votes, and what it voted for meanwhile is to be known too.
+                // The node votes until it is removed, so the versions that it accepts meanwhile must be replicated too.
                 let member = self.council.is_member();
                 if self.leaving.as_ref().is_none_or(|(was_member, _)| *was_member && !member) {
                     self.leaving = Some((member, self.catalog.seen().clone()));
                 }
                 let Some((_, seen)) = &self.leaving else { return Ok(Ok(())) };
-                // Who is off the roster never gets a standing again: it does not ask for one.
+                // A removed node no longer asks to become ready, so its standing cannot be the condition.
                 let standing = match member {
                     true => self.council.standing().and_then(|()| self.council.leaves_a_majority()),
                     false if self.council.is_succeeded() => Ok(()),
@@ -276,7 +275,7 @@ impl Replica {
         })
     }
 
-    /// Carries news between the two until there is none, and gathers what is to be sent.
+    /// Passes events between council and catalog until none is left, then collects their outgoing requests.
     fn settle(&mut self, storage: &mut dyn Storage, now: Instant) -> Result<()> {
         loop {
             let mut changed = false;

@@ -61,55 +61,55 @@ use crate::wire::gossip::MAX_INCARNATION;
 pub use crate::wire::gossip::{Announcement, InvalidMessage, Record, Statement};
 use crate::wire::seal::{KeyRing, Sealer};
 
-/// Events kept for a driver that does not fetch them.
+/// The most events that are queued for the driver. Beyond that, the oldest is dropped.
 const MAX_EVENTS: usize = 65_536;
 
-/// What the driver should know or do.
+/// A notification or a task for the driver.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A member's state or metadata changed; this node's own too.
+    /// The state or metadata of a member, or of this node, changed.
     MemberChanged {
-        /// Whose.
+        /// The member.
         node: NodeId,
-        /// Before; none for a member that was not known.
+        /// The previous state; `None` for a new member.
         previous: Option<State>,
-        /// Now.
+        /// The new state.
         state: State,
     },
-    /// A member announced something else than before.
+    /// A member's announcement changed.
     Announced {
-        /// Who.
+        /// The member that announced it.
         node: NodeId,
-        /// What.
+        /// The new announcement.
         announcement: Announcement,
     },
-    /// UDP found `target` silent: ask it over the swarm, and call [`Swim::handle_stream_probe`].
+    /// `target` missed a UDP ping. Probe it over a stream, and report to [`Swim::handle_stream_probe`].
     StreamProbe {
-        /// Whom to ask.
+        /// The member to probe.
         target: NodeId,
-        /// To be handed back.
+        /// Identifies the probe in the report.
         token: u64,
     },
     /// Send [`Swim::exchange_payload`] to this member over the swarm, and [`Swim::merge`] its answer.
     PushPull {
-        /// Whom.
+        /// The other side of the exchange.
         to: NodeId,
     },
-    /// This node's id belongs to a live node with another identity: a member at `by` refused us.
+    /// A member refused this node, because a live node with another key has the same id.
     IdInUse {
-        /// Who said so.
+        /// The address of the refusing member.
         by: SocketAddr,
     },
-    /// Others doubted this node, and it said otherwise.
+    /// This node refuted an accusation against it.
     Refuted {
-        /// Its incarnation from now on.
+        /// Its new incarnation.
         incarnation: u64,
     },
-    /// A node with our key and another cluster's id sent something; it was ignored.
+    /// A datagram with this cluster's key but another cluster's id was ignored.
     ForeignCluster {
-        /// Who.
+        /// The sender.
         node: NodeId,
-        /// Where.
+        /// The source address.
         from: SocketAddr,
         /// Its cluster.
         cluster: ClusterId,
@@ -121,7 +121,7 @@ pub enum Event {
 /// A sealed datagram to be sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transmit {
-    /// Where to.
+    /// The destination address.
     pub to: SocketAddr,
     /// At most [`crate::wire::seal::MAX_DATAGRAM`] bytes.
     pub datagram: Vec<u8>,
@@ -134,7 +134,7 @@ pub struct Swim {
     rng: fastrand::Rng,
     sealer: Sealer,
     me: Arc<Record>,
-    /// Whether the node was last said to be ready.
+    /// The last value given to [`Swim::set_ready`].
     ready: bool,
     constants: Option<Constants>,
     /// The roster's token counts.
@@ -163,22 +163,22 @@ pub struct Swim {
     contact_at: Instant,
     exchange_at: Instant,
     refused_at: Option<Instant>,
-    /// When this node noticed last that it is late.
+    /// When this node last noticed that it runs late.
     doubted_at: Instant,
     /// A full-state exchange has succeeded.
     synced: bool,
-    /// This node has said goodbye.
+    /// This node has announced that it stops.
     stopped: bool,
 }
 
 impl Swim {
-    /// A node that begins `joining`. `rng` is seeded from the system's randomness by the node, from the run's seed in a
-    /// simulation: nonces and the salt of its datagrams come from it.
+    /// Creates a node in state `joining`. Nonces and the datagram salt come from `rng`, which a real node seeds from
+    /// the system's randomness.
     pub fn new(now: Instant, mut config: Config, mut rng: fastrand::Rng) -> Self {
         config.metadata.key = config.identity.verifying_key().to_bytes();
         let mut statement = Statement {
             id: config.id,
-            // A process starts above whatever its predecessor refuted.
+            // A new process starts above every incarnation that the previous process reached by refuting.
             incarnation: config.epoch.saturating_mul(1 << 16).min(MAX_INCARNATION >> 1),
             state: State::Joining,
             metadata: config.metadata.clone(),
@@ -229,7 +229,7 @@ impl Swim {
         swim
     }
 
-    /// Takes over a table of members as if they had just been exchanged: for simulations that begin with a formed cluster.
+    /// Adopts members as if a full-state exchange had brought them. For simulations that begin with a formed cluster.
     pub fn assume(&mut self, records: impl IntoIterator<Item = Arc<Record>>) {
         for record in records {
             self.remember(record, false);
@@ -253,7 +253,7 @@ impl Swim {
         self.config.id
     }
 
-    /// This node's own word, signed.
+    /// This node's signed statement.
     pub const fn own_record(&self) -> &Arc<Record> {
         &self.me
     }
@@ -263,38 +263,38 @@ impl Swim {
         self.counters
     }
 
-    /// The local health multiplier, 0 (well) to 8.
+    /// The local health multiplier, 0 (healthy) to 8.
     pub const fn health(&self) -> u8 {
         self.health.value()
     }
 
-    /// What is known of one other member: its state and its own words.
+    /// Another member's state in the local view, and its latest statement.
     pub fn member(&self, id: &NodeId) -> Option<(State, &Statement)> {
         self.members.find(id).map(|(_, member)| (member.state(), member.statement()))
     }
 
-    /// What a member announced last, in this process.
+    /// The latest announcement of a member's current session.
     pub fn announcement_of(&self, id: &NodeId) -> Option<Announcement> {
         self.members.find(id)?.1.session.as_ref()?.announcement
     }
 
-    /// When each member was last heard from itself, in this process.
+    /// When this process last accepted a datagram from each member.
     pub fn heard(&self) -> impl Iterator<Item = (NodeId, Instant)> {
         self.members.iter().filter_map(|(_, m)| Some((m.id(), m.session.as_ref()?.heard)))
     }
 
-    /// Other members to be persisted, so that a restart finds them: whoever has not left.
+    /// The other members that have not left. The driver persists them to find the cluster after a restart.
     pub fn members(&self) -> impl Iterator<Item = (State, &Arc<Record>)> {
         self.members.iter().map(|(_, m)| (m.state(), &m.record)).filter(|(state, _)| *state != State::Left)
     }
 
-    /// A snapshot of members and ring. Before the cluster's constants are known nobody is on the ring.
-    /// Whoever is not on the roster is joining, whatever it says.
+    /// A snapshot of members and ring. The ring is empty until the cluster's constants are known. A member that is not
+    /// on the roster appears as joining, even if it announces that it is alive.
     pub fn view(&self) -> View {
         self.view_after(&Ring::default())
     }
 
-    /// The same, made from the ring of an earlier one.
+    /// Like [`Swim::view`], but reuses the ring of an earlier view.
     pub fn view_after(&self, ring: &Ring) -> View {
         let own = self.me.statement();
         let is_admitted = |said: &Statement| {
@@ -314,8 +314,7 @@ impl Swim {
         }
     }
 
-    /// The roster that was adopted: its cluster is the only one listened to from now on, and its members alone own
-    /// anything.
+    /// Sets the adopted roster. From now on other clusters are ignored, and only roster members are on the ring.
     pub fn set_roster(&mut self, roster: &Roster) {
         self.constants = Some(roster.constants);
         self.fitted.clone_from(&roster.arrangement.tokens);
@@ -336,13 +335,12 @@ impl Swim {
         self.config.seeds = seeds;
     }
 
-    /// What every datagram tells from now on.
+    /// Sets the announcement that every datagram carries.
     pub fn set_announcement(&mut self, announcement: Announcement) {
         self.announcement = Some(announcement);
     }
 
-    /// How long members took to answer probes since this was last asked; some are left out where
-    /// nobody asks.
+    /// Takes the round-trip times of probes since the last call. The buffer is bounded, so some may be missing.
     pub fn take_round_trips(&mut self) -> Vec<Duration> {
         std::mem::take(&mut self.round_trips)
     }
@@ -352,7 +350,7 @@ impl Swim {
         self.sealer.set_keys(keys);
     }
 
-    /// Forgets a dead or gone member; it is not contacted any more. A member that is here stays.
+    /// Forgets a member that is dead or has left, and stops contacting it. Returns `false` for any other member.
     pub fn forget(&mut self, id: &NodeId) -> bool {
         let gone = self.members.find(id).filter(|(_, member)| !member.state().is_reachable());
         let Some((slot, _)) = gone else { return false };
@@ -396,7 +394,7 @@ impl Swim {
         [gossip, self.suspicions.next(), self.probes.next()].into_iter().flatten().chain([own]).min()
     }
 
-    /// Does what the time asks for. All waiting datagrams must have been handed over before.
+    /// Runs the timers that are due. The driver must deliver all waiting datagrams first.
     pub fn handle_timeout(&mut self, now: Instant) {
         let Some(due) = self.poll_timeout().filter(|due| *due <= now) else { return };
         self.notice_stall(now, now.since(due));

@@ -1,4 +1,4 @@
-//! What a replica is told and what it says: to its node, and to other replicas.
+//! The inputs and outputs of a replica, and the messages between replicas.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -22,7 +22,7 @@ use minicbor::{Decode, Encode};
 
 use crate::swim::Announcement;
 
-/// Names a question to a peer, by who in this replica asks.
+/// Identifies an outgoing request, and the state machine that sent it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallId {
     /// The catalog.
@@ -31,75 +31,74 @@ pub enum CallId {
     Council(u64),
 }
 
-/// An operator's word on the roster.
+/// An operator's command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operator {
-    /// This member is gone for good: the members decide on its removal. `Ok` says that this is under
-    /// way; [`Output::Roster`] shows when it is done.
+    /// Proposes to remove a permanently lost member. `Ok` means that the vote is under way. [`Output::Roster`] reports
+    /// the result.
     Forget(NodeId),
-    /// These members are gone for good, and a majority with them: the others are the roster from now
-    /// on. `Ok` says that it is adopted here.
+    /// Forces out members whose loss cost the majority. `Ok` means that this node has adopted a roster of the others.
     ForgetLost(BTreeSet<NodeId>),
-    /// The chunks under these [holds](catalog::hold) may be collected. `Ok` says that this is durable here.
+    /// Allows garbage collection of the chunks under these [holds](catalog::hold). `Ok` means durable on this node.
     Release(Vec<Dot>),
-    /// This node is to leave, and says so in gossip. Once the others know all that it has seen, it proposes its
-    /// own removal; `Ok` says that it is off the roster and nothing is known to it alone, so that it may say
-    /// `left`. To be asked again until then.
+    /// Decommissions this node. Once the other members have all versions that it has seen, it proposes its own removal.
+    /// Repeat the command until `Ok`: the node is then off the roster, holds no unreplicated version, and may announce
+    /// `left`.
     Leave,
-    /// This node is to leave no more. Where it is off the roster already, it joins again as a newcomer.
+    /// Cancels a decommission. A node that was already removed from the roster joins again as a new member.
     Stay,
     /// The members decide on this redundancy. `Ok` says that the roster has it or the vote is under way;
     /// [`Output::Roster`] shows when it is done.
     Recode(Goal),
 }
 
-/// What a replica is told.
+/// An input to the replica.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// The services ask; answered by one [`Output::Completed`].
+    /// A command of the local services, answered by one [`Output::Completed`].
     Command(CommandId, Command),
-    /// An operator asks; answered by one [`Output::Operated`].
+    /// An operator's command, answered by one [`Output::Operated`].
     Operator(CommandId, Operator),
-    /// A peer asks; answered by at most one [`Output::Response`].
+    /// A peer's request, answered by at most one [`Output::Response`].
     Request {
-        /// Who.
+        /// The sender.
         from: Peer,
-        /// Comes back with the answer.
+        /// Returned with the response.
         token: u64,
-        /// What.
+        /// The request.
         request: Request,
     },
-    /// A peer answered, or did not.
+    /// A peer's response, or the failure of the request.
     Response {
-        /// The request's.
+        /// The id of the request.
         id: CallId,
-        /// Who was asked.
+        /// The peer that received the request.
         from: NodeId,
         /// The answer.
         result: Result<Response, Unreachable>,
     },
-    /// Who is here has changed.
+    /// The gossip view has changed.
     View(Arc<View>),
     /// These members are regularly late: a write that has its majority does not wait for them.
     Lagging(BTreeSet<NodeId>),
     /// The longest round trip to a distant member has changed: listings wait that much longer for answers.
     RoundTrip(Duration),
-    /// A member's datagram said what it has.
+    /// A member announced its catalog state through gossip.
     Announced {
         /// The member.
         from: NodeId,
-        /// What it said.
+        /// Its announcement.
         announcement: Announcement,
     },
 }
 
 impl Input {
-    /// Whether it is a peer's question that has `waited` for longer than the peer does, and is of no use any more.
+    /// Whether this is a peer's request that has `waited` in the queue beyond the peer's timeout, and can be dropped.
     pub fn is_expired(&self, waited: Duration) -> bool {
         waited > catalog::LONGEST_REQUEST && self.asks_only(|request| !request.outlives_its_sender())
     }
 
-    /// How many places it takes in a queue of inputs.
+    /// The number of slots that this input takes in the input queue.
     pub fn weight(&self) -> usize {
         match self {
             Self::Request { request: Request::Batch(requests), .. } => requests.len(),
@@ -107,14 +106,14 @@ impl Input {
         }
     }
 
-    /// Whether it is a peer's question to the catalog, all of whose requests are of one kind.
+    /// Whether this is a peer's catalog request, or a batch of them, and each satisfies `is_of_kind`.
     fn asks_only(&self, is_of_kind: impl Fn(&catalog::message::Request) -> bool) -> bool {
         let Self::Request { request, .. } = self else { return false };
         !request.of_catalog().is_empty() && request.of_catalog().iter().all(is_of_kind)
     }
 
-    /// Whether as a rule nothing is written for it, so that what it leads to need not wait for what others write: a name is
-    /// read, or a version has been kept. A read may all the same bring versions, and be what a delete has waited for.
+    /// Whether this input usually writes nothing, so that its outputs need not wait for other inputs' writes. That
+    /// covers reads and acknowledgements. A read can still store versions, or let a waiting delete proceed.
     pub fn only_reads(&self) -> bool {
         use catalog::message::Response::{Pushed, Read, Voted};
         let is_light = |answer: &catalog::message::Response| matches!(answer, Read(_) | Pushed(_) | Voted);
@@ -128,48 +127,48 @@ impl Input {
     }
 }
 
-/// What a replica wants done, once the step is committed.
+/// An action for the node to perform after the commit.
 #[derive(Clone, Debug)]
 pub enum Output {
-    /// A command is answered.
+    /// The outcome of a command.
     Completed(CommandId, Outcome),
-    /// An operator's word is followed, or not.
+    /// The result of an operator's command.
     Operated(CommandId, Result<(), OperatorRefused>),
-    /// The members that seem lost for good changed, where a majority is; empty where none is. Health
-    /// says so: only [`Operator::ForgetLost`] helps.
+    /// The members that seem permanently lost, if their loss costs the majority; otherwise empty. Sent on each change.
+    /// The health report shows them, because only [`Operator::ForgetLost`] helps.
     MajorityLost(BTreeSet<NodeId>),
-    /// Ask a member.
+    /// Send a request to a member.
     Request {
         /// The member.
         to: NodeId,
-        /// Comes back with the answer.
+        /// Returned with the response.
         id: CallId,
-        /// What.
+        /// The request.
         request: Request,
-        /// After this, report [`Unreachable`].
+        /// The timeout, after which the node reports [`Unreachable`].
         deadline: Duration,
     },
     /// Answer a peer.
     Response {
-        /// The request's.
+        /// The token of the request.
         token: u64,
         /// The answer.
         response: Response,
     },
     /// A decided roster was adopted.
     Roster(Roster),
-    /// Where this node stands.
+    /// This node's readiness has changed.
     Ready {
-        /// Whether it may serve, else what it waits for.
+        /// `Ok` if the node may serve requests, otherwise what it waits for.
         standing: Result<(), String>,
-        /// Whether it knows all that some roster started from, so that what it lists is what there was.
+        /// Whether the node has seen the floor of some roster, so that its listings are complete up to that point.
         caught_up: bool,
     },
-    /// What datagrams are to say from now on.
+    /// The announcement for all further gossip datagrams.
     Announce(Announcement),
     /// The cluster refuses this node.
     Refused(String),
-    /// A version survives here that did not before.
+    /// This replica has a new surviving version.
     Written {
         /// The name.
         name: Name,
@@ -179,19 +178,19 @@ pub enum Output {
         created_at: UnixMillis,
         /// Whether it is a tombstone.
         deleted: bool,
-        /// Who had it written.
+        /// The caller that wrote it.
         by: Option<CallerId>,
     },
-    /// A name has a second live version since just now, concurrent with the first.
+    /// A name has just gained a second live version, concurrent with the first.
     Conflict {
         /// The name.
         name: Name,
     },
-    /// This node's disk had lost so many versions, or brought them back: the other members knew better.
+    /// This many versions were repaired from other replicas, because the local disk had lost or resurrected them.
     Repaired(usize),
 }
 
-/// What one replica asks of another.
+/// A request from one replica to another.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub enum Request {
     /// About names.
@@ -206,7 +205,7 @@ pub enum Request {
 }
 
 impl Request {
-    /// What it asks of the catalog.
+    /// The catalog requests that it contains.
     pub fn of_catalog(&self) -> &[catalog::message::Request] {
         match self {
             Self::Catalog(request) => std::slice::from_ref(request),
@@ -216,7 +215,7 @@ impl Request {
     }
 }
 
-/// What it answers.
+/// The response to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 #[allow(clippy::large_enum_variant, reason = "an answer is encoded at once, and few are held at a time")]
 pub enum Response {

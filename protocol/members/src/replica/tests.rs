@@ -1,5 +1,5 @@
-//! The entry point of `/kepler/catalog/1`: what comes in is never trusted. Every kind of message has its
-//! examples in the tests of catalog and roster; here are those whose checks the entry point has to call.
+//! Validation of untrusted input at the entry point of `/kepler/catalog/1`. The tests of catalog and roster cover every
+//! kind of message. These cover the checks that the entry point must call.
 
 mod databases;
 mod pages;

@@ -1,14 +1,14 @@
-//! Broadcasts: news that rides on other messages a bounded number of times.
+//! Broadcasts: membership updates that are piggybacked on other messages a bounded number of times.
 //!
-//! Invariant: one entry a subject, the latest. What was sent least often goes first, newest first
-//! among equals.
+//! Invariant: each subject has one entry, the latest. The entry with the fewest transmissions goes first, and the
+//! newest wins a tie.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 
 use super::member::Slot;
 
-/// Whom an entry is about.
+/// The member that an update is about.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Subject {
     Me,
@@ -22,7 +22,7 @@ struct Entry {
     number: u64,
 }
 
-/// The news that still travels.
+/// The queue of updates that are still being spread.
 #[derive(Debug, Default)]
 pub(super) struct Broadcasts {
     entries: BTreeMap<Subject, Entry>,
@@ -31,7 +31,7 @@ pub(super) struct Broadcasts {
 }
 
 impl Broadcasts {
-    /// Replaces what is told about `subject` and begins its transmissions anew.
+    /// Replaces the update about `subject`, and restarts its transmission count.
     pub fn push(&mut self, subject: Subject, bytes: Vec<u8>) {
         self.remove(subject);
         self.numbers += 1;
@@ -40,14 +40,14 @@ impl Broadcasts {
         self.entries.insert(subject, entry);
     }
 
-    /// Drops what is told about `subject`.
+    /// Drops the update about `subject`.
     pub fn remove(&mut self, subject: Subject) {
         if let Some(entry) = self.entries.remove(&subject) {
             self.order.remove(&(entry.sent, Reverse(entry.number), subject));
         }
     }
 
-    /// Whether something is still told about `subject`.
+    /// Whether an update about `subject` is queued.
     pub fn contains(&self, subject: Subject) -> bool {
         self.entries.contains_key(&subject)
     }
@@ -60,9 +60,10 @@ impl Broadcasts {
         self.entries.len()
     }
 
-    /// Appends entries to `out` while they fit into `room` bytes in all and `most` in number.
+    /// Appends up to `most` updates while `out` stays within `room` bytes. An update retires after `limit`
+    /// transmissions.
     pub fn fill(&mut self, out: &mut Vec<u8>, room: usize, most: usize, limit: u32, except: Option<Subject>) {
-        /// Entries that are looked at and do not fit, before the packet counts as full.
+        /// The packet counts as full once this many updates did not fit.
         const MISSES: usize = 8;
         let (mut taken, mut misses) = (Vec::new(), 0);
         for key in &self.order {

@@ -12,25 +12,25 @@ use kepler_types::view::Metadata;
 use crate::wire::gossip::Record;
 use crate::wire::seal::KeyRing;
 
-/// Members remembered at most, dead ones included.
+/// The most members in the table, dead ones included.
 pub const MAX_MEMBERS: usize = 20_000;
 
-/// How far an accusation may run ahead of the incarnation it is about, and a statement ahead of the last one.
-/// Whoever claims more is not believed, so no datagram can push an incarnation to its end.
+/// The most that an update may exceed the known incarnation of its subject. A larger jump is ignored, so that no
+/// datagram can exhaust the range of incarnations.
 pub const MAX_JUMP: u64 = 1 << 40;
 
-/// How a node takes part.
+/// The gossip settings of one node.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// This node.
     pub id: NodeId,
     /// Its identity; `metadata.key` is set from it.
     pub identity: SigningKey,
-    /// What it says of itself.
+    /// The metadata that this node announces.
     pub metadata: Metadata,
     /// The cluster's keys.
     pub keys: KeyRing,
-    /// This process: persisted before use, greater than every earlier one, from 1.
+    /// The number of this process, from 1. It is persisted before use and greater than every earlier one.
     pub epoch: u64,
     /// The probe period; 500 ms unless a test says otherwise.
     pub period: Duration,
@@ -42,38 +42,37 @@ pub struct Config {
     pub constants: Option<Constants>,
 }
 
-/// Members asked for help with a silent one.
+/// The number of helpers that probe a silent member indirectly.
 pub const INDIRECT: usize = 3;
 
-/// Independent suspicions that bring the timeout down to its minimum.
+/// The number of independent confirmations that bring the suspicion timeout down to its minimum.
 pub const CONFIRMATIONS: usize = 3;
 
-/// Members gossiped to at each tick.
+/// The number of members that each gossip round sends to.
 pub const FANOUT: usize = 3;
 
 impl Config {
-    /// How long a ping may take before others are asked to help.
+    /// The timeout of a direct ping, after which the indirect probe starts.
     pub fn direct_timeout(&self) -> Duration {
         self.period * 2 / 5
     }
 
-    /// The time between rounds of gossip while there is news.
+    /// The time between gossip rounds while broadcasts are queued.
     pub fn gossip_interval(&self) -> Duration {
         self.period * 2 / 5
     }
 
-    /// The least and the greatest suspicion timeout among `members`.
+    /// The minimum and maximum suspicion timeout in a cluster of `members`.
     ///
-    /// The least is five periods in small clusters, so that a pause of two seconds never kills at the
-    /// default period, and grows with the time that a refutation needs to reach everybody.
+    /// The minimum is five periods in small clusters, so a two-second pause is never fatal at the default period. It
+    /// grows with the time that a refutation needs to reach all members.
     pub fn suspicion_bounds(&self, members: usize) -> (Duration, Duration) {
         let growth = (members.max(1) as f64).log10();
         let least = self.period.mul_f64((2.0 * growth).max(5.0));
         (least, least * 4)
     }
 
-    /// How often one update is sent before it rests: lambda * log(n), and 15 in small clusters,
-    /// where chance alone would miss somebody.
+    /// How often an update is transmitted: lambda * log(n). It is at least 15, or chance alone would miss some member.
     pub fn transmit_limit(&self, members: usize) -> u32 {
         let digits = (members as f64 + 1.0).log10().ceil() as u32;
         (4 * digits).max(15)
@@ -85,8 +84,8 @@ impl Config {
         self.period * 60 * (1 + doublings)
     }
 
-    /// The time between two attempts to reach somebody who is dead, or a seed or persisted peer that is
-    /// not a member. All nodes together try each about eight times a second at most, alone once a second.
+    /// The time between attempts to reach a dead member, or a seed or persisted peer that is not a live member. The
+    /// cluster tries each about eight times a second at most. A node that is alone tries once a second.
     pub fn contact_interval(&self, members: usize, absent: usize) -> Duration {
         let share = (members / (8 * absent.max(1))).clamp(1, 30) as u32;
         self.period * 2 * share

@@ -1,7 +1,7 @@
-//! Full-state exchange (push-pull): both sides tell all they know, as opaque bytes over the swarm.
+//! Full-state exchange (push-pull): two members send each other their whole member tables over a stream.
 //!
-//! A verdict on a member that this side sees alive is taken as a suspicion only: after a partition each side has
-//! buried the other, and whoever is alive must get the time to say so before anybody moves data.
+//! A member that the peer reports dead and this node sees alive is only suspected. After a partition each side has
+//! declared the other dead, and live members need time to refute that before any data moves.
 
 use std::vec;
 
@@ -12,16 +12,16 @@ use kepler_types::view::State;
 use super::Swim;
 use crate::wire::gossip::{Accusation, Claim, ExchangeHead, InvalidMessage, MAX_EXCHANGE, Update};
 
-/// What is left free at the end: no member takes more.
+/// Bytes reserved at the end of a payload, enough for the updates about any one member.
 const ROOM: usize = 2_048;
 
-/// Members that are taken over at once: some ten milliseconds where every signature has to be checked.
+/// The number of statements merged in one call. Checking their signatures takes some ten milliseconds.
 const PART: usize = 128;
 
 impl Swim {
-    /// Everything this node knows, for [`Event::PushPull`](super::Event::PushPull).
+    /// This node's member table, encoded for [`Event::PushPull`](super::Event::PushPull).
     ///
-    /// Where not all of it fits, it is as many members as do, from a random one on.
+    /// If the table is too large, the payload holds as many members as fit, from a random one on.
     pub fn exchange_payload(&mut self) -> Vec<u8> {
         let out = self.payload_from(0);
         if out.len() + ROOM <= MAX_EXCHANGE {
@@ -48,11 +48,11 @@ impl Swim {
         out
     }
 
-    /// Takes over a part of what a member told; the rest, if there is any. Each signature takes long to check, and
-    /// datagrams must not wait for all of them: whoever is silent for that long is taken for dead.
+    /// Merges part of a peer's member table, and returns the rest, if any. Signature checks are slow, and a node that
+    /// delayed its datagrams for all of them would be declared dead.
     ///
     /// # Errors
-    /// When it is of another cluster; nothing was changed.
+    /// The exchange is from another cluster. Nothing was changed.
     pub fn merge(&mut self, now: Instant, mut told: Exchange) -> Result<Option<Exchange>, InvalidMessage> {
         if self.stopped {
             return Ok(None);
@@ -62,12 +62,12 @@ impl Swim {
             return Err(InvalidMessage::Malformed);
         }
         for accusation in std::mem::take(&mut told.unheard) {
-            // Somebody that this side does not know to be here may well have been dead for long.
+            // The verdict stands for a member that is not reachable here either: it may have been dead for long.
             let here = self.member(&accusation.subject).is_some_and(|(state, _)| state.is_reachable());
             let verdict = if here { State::Suspect } else { accusation.verdict };
             told.accusations.push(Accusation { verdict, ..accusation });
         }
-        // What a newcomer learns here is old to everybody else, so it does not spread it.
+        // A joining node does not rebroadcast what it learns here, because the other members know it already.
         told.claims.by_ref().take(PART).for_each(|claim| self.apply_claim(now, claim, self.synced));
         if told.claims.len() > 0 {
             return Ok(Some(told));
@@ -78,28 +78,28 @@ impl Swim {
     }
 }
 
-/// What a member told of all members, received over an authenticated stream; for [`Swim::merge`].
+/// A peer's member table, received over an authenticated stream. The input of [`Swim::merge`].
 #[derive(Debug)]
 pub struct Exchange {
     cluster: Option<ClusterId>,
-    /// Whether it answers what this node told.
+    /// Whether this is the response to an exchange that this node started.
     answers: bool,
     claims: vec::IntoIter<Claim>,
-    /// Before and after it was looked whom this node knows to be here.
+    /// Accusations as received. The first merge moves them to `accusations`, weakening those against reachable members.
     unheard: Vec<Accusation>,
     accusations: Vec<Accusation>,
 }
 
 impl Exchange {
-    /// Parses what another member told first. [`Swim::exchange_payload`] answers it, once all is taken over.
+    /// Parses a peer's request. Answer it with [`Swim::exchange_payload`] once all of it is merged.
     ///
     /// # Errors
-    /// When it is none, or too long.
+    /// The payload is malformed or too long.
     pub fn request(payload: &[u8]) -> Result<Self, InvalidMessage> {
         Self::parse(payload, false)
     }
 
-    /// Parses what another member answered to [`Swim::exchange_payload`].
+    /// Parses a peer's response to [`Swim::exchange_payload`].
     ///
     /// # Errors
     /// As for [`Exchange::request`].

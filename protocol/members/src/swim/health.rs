@@ -1,7 +1,7 @@
-//! The local health multiplier: how much this node doubts itself.
+//! The local health multiplier: this node's estimate of its own slowness.
 //!
-//! Lifeguard (Dadgar, Phillips, Currey, 2018), section IV-A: a node that misses what it should have
-//! received is probably slow itself, and becomes patient with others.
+//! Lifeguard (Dadgar, Phillips, Currey, 2018), section IV-A: a node that misses expected messages is probably slow
+//! itself, so it lengthens its timeouts.
 
 use std::time::Duration;
 
@@ -12,7 +12,7 @@ use super::Swim;
 /// The greatest multiplier.
 pub const MAX_HEALTH: u8 = 8;
 
-/// 0 (well) to [`MAX_HEALTH`].
+/// The multiplier, from 0 (healthy) to [`MAX_HEALTH`].
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Health(u8);
 
@@ -22,25 +22,25 @@ impl Health {
         self.0
     }
 
-    /// Something that should have come did not, or a timer fired late.
+    /// Raises the multiplier after a missed message or a late timer.
     pub fn worsen(&mut self, by: u8) {
         self.0 = self.0.saturating_add(by).min(MAX_HEALTH);
     }
 
-    /// A probe was answered in time.
+    /// Lowers the multiplier after a successful probe.
     pub fn improve(&mut self) {
         self.0 = self.0.saturating_sub(1);
     }
 
-    /// `duration` times one more than the multiplier, or than a peer's where that is greater.
+    /// Scales `duration` by one plus the greater of this node's and the peer's multiplier.
     pub fn stretch(self, duration: Duration, peer: u8) -> Duration {
         duration * (1 + u32::from(self.0.max(peer.min(MAX_HEALTH))))
     }
 }
 
 impl Swim {
-    /// A node whose timers fire late was paused or is starved: what it did not hear in that time is its own
-    /// fault. Probes under way end without a verdict and suspicions get the time back.
+    /// Handles a timer that fired `late`. This node was paused or starved of CPU, so its peers are not to blame for
+    /// missed messages. Open probes end without a verdict, and suspicions are extended by the delay.
     pub(super) fn notice_stall(&mut self, now: Instant, late: Duration) {
         if late <= self.config.period / 2 {
             return;
@@ -52,7 +52,7 @@ impl Swim {
         self.doubted_at = now;
     }
 
-    /// A node whose timers wait behind datagrams is starved, and says so in every answer, so that its peers slow down.
+    /// Raises the multiplier if a backlog of datagrams delays the timers. Every packet carries it, so peers slow down.
     pub(super) fn notice_backlog(&mut self, now: Instant) {
         let last = self.probe_at.max(self.doubted_at);
         if now.since(last) > self.config.period {

@@ -1,4 +1,4 @@
-//! What comes in: from bytes to a trusted packet, and the answer to each message.
+//! Incoming datagrams: authentication, replay protection, and the handling of each message.
 
 use std::net::SocketAddr;
 use std::time::Duration;
@@ -17,14 +17,14 @@ use super::{Event, Swim};
 use crate::wire::gossip::{Message, Packet};
 use crate::wire::seal::{Header, Window};
 
-/// Round trips kept for whoever asks.
+/// The most round-trip samples that are kept for [`Swim::take_round_trips`].
 const MAX_ROUND_TRIPS: usize = 256;
 
-/// A session that was silent for so long may be replaced by one of a lower epoch, so that a forged
-/// high epoch excludes nobody for good.
+/// After this much silence a lower epoch may replace a session, so a forged high epoch cannot lock a member out
+/// forever.
 const SESSION_REST: Duration = Duration::from_secs(5);
 
-/// The least time between two events that this node's id is in use.
+/// The minimum time between two [`Event::IdInUse`] events.
 const REFUSAL_REST: Duration = Duration::from_secs(10);
 
 /// Datagrams that were dropped, by reason, and other counts, since the start.
@@ -34,19 +34,19 @@ pub struct Counters {
     pub accepted: u64,
     /// Passed on to another member.
     pub forwarded: u64,
-    /// Did not open.
+    /// Failed decryption or authentication.
     pub unopened: u64,
-    /// For somebody else, or our own come back.
+    /// Addressed to another node, or reflected back to this one.
     pub misaddressed: u64,
-    /// Opened, and did not parse.
+    /// Decrypted, but could not be parsed.
     pub malformed: u64,
-    /// Heard before, or of an earlier process.
+    /// Received before, or sent by an earlier process.
     pub replayed: u64,
-    /// Of another cluster.
+    /// Sent by another cluster.
     pub foreign: u64,
-    /// Claims whose signature did not verify, or that jumped too far.
+    /// Statements with an invalid signature or too large a jump of the incarnation.
     pub forged: u64,
-    /// Times that timers fired too late to blame others.
+    /// Timers that fired so late that open probes were abandoned.
     pub stalls: u64,
 }
 
@@ -57,7 +57,7 @@ enum Standing {
 }
 
 impl Swim {
-    /// A datagram from `from`. What does not open, is not for this node or is not fresh is counted and changes nothing else.
+    /// Handles a datagram. One that is unauthenticated, misaddressed or replayed only increments a counter.
     pub fn handle_datagram(&mut self, now: Instant, from: SocketAddr, datagram: &[u8]) {
         if self.stopped {
             return;
@@ -117,15 +117,15 @@ impl Swim {
         Standing::Stranger
     }
 
-    /// A datagram whose sender's process has not answered a nonce of ours, unless it does so now.
+    /// Handles a datagram from a process without a session. If it echoes one of our nonces, it starts the session.
     fn handle_stranger(&mut self, now: Instant, received: Received) {
         let Received { from, header, packet, ref updates } = received;
         let sender = header.sender;
         if let Message::Refused { nonce } = packet.message {
-            // It answers a fresh nonce. That is enough to believe it, even if we take its id for another node's.
+            // Echoing a fresh nonce is proof enough for a refusal, even if we know the sender's id under another key.
             return self.handle_refusal(now, from, sender, nonce);
         }
-        // A stranger that says to be a node that is here, by another key.
+        // The sender claims the id of a reachable member, but with another key.
         let is_usurper = self.members.find(&sender).is_some_and(|(_, member)| {
             let known = member.namesake == Some(header.process());
             member.state().is_reachable() && (known || member.is_contradicted_by(updates))
@@ -146,8 +146,8 @@ impl Swim {
         }
         let Some((slot, member)) = self.members.find(&sender) else { return };
         if member.is_contradicted_by(updates) {
-            // Its incarnation is not greater than that of the node that had its id before. The answer brings what
-            // that one said last, so that it can come again with a greater one.
+            // The sender's incarnation does not exceed that of the id's previous owner. The response carries that
+            // owner's last statement, so the sender can retry with a higher incarnation.
             return self.answer_challenge(from, sender, packet.challenge, true);
         }
         let was_dead = member.state() == State::Dead;
@@ -163,7 +163,7 @@ impl Swim {
             direct: false,
         };
         self.transition(slot, |m| {
-            // An announcement of an earlier process is no news of this one.
+            // The new session drops the announcement of the earlier process.
             m.session = Some(Box::new(session));
             m.unheard = false;
         });
@@ -181,7 +181,7 @@ impl Swim {
         }
     }
 
-    /// Answers what may be answered to a stranger and asks it to prove that it is there now.
+    /// Challenges a process without a session to echo a fresh nonce. Its own ping or challenge is acknowledged.
     fn challenge(&mut self, now: Instant, received: Received) {
         let Received { from, header, packet, .. } = received;
         if !self.challenges.keep(now, received) {
@@ -193,7 +193,7 @@ impl Swim {
             (Message::Ping { nonce }, _) | (_, Some(nonce)) => Message::Ack { nonce },
             _ => Message::Gossip,
         };
-        // A process of a member that is not the one we knew may have missed who we are.
+        // A restarted member may not have this node's statement.
         let (introduce, help) = (packet.unknown, packet.newcomer);
         self.send(
             from,
@@ -203,7 +203,7 @@ impl Swim {
         );
     }
 
-    /// Takes over what a trusted packet says of its sender, unless a later one was heard.
+    /// Records the health and announcement of a trusted packet, unless a later packet has arrived.
     fn note_packet(&mut self, slot: Slot, header: &Header, packet: &Packet) {
         let Some(member) = self.members.session_mut(slot) else { return };
         let node = member.id();
@@ -222,7 +222,7 @@ impl Swim {
     fn note_latest(&mut self, slot: Slot, from: Route, header: &Header, packet: &Packet) {
         let Some(member) = self.members.session_mut(slot) else { return };
         let known = member.statement().incarnation as u16;
-        // An older packet that came late says nothing.
+        // Ignore a packet that arrived out of order.
         if let Some(session) = member.session.as_mut().filter(|s| s.announced == header.counter) {
             session.missed = known != packet.latest;
             self.note_source(slot, from);
@@ -237,12 +237,11 @@ impl Swim {
         for update in &updates {
             self.apply_update(now, update.clone());
         }
-        // The updates may have given the sender's place to somebody else.
+        // The updates may have given the sender's slot to another member.
         let Some(member) = self.members.get(slot).filter(|m| m.id() == sender) else { return };
         if member.is_contradicted_by(&updates) {
-            // Its first packets brought no statement, so it was taken for the node that had its id before. That one
-            // is probably gone, and no answer of this one may hide that from us, or from members that we ask to probe
-            // it.
+            // The sender's first packets had no statement, so it was mistaken for the previous owner of its id. That
+            // owner is probably gone. The sender's acks must not hide this from us or from our helpers.
             self.members.change(slot, |m| {
                 m.session = None;
                 m.namesake = Some(header.process());
@@ -274,7 +273,7 @@ impl Swim {
                     let purpose = Purpose::Relay { origin: sender, nonce };
                     self.ping_member(now, target, purpose, now + self.config.period * 8);
                 }
-                // At once: it says that the helper is there.
+                // The immediate nack tells the prober that this helper is reachable.
                 self.send_to_member(slot, Message::Nack { nonce });
             }
             Message::Relayed { nonce } => {
@@ -289,7 +288,7 @@ impl Swim {
         self.answer_challenge(from, sender, packet.challenge, packet.unknown);
     }
 
-    /// Proves that this node is there now, if it was asked to.
+    /// Echoes the nonce of a challenge, if the packet had one.
     fn answer_challenge(&mut self, from: Route, sender: NodeId, nonce: Option<u64>, introduce: bool) {
         if let Some(nonce) = nonce {
             let extras = Extras { introduce, ..Extras::default() };
@@ -297,7 +296,7 @@ impl Swim {
         }
     }
 
-    /// A member echoed a nonce.
+    /// Acts on a nonce that a member echoed, according to its purpose.
     fn handle_answer(&mut self, now: Instant, nonce: u64, purpose: Purpose, slot: Slot) {
         match purpose {
             Purpose::Probe => {
@@ -325,7 +324,7 @@ impl Swim {
         }
     }
 
-    /// A member that we asked says that this node's id belongs to somebody else.
+    /// Handles a member's response that another node owns this node's id.
     fn handle_refusal(&mut self, now: Instant, from: Route, sender: NodeId, nonce: u64) {
         let asked = self.nonces.answer(now, nonce, &sender).is_some();
         if asked && self.refused_at.is_none_or(|at| now.since(at) >= REFUSAL_REST) {

@@ -1,4 +1,4 @@
-//! The table of other members: what each said of itself, what others say of it, and our session with it.
+//! The member table: each other member's statement, the accusation against it, and our session with it.
 //!
 //! Invariants: `order` holds every occupied slot, by node id; `reachable` counts the members whose state
 //! is reachable. A member's record is the one of the greatest incarnation that was verified.
@@ -14,10 +14,10 @@ use kepler_types::view::State;
 use crate::wire::gossip::{Announcement, Record, Statement, Update};
 use crate::wire::seal::Window;
 
-/// A place in the table; stays the same while the member is known.
+/// An index into the table. It is stable while the member is known.
 pub(super) type Slot = u32;
 
-/// What others say of a member, about `incarnation` or an earlier one.
+/// The accusation against a member. It applies to `incarnation` and earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) struct Accused {
     pub verdict: State,
@@ -30,14 +30,14 @@ pub(super) struct Session {
     /// [`Header::process`](crate::wire::seal::Header::process).
     pub process: (u64, u64),
     pub window: Window,
-    /// When a datagram of it was accepted last.
+    /// When its last datagram was accepted.
     pub heard: Instant,
-    /// When it last echoed a nonce of ours: it hears us, and we it.
+    /// When it last echoed one of our nonces, which proves that both directions work.
     pub answered: Instant,
     /// The counter of the datagram that brought the announcement.
     pub announced: u64,
     pub announcement: Option<Announcement>,
-    /// It has said something of itself since that did not come here.
+    /// The member has a newer statement that this node has not received.
     pub missed: bool,
     /// The source address of its latest datagram that was not forwarded.
     pub source: Option<SocketAddr>,
@@ -49,12 +49,12 @@ pub(super) struct Session {
 pub(super) struct Member {
     pub record: Arc<Record>,
     pub accused: Option<Accused>,
-    /// Known from an earlier run or by a contact that never answered: counts as dead, and nobody is told of it.
+    /// Known only from an earlier run. It counts as dead until confirmed, and is left out of exchanges.
     pub unheard: bool,
     /// The local health it reports.
     pub health: u8,
     pub session: Option<Box<Session>>,
-    /// A process that answered for it and turned out to have its id, but another key.
+    /// A process that answered under this member's id, but turned out to have another key.
     pub namesake: Option<(u64, u64)>,
 }
 
@@ -75,7 +75,7 @@ impl Member {
         self.record.key_tag()
     }
 
-    /// Where its datagrams come from, or else where it says it is.
+    /// The source address of its datagrams, or else the address that it announces.
     pub fn addr(&self) -> SocketAddr {
         self.session.as_ref().and_then(|session| session.source).unwrap_or_else(|| self.announced_addr())
     }
@@ -111,7 +111,7 @@ impl Member {
         }
     }
 
-    /// What it is suspected of, while that is not decided.
+    /// The accusation against the member, if it is still only a suspicion.
     pub fn suspicion(&self) -> Option<Accused> {
         self.accused.filter(|a| a.verdict == State::Suspect)
     }
@@ -131,7 +131,7 @@ impl Member {
 pub(super) struct Members {
     slots: Vec<Option<Member>>,
     free: Vec<Slot>,
-    /// With the ids, so that a search reads nothing but this.
+    /// Sorted by id. The ids are stored inline, so a binary search reads no other memory.
     order: Vec<(NodeId, Slot)>,
     reachable: usize,
     dead: BTreeSet<Slot>,
@@ -155,19 +155,19 @@ impl Members {
         self.slots.get(slot as usize)?.as_ref()
     }
 
-    /// For what does not touch the state: sessions and health.
+    /// Mutable access for changes that do not affect the state, such as sessions and health.
     pub fn session_mut(&mut self, slot: Slot) -> Option<&mut Member> {
         self.slots.get_mut(slot as usize)?.as_mut()
     }
 
-    /// Notes that a member hears us and answers.
+    /// Records that a member answered this node.
     pub fn note_answer(&mut self, slot: Slot, now: Instant) {
         if let Some(session) = self.session_mut(slot).and_then(|m| m.session.as_mut()) {
             session.answered = now;
         }
     }
 
-    /// Changes a member in whatever way.
+    /// Changes a member and updates the counts by state.
     pub fn change(&mut self, slot: Slot, change: impl FnOnce(&mut Member)) {
         let Some(member) = self.session_mut(slot) else { return };
         let before = member.state();
@@ -176,7 +176,7 @@ impl Members {
         self.recount(slot, Some(before), Some(after));
     }
 
-    /// Counts a member by its new state instead of the one before; it has none while it is not in the table.
+    /// Updates the counts after a change of state. `None` means that the member is not in the table.
     fn recount(&mut self, slot: Slot, before: Option<State>, after: Option<State>) {
         let reachable = |state: Option<State>| usize::from(state.is_some_and(State::is_reachable));
         self.reachable = self.reachable + reachable(after) - reachable(before);
@@ -217,17 +217,17 @@ impl Members {
         self.order.len()
     }
 
-    /// Members, this node not counted, that are neither dead nor gone.
+    /// The number of other members that are not dead and have not left.
     pub const fn reachable(&self) -> usize {
         self.reachable
     }
 
-    /// The dead, in no meaningful order.
+    /// The dead members, in no meaningful order.
     pub const fn dead(&self) -> &BTreeSet<Slot> {
         &self.dead
     }
 
-    /// By node id.
+    /// All members, ordered by node id.
     pub fn iter(&self) -> impl Iterator<Item = (Slot, &Member)> {
         self.order.iter().map(|(_, slot)| (*slot, self.at(*slot)))
     }

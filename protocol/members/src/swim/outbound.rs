@@ -1,4 +1,4 @@
-//! What goes out: packets with the news that fits, gossip rounds, and contacts to who is away.
+//! Outgoing datagrams: piggybacked updates, gossip rounds, and attempts to reach dead members and seeds.
 
 use std::net::SocketAddr;
 
@@ -13,27 +13,27 @@ use super::session::Purpose;
 use super::{Event, Swim, Transmit};
 use crate::wire::gossip::{Accusation, MAX_UPDATES, Message, Packet, Record, Update};
 
-/// Datagrams waiting to be sent, of each class.
+/// The capacity of each of the two send queues.
 const MAX_QUEUE: usize = 4_096;
 
 /// What a packet carries beside its message.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Extras {
-    /// Broadcasts. The packets of one handshake go without: each broadcast is sent a bounded number of times, and one
-    /// member would get many of them.
+    /// Piggyback broadcasts. Handshake packets do not, or one member would use up many of a broadcast's limited
+    /// transmissions.
     pub news: bool,
-    /// This node's own statement, for somebody who may not have it.
+    /// Include this node's statement, for a receiver that may lack it.
     pub introduce: bool,
-    /// Random members, for a newcomer.
+    /// Include the statements of random members, for a joining node.
     pub help: bool,
-    /// A nonce that proves, when it comes back, that the receiver is there now.
+    /// A nonce that the receiver must echo to prove that it is live.
     pub challenge: Option<u64>,
 }
 
 impl Extras {
     /// What most packets carry.
     pub const NEWS: Self = Self { news: true, introduce: false, help: false, challenge: None };
-    /// For who does not know this node, or not its latest statement.
+    /// For a receiver that lacks this node's latest statement.
     pub const INTRODUCTION: Self = Self { news: false, introduce: true, help: false, challenge: None };
 }
 
@@ -70,7 +70,7 @@ impl Swim {
         self.send(Route::direct(addr), None, Message::Ping { nonce }, Extras::NEWS);
     }
 
-    /// Refuses an id that is taken. The node that asked for it is told nothing else.
+    /// Tells a node that its id is taken. The packet carries no updates.
     pub(super) fn send_refusal(&mut self, route: Route, id: NodeId, nonce: u64) {
         let packet = self.packet(route, Message::Refused { nonce });
         let datagram = self.sealer.seal(Some(&id), &packet.to_bytes());
@@ -86,13 +86,13 @@ impl Swim {
             challenge: None,
             newcomer: !self.synced,
             unknown: false,
-            // Its lowest bits.
+            // Truncated to the low bits.
             latest: self.me.statement().incarnation as u16,
             via: route.via,
         }
     }
 
-    /// Sends a message, what its receiver has to know, and what else fits.
+    /// Sends a message with the updates that its receiver needs, and fills the rest with the extras.
     pub(super) fn send(
         &mut self,
         route: Route,
@@ -102,14 +102,13 @@ impl Swim {
     ) {
         let room = self.sealer.room(receiver.as_ref());
         let member = receiver.and_then(|id| self.members.find(&id));
-        // If somebody answers under the id of a member that is dead or has left, that is a new process, or a node
-        // with a new disk.
+        // A sender with the id of a dead or departed member is a new process, or a node with a new disk.
         let gone = member.filter(|(_, m)| !m.state().is_reachable());
         let unknown = member.is_none() || gone.is_some();
         let missed = member.and_then(|(_, m)| m.session.as_ref()).is_some_and(|session| session.missed);
         let packet = Packet { challenge, unknown: unknown || missed, ..self.packet(route, message) };
         let mut out = packet.to_bytes();
-        // What the receiver is accused of comes first: nobody else can answer it.
+        // An accusation against the receiver goes first, because only the receiver can refute it.
         if let Some(accusation) = member.and_then(|(slot, m)| self.accusation(slot, m)) {
             Update::Accusation(accusation).encode_to(&mut out);
         }
@@ -118,7 +117,7 @@ impl Swim {
             append_if_it_fits(&mut out, room, &self.me);
             except = Some(Subject::Me);
         }
-        // Such a node needs a greater incarnation than the one before it, so it is sent what that one said last.
+        // Such a node must exceed its predecessor's incarnation, so it gets the predecessor's last statement.
         if let Some((_, member)) = gone {
             append_if_it_fits(&mut out, room, &member.record);
         }
@@ -127,7 +126,7 @@ impl Swim {
             self.broadcasts.fill(&mut out, room, MAX_UPDATES - 16, limit, except);
         }
         if help {
-            // The way in where streams do not work yet.
+            // This lets a node join before streams work.
             for slot in self.choose(8) {
                 let member = self.members.get(slot);
                 member.into_iter().for_each(|m| append_if_it_fits(&mut out, room, &m.record));
@@ -146,7 +145,7 @@ impl Swim {
         queue.push_back(transmit);
     }
 
-    /// What is held against a member.
+    /// The accusation against a member, in its wire form.
     pub(super) fn accusation(&self, slot: Slot, member: &Member) -> Option<Accusation> {
         let accused = member.accused?;
         let mut accusers = self.suspicions.accusers(slot).to_vec();
@@ -162,17 +161,17 @@ impl Swim {
         })
     }
 
-    /// Up to `count` different random members that are here.
+    /// Up to `count` distinct random reachable members.
     pub(super) fn choose(&mut self, count: usize) -> Vec<Slot> {
         self.members.choose(&mut self.rng, count, |_, m| m.state().is_reachable())
     }
 
-    /// Whether to leave a member out this time: a struggling one is asked less often, so that it gets round to answering.
+    /// Whether to skip a member this time. An overloaded member gets fewer messages, so that it can catch up.
     pub(super) fn spares(&mut self, health: u8) -> bool {
         health > 0 && self.rng.u8(..=health) > 0
     }
 
-    /// One round of gossip: the news to a few random members.
+    /// One gossip round: sends the queued broadcasts to a few random members.
     pub(super) fn gossip(&mut self) {
         if !self.broadcasts.is_empty() {
             let fanout = if self.broadcasts.len() > 32 { 2 * FANOUT } else { FANOUT };
@@ -189,8 +188,8 @@ impl Swim {
         }
     }
 
-    /// Tries to reach who is away: the dead, persisted peers, seeds. For ever, at a low rate, so that any
-    /// partition heals; a node without company tries harder.
+    /// Pings dead members, persisted peers and seeds. This goes on forever at a low rate, so that any partition heals.
+    /// A node that reaches no other member tries more addresses, more often.
     pub(super) fn contact_absent(&mut self, now: Instant) {
         let alone = self.members.reachable() == 0;
         let is_here = |seed: &SocketAddr| {
@@ -240,7 +239,7 @@ impl Swim {
     }
 }
 
-/// Appends what a member says of itself, if there is room for it.
+/// Appends a member's signed statement if it fits.
 fn append_if_it_fits(out: &mut Vec<u8>, room: usize, record: &Record) {
     let bytes = Update::of(record).to_bytes();
     if out.len() + bytes.len() <= room {

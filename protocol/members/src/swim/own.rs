@@ -1,4 +1,4 @@
-//! What this node says of itself, and what it answers to those who say otherwise.
+//! This node's own statement, and the refutation of accusations against it.
 
 use std::net::{IpAddr, Ipv4Addr};
 
@@ -10,14 +10,14 @@ use super::outbound::Extras;
 use super::{Event, Swim};
 use crate::wire::gossip::{Claim, MAX_INCARNATION, Message, Record, Statement, Update};
 
-/// Members that hear of a refutation at once.
+/// The number of members that a refutation is sent to immediately.
 const REFUTE_FANOUT: usize = 6;
 
-/// Members told of a goodbye directly.
+/// The number of members that a stopping node notifies directly.
 const FAREWELLS: usize = 16;
 
 impl Swim {
-    /// Admitted and caught up (`alive`), or not (`joining`). Changes nothing for a node that is leaving.
+    /// Announces `alive` if the node is admitted and caught up, otherwise `joining`. A leaving node stays `leaving`.
     pub fn set_ready(&mut self, ready: bool) {
         self.ready = ready;
         if self.me.statement().state != State::Leaving {
@@ -25,13 +25,13 @@ impl Swim {
         }
     }
 
-    /// Changes what this node says of itself; its key stays.
+    /// Announces new metadata. The key cannot change.
     pub fn set_metadata(&mut self, metadata: Metadata) {
         let key = self.me.statement().metadata.key;
         self.speak(|own| own.metadata = Metadata { key, ..metadata });
     }
 
-    /// Announces another address, and the machine's own if that is a router's.
+    /// Announces a new address. `local` is the machine's own address if `addr` belongs to a router.
     pub fn set_addr(&mut self, addr: IpAddr, local: Option<Ipv4Addr>) {
         self.speak(|own| (own.metadata.addr, own.metadata.local) = (addr, local));
     }
@@ -42,28 +42,28 @@ impl Swim {
         self.speak(|own| own.metadata.relays = relays);
     }
 
-    /// Begins to leave: this node owns nothing from now on and drains what it has.
+    /// Starts a decommission: this node gives up its ring tokens and drains its data.
     pub fn leave(&mut self) {
         self.speak(|own| own.state = State::Leaving);
     }
 
-    /// Calls a leave off: this node owns its share again, once it is ready.
+    /// Cancels a decommission: this node returns to the ring once it is ready.
     pub fn stay(&mut self) {
         let state = if self.ready { State::Alive } else { State::Joining };
         self.speak(|own| own.state = state);
     }
 
-    /// Ends a leave. Some members are told at once; nothing more is done after that.
+    /// Completes a decommission: notifies some members and stops the state machine.
     pub fn left(&mut self) {
         self.say_goodbye(State::Left);
     }
 
-    /// Says that this process ends. Nobody waits for a suspicion; a restart is a higher incarnation.
+    /// Announces that this process stops, so that peers need no suspicion timeout. A restart has a higher incarnation.
     pub fn announce_dead(&mut self) {
         self.say_goodbye(State::Dead);
     }
 
-    /// Tells random members the last words; the machine does nothing after that.
+    /// Sends the final statement to random members and stops the state machine.
     fn say_goodbye(&mut self, state: State) {
         if self.stopped {
             return;
@@ -81,7 +81,7 @@ impl Swim {
         self.stopped = true;
     }
 
-    /// Says something else of this node, if it is something else.
+    /// Applies `change` to this node's statement, and signs the result if it differs.
     fn speak(&mut self, change: impl FnOnce(&mut Statement)) {
         let mut statement = self.me.statement().clone();
         change(&mut statement);
@@ -90,7 +90,7 @@ impl Swim {
         }
     }
 
-    /// Says the same with an incarnation greater than `incarnation`.
+    /// Signs the current statement again with an incarnation greater than `incarnation`.
     pub(super) fn raise_above(&mut self, incarnation: u64) {
         self.sign(Statement { incarnation, ..self.me.statement().clone() });
     }
@@ -115,7 +115,7 @@ impl Swim {
         self.broadcasts.push(Subject::Me, Update::of(&self.me).to_bytes());
     }
 
-    /// Somebody repeats what this node, or one of the same name, once said.
+    /// Handles a received statement that bears this node's id.
     pub(super) fn hear_oneself(&mut self, claim: Claim, statement: Statement) {
         let own = self.me.statement();
         let incarnation = statement.incarnation;
@@ -124,13 +124,14 @@ impl Swim {
         if !louder || incarnation - own.incarnation > MAX_JUMP {
             return;
         }
-        // This node said it before its disk was set back, or it is from a dead node that had this id before.
+        // The statement is from before this node's disk was restored, or from a dead node that had the same id.
         if self.verify(claim, statement).is_some() {
             self.raise_above(incarnation);
         }
     }
 
-    /// Others doubt this node, or who has this `key`: it says otherwise, louder.
+    /// Refutes an accusation against this node by broadcasting a higher incarnation. One against another `key` is
+    /// ignored.
     pub(super) fn refute(&mut self, key: u64, incarnation: u64) {
         let own = self.me.statement().incarnation;
         if key != self.me.key_tag() || self.stopped || incarnation > own + MAX_JUMP {
@@ -141,8 +142,7 @@ impl Swim {
             self.raise_above(incarnation);
             self.push_event(Event::Refuted { incarnation: self.me.statement().incarnation });
         } else if !self.broadcasts.contains(Subject::Me) {
-            // It was answered already, but whoever accuses has not heard the answer: perhaps nobody could at the
-            // time.
+            // The accusation is already refuted, but the accuser has missed that, perhaps in a partition.
             self.spread_own_word();
         } else {
             return;

@@ -1,8 +1,9 @@
-//! Probes: asking one member at a time whether it is alive, directly, through others, over a stream.
+//! Probes: testing whether a member is alive, by a direct ping, then through helpers and over a stream.
 //!
-//! SWIM (Das, Gupta, Motivala, 2002), sections 3 and 4.3: targets are taken in a random order that
-//! is drawn anew after each round, so everybody is asked within two rounds. One probe is started per period.
-//! Suspicions heard from others start further ones at once, which is how a suspicion is confirmed independently.
+//! SWIM (Das, Gupta, Motivala, 2002), sections 3 and 4.3. One probe starts in each period. Targets are taken in a
+//! random order that is reshuffled each round. If no path reaches the target, this node suspects it (see
+//! [`super::suspicion`]). A suspicion received from another member can start an extra probe, which confirms it
+//! independently.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -16,7 +17,7 @@ use super::session::Purpose;
 use super::{Event, Swim};
 use crate::wire::gossip::Message;
 
-/// Probes under way at most.
+/// The most probes that are open at once.
 const MAX_PROBES: usize = 32;
 
 /// One probe under way.
@@ -24,15 +25,15 @@ const MAX_PROBES: usize = 32;
 struct Probe {
     slot: Slot,
     sent: Instant,
-    /// When others are asked to help.
+    /// When the direct ping times out and the indirect probe starts. `None` afterwards.
     direct: Option<Instant>,
-    /// When it has failed.
+    /// When the whole probe times out.
     verdict: Instant,
     helpers: u8,
     nacks: u8,
-    /// The stream did not reach it either.
+    /// The stream probe failed too.
     refused: bool,
-    /// It has been given one period more.
+    /// The probe was extended by one period to wait for the stream probe.
     extended: bool,
 }
 
@@ -42,7 +43,7 @@ impl Probe {
     }
 }
 
-/// The order of the round, and the probes under way by their nonces.
+/// The targets of the current round, and the open probes by nonce.
 #[derive(Debug, Default)]
 pub(super) struct Probes {
     order: Vec<Slot>,
@@ -51,7 +52,7 @@ pub(super) struct Probes {
 }
 
 impl Probes {
-    /// Puts a new member at a random place of what is left of the round.
+    /// Inserts a new member at a random position in the rest of the round.
     pub fn add(&mut self, rng: &mut fastrand::Rng, slot: Slot) {
         self.order.push(slot);
         let last = self.order.len() - 1;
@@ -62,12 +63,12 @@ impl Probes {
         self.open.values().map(Probe::next).min()
     }
 
-    /// Forgets what is under way without a verdict.
+    /// Drops all open probes without a verdict.
     pub fn abandon(&mut self) {
         self.open.clear();
     }
 
-    /// Ends a probe because its target answered; says when it was sent, if there was one.
+    /// Ends a probe whose target answered. Returns when it started, if it was still open.
     pub fn succeed(&mut self, nonce: u64) -> Option<Instant> {
         self.open.remove(&nonce).map(|probe| probe.sent)
     }
@@ -129,7 +130,7 @@ impl Swim {
         }
     }
 
-    /// Steps every probe whose time has come.
+    /// Advances every probe whose timeout has passed.
     pub(super) fn handle_probe_timeouts(&mut self, now: Instant) {
         while let Some(nonce) = self.probes.due(now) {
             let Some(probe) = self.probes.open.get_mut(&nonce) else { return };
@@ -138,7 +139,7 @@ impl Swim {
                 self.doubt_route(slot);
                 self.ask_helpers(nonce, slot);
             } else if !probe.refused && !probe.extended {
-                // The stream has not said anything yet: it gets one period more.
+                // The stream probe has no result yet, so it gets one more period.
                 probe.extended = true;
                 probe.verdict = now + self.config.period;
             } else {
@@ -165,7 +166,7 @@ impl Swim {
         self.push_event(Event::StreamProbe { target: id, token: nonce });
     }
 
-    /// Nobody reached the target.
+    /// Suspects the target of a probe that no path reached.
     fn fail_probe(&mut self, now: Instant, nonce: u64) {
         let Some(probe) = self.probes.open.remove(&nonce) else { return };
         // If the helpers did not answer either, the fault is probably ours (Lifeguard, section IV-A).
@@ -173,7 +174,7 @@ impl Swim {
         self.suspect(now, probe.slot);
     }
 
-    /// What a stream probe found: `ok` if the member answered over the swarm.
+    /// Takes the result of an [`Event::StreamProbe`]: `ok` if the member answered.
     pub fn handle_stream_probe(&mut self, now: Instant, token: u64, ok: bool) {
         let Some(probe) = self.probes.open.get_mut(&token) else { return };
         if ok {

@@ -1,9 +1,9 @@
 //! Fresh nonces and the sessions that they prove.
 //!
-//! A datagram counts only within a session: its sender's present process (epoch) has answered a
-//! fresh nonce of ours, and its counter is new. Datagrams of anybody else are answered with a
-//! challenge and kept aside, one a sender; they take effect once the challenge is answered by the same
-//! process. So neither a restart of ours nor one of theirs makes old datagrams new again.
+//! A datagram takes effect only within a session: the sender's current process (epoch) has echoed a fresh nonce of
+//! ours, and the datagram's counter is new. A sender without a session, a *stranger*, gets a challenge. One datagram
+//! for each stranger is stashed, and takes effect once the same process answers. A restart on either side therefore
+//! does not allow replays.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -15,13 +15,13 @@ use super::route::Route;
 use crate::wire::gossip::{Packet, Update};
 use crate::wire::seal::Header;
 
-/// Nonces remembered at most; the one that ends first makes room.
+/// The most outstanding nonces. At the limit, the one that expires first is evicted.
 const MAX_NONCES: usize = 8_192;
 
-/// Strangers challenged at once at most.
+/// The most strangers with an open challenge.
 const MAX_CHALLENGES: usize = 1_024;
 
-/// A stranger's datagram takes effect if its process sent at most so many others until it answered.
+/// A stashed datagram takes effect only if its counter is at most this far behind that of the challenge's answer.
 const STASH_WINDOW: u64 = 64;
 
 /// How long a challenge may be answered.
@@ -31,7 +31,7 @@ pub(super) const CHALLENGE_LIFE: Duration = Duration::from_secs(5);
 const PACE: Duration = Duration::from_millis(100);
 const PACE_ANSWERS: u8 = 4;
 
-/// What a nonce was drawn for.
+/// The reason why a nonce was sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     Probe,
@@ -78,7 +78,7 @@ impl Nonces {
         nonce
     }
 
-    /// Takes a nonce that `from` echoed, if it was drawn for `from` or for anybody.
+    /// Consumes an unexpired nonce that `from` echoed, if it was sent to `from` or to a seed of unknown id.
     pub fn answer(&mut self, now: Instant, nonce: u64, from: &NodeId) -> Option<Purpose> {
         let asked = self.asked.get(&nonce)?;
         if asked.until < now || asked.to.is_some_and(|to| to != *from) {
@@ -94,7 +94,7 @@ impl Nonces {
 /// A datagram that was opened and parsed.
 #[derive(Debug)]
 pub(super) struct Received {
-    /// The way it came, which is the way to answer.
+    /// The route that it arrived on, which the response takes too.
     pub from: Route,
     pub header: Header,
     pub packet: Packet,
@@ -116,7 +116,7 @@ pub(super) struct Challenges {
 }
 
 impl Challenges {
-    /// Keeps a stranger's datagram; says whether the stranger may be answered now.
+    /// Stashes a stranger's datagram. Returns whether the limits allow a response now.
     pub fn keep(&mut self, now: Instant, received: Received) -> bool {
         let sender = received.header.sender;
         if let Some(stash) = self.open.get_mut(&sender)
@@ -135,7 +135,7 @@ impl Challenges {
         true
     }
 
-    /// What was kept of a process that now answered with the datagram of this header.
+    /// Takes the stashed datagram of the process that has just answered its challenge, if it is recent enough.
     pub fn release(&mut self, now: Instant, answer: &Header) -> Option<Received> {
         let Stash { received, at, .. } = self.open.remove(&answer.sender)?;
         let gap = answer.counter.checked_sub(received.header.counter);

@@ -1,7 +1,12 @@
-//! Suspicions: the wait between suspect and dead, shortened by independent confirmations.
+//! Suspicions: the timers between suspect and dead.
 //!
-//! Lifeguard, section IV-B: with C of K confirmations the timeout is
-//! `max(min, max - (max - min) * log(C + 1) / log(K + 1))`.
+//! A failed probe makes its target a suspect. The prober broadcasts the accusation, and each member that receives it
+//! starts its own timer. The suspect ends all of them by broadcasting a higher incarnation
+//! ([`Swim::refute`](super::Swim::refute)). If a timer expires first, that member declares the suspect dead and
+//! broadcasts the verdict. [`super::update`] has these transitions.
+//!
+//! Each further member whose own probe fails confirms the suspicion and shortens the timer. With C of K confirmations
+//! the timeout is `max(min, max - (max - min) * log(C + 1) / log(K + 1))` (Lifeguard, section IV-B).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -42,7 +47,7 @@ pub(super) struct Suspicions {
 }
 
 impl Suspicions {
-    /// Begins one, unless it is under way; `others` can confirm it.
+    /// Starts a suspicion unless one is open. `others` is the number of members that could confirm it.
     pub fn start(
         &mut self,
         now: Instant,
@@ -67,7 +72,7 @@ impl Suspicions {
         self.set_deadline(slot, deadline);
     }
 
-    /// Adds accusers; says whether one was new and counted.
+    /// Adds accusers, which may shorten the timeout. Returns whether any was new and counted.
     pub fn confirm(&mut self, slot: Slot, accusers: &[NodeId]) -> bool {
         let Some(suspicion) = self.open.get_mut(&slot) else { return false };
         let before = suspicion.accusers.len();
@@ -84,19 +89,19 @@ impl Suspicions {
         true
     }
 
-    /// Who stands behind one.
+    /// The members whose probes of the suspect failed.
     pub fn accusers(&self, slot: Slot) -> &[NodeId] {
         self.open.get(&slot).map_or(&[], |s| &s.accusers)
     }
 
-    /// Ends one: refuted, or decided.
+    /// Ends a suspicion after a refutation or a verdict.
     pub fn end(&mut self, slot: Slot) {
         if let Some(suspicion) = self.open.remove(&slot) {
             self.deadlines.remove(&(suspicion.deadline, slot));
         }
     }
 
-    /// Gives every suspicion `by` more time: this node was away and cannot know what it missed.
+    /// Extends every suspicion, because this node was stalled and may have missed refutations.
     pub fn postpone_all(&mut self, by: Duration) {
         self.deadlines.clear();
         for (slot, suspicion) in &mut self.open {
@@ -115,12 +120,12 @@ impl Suspicions {
         }
     }
 
-    /// One whose time is up.
+    /// A suspect whose timer has expired.
     pub fn due(&self, now: Instant) -> Option<Slot> {
         self.deadlines.first().filter(|(at, _)| *at <= now).map(|(_, slot)| *slot)
     }
 
-    /// When the next one's time is up.
+    /// When the next timer expires.
     pub fn next(&self) -> Option<Instant> {
         self.deadlines.first().map(|(at, _)| *at)
     }

@@ -231,7 +231,7 @@ fn a_wildcard_datagram_changes_nothing_until_its_sender_answered() {
     assert_eq!(ping.to, addr(1));
     seed.handle_datagram(Instant::ZERO, addr(2), &ping.datagram);
     assert_eq!(seed.member(&id("joiner")), None);
-    // The same bytes sent back to their sender, or again, are nothing.
+    // Reflected and replayed datagrams have no effect.
     joiner.handle_datagram(Instant::ZERO, addr(1), &ping.datagram);
     assert_eq!(joiner.counters().misaddressed, 1);
     let mut nodes = BTreeMap::from([(1, seed), (2, joiner)]);
@@ -275,7 +275,7 @@ fn who_is_on_no_roster_owns_nothing_whatever_it_says() {
     for (members, owners) in [
         (&[("a", 1), ("b", 2)][..], &["a", "b"][..]),
         (&[("a", 1)], &["a"]),
-        // It has taken the id of a member, whose key it has not.
+        // The node has a member's id, but another key.
         (&[("a", 1), ("b", 3)], &["a"]),
     ] {
         a.set_roster(&roster(1, members));
@@ -410,7 +410,7 @@ fn a_huge_exchange_is_taken_over_in_parts() {
 proptest! {
     #![proptest_config(ProptestConfig::with_cases(300))]
 
-    /// A member's key holder sends what it likes: nothing panics, and queues stay bounded.
+    /// Arbitrary messages under a member's key cause no panic, and queues stay bounded.
     #[test]
     fn sealed_nonsense_never_panics(bodies in prop::collection::vec(prop::collection::vec(any::<u8>(), 0..200), 1..20)) {
         let (mut a, b) = pair();
@@ -461,7 +461,7 @@ fn who_left_and_is_back_with_a_new_disk_is_found_by_those_who_have_it_as_a_seed(
     b.leave();
     b.left();
     a.apply_claim(Instant::ZERO, b.me.claim().clone(), true);
-    // It knows nobody, and has no seed that knows anybody.
+    // The node knows no members, and neither does any seed.
     let mut nodes = BTreeMap::from([(1, a), (3, swim("b", 3))]);
     let mut now = Instant::ZERO;
     for _ in 0..300 {

@@ -1,11 +1,10 @@
-//! Membership updates: which word outweighs which.
+//! Applies membership updates, by these rules of precedence:
 //!
-//! - A claim (signed by its subject) with a greater incarnation replaces everything earlier.
-//! - An accusation holds against an incarnation that is not greater than the one it names: suspect over alive, dead
-//!   over suspect. Its subject answers it with a greater incarnation.
-//! - Another key takes a node id over only from a member that is dead or gone, and with a greater incarnation,
-//!   so that the predecessor's words never come back. Who hears of such a takeover and believes the predecessor to be
-//!   here suspects it.
+//! - A claim (a statement signed by its subject) with a higher incarnation replaces everything earlier.
+//! - An accusation applies to the incarnation that it names and to lower ones. Suspect overrides alive, and dead
+//!   overrides suspect. The subject refutes it with a higher incarnation.
+//! - Another key can take over a node id only from a member that is dead or has left. It needs a higher incarnation, so
+//!   that the predecessor's statements never apply again. A node that still sees the predecessor alive suspects it.
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -20,7 +19,7 @@ use super::member::{Accused, Member, Slot};
 use super::{Event, Swim};
 use crate::wire::gossip::{Accusation, Claim, Record, Statement, Update};
 
-/// Of all members that hear of a suspicion, about so many look for themselves.
+/// About this many of the members that receive a new suspicion probe the suspect themselves.
 const CONFIRMERS: f64 = 6.0;
 
 impl Swim {
@@ -32,7 +31,7 @@ impl Swim {
         }
     }
 
-    /// Changes a member and says so if its state or metadata differs after that.
+    /// Changes a member, updates its suspicion and probing, and emits an event if its state or metadata changed.
     pub(super) fn transition(&mut self, slot: Slot, change: impl FnOnce(&mut Member)) {
         let Some((was, record)) = self.members.get(slot).map(|m| (m.state(), m.record.clone())) else {
             return;
@@ -73,8 +72,8 @@ impl Swim {
             return;
         }
         if !same_key && member.state().is_reachable() {
-            // Whoever believes the other key saw this member die. Others cannot check that for us: their probes would
-            // reach the other node.
+            // The members that accepted the new key saw this member die. An indirect probe cannot check that, because
+            // the helpers would reach the new node.
             if !self.has_answered_lately(now, member) {
                 self.suspect(now, slot);
             }
@@ -107,7 +106,7 @@ impl Swim {
         record
     }
 
-    /// A member that was not known.
+    /// Adds a member that was not known.
     fn welcome(&mut self, claim: Claim, statement: Statement, spread: bool) {
         let Some(record) = self.verify(claim, statement) else { return };
         if self.members.len() >= MAX_MEMBERS {
@@ -140,8 +139,8 @@ impl Swim {
         if !holds || !own.state.is_reachable() || member.accused.is_some_and(|a| a.verdict == State::Dead) {
             return;
         }
-        // A member that answered us after the suspicion must have begun is not dead. It only has to hear of the
-        // suspicion.
+        // A member that answered us after the suspicion must have begun is not dead. It only has to learn of the
+        // accusation, so a verdict counts as a suspicion.
         let doubtful = self.has_answered_lately(now, member) && !member.unheard;
         if verdict == State::Dead && !doubtful {
             self.condemn(slot, incarnation, accusers);
@@ -153,7 +152,7 @@ impl Swim {
         }
     }
 
-    /// Time within which a member's answer outweighs what others say of it.
+    /// How long a member's direct answer overrides a verdict that it is dead.
     pub(super) fn trust_window(&self) -> Duration {
         self.config.suspicion_bounds(self.members.reachable() + 1).0
     }
@@ -162,14 +161,14 @@ impl Swim {
         member.session.as_ref().is_some_and(|session| now.since(session.answered) < self.trust_window())
     }
 
-    /// This node found a member silent.
+    /// Suspects a member on this node's own evidence.
     pub(super) fn suspect(&mut self, now: Instant, slot: Slot) {
         let Some(member) = self.members.get(slot).filter(|m| m.state().is_reachable()) else { return };
         let incarnation = member.statement().incarnation;
         self.accuse(now, slot, incarnation, &[self.config.id]);
     }
 
-    /// Suspects a member, or confirms a suspicion that is open. Says whether it is a new one.
+    /// Starts a suspicion, or confirms an open one. Returns whether it is new.
     fn accuse(&mut self, now: Instant, slot: Slot, incarnation: u64, accusers: &[NodeId]) -> bool {
         let Some(member) = self.members.get(slot) else { return false };
         if let Some(accused) = member.suspicion() {
@@ -184,7 +183,7 @@ impl Swim {
         }
         let members = self.members.reachable() + 1;
         let (least, most) = self.config.suspicion_bounds(members);
-        // If this node or the member is struggling, it gets more time. A healthy cluster is not slowed down by that.
+        // The timeout is longer if this node or the suspect is overloaded. A healthy cluster is not slowed down.
         let patience = 1.0 + f64::from(self.health.value().max(member.health)) / 2.0;
         let bounds = (least.mul_f64(patience), most.mul_f64(patience));
         self.suspicions.start(now, slot, accusers, bounds, members.saturating_sub(3));
@@ -200,22 +199,22 @@ impl Swim {
         }
     }
 
-    /// The time of a suspicion is up.
+    /// Declares a suspect dead when its timer expires, unless it has answered this node recently.
     pub(super) fn decide(&mut self, now: Instant, slot: Slot) {
         let member = self.members.get(slot).and_then(|m| Some((m, m.accused?)));
         let Some((member, accused)) = member else { return self.suspicions.end(slot) };
         let trusted = member.session.as_ref().map(|s| s.answered + self.trust_window());
-        // Compared as instants, which are whole microseconds: a suspicion put off until now would be due again at
-        // once, for ever.
+        // Compare instants, which are whole microseconds. A suspicion postponed until `now` would be due again in an
+        // endless loop.
         if let Some(until) = trusted.filter(|until| *until > now) {
-            // It answers us, so it will hear what it is accused of.
+            // The suspect still answers, so it will receive the accusation and can refute it.
             return self.suspicions.set_deadline(slot, until);
         }
         let accusers = self.suspicions.accusers(slot).to_vec();
         self.condemn(slot, accused.incarnation, accusers);
     }
 
-    /// Takes a member for dead and tells the others on whose word.
+    /// Marks a member dead, and broadcasts the verdict with its accusers.
     fn condemn(&mut self, slot: Slot, incarnation: u64, accusers: Vec<NodeId>) {
         self.transition(slot, |m| {
             m.accused = Some(Accused { verdict: State::Dead, incarnation });

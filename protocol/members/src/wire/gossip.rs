@@ -11,20 +11,20 @@ use minicbor::{Decode, Decoder, Encode};
 
 pub use super::statement::{Claim, InvalidMessage, MAX_INCARNATION, Record, Statement};
 
-/// Updates in one datagram at most.
+/// The most updates in one datagram.
 pub const MAX_UPDATES: usize = 64;
 
-/// Who stands behind one accusation at most; more confirm nothing.
+/// The most accusers in one accusation. More would not shorten the suspicion.
 pub const MAX_ACCUSERS: usize = 4;
 
 /// The greatest length of a full-state exchange, one way, in bytes.
 pub const MAX_EXCHANGE: usize = kepler_types::wire::MAX_CALL_BYTES;
 
-/// Updates in one exchange at most. What a member says of itself and others hold against it takes more than 128 bytes, so
-/// whoever sends more of them says nothing with most, and would only have them kept in many times the memory.
+/// The most updates in one exchange. A member's statement and accusation take more than 128 bytes together. A longer
+/// list is therefore mostly empty updates, which take many times their size in memory.
 const MAX_EXCHANGE_UPDATES: usize = MAX_EXCHANGE / 64;
 
-/// What a node tells of its catalog in every datagram, without raising its incarnation.
+/// The summary of a node's catalog that every datagram carries. Changing it needs no new incarnation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Announcement {
@@ -42,28 +42,28 @@ pub struct Announcement {
     pub roster: u64,
 }
 
-/// Others' word about a member: they may suspect it or declare it dead, nothing else.
+/// A report by other members that a member is suspect or dead.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Accusation {
-    /// Whom.
+    /// The accused member.
     #[n(0)]
     pub subject: NodeId,
     /// [`key_tag`] of the subject's key.
     #[n(1)]
     pub key: u64,
-    /// Which incarnation of it.
+    /// The incarnation that is accused.
     #[n(2)]
     pub incarnation: u64,
     /// [`State::Suspect`] or [`State::Dead`].
     #[n(3)]
     pub verdict: State,
-    /// Who found so independently; 1 to [`MAX_ACCUSERS`].
+    /// The members that independently failed to reach the subject; 1 to [`MAX_ACCUSERS`].
     #[cbor(n(4), decode_with = "few_accusers")]
     pub accusers: Vec<NodeId>,
 }
 
-/// Gives up on a list that is too long before it is in memory: an id is kept in 30 times the bytes that say it.
+/// Rejects an overlong list while decoding it, because an id can take 30 times its encoded size in memory.
 fn few_accusers<C>(
     decoder: &mut Decoder<'_>,
     context: &mut C,
@@ -78,14 +78,14 @@ fn few_accusers<C>(
     Ok(accusers)
 }
 
-/// One piece of news. A kind that is not known decodes as [`Update::Unknown`] and is skipped.
+/// A membership update. An unknown kind decodes as [`Update::Unknown`] and is skipped.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Update {
-    /// A member's own words.
+    /// A member's signed statement about itself.
     Claim(Claim),
-    /// Others' words.
+    /// Other members' report about a member.
     Accusation(Accusation),
-    /// Something of a later version.
+    /// A kind that a later release added.
     Unknown,
 }
 
@@ -99,7 +99,7 @@ struct WireUpdate<C, A> {
 }
 
 impl Update {
-    /// What a member said of itself last.
+    /// The update that carries a member's statement.
     pub fn of(record: &Record) -> Self {
         Self::Claim(record.claim().clone())
     }
@@ -114,7 +114,7 @@ impl Update {
         minicbor::encode(wire, out).expect("encoding to memory does not fail");
     }
 
-    /// The update alone.
+    /// Encodes the update by itself.
     pub fn to_bytes(&self) -> Vec<u8> {
         let mut out = Vec::new();
         self.encode_to(&mut out);
@@ -137,44 +137,45 @@ impl Update {
     }
 }
 
-/// What a datagram is for.
+/// The message of a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Message {
-    /// Are you there? Answered by [`Message::Ack`] with the nonce.
+    /// A direct probe. Answered by [`Message::Ack`] with the nonce.
     #[n(0)]
     Ping {
         /// Fresh and random.
         #[n(0)]
         nonce: u64,
     },
-    /// Ask `target` for me. Answered by [`Message::Relayed`] or [`Message::Nack`].
+    /// Asks a helper to ping `target`. Answered by [`Message::Nack`], and by [`Message::Relayed`] if the target
+    /// responds.
     #[n(1)]
     PingReq {
-        /// Echoed to the asker.
+        /// Echoed in the responses.
         #[n(0)]
         nonce: u64,
-        /// Whom to ask.
+        /// The member to ping.
         #[n(1)]
         target: NodeId,
     },
     /// The answer to a ping or a challenge.
     #[n(2)]
     Ack {
-        /// What was asked.
+        /// The nonce of the ping or challenge.
         #[n(0)]
         nonce: u64,
     },
     /// The target of a ping-req answered.
     #[n(3)]
     Relayed {
-        /// What was asked.
+        /// The nonce of the ping-req.
         #[n(0)]
         nonce: u64,
     },
-    /// The target of a ping-req has not answered yet, but the helper is there (Lifeguard, section IV-A).
+    /// The helper received a ping-req, and its target has not answered yet (Lifeguard, section IV-A).
     #[n(4)]
     Nack {
-        /// What was asked.
+        /// The nonce of the ping-req.
         #[n(0)]
         nonce: u64,
     },
@@ -184,7 +185,7 @@ pub enum Message {
     /// Your node id belongs to a live node with another key.
     #[n(6)]
     Refused {
-        /// The ping's.
+        /// The nonce of the refused ping.
         #[n(0)]
         nonce: u64,
     },
@@ -194,29 +195,28 @@ pub enum Message {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Packet {
-    /// What it is for.
+    /// The message.
     #[n(0)]
     pub message: Message,
     /// The sender's cluster, once it knows.
     #[n(1)]
     pub cluster: Option<ClusterId>,
-    /// What the sender tells of its catalog.
+    /// The summary of the sender's catalog.
     #[n(2)]
     pub announcement: Option<Announcement>,
-    /// The sender's local health multiplier, 0 (well) to 8: peers are patient with a struggling node.
+    /// The sender's local health multiplier, 0 (healthy) to 8. Peers lengthen their timeouts by it.
     #[n(3)]
     pub health: u8,
-    /// A fresh nonce: the sender does not trust this process of the receiver's before it is echoed by an ack.
+    /// A fresh nonce. The sender trusts the receiver's process only after an ack has echoed it.
     #[n(4)]
     pub challenge: Option<u64>,
-    /// The sender knows few members and would like to be told of some.
+    /// The sender has not completed a full-state exchange, and asks for some members' statements.
     #[n(5)]
     pub newcomer: bool,
-    /// The sender has no statement of the receiver's, or not the latest: the answer should bring it.
+    /// The sender lacks the receiver's latest statement, and asks for it.
     #[n(6)]
     pub unknown: bool,
-    /// The lowest bits of the incarnation of the sender's latest statement: who has another, and so
-    /// has missed a rumour, notices.
+    /// The low bits of the sender's incarnation. A receiver that knows another one has missed a broadcast.
     #[cbor(n(7), default)]
     pub latest: u16,
     /// The member that forwards this datagram to its receiver; since [`RELAYS`](kepler_types::level::RELAYS).
@@ -228,7 +228,7 @@ impl Packet {
     /// Parses a datagram's plain bytes.
     ///
     /// # Errors
-    /// When they are no packet, or hold more than [`MAX_UPDATES`] updates.
+    /// The bytes are malformed, or hold more than [`MAX_UPDATES`] updates.
     pub fn decode(bytes: &[u8]) -> Result<(Self, Vec<Update>), InvalidMessage> {
         let mut decoder = Decoder::new(bytes);
         let packet = decoder.decode().map_err(|_| InvalidMessage::Malformed)?;
@@ -265,7 +265,7 @@ impl ExchangeHead {
     /// Parses one side of a full-state exchange.
     ///
     /// # Errors
-    /// When it is none, longer than [`MAX_EXCHANGE`], or says nothing in too many updates.
+    /// The bytes are malformed, exceed [`MAX_EXCHANGE`], or hold too many updates.
     pub fn decode(bytes: &[u8]) -> Result<(Self, Vec<Update>), InvalidMessage> {
         if bytes.len() > MAX_EXCHANGE {
             return Err(InvalidMessage::Malformed);

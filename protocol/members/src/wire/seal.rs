@@ -1,4 +1,4 @@
-//! Sealed datagrams: who may speak to whom, and that nothing is heard twice.
+//! Sealed datagrams: encryption, authentication and replay protection for gossip.
 //!
 //! A datagram is a clear header followed by XChaCha20-Poly1305 ciphertext:
 //!
@@ -17,12 +17,11 @@
 //!   random and drawn once a process. Two nodes share keys, so what keeps their nonces apart is the
 //!   salt: a nonce repeats only if two processes draw the same 64 random bits *and* run under the same
 //!   epoch. A process that somehow reuses an epoch (a cloned disk) is kept apart by the salt as well.
-//! - **Replays** are refused by a [`Window`] over the counter, one for each sender and epoch. That an
-//!   epoch is the sender's present one is proved by its answer to a fresh random nonce; that
-//!   is the session's business, in [`crate::swim`].
-//! - **First contact.** A joiner knows a seed's address and not its name. The receiver may then be
-//!   empty, the *wildcard*. Such a datagram changes no state at its receiver; it may only
-//!   ask for an answer that echoes its nonce, and the answer is addressed by name.
+//! - **Replays** are refused by a [`Window`] over the counter, one for each sender and epoch. The sessions of
+//!   [`crate::swim`] prove that an epoch is current, by having the sender echo a fresh random nonce.
+//! - **First contact.** A joining node knows a seed's address but not its id. The receiver may then be empty, the
+//!   *wildcard*. Such a datagram changes no state at its receiver. It may only ask for a response that echoes its
+//!   nonce, and that response is addressed by id.
 
 use chacha20poly1305::aead::{AeadInOut, KeyInit};
 use chacha20poly1305::{Tag, XChaCha20Poly1305, XNonce};
@@ -35,7 +34,7 @@ pub const MAX_DATAGRAM: usize = 1_400;
 /// The version of the datagram format; another is dropped.
 pub const VERSION: u8 = 1;
 
-/// Keys accepted at once at most.
+/// The most keys in a [`KeyRing`].
 pub const MAX_KEYS: usize = 8;
 
 const TAG: usize = 16;
@@ -68,7 +67,7 @@ impl KeyRing {
     /// A ring of 1 to [`MAX_KEYS`] keys.
     ///
     /// # Errors
-    /// When there is none, or there are more.
+    /// There are no keys, or too many.
     pub fn new(keys: &[[u8; 32]]) -> Result<Self, BadKeyRing> {
         if keys.is_empty() || keys.len() > MAX_KEYS {
             return Err(BadKeyRing);
@@ -81,18 +80,18 @@ impl KeyRing {
         Ok(Self { keys: keys.collect() })
     }
 
-    /// The ring of the well-known key that everybody has. For loopback only: it keeps nobody out.
+    /// A ring with the well-known all-zero key. It gives no protection, so it is for loopback only.
     pub fn open_to_all() -> Self {
         Self::new(&[[0; 32]]).expect("one key")
     }
 }
 
-/// What an opened datagram says of itself, authenticated.
+/// The authenticated header of a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Header {
-    /// Who sealed it.
+    /// The node that sealed it.
     pub sender: NodeId,
-    /// Whom it is for; nobody in particular on first contact.
+    /// The node that it is addressed to; `None` on first contact with a seed.
     pub receiver: Option<NodeId>,
     /// The sender's process.
     pub epoch: u64,
@@ -112,13 +111,13 @@ impl Header {
 /// Why a datagram was not opened. It is counted and not answered.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OpenError {
-    /// Too short, too long, another version, or a header that is none.
+    /// Too short, too long, of another version, or with an invalid header.
     #[error("not a KeplerFS datagram")]
     Malformed,
     /// Sealed under a key that is not on the ring.
     #[error("sealed under an unknown key")]
     UnknownKey,
-    /// Altered, or sealed by somebody without the key.
+    /// Altered, or sealed without the key.
     #[error("failed authentication")]
     Forged,
 }
@@ -140,12 +139,12 @@ impl Sealer {
         Self { me, keys, epoch, counter: 0, salt }
     }
 
-    /// Replaces the keys: how they are rotated without a restart.
+    /// Replaces the keys, for key rotation without a restart.
     pub fn set_keys(&mut self, keys: KeyRing) {
         self.keys = keys;
     }
 
-    /// How many bytes may be sealed for `receiver` so that the datagram keeps [`MAX_DATAGRAM`].
+    /// The most plaintext bytes for `receiver` that keep the datagram within [`MAX_DATAGRAM`].
     pub fn room(&self, receiver: Option<&NodeId>) -> usize {
         let names = self.me.as_str().len() + receiver.map_or(0, |r| r.as_str().len());
         MAX_DATAGRAM - (1 + 8 + 2 + names + NUMBERS + TAG)
@@ -179,12 +178,12 @@ impl Sealer {
         out
     }
 
-    /// Opens a datagram from anybody: its header, and its plain bytes.
+    /// Decrypts a datagram from any sender, and returns its header and plaintext.
     ///
-    /// Whether it is for this node, fresh, and of a member is for the caller to check.
+    /// The caller must check that it is addressed to this node, fresh, and from a member.
     ///
     /// # Errors
-    /// When it is not one, or was not sealed like this under a key of the ring.
+    /// The datagram is malformed, or no key of the ring authenticates it.
     pub fn open(&self, datagram: &[u8]) -> Result<(Header, Vec<u8>), OpenError> {
         let (header, key_id, nonce, head) = parse_header(datagram).ok_or(OpenError::Malformed)?;
         let key = self.keys.keys.iter().find(|k| k.id == key_id).ok_or(OpenError::UnknownKey)?;
@@ -216,7 +215,7 @@ fn parse_header(datagram: &[u8]) -> Option<(Header, [u8; 8], [u8; NUMBERS], usiz
     Some((header, *key_id, *nonce, datagram.len() - rest.len()))
 }
 
-/// A length and a node id, or a zero.
+/// Parses a length-prefixed node id. Length zero is `None`.
 fn parse_name(bytes: &[u8]) -> Option<(Option<NodeId>, &[u8])> {
     let (len, rest) = bytes.split_first()?;
     let (name, rest) = rest.split_at_checked(usize::from(*len))?;
@@ -227,10 +226,10 @@ fn parse_name(bytes: &[u8]) -> Option<(Option<NodeId>, &[u8])> {
     Some((Some(id), rest))
 }
 
-/// Which counters of one process have been heard: a sliding bitmap (RFC 4303, section 3.4.3).
+/// The counters received from one process, as a sliding bitmap (RFC 4303, section 3.4.3).
 ///
-/// Invariant: a counter is accepted once. What is more than [`Window::SIZE`] behind the greatest
-/// one is refused, for it may have been heard.
+/// Invariant: a counter is accepted at most once. One that is [`Window::SIZE`] or more behind the greatest is refused,
+/// because it may be a replay.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Window {
     /// The greatest counter accepted.
@@ -242,13 +241,12 @@ impl Window {
     /// How far behind the greatest counter one may come and still be accepted.
     pub const SIZE: u64 = 256;
 
-    /// A window that begins after `counter`, which is heard: what came before it may have been recorded under an earlier
-    /// process of the receiver, and is refused.
+    /// A window that refuses `counter` and all lower ones, which could be replays from before the receiver restarted.
     pub const fn after(counter: u64) -> Self {
         Self { greatest: counter, bits: [u64::MAX; 4] }
     }
 
-    /// Accepts `counter` if it was not heard before.
+    /// Accepts `counter` if it was not received before.
     pub fn accept(&mut self, counter: u64) -> bool {
         if counter == 0 {
             return false;

@@ -1,7 +1,6 @@
-//! What a node says of itself, signed.
+//! A node's signed statement about itself.
 //!
-//! Invariant: a [`Record`] holds a statement whose signature was checked (or was made here, or read back from
-//! this node's own disk); a [`Claim`] is one that nobody has checked yet.
+//! Invariant: a [`Record`] holds a statement that was verified or signed here. A [`Claim`] is not verified yet.
 
 use std::sync::Arc;
 
@@ -10,26 +9,26 @@ use kepler_types::node_id::NodeId;
 use kepler_types::view::{Metadata, State, key_tag};
 use minicbor::{Decode, Encode};
 
-/// No incarnation is greater: what is left above keeps sums from overflowing.
+/// The highest incarnation. The headroom above it keeps sums from overflowing.
 pub const MAX_INCARNATION: u64 = 1 << 62;
 
 const MAX_STATEMENT: usize = 512;
 const DOMAIN: &[u8] = b"kepler-statement-v1\0";
 
-/// What a node says of itself.
+/// The state and metadata that a node announces about itself.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Statement {
-    /// Who speaks.
+    /// The node that signs the statement.
     #[n(0)]
     pub id: NodeId,
-    /// Raised by the speaker with every statement.
+    /// The node raises it with every statement.
     #[n(1)]
     pub incarnation: u64,
-    /// What it does; never [`State::Suspect`]. [`State::Dead`] is a goodbye.
+    /// Its state; never [`State::Suspect`]. [`State::Dead`] announces a clean stop.
     #[n(2)]
     pub state: State,
-    /// Where and what it is.
+    /// Its addresses, key and other metadata.
     #[n(3)]
     pub metadata: Metadata,
 }
@@ -43,18 +42,18 @@ impl Statement {
     }
 }
 
-/// Why a statement or a packet is none.
+/// Why a statement or a packet is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidMessage {
-    /// Bytes that do not parse, or more of something than there may be.
+    /// The bytes do not parse, or exceed a limit.
     #[error("malformed gossip message")]
     Malformed,
-    /// The signature is not the speaker's.
+    /// The signature does not match the statement's key.
     #[error("a statement's signature does not verify")]
     BadSignature,
 }
 
-/// A statement as received: its bytes and a signature that nobody checked yet.
+/// A statement as received: its bytes and an unverified signature.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Claim {
@@ -65,7 +64,7 @@ pub struct Claim {
 }
 
 impl Claim {
-    /// What it says, not yet believed.
+    /// Parses the statement without verifying it.
     ///
     /// # Errors
     /// When the statement does not parse or a field is out of its bounds.
@@ -75,7 +74,7 @@ impl Claim {
         }
         let statement: Statement = minicbor::decode(&self.body).map_err(|_| InvalidMessage::Malformed)?;
         let Metadata { zone, version, host, .. } = &statement.metadata;
-        // They are shown to people, on terminals too.
+        // These fields are displayed, also on terminals.
         let label = |text: &str, most| text.len() <= most && text.bytes().all(|b| b.is_ascii_graphic());
         let bounded = statement.state != State::Suspect
             && statement.incarnation <= MAX_INCARNATION
@@ -102,7 +101,7 @@ fn signed_bytes(body: &[u8]) -> Vec<u8> {
     [DOMAIN, body].concat()
 }
 
-/// A statement that is known to be its speaker's, with the bytes that prove it to others.
+/// A verified statement, with the signed bytes that prove it to other members.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Record {
     statement: Statement,
@@ -122,27 +121,27 @@ impl Record {
         })
     }
 
-    /// What was said.
+    /// The verified statement.
     pub const fn statement(&self) -> &Statement {
         &self.statement
     }
 
-    /// The [`key_tag`] of its speaker's key.
+    /// The [`key_tag`] of the signing key.
     pub const fn key_tag(&self) -> u64 {
         self.key_tag
     }
 
-    /// The signed form, for others.
+    /// The signed form, for sending.
     pub const fn claim(&self) -> &Claim {
         &self.claim
     }
 
-    /// For the disk.
+    /// Encodes the record for storage.
     pub fn to_bytes(&self) -> Vec<u8> {
         minicbor::to_vec(&self.claim).expect("encoding to memory does not fail")
     }
 
-    /// From this node's own disk; the signature is checked all the same.
+    /// Decodes a stored record, and verifies its signature again.
     ///
     /// # Errors
     /// When the bytes are damaged.

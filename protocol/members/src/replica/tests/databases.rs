@@ -1,4 +1,4 @@
-//! Databases that are not what they were: restored from a backup, on a cloned disk, damaged.
+//! Databases that were restored from a backup, cloned, or damaged.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use kepler_types::version::Dot;
 
 use super::world::World;
 
-/// The schedule holds as things are, and the bug breaks it.
+/// Checks that the schedule passes without the bug, and fails with it.
 fn finds(bug: Bug, schedule: fn(u64) -> Result<(), String>) {
     for seed in 0..3 {
         assert_eq!(schedule(seed), Ok(()), "seed {seed}");
@@ -21,7 +21,7 @@ fn finds(bug: Bug, schedule: fn(u64) -> Result<(), String>) {
     println!("{bug:?}: {}", found.expect("it was not found"));
 }
 
-/// A node starts on a backup and is written to in the same moment, before anybody could tell it that there was more.
+/// A node starts on a backup and takes a write before any peer can tell it that its database is old.
 fn restored(seed: u64) -> Result<(), String> {
     let mut world = World::new(seed, 3);
     world.put(0, "old", 1)?;
@@ -29,7 +29,7 @@ fn restored(seed: u64) -> Result<(), String> {
     world.restart(0);
     world.put(0, "replaced", 2)?;
     world.put(1, "replaced", 3)?;
-    // All have seen what became of it, so nobody keeps a stub.
+    // All members have seen the successor, so the stubs are collected.
     world.run_for(Duration::from_secs(60));
     world.stop(0);
     world.nodes[0].disk = backup;
@@ -43,8 +43,8 @@ fn what_a_restored_database_takes_before_it_has_heard_of_others_is_kept() {
     finds(Bug::OneLogADatabase, restored);
 }
 
-/// The backup counts as the latest, for who knows better is away: to wait for a majority before the first write would
-/// not help.
+/// The backup counts as the latest, because the member that knows better is down. Waiting for a majority before the
+/// first write would not help.
 fn restored_unnoticed(seed: u64) -> Result<(), String> {
     let mut world = World::new(seed, 3);
     world.put(0, "old", 1)?;
@@ -164,7 +164,7 @@ fn a_cluster_that_starts_with_another_row_lost_on_each_disk_has_all_files() {
     finds(Bug::LossSpreads, restarted_together);
 }
 
-/// Two disks lose a row each, and know which. The third is blank: it believes what members say that hold nothing.
+/// Two disks lose a row each, and know which. The third is blank, so it trusts members that report no version.
 #[test]
 fn a_blank_disk_beside_others_that_know_what_they_lost_gets_all_files() {
     for (forgets, survives) in [(true, true), (false, false)] {

@@ -1,4 +1,4 @@
-//! What writes cost in commits.
+//! The number of commits that writes cost.
 
 use kepler_catalog::command::{Command, Outcome, Precondition, Refusal};
 use kepler_types::durability::Durability;

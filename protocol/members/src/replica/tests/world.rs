@@ -1,5 +1,5 @@
-//! A few whole replicas under one virtual clock, each over a database of its own. The network loses nothing and can be cut;
-//! of gossip there is who is here, and what members announce.
+//! A few replicas under one virtual clock, each with its own database. The network is lossless but can be partitioned.
+//! Gossip is reduced to views and announcements.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -74,7 +74,7 @@ pub(super) struct World {
     pub nodes: Vec<Node>,
     /// The transactions of all nodes that have changed something.
     pub commits: usize,
-    /// By node the name of a row that it would find damaged as soon as it reads it, and set its database aside.
+    /// For each node, the name of a damaged row. Reading it makes the node set its database aside.
     pub damaged: BTreeMap<usize, &'static str>,
     queue: ClockHeap<Item>,
     /// Numbers commands and requests.
@@ -193,18 +193,18 @@ impl World {
         self.nodes.len() - 1
     }
 
-    /// Cuts the network: who is on which side.
+    /// Partitions the network. `sides` has each node's side.
     pub fn cut(&mut self, sides: &[usize]) {
         self.nodes.iter_mut().zip(sides).for_each(|(node, side)| node.side = *side);
         self.look_around();
     }
 
-    /// Who answers to this id on a side.
+    /// The node that has this id on one side of the partition.
     fn find(&self, id: NodeId, side: usize) -> Option<usize> {
         self.nodes.iter().position(|node| node.id == id && node.side == side && node.replica.is_some())
     }
 
-    /// Tells every node who is here, as gossip would.
+    /// Gives every node its view, as gossip would.
     fn look_around(&mut self) {
         for node in 0..self.nodes.len() {
             let member = |other: &Node| {
@@ -293,7 +293,7 @@ impl World {
         }
     }
 
-    /// Does what comes next.
+    /// Processes the next event.
     fn turn(&mut self) {
         let timer = |node: &Node| node.replica.as_ref().and_then(Replica::poll_timeout);
         let timers = self.nodes.iter().enumerate().filter_map(|(index, node)| Some((timer(node)?, index)));
@@ -400,7 +400,7 @@ impl World {
         self.publish(node, name, dot, number)
     }
 
-    /// Ends all cuts, lets everybody talk, and reads through each node what was acknowledged.
+    /// Heals all partitions, lets the nodes converge, and reads every acknowledged write through each node.
     ///
     /// # Errors
     /// If a node does not find it.
