@@ -36,20 +36,20 @@ const WINDOW: usize = 512;
 /// The most names that one answer reads. The peer's window may cover more names here than it does there.
 const MOST_NAMES: usize = 4 * WINDOW;
 
-/// What an answer to a recall carries, in encoded bytes.
+/// The most encoded bytes of names in the response to a recall.
 const RECALL_BYTES: usize = 256 << 10;
 
-/// Versions that may be doubted at one time.
+/// The most disputed versions in one round.
 const MAX_DOUBTS: usize = 1024;
 
-/// Names after one, up to another.
+/// A range of names: exclusive start, inclusive end. `None` is unbounded.
 type Span = (Option<Name>, Option<Name>);
 
 /// A version that this node and a peer disagree on.
 #[derive(Debug)]
 struct Doubt {
     name: Name,
-    /// The version, where this node does not hold it.
+    /// The version, if this node does not hold it.
     lost: Option<Version>,
     held: usize,
     gone: usize,
@@ -57,11 +57,11 @@ struct Doubt {
 
 #[derive(Debug)]
 enum Phase {
-    /// Waits for which of these ranges differ.
+    /// Waiting to learn which of these ranges differ.
     Comparing(Vec<Span>),
-    /// Waits for what the peer holds of a range; these are left.
+    /// Waiting for the peer's versions of the last of these remaining ranges.
     Recalling(Vec<Span>),
-    /// Waits for what the others have to say.
+    /// Waiting for the other members' testimony on the disputed versions.
     Hearing,
 }
 
@@ -73,12 +73,12 @@ struct Round {
     doubts: BTreeMap<Dot, Doubt>,
 }
 
-/// How far the pass came.
+/// The progress of the audit.
 #[derive(Debug)]
 pub(crate) struct Auditor {
     pace: Pace<Name>,
     round: Option<Round>,
-    /// How often it was completed.
+    /// The number of completed passes.
     pub passes: u64,
 }
 
@@ -93,7 +93,7 @@ impl Auditor {
     }
 }
 
-/// The live versions of a name, as everybody who has seen the same holds them.
+/// The published live versions of a name. They are equal on all nodes with the same seen dots.
 fn live(storage: &dyn Storage, name: &Name) -> Result<Vec<Version>> {
     Ok(published(storage, name)?.into_iter().filter(|version| !version.is_tombstone()).collect())
 }
@@ -171,8 +171,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// A read has shown that this node or `peer` has lost a row, or has one again: the others are heard at once, and not
-    /// only when the pass comes to the name.
+    /// Audits a name at once if a read shows that this node or `peer` has lost or resurrected a row.
     pub(crate) fn hear_out(
         &mut self,
         step: &mut Step<'_>,
@@ -239,12 +238,13 @@ impl Catalog {
                 self.audit.round = Some(round);
                 self.judge(step)
             }
-            // It has learnt something since, or cannot be reached: another round finds the same.
+            // The peer's seen dots changed, or it is unreachable. A later round finds the same difference.
             _ => Ok(()),
         }
     }
 
-    /// Asks what the peer holds of the next range that differs; of all that is doubted, the others.
+    /// Asks the peer for the next range that differs. After the last, asks the other members about the disputed
+    /// versions.
     fn recall(&mut self, step: &mut Step<'_>, mut round: Round, spans: Vec<Span>) -> Result<()> {
         if let Some(span) = spans.last().filter(|_| round.doubts.len() < MAX_DOUBTS) {
             let mut holds = Vec::new();
@@ -275,7 +275,7 @@ impl Catalog {
         self.judge(step)
     }
 
-    /// Notes what this node and the peer disagree on, both having seen it.
+    /// Records the versions that both nodes have seen, but only one holds.
     fn doubt(&mut self, step: &mut Step<'_>, round: &mut Round, recalled: Recalled) -> Result<()> {
         for part in recalled.names {
             let ours = step.storage.survivors(&part.name)?;
@@ -300,7 +300,8 @@ impl Catalog {
         Ok(())
     }
 
-    /// Once everybody was heard: puts back what most hold, drops what most know to be superseded.
+    /// Once all members have responded, restores the versions that most hold, and drops those that most have
+    /// superseded.
     fn judge(&mut self, step: &mut Step<'_>) -> Result<()> {
         let Some(round) = self.audit.round.take_if(|round| round.requests.is_empty()) else {
             return Ok(());
@@ -349,7 +350,7 @@ impl Catalog {
         Ok(Response::Audited(differ))
     }
 
-    /// What this node holds of a range that a peer does not, and the other way round.
+    /// The differences between this node's and a peer's live versions in a range.
     pub(crate) fn recalled(&self, step: &Step<'_>, recall: Recall) -> Result<Recalled> {
         let theirs: BTreeSet<Dot> = recall.holds.iter().copied().collect();
         let (names, all) = names_of(&*step.storage, &(recall.after, recall.until), MOST_NAMES)?;
@@ -375,7 +376,7 @@ impl Catalog {
         Ok(answer)
     }
 
-    /// What became of these versions here.
+    /// Reports which of these versions survive here, and which are superseded.
     pub(crate) fn testify(&self, step: &Step<'_>, dots: &[Dot]) -> Result<Testimony> {
         let mut testimony = Testimony::default();
         for dot in dots.iter().take(MAX_CHECKED) {

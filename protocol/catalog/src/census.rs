@@ -1,12 +1,11 @@
-//! A census of what is seen: origins in buckets, so that two nodes find those in which they differ.
+//! Hierarchical fingerprints of the seen dots, with which two nodes find the origins in which they differ.
 //!
-//! An origin belongs to a bucket by the hash of its name, so that both sides cut alike. Buckets are
-//! ranges of that hash; each splits into 32. Origins that are complete everywhere, which is nearly
-//! all of them, cost one fingerprint together.
+//! Buckets are ranges of the origins' hashes, so both sides partition alike. Each bucket splits into 32. Nearly all
+//! origins are equal on both sides, and together those cost one fingerprint.
 //!
-//! Equal sets have equal fingerprints, and members come and go one by one. The hashes of the members are added up
-//! modulo 2^256 beside their number, and what is compared is a hash of both (A. Meyer, *Range-Based Set
-//! Reconciliation*, 2023, section 5). Plain XOR could be cancelled out by whoever chooses members.
+//! A fingerprint hashes the count of a set's elements and the sum of their hashes modulo 2^256, so it can be updated
+//! incrementally (A. Meyer, *Range-Based Set Reconciliation*, 2023, section 5). With plain XOR, an attacker could
+//! choose elements that cancel out.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::OnceLock;
@@ -17,13 +16,13 @@ use sha2::{Digest, Sha256};
 
 use crate::seen::{Seen, SeenSet};
 
-/// Into how many buckets one splits, as a power of two.
+/// The base-2 logarithm of [`SPLIT`].
 const SPLIT_BITS: u32 = 5;
 
-/// Into how many buckets one splits.
+/// The number of children of a bucket.
 pub const SPLIT: usize = 1 << SPLIT_BITS;
 
-/// No bucket splits that was split so often: its origins are listed.
+/// A bucket at this depth is listed instead of split.
 const MAX_DEPTH: u8 = 12;
 
 /// Origins whose hash begins with given bits.
@@ -32,7 +31,7 @@ pub struct Bucket {
     /// The first hash that belongs to it.
     #[n(0)]
     first: u64,
-    /// How often the whole was split to get it.
+    /// The number of splits from the root.
     #[n(1)]
     depth: u8,
 }
@@ -49,7 +48,7 @@ impl Bucket {
         self.first | (u64::MAX >> Self::bits(self.depth))
     }
 
-    /// Whether it is one that splitting leads to.
+    /// Whether splitting the root can produce this bucket.
     pub const fn is_valid(self) -> bool {
         self.depth <= MAX_DEPTH
             && (self.depth == 0 && self.first == 0
@@ -73,7 +72,7 @@ impl Bucket {
         self.depth < MAX_DEPTH
     }
 
-    /// What it splits into.
+    /// The buckets that it splits into.
     pub fn children(self) -> impl Iterator<Item = Self> {
         let depth = (self.depth + 1).min(MAX_DEPTH);
         (0..SPLIT as u64)
@@ -81,12 +80,12 @@ impl Bucket {
     }
 }
 
-/// The hashes of all origins with what is seen of them.
+/// The hash of each origin's seen set.
 #[derive(Clone, Debug, Default)]
 pub struct Census {
     origins: BTreeMap<(u64, Origin), [u8; 32]>,
     whole: Fingerprint,
-    /// Of the whole, once it was asked for: it is after each input, and few of them change it.
+    /// The cached digest of `whole`. It is read after every input, and few inputs change it.
     digest: OnceLock<[u8; 16]>,
 }
 
@@ -98,7 +97,7 @@ impl Census {
         census
     }
 
-    /// What is seen of an origin is now `set`.
+    /// Replaces the seen set of an origin.
     pub fn update(&mut self, origin: &Origin, set: &SeenSet) {
         self.digest.take();
         let key = (place(origin), *origin);
@@ -129,7 +128,7 @@ impl Census {
         sum
     }
 
-    /// The fingerprints of what a bucket splits into.
+    /// The short fingerprints of a bucket's children.
     pub fn split(&self, bucket: Bucket) -> Vec<[u8; 8]> {
         bucket.children().map(|child| self.fingerprint(child).short()).collect()
     }
@@ -146,7 +145,7 @@ impl Census {
     }
 }
 
-/// Where an origin belongs.
+/// The hash that assigns an origin to its buckets.
 fn place(origin: &Origin) -> u64 {
     let mut hash = Sha256::new();
     hash.update(origin.node.as_str().as_bytes());
@@ -174,12 +173,12 @@ pub struct Fingerprint {
 }
 
 impl Fingerprint {
-    /// Counts a member in.
+    /// Adds an element.
     pub fn add(&mut self, hash: &[u8; 32]) {
         self.merge(&Self::of(hash));
     }
 
-    /// Takes a member out that was counted in.
+    /// Removes an element that was added.
     pub fn remove(&mut self, hash: &[u8; 32]) {
         let other = Self::of(hash);
         let mut borrow = false;
@@ -191,7 +190,7 @@ impl Fingerprint {
         self.count = self.count.wrapping_sub(1);
     }
 
-    /// Counts the members of another, disjoint set in.
+    /// Adds the elements of a disjoint set.
     pub fn merge(&mut self, other: &Self) {
         let mut carry = false;
         for (limb, more) in self.sum.iter_mut().zip(other.sum) {
@@ -202,12 +201,12 @@ impl Fingerprint {
         self.count = self.count.wrapping_add(other.count);
     }
 
-    /// How many members were counted in.
+    /// The number of elements.
     pub const fn count(&self) -> u64 {
         self.count
     }
 
-    /// What is compared.
+    /// The hash that peers compare.
     pub fn digest(&self) -> [u8; 16] {
         let mut hash = Sha256::new();
         self.sum.iter().for_each(|limb| hash.update(limb.to_be_bytes()));

@@ -1,12 +1,10 @@
-//! What the other members have seen: so that this node learns from those that have seen something else, so that stubs and
-//! tombstones go that nobody needs any more, and so that it leaves only without taking anything along that the others do
-//! not know.
+//! Tracks the dots that other members have seen. That selects the peers for anti-entropy, drives the garbage collection
+//! of stubs and tombstones, and tells a leaving node when all its versions are replicated.
 //!
-//! A stub goes once every member of the roster has announced, under the database by which the
-//! roster binds it, that it has seen both the dot and the one that supersedes it: by the digest of
-//! what it has seen, where that equals ours, or by its `seen` itself in an exchange. A tombstone
-//! that survives goes with the stubs it left. What was announced is kept in memory only: after a
-//! restart stubs wait until everybody was heard again.
+//! A stub is collected once every roster member has seen both its dot and its successor. A member shows that by
+//! announcing a digest equal to ours, or by sending its seen dots in an exchange. Only its database on the roster
+//! counts. A surviving tombstone is collected with its stubs. Announcements are kept in memory only, so after a restart
+//! collection waits until every member has announced again.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -27,7 +25,7 @@ use crate::seen::{Seen, SeenSet};
 use crate::storage::{Result, Storage, Stub, Survivor};
 use crate::{Catalog, Step, relocation, tombstones};
 
-/// How often stubs are looked through for what everybody has seen.
+/// The time between garbage collection passes.
 const INTERVAL: Duration = Duration::from_secs(10);
 
 /// How many stubs are looked at in one step.
@@ -36,7 +34,7 @@ const BATCH: usize = 1000;
 /// How many stubs of one name are read at a time.
 const STUBS_OF_NAME: usize = 16;
 
-/// Names looked at for forgotten tombstones each time.
+/// The names that one step scans for orphaned tombstones.
 const NAMES: usize = 250;
 
 /// Endings looked at in one step, and the pause before the next ones.
@@ -48,23 +46,23 @@ const BETWEEN_BATCHES: Duration = Duration::from_millis(20);
 /// The least time between two exchanges that this node begins.
 pub(crate) const EXCHANGE_INTERVAL: Duration = Duration::from_secs(1);
 
-/// A peer that had nothing new is left alone for 2 to this power intervals at most.
+/// The backoff for a peer that had nothing new doubles at most this often.
 const MAX_QUIET: u32 = 4;
 
-/// What members have announced, and how far the present pass came.
+/// The members' announcements, and the cursors of garbage collection.
 #[derive(Debug)]
 pub(crate) struct Collector {
     members: Arc<BTreeMap<NodeId, DatabaseId>>,
     announced: BTreeMap<NodeId, (DatabaseId, Arc<Seen>)>,
-    /// Digests announced last. Members are told of changes only: whether a digest is ours is seen
-    /// again at each look through the stubs, for it may be this node that has caught up.
+    /// Each member's latest digest. Only changes are reported, so every pass compares them again: this node may have
+    /// caught up since.
     heard: BTreeMap<NodeId, (DatabaseId, [u8; 16])>,
     cursor: Option<Dot>,
-    /// Where the pass over names for forgotten tombstones goes on.
+    /// The cursor of the scan for orphaned tombstones.
     names: Option<Name>,
-    /// Where the pass over endings goes on.
+    /// The cursor of the scan over endings.
     endings: Option<Name>,
-    /// Where the pass over awaited versions goes on.
+    /// The cursor of the scan over awaited versions.
     awaited: Vec<u8>,
     next: Instant,
 }
@@ -99,7 +97,7 @@ impl Collector {
         heard.filter(|(node, (under, _))| self.members.get(*node) == Some(under)).map(|(node, _)| *node)
     }
 
-    /// Takes whoever announced last what this node has seen as having seen just that.
+    /// Records that the members whose digest equals ours have seen exactly our dots.
     fn compare(&mut self, knowledge: &Knowledge) {
         self.heard.retain(|node, _| self.members.contains_key(node));
         for node in self.who_announced(knowledge.digest()).collect::<Vec<_>>() {
@@ -107,14 +105,14 @@ impl Collector {
         }
     }
 
-    /// Under one database what is seen only grows, so an older announcement stays true.
+    /// Records a member's seen dots. They only grow within one database, so an older announcement stays true.
     pub fn announced(&mut self, node: NodeId, database: DatabaseId, seen: Arc<Seen>) {
         if self.members.get(&node) == Some(&database) {
             self.announced.insert(node, (database, seen));
         }
     }
 
-    /// Whether what a member has announced, under this database, holds `what`.
+    /// Whether the seen dots that a member announced under this database satisfy `what`.
     fn has_seen(&self, node: &NodeId, database: &DatabaseId, what: impl Fn(&Seen) -> bool) -> bool {
         self.announced.get(node).is_some_and(|(under, seen)| under == database && what(seen))
     }
@@ -128,8 +126,7 @@ impl Collector {
 struct Peer {
     /// Whether its last announcement differed.
     differs: bool,
-    /// What it announced last: members are told of changes only, so it is compared again after
-    /// every exchange, failed ones too.
+    /// Its latest digest. Only changes are reported, so it is compared again after every exchange, even a failed one.
     digest: Option<[u8; 16]>,
     not_before: Instant,
     /// Exchanges in a row that brought nothing.
@@ -154,7 +151,7 @@ impl Peers {
         (peer.differs, peer.digest) = (true, Some(digest));
     }
 
-    /// Whatever these have announced, there is something to learn from them now.
+    /// Makes these peers due for an exchange now, whatever they have announced.
     pub fn hurry(&mut self, now: Instant, peers: impl IntoIterator<Item = NodeId>) {
         for peer in peers {
             let peer = self.peer(now, peer);
@@ -162,8 +159,7 @@ impl Peers {
         }
     }
 
-    /// Members are here again: what they differ in was written while they were away, so nothing that
-    /// was found before says that there is little to learn.
+    /// Resets the backoff of members that are reachable again, since much may have been written during the outage.
     pub fn returned(&mut self, now: Instant, nodes: &[NodeId]) {
         for node in nodes {
             if let Some(peer) = self.0.get_mut(node) {
@@ -172,12 +168,12 @@ impl Peers {
         }
     }
 
-    /// When there is somebody to exchange with next.
+    /// When the next exchange is due.
     pub fn next_due(&self) -> Option<Instant> {
         self.0.values().filter(|peer| peer.differs).map(|peer| peer.not_before).min()
     }
 
-    /// With whom an exchange can begin now. Who is due and cannot be reached is looked at again later.
+    /// The peers that are due for an exchange. Unreachable ones are postponed.
     pub fn due(&mut self, now: Instant, is_reachable: impl Fn(&NodeId) -> bool) -> Vec<NodeId> {
         let mut due = Vec::new();
         for (node, peer) in self.0.iter_mut().filter(|(_, peer)| peer.differs && peer.not_before <= now) {
@@ -190,7 +186,7 @@ impl Peers {
         due
     }
 
-    /// An exchange ended, `done` or given up; it had brought something or not. `ours` is the digest now.
+    /// Schedules a peer's next exchange after one that completed (`done`) or failed. `ours` is the current digest.
     pub fn ended(
         &mut self,
         now: Instant,
@@ -202,7 +198,7 @@ impl Peers {
     ) {
         let Some(peer) = self.0.get_mut(peer) else { return };
         peer.differs = peer.digest.is_some_and(|theirs| theirs != ours);
-        // One that failed says nothing of what there is to learn.
+        // A failed exchange does not show whether the peer has anything new.
         peer.quiet = match (learnt, done) {
             (true, _) => 0,
             (false, true) => (peer.quiet + 1).min(MAX_QUIET),
@@ -296,8 +292,8 @@ impl Catalog {
         Ok(true)
     }
 
-    /// A stub names one version that supersedes its dot. Where two did, the stub of the one that
-    /// came first is gone and would never lead to it: a slow pass over all tombstones finds it.
+    /// Collects orphaned tombstones in a slow scan. A stub names only one successor. If two tombstones superseded the
+    /// same dot, no stub leads to one of them.
     fn collect_tombstones(&mut self, step: &mut Step<'_>) -> Result<()> {
         let names = step.storage.deleted_names(self.collect.names.as_ref(), NAMES)?;
         self.collect.names = names.last().filter(|_| names.len() == NAMES).cloned();
@@ -342,14 +338,12 @@ impl Catalog {
         self.knowledge.contains(dot) && self.collect.members.iter().all(has_seen)
     }
 
-    /// Takes no more writes, for this node is about to leave, or takes them again. What has begun goes on; reads
-    /// always do.
+    /// Refuses new writes while this node is leaving, or accepts them again. Reads and begun writes continue.
     pub const fn set_closed(&mut self, closed: bool) {
         self.closed = closed;
     }
 
-    /// What this node alone may know of until it is done, if there is such a thing: writes under way, and
-    /// `fast` ones that are not published.
+    /// Describes the writes that only this node may know of, if any: running ones, and unpublished `fast` ones.
     ///
     /// # Errors
     ///
@@ -363,8 +357,8 @@ impl Catalog {
         Ok(is_private.then(|| "a fast write has not reached its owners yet".into()))
     }
 
-    /// Whether all of `seen` is known to every other member that is here; else what there is to wait for. Of one that is
-    /// off the roster they may take no word that an upload has failed, and need none.
+    /// `Ok` if every other reachable member has all of `seen`, otherwise what to wait for. Closed dots do not count
+    /// once this node is off the roster: the members may not accept them from it, and do not need them.
     pub fn is_shared(
         &self,
         storage: &dyn Storage,
@@ -391,7 +385,7 @@ impl Catalog {
     }
 }
 
-/// Whether all of `seen` is in `theirs`, failed uploads left out unless they are to be `counted`.
+/// Whether `theirs` includes all of `seen`. Closed dots are ignored unless `counted` is set.
 fn knows_all(storage: &dyn Storage, theirs: &Seen, seen: &Seen, counted: bool) -> Result<bool> {
     let none = SeenSet::default();
     for (origin, set) in seen.iter() {

@@ -1,5 +1,4 @@
-//! What goes into a catalog and comes out of it: its settings, what the services ask and are answered, what is
-//! to be sent to others, and what everybody should know.
+//! The catalog's interface: settings, the electorate, commands and their outcomes, outgoing requests, and events.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -83,25 +82,24 @@ impl Default for Limits {
     }
 }
 
-/// Who votes on names, and whether this node may: what the council says at the time of a step.
+/// The voters on names, and whether this node may vote. The council provides it for each step.
 #[derive(Clone, Debug)]
 pub struct Electorate {
-    /// The number every request on a name carries; `None` before admission.
+    /// The roster phase that every request on a name carries; `None` before admission.
     pub number: Option<u64>,
     /// All members of the roster with the database id under which each is bound.
     pub members: Arc<BTreeMap<NodeId, DatabaseId>>,
-    /// The rings of the rosters that each must give a majority, with N: one, or two while the floor of the present
-    /// roster is unknown. That of the present roster is the last. Empty before admission.
+    /// The rings that must each give a majority, with their N. The current roster's is last. Until its floor is known,
+    /// the previous roster's comes first (a joint quorum). Empty before admission.
     pub rings: Vec<(Ring, usize)>,
-    /// Whether this node may answer for its roster, else what it waits for.
+    /// `Ok` if this node may vote under its roster, otherwise what it waits for.
     pub standing: Result<(), String>,
-    /// Whether what this node's database says can be relied on: it is the latest, and once was
-    /// caught up. Such a node may still wait for what others have seen; if nobody took its word
-    /// while all wait for one another, none would ever be ready.
+    /// Whether peers can rely on this database: it is the latest, and has caught up at some time. This is weaker than
+    /// `standing`. If nodes that are catching up did not trust each other, none might ever become ready.
     pub is_intact: bool,
     /// Whether no write can have been acknowledged without this node, as in a cluster of two.
     pub has_every_write: bool,
-    /// Whether this node meets the end of every version that it holds.
+    /// Whether this node is sure to learn when one of its versions is superseded.
     pub ends: Ends,
     /// Whether the cluster was founded with history, which its first write then turns on.
     pub has_default_history: bool,
@@ -109,15 +107,15 @@ pub struct Electorate {
     pub dates_versions: bool,
 }
 
-/// Whether a node meets the end of every version that it holds. The others keep what says that one has ended until
-/// all members have seen it.
+/// Whether a node is sure to learn when one of its versions is superseded. Peers keep the stub until all roster members
+/// have seen it, so this holds for a node that has stayed a member.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Ends {
-    /// It was a member all the time, under this database.
+    /// The node has been a member throughout, with this database.
     Met,
-    /// The same, if its database is the latest: a majority has still to say so.
+    /// Like `Met` if its database is the latest, which a majority has yet to confirm.
     Unproved,
-    /// Others may have forgotten some by now.
+    /// Peers may have garbage-collected stubs that the node has not seen.
     Missed,
 }
 
@@ -137,7 +135,7 @@ impl Electorate {
         lists.map(|nodes| HomeList { majority: nodes.len() / 2 + 1, nodes }).collect()
     }
 
-    /// Whether this node meets the end of every version that it holds.
+    /// Whether this node is sure to learn when one of its versions is superseded.
     pub fn ends(&self) -> Ends {
         if Bug::LossSpreads.is_planted() { Ends::Missed } else { self.ends }
     }
@@ -147,20 +145,20 @@ impl Electorate {
         self.standing.is_ok() || Bug::AnswerBeforeReady.is_planted()
     }
 
-    /// What this node waits for until it may.
+    /// Why this node may not vote yet.
     pub fn waits_for(&self) -> String {
         self.standing.clone().err().unwrap_or_default()
     }
 }
 
-/// Names one command until it is answered; drawn by the caller, never reused in a process.
+/// Identifies a command. The caller chooses it, and never reuses it within a process.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CommandId(pub u64);
 
-/// What must hold of a name for a write to happen.
+/// The condition of a conditional write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Precondition {
-    /// Nothing: the write is not fenced.
+    /// The write is unconditional.
     #[default]
     None,
     /// `If-Match`: the head has this dot.
@@ -177,12 +175,11 @@ pub enum Command {
     Begin {
         /// The name to be written.
         name: Name,
-        /// What must hold.
+        /// The condition of the write.
         precondition: Precondition,
-        /// What the write must reach.
+        /// The durability level of the write.
         durability: Durability,
-        /// What is moved here: it ends when the write is published, and neither happens without the other. It must have
-        /// been read from a majority.
+        /// The source of a move, which must have been read from a quorum. It is deleted atomically with the write.
         moved: Option<Moved>,
     },
     /// Publishes what a begun write has stored, once its chunks have their acknowledgements.
@@ -191,19 +188,18 @@ pub enum Command {
     Publish {
         /// The begun write.
         dot: Dot,
-        /// What was stored; `None` deletes the name.
+        /// The uploaded content; `None` deletes the name.
         content: Option<Content>,
         /// If the content is taken from a version of the same name, as in a restore: the identity of that version's file.
         source_file: Option<Box<Dot>>,
         /// The wall clock, which dates the version.
         created_at: UnixMillis,
-        /// Who has it done, for display.
+        /// The caller, for display.
         by: Option<CallerId>,
-        /// How long it may take: what the chunks have left of the time until a refusal. Never more
-        /// than the catalog's own write timeout.
+        /// The time that the upload has left of the request's timeout. It is capped at the catalog's write timeout.
         within: Duration,
     },
-    /// Gives a begun write up and closes its dot. Answered by [`Outcome::Done`].
+    /// Aborts a begun write and closes its dot. Answered by [`Outcome::Done`].
     Abort {
         /// The begun write.
         dot: Dot,
@@ -221,13 +217,13 @@ pub enum Command {
         name: Name,
         /// Only this version of it.
         version: Option<Dot>,
-        /// What must hold.
+        /// The condition of the delete.
         precondition: Precondition,
-        /// What the tombstone must reach.
+        /// The durability level of the tombstone.
         durability: Durability,
         /// The wall clock, which dates the version.
         created_at: UnixMillis,
-        /// Who has it done, for display.
+        /// The caller, for display.
         by: Option<CallerId>,
     },
     /// Writes a delete marker: a tombstone that is a past version too, even where nothing is live. Turns history on.
@@ -237,7 +233,7 @@ pub enum Command {
         name: Name,
         /// The attributes of the marker.
         attributes: Attributes,
-        /// What must hold.
+        /// The condition of the write.
         precondition: Precondition,
         /// The wall clock.
         created_at: UnixMillis,
@@ -261,27 +257,27 @@ pub enum Command {
     Read {
         /// The name.
         name: Name,
-        /// What the answer must be worth: whoever writes what it reads needs a majority.
+        /// The weakest acceptable consistency. A caller that writes what it reads needs a majority.
         least: Consistency,
     },
-    /// Takes over what any member has acknowledged by now, so that a listing shows it. Answered by [`Outcome::Synced`]
-    /// within a second.
+    /// Fetches all writes that are acknowledged by now, so that a listing shows them. Answered by [`Outcome::Synced`]
+    /// within a second, or longer if members are distant.
     Sync,
     /// Reads [`seen_for_snapshot`](crate::relocation::seen_for_snapshot). Answered by [`Outcome::Seen`].
     SeenForSnapshot,
 }
 
-/// How much an answer to a read can be relied on.
+/// The consistency that a read achieved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Consistency {
     /// A majority of the home replicas answered.
     Majority,
-    /// None answered in time; a survivor was known here. It may have been replaced or deleted since.
+    /// No quorum answered in time. The result is from the local catalog, and may be stale.
     Local,
 }
 
 impl Consistency {
-    /// What people are told.
+    /// The name shown to users.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Majority => "majority",
@@ -299,7 +295,7 @@ impl Consistency {
 pub enum Outcome {
     /// The write may go on under this dot.
     Begun {
-        /// Its name.
+        /// The dot of the new version.
         dot: Dot,
     },
     /// The version is durable as the write asked.
@@ -313,22 +309,22 @@ pub enum Outcome {
     },
     /// The survivors of a name, tombstones included; empty where a majority knows none.
     Read {
-        /// By dot.
+        /// The survivors, ordered by dot.
         survivors: Vec<Version>,
-        /// Who answered.
+        /// Whether a quorum confirmed them.
         consistency: Consistency,
     },
-    /// This node is up to date, or could not make sure of it.
+    /// `Majority` if this node is up to date, `Local` if it could not confirm that.
     Synced(Consistency),
     /// The dots of a snapshot.
     Seen(Seen),
-    /// There is nothing to say.
+    /// The command succeeded without a result.
     Done,
-    /// It was not done.
+    /// The command failed.
     Refused(Refusal),
 }
 
-/// Why a command was not done.
+/// Why a command failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// This node is not admitted or not ready.
@@ -337,7 +333,7 @@ pub enum Refusal {
     /// Too few home replicas answered; nothing was published and the dot is closed.
     #[error("{answered} of the {needed} needed replicas answered")]
     NoQuorum {
-        /// Who answered, this node included where it is a home replica.
+        /// The replicas that answered, including this node if it is one.
         answered: usize,
         /// The majority, or N for `all`.
         needed: usize,
@@ -353,9 +349,9 @@ pub enum Refusal {
     Unknown {
         /// The version.
         dot: Dot,
-        /// Who acknowledged it.
+        /// The replicas that acknowledged it.
         answered: usize,
-        /// Who was needed.
+        /// The acknowledgements that were needed.
         needed: usize,
     },
     /// There is no such live name or version.
@@ -374,7 +370,7 @@ pub enum Refusal {
 pub struct Transmit {
     /// The member.
     pub to: NodeId,
-    /// Names the request; hand it back with the answer.
+    /// The id to pass back with the response.
     pub id: u64,
     /// The request.
     pub request: Request,
@@ -382,14 +378,13 @@ pub struct Transmit {
     pub deadline: Instant,
 }
 
-/// What the services and the council should know.
+/// A notification for the services or the council.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(clippy::large_enum_variant, reason = "it carries an `Outcome`, which is not boxed either")]
 pub enum Event {
     /// A command is answered.
     Completed(CommandId, Outcome),
-    /// A version survives here that did not before: written here (its dot's node is this one) or
-    /// learnt.
+    /// This replica has a new surviving version, written locally or received from a peer.
     Written {
         /// The name.
         name: Name,
@@ -399,22 +394,21 @@ pub enum Event {
         created_at: UnixMillis,
         /// Whether it is a tombstone.
         deleted: bool,
-        /// Who had it written.
+        /// The caller that wrote it.
         by: Option<CallerId>,
     },
-    /// A name has a second live version since just now, concurrent with the first.
+    /// A name has just gained a second live version, concurrent with the first.
     Conflict {
         /// The name.
         name: Name,
     },
-    /// So many versions were put back that this node's disk had lost, or dropped that it had brought back.
+    /// This many versions were repaired, because the local disk had lost or resurrected them.
     Repaired(usize),
-    /// More is seen than before, or a peer's catalog was gone through to its end: announce
-    /// [`crate::Catalog::seen_digest`] and tell the council.
+    /// The seen dots grew, or an exchange completed. Announce [`crate::Catalog::seen_digest`] and notify the council.
     SeenChanged,
     /// `from` holds a newer roster than this node: the council should fetch it.
     Behind {
-        /// Who has it.
+        /// The member that has it.
         from: NodeId,
         /// Its number.
         number: u64,

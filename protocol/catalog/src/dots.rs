@@ -32,18 +32,18 @@ pub(crate) struct Dots {
     origin: Origin,
     /// The last sequence number given out.
     last: u64,
-    /// The last one that is recorded as open. Those after `last` wait for their writes.
+    /// The last sequence number recorded as open. Those after `last` wait for their writes.
     opened: u64,
     /// When the present series of uploads is over, unless another one is published.
     series_ends: Instant,
     /// The last one that is reserved on disk.
     reserved: u64,
-    /// Left open by earlier processes.
+    /// The dots that earlier processes left open.
     left: Vec<Dot>,
 }
 
 impl Dots {
-    /// Finds what was left open, and begins a log of this generation.
+    /// Loads the dots that were left open, and begins a log of this generation.
     pub fn open(node: NodeId, storage: &dyn Storage, generation: u64) -> Result<Self> {
         let records = storage.records(Table::Open)?;
         let left = records.iter().map(|(key, _)| from_record(key)).collect::<Result<_>>()?;
@@ -52,7 +52,7 @@ impl Dots {
             Some(record) => from_record::<(u64, u64)>(&record)?,
             None => (generation, 0),
         };
-        // A log goes on only where its own record says how far it came.
+        // A log continues only if its own record shows how far it got.
         let last = if before == generation { reserved } else { 0 };
         Ok(Self {
             origin: Origin { node, generation },
@@ -64,7 +64,8 @@ impl Dots {
         })
     }
 
-    /// The database is the latest: what was left open was never published.
+    /// Closes the dots that were left open. The database must be the latest, which proves that they were never
+    /// published.
     pub fn close_left(&mut self, storage: &mut dyn Storage, knowledge: &mut Knowledge) -> Result<()> {
         for dot in std::mem::take(&mut self.left) {
             knowledge.close(storage, dot)?;
@@ -73,8 +74,8 @@ impl Dots {
         Ok(())
     }
 
-    /// The database was found to be behind, and has another id: others know better what became of what
-    /// it left open, and its log begins anew.
+    /// Starts a new log after the database turned out to be an older copy. The dots that it left open are forgotten,
+    /// not closed, because they may have been published since.
     pub fn replaced(&mut self, storage: &mut dyn Storage, database: &DatabaseId) -> Result<()> {
         self.take_back(storage)?;
         let left = std::mem::take(&mut self.left);
@@ -143,7 +144,7 @@ impl Dots {
     }
 }
 
-/// Forgets that an upload has this dot: it was published, kept as `fast`, or closed.
+/// Removes a dot's open record, after it was published, stored as `fast`, or closed.
 pub(crate) fn forget_open(storage: &mut dyn Storage, dot: &Dot) -> Result<()> {
     storage.put_record(Table::Open, &to_record(dot), None)
 }

@@ -1,4 +1,4 @@
-//! Driving operations: asking home replicas stage by stage, asking again, backing off, giving up.
+//! Drives operations through their stages: sends requests, counts quorums, retries with backoff, and handles timeouts.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ const RETRY_NOT_READY: Duration = Duration::from_millis(250);
 const RETRY_FIRST: Duration = Duration::from_millis(100);
 const RETRY_MOST: Duration = Duration::from_secs(1);
 
-/// How long a read waits for the replicas that it needs before it asks the others too.
+/// How long a read waits for a minimal quorum before it sends hedged requests to the other replicas.
 const HEDGE: Duration = Duration::from_millis(25);
 
 impl Catalog {
@@ -37,14 +37,14 @@ impl Catalog {
             })
     }
 
-    /// Begins an operation, which has come this far.
+    /// Registers a new operation and advances it.
     pub(crate) fn start(&mut self, step: &mut Step<'_>, op: Operation, progress: Progress) -> Result<()> {
         let id = self.next_operation;
         self.next_operation += 1;
         self.advance(step, id, op, progress)
     }
 
-    /// Begins a stage: the lists are read anew, and nobody has been asked yet.
+    /// Enters a stage: recomputes the home lists, and forgets the requests of the previous stage.
     pub(crate) fn enter(
         &mut self,
         step: &Step<'_>,
@@ -72,7 +72,8 @@ impl Catalog {
         }
     }
 
-    /// Leaves those for later that a majority can do without. Who is asked is drawn anew each time, of those that seem to be here.
+    /// Delays the requests that a quorum does not need by [`HEDGE`]. It chooses randomly, preferring reachable
+    /// replicas.
     fn spare(&mut self, step: &Step<'_>, op: &mut Operation) {
         // While the roster changes each of its lists has a majority of its own.
         let [list] = op.homes.as_slice() else { return };
@@ -91,7 +92,7 @@ impl Catalog {
         }
     }
 
-    /// Takes an operation as far as it goes without further answers.
+    /// Advances an operation until it finishes or has to wait.
     pub(crate) fn advance(
         &mut self,
         step: &mut Step<'_>,
@@ -120,7 +121,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Forgets an operation that was taken out and is answered.
+    /// Removes the requests, timer and dot entry of a finished operation.
     pub(crate) fn retire(&mut self, op: &Operation, id: u64) {
         self.forget_requests(op);
         if let Some(at) = op.alarm {
@@ -131,7 +132,7 @@ impl Catalog {
         }
     }
 
-    /// Sends every replica what the stage wants of it, where nothing is under way.
+    /// Sends the stage's next request to each replica that is neither awaited nor backing off.
     fn pump(&mut self, step: &mut Step<'_>, id: u64, op: &mut Operation) -> Result<()> {
         let mut targets = std::mem::take(&mut op.targets);
         let mut disagrees = false;
@@ -143,7 +144,7 @@ impl Catalog {
             }
             (target.waiting, target.not_before) = (None, None);
             if let Some(request) = self.wanted(step, op, node)? {
-                // Slightly more than the wait for it, so that a late answer still counts.
+                // Longer than the retry timeout, so that a late response still counts.
                 let deadline = step.now + REQUEST_TIMEOUT * 2;
                 let request = self.request(*node, request, deadline, Purpose::Operation(id));
                 target.requests.push(request);
@@ -152,7 +153,7 @@ impl Catalog {
             }
         }
         op.targets = targets;
-        // Who has to be asked again is not waited for alone.
+        // A replica needs a second round, so hedge now instead of waiting for it alone.
         if disagrees && op.ask_spared() { self.pump(step, id, op) } else { Ok(()) }
     }
 
@@ -169,7 +170,7 @@ impl Catalog {
         if let Some(at) = op.alarm.take() {
             self.alarms.remove(&(at, id));
         }
-        // A target is asked again once both are over; the earlier of them alone wakes nobody up.
+        // A retry needs both the backoff and the timeout to be over, so only the later one sets a timer.
         let targets = op.targets.values().map(|target| {
             let waited = target.waiting.map(|(_, sent)| sent + REQUEST_TIMEOUT);
             target.not_before.max(waited)
@@ -201,7 +202,7 @@ impl Catalog {
                 target.waiting = None;
             }
             match &response {
-                // What failed was asked again since.
+                // A newer request has already replaced the failed one.
                 Err(Unreachable) if !is_newest => {}
                 Err(Unreachable) => {
                     target.failures += 1;
@@ -258,7 +259,7 @@ impl Catalog {
         self.advance(step, id, op, progress)
     }
 
-    /// Members are up again: what waited for them is asked at once.
+    /// Ends the backoff for members that are reachable again.
     pub(crate) fn ask_again(&mut self, step: &mut Step<'_>, nodes: &[NodeId]) -> Result<()> {
         let ids: Vec<u64> = self.operations.keys().copied().collect();
         for id in ids {
@@ -273,7 +274,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Answers that were counted over another roster count no more.
+    /// Restarts the stage of each operation whose roster changed, because its responses no longer count.
     pub(crate) fn restart_operations(&mut self, step: &mut Step<'_>) -> Result<()> {
         let ids: Vec<u64> = self.operations.keys().copied().collect();
         for id in ids {
@@ -296,7 +297,7 @@ impl Catalog {
         Progress::Finished
     }
 
-    /// Gives an operation up before anything was published: its dot is closed.
+    /// Aborts an operation that has published nothing, and closes its dot.
     pub(crate) fn refuse(
         &mut self,
         step: &mut Step<'_>,

@@ -1,20 +1,18 @@
-//! Exchange: healing what pushes and relays missed.
+//! Exchange: anti-entropy for the versions that pushes and relays missed.
 //!
-//! A node whose peer announces another digest compares with it what they have seen, and pulls from
-//! it, in pages, every name of which the peer holds something that the node has not seen; the peer
-//! does the same in turn. Rules of the receiver, page by page:
+//! When a peer announces another digest, a node compares their seen dots. It then pulls, in pages, every name for which
+//! the peer has an unseen dot. The peer does the same in turn. The receiver follows these rules:
 //!
-//! - versions are merged;
-//! - where everything that the peer holds of the name is then known, its stubs and past versions are adopted, and
-//!   survivors that the peer has seen and does not hold are dropped: something supersedes them;
-//! - what the peer had seen when it was compared is merged after the last one.
+//! - It merges the versions of each page.
+//! - Once it knows all of the peer's survivors of a name, it adopts the stubs and past versions. It also drops the
+//!   survivors that the peer has seen and does not hold, because they are superseded.
+//! - After the last page, it adds the peer's seen dots as of the comparison.
 //!
-//! While a page is merged the peer looks for the next one already.
+//! Pages are pipelined: the peer builds the next one while this node merges.
 //!
-//! Pages of a peer whose database cannot be relied on only bring versions. A node that is not ready itself checks
-//! its survivors and past versions against the peer before it merges the peer's `seen`: it may have missed stubs and endings
-//! that are deleted by now. What the pages told needs no check: the
-//! peer held it after it had seen all that is merged.
+//! From a peer whose database is not intact, only versions are accepted. A node that is not ready may have missed stubs
+//! and endings that are collected by now. It therefore checks its survivors and past versions against the peer before
+//! it adds the peer's seen dots. Rows from the pages need no check, since they are newer than the comparison.
 
 mod difference;
 mod search;
@@ -43,7 +41,7 @@ use crate::seen::Seen;
 use crate::storage::Result;
 use crate::{Catalog, Event, LONGEST_REQUEST, Purpose, Step, Unreachable, relocation, tombstones};
 
-/// A page is merged so much after it came: in another transaction, so that the request for the next one leaves first.
+/// Merging a page is delayed to a later transaction, so that the request for the next page leaves first.
 const ASKED_FIRST: Duration = Duration::from_millis(1);
 
 #[derive(Debug)]
@@ -51,43 +49,43 @@ struct Current {
     peer: NodeId,
     request: u64,
     phase: Phase,
-    /// What the peer had seen, once all is compared, and its database.
+    /// The peer's seen dots and its database, known after the comparison.
     theirs: Arc<Seen>,
     database: Option<DatabaseId>,
-    /// What pages are asked with: of the origins of which the peer had seen more, what need not be sent. It stays
-    /// as it was before the first page but for names that go on, for nothing is sent twice anyway.
+    /// The local seen sets of the origins in which the peer is ahead, sent with each pull. They grow only when a name
+    /// continues on the next page, because the cursor already prevents other repeats.
     wanted: Seen,
-    /// What the pages told: versions that the peer holds, and dots that it knows the end of.
+    /// The dots that the pages reported as surviving or superseded.
     told: Seen,
-    /// All pages could drop, and all they held was understood.
+    /// All pages came from an intact database and were fully applied.
     whole: bool,
     thorough: bool,
     learnt: bool,
 }
 
-/// How far an exchange came.
+/// The progress of an exchange.
 #[derive(Debug)]
 enum Phase {
-    /// What both have seen is compared.
+    /// Comparing the seen dots.
     Comparing(Box<Comparison>),
-    /// Pages are asked for, the next one after this.
+    /// Pulling the page after this cursor.
     Pulling(Option<Cursor>),
     /// In a thorough exchange after the last page: the names up to this one are checked.
     Checking(Option<Name>),
-    /// All survivors are checked, or asked about.
+    /// All survivors are checked, or in the last request.
     Checked,
     /// After the survivors: the past versions up to this one are checked.
     CheckingPast(Dot),
 }
 
-/// Whom to exchange with, and the exchange under way.
+/// The candidates for anti-entropy, and the running exchange.
 #[derive(Debug)]
 pub(crate) struct Exchange {
     pub peers: Peers,
     /// For the pages that peers pull from this node.
     searches: Searches,
     current: Option<Current>,
-    /// What the peer sent, and from when on it is merged.
+    /// A received page, and when to merge it.
     received: Option<(Instant, Page)>,
     next: Instant,
 }
@@ -103,8 +101,7 @@ impl Exchange {
         }
     }
 
-    /// Begins an exchange with one of `peers` at the next timeout: this node has to catch up with
-    /// what its roster started from, and does not vote before.
+    /// Starts an exchange with one of `peers` at the next timeout, because this node cannot vote until it catches up.
     pub fn hurry(&mut self, now: Instant, peers: impl IntoIterator<Item = NodeId>) {
         self.peers.hurry(now, peers);
         self.next = self.next.min(now);
@@ -161,7 +158,7 @@ impl Catalog {
         own.filter(|_| step.electorate.standing.is_ok())
     }
 
-    /// Asks what is still to be compared; after that for pages of what the peer has seen more of, if there is any.
+    /// Sends the next comparison request. After the last, pulls pages if the peer is ahead.
     fn compare_next(
         &mut self,
         step: &mut Step<'_>,
@@ -234,7 +231,7 @@ impl Catalog {
                 }
             }
             (Ok(Response::Superseded(dots)), phase @ (Phase::Checking(_) | Phase::Checked)) => {
-                // Asked before this node's database was proved to be the latest it means nothing.
+                // The response is void if this database was proved to be the latest since the request.
                 let dots = if step.electorate.ends() == Ends::Missed { dots } else { Vec::new() };
                 for dot in dots {
                     if let Some(survivor) = step.storage.survivor(&dot)? {
@@ -261,10 +258,11 @@ impl Catalog {
         Ok(())
     }
 
-    /// After the last page: what is left to check, then the end.
+    /// After the last page, runs the remaining checks and ends the exchange.
     fn check_next(&mut self, step: &mut Step<'_>, mut current: Current) -> Result<()> {
         let ends = step.electorate.ends();
-        // What a database that may be an older copy holds is neither dropped on one member's word nor taken for good.
+        // A database that may be an older copy neither drops rows on one peer's evidence nor accepts its own as
+        // current.
         current.whole &= ends != Ends::Unproved;
         if current.whole && current.thorough && ends == Ends::Missed {
             let dots = self.unchecked(step, &mut current)?;
@@ -284,7 +282,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// All pages came: what the peer had seen of the wanted origins is seen here too.
+    /// Adds the peer's seen dots of the wanted origins. All pages must have been merged.
     fn see_what_they_saw(&mut self, step: &mut Step<'_>, current: &mut Current) -> Result<()> {
         let before = self.knowledge.changes();
         for (origin, _) in current.wanted.iter() {
@@ -346,7 +344,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Merges a page; whether it brought anything.
+    /// Merges a page. Returns whether it brought new dots.
     fn merge_page(&mut self, step: &mut Step<'_>, current: &mut Current, page: Page) -> Result<bool> {
         let before = self.knowledge.changes();
         if page.history == Some(true) {
@@ -368,7 +366,7 @@ impl Catalog {
         }
         self.knowledge.write_gathered(step.storage)?;
         if let (Some(Cursor::Within(..)), Some(part)) = (&page.next, page.names.last()) {
-            // The name goes on with what was not sent yet.
+            // The name continues on the next page, which must not repeat these versions.
             for Version { dot, .. } in &part.versions {
                 if current.wanted.origin(&dot.origin).is_some() {
                     current.wanted.insert(*dot);
@@ -400,8 +398,8 @@ impl Catalog {
         let stubs = part.stubs.iter().map(|stub| stub.dot);
         let ended: BTreeSet<Dot> =
             stubs.chain(past_versions.iter().map(|past_version| past_version.dot())).collect();
-        // Unpublished ones too: that a peer has seen one says that it was published before this
-        // database was set back to an older copy.
+        // Unpublished survivors count too. If a peer has seen one, it was published before this database was restored
+        // from an older copy.
         for ours in survivors {
             let dot = ours.version.dot;
             let superseded = current.theirs.contains(&dot) || ended.contains(&dot);

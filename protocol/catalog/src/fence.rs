@@ -1,4 +1,4 @@
-//! What a home replica remembers of conditional writes: the reservations that it has given, and its votes.
+//! A home replica's durable state for conditional writes: its reservations and its votes.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -10,16 +10,16 @@ use kepler_types::version::Dot;
 use crate::message::Release;
 use crate::storage::{Result, Storage, Table, from_record, to_record};
 
-/// How long a reservation stands.
+/// The lifetime of a reservation.
 pub(crate) const RESERVATION: Duration = Duration::from_secs(5);
 
 /// How long a recorded vote is kept.
 const VOTE_KEPT: Duration = Duration::from_secs(600);
 
-/// Votes that end within this time are forgotten together: each would else cost a commit of its own.
+/// Votes that expire within this time are deleted together, to share a commit.
 const VOTES_GATHERED: Duration = Duration::from_secs(1);
 
-/// The most reservations that stand at one time, and the most votes that are remembered.
+/// The most reservations, and the most votes, that are kept.
 const MAX_RECORDS: usize = 100_000;
 
 const TICKETS_KEY: &[u8] = b"tickets";
@@ -34,7 +34,7 @@ struct Reservation {
 /// The reservations that this node has given, and its votes.
 #[derive(Debug, Default)]
 pub(crate) struct Fence {
-    /// Reservations for moves so far.
+    /// The number of reservations for moves so far.
     tickets: u64,
     reservations: BTreeMap<Name, Reservation>,
     expiries: BTreeSet<(Instant, Name)>,
@@ -58,7 +58,8 @@ impl Fence {
         Ok(fence)
     }
 
-    /// Reserves these names for an attempt over a roster, whoever had them before. `false`: there are too many reservations.
+    /// Reserves these names for an attempt, replacing earlier reservations. Returns `false` at the limit of
+    /// reservations.
     pub fn reserve(
         &mut self,
         storage: &mut dyn Storage,
@@ -149,7 +150,7 @@ impl Fence {
         Ok(())
     }
 
-    /// The attempt that may write the name, if one may.
+    /// The attempt that holds a valid reservation of the name, if any.
     pub fn standing(&self, name: &Name, roster: u64, now: Instant) -> Option<Dot> {
         let reservation = self.reservations.get(name)?;
         (reservation.expires > now && reservation.roster == roster).then_some(reservation.attempt)

@@ -1,8 +1,17 @@
 //! The catalog, which maps names to versions, and the roster of the members that vote on them.
 //!
-//! Each node runs one [`Catalog`] state machine. It stores every surviving version, replicates new versions to the other
-//! members, votes on the names for which it is a home replica, and coordinates the reads and writes of the node's services.
-//! The node runs it on SQLite, and the simulator runs the same type on `kepler_testkit::memory`.
+//! Each node runs one [`Catalog`] state machine. It stores the versions of all names, replicates new ones, and
+//! coordinates the node's reads and writes. The node runs it on SQLite, the simulator on `kepler_testkit::memory`.
+//!
+//! - A *dot* is the unique id of a write: its *origin* (one node's log) and a sequence number. A failed write *closes*
+//!   it.
+//! - A version's *context* lists the dots that it supersedes. A *survivor* is a version that nothing known supersedes.
+//! - A *stub* is the row that remains of a superseded version or a closed dot.
+//! - The *home replicas* of a name are the N roster members that vote on it. A *quorum* is a majority of them.
+//!
+//! A quorum write gets a dot (`write`) and reads its name from a quorum (`read`). A conditional write then reserves the
+//! name (`reserve`). The coordinator stores a version that supersedes what it read, pushes it to the home replicas, and
+//! succeeds once a quorum has stored it (`publish`). Any two quorums overlap, so later quorum reads find it.
 //!
 //! The driver must follow these rules:
 //!
@@ -85,23 +94,23 @@ pub use self::read::may_be_deleted;
 use self::seen::Seen;
 use self::storage::{Result, Storage};
 
-/// How long one request waits for its answer before it is sent again.
+/// The timeout after which a request is retried.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(2);
 
-/// No member waits longer than this for an answer.
+/// The longest timeout of any request.
 pub const LONGEST_REQUEST: Duration = Duration::from_secs(10);
 
-/// What a verb works with.
+/// The context of one call to the catalog.
 pub struct Step<'a> {
     /// The transaction.
     pub storage: &'a mut dyn Storage,
-    /// The time.
+    /// The current time.
     pub now: Instant,
-    /// Who votes.
+    /// The current voters.
     pub electorate: &'a Electorate,
 }
 
-/// What a request was sent for.
+/// The part of the catalog that awaits a request's response.
 enum Purpose {
     Operation(u64),
     Exchange,
@@ -109,7 +118,7 @@ enum Purpose {
     Review,
     Sync,
     Relay(publish::Piece),
-    /// Nobody waits for the answer.
+    /// The response is ignored.
     Nothing,
 }
 
@@ -118,19 +127,19 @@ pub struct Catalog {
     config: Config,
     rng: fastrand::Rng,
     knowledge: Knowledge,
-    /// The changes of `knowledge` that were told by [`Event::SeenChanged`].
+    /// The change count of `knowledge` at the last [`Event::SeenChanged`].
     told: u64,
     dots: dots::Dots,
     operations: BTreeMap<u64, Operation>,
-    /// Writes by their dots.
+    /// The operation of each write, by its dot.
     writes: BTreeMap<Dot, u64>,
-    /// When an operation is next to be looked at.
+    /// The next timer of each operation.
     alarms: BTreeSet<(Instant, u64)>,
     next_operation: u64,
-    /// Requests without an answer. An answer is taken once; one to nothing is ignored.
+    /// Outstanding requests, by id. Duplicate and unknown responses are ignored.
     requests: BTreeMap<u64, Purpose>,
     next_request: u64,
-    /// How many of them are relays.
+    /// The number of outstanding requests that are relays.
     relays: usize,
     fence: fence::Fence,
     exchange: exchange::Exchange,
@@ -138,23 +147,22 @@ pub struct Catalog {
     collect: collect::Collector,
     audit: audit::Auditor,
     review: history::review::Reviewer,
-    /// Members that the view does not rule out, where there is a view.
+    /// The members that gossip shows as reachable; `None` before the first view.
     reachable: Option<BTreeSet<NodeId>>,
     /// Members that a write does not wait for once it has its majority.
     lagging: BTreeSet<NodeId>,
-    /// Whether this node may vote, as the electorate said last.
+    /// Whether this node may vote, as of the last [`Catalog::handle_roster`].
     standing: Result<(), String>,
-    /// No write begins here any more.
+    /// New writes are refused, because this node is leaving.
     closed: bool,
     transmits: VecDeque<Transmit>,
     events: VecDeque<Event>,
 }
 
 impl Catalog {
-    /// Opens the catalog in the step's storage: lets standing reservations run anew, and closes the dots that
-    /// were left open as soon as the electorate says that the database is intact. `seed` feeds back-off
-    /// and the choice of peers. `generation` is [`DatabaseId::generation`] of bits never given twice: the
-    /// log of this node's writes until the next opening.
+    /// Loads the catalog from storage. Stored reservations restart their timeouts. Dots that an earlier process left
+    /// open are closed once the database is known to be intact. `seed` feeds backoff and the choice of peers.
+    /// `generation` is [`DatabaseId::generation`] of fresh random bits, and identifies this process's write log.
     ///
     /// # Errors
     ///
@@ -171,7 +179,7 @@ impl Catalog {
             alarms: BTreeSet::new(),
             next_operation: 0,
             requests: BTreeMap::new(),
-            // Answers to a catalog that was thrown away must not be taken for answers to this one.
+            // Responses to a discarded catalog must not match the request ids of this one.
             next_request: rng.u64(..1 << 62),
             relays: 0,
             fence: fence::Fence::open(step.storage, now)?,
@@ -193,7 +201,7 @@ impl Catalog {
         Ok(catalog)
     }
 
-    /// Answers a member.
+    /// Handles a member's request.
     ///
     /// # Errors
     ///
@@ -251,7 +259,7 @@ impl Catalog {
         self.dots.take_back(storage)
     }
 
-    /// Takes the answer of a member. An answer that is no longer waited for is ignored.
+    /// Handles a member's response. One that is no longer awaited is ignored.
     ///
     /// # Errors
     ///
@@ -280,7 +288,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// A member announced the digest of what it has seen, under its database, in a datagram.
+    /// Handles the digest of seen dots that a member announced through gossip.
     pub fn handle_announcement(
         &mut self,
         now: Instant,
@@ -300,7 +308,7 @@ impl Catalog {
         }
     }
 
-    /// Who may be up has changed, this node included: members that came back are asked again at once.
+    /// Sets the reachable members, this node included. Requests to members that came back are retried at once.
     ///
     /// # Errors
     ///
@@ -320,8 +328,8 @@ impl Catalog {
         self.lagging = members;
     }
 
-    /// The roster, its floor or this node's standing changed: standing reservations are void if the
-    /// number did, and operations begin anew under it.
+    /// Handles a change of the roster, its floor or this node's standing. If the roster number changed, reservations
+    /// become void and operations restart their current stage.
     ///
     /// # Errors
     ///
@@ -341,8 +349,8 @@ impl Catalog {
         self.restart_operations(step)
     }
 
-    /// The database was found to be behind what it once was: what it holds as left open may have
-    /// been published since.
+    /// Handles the discovery that the database is an older copy. The dots that it records as open may have been
+    /// published since, so they must not be closed.
     ///
     /// # Errors
     ///
@@ -355,7 +363,7 @@ impl Catalog {
         self.dots.replaced(storage, database)
     }
 
-    /// Does what is due.
+    /// Runs the timers that are due.
     ///
     /// # Errors
     ///
@@ -389,12 +397,12 @@ impl Catalog {
             .min()
     }
 
-    /// The next thing to send, once the step is committed.
+    /// The next request to send. Call it only after the commit.
     pub fn poll_transmit(&mut self) -> Option<Transmit> {
         self.transmits.pop_front()
     }
 
-    /// The next thing to tell, once the step is committed.
+    /// The next event. Call it only after the commit.
     pub fn poll_event(&mut self) -> Option<Event> {
         self.events.pop_front().or_else(|| {
             let told = std::mem::replace(&mut self.told, self.knowledge.changes());
@@ -402,7 +410,7 @@ impl Catalog {
         })
     }
 
-    /// What this node has seen.
+    /// The dots that this node has seen.
     pub fn seen(&self) -> &Seen {
         self.knowledge.seen()
     }

@@ -1,13 +1,11 @@
-//! Merging: what becomes of a version, a stub or a closed dot that this node learns of.
+//! Merges versions, stubs and closed dots into the local catalog.
 //!
-//! The invariant everything rests on: for every seen dot, what its version supersedes neither
-//! survives here nor ever will. Survivors are therefore a function of what is seen, whatever the
-//! order in which it was learnt, and merging is commutative, associative and idempotent.
+//! The central invariant: once a dot is seen, the versions that it supersedes do not survive here and never will. The
+//! survivors therefore depend only on the set of seen dots, so merging is commutative, associative and idempotent.
 //!
-//! A version's context may name dots that were never met here. Such a dot is not marked seen, for
-//! what *its* version superseded is unknown: marking it would leave an older survivor behind that
-//! no exchange finds any more. It leaves a *pending* stub instead (a stub whose dot is not seen),
-//! which keeps the version from surviving when it comes and still takes its context from it.
+//! A context may name a dot that has not arrived. That dot is not marked seen, because its own context is unknown.
+//! Marking it could leave an older survivor that anti-entropy never removes. It gets a *pending* stub instead: a stub
+//! whose dot is not seen. When the version arrives, its context is applied, but it does not survive.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,31 +21,31 @@ use crate::seen::{Seen, SeenSet};
 use crate::storage::{HISTORY_KEY, Result, Storage, Stub, Survivor, Table, keeps_history};
 use crate::{Catalog, Event, relocation, tombstones};
 
-/// What became of a version that was offered.
+/// The result of merging a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Learned {
     /// It survives here now.
     New,
-    /// It was known, or something known supersedes it: it is as durable here as it can be.
+    /// It was already known or superseded. That counts as stored.
     Known,
-    /// Its dot is known with other content, or it cannot be a version.
+    /// It is invalid, or its dot is known with other content.
     Refused,
 }
 
-/// What this node has seen, kept beside the storage that it is durable in.
+/// The in-memory copy of the seen dots, kept in step with the storage.
 #[derive(Debug)]
 pub struct Knowledge {
-    // Shared with whoever needs what was seen at one time; copied if that changes meanwhile.
+    // Copy-on-write, so that readers can keep a snapshot.
     seen: Arc<Seen>,
     census: Arc<Census>,
     changes: u64,
-    /// While much is learnt at once: the origins of which more is seen than is written down.
+    /// During a batch: the origins whose seen dots have changed but are not stored yet.
     gathered: Option<BTreeSet<Origin>>,
     keeps_history: bool,
 }
 
 impl Knowledge {
-    /// Reads what is seen.
+    /// Loads the seen dots.
     pub fn open(storage: &dyn Storage) -> Result<Self> {
         let seen = storage.seen()?;
         let census = Arc::new(Census::of(&seen));
@@ -65,7 +63,7 @@ impl Knowledge {
         self.keeps_history
     }
 
-    /// Turns history on, for good.
+    /// Turns history on permanently.
     pub fn keep_history(&mut self, storage: &mut dyn Storage) -> Result<()> {
         if !std::mem::replace(&mut self.keeps_history, true) {
             storage.put_record(Table::Catalog, HISTORY_KEY, Some(&[]))?;
@@ -73,17 +71,17 @@ impl Knowledge {
         Ok(())
     }
 
-    /// What is seen; to be shared.
+    /// The seen dots, as a shareable snapshot.
     pub const fn seen(&self) -> &Arc<Seen> {
         &self.seen
     }
 
-    /// The same by buckets; to be shared.
+    /// The fingerprints of the seen dots, as a shareable snapshot.
     pub const fn census(&self) -> &Arc<Census> {
         &self.census
     }
 
-    /// Counts the changes of what is seen.
+    /// A counter that grows whenever the seen dots change.
     pub const fn changes(&self) -> u64 {
         self.changes
     }
@@ -106,7 +104,7 @@ impl Knowledge {
         self.changed(storage, &dot.origin)
     }
 
-    /// More is seen of an origin.
+    /// Stores the changed seen set of an origin, or defers that to the end of the batch.
     fn changed(&mut self, storage: &mut dyn Storage, origin: &Origin) -> Result<()> {
         self.changes += 1;
         if let Some(gathered) = &mut self.gathered {
@@ -116,12 +114,12 @@ impl Knowledge {
         self.write_down(storage, origin)
     }
 
-    /// From now on [`Self::write_gathered`] writes down what is seen, each origin once.
+    /// Defers storing the seen dots until [`Self::write_gathered`], which writes each origin once.
     pub fn gather(&mut self) {
         self.gathered.get_or_insert_default();
     }
 
-    /// Writes down all that was seen since [`Self::gather`]: to be called in the same transaction.
+    /// Stores the dots seen since [`Self::gather`]. Call it in the same transaction.
     pub fn write_gathered(&mut self, storage: &mut dyn Storage) -> Result<()> {
         let gathered = self.gathered.take().unwrap_or_default();
         gathered.iter().try_for_each(|origin| self.write_down(storage, origin))
@@ -133,7 +131,7 @@ impl Knowledge {
         storage.put_seen(origin, set)
     }
 
-    /// Marks what a peer has seen of an origin, once everything it holds of it was learnt.
+    /// Adds a peer's seen set of an origin. All of the peer's rows of that origin must have been merged first.
     pub fn union(&mut self, storage: &mut dyn Storage, origin: &Origin, theirs: &SeenSet) -> Result<()> {
         if self.seen.covers(origin, theirs) {
             return Ok(());
@@ -179,7 +177,7 @@ impl Knowledge {
                 storage.remove_survivor(&dot)?;
                 tombstones::keep(storage, &survivor.version)?;
                 if !survivor.published {
-                    self.mark(storage, dot)?; // Nobody will ever meet it.
+                    self.mark(storage, dot)?; // It was never published, so no peer will send it.
                 }
                 changes::retire(storage, self.keeps_history, survivor, Some(version))?;
             } else if self.keeps_history {
@@ -206,7 +204,7 @@ impl Knowledge {
         Ok(outcome)
     }
 
-    /// Puts back a version that was seen and that the disk lost; says whether it survives again.
+    /// Restores a seen version whose row the disk lost. Returns whether it survives again.
     pub fn restore(&mut self, storage: &mut dyn Storage, version: &Version) -> Result<bool> {
         let ours = storage.survivors(&version.name)?;
         if !is_plausible(version) || is_accounted_for(storage, &ours, version)? {
@@ -217,7 +215,7 @@ impl Knowledge {
         Ok(true)
     }
 
-    /// Marks a dot whose upload failed. A dot that has a version is left.
+    /// Closes the dot of a failed upload. A dot that has a version is left alone.
     pub fn close(&mut self, storage: &mut dyn Storage, dot: Dot) -> Result<()> {
         if self.contains(&dot) || storage.survivor(&dot)?.is_some() || storage.stub(&dot)?.is_some() {
             return Ok(());
@@ -226,8 +224,7 @@ impl Knowledge {
         self.mark(storage, dot)
     }
 
-    /// Takes over a stub of a peer. `mark`: the peer has seen the dot, and with it comes all that
-    /// the peer knows of the name.
+    /// Adopts a peer's stub. Set `mark` only if the peer has seen the dot, and all its rows of the name have arrived.
     pub fn adopt_stub(&mut self, storage: &mut dyn Storage, stub: &Stub, mark: bool) -> Result<()> {
         if storage.survivor(&stub.dot)?.is_some_and(|s| Some(&s.version.name) != stub.name.as_ref()) {
             return Ok(());
@@ -254,8 +251,7 @@ impl Knowledge {
         if mark { self.mark(storage, past_version.dot()) } else { Ok(()) }
     }
 
-    /// Drops a survivor that a peer, all of whose survivors of the name are known here, knows to
-    /// be superseded.
+    /// Drops a survivor that a peer reports as superseded. All of that peer's survivors of the name must be known here.
     pub fn drop_superseded(&mut self, storage: &mut dyn Storage, name: &Name, dot: Dot) -> Result<()> {
         if let Some(survivor) = storage.survivor(&dot)? {
             storage.remove_survivor(&dot)?;
@@ -270,8 +266,8 @@ impl Knowledge {
     }
 }
 
-/// Whether it is known here what became of a version that was seen: it is among `ours`, the survivors of its name, or they
-/// or a stub or a past version say why not. Else its row was lost, or it came back elsewhere.
+/// Whether local rows explain a seen version: it is among `ours`, the survivors of its name, or a context, stub or past
+/// version shows that it was superseded. Otherwise its row was lost here, or resurrected on a peer.
 pub fn is_accounted_for(storage: &dyn Storage, ours: &[Survivor], version: &Version) -> Result<bool> {
     let is_known = |s: &Survivor| s.version.dot == version.dot || s.version.context.contains(&version.dot);
     Ok(ours.iter().any(is_known)
@@ -279,8 +275,8 @@ pub fn is_accounted_for(storage: &dyn Storage, ours: &[Survivor], version: &Vers
         || storage.past(&version.dot)?.is_some())
 }
 
-/// Whether a member that has seen this survivor, and `holds` these versions of its name, has lost it and not met its end.
-/// A tombstone goes only once all have seen it: who is waited for, and has not, would find it there.
+/// Whether a peer that has seen this survivor, but `holds` nothing of its name, has lost the row. It is no proof of
+/// deletion: a tombstone is collected only after all members have seen it, so the peer would still hold one.
 pub fn is_lost_there(electorate: &Electorate, ours: &Survivor, holds: &[Dot]) -> bool {
     let is_live = ours.published && !ours.version.is_tombstone();
     is_live && holds.is_empty() && electorate.ends() != Ends::Missed
@@ -291,21 +287,21 @@ pub fn published(storage: &dyn Storage, name: &Name) -> Result<Vec<Version>> {
     Ok(only_published(storage.survivors(name)?))
 }
 
-/// Those of them that are published.
+/// The versions of the published survivors.
 pub fn only_published(survivors: Vec<Survivor>) -> Vec<Version> {
     survivors.into_iter().filter(|s| s.published).map(|s| s.version).collect()
 }
 
-/// The survivors as this node shows them: its own unpublished versions supersede what they saw.
+/// The survivors that local readers see. This node's unpublished versions hide the ones that they supersede.
 pub fn visible(survivors: Vec<Survivor>) -> Vec<Version> {
     let hidden: Vec<Dot> =
         survivors.iter().filter(|s| !s.published).flat_map(|s| s.version.context.iter().copied()).collect();
     survivors.into_iter().map(|s| s.version).filter(|v| !hidden.contains(&v.dot)).collect()
 }
 
-// What follows from a version that is learnt, by whichever road, or begins to count: who is told.
+// Merging with events, for versions from any source.
 impl Catalog {
-    /// Merges a published version, and tells what follows from it.
+    /// Merges a published version, and emits its events.
     pub(crate) fn learn(&mut self, storage: &mut dyn Storage, version: &Version) -> Result<Learned> {
         let learned = self.learn_quietly(storage, version)?;
         if learned == Learned::New {
@@ -318,7 +314,7 @@ impl Catalog {
         versions.iter().try_for_each(|version| self.learn(storage, version).map(drop))
     }
 
-    /// Learns what a page has of a name; returns what survives of it then.
+    /// Merges one name of an exchange page, and returns its survivors.
     pub(crate) fn learn_part(&mut self, storage: &mut dyn Storage, part: &NamePart) -> Result<Vec<Survivor>> {
         let was_empty = storage.survivors(&part.name)?.is_empty();
         let mut new = Vec::new();
@@ -328,7 +324,7 @@ impl Catalog {
             }
         }
         let survivors = match &part.versions[..] {
-            // What a newcomer learns by the million is not read again.
+            // A new node merges millions of such names, so skip the second read.
             [version] if was_empty && !new.is_empty() => {
                 vec![Survivor { version: version.clone(), published: true }]
             }
@@ -351,7 +347,7 @@ impl Catalog {
         self.events.push_back(Event::Written { name, dot, created_at, deleted: version.is_tombstone(), by });
     }
 
-    /// A version counts for readers that did not before.
+    /// Emits [`Event::Conflict`] if this newly published version causes a conflict.
     pub(crate) fn tell_published(&mut self, storage: &dyn Storage, version: &Version) -> Result<()> {
         if !version.is_tombstone() {
             self.tell_conflict(&storage.survivors(&version.name)?, &[version.dot]);
@@ -359,7 +355,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Says so if a name has concurrent versions only since those under the `new` dots count.
+    /// Emits [`Event::Conflict`] if the `new` dots gave a name its first conflict.
     fn tell_conflict(&mut self, survivors: &[Survivor], new: &[Dot]) {
         let live = || survivors.iter().filter(|s| s.published && !s.version.is_tombstone());
         let before = live().filter(|s| !new.contains(&s.version.dot)).count();

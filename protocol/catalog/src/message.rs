@@ -1,8 +1,7 @@
-//! What catalogs say to each other: requests and responses, and their limits on the wire.
+//! The requests and responses between catalogs, and their limits on the wire.
 //!
-//! They cross the wire as part of `kepler_members::replica::Request` and `Response`. Whoever builds a
-//! message cuts it to size: nobody builds one of more than 1 MiB. Fields that a reader does not know are ignored.
-//! Every count that is used later is checked, so a message that was read is safe to act upon.
+//! They travel inside `kepler_members::replica::Request` and `Response`. The sender keeps each message within 1 MiB.
+//! Unknown fields are ignored. Decoding validates every count that is used later.
 
 use minicbor::{Decode, Encode};
 
@@ -20,13 +19,13 @@ use kepler_types::version::{Dot, MAX_CONTEXT, MAX_ENDED, Moved, Note, Version, i
 use crate::history::{MAX_ENDS, PastVersion};
 use crate::seen::{Seen, SeenSet};
 
-/// The greatest sequence number that is accepted: what lies beyond was never drawn.
+/// The greatest valid sequence number. No real log gets that long.
 const MAX_SEQUENCE: u64 = 1 << 53;
 
 /// The most requests that share a message.
 pub const MAX_BATCH: usize = 512;
 
-/// What one node asks of another.
+/// A request from one catalog to another.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Request {
     /// Which versions of a name survive?
@@ -41,7 +40,7 @@ pub enum Request {
     /// Exchange the reservation for the version.
     #[n(3)]
     Vote(#[n(0)] Vote),
-    /// Give a reservation up.
+    /// Release a reservation.
     #[n(4)]
     Release(#[n(0)] Release),
     /// Send a page of what I have not seen.
@@ -62,11 +61,10 @@ pub enum Request {
     /// Which live versions do you hold of these names?
     #[n(10)]
     Recall(#[n(0)] Recall),
-    /// What became of these versions?
+    /// Which of these versions survive, and which are superseded?
     #[n(11)]
     Testify(#[n(0)] Check),
-    /// What have you seen of your own writes, and of those of others who do not answer? Since
-    /// [`FOLDERS`](kepler_types::level::FOLDERS).
+    /// Send your own writes, and those of silent members. Since [`FOLDERS`](kepler_types::level::FOLDERS).
     #[n(12)]
     Sync(#[n(0)] Sync),
     /// Which of my past versions have ended? Since [`HISTORY`](kepler_types::level::HISTORY).
@@ -81,13 +79,13 @@ pub enum Request {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Read {
-    /// The asker's roster.
+    /// The sender's roster.
     #[n(0)]
     pub roster: u64,
     /// The name.
     #[n(1)]
     pub name: Name,
-    /// Survivors that the asker holds: they need not be sent.
+    /// The sender's survivors, which the response need not include.
     #[n(2)]
     pub known: Vec<Dot>,
     /// Survivors that the replica was found to lack: read repair.
@@ -107,7 +105,7 @@ pub struct Push {
     pub versions: Vec<Version>,
 }
 
-/// What a conditional write is based on.
+/// The state of a name that a conditional write requires.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Base {
     /// This version survives.
@@ -125,7 +123,7 @@ pub enum Base {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Reserve {
-    /// The asker's roster.
+    /// The sender's roster.
     #[n(0)]
     pub roster: u64,
     /// The name.
@@ -134,19 +132,19 @@ pub struct Reserve {
     /// The attempt: the dot that the version will have.
     #[n(2)]
     pub attempt: Dot,
-    /// What must hold.
+    /// The required state of the name.
     #[n(3)]
     pub base: Base,
-    /// The bases, for a replica that missed them.
+    /// The base versions, for a replica that missed them.
     #[n(4)]
     pub offers: Vec<Version>,
-    /// What is moved to the name: reserved together with it.
+    /// The source of a move, which is reserved together with the name.
     #[n(5)]
     pub moved: Option<Box<Moved>>,
 }
 
 impl Reserve {
-    /// The names that are reserved, each with what must hold of it.
+    /// The names to reserve, each with its required state.
     pub fn bases(&self) -> impl Iterator<Item = (&Name, Base)> {
         let moved = self.moved.iter().map(|moved| (&moved.name, Base::Version(moved.dot)));
         (self.base != Base::Any).then_some((&self.name, self.base)).into_iter().chain(moved)
@@ -157,7 +155,7 @@ impl Reserve {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Vote {
-    /// The asker's roster.
+    /// The sender's roster.
     #[n(0)]
     pub roster: u64,
     /// The version; its dot is the attempt.
@@ -169,14 +167,14 @@ pub struct Vote {
 }
 
 impl Vote {
-    /// What is voted on, which exists together or not at all.
+    /// The versions under vote. They are stored together or not at all.
     pub fn versions(&self) -> impl Iterator<Item = &Version> {
         let is_late = Bug::TombstoneEarly.is_planted() && self.ended.is_some();
         Some(&self.version).filter(|_| !is_late).into_iter().chain(self.ended.as_deref())
     }
 }
 
-/// Gives a reservation up.
+/// Releases a reservation.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Release {
@@ -206,43 +204,43 @@ pub enum Response {
     /// To [`Request::Read`].
     #[n(0)]
     Read(#[n(0)] Survivors),
-    /// To [`Request::Push`]: durable, but for what is refused.
+    /// To [`Request::Push`]: the versions are durable, except the refused ones.
     #[n(1)]
     Pushed(#[n(0)] Pushed),
     /// The name is reserved for the attempt.
     #[n(2)]
     Reserved,
-    /// Another attempt's reservation stands.
+    /// Another attempt holds the reservation.
     #[n(3)]
     Held,
-    /// The base does not survive here: what does.
+    /// The base version does not survive here. Carries the actual survivors.
     #[n(4)]
     Gone(#[n(0)] Survivors),
     /// The reservation was exchanged for the version, now or before.
     #[n(5)]
     Voted,
-    /// No reservation of the attempt stands; the version is kept all the same.
+    /// The attempt has no valid reservation. The version is stored, but without a vote.
     #[n(6)]
     Unvoted,
-    /// There is nothing to say.
+    /// The request succeeded without a result.
     #[n(7)]
     Done,
     /// To [`Request::Pull`].
     #[n(8)]
     Page(#[n(0)] Page),
-    /// The replica is not ready: counts for no majority.
+    /// The replica is not ready, and does not count toward a quorum.
     #[n(9)]
     NotReady(#[n(0)] String),
-    /// The asker's roster is older than this one.
+    /// The requester's roster is older than the replica's, which is given.
     #[n(10)]
     Behind(#[n(0)] u64),
-    /// The asker's roster is newer than this one, the replica's.
+    /// The requester's roster is newer than the replica's, which is given.
     #[n(11)]
     Ahead(#[n(0)] u64),
-    /// The request makes no sense, or a version has a known dot with other content.
+    /// The request is invalid, or a version has a known dot with other content.
     #[n(12)]
     Invalid(#[n(0)] String),
-    /// To [`Request::Check`]: those that are seen here and do not survive.
+    /// To [`Request::Check`]: the dots that are superseded here.
     #[n(13)]
     Superseded(#[n(0)] Vec<Dot>),
     /// To [`Request::Compare`].
@@ -260,7 +258,7 @@ pub enum Response {
     /// To [`Request::Sync`].
     #[n(18)]
     Synced(#[n(0)] Synced),
-    /// Both names of a move are reserved for the attempt: the how many-th time this replica did so.
+    /// Both names of a move are reserved for the attempt. Carries this replica's count of such reservations.
     #[n(19)]
     Ticket(#[n(0)] u64),
     /// To [`Request::CheckPast`].
@@ -271,22 +269,22 @@ pub enum Response {
     Reviewed(#[n(0)] Reviewed),
 }
 
-/// What survives of a name at one replica.
+/// The survivors of a name on one replica.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Survivors {
     /// All published survivors.
     #[n(0)]
     pub holds: Vec<Dot>,
-    /// Those that the asker did not name as known, as many as fit.
+    /// The survivors that the requester did not list as known, as many as fit.
     #[n(1)]
     pub versions: Vec<Version>,
-    /// Those that the asker named and something supersedes.
+    /// The dots that the requester listed and that are superseded here.
     #[n(2)]
     pub superseded: Vec<Dot>,
 }
 
-/// What became of pushed versions.
+/// The result of a push.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Pushed {
@@ -295,7 +293,7 @@ pub struct Pushed {
     pub refused: Vec<Dot>,
 }
 
-/// What one message carries of versions, in encoded bytes; it leaves room for the dots beside them.
+/// The most encoded bytes of versions in one message. It leaves room for the lists of dots.
 const VERSION_BYTES: usize = 512 << 10;
 
 /// How many bytes a value takes on the wire.
@@ -314,7 +312,7 @@ pub(crate) fn cut_to_size<T: Encode<()>>(versions: impl IntoIterator<Item = T>) 
     versions.into_iter().take_while(fits).collect()
 }
 
-/// Whether a version that came from elsewhere can be one.
+/// Whether a received version is well-formed.
 pub(crate) fn is_plausible(version: &Version) -> bool {
     let content_type = version.content.as_ref().and_then(|content| content.content_type.as_ref());
     is_drawn(&version.dot)
@@ -349,7 +347,7 @@ fn is_drawn(dot: &Dot) -> bool {
     (1..=MAX_SEQUENCE).contains(&dot.sequence)
 }
 
-/// The same sets in their one valid form, or `None` if numbers are out of bounds.
+/// The same sets in canonical form, or `None` if a number is out of bounds.
 fn normal(seen: &Seen) -> Option<Seen> {
     let mut normal = Seen::default();
     for (origin, wire) in seen.iter() {
@@ -380,7 +378,7 @@ impl Request {
         matches!(self, Self::Read(_))
     }
 
-    /// Checks what was read; else what is wrong with it.
+    /// Validates a decoded request.
     pub fn checked(mut self) -> Result<Self, &'static str> {
         let versions: &[Version] = match &mut self {
             Self::Vote(vote) if !vote.versions().all(is_plausible) => return Err("implausible version"),
@@ -413,7 +411,7 @@ impl Request {
 }
 
 impl Response {
-    /// Checks what was read; else what is wrong with it.
+    /// Validates a decoded response.
     pub fn checked(mut self) -> Result<Self, &'static str> {
         let plausible = match &mut self {
             Self::Read(answer) | Self::Gone(answer) => answer.versions.iter().all(is_plausible),

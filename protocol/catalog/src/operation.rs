@@ -1,8 +1,7 @@
-//! Operations: what this node does as the coordinator of a command.
+//! The state of an operation: one command that this node coordinates.
 //!
-//! An operation asks the home replicas of one name, stage by stage, until a stage has its majorities
-//! or its deadline has passed. A stage says what it still wants to ask of each replica (`read`,
-//! `reserve`, `publish`); asking again and backing off are the same for all (`drive`).
+//! An operation goes through stages. Each sends requests to the home replicas of a name until it has its quorums or
+//! times out. `read`, `reserve` and `publish` define the requests of the stages. `drive` retries and backs off for all.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -16,16 +15,16 @@ use kepler_types::version::{Content, Dot, Moved, Note, Version};
 use crate::command::{CommandId, Consistency, Electorate, HomeList, Precondition, Refusal};
 use crate::storage::Survivor;
 
-/// The most operations under way; what comes beyond is refused.
+/// The most concurrent operations. Further commands are refused.
 pub(crate) const MAX_OPERATIONS: usize = 8192;
 
-/// What an operation is for.
+/// The kind of an operation.
 #[derive(Clone, Debug)]
 pub(crate) enum Goal {
     Read {
         least: Consistency,
     },
-    /// A write whose bytes still arrive.
+    /// A write whose upload is still running.
     Upload,
     /// Without content it deletes the name.
     Write {
@@ -33,7 +32,7 @@ pub(crate) enum Goal {
         created_at: UnixMillis,
         by: Option<CallerId>,
     },
-    /// Ends what is live under the name, or one version of it.
+    /// Deletes the live versions of the name, or only `version`.
     Delete {
         version: Option<Dot>,
         created_at: UnixMillis,
@@ -41,54 +40,52 @@ pub(crate) enum Goal {
     },
 }
 
-/// A home replica as an operation sees it.
+/// The request state of one home replica within a stage.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Target {
     /// Unanswered requests of this stage. A late answer is as good as a timely one.
     pub requests: Vec<u64>,
-    /// The newest of them and when it was sent; `None` while nothing is waited for.
+    /// The newest request and when it was sent; `None` if none is awaited.
     pub waiting: Option<(u64, Instant)>,
-    /// Not to be asked before.
+    /// No request is sent before this time, for backoff or hedging.
     pub not_before: Option<Instant>,
     /// Failures in a row.
     pub failures: u32,
 }
 
-/// One command under way.
+/// One command in progress.
 #[derive(Clone, Debug)]
 pub(crate) struct Operation {
-    /// To be answered; absent while a begun write has no command.
+    /// The command to answer; `None` during an upload, and for background publishing.
     pub command: Option<CommandId>,
     pub name: Name,
     pub goal: Goal,
     pub precondition: Precondition,
-    /// What is moved to the name.
+    /// The source of a move.
     pub moved: Option<Moved>,
-    /// What the tombstone that is written means for history.
+    /// The history note of the tombstone that is written.
     pub note: Option<Note>,
     /// The identity of the file whose version is written again under its name.
     pub source_file: Option<Box<Dot>>,
     pub durability: Durability,
-    /// Of the version that is written. A delete draws it once it is known that there is something to delete.
+    /// The dot of the new version. A delete gets one only once it has found something to delete.
     pub dot: Option<Dot>,
     pub number: Option<u64>,
     pub homes: Vec<HomeList>,
-    /// Answers that the durability needs, by the last roster that had homes: whoever is taken off it has none.
+    /// The responses that the durability level needs, under the last roster that gave the name home replicas.
     pub needed: usize,
     pub targets: BTreeMap<NodeId, Target>,
     pub stage: Stage,
-    /// The survivors that a majority was found to hold when the name was last read, and this node's
-    /// own `fast` ones, whatever becomes of them until the write is published. What a version
-    /// supersedes must be known to a majority before it: a replica that has the version and none
-    /// of what it superseded would show what *that* had superseded. Absent where nothing is read.
-    /// Kept whole: what another operation of this node supersedes meanwhile is superseded all the
-    /// same, for that other one may yet be lost.
+    /// The survivors that the last quorum read found, plus this node's unpublished `fast` ones; `None` without a read.
+    /// A quorum must know a version before it is superseded. Otherwise a replica could get the successor alone, and
+    /// still show what the missing version had superseded. This is a snapshot: a version that another local operation
+    /// supersedes meanwhile is superseded here too, because that operation may yet be lost.
     pub agreed: Option<BTreeMap<Dot, Survivor>>,
-    /// When the present stage gives up.
+    /// The deadline of the current stage.
     pub deadline: Option<Instant>,
-    /// When the whole gives up.
+    /// The deadline of the whole operation.
     pub end: Option<Instant>,
-    /// When it looks at itself again, as the catalog has it in its list.
+    /// The operation's entry in the catalog's `alarms`.
     pub alarm: Option<Instant>,
 }
 
@@ -122,7 +119,7 @@ impl Operation {
         }
     }
 
-    /// Whether the write depends on what a name holds.
+    /// Whether the write is conditional, or a move, and so needs reservations.
     pub fn is_fenced(&self) -> bool {
         self.precondition != Precondition::None || self.moved.is_some()
     }
@@ -132,35 +129,35 @@ impl Operation {
         self.moved.iter().map(|moved| &moved.name).chain([&self.name]).cloned().collect()
     }
 
-    /// The home lists that it needs majorities of; those of its own name are the last.
+    /// The home lists in each of which it needs a majority. Those of its own name come last.
     pub fn home_lists(&self, electorate: &Electorate) -> Vec<HomeList> {
         self.names().iter().flat_map(|name| electorate.homes(name)).collect()
     }
 
-    /// Has those asked now who were left for later; whether there are any.
+    /// Ends the hedging delay of the replicas that were held back. Returns whether there were any.
     pub fn ask_spared(&mut self) -> bool {
         let spared = self.targets.values_mut().filter(|target| target.failures == 0);
         spared.filter_map(|target| target.not_before.take()).count() > 0
     }
 
-    /// Whether this node is a home replica by a list that counts.
+    /// Whether `node` is on any of the operation's home lists.
     pub fn is_home(&self, node: &NodeId) -> bool {
         self.homes.iter().any(|list| list.nodes.contains(node))
     }
 
-    /// N by the present roster.
+    /// N: the number of home replicas under the current roster.
     pub fn wanted(&self) -> usize {
         self.homes.last().map_or(0, |list| list.nodes.len())
     }
 
-    /// How many of the present list answered, and how many the durability needs.
+    /// How many replicas of the current list have answered, and how many the durability level needs.
     pub fn shortfall(&self, tally: &Tally) -> (usize, usize) {
         let answered =
             self.homes.last().map_or(0, |list| list.nodes.iter().filter(|node| tally.has(node)).count());
         (answered, self.needed)
     }
 
-    /// Why it cannot go on with the answers in the tally. Before admission nobody is there to ask.
+    /// The refusal for a missed quorum, or `NotReady` if this node is not admitted yet.
     pub fn too_few(&self, electorate: &Electorate, tally: &Tally) -> Refusal {
         if self.homes.is_empty() {
             return Refusal::NotReady(electorate.waits_for());
@@ -175,35 +172,35 @@ impl Operation {
     }
 }
 
-/// Whether an operation goes on.
+/// The result of advancing an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Progress {
-    /// Nothing more can be done now.
+    /// It waits for a response or a timer.
     Waiting,
-    /// The stage changed: look again.
+    /// Its state changed: advance it again.
     Moved,
-    /// It was answered and is to be forgotten.
+    /// It is complete and can be removed.
     Finished,
 }
 
-/// Where an operation stands, and what the stage has collected so far.
+/// The stage of an operation, with the responses collected in it.
 #[derive(Clone, Debug)]
 pub(crate) enum Stage {
-    /// A begun write whose bytes still arrive; when its name was last read, if it was.
+    /// The upload is still running. `read_at` is when the name was last read.
     Idle {
         read_at: Option<Instant>,
     },
-    /// What each replica answered.
+    /// The quorum read, with each replica's response.
     Reading(BTreeMap<NodeId, Answer>),
     Reserving(Reserving),
     Publishing(Box<Publishing>),
 }
 
 impl Stage {
-    /// Begins to read.
+    /// The start of the quorum read.
     pub const READING: Self = Self::Reading(BTreeMap::new());
 
-    /// The same stage under another roster: everybody is asked anew.
+    /// The same stage without its responses, to be repeated under a new roster.
     pub fn restarted(&self) -> Self {
         match self {
             Self::Idle { read_at } => Self::Idle { read_at: *read_at },
@@ -218,7 +215,7 @@ impl Stage {
         }
     }
 
-    /// Begins to publish a version. `verdicts`: in a conditional write, who has reserved.
+    /// The start of publishing. `verdicts` has the replicas' reservations if the write is conditional.
     pub fn publishing(version: Version, ended: Option<Box<Version>>, verdicts: Option<Verdicts>) -> Self {
         Self::Publishing(Box::new(Publishing {
             version,
@@ -232,32 +229,32 @@ impl Stage {
     }
 }
 
-/// What one replica answered to a read.
+/// One replica's responses to a read, accumulated.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Answer {
     pub holds: BTreeSet<Dot>,
-    /// What it has been told of, or told of itself.
+    /// The dots that the replica has reported as surviving or as superseded.
     pub covered: BTreeSet<Dot>,
     /// Whether it contradicts what this node knows.
     pub is_disputed: bool,
     pub rounds: u32,
 }
 
-/// What a replica says to an attempt at a conditional write.
+/// A replica's response to an attempt at a conditional write.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Verdict {
     Reserved,
     Voted,
     /// Another attempt has the reservation.
     Held,
-    /// The base does not survive there.
+    /// The base version does not survive on the replica.
     Gone,
 }
 
-/// What the replicas said.
+/// The verdict of each replica that has responded.
 pub(crate) type Verdicts = BTreeMap<NodeId, Verdict>;
 
-/// Reservations so far.
+/// The state of the reservation stage.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Reserving {
     pub verdicts: Verdicts,
@@ -265,12 +262,12 @@ pub(crate) struct Reserving {
     pub tickets: BTreeMap<NodeId, u64>,
     /// How often the attempt backed off.
     pub attempts: u32,
-    /// Backing off until then.
+    /// The end of the current backoff.
     pub resume: Option<Instant>,
 }
 
 impl Reserving {
-    /// Who gave one of these verdicts.
+    /// The replicas that gave one of these verdicts.
     pub fn tally(&self, accepted: &[Verdict]) -> Tally {
         let mut tally = Tally::default();
         self.verdicts.iter().filter(|(_, v)| accepted.contains(v)).for_each(|(node, _)| tally.add(*node));
@@ -278,7 +275,7 @@ impl Reserving {
     }
 }
 
-/// Who has a version so far.
+/// The state of the publishing stage: the version, and the replicas that have stored it.
 #[derive(Clone, Debug)]
 pub(crate) struct Publishing {
     pub version: Version,
@@ -294,13 +291,13 @@ pub(crate) struct Publishing {
 }
 
 impl Publishing {
-    /// Whose answers make the majority: in a conditional write, only votes do.
+    /// The responses that count toward the quorum: votes in a conditional write, otherwise acknowledgements.
     pub const fn counted(&self) -> &Tally {
         if self.verdicts.is_some() { &self.votes } else { &self.acks }
     }
 }
 
-/// How often each node gave an answer of one kind. Only whether it did counts.
+/// The number of responses of one kind from each node. A quorum counts each node once.
 #[derive(Clone, Debug, Default)]
 pub(crate) struct Tally(pub BTreeMap<NodeId, usize>);
 

@@ -1,13 +1,12 @@
-//! Writing: building a version, publishing it to the home replicas of its name, passing it on to all others.
+//! The last stage of a write: builds the version, replicates it to a quorum, and relays it to all other members.
 //!
-//! Until [`Catalog::publish`] has stored the version, an operation can be given up and its dot closed. From then on the
-//! version exists: it may surface whatever becomes of the operation, and the only failure is
-//! [`Refusal::Unknown`].
+//! [`Catalog::publish`] is the commit point. Before it stores the version, the operation can be aborted and its dot
+//! closed. Afterwards the version may surface whatever happens, so the only failure is [`Refusal::Unknown`]. The write
+//! succeeds once a majority of every home list has acknowledged it, or has voted for it in a conditional write.
 //!
-//! Every member gets to know it, with bounded fan-out: the members stand in a circle by node id. Whoever relays
-//! cuts the stretch it answers for into at most [`FAN_OUT`] pieces and sends each to its first member, which
-//! answers for the rest. Each member gets a version about once; a piece whose first member cannot be reached goes
-//! to the next one. Home replicas are left out, for they are pushed to. What gets lost is left to exchange.
+//! The relay is a tree with bounded fan-out over the members, ordered in a circle by node id. A node splits its range
+//! into at most [`FAN_OUT`] pieces, and sends each to its first member, which relays to the rest. If that member is
+//! unreachable, the next one is tried. Home replicas get a push instead. Anti-entropy repairs what is lost.
 
 use std::time::Duration;
 
@@ -31,10 +30,10 @@ use crate::{Catalog, Purpose, REQUEST_TIMEOUT, Step, identity};
 /// How many members one member passes a version to.
 const FAN_OUT: usize = 4;
 
-/// How many members of a piece are tried.
+/// How many members of a piece are tried as its relay.
 const MAX_TRIES: u32 = 3;
 
-/// The most pieces that wait for an answer; more are sent without a second try.
+/// The most relays that await a response. Further ones are sent without a retry.
 const MAX_PENDING: usize = 4096;
 
 /// A version that is further ahead of the writer's clock does not hold back the time of its successor.
@@ -63,7 +62,7 @@ impl Catalog {
         Ok(head(&survivors).map(|v| v.dot))
     }
 
-    /// The name is read: refuse, reserve, keep or publish.
+    /// After the read, checks the precondition. Then refuses the write, starts to reserve, or publishes.
     pub(crate) fn decide(&mut self, step: &mut Step<'_>, op: &mut Operation) -> Result<Progress> {
         let head = self.head_of(step, &op.name)?;
         let survivors = self.superseded_by(step, op)?;
@@ -100,21 +99,21 @@ impl Catalog {
         if !op.is_fenced() {
             return self.publish(step, op, Verdicts::new());
         }
-        // Longer than the reservation of somebody who has died stands.
+        // Outlast a reservation that a crashed coordinator left behind.
         let reserved_by = step.now + RESERVATION + Duration::from_secs(1);
         let deadline = op.end.map_or(reserved_by, |end| end.min(reserved_by));
         self.enter(step, op, Stage::Reserving(Reserving::default()), Some(deadline));
         Ok(Progress::Moved)
     }
 
-    /// Whether what an operation moves, if it moves something, is still where it was.
+    /// Whether the source of a move still survives under its name. True for other operations.
     pub(crate) fn is_left_to_move(&self, step: &Step<'_>, op: &Operation) -> Result<bool> {
         let Some(moved) = &op.moved else { return Ok(true) };
         let there = step.storage.survivor(&moved.dot)?;
         Ok(there.is_some_and(|s| s.published && !s.version.is_tombstone() && s.version.name == moved.name))
     }
 
-    /// The survivors that an operation may supersede: those a majority has, and its base.
+    /// The survivors that an operation may supersede: those that a quorum has, unpublished local ones, and its base.
     fn superseded_by(&self, step: &Step<'_>, op: &Operation) -> Result<Vec<Survivor>> {
         let mut survivors = step.storage.survivors(&op.name)?;
         if let Some(agreed) = &op.agreed {
@@ -127,7 +126,7 @@ impl Catalog {
         Ok(survivors)
     }
 
-    /// The version that an operation writes, over what survives here now.
+    /// Builds the version that an operation writes. `None` if its context would be too large.
     fn build(&self, step: &Step<'_>, op: &Operation) -> Result<Option<Version>> {
         let (content, created_at, by, single) = match &op.goal {
             Goal::Write { content, created_at, by } => (content.clone(), *created_at, by.clone(), None),
@@ -157,8 +156,7 @@ impl Catalog {
         // The flag is inherited, so that counts also rise for a member that does not know it.
         let is_dated = step.electorate.dates_versions || superseded.iter().any(|s| s.version.is_dated());
         let count = if is_dated { depth | DATED } else { depth };
-        // Others never learn of an unpublished version that is replaced here: what it was to replace has to be
-        // replaced by this one too.
+        // Peers never learn of an unpublished version that is replaced here, so this version inherits its context.
         let inherited = superseded.iter().filter(|s| !s.published).flat_map(|s| s.version.context.iter());
         let dots: Vec<Dot> = inherited.copied().chain(superseded.iter().map(|s| s.version.dot)).collect();
         let Some(context) = Context::new(dots) else {
@@ -204,7 +202,7 @@ impl Catalog {
         })))
     }
 
-    /// The point of no return. `verdicts`: who has reserved, in a conditional write.
+    /// Stores the version locally and starts to replicate it. `verdicts` has the reservations of a conditional write.
     pub(crate) fn publish(
         &mut self,
         step: &mut Step<'_>,
@@ -215,7 +213,7 @@ impl Catalog {
             return self.refuse(step, op, Refusal::TooManyConflicts);
         };
         if self.knowledge.contains(&version.dot) && !Bug::ReuseDots.is_planted() {
-            // It would be kept by nobody, as in `next_dot`.
+            // No replica would store a dot that already counts as seen; see `next_dot`.
             let refusal = op.too_few(step.electorate, &Tally::default());
             return self.refuse(step, op, refusal);
         }
@@ -234,7 +232,7 @@ impl Catalog {
             self.vote(step, &vote)?;
         }
         if self.learn(step.storage, &vote.version)? == Learned::Refused {
-            // Only with dots that were used before: nothing was published.
+            // This happens only if a dot was reused. Nothing was published.
             let refusal = op.too_few(step.electorate, &Tally::default());
             return Ok(self.complete(op, Outcome::Refused(refusal)));
         }
@@ -328,7 +326,7 @@ impl Catalog {
         Ok(self.complete(op, Outcome::Published { version: publishing.version, acked, wanted }))
     }
 
-    /// Keeps what a coordinator or another member offers. It is an acknowledgement that counts if the roster is the same.
+    /// Stores pushed versions. The response counts toward a quorum only if this node may vote under the same roster.
     pub(crate) fn answer_push(&mut self, step: &mut Step<'_>, from: NodeId, push: &Push) -> Result<Response> {
         let mut pushed = Pushed::default();
         for version in &push.versions {
@@ -340,7 +338,7 @@ impl Catalog {
         Ok(refused.unwrap_or(Response::Pushed(pushed)))
     }
 
-    /// Relays what this node has written to all.
+    /// Relays this node's new versions to all members that are not home replicas.
     pub(crate) fn relay(&mut self, step: &Step<'_>, versions: Vec<Version>) {
         self.pass_on(step, versions, self.config.node);
     }

@@ -1,10 +1,9 @@
-//! Reading a name from a majority of its home replicas, and what this node answers as one of them.
+//! Quorum reads of a name: the coordinator's side, and the home replica's response.
 //!
-//! What the replicas answer is merged into this node's own catalog, so a node never forgets what
-//! it has read. The read is done when a majority agrees with what then survives here, having held it, been given it or
-//! superseded it: the second phase of Attiya, Bar-Noy and
-//! Dolev's register (*Sharing memory robustly in message-passing systems*, 1995), taken only
-//! where replicas differ.
+//! The coordinator merges each response into its own catalog, so it never forgets what it has read. It sends a replica
+//! the survivors that it lacks (read repair). The read is complete when a quorum agrees with the local survivors. This
+//! is the write-back phase of Attiya, Bar-Noy and Dolev (*Sharing memory robustly in message-passing systems*, 1995),
+//! run only where replicas differ.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,14 +19,14 @@ use crate::operation::{Answer, Goal, Operation, Progress, Stage, Tally};
 use crate::storage::{Result, Survivor};
 use crate::{Catalog, Event, Step};
 
-/// Failures in a row after which a replica is taken for unreachable.
+/// The consecutive failures after which a replica counts as unreachable.
 const HOPELESS: u32 = 3;
 
-/// How often one replica is asked in one stage: survivors in the thousands come in several answers.
+/// The most responses from one replica in one stage. Thousands of survivors need several.
 const MAX_ROUNDS: u32 = 64;
 
 impl Catalog {
-    /// What is still to be asked of a replica that has given this answer.
+    /// The next read request for a replica, given its responses so far; `None` once it agrees.
     pub(crate) fn wanted_reading(
         &self,
         step: &Step<'_>,
@@ -47,7 +46,7 @@ impl Catalog {
         Ok(Some(Request::Read(Read { roster, name: op.name.clone(), known, offers })))
     }
 
-    /// Whether a replica's answer covers what survives here, and what it holds is known here.
+    /// Whether the replica knows all local survivors, and this node has seen all of the replica's.
     fn agrees(&self, answer: &Answer, ours: &[Version]) -> bool {
         !answer.is_disputed
             && ours.iter().all(|v| answer.covered.contains(&v.dot))
@@ -97,8 +96,8 @@ impl Catalog {
         Ok(())
     }
 
-    /// Whether what a replica says can only be if a row was lost, here or there, or if this database is an older copy: it
-    /// counts for nothing until that is known.
+    /// Whether a response implies that either side lost a row, or that this database is an older copy. Such a response
+    /// does not count toward the quorum until that is resolved.
     fn is_disputed(&self, step: &Step<'_>, name: &Name, found: &Survivors) -> Result<bool> {
         let ends = step.electorate.ends();
         if ends == Ends::Missed || found.versions.is_empty() && found.superseded.is_empty() {
@@ -116,11 +115,11 @@ impl Catalog {
         Ok(ends == Ends::Unproved && ours.iter().any(is_lost_there))
     }
 
-    /// Who agrees with this node about what survives, this node included where it may vote.
+    /// The replicas that agree with the local survivors, including this node if it is a home replica that may vote.
     fn agreeing(&self, step: &Step<'_>, op: &Operation) -> Result<Tally> {
         let mut tally = Tally::default();
         let Stage::Reading(answers) = &op.stage else { return Ok(tally) };
-        // Nothing is looked up where nobody has answered yet.
+        // Skip the storage read until a replica has responded.
         let ours = if answers.is_empty() { Vec::new() } else { published(&*step.storage, &op.name)? };
         for (node, answer) in answers {
             if self.agrees(answer, &ours) {
@@ -139,10 +138,9 @@ impl Catalog {
         if self.has_majority(op, &tally) && (!needs_all || op.has_all(&tally)) {
             return self.finish_reading(step, op);
         }
-        // Where too few replicas can be reached nobody is kept waiting for the deadline. A read, which still may
-        // answer from here, takes failed requests for enough; a write is only refused early where the
-        // view agrees that the member is gone. Both may be wrong, and then a refusal came early that
-        // changed nothing; a suspect is never ruled out.
+        // Fail fast if a quorum is out of reach. A read can fall back to local data, so failed requests are evidence
+        // enough. A write is refused early only if gossip also shows the member as gone, which a suspect never is. If
+        // either guess is wrong, the early refusal has changed nothing.
         let failed = |node: &NodeId| op.targets.get(node).is_some_and(|t| t.failures >= HOPELESS);
         let silent = || op.targets.keys().filter(|node| !tally.has(node));
         match &op.goal {
@@ -154,7 +152,7 @@ impl Catalog {
                 let gone =
                     |node: &NodeId| failed(node) && self.reachable.is_some() && !self.is_reachable(node);
                 let mut hopes: BTreeSet<NodeId> = silent().filter(|node| !gone(node)).copied().collect();
-                // It may vote in a moment, if it may not now.
+                // This node may be able to vote in a moment, even if it cannot now.
                 hopes.insert(self.config.node);
                 let may_reach = |list: &HomeList| {
                     let may = list.nodes.iter().filter(|n| tally.has(n) || hopes.contains(n)).count();
@@ -183,7 +181,7 @@ impl Catalog {
         self.decide(step, op)
     }
 
-    /// No majority answered: what is known here must do, and is marked, unless it is to be written.
+    /// Without a quorum, answers from local data and marks it so, if the caller accepts that. Otherwise refuses.
     fn read_locally(&mut self, step: &mut Step<'_>, op: &mut Operation, tally: &Tally) -> Result<Progress> {
         let survivors = visible(step.storage.survivors(&op.name)?);
         let may_be_old = matches!(op.goal, Goal::Read { least: Consistency::Local });
@@ -221,7 +219,7 @@ impl Catalog {
         Ok(Response::Read(self.survivors(step, &read.name, &read.known)?))
     }
 
-    /// Why this node gives no answer that counts over roster `number`, if it gives none.
+    /// The refusal of a request under roster `number`, if this node may not vote or holds another roster.
     pub(crate) fn gate(&mut self, step: &Step<'_>, from: NodeId, number: u64) -> Option<Response> {
         match step.electorate.number {
             _ if !step.electorate.may_vote() => Some(Response::NotReady(step.electorate.waits_for())),
@@ -235,7 +233,7 @@ impl Catalog {
         }
     }
 
-    /// What survives of a name here, and which of the versions `known` to the asker do not.
+    /// The local survivors of a name, and which of the requester's `known` versions are superseded here.
     pub(crate) fn survivors(&self, step: &Step<'_>, name: &Name, known: &[Dot]) -> Result<Survivors> {
         let ours = published(&*step.storage, name)?;
         let holds: Vec<Dot> = ours.iter().map(|v| v.dot).collect();

@@ -24,10 +24,10 @@ use crate::storage::{Result, Storage, Table, from_record, to_record};
 /// Awaited versions that are looked at in one step.
 const AWAITED_AT_ONCE: usize = 1_000;
 
-/// Why a name is not moved.
+/// Why a move is refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
-    /// Nothing is there.
+    /// The old name has no live version.
     #[error("there is no such file")]
     NotFound,
     /// It has conflicts: one version would be left behind, or lost.
@@ -38,11 +38,11 @@ pub enum Refusal {
 /// A move whose old name was read: `version` is written under the new name, each chunk being a hit.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Relocation {
-    /// What is moved.
+    /// The version that is moved.
     pub version: Version,
-    /// What the write must reach.
+    /// The durability level of the write.
     pub durability: Durability,
-    /// What ends with the write; nothing where the name stays the same.
+    /// The source, which the write deletes; `None` if the name stays the same.
     pub moved: Option<Moved>,
 }
 
@@ -75,8 +75,8 @@ pub fn needs_two_steps(announced: impl IntoIterator<Item = Option<Level>>) -> bo
     announced.into_iter().flatten().any(|level| level < level::FOLDERS)
 }
 
-/// Whether work on a folder still copies a file, by what survives of the new name: nothing is there, and nothing ended there that
-/// was not seen when the work began. A node that died may have copied it, and somebody else deleted that.
+/// Whether a folder job should still copy a file, given the survivors of the new name. It does not if a live version is
+/// there, or a tombstone newer than the job: a crashed node may have copied the file, and a client deleted it.
 pub fn is_to_copy(there: &[Version], was_seen: impl Fn(&Dot) -> bool) -> bool {
     let ended = |version: &Version| version.is_tombstone() && !was_seen(&version.dot);
     head(there).is_none() && (Bug::CopiesAnew.is_planted() || !there.iter().any(ended))

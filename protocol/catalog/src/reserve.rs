@@ -1,15 +1,14 @@
-//! Conditional writes: one attempt's way to its reservations, and this node as a replica that gives them.
+//! Conditional writes (compare-and-swap): the coordinator's reservation stage, and the replica's side of it.
 //!
-//! A reservation lets one attempt at a conditional write exchange it for its version. At most one
-//! stands for a name; a move reserves both names at once. It is durable, bound to a roster, and expires by running time, in full again
-//! after a restart. The exchange is the vote: recorded by attempt, in the transaction that stores
-//! the version and ends the reservation, so that whoever asks again hears the same. Two attempts
-//! on the same base never both have a majority of votes: a replica that voted for one no longer
-//! has the base that it would need to reserve for the other.
+//! A name has at most one reservation on a replica, and a move reserves both names at once. A reservation is durable
+//! and bound to a roster. It expires by running time, and a restart renews it in full.
 //!
-//! With a majority reserved in every home list the version is published and the reservations are
-//! exchanged for votes (`publish`). An attempt that meets others' reservations releases what it has
-//! and comes back after a random wait that doubles.
+//! Once a majority of every home list has reserved, the coordinator publishes (`publish`). Each replica then *votes*:
+//! in one transaction it stores the version, ends the reservation and records the vote, so a retry gets the same
+//! response. Two attempts on one base never both win a majority, because a replica that voted for one no longer has the
+//! base that the other needs.
+//!
+//! An attempt that meets other reservations releases its own, and retries with randomized exponential backoff.
 
 use std::time::Duration;
 
@@ -24,14 +23,15 @@ use crate::operation::{Operation, Progress, Reserving, Stage, Target, Verdict};
 use crate::storage::Result;
 use crate::{Catalog, Purpose, REQUEST_TIMEOUT, Step};
 
-/// In microseconds.
+/// The first backoff, in microseconds.
 const BACK_OFF_FIRST: u64 = 40_000;
 const BACK_OFF_DOUBLINGS: u32 = 5;
 
-/// So long before its end an attempt tries again, however long it would wait: mostly what a dead node had reserved has run out by then.
+/// An attempt retries this long before its deadline, whatever its backoff. A crashed node's reservation has usually
+/// expired by then.
 const LAST_TRY: Duration = Duration::from_millis(600);
 
-/// What an answer to a reservation says, if it says anything.
+/// The verdict in a response to a reservation, if it has one.
 pub(crate) const fn verdict_of(response: &Response) -> Option<Verdict> {
     match response {
         Response::Reserved | Response::Ticket(_) => Some(Verdict::Reserved),
@@ -44,7 +44,7 @@ pub(crate) const fn verdict_of(response: &Response) -> Option<Verdict> {
 
 // The coordinator.
 impl Catalog {
-    /// What the replicas are to reserve, in a conditional write.
+    /// The reservation request of a conditional write.
     pub(crate) fn attempt(&self, step: &Step<'_>, op: &Operation) -> Result<Option<Reserve>> {
         let base = match op.precondition {
             Precondition::None if op.moved.is_some() => Base::Any,
@@ -106,7 +106,7 @@ impl Catalog {
     pub(crate) fn advance_reserving(&mut self, step: &mut Step<'_>, op: &mut Operation) -> Result<Progress> {
         let Stage::Reserving(mut reserving) = op.stage.clone() else { return Ok(Progress::Waiting) };
         if op.deadline.is_some_and(|at| at <= step.now) {
-            // Who stood still for long must not believe what it was told before.
+            // After a long pause the reservations may have expired.
             return self.expire_reserving(step, op);
         }
         if reserving.resume.is_some_and(|at| at > step.now) {
@@ -141,8 +141,8 @@ impl Catalog {
             };
             return self.refuse(step, op, refusal);
         }
-        // Once everybody who is still to answer could not make a majority, make way for others. Where somebody has reserved for
-        // another, whoever is silent is not waited for.
+        // Back off once the outstanding replicas cannot complete a quorum. Under contention, failing replicas are not
+        // awaited.
         let is_held = reserving.verdicts.values().any(|verdict| *verdict == Verdict::Held);
         let is_silent = |target: &Target| is_held && target.failures > 0;
         let awaited = op
@@ -163,7 +163,7 @@ impl Catalog {
         {
             wait = wait.min(last + Duration::from_micros(self.rng.u64(..BACK_OFF_FIRST)));
         }
-        // Whoever was waiting with it comes back at the same time.
+        // Competing attempts retry at about the same time now, so restart the backoff.
         let attempts = if wait < usual { 0 } else { reserving.attempts + 1 };
         let resume = step.now + wait;
         let again = Reserving { attempts, resume: Some(resume), ..Reserving::default() };
@@ -179,7 +179,7 @@ impl Catalog {
             let release = Release { name, attempt };
             self.fence.release(step.storage, &release)?;
             for node in op.targets.keys() {
-                // Those that have not answered may have reserved all the same.
+                // A replica that has not answered may still have reserved.
                 if !matches!(reserving.verdicts.get(node), Some(Verdict::Held | Verdict::Gone)) {
                     self.request(*node, Request::Release(release.clone()), deadline, Purpose::Nothing);
                 }
@@ -237,7 +237,7 @@ impl Catalog {
             return Ok(Verdict::Held);
         }
         for (name, base) in reserve.bases() {
-            // What was stored or closed already cannot be voted on any more.
+            // An attempt whose dot is already stored or closed can get no vote.
             if !stands(step, name, base)? || self.knowledge.contains(attempt) {
                 return Ok(Verdict::Gone);
             }

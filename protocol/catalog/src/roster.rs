@@ -1,4 +1,12 @@
-//! The roster: the agreed, numbered list of the members that vote on names, and the changes from one roster to the next.
+//! The roster: the agreed, numbered list of the members that vote on names.
+//!
+//! A roster change, from n to n+1:
+//!
+//! 1. A member proposes one [`Change`]. The members of n decide it by Paxos, and the proposer sends them the result.
+//! 2. Each member of n that adopts n+1 stops voting under n, and *confirms* with the dots that it has seen by then.
+//! 3. The union of enough confirmations is the *floor* of n+1. It contains every write acknowledged under n. Until it
+//!    is known, reads and writes need a quorum under both rosters.
+//! 4. Once the floor is known, n+1 alone counts. A member votes as soon as anti-entropy has brought it the whole floor.
 //!
 //! | module | owns |
 //! | --- | --- |
@@ -43,7 +51,7 @@ const KEPT_MEMBERS: usize = 3;
 /// The longest name of a failure zone, in bytes.
 pub const MAX_ZONE_BYTES: usize = 63;
 
-/// What the founder fixed for the cluster's life; part of the ring version.
+/// The settings that the founder fixed for the cluster's life; part of the ring version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Constants {
@@ -73,14 +81,14 @@ pub struct DefaultHistory {
     pub since: UnixMillis,
 }
 
-/// A member as the roster binds it.
+/// A member's entry in the roster. The roster *binds* the member's id to this key and database.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Entry {
     /// Ed25519 public key.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub key: [u8; 32],
-    /// The database its promises are in.
+    /// The database that holds its Paxos promises and votes.
     #[n(1)]
     pub database: DatabaseId,
     /// Failure zone.
@@ -97,7 +105,7 @@ impl Entry {
         Weighted { id, zone: self.zone.as_deref(), capacity: self.capacity }
     }
 
-    /// Checks what was decoded as part of something else.
+    /// Validates a decoded entry.
     fn check(&self) -> Result<(), &'static str> {
         match &self.zone {
             Some(zone) if zone.is_empty() || zone.len() > MAX_ZONE_BYTES => {
@@ -108,7 +116,7 @@ impl Entry {
     }
 }
 
-/// One decided list. Number n+1 differs from n by one member, or by its redundancy.
+/// One decided list of members. Roster n+1 differs from n by one member, or by its redundancy.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Roster {
@@ -142,7 +150,7 @@ impl Roster {
         self.members.len() == 1 && self.number < other
     }
 
-    /// How often an operator has given up a lost majority.
+    /// How often an operator has forced out a lost majority.
     pub const fn losses(&self) -> u64 {
         self.number / LOST_STEP
     }
@@ -201,7 +209,7 @@ impl Roster {
         self.arrangement.tokens.get(node) == Some(&0)
     }
 
-    /// The members of which that is true.
+    /// The members that are [witnesses](Roster::is_witness).
     pub fn witnesses(&self) -> impl Iterator<Item = NodeId> {
         self.members.keys().copied().filter(|node| self.is_witness(node))
     }
@@ -288,12 +296,12 @@ impl Roster {
         self.ring_after(&Ring::default())
     }
 
-    /// The same, made from the ring of an earlier one.
+    /// Like [`Roster::ring`], but reuses an earlier ring.
     pub fn ring_after(&self, before: &Ring) -> Ring {
         self.ring_without(&BTreeSet::new(), before)
     }
 
-    /// The same with some members left out.
+    /// Like [`Roster::ring_after`], without the members in `gone`.
     pub fn ring_without(&self, gone: &BTreeSet<NodeId>, before: &Ring) -> Ring {
         let members = self.members.iter().filter(|(id, _)| !gone.contains(id));
         self.ring_of(members.map(|(id, entry)| entry.weighted(*id)), before)
@@ -312,7 +320,7 @@ impl Roster {
         self.oldest(view).map_or(0, |(level, _)| level)
     }
 
-    /// The member that keeps [`Roster::level`] where it is, and what it understands.
+    /// The lowest announced format level, and the member that announces it.
     pub fn oldest(&self, view: &View) -> Option<(Level, NodeId)> {
         let announced = |(id, entry): (&NodeId, &Entry)| {
             let metadata = view.member(id).map(|member| &member.metadata);
@@ -323,10 +331,10 @@ impl Roster {
     }
 }
 
-/// A roster's number together with whether its floor is known: what requests on names carry.
+/// A roster's number, and whether its floor is known. Every request on a name carries it.
 ///
-/// A node that knows the floor of a roster is ahead of one that only holds the roster. A replica that
-/// does not know the floor is thus behind a coordinator that counts one list alone.
+/// The phase with a known floor is the later one. A replica that does not know the floor is therefore behind a
+/// coordinator that no longer needs a joint quorum.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Phase {
     /// The roster's number.
@@ -357,16 +365,16 @@ pub enum Reason {
     /// A newcomer, or a member with a new key, database, zone or capacity.
     #[n(1)]
     Admitted,
-    /// The member said that it left.
+    /// The member announced its decommission.
     #[n(2)]
     Left,
-    /// Nobody heard of the member for the time after which it is forgotten.
+    /// The member was silent for `forget_after`.
     #[n(3)]
     Dead,
     /// An operator forgot it.
     #[n(4)]
     Forgotten,
-    /// A majority was lost for good, and an operator made the survivors the roster.
+    /// A majority was permanently lost, and an operator made the survivors the roster.
     #[n(5)]
     Lost,
     /// An operator changed the redundancy; from [`level::CODING`](kepler_types::level::CODING) on.
@@ -381,10 +389,10 @@ pub struct Change {
     /// The member; the proposer, where the redundancy changes.
     #[n(0)]
     pub node: NodeId,
-    /// What it is bound to, or `None` where it is removed.
+    /// The member's new entry, or `None` to remove it.
     #[n(1)]
     pub entry: Option<Entry>,
-    /// Why.
+    /// The reason for the change.
     #[n(2)]
     pub reason: Reason,
     /// The new redundancy. If it is set, no member changes.
@@ -418,7 +426,7 @@ impl Change {
             && self.arrangement.as_ref().is_none_or(|wanted| roster.arrangement.grants(wanted))
     }
 
-    /// Checks what was decoded as part of something else.
+    /// Validates a decoded change.
     fn check(&self) -> Result<(), &'static str> {
         let recodes = self.reason == Reason::Recoded;
         if recodes != self.redundancy.is_some() || recodes && self.entry.is_some() {
@@ -429,7 +437,7 @@ impl Change {
     }
 }
 
-/// A decided roster and what it changed, so that the one before it follows from it.
+/// A decided roster with its change, from which the previous roster can be derived.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Decided {
@@ -442,10 +450,10 @@ pub struct Decided {
     /// That member's entry in the roster before; absent if it had none.
     #[n(2)]
     pub before: Option<Entry>,
-    /// Why.
+    /// The reason for the change.
     #[n(3)]
     pub reason: Reason,
-    /// Further members that an operator gave up with the first, with their entries.
+    /// Further members that an operator forced out together with `changed`.
     #[cbor(n(4), default)]
     pub lost: BTreeMap<NodeId, Entry>,
     /// The voters of the roster before, if this one raised them.
@@ -453,11 +461,11 @@ pub struct Decided {
     pub voters_before: Option<u8>,
 }
 
-/// By how much an operator's word raises the number of a roster whose majority is lost.
+/// The jump of the roster number when an operator forces out a lost majority.
 pub const LOST_STEP: u64 = 1 << 32;
 
 impl Decided {
-    /// What follows `roster` when `change` is decided.
+    /// The roster that results from applying `change` to `roster`.
     pub fn after(roster: &Roster, change: &Change) -> Self {
         let mut next = roster.clone();
         next.number = roster.number.saturating_add(1);
@@ -485,7 +493,7 @@ impl Decided {
         }
     }
 
-    /// What follows `roster` where an operator gives up `lost`; `None` if none of them is a member.
+    /// The roster that results from forcing out `lost`; `None` if none of them is a member.
     pub fn without(roster: &Roster, lost: &BTreeSet<NodeId>) -> Option<Self> {
         let mut next = roster.clone();
         next.number = roster.number.saturating_add(LOST_STEP);
@@ -503,7 +511,7 @@ impl Decided {
         })
     }
 
-    /// The members that were removed on an operator's word or their own: nobody waits for them.
+    /// The members that left or that an operator removed. The floor does not wait for their confirmations.
     pub fn gone(&self) -> impl Iterator<Item = NodeId> {
         let on_its_word = matches!(self.reason, Reason::Left | Reason::Forgotten | Reason::Lost);
         let removed = on_its_word && !self.roster.members.contains_key(&self.changed);
@@ -527,7 +535,7 @@ impl Decided {
         previous
     }
 
-    /// Checks what was decoded as part of something else.
+    /// Validates a decoded roster.
     fn check(&self) -> Result<(), &'static str> {
         let members = &self.roster.members;
         if self.roster.number == 0 || members.is_empty() || members.len() > MAX_MEMBERS {

@@ -1,4 +1,4 @@
-//! What a node has learnt of: per origin a prefix of sequence numbers and single ones above it.
+//! The set of dots that a node has seen: for each origin, a prefix of sequence numbers and runs above it.
 
 use std::collections::BTreeMap;
 
@@ -7,9 +7,8 @@ use minicbor::{Decode, Encode};
 
 /// Seen sequence numbers of one origin.
 ///
-/// What lies above the prefix is kept as runs, for there may be millions of it while one upload is
-/// open that began before. Invariant: runs neither touch each other nor the prefix, so equal sets are
-/// equal values.
+/// Numbers above the prefix are kept as runs, because one slow upload can leave millions behind its gap. Invariant:
+/// runs touch neither each other nor the prefix, so equal sets are equal values.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 pub struct SeenSet {
     #[n(0)]
@@ -40,7 +39,7 @@ impl SeenSet {
         self.end_of(sequence).is_some()
     }
 
-    /// The last number up to which all is seen from `sequence` on, if that is.
+    /// The end of the contiguous range that contains `sequence`, if it is seen.
     pub fn end_of(&self, sequence: u64) -> Option<u64> {
         if sequence <= self.prefix {
             return Some(self.prefix);
@@ -48,7 +47,7 @@ impl SeenSet {
         self.runs.range(..=sequence).next_back().map(|(_, last)| *last).filter(|last| *last >= sequence)
     }
 
-    /// What is seen here and not in `other`, in order.
+    /// The numbers in this set and not in `other`, in order.
     pub fn beyond<'a>(&'a self, other: &'a Self) -> impl Iterator<Item = u64> + 'a {
         let prefix = (self.prefix > 0).then_some((1, self.prefix));
         prefix.into_iter().chain(self.runs()).flat_map(move |(first, last)| {
@@ -77,7 +76,7 @@ impl SeenSet {
         }
     }
 
-    /// The same with its `most` longest runs only: less than is seen, and never more.
+    /// A subset with the prefix and only the `most` longest runs.
     pub fn abridged(&self, most: usize) -> Self {
         let mut runs: Vec<(u64, u64)> = self.runs().collect();
         if runs.len() > most {
@@ -108,7 +107,7 @@ impl SeenSet {
         true
     }
 
-    /// Takes `first` to `last` for never seen, both included: a disk has lost what it knew of them.
+    /// Removes `first` to `last` inclusive, after a disk lost their rows.
     pub fn forget(&mut self, first: u64, last: u64) {
         let before = std::mem::take(self);
         let prefix = (before.prefix > 0).then_some((1, before.prefix));
@@ -137,7 +136,7 @@ impl SeenSet {
         if last <= self.prefix {
             return;
         }
-        // Every run that it meets or touches becomes part of it.
+        // Absorb every run that overlaps or touches the new one.
         while let Some((start, end)) = self.runs.range(..=last.saturating_add(1)).next_back()
             && end.saturating_add(1) >= first
         {

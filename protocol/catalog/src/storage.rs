@@ -1,8 +1,8 @@
-//! What the catalog and the council keep durably, as one transaction sees it.
+//! The durable state of catalog and council, as one transaction sees it.
 //!
-//! A state machine is handed a [`Storage`] for the length of one step. The driver commits before
-//! it lets anything the step produced leave the process, and throws the machine away if the
-//! commit fails. SQLite implements it in the node, ordered maps with a crash model in simulation.
+//! A state machine borrows a [`Storage`] for one step. The driver commits before any output of the step leaves the
+//! process, and discards the machine if the commit fails. The node implements it with SQLite, and the simulator with
+//! ordered maps and a crash model.
 
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
@@ -19,13 +19,13 @@ pub struct Survivor {
     /// The version.
     #[n(0)]
     pub version: Version,
-    /// Whether others may know it. A `fast` version is shown by its receiver only until a majority
-    /// of the owners has each of its chunks.
+    /// Whether peers may know it. A `fast` version is visible only on its coordinator until a majority of the owners
+    /// has each of its chunks.
     #[n(1)]
     pub published: bool,
 }
 
-/// What stays of a superseded version, or of a dot whose upload failed.
+/// The row that remains of a superseded version, or of a dot whose upload failed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Stub {
@@ -150,9 +150,9 @@ pub trait Storage {
     /// Closed dots (stubs without a name), in order, after `after`, at most `limit`, not in `theirs`.
     fn closed_unseen_by(&self, theirs: &Seen, after: Option<&Dot>, limit: usize) -> Result<Vec<Dot>>;
 
-    /// All of what is seen. Costs a read of everything: machines keep a copy.
+    /// All seen dots. This reads every origin, so the state machines keep a copy.
     fn seen(&self) -> Result<Seen>;
-    /// Replaces what is seen of one origin.
+    /// Replaces the seen set of one origin.
     fn put_seen(&mut self, origin: &Origin, set: &SeenSet) -> Result<()>;
 
     /// A small record.
@@ -167,7 +167,7 @@ pub trait Storage {
     }
 }
 
-/// What a record holds as its key or its value.
+/// Encodes the key or value of a record.
 pub(crate) fn to_record(value: impl Encode<()>) -> Vec<u8> {
     minicbor::to_vec(value).expect("writing to memory cannot fail")
 }

@@ -1,5 +1,4 @@
-//! Commands: what each begins, and what is refused before anything is asked. What a name is then
-//! written with is the business of `publish`.
+//! Accepts or refuses commands, and starts their operations. `publish` builds and replicates the version.
 
 use std::time::Duration;
 
@@ -18,14 +17,14 @@ use crate::{Catalog, Event, Step};
 /// How long a read of a name waits for a majority.
 const READ_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// How long a write, from its publishing command on, may take in all.
+/// The timeout of a whole write, counted from the command that publishes it.
 pub(crate) const WRITE_TIMEOUT: Duration = Duration::from_secs(9);
 
 /// A read older than this is repeated before its name is written.
 const READ_IS_FRESH: Duration = Duration::from_secs(1);
 
 impl Catalog {
-    /// Does what the services ask. Each command is answered by one [`Event::Completed`].
+    /// Starts a command. Each is answered by exactly one [`Event::Completed`].
     ///
     /// # Errors
     ///
@@ -53,7 +52,7 @@ impl Catalog {
                     return Ok(());
                 };
                 if let Some(content) = &mut content {
-                    // What no peer would accept is left out rather than published.
+                    // Drop a content type that peers would reject, instead of failing the write.
                     content.content_type.take_if(|text| !is_content_type(text));
                 }
                 op.command = Some(id);
@@ -121,7 +120,7 @@ impl Catalog {
                 let mut op = Operation::new(Some(id), name, goal, precondition, Durability::Quorum);
                 let deadline = step.now + READ_TIMEOUT;
                 self.enter(step, &mut op, Stage::READING, Some(deadline));
-                // Before admission there is nobody to wait for.
+                // Before admission there are no replicas to wait for.
                 let is_alone = op.homes.is_empty();
                 let progress = if is_alone { self.expire_reading(step, &mut op)? } else { Progress::Moved };
                 self.start(step, op, progress)
@@ -140,8 +139,8 @@ impl Catalog {
         self.events.push_back(Event::Completed(id, outcome));
     }
 
-    /// Why this node does not begin what a command asks, if it does not. For a write admission is enough: whoever
-    /// is not ready votes on nothing, but it can still ask those that are.
+    /// The reason to refuse a command, if any. A write needs only admission: a node that is not ready cannot vote, but
+    /// it can still coordinate the replicas that are.
     fn unready(&self, step: &Step<'_>, command: &Command) -> Option<String> {
         let writes = match command {
             Command::Publish { .. } | Command::Abort { .. } | Command::Settle { .. } => return None,
@@ -162,8 +161,8 @@ impl Catalog {
         None
     }
 
-    /// The next dot of this node's log. One that counts as seen already would be kept by nobody: a damaged row says more
-    /// of the log than was written, and all have taken that over. So another log begins.
+    /// The next dot of this node's log. If it already counts as seen, a damaged row overstated the log and has spread
+    /// to the peers. No replica would store a version with that dot, so a new log begins.
     pub(crate) fn next_dot(&mut self, storage: &mut dyn Storage) -> Result<Dot> {
         let dot = self.dots.next(storage)?;
         if !self.knowledge.contains(&dot) || Bug::ReuseDots.is_planted() {
@@ -182,7 +181,8 @@ impl Catalog {
         Some((number, self.operations.remove(&number)?))
     }
 
-    /// The upload is done: decides what its name is written with, or reads the name first.
+    /// Continues a write after its upload. It reads the name first, unless the last read is fresh or the write is
+    /// local.
     fn write(&mut self, step: &mut Step<'_>, number: u64, mut op: Operation, within: Duration) -> Result<()> {
         op.end = Some(step.now + within);
         let local =
@@ -202,8 +202,7 @@ impl Catalog {
         self.advance(step, number, op, progress)
     }
 
-    /// A majority of the owners has each chunk of a `fast` version: pushes it to its home replicas and relays it to
-    /// all, with nobody waiting for it.
+    /// Publishes a `fast` version once a majority of the owners has each chunk. No command waits for the result.
     fn settle(&mut self, step: &mut Step<'_>, version: Version) -> Result<()> {
         self.learn(step.storage, &version)?;
         self.tell_published(step.storage, &version)?;

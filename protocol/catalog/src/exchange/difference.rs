@@ -1,13 +1,12 @@
-//! What a peer has and this node lacks: the comparison that finds it, and the pages that bring it.
+//! Finds the dots that a peer has and this node lacks, and builds the pages that transfer them.
 //!
-//! The origins of which the peer has seen more are found bucket by bucket, then origin by origin. The asker says what
-//! its buckets add up to; where that differs the peer splits a bucket that holds much and lists one that holds little.
-//! All is compared with what the asker had seen when the exchange began, so that a bucket found equal tells exactly what
-//! the peer has seen in it.
+//! The requester sends the fingerprints of its buckets. Where one differs, the peer splits a large bucket, or lists the
+//! origins of a small one. The requester compares against a snapshot from the start of the exchange, so an equal bucket
+//! tells it exactly what the peer has seen there.
 //!
-//! A name of which the asker lacks anything then goes whole, with all its stubs: what the asker holds of it may have come
-//! here, and been superseded, since the two compared what they have seen. Of its past versions, which may be thousands, only
-//! those go whose dot or successor the asker has not seen.
+//! A name of which the requester lacks anything is sent whole, with all its stubs. The requester's own survivors may
+//! have reached the peer, and been superseded there, since the comparison. Past versions can number thousands, so they
+//! are sent only if the requester has not seen their dot or their successor.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -28,25 +27,25 @@ use crate::seen::{Seen, SeenSet};
 use crate::storage::{Result, Stub};
 use crate::{Catalog, Step, tombstones};
 
-/// A bucket of no more origins is listed, not split.
+/// A bucket with at most this many origins is listed, not split.
 const LISTED: u64 = 16;
 
-/// What one answer carries of splits and lists, in encoded bytes.
+/// The most encoded bytes of splits and lists in one response.
 const ANSWER_BYTES: usize = 256 << 10;
 
-/// What one question carries of sets of origins that are wanted, in encoded bytes.
+/// The most encoded bytes of seen sets in one pull.
 const WANTED_BYTES: usize = 256 << 10;
 
-/// What it carries of one origin, in runs: the others are sent again. One set always fits, or a node that has learnt
-/// much in another order than it was written in would never learn the rest.
+/// The most runs of one origin in a pull. The dots of the other runs are sent again. One set must always fit, or a node
+/// with a very fragmented set would never learn the rest.
 const WANTED_RUNS: usize = 4096;
 
-/// The most buckets that wait to be compared, and the most answers that one comparison takes: more
-/// than any cluster has origins. Whoever sends more is not listened to.
+/// The most open buckets, and the most responses, in one comparison. No real cluster has that many origins, so the
+/// comparison is abandoned beyond them.
 const MAX_OPEN: usize = 1 << 20;
 const MAX_ANSWERS: u32 = 1 << 14;
 
-/// What a page carries of names and closed dots, in encoded bytes.
+/// The most encoded bytes of names and closed dots in one page.
 const PAGE_BYTES: usize = 384 << 10;
 
 /// How many closed dots one page carries.
@@ -55,12 +54,12 @@ const PAGE_CLOSED: usize = 2000;
 /// How many stubs of a name are read for one page. A busy file has one for each write that a member has missed.
 const PAGE_STUBS: usize = 2048;
 
-/// What this node had seen, what the peer has, and what is still to be compared.
+/// The requester's state while it compares its seen dots with a peer's.
 #[derive(Debug)]
 pub(super) struct Comparison {
     ours: Arc<Seen>,
     census: Arc<Census>,
-    /// What the peer has seen: correct for what was compared.
+    /// The peer's seen dots; valid only for the buckets compared so far.
     theirs: Seen,
     /// Origins of which the peer has seen more.
     wanted: BTreeSet<Origin>,
@@ -84,7 +83,7 @@ impl Comparison {
         }
     }
 
-    /// What is to be asked next; nothing once all is compared.
+    /// The next request; `None` once the comparison is complete.
     pub fn next(&mut self) -> Option<Compare> {
         self.asked = self.open.iter().take(MAX_COMPARED).copied().collect();
         let claim =
@@ -92,7 +91,7 @@ impl Comparison {
         (!self.asked.is_empty()).then(|| Compare { buckets: self.asked.iter().map(claim).collect() })
     }
 
-    /// Takes the peer's answer; whether it makes sense.
+    /// Applies the peer's response. Returns whether it is valid.
     pub fn take(&mut self, answer: Compared) -> bool {
         let answered = answer.answered as usize;
         let same_database = self.answers == 0 || self.database == answer.database;
@@ -169,8 +168,8 @@ impl Catalog {
         answer
     }
 
-    /// All survivors that the pages of an exchange did not tell, or nothing if there may be too many for one question:
-    /// a newcomer has hardly any.
+    /// The survivors that the pages of an exchange did not mention; a new node has hardly any. `None` if they may be
+    /// too many for one request.
     pub(super) fn untold(&self, step: &Step<'_>, told: &Seen) -> Result<Option<Vec<Dot>>> {
         let none = SeenSet::default();
         let origins = self.knowledge.seen().iter();
@@ -193,7 +192,7 @@ impl Catalog {
         Ok(Some(survivors))
     }
 
-    /// What need not be sent of the `wanted` origins, as many as fit; the others are left for another exchange.
+    /// The local seen sets of as many `wanted` origins as fit. The others are left for another exchange.
     pub(super) fn wish(&self, wanted: &BTreeSet<Origin>) -> Seen {
         let mut wish = Seen::default();
         let mut room = WANTED_BYTES;
@@ -210,18 +209,18 @@ impl Catalog {
     }
 }
 
-/// What the asker of a page has seen, as far as it said so.
+/// The seen dots of the node that pulls a page, as far as its request shows them.
 struct Asker {
-    /// Of the origins that it wants, its own word; of the others, all that is seen here.
+    /// Its own seen sets for the origins that it wants, and this node's for all others.
     theirs: Seen,
     /// The origins that it wants.
     wanted: Seen,
 }
 
 impl Asker {
-    /// Whether it may lack a version. What came here since it compared is of an origin that it does
-    /// not want; it goes along if its name does, so that the asker knows all that survives. Not in a
-    /// later part of a name, for then it would go along each time.
+    /// Whether the requester may lack a version. One that arrived here after the comparison can be of an unwanted
+    /// origin. It is sent with the first part of its name, so that the requester knows all survivors. Later parts
+    /// (`again`) omit it, or each would repeat it.
     fn may_lack(&self, dot: &Dot, again: bool) -> bool {
         match self.wanted.origin(&dot.origin) {
             Some(set) => !set.contains(dot.sequence),
@@ -246,7 +245,7 @@ impl Catalog {
         Ok(Response::Superseded(superseded))
     }
 
-    /// The page of names and closed dots after `pull.after` that the asker wants.
+    /// The next page of names and closed dots after `pull.after`.
     pub(crate) fn page(&mut self, step: &Step<'_>, pull: Pull) -> Result<Page> {
         let mut theirs = Seen::clone(self.knowledge.seen());
         pull.wanted.iter().for_each(|(origin, set)| theirs.set_origin(*origin, set.clone()));
@@ -268,7 +267,7 @@ impl Catalog {
         Ok(page)
     }
 
-    /// Puts in what fits; returns where the next page begins, if there is more.
+    /// Fills the page. Returns the cursor of the next page, if there is one.
     fn fill(
         &self,
         step: &Step<'_>,
@@ -321,8 +320,8 @@ impl Catalog {
         Ok(if has_more { last_name.map(Cursor::Name) } else { None })
     }
 
-    /// What the asker may lack of a name. `went_on`: this is not the first part of it, and goes on
-    /// after this dot.
+    /// The rows of a name that the requester may lack. `went_on` is set for a later part, and holds the dot to resume
+    /// after.
     fn part(
         &self,
         step: &Step<'_>,
@@ -395,7 +394,7 @@ impl Catalog {
     }
 }
 
-/// Where a name that did not fit goes on.
+/// The cursor at which a name that did not fit continues.
 fn within(part: &NamePart, before: Option<Dot>) -> Cursor {
     let stub = part.stubs.last().map(|stub| stub.dot);
     let past_version = part.past.iter().flatten().last().map(|past_version| past_version.dot());

@@ -1,9 +1,8 @@
-//! Catching up before a listing: what any member has acknowledged by now is known here then.
+//! Catches up before a listing, so that it shows every write that was acknowledged before it.
 //!
-//! A read of one name asks its home replicas. A listing is about all names, so it asks every member what it has seen of
-//! its own writes, and takes over what is lacking here. Of those that do not answer the others are asked: who
-//! acknowledged a write is among its home replicas, and so many are heard that each majority has one of them. Writes
-//! that come later are not waited for. Listings that wait share a round.
+//! A listing covers all names, so it cannot use one name's quorum. It asks every member for that member's own writes,
+//! and pulls the missing ones. For a silent member's writes it asks the others. That is enough if the responders
+//! overlap every quorum. Later writes are not awaited. Concurrent listings share a round.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -21,22 +20,22 @@ use crate::seen::Seen;
 use crate::storage::Result;
 use crate::{Catalog, Purpose, Step, Unreachable};
 
-/// A member that takes longer than this and four round trips is taken for silent, and the others are asked about its writes.
+/// The base timeout of a member, to which four round trips are added. After it, the others are asked for its writes.
 const PATIENCE: Duration = Duration::from_millis(300);
 
 /// The longest round trip that is allowed for, which keeps a listing under 7 s.
 const LONGEST_ROUND_TRIP: Duration = Duration::from_millis(500);
 
-/// After so many times its patience a listing does without the members that are still silent, and says so.
+/// After this many timeouts a listing proceeds without the silent members, and reports local consistency.
 const TRIES: u32 = 3;
 
-/// Between the beginnings of two rounds, for each member: so many questions a second at most, however many listings.
+/// The time between the starts of two rounds, for each member. This caps the request rate, however many listings run.
 const BETWEEN: Duration = Duration::from_micros(100);
 
-/// What an answer says of what its sender has seen, in encoded bytes.
+/// The most encoded bytes of seen dots in one response.
 const SEEN_BYTES: usize = 256 << 10;
 
-/// Who waits for a round, and the one under way.
+/// The listings that wait for the next round, and the running round.
 #[derive(Debug, Default)]
 pub(crate) struct Rounds {
     waiting: Vec<CommandId>,
@@ -48,13 +47,13 @@ pub(crate) struct Rounds {
 #[derive(Debug)]
 struct Round {
     commands: Vec<CommandId>,
-    /// What is taken over from whom, by the request that waits for an answer.
+    /// The running pulls, by the id of their outstanding request.
     open: BTreeMap<u64, Current>,
-    /// Those who did not answer: the others are still to be asked about them.
+    /// Members that did not answer, and whose writes the others have yet to be asked for.
     late: BTreeSet<NodeId>,
-    /// Those about whom the others were asked.
+    /// Members whose writes the others were asked for.
     silent: BTreeSet<NodeId>,
-    /// Members that may vote, of which all that they were asked about is known here.
+    /// Members with an intact database from which everything requested was merged.
     heard: BTreeSet<NodeId>,
     patience: Instant,
     end: Instant,
@@ -79,7 +78,7 @@ impl Catalog {
         self.rounds.round_trip = longest.min(LONGEST_ROUND_TRIP);
     }
 
-    /// A listing waits until this node is up to date.
+    /// Queues a listing for the next round.
     pub(crate) fn sync(&mut self, step: &mut Step<'_>, id: CommandId) -> Result<()> {
         self.rounds.waiting.push(id);
         self.sync_timeout(step)
@@ -116,7 +115,7 @@ impl Catalog {
         self.sync_on(step, round)
     }
 
-    /// Asks those who were heard about their own writes and those of the silent.
+    /// Asks the responsive members for their own writes and those of the silent members.
     fn ask_all(&mut self, step: &Step<'_>, round: &mut Round) {
         round.patience = step.now + self.rounds.patience();
         for member in std::mem::take(&mut round.heard) {
@@ -140,7 +139,7 @@ impl Catalog {
         }
     }
 
-    /// Goes on once everybody has answered or is late.
+    /// Continues the round once every member has answered or timed out.
     fn sync_on(&mut self, step: &mut Step<'_>, mut round: Round) -> Result<()> {
         if round.open.is_empty() && !round.late.is_empty() && step.now < round.end {
             round.silent.append(&mut round.late);
@@ -158,8 +157,7 @@ impl Catalog {
         self.sync_timeout(step)
     }
 
-    /// Whether what anybody acknowledged is known here: each told of its own writes, or so many were heard that every
-    /// majority of home replicas has one of them.
+    /// Whether every acknowledged write is known here: all members answered, or the responders overlap every quorum.
     fn hears_all(&self, step: &Step<'_>, round: &Round) -> bool {
         let is_unheard = |member: &&NodeId| **member != self.config.node && !round.heard.contains(member);
         let unheard = step.electorate.members.keys().filter(is_unheard).count();
@@ -168,7 +166,7 @@ impl Catalog {
             && (round.silent.is_empty() || majority.is_some_and(|majority| unheard < majority))
     }
 
-    /// What this node has seen of its own writes, and of those of others who do not answer, that the asker has not.
+    /// Responds with the writes of this node, and of the members in `of`, that the requester has not seen.
     pub(crate) fn answer_sync(&mut self, step: &Step<'_>, Sync { known, of }: &Sync) -> Result<Response> {
         let (mut seen, mut wanted) = (Seen::default(), Seen::default());
         let is_meant = |origin: &Origin| origin.node == self.config.node || of.contains(&origin.node);
@@ -217,7 +215,7 @@ impl Catalog {
             if current.whole && step.electorate.ends() != Ends::Unproved {
                 self.see_what_they_saw(step, &mut current)?;
             }
-            // Who is not ready may not know all of its own writes: the others are asked about them.
+            // A member that is not ready may not know all its own writes, so the others are asked for them.
             let told = if is_ready { &mut round.heard } else { &mut round.late };
             told.insert(current.peer);
         }

@@ -24,7 +24,7 @@ use crate::message::{CheckPast, MAX_CHECKED, PastChecked, Response, cut_to_size}
 use crate::storage::{Result, Storage, Stub, Survivor, Table, to_record};
 use crate::{Catalog, Step, tombstones};
 
-/// What the system names of endings begin with.
+/// The prefix of the system names of endings.
 const ENDINGS: &str = "ended/";
 
 /// The name of the ending with this dot.
@@ -32,7 +32,7 @@ pub(crate) fn ending_name(dot: &Dot) -> Name {
     Name::system(&format!("{ENDINGS}{dot}")).expect("a dot is a valid segment")
 }
 
-/// What sorts just before the names of all endings, and what they begin with.
+/// The common prefix of all endings, as a name that sorts just before them.
 pub(crate) fn endings_prefix() -> Name {
     Name::system(ENDINGS).expect("a valid name")
 }
@@ -132,7 +132,7 @@ pub(crate) fn adopt(storage: &mut dyn Storage, past_version: &PastVersion, is_se
         .try_for_each(|earlier| add_end(storage, earlier, &past_version.version))
 }
 
-/// Does what the note of a version says that has just been seen.
+/// Applies the note of a newly seen version.
 pub(crate) fn apply_note(
     storage: &mut dyn Storage,
     version: &Version,

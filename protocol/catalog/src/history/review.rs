@@ -18,7 +18,7 @@ use crate::pace::Pace;
 use crate::storage::{Result, Storage, to_record};
 use crate::{Catalog, Config, Event, Purpose, REQUEST_TIMEOUT, Step, Unreachable};
 
-/// How far the pass came.
+/// The progress of the review.
 #[derive(Debug)]
 pub(crate) struct Reviewer {
     pace: Pace<Dot>,

@@ -1,5 +1,4 @@
-//! What is said while catalogs are compared: in an exchange by what was seen, then in pages of names; in an audit by
-//! fingerprints of names.
+//! The messages of anti-entropy: comparisons of seen dots, pages of names, and the fingerprints of audits.
 
 use std::collections::BTreeSet;
 
@@ -19,8 +18,7 @@ use crate::storage::Stub;
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Compare {
-    /// What the asker's buckets add up to, in order; none of them is part of another. At most
-    /// [`MAX_COMPARED`].
+    /// The fingerprints of the requester's buckets, ordered and disjoint. At most [`MAX_COMPARED`].
     #[n(0)]
     pub buckets: Vec<Claim>,
 }
@@ -28,7 +26,7 @@ pub struct Compare {
 /// The most buckets in one [`Compare`].
 pub const MAX_COMPARED: usize = 2048;
 
-/// What a bucket adds up to.
+/// The fingerprint of one bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Claim {
     /// The bucket.
@@ -46,22 +44,21 @@ pub struct Compared {
     /// The sender's present database.
     #[n(0)]
     pub database: Option<DatabaseId>,
-    /// How many of the request's buckets, from the first, this answers; the rest did not fit. Those
-    /// that are mentioned nowhere below are equal.
+    /// How many leading buckets of the request are answered; the rest did not fit. Those not listed below are equal.
     #[n(1)]
     pub answered: u32,
-    /// Buckets that differ and hold much: what they split into.
+    /// The large buckets that differ, with the fingerprints of their children.
     #[n(2)]
     pub splits: Vec<Division>,
-    /// Buckets that differ and hold little: the sender's origins in them are in `seen`.
+    /// The small buckets that differ. The sender's origins in them are in `seen`.
     #[n(3)]
     pub listed: Vec<Bucket>,
-    /// What the sender has seen of them.
+    /// The sender's seen sets in the listed buckets.
     #[n(4)]
     pub seen: Seen,
 }
 
-/// What a bucket's parts add up to at the sender.
+/// The sender's fingerprints of a bucket's children.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Division {
     /// The bucket.
@@ -116,11 +113,10 @@ impl Cursor {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Pull {
-    /// What the asker has seen of the origins that are wanted: those of which the comparison found
-    /// more here. Of all others nothing is to be sent on their own account.
+    /// The requester's seen sets of the origins in which the peer is ahead. Only these origins select names.
     #[n(0)]
     pub wanted: Seen,
-    /// Where the page before ended.
+    /// The end of the previous page.
     #[n(1)]
     pub after: Option<Cursor>,
 }
@@ -129,10 +125,10 @@ pub struct Pull {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Sync {
-    /// What the asker has seen of them.
+    /// The requester's seen sets of those writes.
     #[n(0)]
     pub known: Seen,
-    /// Others whose writes are meant too: they do not answer.
+    /// Silent members whose writes are requested too.
     #[n(1)]
     pub of: BTreeSet<NodeId>,
 }
@@ -141,19 +137,19 @@ pub struct Sync {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Synced {
-    /// The logs of which more is seen here, with all that is.
+    /// The sender's seen sets of the origins in which it is ahead.
     #[n(0)]
     pub seen: Seen,
-    /// The first page of what the asker lacks of them; the others are pulled.
+    /// The first page of the missing versions. Further pages are pulled.
     #[n(1)]
     pub page: Page,
 }
 
-/// Asks which of these versions something supersedes.
+/// Asks which of these versions are superseded.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Check {
-    /// Survivors of the asker; at most [`MAX_CHECKED`].
+    /// The requester's survivors; at most [`MAX_CHECKED`].
     #[n(0)]
     pub dots: Vec<Dot>,
 }
@@ -201,10 +197,10 @@ pub struct Page {
     /// Names, in order.
     #[n(2)]
     pub names: Vec<NamePart>,
-    /// Where to go on; absent on the last page.
+    /// The cursor of the next page; absent on the last page.
     #[n(3)]
     pub next: Option<Cursor>,
-    /// Whether the sender's database can be relied on: only then does the page drop anything.
+    /// Whether the sender's database is intact. Only then may the page cause survivors to be dropped.
     #[n(4)]
     pub ready: bool,
     /// `Some(true)` if the sender keeps history.
@@ -243,10 +239,10 @@ pub const MAX_RANGES: usize = 16;
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Audit {
-    /// Hashed with every version, so that nobody can prepare sets with one fingerprint.
+    /// Hashed with every version, so that an attacker cannot prepare colliding sets.
     #[n(0)]
     pub salt: u64,
-    /// The digest of what the asker has seen: only who has seen the same can be compared with.
+    /// The digest of the requester's seen dots. Only a member with the same digest compares.
     #[cbor(n(1), with = "minicbor::bytes")]
     pub seen: [u8; 16],
     /// The first range begins after this name, or with the first.
@@ -257,10 +253,10 @@ pub struct Audit {
     pub ranges: Vec<Range>,
 }
 
-/// What the asker holds up to a name.
+/// The fingerprint of the requester's live versions up to a name.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Range {
-    /// The last name of the range; absent where it goes to the last of all.
+    /// The last name of the range; absent if the range is unbounded.
     #[n(0)]
     pub until: Option<Name>,
     /// [`Fingerprint::digest`](crate::census::Fingerprint::digest) of it.
@@ -278,7 +274,7 @@ pub struct Recall {
     /// Its last name.
     #[n(1)]
     pub until: Option<Name>,
-    /// The live versions that the asker holds in it.
+    /// The requester's live versions in the range.
     #[n(2)]
     pub holds: Vec<Dot>,
 }
@@ -287,25 +283,25 @@ pub struct Recall {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Recalled {
-    /// Names of which the sender holds live versions that the asker did not name.
+    /// The names with live versions that the requester did not list.
     #[n(0)]
     pub names: Vec<NamePart>,
-    /// Versions that the asker named and the sender has seen and does not hold.
+    /// The listed versions that the sender has seen and does not hold.
     #[n(1)]
     pub gone: Vec<Dot>,
-    /// Not all fitted: the asker goes on after this name.
+    /// If the response was truncated, the name to continue after.
     #[n(2)]
     pub next: Option<Name>,
 }
 
-/// What a member has of versions that another asks about.
+/// The state of the requested versions on one member.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Testimony {
-    /// They survive there.
+    /// The versions that survive there.
     #[n(0)]
     pub held: Vec<Dot>,
-    /// They are seen there and do not survive.
+    /// The versions that are superseded there.
     #[n(1)]
     pub gone: Vec<Dot>,
 }
@@ -314,7 +310,7 @@ pub struct Testimony {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct CheckPast {
-    /// Past versions of the asker; at most [`MAX_CHECKED`].
+    /// The requester's past versions; at most [`MAX_CHECKED`].
     #[n(0)]
     pub dots: Vec<Dot>,
     /// Those of them whose end is an estimate.
@@ -338,7 +334,7 @@ pub struct PastChecked {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Review {
-    /// The digest of what the asker has seen. A member that has seen something else does not compare.
+    /// The digest of the requester's seen dots. Only a member with the same digest compares.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub seen: [u8; 16],
     /// The range begins after this dot, or with the first.
@@ -347,7 +343,7 @@ pub struct Review {
     /// Its last dot; absent if it is open.
     #[n(2)]
     pub until: Option<Dot>,
-    /// The fingerprint of the asker's past versions in it.
+    /// The fingerprint of the requester's past versions in the range.
     #[cbor(n(3), with = "minicbor::bytes")]
     pub digest: [u8; 16],
 }

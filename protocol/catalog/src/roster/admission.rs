@@ -1,9 +1,9 @@
-//! Admission: which changes of the roster this node agrees with, by what it has heard itself.
+//! Admission: which roster changes this node accepts, judged by its own observations.
 //!
-//! Newcomers join; a member is bound anew by its own key, or by another once it is dead; who left,
-//! who is dead for long enough and whom an operator forgets is removed. Nobody agrees to the
-//! removal as dead of a member heard from within that time, nor to forget one it sees alive. All
-//! times are this process's running time: a restart counts from its start.
+//! A new node may join. A member's entry may be replaced under the same key, or under another key once it is dead. A
+//! member is removed if it left, was silent for `forget_after`, or an operator forgets it. An acceptor refuses to
+//! remove a member as dead that it heard from within that time, or to forget one that it sees alive. Times are this
+//! process's running time, so a restart resets them.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -18,7 +18,7 @@ use kepler_types::view::{State, View};
 use super::recoding::{self, Announced};
 use super::{Change, Entry, MAX_MEMBERS, Reason, Roster};
 
-/// The longest quiet that a blank node waits for before it takes over the id of a dead member.
+/// The longest silence that is required of a dead member before another key may take over its id.
 const TAKEOVER_QUIET: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
@@ -26,24 +26,24 @@ struct Seen {
     state: State,
     key: [u8; 32],
     level: Level,
-    /// When it was last seen in a state that is no end.
+    /// When it was last seen reachable.
     live_at: Instant,
 }
 
 /// When a member was heard from directly.
 #[derive(Debug, Default)]
 struct Heard {
-    /// When each database spoke that the roster, or the one before, binds it to.
+    /// The last message from each database that the current or previous roster binds it to.
     bound: BTreeMap<DatabaseId, Instant>,
-    /// When another database under the member's key last spoke.
+    /// The last message from any other database under the member's key.
     other: Option<Instant>,
 }
 
-/// Who was heard from, directly and by gossip.
+/// The liveness of other nodes, from their direct messages and from gossip.
 #[derive(Debug)]
 pub(super) struct Presence {
     me: NodeId,
-    /// After so long without a word a member is given up.
+    /// The silence after which a member is given up.
     forget_after: Duration,
     opened: Instant,
     heard: BTreeMap<NodeId, Heard>,
@@ -55,8 +55,7 @@ impl Presence {
         Self { me, forget_after, opened: now, heard: BTreeMap::new(), view: BTreeMap::new() }
     }
 
-    /// Something came directly from a member, under its key: from the database that the roster
-    /// binds it to, or from another.
+    /// Records a direct message under a member's key. `bound` is whether the roster binds the member to `database`.
     pub fn handle_heard(&mut self, now: Instant, node: NodeId, database: DatabaseId, bound: bool) {
         let heard = self.heard.entry(node).or_default();
         if bound {
@@ -83,7 +82,7 @@ impl Presence {
             let (state, key, level) = (member.state, member.metadata.key, member.metadata.level);
             let live_at = match self.view.get(&member.id) {
                 _ if state.is_reachable() => now,
-                // It was live until it turned, as far as this node knows.
+                // It counts as live until this node saw it become unreachable.
                 Some(before) if !before.state.is_reachable() => before.live_at,
                 Some(_) => now,
                 None => self.opened,
@@ -93,7 +92,7 @@ impl Presence {
         self.view = next;
     }
 
-    /// Forgets having heard from databases that are not to be kept, and from nodes without one.
+    /// Forgets the databases that `keep` rejects, and the nodes that have none left.
     pub fn retain(&mut self, keep: impl Fn(&NodeId, DatabaseId) -> bool) {
         self.heard.retain(|id, heard| {
             heard.bound.retain(|database, _| keep(id, *database));
@@ -101,7 +100,7 @@ impl Presence {
         });
     }
 
-    /// Whom gossip shows in a state in which asking makes sense, this node excluded.
+    /// The other nodes that gossip shows as reachable.
     pub fn reachable(&self) -> impl Iterator<Item = NodeId> {
         self.view.iter().filter(|(id, seen)| seen.state.is_reachable() && **id != self.me).map(|(id, _)| *id)
     }
@@ -113,13 +112,13 @@ impl Presence {
             .any(|(id, seen)| seen.state.is_reachable() && seen.state != State::Joining && *id != self.me)
     }
 
-    /// Whether gossip shows this node on its way out.
+    /// Whether gossip shows this node as leaving or left.
     pub fn leaving(&self) -> bool {
         self.view.get(&self.me).is_some_and(|seen| seen.state.is_departing())
     }
 
-    /// Whether a member speaks from another database than that of `entry` by now: it has lost that one, which gossip does
-    /// not know.
+    /// Whether a member has lost the database of `entry`, because its latest message came from another. Gossip cannot
+    /// tell.
     fn has_lost(&self, node: &NodeId, entry: &Entry) -> bool {
         let Some(heard) = self.heard.get(node) else { return false };
         // The present roster may bind the other one already.
@@ -144,40 +143,40 @@ impl Presence {
         self.seen(node, key).map(|seen| seen.level)
     }
 
-    /// Whether the member itself said that it left.
+    /// Whether the member announced that it left.
     pub fn has_left(&self, node: &NodeId, entry: &Entry) -> bool {
         self.seen(node, &entry.key).is_some_and(|seen| seen.state == State::Left)
     }
 
-    /// Whether the member itself says that it leaves or has left: then it may propose its own removal.
+    /// Whether the member announces that it is leaving or has left. It may then propose its own removal.
     pub fn resigns(&self, node: &NodeId, entry: &Entry) -> bool {
         self.seen(node, &entry.key).is_some_and(|seen| seen.state.is_departing())
     }
 
-    /// For how long nothing was heard of the member as the roster binds it.
+    /// How long the member, with the key and database of `entry`, has been silent.
     fn silent_for(&self, now: Instant, node: &NodeId, entry: &Entry) -> Duration {
         if self.sees_live(node, entry) {
             return Duration::ZERO;
         }
-        // Neither is before this process began.
+        // Both times are no earlier than the start of this process.
         let heard = self.last_heard(node, entry).unwrap_or(self.opened);
         let seen = self.seen(node, &entry.key).filter(|_| !self.has_lost(node, entry));
         let seen = seen.map_or(self.opened, |seen| seen.live_at);
         now.since(heard.max(seen))
     }
 
-    /// Whether nothing was heard of the member as bound by `entry` for so long that it is given up.
+    /// Whether the member of `entry` has been silent for `forget_after`.
     pub fn is_silent(&self, now: Instant, node: &NodeId, entry: &Entry) -> bool {
         self.silent_for(now, node, entry) >= self.forget_after
     }
 
-    /// Whether the member as bound by `entry` confirms nothing any more: it is silent, or speaks from another database.
+    /// Whether the member of `entry` can no longer confirm a roster: it is silent, or has lost its database.
     pub fn is_given_up(&self, now: Instant, node: &NodeId, entry: &Entry) -> bool {
         self.has_lost(node, entry) || self.is_silent(now, node, entry)
     }
 
-    /// Whether the member as bound by `entry` seems not to come back: it is given up, or its id is here with
-    /// another database or another key.
+    /// Whether the member of `entry` seems permanently lost: it is silent, or its id is live with another database or
+    /// key.
     pub fn seems_lost(&self, now: Instant, node: &NodeId, entry: &Entry) -> bool {
         let replaced =
             !self.sees_live(node, entry) && self.view.get(node).is_some_and(|seen| seen.state.is_reachable());
@@ -197,7 +196,7 @@ impl Presence {
         change.node != self.me && change.entry.as_ref().is_some_and(is_below)
     }
 
-    /// Whether this node agrees that `change` should follow `roster`, else why not.
+    /// `Ok` if this node accepts `change` as the successor of `roster`, otherwise the reason.
     pub fn judge(&self, now: Instant, roster: &Roster, change: &Change) -> Result<(), String> {
         if let Some(redundancy) = change.redundancy {
             if change.is_granted_by(roster) {
@@ -220,7 +219,7 @@ impl Presence {
         Ok(())
     }
 
-    /// The same for a change of a member, whatever release that runs.
+    /// Like [`Presence::judge`] for a change of a member, but ignores the member's release.
     pub fn judge_member(&self, now: Instant, roster: &Roster, change: &Change) -> Result<(), String> {
         let node = change.node;
         let bound = roster.members.get(&node);

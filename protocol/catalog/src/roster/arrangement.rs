@@ -48,7 +48,7 @@ impl Arrangement {
             && (self.fits || !wanted.fits)
     }
 
-    /// Checks what was decoded as part of something else.
+    /// Validates a decoded arrangement.
     pub(super) fn check(&self) -> Result<(), &'static str> {
         if self.copies == Some(0) || self.voters == Some(0) {
             return Err("a roster has at least one copy and one voter");

@@ -1,31 +1,26 @@
-//! The council: this node's part in agreeing on the roster, and whether it may answer for it.
+//! The council: the state machine that agrees on the roster, and decides whether this node may vote.
 //!
-//! One sans-IO machine per node, over the transaction of the step ([`Storage`]). The driver commits
-//! before anything a step produced leaves the process; on a storage error it throws the machine
-//! away and builds it anew with [`Council::open`]. It shares the storage with the catalog, whose
-//! `seen` it only compares with floors.
+//! Each node runs one, without I/O, inside the step's transaction ([`Storage`]). The driver commits before any output
+//! leaves the process. After a storage error it discards the machine and calls [`Council::open`] again. The council
+//! shares the storage with the catalog, and reads the seen dots to confirm rosters and compare them with floors.
 //!
-//! What it keeps, and where it comes from:
+//! The members of roster n decide n+1 by [`paxos`](super::paxos), subject to [`admission`](super::admission). Only
+//! decided rosters are adopted or forwarded. A node proposes or accepts n+1 only after it has seen the whole
+//! [`floor`](super::floor) of n. It records its confirmation in the transaction that adopts a roster, and sends it only
+//! once its database is proved to be the latest.
 //!
-//! - The roster: numbered lists that differ by one member, each decided by the members of the one
-//!   before ([`paxos`](super::paxos)). Only decided lists are adopted or passed on, and n+1 is not
-//!   proposed before the floor of n is known and seen.
-//! - The floor of the roster ([`floor`](super::floor)): what this node had seen is recorded in the
-//!   transaction that adopts a roster, and given out once the database is proved to be the latest.
-//! - Readiness ([`held`]) and admission ([`admission`](super::admission)).
-//!
-//! | part | decides |
+//! | module | owns |
 //! | --- | --- |
-//! | [`drive`] | what has become possible: adopting, reaching the floor, rejoining |
-//! | [`propose`] | which change is proposed, an operator's word among them, and getting it decided |
-//! | [`answer`], [`tell`] | what is made of requests, and of answers; whom to ask and tell |
+//! | [`drive`] | the work after each input: adopting a roster, reaching its floor, rejoining |
+//! | [`propose`] | the proposer, and the operator's commands |
+//! | [`answer`] | incoming requests, including the acceptor, and incoming responses |
+//! | [`tell`] | outgoing requests, with their retries and timeouts |
 //! | [`proof`] | whether the database of a restarted node is the latest |
-//! | [`marks`] | when the other members' marks are stored |
-//! | [`held`] | the roster held, whether this node may answer for it, and what is written down |
+//! | [`marks`] | the other members' marks (commit counters), which expose a restored database |
+//! | [`held`] | the current roster, this node's standing, and the stored records |
 //!
-//! Invariant: a node whose [`standing`](Council::standing) is good has seen everything that was
-//! acknowledged under any roster before the one it holds. Or it was entitled to answer for the roster
-//! before: until the floor is known, a majority of both lists has to answer.
+//! Invariant: a node in good [`standing`](Council::standing) has seen every write acknowledged under earlier rosters.
+//! The exception is a node that could vote under the previous roster, while the floor is unknown and quorums are joint.
 
 mod answer;
 mod drive;
@@ -62,7 +57,7 @@ use super::{Change, Constants, Decided, DefaultHistory, Entry, Reason, Roster};
 use crate::command::Electorate;
 use crate::storage::{Result, Storage};
 
-/// How this node comes by its first roster; a roster on disk goes before.
+/// How this node gets its first roster, if none is stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Founding {
     /// It founds a cluster: it has neither seeds nor persisted peers. The id is random.
@@ -72,11 +67,11 @@ pub enum Founding {
         /// The history that it keeps by default.
         history: Option<DefaultHistory>,
     },
-    /// It asks the members that gossip shows it.
+    /// It requests admission from the members that gossip finds.
     Join,
 }
 
-/// What a council is told at its start.
+/// The settings of a [`Council`].
 #[derive(Clone, Debug)]
 pub struct Config {
     /// This node.
@@ -89,35 +84,35 @@ pub struct Config {
     pub capacity: u64,
     /// The configured N; must be the cluster's.
     pub replication_factor: u8,
-    /// `FORGET_AFTER_SECS`: after so long without a word a member is given up.
+    /// `FORGET_AFTER_SECS`: the silence after which a member is given up.
     pub forget_after: Duration,
-    /// How it comes by its first roster.
+    /// How this node gets its first roster.
     pub founding: Founding,
-    /// Random: the id of the database if it has none yet, or must have another.
+    /// A random id, used if the database has none yet or needs a new one.
     pub fresh_database: DatabaseId,
     /// Random: seeds nonces, delays and further database ids.
     pub seed: u64,
 }
 
-/// The other end of a request, as the transport has proved it.
+/// The sender of a request, as authenticated by the transport.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Peer {
     /// The node id under which it is known.
     pub node: NodeId,
-    /// Its proved identity key.
+    /// Its authenticated identity key.
     pub key: [u8; 32],
 }
 
-/// What became of the council's doings.
+/// A notification from the council.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
     /// A decided roster was adopted; reservations under others are void.
     Adopted(Roster),
-    /// The floor of the roster became known: from now on one home list counts.
+    /// The floor of the roster became known, so quorums are no longer joint.
     FloorKnown,
-    /// Somebody refused to admit this node; the text is for people.
+    /// A member refused to admit this node, for this human-readable reason.
     Refused(String),
-    /// The database was given another id. What others know of the old one is void.
+    /// The database got a new id. Its promises and confirmations under the old one are void.
     DatabaseReplaced(DatabaseId),
 }
 
@@ -131,14 +126,14 @@ pub fn stored_mark(storage: &dyn Storage) -> Result<u64> {
     Ok(load(storage, MARK)?.unwrap_or(0))
 }
 
-/// One node's part in the roster.
+/// One node's state machine for the roster.
 #[derive(Debug)]
 pub struct Council {
     config: Config,
     rng: fastrand::Rng,
     now: Instant,
     database: DatabaseId,
-    /// Whether the database's id was drawn by this process: nobody can have lost what it held.
+    /// Whether this process generated the database id, so that the database cannot be an older copy.
     drawn_here: bool,
     mark: u64,
     marked: bool,
@@ -165,8 +160,8 @@ pub struct Council {
 }
 
 impl Council {
-    /// Takes up what the storage holds, or founds or prepares to join a cluster if it holds
-    /// nothing. `now` starts every period of silence anew.
+    /// Loads the stored state. Without a stored roster, founds a cluster or prepares to join one. All members' silence
+    /// is counted from `now`.
     pub fn open(config: Config, storage: &mut dyn Storage, now: Instant) -> Result<Self> {
         let mut rng = fastrand::Rng::with_seed(config.seed);
         let stored: Option<DatabaseId> = load(storage, DATABASE)?;
@@ -238,7 +233,7 @@ impl Council {
         self.adopt(storage, Decided::after(&empty, &change), None)
     }
 
-    /// What the roster should bind this node to.
+    /// The roster entry that this node should have.
     fn entry(&self) -> Entry {
         Entry {
             key: self.config.key,
@@ -248,9 +243,9 @@ impl Council {
         }
     }
 
-    // Verbs. Each ends by doing all that has become possible.
+    // Inputs.
 
-    /// Answers another council.
+    /// Handles another council's request.
     pub fn handle_request(
         &mut self,
         storage: &mut dyn Storage,
@@ -264,8 +259,8 @@ impl Council {
         Ok(self.response(answer))
     }
 
-    /// Takes the answer to a request from [`Council::poll_transmit`], or that none came. One that
-    /// is no longer waited for is ignored.
+    /// Handles the response to a request from [`Council::poll_transmit`], or its failure. One that is no longer awaited
+    /// is ignored.
     pub fn handle_response(
         &mut self,
         storage: &mut dyn Storage,
@@ -283,15 +278,15 @@ impl Council {
         self.drive(storage)
     }
 
-    /// Takes a new snapshot of who is here: it shows whom to ask for admission, and who is gone.
+    /// Handles a new gossip view, which shows the nodes to ask for admission and the members that are gone.
     pub fn handle_view(&mut self, storage: &mut dyn Storage, now: Instant, view: &View) -> Result<()> {
         self.advance(now);
         self.presence.handle_view(now, view);
         self.drive(storage)
     }
 
-    /// Takes what a member announces of itself in every datagram: the [`Council::number`] it
-    /// holds (0 for none), its database and its mark. Raises no mark of this node's own.
+    /// Handles a member's gossip announcement: its [`Council::number`] (0 for none), database and mark. Storing that
+    /// mark does not raise this node's own.
     pub fn handle_announcement(
         &mut self,
         storage: &mut dyn Storage,
@@ -306,20 +301,20 @@ impl Council {
         if self.news.ahead.contains_key(&from) { self.drive(storage) } else { Ok(()) }
     }
 
-    /// Somebody answered a request on a name with a greater [`Council::number`]: fetches it.
+    /// Schedules fetching the roster from a member that showed a greater [`Council::number`] in a catalog message.
     pub fn handle_behind(&mut self, now: Instant, from: NodeId, number: u64) {
         self.advance(now);
         self.note_phase(from, number);
         self.wake = self.wake.min(now);
     }
 
-    /// The catalog has learnt of dots: looks whether the floor is reached.
+    /// Checks whether the floor is reached, after the catalog has seen new dots.
     pub fn handle_seen_grown(&mut self, storage: &mut dyn Storage, now: Instant) -> Result<()> {
         self.advance(now);
         if self.is_caught_up() || self.next_cover > now { Ok(()) } else { self.drive(storage) }
     }
 
-    /// Does what time has brought.
+    /// Runs the timers that are due.
     pub fn handle_timeout(&mut self, storage: &mut dyn Storage, now: Instant) -> Result<()> {
         self.advance(now);
         if self.wake <= now { self.drive(storage) } else { Ok(()) }
@@ -330,25 +325,24 @@ impl Council {
         self.wake
     }
 
-    /// The next request to send, to whom, under which id.
+    /// The next request to send, with its receiver and id.
     pub fn poll_transmit(&mut self) -> Option<(NodeId, u64, Request)> {
         self.outbox.pop_front()
     }
 
-    /// What happened.
+    /// The next event.
     pub fn poll_event(&mut self) -> Option<Event> {
         self.events.pop_front()
     }
 
-    /// Tells what time it is. Every verb does; call it before asking [`Council::standing`] in a
-    /// step of the catalog, so that a process that was stopped for long does not answer on
-    /// silence it has not noticed.
+    /// Advances the clock, as every input does. Call it before [`Council::standing`] in a step of the catalog, so that
+    /// a process that was paused does not vote on a stale standing.
     pub fn advance(&mut self, now: Instant) {
         self.now = self.now.max(now);
     }
 
-    /// Raises the mark. Call it once in every transaction in which the catalog wrote anything,
-    /// before the commit. The council's own verbs raise it themselves.
+    /// Raises the mark. Call it before the commit of every transaction in which the catalog wrote. The council's own
+    /// inputs raise it themselves.
     pub fn note_commit(&mut self, storage: &mut dyn Storage) -> Result<()> {
         self.marked = true;
         self.commit_mark(storage)
@@ -365,16 +359,15 @@ impl Council {
         std::mem::take(&mut self.remembered_writes)
     }
 
-    // Questions.
+    // Queries.
 
-    /// What requests on names and announcements carry: the number of the roster held, so
-    /// it grows when a roster is adopted and again when its floor becomes known. `None` before
-    /// admission. The roster's own number is in [`Council::roster`].
+    /// The wire form of the current [`Phase`](super::Phase), which requests and announcements carry; `None` before
+    /// admission. It grows when a roster is adopted, and again when its floor becomes known.
     pub fn number(&self) -> Option<u64> {
         self.held.as_ref().map(|held| held.phase().to_wire())
     }
 
-    /// Who votes on names, and whether this node may.
+    /// The voters on names, and whether this node may vote.
     pub fn electorate(&self) -> Electorate {
         let held = self.held.as_ref();
         Electorate {
@@ -405,7 +398,7 @@ impl Council {
         self.roster().map_or(0, Roster::replicas)
     }
 
-    /// The roster held.
+    /// The current roster.
     pub fn roster(&self) -> Option<&Roster> {
         self.held.as_ref().map(Held::roster)
     }

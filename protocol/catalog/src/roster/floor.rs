@@ -1,14 +1,13 @@
-//! The floor of a roster: what was seen by those who stopped answering for the roster before.
+//! The floor of roster n: a set of dots that contains every write acknowledged under roster n-1.
 //!
-//! Each member of n-1 confirms n with what it had seen when it adopted n. A set of confirmations is
-//! *enough* when whoever is missing can have acknowledged nothing that no confirmation has: either
-//! fewer than a majority of the replicas of n-1 are missing, so that of any majority of a home list one has
-//! confirmed, or all of the missing are given up. Any such union is a valid floor.
+//! Each member of n-1 confirms n with the dots that it had seen when it stopped voting under n-1. The union of *enough*
+//! confirmations is a valid floor. They are enough if the missing members are fewer than a quorum of home replicas, so
+//! that every quorum includes a confirmer. They are also enough if all missing members are given up.
 //!
-//! A silent member is given up once enough confirmers have missed it for the time after which members
-//! are forgotten: by then it has missed a majority of n-1 itself for half that time, and answers "not
-//! ready". It is given up too once one has heard it speak from another database, for then the one that
-//! is waited for runs no more. One that left, or that an operator forgot, is given up at once.
+//! A silent member is given up once enough confirmers have not heard from it for `forget_after`. By then it has lacked
+//! a majority of n-1 for half that time, and has stopped voting. A confirmer also reports a member that now uses
+//! another database, since the old one no longer runs. A member that left, or that an operator forgot, is given up at
+//! once.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -18,20 +17,20 @@ use kepler_types::time::Instant;
 use super::{Decided, Roster};
 use crate::seen::Seen;
 
-/// What this node knows of the floor of the roster it holds.
+/// The confirmations and the floor of the current roster.
 #[derive(Debug)]
 pub(super) struct Floor {
-    /// The roster before: whose members confirm.
+    /// The previous roster, whose members confirm.
     pub previous: Roster,
     /// The members that left or were forgotten by this roster, or by an operator since.
     gone: BTreeSet<NodeId>,
-    /// Confirmations by member; `None` once all of it has been seen here, which stays so.
+    /// Confirmations by member. One becomes `None` once this node has seen all its dots.
     confirmations: BTreeMap<NodeId, Option<Seen>>,
-    /// Whom each confirmer has not heard from for the time after which members are forgotten.
+    /// The members that each confirmer has given up.
     silent: BTreeMap<NodeId, BTreeSet<NodeId>>,
     /// A valid floor.
     pub known: Option<Seen>,
-    /// Since when it is known; it is worth collecting others if it cannot be reached.
+    /// When the floor became known. If this node cannot reach it for long, it collects confirmations for another.
     pub known_at: Option<Instant>,
 }
 
@@ -47,19 +46,19 @@ impl Floor {
         }
     }
 
-    /// The members of the roster before whose confirmation is missing here.
+    /// The members of the previous roster whose confirmation is missing.
     pub fn missing(&self) -> impl Iterator<Item = &NodeId> {
         self.previous.members.keys().filter(|id| !self.confirmations.contains_key(id))
     }
 
-    /// Takes a floor that another found.
+    /// Sets the floor, unless one is known already.
     pub fn set_known(&mut self, now: Instant, floor: Seen) {
         self.known_at.get_or_insert(now);
         self.known.get_or_insert(floor);
     }
 
-    /// Takes the confirmation of a member of the roster before, made under the database that
-    /// roster binds it to. A repeat refreshes whom it finds silent.
+    /// Records the confirmation of a member of the previous roster, which must come from its bound database. A repeat
+    /// only refreshes the member's list of silent members.
     pub fn confirm(&mut self, from: NodeId, seen: Seen, silent: impl IntoIterator<Item = NodeId>) {
         if self.previous.members.contains_key(&from) {
             self.confirmations.entry(from).or_insert(Some(seen));
@@ -67,7 +66,7 @@ impl Floor {
         }
     }
 
-    /// An operator says that a member is gone.
+    /// Stops waiting for a member that an operator has forgotten.
     pub fn give_up(&mut self, node: NodeId) {
         self.gone.insert(node);
     }
@@ -105,7 +104,7 @@ impl Floor {
         if missing.len() < self.previous.majority() {
             return true;
         }
-        // With so many that do not answer it, a member has no majority of the roster.
+        // A member that this many others do not answer has no majority, and has stopped voting.
         let blocking = members - members / 2;
         let given_up = |id: &NodeId| {
             let witnesses = confirmed.iter().filter(|by| self.silent.get(by).is_some_and(|s| s.contains(id)));

@@ -1,8 +1,7 @@
-//! What councils say to each other, and the limits of it.
+//! The requests and responses between councils, and their limits.
 //!
-//! Every request and response carries its sender's number, database and mark, so that each can be
-//! judged alone. What is decoded here is within the limits below; whether it is believed is up to
-//! the [council](super::council).
+//! Every message carries its sender's phase, database and mark, so it can be judged by itself. This module checks only
+//! the limits. The [council](super::council) decides whether to trust a message.
 
 use kepler_types::identity::{ClusterId, DatabaseId};
 use kepler_types::node_id::NodeId;
@@ -18,7 +17,7 @@ pub const MAX_REASON_BYTES: usize = 512;
 /// The algorithm that places names; a node with another is not admitted.
 pub const RING_VERSION: u32 = 1;
 
-/// A question to another council.
+/// A request to another council.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 #[cbor(map)]
 pub struct Request {
@@ -31,7 +30,7 @@ pub struct Request {
     /// The sender's database.
     #[n(2)]
     pub database: DatabaseId,
-    /// How many catalog transactions the sender has committed.
+    /// The sender's mark, which grows with each commit.
     #[n(3)]
     pub mark: u64,
     /// The question.
@@ -39,7 +38,7 @@ pub struct Request {
     pub question: Question,
 }
 
-/// What is asked.
+/// The body of a [`Request`].
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub enum Question {
     /// Are you there, and what mark of mine do you remember?
@@ -49,10 +48,10 @@ pub enum Question {
         #[n(0)]
         nonce: u64,
     },
-    /// Let me in.
+    /// Requests admission to the roster.
     #[n(1)]
     Join {
-        /// What to bind the sender to.
+        /// The roster entry that the sender wants.
         #[n(0)]
         entry: Entry,
         /// The sender's configured replication factor.
@@ -62,10 +61,10 @@ pub enum Question {
         #[n(2)]
         ring_version: u32,
     },
-    /// What is newer than the number of this request?
+    /// Requests the roster, if it is later than the phase of this request.
     #[n(2)]
     Learn,
-    /// This roster is decided. What had you seen when you adopted it?
+    /// Delivers a decided roster, and requests the receiver's confirmation of it.
     #[n(3)]
     Adopt {
         /// The roster.
@@ -84,7 +83,7 @@ pub enum Question {
         /// The proposer's ballot.
         #[n(1)]
         ballot: Ballot,
-        /// What it means to propose, so that who objects can say so early.
+        /// The intended value, so that an acceptor can object early.
         #[n(2)]
         change: Change,
     },
@@ -106,7 +105,7 @@ pub enum Question {
     },
 }
 
-/// An answer of another council.
+/// The response of another council.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 #[cbor(map)]
 pub struct Response {
@@ -122,7 +121,7 @@ pub struct Response {
     /// The sender's database.
     #[n(3)]
     pub database: DatabaseId,
-    /// How many catalog transactions the sender has committed.
+    /// The sender's mark, which grows with each commit.
     #[n(4)]
     pub mark: u64,
     /// The answer.
@@ -130,19 +129,19 @@ pub struct Response {
     pub answer: Answer,
 }
 
-/// What a peer remembers of another's database.
+/// A database's commit counter, as a peer remembers it. A database that shows a lower one is an older copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Mark {
     /// The database.
     #[n(0)]
     pub database: DatabaseId,
-    /// The greatest count of committed transactions it has announced.
+    /// The greatest mark that it has announced.
     #[n(1)]
     pub count: u64,
 }
 
-/// What is answered.
+/// The body of a [`Response`].
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub enum Answer {
     /// To [`Question::Hello`].
@@ -151,24 +150,24 @@ pub enum Answer {
         /// The nonce of the question.
         #[n(0)]
         nonce: u64,
-        /// What the sender remembers of the asker.
+        /// The requester's mark, as the sender remembers it.
         #[n(1)]
         remembered: Option<Mark>,
         /// Set while the sender's own database is not proved to be the latest.
         #[n(2)]
         is_unproved: Option<bool>,
     },
-    /// The sender cannot do it now; ask again or ask another.
+    /// A temporary refusal: retry later, or at another member.
     #[n(1)]
     Later {
-        /// What it waits for.
+        /// The human-readable reason.
         #[n(0)]
         why: String,
     },
-    /// The sender will not do it.
+    /// The sender rejects the request.
     #[n(2)]
     Refused {
-        /// Why.
+        /// The human-readable reason.
         #[n(0)]
         why: String,
     },
@@ -185,11 +184,10 @@ pub enum Answer {
     /// To [`Question::Adopt`]; `number` of the response says what the sender holds now.
     #[n(4)]
     Adopted {
-        /// What the sender had seen when it adopted the roster of the question, if it confirms.
+        /// The dots that the sender had seen when it adopted the roster, if it can confirm.
         #[n(0)]
         confirmation: Option<Seen>,
-        /// Members of the roster before that the sender has not heard from for the time after
-        /// which they are forgotten.
+        /// The members of the previous roster that the sender has given up.
         #[n(1)]
         silent: Vec<NodeId>,
     },
@@ -199,7 +197,7 @@ pub enum Answer {
         /// The promised ballot.
         #[n(0)]
         ballot: Ballot,
-        /// What the sender has accepted.
+        /// The acceptor's last accepted value, if any.
         #[n(1)]
         accepted: Option<Vote>,
     },
@@ -213,14 +211,14 @@ pub enum Answer {
     /// The sender has promised a higher ballot.
     #[n(7)]
     Outbid {
-        /// The higher one.
+        /// The ballot that it has promised.
         #[n(0)]
         ballot: Ballot,
     },
 }
 
 impl Request {
-    /// Checks what was read; else what is wrong with it.
+    /// Validates a decoded request.
     pub fn checked(self) -> Result<Self, &'static str> {
         let checked = match &self.question {
             Question::Join { entry, .. } => entry.check(),
@@ -233,7 +231,7 @@ impl Request {
 }
 
 impl Response {
-    /// Checks what was read; else what is wrong with it.
+    /// Validates a decoded response.
     pub fn checked(self) -> Result<Self, &'static str> {
         let checked = match &self.answer {
             Answer::Learned { decided, .. } => decided.check(),
@@ -260,7 +258,7 @@ impl Answer {
     }
 }
 
-/// As much of an explanation as fits.
+/// Truncates an explanation to [`MAX_REASON_BYTES`].
 fn cut(text: impl ToString) -> String {
     let mut text = text.to_string();
     text.truncate(text.floor_char_boundary(MAX_REASON_BYTES));

@@ -37,14 +37,14 @@ pub struct Vote {
     pub change: Change,
 }
 
-/// A member's durable part in the decision on the roster after `base`.
+/// The durable state of the Paxos acceptor for the roster after `base`.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub(super) struct Acceptor {
     /// The roster whose members decide.
     #[n(0)]
     pub base: u64,
-    /// No lower ballot is answered.
+    /// Lower ballots are rejected.
     #[n(1)]
     pub promised: Option<Ballot>,
     /// The last accepted value.
@@ -81,25 +81,25 @@ impl Acceptor {
     }
 }
 
-/// One attempt of this node to have a change decided.
+/// The Paxos proposer for one ballot.
 #[derive(Clone, Debug)]
 pub(super) struct Proposer {
     pub base: u64,
     pub ballot: Ballot,
     pub change: Change,
-    /// Whether `change` is this node's own wish.
+    /// Whether `change` is this node's own value, and not one that an acceptor reported.
     pub fresh: bool,
     pub deadline: Instant,
     pub members: BTreeSet<NodeId>,
     /// Whether a majority has promised.
     pub accepting: bool,
     highest: Option<Vote>,
-    /// Who has promised; once a majority has, who has accepted.
+    /// The acceptors that have promised, or in phase 2, accepted.
     agreed: BTreeSet<NodeId>,
     lost: BTreeSet<NodeId>,
 }
 
-/// What an answer led to.
+/// The proposer's next step after a response.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Progress {
     /// More answers are needed.
@@ -169,7 +169,7 @@ impl Proposer {
         if self.agreed.len() >= self.majority() { Progress::Decided } else { Progress::Waiting }
     }
 
-    /// A member was not reached or did not agree. Whether too many did not for any majority.
+    /// Records an acceptor that failed or refused. Returns whether a majority has become impossible.
     pub fn handle_loss(&mut self, from: NodeId) -> bool {
         if self.members.contains(&from) && !self.agreed.contains(&from) {
             self.lost.insert(from);

@@ -1,4 +1,4 @@
-//! Councils from one to seven, in a small world of their own.
+//! Tests of one to seven councils in a small simulation.
 #![allow(clippy::unwrap_used)]
 
 mod arranging;
@@ -182,7 +182,7 @@ fn a_blank_node_takes_over_the_id_of_a_dead_one_but_not_of_a_live_one() {
     }
 }
 
-/// Its disk is there, and its database the one that the members know; only who it is has changed.
+/// The node keeps its disk and its database. Only its identity key has changed.
 #[test]
 fn who_lost_its_identity_key_alone_is_soon_back() {
     for (seed, members) in (0..10).zip([4, 1].into_iter().cycle()) {
@@ -219,7 +219,7 @@ fn a_lost_database_gets_a_new_id_and_is_ready_only_when_it_has_seen_the_floor() 
     }
 }
 
-/// With an even number of copies too, one that is lost holds nobody up until it is given up.
+/// With an even number of copies too, progress does not wait until a lost member is given up.
 #[test]
 fn whoever_lost_its_database_is_soon_back_however_many_copies_there_are() {
     for (seed, factor) in (0..12).zip([2, 3, 4].into_iter().cycle()) {
@@ -241,7 +241,7 @@ fn whoever_lost_its_database_is_soon_back_however_many_copies_there_are() {
     }
 }
 
-/// The two may have acknowledged something that nobody else knows, but it is lost with them: there is nothing to wait for.
+/// The two may have acknowledged a write that only they had. It is lost with them, so waiting would not help.
 #[test]
 fn two_that_lost_their_databases_together_are_soon_back() {
     for (seed, factor) in (0..20).zip([2, 3].into_iter().cycle()) {
@@ -261,7 +261,7 @@ fn two_that_lost_their_databases_together_are_soon_back() {
     }
 }
 
-/// The one that is away may know what the lost database knew, and is waited for until an operator gives it up.
+/// The absent member may have the lost database's writes, so it is awaited until an operator forgets it.
 #[test]
 fn who_lost_its_database_is_ready_once_another_that_is_away_is_forgotten() {
     for seed in 0..10 {
@@ -299,7 +299,7 @@ fn who_was_removed_without_hearing_of_it_returns_with_another_database() {
     }
 }
 
-/// The one that is away may have lost its disk: then the one that stays could decide nothing any more.
+/// The absent member may have lost its disk, and the remaining one could then decide no roster.
 #[test]
 fn nobody_resigns_who_leaves_too_few_behind() {
     assert_eq!(cluster(8, 1).council(0).leaves_a_majority(), Ok(()), "nobody is away");
@@ -436,11 +436,11 @@ fn who_was_stopped_for_long_does_not_answer_on_silence_it_has_not_noticed() {
     assert!(council.standing().unwrap_err().contains("majority"));
 }
 
-/// Chaos within what must be survived: loss, doubles, reordering, crashes at any step, partitions,
-/// late joiners, and one lost or restored database at a time; then peace, and all is well.
+/// Tolerable faults: loss, duplicates, reordering, crashes at any step, partitions, late joiners, and one lost or
+/// restored database at a time. The cluster must recover once they end.
 fn chaos(seed: u64) -> World {
     let mut world = World::of(seed, 5);
-    // Nobody is given up: that would be a loss for good.
+    // No member is given up, because that would lose writes permanently.
     world.forget_after = MINUTE;
     (world.network.usual.loss, world.network.usual.duplication) =
         (world.rng.u32(..30) * PERCENT, world.rng.u32(..30) * PERCENT);
@@ -456,7 +456,7 @@ fn chaos(seed: u64) -> World {
         world.run(Duration::from_millis(pause));
         let index = world.rng.usize(..5);
         let up = world.nodes[index].council.is_some();
-        // A database may be lost once what another lost is made up for.
+        // Another database may be lost only after the last loss is repaired.
         if damaged.is_some_and(|d: usize| {
             world.is_ready(d) && world.council(d).number().is_some_and(|n| n % 2 == 1)
         }) {

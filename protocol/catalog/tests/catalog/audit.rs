@@ -1,4 +1,4 @@
-//! Rot in the tables of a node, which no exchange notices.
+//! Lost and resurrected rows, which no exchange notices.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -85,7 +85,7 @@ fn of_two_nodes_the_one_that_lost_a_row_gets_it_back() {
     assert_eq!((held(&net, 0), held(&net, 1)), (all.clone(), all));
 }
 
-/// The pass would take longer than anybody waits.
+/// A full audit pass would take too long to wait for.
 #[test]
 fn a_lost_row_that_a_read_meets_is_put_back_at_once() {
     for seed in seeds(20) {

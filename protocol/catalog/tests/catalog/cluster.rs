@@ -1,4 +1,4 @@
-//! Small clusters: what commands are answered, and what holds under faults.
+//! The outcomes of commands in small clusters, also under faults.
 
 use std::time::Duration;
 
@@ -275,7 +275,7 @@ fn a_conditional_write_outlasts_the_reservations_of_a_node_that_died() {
     assert!(published > 30 && waited > 30, "{published} were published, {waited} had to wait");
 }
 
-/// What it took before goes on, and is waited for.
+/// Writes that it had already accepted continue, and are awaited.
 #[test]
 fn who_is_about_to_leave_takes_no_more_writes_and_reads_all_the_same() {
     let mut net = Net::new(13, 3, 3);
@@ -501,7 +501,7 @@ fn a_writer_that_is_taken_off_the_roster_while_it_publishes_tells_how_many_answe
     assert!(unknown > 0, "it was never publishing");
 }
 
-/// A run under mixed faults; what it found wrong.
+/// A run under mixed faults. Returns the first violation as an error.
 fn storm(seed: u64) -> Result<usize, String> {
     let mut net = Net::new(seed, 3 + (seed % 3) as usize, 3);
     let mut workload = Workload::new(4, 2, [0.2, 0.1, 0.25, 0.1]);

@@ -111,7 +111,7 @@ fn a_dot_left_open_for_long_costs_the_exchange_nothing() {
     assert!(bytes < 1_000, "{bytes} bytes for one version");
 }
 
-/// What a node has learnt is then in many pieces; to say which must not become too much for a message.
+/// The seen set is then very fragmented, and must still fit into a message.
 #[test]
 fn a_blank_node_learns_names_in_another_order_than_they_were_written_in() {
     const VERSIONS: u64 = 32_000;

@@ -131,7 +131,7 @@ fn converge(seed: u64, nodes: usize, length: usize, names: usize) {
         net.step(0, |catalog, step| internals::learn(catalog, step.storage, version).map(drop));
     }
     assert_eq!(live(&held(&net.nodes[0].storage)), live(&expected), "seed {seed}");
-    // Only of what nobody ever met are stubs left: it might still come.
+    // Only the stubs of versions that no node has received remain, because those may still arrive.
     let seen = net.nodes[0].storage.seen().unwrap();
     let left = net.nodes[0].storage.all_stubs().find(|stub| seen.contains(&stub.dot));
     assert_eq!(left, None, "seed {seed}");

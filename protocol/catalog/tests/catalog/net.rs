@@ -227,7 +227,7 @@ impl Net {
         self.roster_changed(node);
     }
 
-    /// Tells every node who can hear it, as gossip would.
+    /// Tells every node which members are reachable, as gossip would.
     pub fn look_around(&mut self) {
         for node in 0..self.nodes.len() {
             let reachable = (0..self.nodes.len())
@@ -398,7 +398,7 @@ impl Net {
                     response = Some(catalog.handle_request(step, peer, request)?);
                     Ok(())
                 });
-                // Who crashes in this step says nothing.
+                // A node that crashes in this step sends no response.
                 let Some(response) = response.filter(|_| self.is_up(to)) else { return };
                 let bytes = encode(&response);
                 self.weigh(&bytes);
@@ -544,7 +544,7 @@ impl Net {
         self.look_around();
     }
 
-    /// Ends all faults, brings everybody back and lets them talk.
+    /// Ends all faults, restarts all nodes and lets them converge.
     pub fn heal(&mut self, duration: Duration) {
         self.heal_network();
         (0..self.nodes.len()).for_each(|node| self.start(node));

@@ -1,4 +1,4 @@
-//! What the council answers to requests, and what it learns from others: that they are there, and what they answer.
+//! Handles incoming roster requests, including those to the Paxos acceptor, and the responses to this node's requests.
 
 use std::time::Duration;
 
@@ -75,7 +75,7 @@ impl Council {
                 if let Some(answer) = self.check_ballot(from, base, ballot, request.database) {
                     return Ok(answer);
                 }
-                // What was accepted must be proposed whoever objects, so only a first value is judged.
+                // Paxos must be able to complete an accepted value, so only a first value is judged.
                 if self.acceptor.accepted.is_none()
                     && let Err(why) = self.judge(&change)
                 {
@@ -131,7 +131,7 @@ impl Council {
         if held.roster().members.get(&from.node) == Some(&entry) {
             return learned(held);
         }
-        // What all members understand may have been written already: it must not become less.
+        // A format that all members understand may be in use already, so the cluster's level must not drop.
         let theirs = self.presence.level(&from.node, &from.key);
         if theirs.is_some_and(|theirs| theirs < required) {
             return Answer::refused(
@@ -179,13 +179,13 @@ impl Council {
         Ok(Answer::Adopted { confirmation, silent })
     }
 
-    /// The members of `roster` that are given up here: nothing was heard of them for long, or they lost their databases.
+    /// The members of `roster` that this node has given up, because they are silent or lost their databases.
     pub(super) fn silent_members(&self, roster: &Roster) -> Vec<NodeId> {
         let silent = |(id, entry): &(&NodeId, &Entry)| self.presence.is_given_up(self.now, id, entry);
         roster.members.iter().filter(silent).map(|(id, _)| *id).collect()
     }
 
-    /// Takes a decided roster from a member, if it is newer than what is held and meant for this node.
+    /// Adopts a decided roster if it is newer and of this cluster. For the current roster, takes only the floor.
     pub(super) fn take_roster(
         &mut self,
         storage: &mut dyn Storage,
@@ -193,7 +193,7 @@ impl Council {
         floor: Option<Seen>,
     ) -> Result<()> {
         let Some(held) = &mut self.held else {
-            // Who belongs to no cluster takes only a roster that admits it.
+            // A node without a cluster adopts only a roster that admits it.
             let admits = self.is_bound(&decided.roster);
             return if admits { self.adopt(storage, decided, floor) } else { Ok(()) };
         };
@@ -211,8 +211,8 @@ impl Council {
         Ok(())
     }
 
-    /// Why a ballot is not even looked at: only members decide, among members, who hold the base
-    /// and may answer for it. `None` where this node is ready to answer.
+    /// The refusal of a Paxos request, if any. Proposer and acceptor must both be members that hold roster `base`, and
+    /// this node must have reached its floor.
     fn check_ballot(
         &mut self,
         from: Peer,
@@ -257,7 +257,7 @@ impl Council {
         self.vote(storage, accepted.map(|()| Answer::Accepted { ballot }))
     }
 
-    /// What the acceptor promised or accepted is durable before it is said; or it has promised a higher ballot.
+    /// Stores the acceptor's state before its promise or acceptance is sent. A rejected ballot gets `Outbid`.
     fn vote(&mut self, storage: &mut dyn Storage, vote: Result<Answer, Ballot>) -> Result<Answer> {
         if vote.is_ok() && !Bug::ForgetPromises.is_planted() {
             let acceptor = self.acceptor.clone();
@@ -267,10 +267,10 @@ impl Council {
     }
 }
 
-// Answers of others.
+// Responses from other councils.
 impl Council {
-    /// Notes that a member spoke: that it is there, its mark, and whether it is ahead. Without a
-    /// key it is who gossip shows under that id: not the member, if that one had another key.
+    /// Records a member's liveness, mark and phase. Without `key`, the sender's key is taken from gossip. A sender with
+    /// another key than the roster's does not count as that member.
     pub(super) fn hear(
         &mut self,
         storage: &mut dyn Storage,
@@ -305,7 +305,7 @@ impl Council {
         Ok(())
     }
 
-    /// Notes that `from` is ahead, if it is.
+    /// Records that `from` has a later phase, if it does.
     pub(super) fn note_phase(&mut self, from: NodeId, number: u64) {
         let theirs = Phase::from_wire(number);
         if self.held.as_ref().is_some_and(|held| held.phase() < theirs) && from != self.config.node {
@@ -397,7 +397,7 @@ impl Council {
     }
 }
 
-/// The roster held, with its floor where it is known.
+/// The current roster, with its floor if known.
 fn learned(held: &Held) -> Answer {
     Answer::Learned { decided: held.decided.clone(), floor: held.floor.known.clone() }
 }

@@ -1,4 +1,4 @@
-//! What the council does when it can: prove its database, adopt a roster, reach its floor, rejoin.
+//! The council's work after each input: proving the database, adopting a roster, reaching its floor, and rejoining.
 
 use std::time::Duration;
 
@@ -14,13 +14,13 @@ use crate::roster::{Change, Constants, Decided, Reason};
 use crate::seen::Seen;
 use crate::storage::{Result, Storage};
 
-/// Between two comparisons of all that is seen with the floor.
+/// The minimum time between comparisons of the seen dots with the floor.
 const COVER_INTERVAL: Duration = Duration::from_millis(50);
-/// While something is under way the council looks so often whether it can go on.
+/// The polling interval while the council has unfinished work.
 const BUSY: Duration = Duration::from_millis(50);
 
 impl Council {
-    /// Does all that has become possible, at the end of each verb.
+    /// Makes all progress that the current state allows, and sets the next timer.
     pub(super) fn drive(&mut self, storage: &mut dyn Storage) -> Result<()> {
         for flight in self.flights.expire(self.now) {
             self.take_loss(&flight);
@@ -47,7 +47,7 @@ impl Council {
         self.commit_mark(storage)
     }
 
-    /// Between two greetings of a member that answers.
+    /// The time between two `Hello` requests to a responsive member.
     pub(super) fn ping_interval(&self) -> Duration {
         (self.config.forget_after / 8).clamp(Duration::from_millis(100), Duration::from_secs(30))
     }
@@ -61,8 +61,8 @@ impl Council {
         if settled { (self.ping_interval() / 2).min(Duration::from_secs(5)) } else { BUSY }
     }
 
-    /// Adopts a decided roster. From this transaction on nothing is answered for the one before: it records what this
-    /// node has seen by then.
+    /// Adopts a decided roster. The same transaction ends voting under the previous roster, and records the seen dots
+    /// as this node's confirmation.
     pub(super) fn adopt(
         &mut self,
         storage: &mut dyn Storage,
@@ -74,7 +74,7 @@ impl Council {
         self.confirmation = None;
         self.erase(storage, &[ACCEPTOR, FLOOR, CONFIRMATION])?;
         self.put(storage, DECIDED, &held.decided)?;
-        // Whatever key it has now: it is the database that has seen something.
+        // A confirmation belongs to the database, even if the node's key has changed.
         if held.floor.previous.binds(&self.config.node, self.database) {
             let confirmation =
                 Confirmation { number: held.number(), database: self.database, seen: storage.seen()? };
@@ -87,7 +87,7 @@ impl Council {
             held.floor.set_known(self.now, floor);
         }
         self.presence.retain(|id, database| held.binds(id, database));
-        // Who was just bound counts as heard from: nobody else takes its id over at once.
+        // A newly bound member counts as heard from, so that no other node takes over its id at once.
         let decided = &held.decided;
         if let Some(entry) = decided.roster.members.get(&decided.changed) {
             self.presence.handle_heard(self.now, decided.changed, entry.database, true);
@@ -98,7 +98,7 @@ impl Council {
         self.events.push_back(Event::Adopted(held.roster().clone()));
         // A redundancy that was granted must not be proposed again over a later operator's choice.
         self.proposing.forget_granted(held.roster());
-        // Whatever is still wanted is proposed for this one.
+        // Pending changes are proposed again on top of the new roster.
         (self.proposing.attempt, self.proposing.lost, self.proposing.rests_until) = (None, 0, self.now);
         self.news.adopted(self.now, phase);
         self.flights.asked.clear();
@@ -107,7 +107,7 @@ impl Council {
         Ok(())
     }
 
-    /// Gives the database another id: all that was said in the name of the old one is void.
+    /// Gives the database a new id, and discards the promises and confirmations of the old one.
     pub(super) fn replace_database(&mut self, storage: &mut dyn Storage) -> Result<()> {
         self.database = match std::mem::replace(&mut self.drawn_here, true) {
             false => self.config.fresh_database,
@@ -125,7 +125,7 @@ impl Council {
         Ok(())
     }
 
-    /// Sees whether the database is proved, the floor known, and reached.
+    /// Advances the proof of the database, the collection of the floor, and catching up with it.
     fn settle(&mut self, storage: &mut dyn Storage) -> Result<()> {
         self.prove();
         let Some(held) = &self.held else { return Ok(()) };
@@ -152,7 +152,7 @@ impl Council {
         self.cover(storage)
     }
 
-    /// What this node had seen when it adopted this roster, once its database is proved to be the latest.
+    /// This node's confirmation of roster `number`. It is withheld until the database is proved to be the latest.
     pub(super) fn own_confirmation(&self, number: u64) -> Option<Seen> {
         let own = self.confirmation.as_ref().filter(|_| self.proof.proved)?;
         (own.number == number && own.database == self.database).then(|| own.seen.clone())
@@ -160,7 +160,8 @@ impl Council {
 
     fn cover(&mut self, storage: &mut dyn Storage) -> Result<()> {
         let Some(held) = &self.held else { return Ok(()) };
-        // Of a roster that binds another database nothing follows: an older copy of that one has seen its floor as well.
+        // Reaching the floor proves nothing if the roster binds another database: an older copy of that one has seen it
+        // too.
         if self.next_cover > self.now || held.floor.known.is_none() || !self.is_bound(held.roster()) {
             return Ok(());
         }
@@ -174,8 +175,8 @@ impl Council {
         Ok(())
     }
 
-    /// Who was removed takes another database id and asks to be let in again, once nobody waits
-    /// for its confirmation any more. The only member has nobody to ask where it lost its identity key.
+    /// Gives a removed node a new database id, so that it joins again, once the floor no longer needs its confirmation.
+    /// A sole member that lost its identity key readmits itself, since it has no peer to ask.
     fn rejoin(&mut self, storage: &mut dyn Storage) -> Result<()> {
         let Some(held) = &self.held else { return Ok(()) };
         let own = held.roster().members.get(&self.config.node).filter(|_| held.roster().members.len() == 1);
@@ -184,7 +185,7 @@ impl Council {
             return self.adopt(storage, Decided::after(held.roster(), &change), None);
         }
         let removed = !held.roster().members.contains_key(&self.config.node);
-        // It may not have met the roster that removed it, and then has confirmed none.
+        // A node that missed the roster that removed it has no confirmation.
         let confirmed = self.confirmation.as_ref().is_some_and(|c| c.database == self.database);
         let bound_before = confirmed || self.caught_up_number() > 0;
         if removed && held.phase().floor && !self.presence.leaving() && (bound_before || !self.drawn_here) {
@@ -193,8 +194,8 @@ impl Council {
         Ok(())
     }
 
-    /// Another cluster of the same key: a founder alone joins the one with more members, or of
-    /// two that are alone the one with the greater id joins the other.
+    /// Handles another cluster with the same cluster key. A sole member joins it if it has more members. Of two sole
+    /// members, the one with the greater cluster id joins the other.
     ///
     /// The last member of a coded cluster stays apart until an operator switches it to copies: its shards are readable only
     /// with those of the lost members, which could not return once it had taken another cluster's id.

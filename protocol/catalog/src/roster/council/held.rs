@@ -1,8 +1,7 @@
-//! What a council holds: a roster with what follows from it, which are its floor, its rings and whom it binds; whether
-//! this node may answer for that roster; and what is written down, with the mark that counts its transactions.
+//! The current roster with its floor and rings, this node's standing under it, and the council's stored records.
 //!
-//! A node is *silent* when a majority has not answered anything it sent within half the time after which members are
-//! forgotten; whoever gives it up waits for all of that time, so it has stopped answering by then.
+//! A node is *silent* if no majority has answered a request that it sent within the last half of `forget_after`. It
+//! then stops voting. Its peers wait for all of `forget_after`, so it has stopped before they give it up.
 
 use std::collections::BTreeMap;
 use std::sync::{Arc, OnceLock};
@@ -26,7 +25,7 @@ use crate::storage::{Result, Storage, StorageError, Table, to_record};
 /// and must not overtake the mark that a member remembers before that member has answered.
 const MARK_STEP: u64 = 1 << 16;
 
-/// The roster this node holds, with what follows from it.
+/// The current roster, and the state derived from it.
 #[derive(Debug)]
 pub(super) struct Held {
     pub(super) decided: Decided,
@@ -36,9 +35,9 @@ pub(super) struct Held {
     /// Built at the first step under this roster.
     ring: OnceLock<Ring>,
     previous_ring: OnceLock<Ring>,
-    /// Of the roster held before, if it was built: what they are made from.
+    /// The ring of the roster held before, if it was built. The new rings are derived from it.
     ring_before: Ring,
-    /// Whether the floor is written down.
+    /// Whether the floor is stored.
     pub(super) floor_kept: bool,
 }
 
@@ -76,8 +75,7 @@ impl Held {
         self.roster().members.contains_key(node) || self.floor.previous.members.contains_key(node)
     }
 
-    /// The rings on which names have their home replicas, with N: that of the roster before too, unless there is none
-    /// or the floor is known.
+    /// The rings that need a quorum, each with its N. The previous roster's is included until the floor is known.
     pub(super) fn rings(&self) -> Vec<(Ring, usize)> {
         let ring = |roster: &Roster, ring: &OnceLock<Ring>| {
             let ring = ring.get_or_init(|| roster.voter_ring(&self.ring_before));
@@ -94,8 +92,7 @@ impl Held {
 }
 
 impl Council {
-    /// Whether this node may answer for the roster it holds, as of the last time it was told;
-    /// else, for people, what it waits for.
+    /// `Ok` if this node may vote on names, as of the last [`Council::advance`]. Otherwise a human-readable reason.
     pub fn standing(&self) -> Result<(), String> {
         let Some(held) = &self.held else {
             return Err(match &self.refused {
@@ -161,9 +158,9 @@ impl Council {
         entry.is_some_and(|e| e.key == self.config.key && e.database == self.database)
     }
 
-    /// Whether this database is proved to be the latest and was caught up with some roster: what
-    /// it has seen and does not hold is superseded, even while this node waits to see more. A
-    /// database that was found to be behind is not: what it closed may have been published.
+    /// Whether this database is proved to be the latest and has caught up with some roster. A version that it has seen
+    /// and does not hold is then superseded. An older copy is not intact: the dots that it closed may have been
+    /// published.
     pub fn is_intact(&self) -> bool {
         self.proof.proved && self.caught_up_number() > 0
     }
@@ -178,7 +175,7 @@ impl Council {
             && self.acceptor.accepted.is_none()
     }
 
-    /// Whether this node meets the end of every version that it holds.
+    /// Whether this node is sure to learn when one of its versions is superseded.
     pub(super) fn ends(&self) -> Ends {
         match &self.held {
             Some(held) if self.caught_up_number() > 0 && self.is_bound(held.roster()) => {
@@ -188,8 +185,8 @@ impl Council {
         }
     }
 
-    /// Whether this node, with this database, once knew all that a roster started from: what it lists is
-    /// then what there was, whoever is away now.
+    /// Whether this database has seen the floor of some roster. Its listings are then complete up to that point,
+    /// whichever members are down.
     pub fn was_caught_up(&self) -> bool {
         self.held.is_some() && self.caught_up_number() > 0
     }
@@ -223,12 +220,12 @@ impl Council {
 /// When members last answered.
 #[derive(Debug, Default)]
 pub(super) struct Contact {
-    /// Each member once, whoever answered last first: this is asked for at every step.
+    /// One entry for each member, newest first, because every step reads the majority's time.
     answered: Vec<(Instant, NodeId)>,
 }
 
 impl Contact {
-    /// A member answered what was sent to it at `sent`.
+    /// Records a member's response to a request that was sent at `sent`.
     pub fn answered(&mut self, from: NodeId, sent: Instant) {
         if let Some(known) = self.answered.iter().position(|(_, id)| *id == from) {
             if self.answered[known].0 >= sent {
@@ -240,7 +237,7 @@ impl Contact {
         self.answered.insert(at, (sent, from));
     }
 
-    /// Forgets who is in neither roster.
+    /// Forgets the members that `keep` rejects.
     pub fn retain(&mut self, keep: impl Fn(&NodeId) -> bool) {
         self.answered.retain(|(_, id)| keep(id));
     }
@@ -257,12 +254,12 @@ impl Contact {
     }
 }
 
-/// The least number of members that is a majority of the roster: who decides on the next.
+/// The Paxos quorum: a majority of all roster members.
 pub(super) fn majority_of_members(roster: &Roster) -> usize {
     roster.members.len() / 2 + 1
 }
 
-/// The floor of a roster this node has wholly seen.
+/// The latest roster whose floor this database has fully seen.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub(super) struct CaughtUp {
@@ -272,7 +269,7 @@ pub(super) struct CaughtUp {
     pub(super) database: DatabaseId,
 }
 
-/// What this node had seen when it adopted a roster.
+/// The dots that this node had seen when it adopted a roster.
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 #[cbor(map)]
 pub(super) struct Confirmation {
@@ -284,7 +281,7 @@ pub(super) struct Confirmation {
     pub(super) seen: Seen,
 }
 
-/// The floor of the roster held.
+/// The stored floor of the current roster.
 #[derive(Clone, Debug, Encode, Decode)]
 #[cbor(map)]
 pub(super) struct KnownFloor {
@@ -322,7 +319,7 @@ impl Council {
         storage.put_record(Table::Council, key, Some(&to_record(value)))
     }
 
-    /// What is written under these keys is void.
+    /// Deletes the records under these keys.
     pub(super) fn erase(&mut self, storage: &mut dyn Storage, keys: &[&[u8]]) -> Result<()> {
         self.marked = true;
         keys.iter().try_for_each(|key| storage.put_record(Table::Council, key, None))

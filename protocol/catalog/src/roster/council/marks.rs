@@ -1,4 +1,4 @@
-//! The marks that this node remembers of the other members.
+//! The other members' marks, as this node remembers them. A mark grows with each commit of its database.
 //!
 //! One write raises every member's mark, so a commit for each mark would make the commits grow with the square of the members.
 //! In a large roster a mark counts at once, but is stored with the next commit, at a clean stop, or after [`STORE_WITHIN`].
@@ -42,14 +42,14 @@ impl Marks {
         self.by_member.get(node)
     }
 
-    /// Takes a newer mark, in a roster of so many `members`.
+    /// Records a newer mark. `members` is the size of the roster.
     pub fn insert(&mut self, now: Instant, node: NodeId, mark: Mark, members: usize) {
         self.by_member.insert(node, mark);
         self.unstored.insert(node);
         self.store_at.get_or_insert(if members <= FEW_MEMBERS { now } else { now + STORE_WITHIN });
     }
 
-    /// Forgets all other members.
+    /// Forgets the members that `keep` rejects.
     pub fn retain(&mut self, storage: &mut dyn Storage, keep: impl Fn(&NodeId) -> bool) -> Result<()> {
         for (node, _) in self.by_member.extract_if(.., |node, _| !keep(node)) {
             self.unstored.remove(&node);

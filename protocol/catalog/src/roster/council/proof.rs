@@ -1,8 +1,9 @@
 //! Whether the database of a restarted node is the latest.
 //!
-//! It is *proved* when a majority of the roster, this node included, has answered a nonce drawn at this start without
-//! remembering a greater mark of it. Nodes that were restored together remember nothing against each other. So if that
-//! majority needs a member that is unproved itself, the remaining members get time to contradict it.
+//! A node that was restored from a backup has forgotten its votes. Its database is *proved* when a majority of the
+//! roster, this node included, has answered this start's nonce without remembering a greater mark. Nodes that were
+//! restored together cannot expose each other. So if that majority needs an unproved member, the others get time to
+//! object.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -22,7 +23,7 @@ const WAIT_FOR_UNSEEN: Duration = Duration::from_secs(3);
 /// The longest wait for a member that has not answered.
 const WAIT_FOR_ANY: Duration = Duration::from_secs(30);
 
-/// Answers to this start's nonce.
+/// The responses to this start's nonce.
 #[derive(Debug)]
 pub(super) struct Proof {
     /// Drawn at this start.
@@ -71,7 +72,7 @@ impl Proof {
 }
 
 impl Council {
-    /// Takes the database for the latest if the answers so far show it.
+    /// Marks the database as the latest if the responses so far prove it.
     pub(super) fn prove(&mut self) {
         let Some(held) = self.held.as_ref().filter(|_| !self.proof.proved) else { return };
         let (roster, me) = (held.roster(), &self.config.node);

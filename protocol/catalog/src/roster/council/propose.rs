@@ -1,13 +1,12 @@
-//! Which change of the roster this node would propose, by what it sees or an operator says, and getting it decided.
+//! The proposer: chooses the next roster change, from observations or operator commands, and runs Paxos for it.
 //!
-//! One attempt at a time; after one that is lost a random wait, longer after each, so that proposers make
-//! room for one another.
+//! One attempt runs at a time. A failed one is followed by randomized exponential backoff, so that competing proposers
+//! do not livelock.
 //!
-//! A [`forget`](Council::forget) is one more change that the members decide on. Where a majority is
-//! lost for good nobody can decide any more: then [`forget_lost`](Council::forget_lost) makes the
-//! survivors the roster on the operator's word alone. It is the one roster that is not decided by
-//! the members of the one before; its number is so much greater that nothing the lost ones may
-//! still decide among themselves ever comes near it. Whoever of them returns is a newcomer.
+//! A [`forget`](Council::forget) is an ordinary change. If a majority is permanently lost, Paxos cannot decide
+//! anything. [`forget_lost`](Council::forget_lost) then makes the survivors the roster without a vote. Its number jumps
+//! so far that no roster that the lost members may still decide can reach it. A lost member that returns joins as a new
+//! one.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -27,36 +26,36 @@ use crate::storage::{Result, Storage};
 
 /// The most changes waiting to be proposed.
 pub(super) const MAX_WANTED: usize = 256;
-/// How long a newcomer's wish stands without being repeated.
+/// How long a join request stays pending unless it is repeated.
 pub(super) const JOIN_TRIES: Duration = Duration::from_secs(10);
-/// How long an operator's forget is tried.
+/// How long an operator's forget is retried.
 pub(super) const FORGET_TRIES: Duration = Duration::from_secs(60);
 /// How long an operator's change of the redundancy is proposed.
 pub const RECODE_TRIES: Duration = Duration::from_secs(20);
-/// An attempt to have a change decided ends after this.
+/// The timeout of one Paxos attempt.
 const ATTEMPT_TIMEOUT: Duration = Duration::from_secs(3);
 /// The first random back-off after a lost attempt; doubled up to [`MAX_BACK_OFF`].
 const BACK_OFF: Duration = Duration::from_millis(50);
 const MAX_BACK_OFF: Duration = Duration::from_secs(3);
 
-/// A change this node would propose.
+/// A change that waits to be proposed.
 #[derive(Clone, Debug)]
 pub(super) struct Want {
     change: Change,
-    /// Not before; spreads the proposals of members that see the same.
+    /// The earliest time to propose it. A random delay spreads out members that observe the same thing.
     after: Instant,
-    /// Forgotten unless asked for again.
+    /// When it expires, unless it is requested again.
     until: Instant,
 }
 
-/// The changes that this node would propose, and its attempt to have one of them decided.
+/// The pending changes, and the running Paxos attempt.
 #[derive(Debug)]
 pub(super) struct Proposing {
     pub(super) wanted: BTreeMap<NodeId, Want>,
     pub(super) attempt: Option<Proposer>,
-    /// The highest ballot with which others were heard to propose.
+    /// The highest ballot counter that an acceptor has reported in a rejection.
     pub(super) highest: u64,
-    /// Attempts that were lost since the last roster; up to 8.
+    /// The failed attempts since the last roster; at most 8.
     pub(super) lost: u32,
     pub(super) rests_until: Instant,
     fitted: Option<Fitted>,
@@ -94,7 +93,7 @@ impl Proposing {
         due.find(|want| !(makes_room && is_newcomer(roster, &want.change)))
     }
 
-    /// Drops the wish for the redundancy that `roster` has.
+    /// Drops a pending change of the redundancy that `roster` already has.
     pub(super) fn forget_granted(&mut self, roster: &Roster) {
         self.wanted.retain(|_, want| !want.change.is_granted_by(roster));
     }
@@ -120,7 +119,7 @@ fn is_newcomer(roster: &Roster, change: &Change) -> bool {
 }
 
 impl Council {
-    /// Gives up what is late: the attempt, and wishes that nobody repeated.
+    /// Times out the running attempt, and drops expired changes.
     pub(super) fn expire_proposals(&mut self) {
         if self.proposing.attempt.as_ref().is_some_and(|attempt| attempt.deadline <= self.now) {
             self.back_off();
@@ -137,7 +136,7 @@ impl Council {
         proposing.rests_until = self.now + most.mul_f64(self.rng.f64());
     }
 
-    /// Notes a change to propose, not before a random part of `spread` has passed.
+    /// Queues a change for the duration `tries`. It is proposed after a random part of `spread`.
     pub(super) fn want(&mut self, change: Change, spread: Duration, tries: Duration) {
         let (wanted, until) = (&mut self.proposing.wanted, self.now + tries);
         if let Some(want) = wanted.get_mut(&change.node)
@@ -150,7 +149,7 @@ impl Council {
         }
     }
 
-    /// Wishes that come from what this node sees: who left, who is dead for long, itself changed.
+    /// Queues the changes that this node observes: members that left or stayed silent, and its own changed entry.
     fn look_around(&mut self) {
         let Some(held) = &self.held else { return };
         let me = self.config.node;
@@ -215,7 +214,7 @@ impl Council {
             self.send(*to, Kind::Prepare(ballot), Question::Prepare { base, ballot, change });
         }
         self.proposing.attempt = Some(proposer);
-        // The own promise is durable before the ballot leaves: a restart never reuses it.
+        // This node's own promise is durable before the ballot is sent, so a restart never reuses the ballot.
         if let Answer::Promise { accepted, .. } = self.prepare(storage, ballot)? {
             self.step_proposer(storage, ballot, |p| p.handle_promise(me, accepted))?;
         }
@@ -235,7 +234,7 @@ impl Council {
         }
     }
 
-    /// A majority has promised: all are to accept, this node first.
+    /// Starts phase 2 after a majority has promised. This node's own acceptor votes at once.
     fn ask_to_accept(&mut self, storage: &mut dyn Storage) -> Result<()> {
         let Some(Proposer { base, ballot, change, fresh, members, .. }) = self.proposing.attempt.clone()
         else {
@@ -255,7 +254,7 @@ impl Council {
         }
     }
 
-    /// A majority has accepted.
+    /// Adopts the change that a majority has accepted.
     fn decided(&mut self, storage: &mut dyn Storage) -> Result<()> {
         if let (Some(attempt), Some(held)) = (self.proposing.attempt.take(), &self.held)
             && held.number() == self.acceptor.base
@@ -268,7 +267,7 @@ impl Council {
     }
 }
 
-/// Why an operator's word was not followed.
+/// Why an operator's command was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OperatorRefused {
     /// There is no such member.
@@ -303,7 +302,7 @@ pub enum OperatorRefused {
 }
 
 impl Council {
-    /// An operator says that a member is gone for good. Inner `Ok`: the change is under way.
+    /// Proposes to remove a permanently lost member. Inner `Ok`: the vote is under way.
     ///
     /// # Errors
     /// The storage failed.
@@ -318,7 +317,7 @@ impl Council {
         if let Err(refused) = ready.and_then(|()| self.check_gone(node)) {
             return Ok(Err(refused));
         }
-        // The floor of the present roster may wait for it, and the next roster for that floor.
+        // The current floor may be waiting for this member, and the next roster waits for that floor.
         if let Some(held) = &mut self.held {
             held.floor.give_up(node);
         }
@@ -358,11 +357,11 @@ impl Council {
         Ok(Ok(()))
     }
 
-    /// Whether those that stay can decide anything once this node is off the roster; else whom that waits for. A member
-    /// that is away may have lost its disk, and then they never could again.
+    /// `Ok` if the remaining members have a live majority without this node. A member that is down may have lost its
+    /// disk, and the others could then never decide a roster again.
     ///
     /// # Errors
-    /// What to do about it, for people.
+    /// Human-readable advice that names the members that are down.
     pub fn leaves_a_majority(&self) -> Result<(), String> {
         let Some(roster) = self.roster() else { return Ok(()) };
         let stay = roster.members.iter().filter(|(id, _)| **id != self.config.node);
@@ -377,8 +376,8 @@ impl Council {
         ))
     }
 
-    /// This node leaves and proposes its own removal: while it still votes, so that of two members the one that
-    /// stays has a majority afterwards. To be asked again until [`Council::is_member`] says that it is done.
+    /// Proposes this leaving node's own removal. It still votes on that, so the other of two members is a majority
+    /// afterwards. Repeat the call until [`Council::is_member`] is false.
     ///
     /// # Errors
     /// The storage failed.
@@ -392,9 +391,8 @@ impl Council {
         self.drive(storage)
     }
 
-    /// An operator says that these members are gone for good and that with them a majority is lost:
-    /// the others are the roster from now on. Inner `Ok`: it is adopted here, and the other survivors
-    /// are told. What only the lost ones knew is gone until one of them returns.
+    /// Forces out a permanently lost majority, without a vote. Inner `Ok`: this node has adopted a roster of the
+    /// others, and sends it to them. Writes that only the lost members had are unavailable until one of them returns.
     ///
     /// # Errors
     /// The storage failed.
@@ -415,7 +413,7 @@ impl Council {
         Ok(Ok(()))
     }
 
-    /// The roster of whoever is not among `lost`.
+    /// The roster without the members in `lost`, if they may be forced out.
     fn without(&self, lost: &BTreeSet<NodeId>) -> Result<Decided, OperatorRefused> {
         let not_ready = |why: &str| Err(OperatorRefused::NotReady(why.into()));
         let Some(roster) = self.roster() else { return not_ready("it is not a member of any roster") };
@@ -443,9 +441,8 @@ impl Council {
         self.judge(&change).map_err(OperatorRefused::Alive)
     }
 
-    /// The members that seem to be lost for good, where so many are that no majority is left: silent
-    /// for the time after which members are forgotten, or here with another database or another
-    /// identity. Empty otherwise. Only an operator can help then.
+    /// The members that seem permanently lost, if their loss costs the majority; otherwise empty. They have been silent
+    /// for `forget_after`, or came back with another database or key. Only an operator can resolve that.
     pub fn lost_majority(&self) -> BTreeSet<NodeId> {
         let Some(roster) = self.roster() else { return BTreeSet::new() };
         let lost: BTreeSet<NodeId> = roster

@@ -1,5 +1,6 @@
-//! Whom the council asks and tells: admission, greetings, rosters it lacks, and its own to those who have
-//! not confirmed it. There is a cap on all requests; an answer is taken once, and from the member that was asked.
+//! Outgoing roster requests: joining, liveness checks, fetching newer rosters, and spreading the current one.
+//!
+//! Pending requests are capped. A response is accepted once, and only from the member that got the request.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -13,22 +14,22 @@ use crate::roster::Phase;
 use crate::roster::message::{Question, RING_VERSION, Request};
 use crate::roster::paxos::Ballot;
 
-/// After this a request counts as unanswered.
+/// After this time a request counts as failed.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(5);
-/// The most requests under way at once.
+/// The most pending requests.
 const MAX_IN_FLIGHT: usize = 1024;
-/// The most members remembered to be ahead.
+/// The most members that are remembered to have a later phase.
 const MAX_AHEAD: usize = 64;
-/// Between two tries of the same question to the same member.
+/// The time between retries of the same request to the same member.
 const RETRY: Duration = Duration::from_millis(500);
-/// Others than the decider wait so long before they collect a floor themselves.
+/// How long members other than the proposer wait before they collect confirmations themselves.
 const COLLECT_DELAY: Duration = Duration::from_secs(2);
-/// Who has left the roster waits no longer for others to have its confirmation.
+/// The longest that a removed node waits for the members to receive its confirmation.
 const SUCCEEDED_WITHIN: Duration = Duration::from_secs(30);
-/// Requests of one kind under way at once.
+/// The most pending requests of one kind.
 const WINDOW: usize = 16;
 
-/// What a request asks.
+/// The kind of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     Hello,
@@ -39,7 +40,7 @@ pub(super) enum Kind {
     Accept(Ballot),
 }
 
-/// A request under way.
+/// A request that awaits its response.
 #[derive(Clone, Debug)]
 pub(super) struct Flight {
     pub(super) to: NodeId,
@@ -47,17 +48,17 @@ pub(super) struct Flight {
     pub(super) sent: Instant,
 }
 
-/// The requests of a council.
+/// The council's pending requests, by id.
 #[derive(Debug, Default)]
 pub(super) struct Flights {
     under_way: BTreeMap<u64, Flight>,
     next: u64,
-    /// When a member was last asked what is asked again and again.
+    /// When each periodic request was last sent to each member.
     pub(super) asked: BTreeMap<(NodeId, Kind), Instant>,
 }
 
 impl Flights {
-    /// The id of another request, unless there are too many.
+    /// Registers a request and returns its id; `None` at the limit.
     fn begin(&mut self, now: Instant, to: NodeId, kind: Kind) -> Option<u64> {
         if self.under_way.len() >= MAX_IN_FLIGHT {
             return None;
@@ -68,38 +69,38 @@ impl Flights {
         Some(id)
     }
 
-    /// A member answered: what for, if that is still waited for.
+    /// Removes and returns the request that a response belongs to, if `from` was its receiver.
     pub(super) fn end(&mut self, id: u64, from: NodeId) -> Option<Flight> {
         if self.under_way.get(&id).is_some_and(|f| f.to == from) { self.under_way.remove(&id) } else { None }
     }
 
-    /// Gives up what was not answered in time.
+    /// Removes and returns the requests that have timed out.
     pub(super) fn expire(&mut self, now: Instant) -> Vec<Flight> {
         let late = self.under_way.extract_if(.., |_, flight| now.since(flight.sent) >= REQUEST_TIMEOUT);
         late.map(|(_, flight)| flight).collect()
     }
 
-    /// Whether such a request is under way, to this member or to anybody.
+    /// Whether a request of this kind is pending, to `to` or else to any member.
     fn any(&self, to: Option<&NodeId>, kind: Kind) -> bool {
         self.under_way.values().any(|f| to.is_none_or(|to| f.to == *to) && f.kind == kind)
     }
 
-    /// How many such requests are under way.
+    /// The number of pending requests of this kind.
     fn count(&self, kind: Kind) -> usize {
         self.under_way.values().filter(|f| f.kind == kind).count()
     }
 }
 
-/// Which members have which roster, as far as this node knows.
+/// The roster phases that the other members are known to have.
 #[derive(Debug, Default)]
 pub(super) struct News {
-    /// Who has a later one than this node: it is asked for it.
+    /// The members with a later phase than this node's. The roster is fetched from them.
     pub(super) ahead: BTreeMap<NodeId, Phase>,
-    /// What each has.
+    /// The latest phase that each member is known to have adopted.
     told: BTreeMap<NodeId, Phase>,
-    /// Who has this node's confirmation of the roster.
+    /// The members that have received this node's confirmation of the roster.
     pub(super) given: BTreeSet<NodeId>,
-    /// Whether this node decided the roster: it tells the others at once.
+    /// Whether this node's proposal decided the roster. If so, it spreads the roster at once.
     pub(super) decider: bool,
     adopted_at: Instant,
 }
@@ -109,7 +110,7 @@ impl News {
         Self { adopted_at: now, ..Self::default() }
     }
 
-    /// This node has another roster.
+    /// Resets the state after this node has adopted a roster.
     pub(super) fn adopted(&mut self, now: Instant, phase: Phase) {
         self.reached(phase);
         self.told.clear();
@@ -117,19 +118,19 @@ impl News {
         (self.decider, self.adopted_at) = (false, now);
     }
 
-    /// This node knows as much as that.
+    /// Forgets the members that are no longer ahead of this node.
     pub(super) fn reached(&mut self, phase: Phase) {
         self.ahead.retain(|_, theirs| *theirs > phase);
     }
 
-    /// Somebody has a later roster than this node.
+    /// Records that a member has a later phase than this node.
     pub(super) fn is_at(&mut self, node: NodeId, phase: Phase) {
         if self.ahead.len() < MAX_AHEAD || self.ahead.contains_key(&node) {
             self.ahead.insert(node, phase);
         }
     }
 
-    /// A member has confirmed what it was told, or has told it.
+    /// Records that a member has adopted `phase`.
     pub(super) fn confirmed(&mut self, node: NodeId, phase: Phase) {
         let told = self.told.entry(node).or_insert(phase);
         *told = phase.max(*told);
@@ -154,8 +155,7 @@ impl Council {
         true
     }
 
-    /// Sends to each of `targets` that was not asked within `pause` and has no such request under
-    /// way, as far as the window allows.
+    /// Sends a request to each target whose pause has passed and that has none pending, up to [`WINDOW`] of this kind.
     fn ask(&mut self, targets: &[(NodeId, Duration)], kind: Kind, question: impl Fn(&Self) -> Question) {
         let mut room = WINDOW.saturating_sub(self.flights.count(kind));
         for (to, pause) in targets {
@@ -182,7 +182,7 @@ impl Council {
     }
 
     fn ask_for_admission(&mut self) {
-        // Removed members wait until the floor they may be asked for is known.
+        // A removed member waits until the floor is known, because its confirmation may be needed.
         let waits = |held: &Held| self.is_bound(held.roster()) || !held.phase().floor;
         let waits = self.held.as_ref().is_some_and(waits);
         if waits || self.next_join > self.now || self.presence.leaving() || self.flights.any(None, Kind::Join)
@@ -208,7 +208,7 @@ impl Council {
         }
     }
 
-    /// Asks members what they remember of this node, and thereby whether they are there.
+    /// Sends `Hello` to the members. Their responses prove this database, and keep this node from becoming silent.
     fn greet(&mut self) {
         let Some(held) = &self.held else { return };
         let (silent, ping) = (self.is_silent(held), self.ping_interval());
@@ -222,7 +222,7 @@ impl Council {
         self.ask(&targets, Kind::Hello, |_| Question::Hello { nonce });
     }
 
-    /// A founder alone looks whether others it can talk to have a cluster already.
+    /// A sole member checks whether the nodes that it can reach already have a cluster.
     fn probe_strangers(&mut self) {
         let Some(held) = &self.held else { return };
         if held.roster().members.len() > 1 || self.next_probe > self.now {
@@ -236,7 +236,7 @@ impl Council {
         }
     }
 
-    /// Whether the decider still has somebody to tell, for as long as it tries.
+    /// Whether this node decided the roster and is still retrying members that lack it.
     pub(super) fn is_telling(&self) -> bool {
         let Some(held) = self.held.as_ref().filter(|_| self.news.decider) else { return false };
         let phase = held.phase();
@@ -245,11 +245,11 @@ impl Council {
             && all.any(|id| *id != self.config.node && !self.news.has(id, phase))
     }
 
-    /// Whether who is off the roster may end. Its confirmation may be needed for the floor, where others are missing
-    /// too: the floor is known, or all members that are here have it, or half a minute is over.
+    /// Whether a removed node may stop. The floor may need its confirmation if other members are down. So it waits
+    /// until a member knows the floor, all reachable members have the confirmation, or [`SUCCEEDED_WITHIN`] has passed.
     pub fn is_succeeded(&self) -> bool {
         let Some(held) = &self.held else { return true };
-        // Later rosters do not rest on it.
+        // Later rosters do not need its confirmation.
         let rests = held.floor.previous.members.contains_key(&self.config.node);
         let members = &held.roster().members;
         let known = Phase { number: held.number(), floor: true };
@@ -260,7 +260,7 @@ impl Council {
             || self.now.since(self.news.adopted_at) >= SUCCEEDED_WITHIN
     }
 
-    /// Passes the roster on, and collects confirmations of it.
+    /// Sends the roster to the members that lack it, and collects confirmations for its floor.
     fn tell(&mut self) {
         let telling = self.is_telling();
         let caught_up = self.is_caught_up();
@@ -269,14 +269,14 @@ impl Council {
         let previous = &held.floor.previous;
         let collecting = match held.floor.known_at {
             None => self.news.decider || self.now.since(self.news.adopted_at) >= COLLECT_DELAY,
-            // What nobody has any more can be in one floor and not in another.
+            // The known floor may contain dots that no member has any more. Another valid floor may not.
             Some(at) => !caught_up && self.now.since(at) >= COLLECT_DELAY,
         };
         let mut targets: Vec<(NodeId, Duration)> = Vec::new();
         if collecting {
             let missing: Vec<NodeId> = held.floor.missing().copied().collect();
             targets.extend(missing.iter().map(|id| (*id, RETRY)));
-            // Those that have confirmed are asked again whom they have given up.
+            // Members that have confirmed are asked again, to refresh their lists of silent members.
             let again = (self.ping_interval() * 2).max(RETRY);
             let confirmed = previous.members.keys().filter(|id| !missing.contains(id));
             targets.extend(confirmed.map(|id| (*id, again)));

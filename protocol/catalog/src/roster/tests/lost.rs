@@ -111,7 +111,7 @@ fn an_operator_cannot_give_up_members_where_a_majority_is_left_or_one_is_seen() 
     assert_eq!(world.council(0).roster().unwrap().number, 5);
 }
 
-/// The whole cluster was down, and only a minority starts again: nobody can prove its database.
+/// After a full outage only a minority restarts, so no node can prove its database.
 #[test]
 fn survivors_that_were_restarted_go_on_too() {
     let mut world = cluster(23, 3);

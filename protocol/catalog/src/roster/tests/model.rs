@@ -1,11 +1,10 @@
 //! Every interleaving of one write with the adoption of one roster change, for rosters of 1 to 4
 //! members, all home lists and all changes, with the real rule of what makes a floor.
 //!
-//! A member holds the old roster, or the new one without its floor, or with it. A write is
-//! acknowledged by the majorities that its coordinator's stage requires, from members at that
-//! stage. Then no reader at any stage may find its majorities among members without the write.
-//! Exchange is left out: it only spreads the write. Who knows a floor with the write but does not
-//! have it is not ready; so a member only goes on to a floor that it has seen.
+//! A member holds the old roster, or the new one without or with its floor. A write is acknowledged by the quorums of
+//! its coordinator's stage, from members at that stage. No reader at any stage may then find its quorums among members
+//! without the write. Anti-entropy is left out, since it only spreads the write. A member that lacks part of a known
+//! floor is not ready, so the model advances a member only to a floor that it has seen.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -24,7 +23,7 @@ enum Stage {
 
 const STAGES: [Stage; 3] = [Stage::Old, Stage::Adopted, Stage::Known];
 
-/// A member as one database; who is bound anew is two.
+/// A member with one database. A member that gets a new database appears twice.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Member {
     stage: Stage,
@@ -51,7 +50,7 @@ impl Case {
         (0..self.count).filter(|i| of(&state[*i])).fold(0, |bits, i| bits | 1 << i)
     }
 
-    /// Who answers at a stage: newcomers only once they have seen the floor.
+    /// The members that vote at a stage. New ones do so only once they have seen the floor.
     fn entitled(&self, state: &[Member], stage: Stage) -> u8 {
         let there = self.bits(state, |m| m.stage == stage);
         match stage {

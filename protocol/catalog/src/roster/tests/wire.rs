@@ -70,7 +70,7 @@ fn examples(roster: Roster) -> (Vec<Request>, Vec<Response>) {
     (questions.into_iter().map(asked).collect(), answers.into_iter().map(said).collect())
 }
 
-/// The examples of a roster that nobody is on but its founder.
+/// The examples for a roster with only its founder.
 fn small() -> (Vec<Request>, Vec<Response>) {
     examples(founded())
 }

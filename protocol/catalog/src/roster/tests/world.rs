@@ -157,7 +157,7 @@ pub struct Node {
     pub key: [u8; 32],
     pub replication_factor: u8,
     pub capacity: u64,
-    /// What its program understands.
+    /// Its format level.
     pub level: Level,
     pub left: bool,
     /// Counts starts, so that answers to an earlier start are lost.
@@ -216,7 +216,7 @@ pub struct World {
     pub reads: usize,
     pub refusals: Vec<(usize, String)>,
     pub violations: Vec<String>,
-    /// Of planted mistakes only this node makes any.
+    /// If set, planted bugs affect only this node.
     pub only: Option<usize>,
     queue: ClockHeap<Item>,
     writes: Vec<Write>,
@@ -423,7 +423,7 @@ impl World {
         }
     }
 
-    /// Gossip, as far as councils see it: who is there, and what they announce.
+    /// The council's side of gossip: views and announcements.
     fn show(&mut self, index: usize) {
         if !self.is_up(index) {
             return;
