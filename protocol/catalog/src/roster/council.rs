@@ -14,7 +14,7 @@
 //! | [`drive`] | the work after each input: adopting a roster, reaching its floor, rejoining |
 //! | [`propose`] | the proposer, and the operator's commands |
 //! | [`answer`] | incoming requests, including the acceptor, and incoming responses |
-//! | [`tell`] | outgoing requests, with their retries and timeouts |
+//! | [`requests`] | outgoing requests, with their retries and timeouts |
 //! | [`proof`] | whether the database of a restarted node is the latest |
 //! | [`marks`] | the other members' marks (commit counters), which expose a restored database |
 //! | [`held`] | the current roster, this node's standing, and the stored records |
@@ -28,7 +28,7 @@ mod held;
 mod marks;
 mod proof;
 mod propose;
-mod tell;
+mod requests;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::sync::Arc;
@@ -48,7 +48,7 @@ use marks::Marks;
 use proof::Proof;
 use propose::Proposing;
 pub use propose::{OperatorRefused, RECODE_TRIES};
-use tell::{Flights, News};
+use requests::{Flights, News};
 
 use super::admission::Presence;
 use super::message::{Mark, Request, Response};

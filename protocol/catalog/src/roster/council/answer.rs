@@ -9,7 +9,7 @@ use kepler_types::planted::Bug;
 
 use super::held::{ACCEPTOR, Held};
 use super::propose::JOIN_TRIES;
-use super::tell::{Flight, Kind};
+use super::requests::{Flight, Kind};
 use super::{Council, Event, Peer};
 use crate::identity::tracks_files;
 use crate::roster::message::{Answer, Mark, Question, RING_VERSION, Request, Response};

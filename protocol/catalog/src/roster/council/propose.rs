@@ -17,7 +17,7 @@ use kepler_types::time::Instant;
 
 use super::Council;
 use super::held::majority_of_members;
-use super::tell::Kind;
+use super::requests::Kind;
 use crate::roster::message::{Answer, Question};
 use crate::roster::paxos::{Ballot, Progress, Proposer};
 use crate::roster::recoding::{self, Goal};
