@@ -140,7 +140,7 @@ impl Catalog {
             return Ok(());
         }
         let ours = self.knowledge.digest();
-        let alike = self.collect.who_announced(ours).filter(|node| self.is_reachable(node)).collect();
+        let alike = self.collect.members_with_digest(ours).filter(|node| self.is_reachable(node)).collect();
         let Some(peer) = self.rng.choice::<Vec<NodeId>>(alike).filter(|_| step.electorate.is_intact) else {
             return Ok(());
         };
@@ -172,7 +172,7 @@ impl Catalog {
     }
 
     /// Audits a name at once if a read shows that this node or `peer` has lost or resurrected a row.
-    pub(crate) fn hear_out(
+    pub(crate) fn audit_name(
         &mut self,
         step: &mut Step<'_>,
         peer: NodeId,
@@ -188,7 +188,7 @@ impl Catalog {
         let recalled = Recalled { names: vec![part], gone: found.superseded.clone(), next: None };
         let mut round =
             Round { peer, requests: BTreeSet::new(), phase: Phase::Hearing, doubts: BTreeMap::new() };
-        self.doubt(step, &mut round, recalled)?;
+        self.record_disputes(step, &mut round, recalled)?;
         self.recall(step, round, Vec::new())
     }
 
@@ -223,7 +223,7 @@ impl Catalog {
                 if let Some(next) = recalled.next.clone() {
                     spans.push((Some(next), until));
                 }
-                self.doubt(step, &mut round, recalled)?;
+                self.record_disputes(step, &mut round, recalled)?;
                 self.recall(step, round, spans)
             }
             (response, Phase::Hearing) => {
@@ -236,7 +236,7 @@ impl Catalog {
                     }
                 }
                 self.audit.round = Some(round);
-                self.judge(step)
+                self.repair_disputed(step)
             }
             // The peer's seen dots changed, or it is unreachable. A later round finds the same difference.
             _ => Ok(()),
@@ -272,11 +272,11 @@ impl Catalog {
         for node in others {
             self.ask_auditor(step, node, Request::Testify(Check { dots: dots.clone() }));
         }
-        self.judge(step)
+        self.repair_disputed(step)
     }
 
     /// Records the versions that both nodes have seen, but only one holds.
-    fn doubt(&mut self, step: &mut Step<'_>, round: &mut Round, recalled: Recalled) -> Result<()> {
+    fn record_disputes(&mut self, step: &mut Step<'_>, round: &mut Round, recalled: Recalled) -> Result<()> {
         for part in recalled.names {
             let ours = step.storage.survivors(&part.name)?;
             for version in part.versions {
@@ -302,7 +302,7 @@ impl Catalog {
 
     /// Once all members have responded, restores the versions that most hold, and drops those that most have
     /// superseded.
-    fn judge(&mut self, step: &mut Step<'_>) -> Result<()> {
+    fn repair_disputed(&mut self, step: &mut Step<'_>) -> Result<()> {
         let Some(round) = self.audit.round.take_if(|round| round.requests.is_empty()) else {
             return Ok(());
         };
@@ -312,8 +312,8 @@ impl Catalog {
             match doubt.lost {
                 Some(version) if doubt.held >= doubt.gone => {
                     if self.knowledge.restore(step.storage, &version)? {
-                        self.tell_written(&version);
-                        self.tell_published(step.storage, &version)?;
+                        self.emit_written(&version);
+                        self.report_conflict(step.storage, &version)?;
                         repaired += 1;
                     }
                 }

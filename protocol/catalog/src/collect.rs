@@ -92,7 +92,7 @@ impl Collector {
     }
 
     /// The members that announced this digest last.
-    pub fn who_announced(&self, digest: [u8; 16]) -> impl Iterator<Item = NodeId> {
+    pub fn members_with_digest(&self, digest: [u8; 16]) -> impl Iterator<Item = NodeId> {
         let heard = self.heard.iter().filter(move |(_, (_, theirs))| *theirs == digest);
         heard.filter(|(node, (under, _))| self.members.get(*node) == Some(under)).map(|(node, _)| *node)
     }
@@ -100,7 +100,7 @@ impl Collector {
     /// Records that the members whose digest equals ours have seen exactly our dots.
     fn compare(&mut self, knowledge: &Knowledge) {
         self.heard.retain(|node, _| self.members.contains_key(node));
-        for node in self.who_announced(knowledge.digest()).collect::<Vec<_>>() {
+        for node in self.members_with_digest(knowledge.digest()).collect::<Vec<_>>() {
             self.announced(node, self.members[&node], Arc::clone(knowledge.seen()));
         }
     }

@@ -68,13 +68,13 @@ impl Catalog {
             .map(|node| (*node, Target::default()))
             .collect();
         if matches!(op.stage, Stage::Reading(_)) && op.durability != Durability::All {
-            self.spare(step, op);
+            self.delay_hedged_requests(step, op);
         }
     }
 
     /// Delays the requests that a quorum does not need by [`HEDGE`]. It chooses randomly, preferring reachable
     /// replicas.
-    fn spare(&mut self, step: &Step<'_>, op: &mut Operation) {
+    fn delay_hedged_requests(&mut self, step: &Step<'_>, op: &mut Operation) {
         // While the roster changes each of its lists has a majority of its own.
         let [list] = op.homes.as_slice() else { return };
         let mine = list.nodes.contains(&self.config.node) && step.electorate.may_vote();
@@ -112,7 +112,7 @@ impl Catalog {
             self.retire(&op, id);
             return Ok(());
         }
-        self.pump(step, id, &mut op)?;
+        self.send_requests(step, id, &mut op)?;
         self.set_alarm(id, &mut op);
         if let Some(dot) = op.dot {
             self.writes.insert(dot, id);
@@ -133,7 +133,7 @@ impl Catalog {
     }
 
     /// Sends the stage's next request to each replica that is neither awaited nor backing off.
-    fn pump(&mut self, step: &mut Step<'_>, id: u64, op: &mut Operation) -> Result<()> {
+    fn send_requests(&mut self, step: &mut Step<'_>, id: u64, op: &mut Operation) -> Result<()> {
         let mut targets = std::mem::take(&mut op.targets);
         let mut disagrees = false;
         for (node, target) in &mut targets {
@@ -143,7 +143,7 @@ impl Catalog {
                 continue;
             }
             (target.waiting, target.not_before) = (None, None);
-            if let Some(request) = self.wanted(step, op, node)? {
+            if let Some(request) = self.request_for(step, op, node)? {
                 // Longer than the retry timeout, so that a late response still counts.
                 let deadline = step.now + REQUEST_TIMEOUT * 2;
                 let request = self.request(*node, request, deadline, Purpose::Operation(id));
@@ -154,15 +154,15 @@ impl Catalog {
         }
         op.targets = targets;
         // A replica needs a second round, so hedge now instead of waiting for it alone.
-        if disagrees && op.ask_spared() { self.pump(step, id, op) } else { Ok(()) }
+        if disagrees && op.hedge_now() { self.send_requests(step, id, op) } else { Ok(()) }
     }
 
-    fn wanted(&mut self, step: &Step<'_>, op: &Operation, node: &NodeId) -> Result<Option<Request>> {
+    fn request_for(&mut self, step: &Step<'_>, op: &Operation, node: &NodeId) -> Result<Option<Request>> {
         match &op.stage {
             Stage::Idle { .. } => Ok(None),
-            Stage::Reading(answers) => self.wanted_reading(step, op, answers.get(node)),
-            Stage::Reserving(reserving) => self.wanted_reserving(step, op, reserving, node),
-            Stage::Publishing(publishing) => self.wanted_publishing(step, op, publishing, node),
+            Stage::Reading(answers) => self.next_read_request(step, op, answers.get(node)),
+            Stage::Reserving(reserving) => self.next_reserve_request(step, op, reserving, node),
+            Stage::Publishing(publishing) => self.next_publish_request(step, op, publishing, node),
         }
     }
 
@@ -220,7 +220,7 @@ impl Catalog {
                 Ok(_) => target.failures = 0,
             }
             if target.failures > 0 {
-                op.ask_spared();
+                op.hedge_now();
             }
             if let Ok(response) = response {
                 let names = op.names();

@@ -56,7 +56,7 @@ struct Current {
     /// continues on the next page, because the cursor already prevents other repeats.
     wanted: Seen,
     /// The dots that the pages reported as surviving or superseded.
-    told: Seen,
+    reported: Seen,
     /// All pages came from an intact database and were fully applied.
     whole: bool,
     thorough: bool,
@@ -144,7 +144,7 @@ impl Catalog {
             theirs: Arc::default(),
             database: None,
             wanted: Seen::default(),
-            told: Seen::default(),
+            reported: Seen::default(),
             whole: true,
             thorough: step.electorate.standing.is_err(),
             learnt: false,
@@ -172,7 +172,7 @@ impl Catalog {
         }
         let wanted;
         (current.theirs, wanted, current.database) = comparison.finish();
-        current.wanted = self.wish(&wanted);
+        current.wanted = self.seen_sets_for(&wanted);
         if let Some(database) = current.database {
             self.collect.announced(current.peer, database, Arc::clone(&current.theirs));
         }
@@ -276,14 +276,14 @@ impl Catalog {
             }
         }
         if current.whole {
-            self.see_what_they_saw(step, &mut current)?;
+            self.merge_peer_seen(step, &mut current)?;
         }
         self.end_exchange(step, &current, true);
         Ok(())
     }
 
     /// Adds the peer's seen dots of the wanted origins. All pages must have been merged.
-    fn see_what_they_saw(&mut self, step: &mut Step<'_>, current: &mut Current) -> Result<()> {
+    fn merge_peer_seen(&mut self, step: &mut Step<'_>, current: &mut Current) -> Result<()> {
         let before = self.knowledge.changes();
         for (origin, _) in current.wanted.iter() {
             if let Some(set) = current.theirs.origin(origin) {
@@ -298,7 +298,7 @@ impl Catalog {
     fn unchecked(&self, step: &Step<'_>, current: &mut Current) -> Result<Vec<Dot>> {
         let Phase::Checking(checked) = &mut current.phase else { return Ok(Vec::new()) };
         if checked.is_none()
-            && let Some(few) = self.untold(step, &current.told)?
+            && let Some(few) = self.unreported_survivors(step, &current.reported)?
         {
             current.phase = Phase::Checked;
             return Ok(few);
@@ -358,7 +358,7 @@ impl Catalog {
             for dot in page.closed {
                 if current.theirs.contains(&dot) {
                     self.knowledge.close(step.storage, dot)?;
-                    current.told.insert(dot);
+                    current.reported.insert(dot);
                 }
             }
         } else {
@@ -426,7 +426,7 @@ impl Catalog {
             relocation::await_target(step.storage, self.knowledge.seen(), tombstone)?;
         }
         for dot in part.holds.iter().copied().chain(ended) {
-            current.told.insert(dot);
+            current.reported.insert(dot);
         }
         Ok(())
     }

@@ -128,7 +128,7 @@ pub struct Catalog {
     rng: fastrand::Rng,
     knowledge: Knowledge,
     /// The change count of `knowledge` at the last [`Event::SeenChanged`].
-    told: u64,
+    reported_changes: u64,
     dots: dots::Dots,
     operations: BTreeMap<u64, Operation>,
     /// The operation of each write, by its dot.
@@ -172,7 +172,7 @@ impl Catalog {
         let now = step.now;
         let mut catalog = Self {
             knowledge: Knowledge::open(step.storage)?,
-            told: 0,
+            reported_changes: 0,
             dots: dots::Dots::open(config.node, step.storage, generation)?,
             operations: BTreeMap::new(),
             writes: BTreeMap::new(),
@@ -405,8 +405,8 @@ impl Catalog {
     /// The next event. Call it only after the commit.
     pub fn poll_event(&mut self) -> Option<Event> {
         self.events.pop_front().or_else(|| {
-            let told = std::mem::replace(&mut self.told, self.knowledge.changes());
-            (told != self.told).then_some(Event::SeenChanged)
+            let before = std::mem::replace(&mut self.reported_changes, self.knowledge.changes());
+            (before != self.reported_changes).then_some(Event::SeenChanged)
         })
     }
 

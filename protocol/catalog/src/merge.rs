@@ -111,7 +111,7 @@ impl Knowledge {
             gathered.insert(*origin);
             return Ok(());
         }
-        self.write_down(storage, origin)
+        self.store_seen(storage, origin)
     }
 
     /// Defers storing the seen dots until [`Self::write_gathered`], which writes each origin once.
@@ -122,10 +122,10 @@ impl Knowledge {
     /// Stores the dots seen since [`Self::gather`]. Call it in the same transaction.
     pub fn write_gathered(&mut self, storage: &mut dyn Storage) -> Result<()> {
         let gathered = self.gathered.take().unwrap_or_default();
-        gathered.iter().try_for_each(|origin| self.write_down(storage, origin))
+        gathered.iter().try_for_each(|origin| self.store_seen(storage, origin))
     }
 
-    fn write_down(&mut self, storage: &mut dyn Storage, origin: &Origin) -> Result<()> {
+    fn store_seen(&mut self, storage: &mut dyn Storage, origin: &Origin) -> Result<()> {
         let Some(set) = self.seen.origin(origin) else { return Ok(()) };
         Arc::make_mut(&mut self.census).update(origin, set);
         storage.put_seen(origin, set)
@@ -305,7 +305,7 @@ impl Catalog {
     pub(crate) fn learn(&mut self, storage: &mut dyn Storage, version: &Version) -> Result<Learned> {
         let learned = self.learn_quietly(storage, version)?;
         if learned == Learned::New {
-            self.tell_published(storage, version)?;
+            self.report_conflict(storage, version)?;
         }
         Ok(learned)
     }
@@ -330,33 +330,33 @@ impl Catalog {
             }
             _ => storage.survivors(&part.name)?,
         };
-        self.tell_conflict(&survivors, &new);
+        self.emit_conflict(&survivors, &new);
         Ok(survivors)
     }
 
     fn learn_quietly(&mut self, storage: &mut dyn Storage, version: &Version) -> Result<Learned> {
         let learned = self.knowledge.learn(storage, version)?;
         if learned == Learned::New {
-            self.tell_written(version);
+            self.emit_written(version);
         }
         Ok(learned)
     }
 
-    pub(crate) fn tell_written(&mut self, version: &Version) {
+    pub(crate) fn emit_written(&mut self, version: &Version) {
         let Version { name, dot, created_at, by, .. } = version.clone();
         self.events.push_back(Event::Written { name, dot, created_at, deleted: version.is_tombstone(), by });
     }
 
     /// Emits [`Event::Conflict`] if this newly published version causes a conflict.
-    pub(crate) fn tell_published(&mut self, storage: &dyn Storage, version: &Version) -> Result<()> {
+    pub(crate) fn report_conflict(&mut self, storage: &dyn Storage, version: &Version) -> Result<()> {
         if !version.is_tombstone() {
-            self.tell_conflict(&storage.survivors(&version.name)?, &[version.dot]);
+            self.emit_conflict(&storage.survivors(&version.name)?, &[version.dot]);
         }
         Ok(())
     }
 
     /// Emits [`Event::Conflict`] if the `new` dots gave a name its first conflict.
-    fn tell_conflict(&mut self, survivors: &[Survivor], new: &[Dot]) {
+    fn emit_conflict(&mut self, survivors: &[Survivor], new: &[Dot]) {
         let live = || survivors.iter().filter(|s| s.published && !s.version.is_tombstone());
         let before = live().filter(|s| !new.contains(&s.version.dot)).count();
         if before < 2

@@ -135,7 +135,7 @@ impl Operation {
     }
 
     /// Ends the hedging delay of the replicas that were held back. Returns whether there were any.
-    pub fn ask_spared(&mut self) -> bool {
+    pub fn hedge_now(&mut self) -> bool {
         let spared = self.targets.values_mut().filter(|target| target.failures == 0);
         spared.filter_map(|target| target.not_before.take()).count() > 0
     }

@@ -40,7 +40,7 @@ const MAX_PENDING: usize = 4096;
 const MOST_AHEAD_MILLIS: u64 = 24 * 3_600_000;
 
 /// The time of a write at `now`, raised above that of the versions that it supersedes, so that history is in order.
-fn rising(now: UnixMillis, superseded: &[Survivor]) -> UnixMillis {
+fn time_after(now: UnixMillis, superseded: &[Survivor]) -> UnixMillis {
     let times = superseded.iter().map(|survivor| survivor.version.created_at.0.saturating_add(1));
     UnixMillis(times.filter(|time| time.saturating_sub(now.0) <= MOST_AHEAD_MILLIS).fold(now.0, u64::max))
 }
@@ -173,7 +173,7 @@ impl Catalog {
         if has_history && op.moved.as_ref().is_some_and(|from| identity::changes_folder(&from.name, &name)) {
             first.get_or_insert_with(|| Box::new(dot));
         }
-        let created_at = if has_history { rising(created_at, &superseded) } else { created_at };
+        let created_at = if has_history { time_after(created_at, &superseded) } else { created_at };
         Ok(Some(Version { name, dot, context, count, content, created_at, moved, by, history, first }))
     }
 
@@ -221,7 +221,7 @@ impl Catalog {
         let local = op.durability == Durability::Fast && !op.is_fenced();
         if local && matches!(op.goal, Goal::Write { .. }) {
             step.storage.put_survivor(&Survivor { version: version.clone(), published: false })?;
-            self.tell_written(&version);
+            self.emit_written(&version);
             let wanted = step.electorate.homes(&op.name).last().map_or(1, |list| list.nodes.len());
             let acked = vec![self.config.node];
             return Ok(self.complete(op, Outcome::Published { version, acked, wanted }));
@@ -253,7 +253,7 @@ impl Catalog {
         Ok(Progress::Moved)
     }
 
-    pub(crate) fn wanted_publishing(
+    pub(crate) fn next_publish_request(
         &self,
         step: &Step<'_>,
         op: &Operation,
@@ -334,7 +334,7 @@ impl Catalog {
                 pushed.refused.push(version.dot);
             }
         }
-        let refused = push.roster.and_then(|number| self.gate(step, from, number));
+        let refused = push.roster.and_then(|number| self.roster_refusal(step, from, number));
         Ok(refused.unwrap_or(Response::Pushed(pushed)))
     }
 

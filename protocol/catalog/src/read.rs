@@ -27,7 +27,7 @@ const MAX_ROUNDS: u32 = 64;
 
 impl Catalog {
     /// The next read request for a replica, given its responses so far; `None` once it agrees.
-    pub(crate) fn wanted_reading(
+    pub(crate) fn next_read_request(
         &self,
         step: &Step<'_>,
         op: &Operation,
@@ -63,7 +63,7 @@ impl Catalog {
     ) -> Result<()> {
         let Response::Read(found) = response else { return Ok(()) };
         self.merge_survivors(step, name, &found)?;
-        self.hear_out(step, node, name, &found)?;
+        self.audit_name(step, node, name, &found)?;
         let is_disputed = self.is_disputed(step, name, &found)?;
         let answer = answers.entry(node).or_default();
         answer.rounds += 1;
@@ -212,7 +212,7 @@ impl Catalog {
 
     /// Answers a coordinator as a home replica.
     pub(crate) fn answer_read(&mut self, step: &mut Step<'_>, from: NodeId, read: &Read) -> Result<Response> {
-        if let Some(refused) = self.gate(step, from, read.roster) {
+        if let Some(refused) = self.roster_refusal(step, from, read.roster) {
             return Ok(refused);
         }
         self.learn_all(step.storage, &read.offers)?;
@@ -220,7 +220,7 @@ impl Catalog {
     }
 
     /// The refusal of a request under roster `number`, if this node may not vote or holds another roster.
-    pub(crate) fn gate(&mut self, step: &Step<'_>, from: NodeId, number: u64) -> Option<Response> {
+    pub(crate) fn roster_refusal(&mut self, step: &Step<'_>, from: NodeId, number: u64) -> Option<Response> {
         match step.electorate.number {
             _ if !step.electorate.may_vote() => Some(Response::NotReady(step.electorate.waits_for())),
             None => Some(Response::NotReady("not admitted".into())),

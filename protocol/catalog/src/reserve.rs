@@ -70,7 +70,7 @@ impl Catalog {
         Ok(Some(reserve))
     }
 
-    pub(crate) fn wanted_reserving(
+    pub(crate) fn next_reserve_request(
         &self,
         step: &Step<'_>,
         op: &Operation,
@@ -205,7 +205,7 @@ impl Catalog {
         from: NodeId,
         attempt: &Reserve,
     ) -> Result<Response> {
-        if let Some(refused) = self.gate(step, from, attempt.roster) {
+        if let Some(refused) = self.roster_refusal(step, from, attempt.roster) {
             return Ok(refused);
         }
         self.learn_all(step.storage, &attempt.offers)?;
@@ -259,7 +259,7 @@ impl Catalog {
         if self.fence.has_voted(&vote.version.dot) {
             return Ok(Response::Voted);
         }
-        if let Some(refused) = self.gate(step, from, vote.roster) {
+        if let Some(refused) = self.roster_refusal(step, from, vote.roster) {
             return Ok(refused);
         }
         if self.vote(step, vote)? {

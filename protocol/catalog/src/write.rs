@@ -30,7 +30,7 @@ impl Catalog {
     ///
     /// If the storage fails.
     pub fn handle_command(&mut self, step: &mut Step<'_>, id: CommandId, command: Command) -> Result<()> {
-        if let Some(why) = self.unready(step, &command) {
+        if let Some(why) = self.refusal_reason(step, &command) {
             self.answer(id, Outcome::Refused(Refusal::NotReady(why)));
             return Ok(());
         }
@@ -141,7 +141,7 @@ impl Catalog {
 
     /// The reason to refuse a command, if any. A write needs only admission: a node that is not ready cannot vote, but
     /// it can still coordinate the replicas that are.
-    fn unready(&self, step: &Step<'_>, command: &Command) -> Option<String> {
+    fn refusal_reason(&self, step: &Step<'_>, command: &Command) -> Option<String> {
         let writes = match command {
             Command::Publish { .. } | Command::Abort { .. } | Command::Settle { .. } => return None,
             Command::Begin { .. } | Command::Delete { .. } | Command::Mark { .. } | Command::End { .. } => {
@@ -205,7 +205,7 @@ impl Catalog {
     /// Publishes a `fast` version once a majority of the owners has each chunk. No command waits for the result.
     fn settle(&mut self, step: &mut Step<'_>, version: Version) -> Result<()> {
         self.learn(step.storage, &version)?;
-        self.tell_published(step.storage, &version)?;
+        self.report_conflict(step.storage, &version)?;
         let Version { name, dot, content, created_at, by, .. } = version.clone();
         let goal = Goal::Write { content, created_at, by };
         let mut op = Operation::new(None, name, goal, Precondition::None, Durability::Quorum);

@@ -222,7 +222,7 @@ impl Swim {
             rng,
             config,
         };
-        swim.spread_own_word();
+        swim.broadcast_own_statement();
         for record in std::mem::take(&mut swim.config.peers) {
             swim.remember(record, true);
         }
@@ -400,7 +400,7 @@ impl Swim {
         self.notice_stall(now, now.since(due));
         self.handle_probe_timeouts(now);
         while let Some(slot) = self.suspicions.due(now) {
-            self.decide(now, slot);
+            self.expire_suspicion(now, slot);
         }
         if self.probe_at <= now {
             self.probe_at = now + self.health.stretch(self.config.period, 0);

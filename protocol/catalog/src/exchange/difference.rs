@@ -170,11 +170,11 @@ impl Catalog {
 
     /// The survivors that the pages of an exchange did not mention; a new node has hardly any. `None` if they may be
     /// too many for one request.
-    pub(super) fn untold(&self, step: &Step<'_>, told: &Seen) -> Result<Option<Vec<Dot>>> {
+    pub(super) fn unreported_survivors(&self, step: &Step<'_>, reported: &Seen) -> Result<Option<Vec<Dot>>> {
         let none = SeenSet::default();
         let origins = self.knowledge.seen().iter();
         let untold = origins.flat_map(|(origin, set)| {
-            let beyond = set.beyond(told.origin(origin).unwrap_or(&none));
+            let beyond = set.beyond(reported.origin(origin).unwrap_or(&none));
             beyond.map(|sequence| Dot { origin: *origin, sequence })
         });
         let mut dots: Vec<Dot> = untold.take(MAX_CHECKED / 2 + 1).collect();
@@ -193,7 +193,7 @@ impl Catalog {
     }
 
     /// The local seen sets of as many `wanted` origins as fit. The others are left for another exchange.
-    pub(super) fn wish(&self, wanted: &BTreeSet<Origin>) -> Seen {
+    pub(super) fn seen_sets_for(&self, wanted: &BTreeSet<Origin>) -> Seen {
         let mut wish = Seen::default();
         let mut room = WANTED_BYTES;
         for origin in wanted {

@@ -91,7 +91,7 @@ impl Catalog {
                 self.requests.remove(&request);
                 round.late.insert(current.peer);
             }
-            self.sync_on(step, round)?;
+            self.advance_sync(step, round)?;
         }
         if self.rounds.round.is_some() || self.rounds.waiting.is_empty() || step.now < self.rounds.next {
             return Ok(());
@@ -112,7 +112,7 @@ impl Catalog {
         if step.electorate.may_vote() && !Bug::ListsWhatIsHere.is_planted() {
             self.ask_all(step, &mut round);
         }
-        self.sync_on(step, round)
+        self.advance_sync(step, round)
     }
 
     /// Asks the responsive members for their own writes and those of the silent members.
@@ -121,7 +121,8 @@ impl Catalog {
         for member in std::mem::take(&mut round.heard) {
             let is_meant = |origin: &Origin| origin.node == member || round.silent.contains(&origin.node);
             let origins = self.knowledge.seen().iter().map(|(origin, _)| *origin).filter(is_meant).collect();
-            let request = Request::Sync(Sync { known: self.wish(&origins), of: round.silent.clone() });
+            let request =
+                Request::Sync(Sync { known: self.seen_sets_for(&origins), of: round.silent.clone() });
             let request = self.request(member, request, round.end, Purpose::Sync);
             let current = Current {
                 peer: member,
@@ -130,7 +131,7 @@ impl Catalog {
                 theirs: Arc::default(),
                 database: None,
                 wanted: Seen::default(),
-                told: Seen::default(),
+                reported: Seen::default(),
                 whole: true,
                 thorough: false,
                 learnt: false,
@@ -140,7 +141,7 @@ impl Catalog {
     }
 
     /// Continues the round once every member has answered or timed out.
-    fn sync_on(&mut self, step: &mut Step<'_>, mut round: Round) -> Result<()> {
+    fn advance_sync(&mut self, step: &mut Step<'_>, mut round: Round) -> Result<()> {
         if round.open.is_empty() && !round.late.is_empty() && step.now < round.end {
             round.silent.append(&mut round.late);
             self.ask_all(step, &mut round);
@@ -149,7 +150,7 @@ impl Catalog {
             self.rounds.round = Some(round);
             return Ok(());
         }
-        let is_sure = round.late.is_empty() && self.hears_all(step, &round);
+        let is_sure = round.late.is_empty() && self.covers_every_quorum(step, &round);
         let consistency = if is_sure { Consistency::Majority } else { Consistency::Local };
         for id in round.commands {
             self.answer(id, Outcome::Synced(consistency));
@@ -158,7 +159,7 @@ impl Catalog {
     }
 
     /// Whether every acknowledged write is known here: all members answered, or the responders overlap every quorum.
-    fn hears_all(&self, step: &Step<'_>, round: &Round) -> bool {
+    fn covers_every_quorum(&self, step: &Step<'_>, round: &Round) -> bool {
         let is_unheard = |member: &&NodeId| **member != self.config.node && !round.heard.contains(member);
         let unheard = step.electorate.members.keys().filter(is_unheard).count();
         let majority = step.electorate.rings.iter().map(|(_, replicas)| replicas / 2 + 1).min();
@@ -195,14 +196,14 @@ impl Catalog {
         };
         let page = match response {
             Ok(Response::Synced(Synced { seen, page })) => {
-                current.wanted = self.wish(&seen.iter().map(|(origin, _)| *origin).collect());
+                current.wanted = self.seen_sets_for(&seen.iter().map(|(origin, _)| *origin).collect());
                 current.theirs = Arc::new(seen);
                 page
             }
             Ok(Response::Page(page)) => page,
             _ => {
                 round.late.insert(current.peer);
-                return self.sync_on(step, round);
+                return self.advance_sync(step, round);
             }
         };
         let (next, is_ready) = (page.next.clone(), page.ready);
@@ -213,12 +214,12 @@ impl Catalog {
             round.open.insert(request, current);
         } else {
             if current.whole && step.electorate.ends() != Ends::Unproved {
-                self.see_what_they_saw(step, &mut current)?;
+                self.merge_peer_seen(step, &mut current)?;
             }
             // A member that is not ready may not know all its own writes, so the others are asked for them.
-            let told = if is_ready { &mut round.heard } else { &mut round.late };
-            told.insert(current.peer);
+            let outcome = if is_ready { &mut round.heard } else { &mut round.late };
+            outcome.insert(current.peer);
         }
-        self.sync_on(step, round)
+        self.advance_sync(step, round)
     }
 }

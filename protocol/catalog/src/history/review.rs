@@ -81,7 +81,7 @@ impl Catalog {
         }
         let seen = self.knowledge.digest();
         let mut others: Vec<NodeId> =
-            self.collect.who_announced(seen).filter(|node| self.is_reachable(node)).collect();
+            self.collect.members_with_digest(seen).filter(|node| self.is_reachable(node)).collect();
         self.rng.shuffle(&mut others);
         let Some(peer) = others.pop().filter(|_| step.electorate.is_intact) else { return Ok(()) };
         let after = self.review.pace.after().copied();

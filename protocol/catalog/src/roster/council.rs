@@ -48,7 +48,7 @@ use marks::Marks;
 use proof::Proof;
 use propose::Proposing;
 pub use propose::{OperatorRefused, RECODE_TRIES};
-use requests::{Flights, News};
+use requests::{News, PendingRequests};
 
 use super::admission::Presence;
 use super::message::{Mark, Request, Response};
@@ -153,7 +153,7 @@ pub struct Council {
     next_probe: Instant,
     next_cover: Instant,
     refused: Option<String>,
-    flights: Flights,
+    pending: PendingRequests,
     outbox: VecDeque<(NodeId, u64, Request)>,
     events: VecDeque<Event>,
     wake: Instant,
@@ -187,7 +187,7 @@ impl Council {
             next_probe: now,
             next_cover: now,
             refused: None,
-            flights: Flights::default(),
+            pending: PendingRequests::default(),
             outbox: VecDeque::new(),
             events: VecDeque::new(),
             wake: now,
@@ -270,10 +270,10 @@ impl Council {
         result: Result<Response, Unreachable>,
     ) -> Result<()> {
         self.advance(now);
-        let Some(flight) = self.flights.end(id, from) else { return Ok(()) };
+        let Some(request) = self.pending.end(id, from) else { return Ok(()) };
         match result {
-            Ok(response) => self.take_response(storage, &flight, response)?,
-            Err(Unreachable) => self.take_loss(&flight),
+            Ok(response) => self.apply_response(storage, &request, response)?,
+            Err(Unreachable) => self.handle_failure(&request),
         }
         self.drive(storage)
     }
@@ -297,7 +297,7 @@ impl Council {
         mark: u64,
     ) -> Result<()> {
         self.advance(now);
-        self.hear(storage, from, None, number, Mark { database, count: mark })?;
+        self.record_contact(storage, from, None, number, Mark { database, count: mark })?;
         if self.news.ahead.contains_key(&from) { self.drive(storage) } else { Ok(()) }
     }
 

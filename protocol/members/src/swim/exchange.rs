@@ -53,27 +53,27 @@ impl Swim {
     ///
     /// # Errors
     /// The exchange is from another cluster. Nothing was changed.
-    pub fn merge(&mut self, now: Instant, mut told: Exchange) -> Result<Option<Exchange>, InvalidMessage> {
+    pub fn merge(&mut self, now: Instant, mut table: Exchange) -> Result<Option<Exchange>, InvalidMessage> {
         if self.stopped {
             return Ok(None);
         }
-        if told.cluster.is_some_and(|cluster| self.is_foreign(cluster)) {
+        if table.cluster.is_some_and(|cluster| self.is_foreign(cluster)) {
             self.counters.foreign += 1;
             return Err(InvalidMessage::Malformed);
         }
-        for accusation in std::mem::take(&mut told.unheard) {
+        for accusation in std::mem::take(&mut table.unheard) {
             // The verdict stands for a member that is not reachable here either: it may have been dead for long.
             let here = self.member(&accusation.subject).is_some_and(|(state, _)| state.is_reachable());
             let verdict = if here { State::Suspect } else { accusation.verdict };
-            told.accusations.push(Accusation { verdict, ..accusation });
+            table.accusations.push(Accusation { verdict, ..accusation });
         }
         // A joining node does not rebroadcast what it learns here, because the other members know it already.
-        told.claims.by_ref().take(PART).for_each(|claim| self.apply_claim(now, claim, self.synced));
-        if told.claims.len() > 0 {
-            return Ok(Some(told));
+        table.claims.by_ref().take(PART).for_each(|claim| self.apply_claim(now, claim, self.synced));
+        if table.claims.len() > 0 {
+            return Ok(Some(table));
         }
-        told.accusations.into_iter().for_each(|accusation| self.apply_accusation(now, accusation));
-        self.synced |= told.answers;
+        table.accusations.into_iter().for_each(|accusation| self.apply_accusation(now, accusation));
+        self.synced |= table.answers;
         Ok(None)
     }
 }

@@ -90,7 +90,7 @@ impl Swim {
             return self.push_event(Event::ForeignCluster { node: header.sender, from, cluster, roster });
         }
         let received = Received { from: Route { addr: from, via: packet.via }, header, packet, updates };
-        match (self.standing(now, &header), header.receiver.filter(|receiver| *receiver != me)) {
+        match (self.classify_sender(now, &header), header.receiver.filter(|receiver| *receiver != me)) {
             (Standing::Replayed, _) => self.counters.replayed += 1,
             (Standing::Member(slot), None) => self.handle_packet(now, slot, received),
             (Standing::Stranger, None) => self.handle_stranger(now, received),
@@ -99,7 +99,7 @@ impl Swim {
         }
     }
 
-    fn standing(&mut self, now: Instant, header: &Header) -> Standing {
+    fn classify_sender(&mut self, now: Instant, header: &Header) -> Standing {
         let slot = self.members.find(&header.sender).map(|(slot, _)| slot);
         let member = slot.and_then(|slot| Some((slot, self.members.session_mut(slot)?.session.as_mut()?)));
         let Some((slot, session)) = member else { return Standing::Stranger };

@@ -167,7 +167,7 @@ impl Swim {
     }
 
     /// Whether to skip a member this time. An overloaded member gets fewer messages, so that it can catch up.
-    pub(super) fn spares(&mut self, health: u8) -> bool {
+    pub(super) fn skips_overloaded(&mut self, health: u8) -> bool {
         health > 0 && self.rng.u8(..=health) > 0
     }
 
@@ -182,7 +182,7 @@ impl Swim {
     pub(super) fn gossip_to(&mut self, count: usize) {
         for slot in self.choose(count) {
             let health = self.members.get(slot).map_or(0, |m| m.health);
-            if !self.spares(health) && !self.broadcasts.is_empty() {
+            if !self.skips_overloaded(health) && !self.broadcasts.is_empty() {
                 self.send_to_member(slot, Message::Gossip);
             }
         }
@@ -221,11 +221,11 @@ impl Swim {
             }
         }
         if !alone && !self.synced {
-            self.exchange_with_anybody();
+            self.exchange_with_random_member();
         }
     }
 
-    fn exchange_with_anybody(&mut self) {
+    fn exchange_with_random_member(&mut self) {
         let chosen = self.choose(1);
         if let Some(to) = chosen.first().and_then(|slot| self.members.get(*slot)).map(Member::id) {
             self.push_event(Event::PushPull { to });
@@ -235,7 +235,7 @@ impl Swim {
     pub(super) fn exchange_next(&mut self, now: Instant) {
         let interval = self.config.exchange_interval(self.members.reachable() + 1);
         self.exchange_at = now + interval.mul_f64(0.75 + 0.5 * self.rng.f64());
-        self.exchange_with_anybody();
+        self.exchange_with_random_member();
     }
 }
 

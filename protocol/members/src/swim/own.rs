@@ -28,47 +28,47 @@ impl Swim {
     /// Announces new metadata. The key cannot change.
     pub fn set_metadata(&mut self, metadata: Metadata) {
         let key = self.me.statement().metadata.key;
-        self.speak(|own| own.metadata = Metadata { key, ..metadata });
+        self.update_statement(|own| own.metadata = Metadata { key, ..metadata });
     }
 
     /// Announces a new address. `local` is the machine's own address if `addr` belongs to a router.
     pub fn set_addr(&mut self, addr: IpAddr, local: Option<Ipv4Addr>) {
-        self.speak(|own| (own.metadata.addr, own.metadata.local) = (addr, local));
+        self.update_statement(|own| (own.metadata.addr, own.metadata.local) = (addr, local));
     }
 
     /// Announces the members that relay for this node, by the tags of their keys.
     pub fn set_relays(&mut self, mut relays: Vec<u64>) {
         relays.truncate(MAX_RELAYS);
-        self.speak(|own| own.metadata.relays = relays);
+        self.update_statement(|own| own.metadata.relays = relays);
     }
 
     /// Starts a decommission: this node gives up its ring tokens and drains its data.
     pub fn leave(&mut self) {
-        self.speak(|own| own.state = State::Leaving);
+        self.update_statement(|own| own.state = State::Leaving);
     }
 
     /// Cancels a decommission: this node returns to the ring once it is ready.
     pub fn stay(&mut self) {
         let state = if self.ready { State::Alive } else { State::Joining };
-        self.speak(|own| own.state = state);
+        self.update_statement(|own| own.state = state);
     }
 
     /// Completes a decommission: notifies some members and stops the state machine.
     pub fn left(&mut self) {
-        self.say_goodbye(State::Left);
+        self.announce_stop(State::Left);
     }
 
     /// Announces that this process stops, so that peers need no suspicion timeout. A restart has a higher incarnation.
     pub fn announce_dead(&mut self) {
-        self.say_goodbye(State::Dead);
+        self.announce_stop(State::Dead);
     }
 
     /// Sends the final statement to random members and stops the state machine.
-    fn say_goodbye(&mut self, state: State) {
+    fn announce_stop(&mut self, state: State) {
         if self.stopped {
             return;
         }
-        self.speak(|own| own.state = state);
+        self.update_statement(|own| own.state = state);
         self.urgent.clear();
         self.relaxed.clear();
         let chosen = self.choose(FAREWELLS);
@@ -82,7 +82,7 @@ impl Swim {
     }
 
     /// Applies `change` to this node's statement, and signs the result if it differs.
-    fn speak(&mut self, change: impl FnOnce(&mut Statement)) {
+    fn update_statement(&mut self, change: impl FnOnce(&mut Statement)) {
         let mut statement = self.me.statement().clone();
         change(&mut statement);
         if statement != *self.me.statement() {
@@ -105,18 +105,18 @@ impl Swim {
         let (was, state) = (previous.state, statement.state);
         let changed = was != state || previous.metadata != statement.metadata;
         self.me = Record::sign(&self.config.identity, statement);
-        self.spread_own_word();
+        self.broadcast_own_statement();
         if changed {
             self.push_event(Event::MemberChanged { node: self.config.id, previous: Some(was), state });
         }
     }
 
-    pub(super) fn spread_own_word(&mut self) {
+    pub(super) fn broadcast_own_statement(&mut self) {
         self.broadcasts.push(Subject::Me, Update::of(&self.me).to_bytes());
     }
 
     /// Handles a received statement that bears this node's id.
-    pub(super) fn hear_oneself(&mut self, claim: Claim, statement: Statement) {
+    pub(super) fn handle_own_claim(&mut self, claim: Claim, statement: Statement) {
         let own = self.me.statement();
         let incarnation = statement.incarnation;
         let other_key = statement.metadata.key != own.metadata.key;
@@ -143,7 +143,7 @@ impl Swim {
             self.push_event(Event::Refuted { incarnation: self.me.statement().incarnation });
         } else if !self.broadcasts.contains(Subject::Me) {
             // The accusation is already refuted, but the accuser has missed that, perhaps in a partition.
-            self.spread_own_word();
+            self.broadcast_own_statement();
         } else {
             return;
         }

@@ -95,7 +95,7 @@ impl Swim {
             self.probes.at += 1;
             let Some(member) = self.members.get(slot).filter(|m| m.state().is_reachable()) else { continue };
             let health = member.health;
-            if !self.spares(health) {
+            if !self.skips_overloaded(health) {
                 return self.start_probe(now, slot);
             }
         }
@@ -136,7 +136,7 @@ impl Swim {
             let Some(probe) = self.probes.open.get_mut(&nonce) else { return };
             let slot = probe.slot;
             if probe.direct.take().is_some() {
-                self.doubt_route(slot);
+                self.mark_route_failed(slot);
                 self.ask_helpers(nonce, slot);
             } else if !probe.refused && !probe.extended {
                 // The stream probe has no result yet, so it gets one more period.

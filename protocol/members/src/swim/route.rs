@@ -90,7 +90,7 @@ impl Swim {
     }
 
     /// A member did not answer a probe in time: the next one tries all routes.
-    pub(super) fn doubt_route(&mut self, slot: Slot) {
+    pub(super) fn mark_route_failed(&mut self, slot: Slot) {
         if let Some(session) = self.members.session_mut(slot).and_then(|m| m.session.as_mut()) {
             session.direct = false;
         }

@@ -355,7 +355,7 @@ fn a_suspicion_that_is_put_off_ends_in_a_cluster_of_any_size() {
         while let Some(due) = a.suspicions.next() {
             let due = due.min(Instant::ZERO + a.trust_window());
             a.suspicions.set_deadline(slot, due);
-            a.decide(due, slot);
+            a.expire_suspicion(due, slot);
             decisions += 1;
             assert!(decisions < 10, "{members} members: due again at {due:?} for ever");
         }

@@ -57,10 +57,10 @@ impl Swim {
             return;
         };
         if statement.id == self.config.id {
-            return self.hear_oneself(claim, statement);
+            return self.handle_own_claim(claim, statement);
         }
         let Some((slot, member)) = self.members.find(&statement.id) else {
-            return self.welcome(claim, statement, spread);
+            return self.add_member(claim, statement, spread);
         };
         let old = member.statement();
         let incarnation = statement.incarnation;
@@ -107,7 +107,7 @@ impl Swim {
     }
 
     /// Adds a member that was not known.
-    fn welcome(&mut self, claim: Claim, statement: Statement, spread: bool) {
+    fn add_member(&mut self, claim: Claim, statement: Statement, spread: bool) {
         let Some(record) = self.verify(claim, statement) else { return };
         if self.members.len() >= MAX_MEMBERS {
             let gone = self.members.iter().find(|(_, m)| !m.state().is_reachable()).map(|(slot, _)| slot);
@@ -143,7 +143,7 @@ impl Swim {
         // accusation, so a verdict counts as a suspicion.
         let doubtful = self.has_answered_lately(now, member) && !member.unheard;
         if verdict == State::Dead && !doubtful {
-            self.condemn(slot, incarnation, accusers);
+            self.declare_dead(slot, incarnation, accusers);
         } else if !member.unheard
             && self.accuse(now, slot, incarnation, &accusers)
             && self.rng.f64() * (self.members.reachable() as f64) < CONFIRMERS
@@ -200,7 +200,7 @@ impl Swim {
     }
 
     /// Declares a suspect dead when its timer expires, unless it has answered this node recently.
-    pub(super) fn decide(&mut self, now: Instant, slot: Slot) {
+    pub(super) fn expire_suspicion(&mut self, now: Instant, slot: Slot) {
         let member = self.members.get(slot).and_then(|m| Some((m, m.accused?)));
         let Some((member, accused)) = member else { return self.suspicions.end(slot) };
         let trusted = member.session.as_ref().map(|s| s.answered + self.trust_window());
@@ -211,11 +211,11 @@ impl Swim {
             return self.suspicions.set_deadline(slot, until);
         }
         let accusers = self.suspicions.accusers(slot).to_vec();
-        self.condemn(slot, accused.incarnation, accusers);
+        self.declare_dead(slot, accused.incarnation, accusers);
     }
 
     /// Marks a member dead, and broadcasts the verdict with its accusers.
-    fn condemn(&mut self, slot: Slot, incarnation: u64, accusers: Vec<NodeId>) {
+    fn declare_dead(&mut self, slot: Slot, incarnation: u64, accusers: Vec<NodeId>) {
         self.transition(slot, |m| {
             m.accused = Some(Accused { verdict: State::Dead, incarnation });
             m.unheard = false;

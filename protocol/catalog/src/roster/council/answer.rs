@@ -9,7 +9,7 @@ use kepler_types::planted::Bug;
 
 use super::held::{ACCEPTOR, Held};
 use super::propose::JOIN_TRIES;
-use super::requests::{Flight, Kind};
+use super::requests::{Kind, PendingRequest};
 use super::{Council, Event, Peer};
 use crate::identity::tracks_files;
 use crate::roster::message::{Answer, Mark, Question, RING_VERSION, Request, Response};
@@ -47,7 +47,7 @@ impl Council {
             });
         }
         let mark = Mark { database: request.database, count: request.mark };
-        self.hear(storage, from.node, Some(from.key), request.number, mark)?;
+        self.record_contact(storage, from.node, Some(from.key), request.number, mark)?;
         match request.question {
             Question::Hello { nonce } => Ok(Answer::Hello {
                 nonce,
@@ -149,7 +149,7 @@ impl Council {
         if theirs.is_none() && (roster.redundancy.is_some() || !roster.arrangement.is_default()) {
             return Answer::later("gossip has not shown which release it runs yet");
         }
-        self.want(change, Duration::ZERO, JOIN_TRIES);
+        self.queue_change(change, Duration::ZERO, JOIN_TRIES);
         Answer::later("the members are voting on it")
     }
 
@@ -167,7 +167,7 @@ impl Council {
         }
         let number = decided.roster.number;
         let phase = Phase { number, floor: floor.is_some() };
-        self.take_roster(storage, decided, floor)?;
+        self.adopt_if_newer(storage, decided, floor)?;
         let confirmation = self.own_confirmation(number);
         if self.held.as_ref().is_some_and(|held| held.number() == number) {
             self.news.confirmed(from.node, phase);
@@ -186,7 +186,7 @@ impl Council {
     }
 
     /// Adopts a decided roster if it is newer and of this cluster. For the current roster, takes only the floor.
-    pub(super) fn take_roster(
+    pub(super) fn adopt_if_newer(
         &mut self,
         storage: &mut dyn Storage,
         decided: Decided,
@@ -271,7 +271,7 @@ impl Council {
 impl Council {
     /// Records a member's liveness, mark and phase. Without `key`, the sender's key is taken from gossip. A sender with
     /// another key than the roster's does not count as that member.
-    pub(super) fn hear(
+    pub(super) fn record_contact(
         &mut self,
         storage: &mut dyn Storage,
         from: NodeId,
@@ -309,31 +309,31 @@ impl Council {
     pub(super) fn note_phase(&mut self, from: NodeId, number: u64) {
         let theirs = Phase::from_wire(number);
         if self.held.as_ref().is_some_and(|held| held.phase() < theirs) && from != self.config.node {
-            self.news.is_at(from, theirs);
+            self.news.note_ahead(from, theirs);
         }
     }
 
-    pub(super) fn take_response(
+    pub(super) fn apply_response(
         &mut self,
         storage: &mut dyn Storage,
-        flight: &Flight,
+        request: &PendingRequest,
         response: Response,
     ) -> Result<()> {
-        let from = flight.to;
+        let from = request.to;
         if let (Some(own), Some(theirs)) = (self.constants(), response.constants)
             && own.cluster != theirs.cluster
         {
-            return self.take_foreign(storage, theirs, response.members);
+            return self.handle_foreign_cluster(storage, theirs, response.members);
         }
         let mark = Mark { database: response.database, count: response.mark };
-        self.hear(storage, from, None, response.number, mark)?;
+        self.record_contact(storage, from, None, response.number, mark)?;
         let phase = Phase::from_wire(response.number);
         let held = self.held.as_ref();
         let member = held.is_some_and(|held| held.roster().binds(&from, response.database));
         if held.is_some_and(|h| phase.number <= h.number()) && phase.number > 0 && member {
-            self.contact.answered(from, flight.sent);
+            self.contact.answered(from, request.sent);
         }
-        match (flight.kind, response.answer) {
+        match (request.kind, response.answer) {
             (Kind::Hello, Answer::Hello { nonce, remembered, is_unproved }) if nonce == self.proof.nonce => {
                 let ahead = remembered.is_some_and(|m| m.database == self.database && m.count > self.mark);
                 if ahead && !Bug::KeepDatabaseIdWhenBehind.is_planted() {
@@ -343,7 +343,7 @@ impl Council {
             }
             (Kind::Join | Kind::Learn, Answer::Learned { decided, floor }) => {
                 self.news.ahead.remove(&from);
-                self.take_roster(storage, decided, floor)?;
+                self.adopt_if_newer(storage, decided, floor)?;
             }
             (Kind::Learn, _) => _ = self.news.ahead.remove(&from),
             (Kind::Join, Answer::Refused { why }) => {
@@ -379,18 +379,18 @@ impl Council {
                     self.back_off();
                 }
             }
-            (Kind::Prepare(_) | Kind::Accept(_), _) => self.take_loss(flight),
+            (Kind::Prepare(_) | Kind::Accept(_), _) => self.handle_failure(request),
             _ => {}
         }
         Ok(())
     }
 
-    pub(super) fn take_loss(&mut self, flight: &Flight) {
-        let (Kind::Prepare(ballot) | Kind::Accept(ballot)) = flight.kind else { return };
+    pub(super) fn handle_failure(&mut self, request: &PendingRequest) {
+        let (Kind::Prepare(ballot) | Kind::Accept(ballot)) = request.kind else { return };
         if let Some(attempt) = &mut self.proposing.attempt
             && attempt.ballot == ballot
-            && attempt.accepting == matches!(flight.kind, Kind::Accept(_))
-            && attempt.handle_loss(flight.to)
+            && attempt.accepting == matches!(request.kind, Kind::Accept(_))
+            && attempt.handle_loss(request.to)
         {
             self.back_off();
         }

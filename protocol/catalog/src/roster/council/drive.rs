@@ -22,14 +22,14 @@ const BUSY: Duration = Duration::from_millis(50);
 impl Council {
     /// Makes all progress that the current state allows, and sets the next timer.
     pub(super) fn drive(&mut self, storage: &mut dyn Storage) -> Result<()> {
-        for flight in self.flights.expire(self.now) {
-            self.take_loss(&flight);
+        for request in self.pending.expire(self.now) {
+            self.handle_failure(&request);
         }
         self.expire_proposals();
         // Each round adopts a roster or learns a floor, or is the last.
         for _ in 0..MAX_WANTED {
             let before = self.number();
-            self.settle(storage)?;
+            self.advance_floor(storage)?;
             self.rejoin(storage)?;
             self.propose(storage)?;
             if self.number() == before {
@@ -37,7 +37,7 @@ impl Council {
             }
         }
         self.dispatch();
-        self.wake = self.now + self.patience();
+        self.wake = self.now + self.poll_interval();
         if let Some(until) = self.held.as_ref().and_then(|held| self.heard_until(held))
             && until > self.now
         {
@@ -52,12 +52,12 @@ impl Council {
         (self.config.forget_after / 8).clamp(Duration::from_millis(100), Duration::from_secs(30))
     }
 
-    fn patience(&self) -> Duration {
+    fn poll_interval(&self) -> Duration {
         let settled = self.standing().is_ok()
             && self.is_caught_up()
             && self.proposing.is_idle()
             && self.news.ahead.is_empty()
-            && !self.is_telling();
+            && !self.is_spreading_roster();
         if settled { (self.ping_interval() / 2).min(Duration::from_secs(5)) } else { BUSY }
     }
 
@@ -101,7 +101,7 @@ impl Council {
         // Pending changes are proposed again on top of the new roster.
         (self.proposing.attempt, self.proposing.lost, self.proposing.rests_until) = (None, 0, self.now);
         self.news.adopted(self.now, phase);
-        self.flights.asked.clear();
+        self.pending.asked.clear();
         self.next_cover = self.now;
         self.refused = None;
         Ok(())
@@ -126,7 +126,7 @@ impl Council {
     }
 
     /// Advances the proof of the database, the collection of the floor, and catching up with it.
-    fn settle(&mut self, storage: &mut dyn Storage) -> Result<()> {
+    fn advance_floor(&mut self, storage: &mut dyn Storage) -> Result<()> {
         self.prove();
         let Some(held) = &self.held else { return Ok(()) };
         if held.floor.known.is_some() && self.is_caught_up() {
@@ -149,7 +149,7 @@ impl Council {
             self.events.push_back(Event::FloorKnown);
             self.put(storage, FLOOR, &known)?;
         }
-        self.cover(storage)
+        self.check_caught_up(storage)
     }
 
     /// This node's confirmation of roster `number`. It is withheld until the database is proved to be the latest.
@@ -158,7 +158,7 @@ impl Council {
         (own.number == number && own.database == self.database).then(|| own.seen.clone())
     }
 
-    fn cover(&mut self, storage: &mut dyn Storage) -> Result<()> {
+    fn check_caught_up(&mut self, storage: &mut dyn Storage) -> Result<()> {
         let Some(held) = &self.held else { return Ok(()) };
         // Reaching the floor proves nothing if the roster binds another database: an older copy of that one has seen it
         // too.
@@ -199,7 +199,7 @@ impl Council {
     ///
     /// The last member of a coded cluster stays apart until an operator switches it to copies: its shards are readable only
     /// with those of the lost members, which could not return once it had taken another cluster's id.
-    pub(super) fn take_foreign(
+    pub(super) fn handle_foreign_cluster(
         &mut self,
         storage: &mut dyn Storage,
         theirs: Constants,

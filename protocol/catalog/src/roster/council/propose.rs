@@ -137,7 +137,7 @@ impl Council {
     }
 
     /// Queues a change for the duration `tries`. It is proposed after a random part of `spread`.
-    pub(super) fn want(&mut self, change: Change, spread: Duration, tries: Duration) {
+    pub(super) fn queue_change(&mut self, change: Change, spread: Duration, tries: Duration) {
         let (wanted, until) = (&mut self.proposing.wanted, self.now + tries);
         if let Some(want) = wanted.get_mut(&change.node)
             && want.change == change
@@ -150,7 +150,7 @@ impl Council {
     }
 
     /// Queues the changes that this node observes: members that left or stayed silent, and its own changed entry.
-    fn look_around(&mut self) {
+    fn queue_observed_changes(&mut self) {
         let Some(held) = &self.held else { return };
         let me = self.config.node;
         let mut changes = Vec::new();
@@ -173,7 +173,7 @@ impl Council {
         let spread = (self.config.forget_after / 8).min(Duration::from_secs(2));
         for change in changes {
             if !self.proposing.wanted.contains_key(&change.node) {
-                self.want(change, spread, JOIN_TRIES);
+                self.queue_change(change, spread, JOIN_TRIES);
             }
         }
     }
@@ -182,7 +182,7 @@ impl Council {
         if self.proposing.attempt.is_some() || self.proposing.rests_until > self.now || !self.may_vote() {
             return Ok(());
         }
-        self.look_around();
+        self.queue_observed_changes();
         let Some(held) = &self.held else { return Ok(()) };
         let (roster, presence) = (held.roster(), &self.presence);
         let named = self.proposing.wanted.keys().copied();
@@ -322,7 +322,7 @@ impl Council {
             held.floor.give_up(node);
         }
         let change = Change::member(node, None, Reason::Forgotten);
-        self.want(change, Duration::ZERO, FORGET_TRIES);
+        self.queue_change(change, Duration::ZERO, FORGET_TRIES);
         self.drive(storage)?;
         Ok(Ok(()))
     }
@@ -346,7 +346,7 @@ impl Council {
             self.presence.announced(node, key)
         });
         match change {
-            Ok(Some(change)) => self.want(change, Duration::ZERO, RECODE_TRIES),
+            Ok(Some(change)) => self.queue_change(change, Duration::ZERO, RECODE_TRIES),
             Ok(None) => {
                 self.proposing.wanted.retain(|_, want| want.change.redundancy.is_none());
                 return Ok(Ok(()));
@@ -387,7 +387,7 @@ impl Council {
             return Ok(());
         }
         let change = Change::member(self.config.node, None, Reason::Left);
-        self.want(change, Duration::ZERO, FORGET_TRIES);
+        self.queue_change(change, Duration::ZERO, FORGET_TRIES);
         self.drive(storage)
     }
 

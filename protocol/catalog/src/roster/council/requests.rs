@@ -42,7 +42,7 @@ pub(super) enum Kind {
 
 /// A request that awaits its response.
 #[derive(Clone, Debug)]
-pub(super) struct Flight {
+pub(super) struct PendingRequest {
     pub(super) to: NodeId,
     pub(super) kind: Kind,
     pub(super) sent: Instant,
@@ -50,44 +50,44 @@ pub(super) struct Flight {
 
 /// The council's pending requests, by id.
 #[derive(Debug, Default)]
-pub(super) struct Flights {
-    under_way: BTreeMap<u64, Flight>,
+pub(super) struct PendingRequests {
+    by_id: BTreeMap<u64, PendingRequest>,
     next: u64,
     /// When each periodic request was last sent to each member.
     pub(super) asked: BTreeMap<(NodeId, Kind), Instant>,
 }
 
-impl Flights {
+impl PendingRequests {
     /// Registers a request and returns its id; `None` at the limit.
     fn begin(&mut self, now: Instant, to: NodeId, kind: Kind) -> Option<u64> {
-        if self.under_way.len() >= MAX_IN_FLIGHT {
+        if self.by_id.len() >= MAX_IN_FLIGHT {
             return None;
         }
         let id = self.next;
         self.next += 1;
-        self.under_way.insert(id, Flight { to, kind, sent: now });
+        self.by_id.insert(id, PendingRequest { to, kind, sent: now });
         Some(id)
     }
 
     /// Removes and returns the request that a response belongs to, if `from` was its receiver.
-    pub(super) fn end(&mut self, id: u64, from: NodeId) -> Option<Flight> {
-        if self.under_way.get(&id).is_some_and(|f| f.to == from) { self.under_way.remove(&id) } else { None }
+    pub(super) fn end(&mut self, id: u64, from: NodeId) -> Option<PendingRequest> {
+        if self.by_id.get(&id).is_some_and(|it| it.to == from) { self.by_id.remove(&id) } else { None }
     }
 
     /// Removes and returns the requests that have timed out.
-    pub(super) fn expire(&mut self, now: Instant) -> Vec<Flight> {
-        let late = self.under_way.extract_if(.., |_, flight| now.since(flight.sent) >= REQUEST_TIMEOUT);
-        late.map(|(_, flight)| flight).collect()
+    pub(super) fn expire(&mut self, now: Instant) -> Vec<PendingRequest> {
+        let late = self.by_id.extract_if(.., |_, request| now.since(request.sent) >= REQUEST_TIMEOUT);
+        late.map(|(_, request)| request).collect()
     }
 
     /// Whether a request of this kind is pending, to `to` or else to any member.
     fn any(&self, to: Option<&NodeId>, kind: Kind) -> bool {
-        self.under_way.values().any(|f| to.is_none_or(|to| f.to == *to) && f.kind == kind)
+        self.by_id.values().any(|it| to.is_none_or(|to| it.to == *to) && it.kind == kind)
     }
 
     /// The number of pending requests of this kind.
     fn count(&self, kind: Kind) -> usize {
-        self.under_way.values().filter(|f| f.kind == kind).count()
+        self.by_id.values().filter(|it| it.kind == kind).count()
     }
 }
 
@@ -97,7 +97,7 @@ pub(super) struct News {
     /// The members with a later phase than this node's. The roster is fetched from them.
     pub(super) ahead: BTreeMap<NodeId, Phase>,
     /// The latest phase that each member is known to have adopted.
-    told: BTreeMap<NodeId, Phase>,
+    phases: BTreeMap<NodeId, Phase>,
     /// The members that have received this node's confirmation of the roster.
     pub(super) given: BTreeSet<NodeId>,
     /// Whether this node's proposal decided the roster. If so, it spreads the roster at once.
@@ -113,7 +113,7 @@ impl News {
     /// Resets the state after this node has adopted a roster.
     pub(super) fn adopted(&mut self, now: Instant, phase: Phase) {
         self.reached(phase);
-        self.told.clear();
+        self.phases.clear();
         self.given.clear();
         (self.decider, self.adopted_at) = (false, now);
     }
@@ -124,7 +124,7 @@ impl News {
     }
 
     /// Records that a member has a later phase than this node.
-    pub(super) fn is_at(&mut self, node: NodeId, phase: Phase) {
+    pub(super) fn note_ahead(&mut self, node: NodeId, phase: Phase) {
         if self.ahead.len() < MAX_AHEAD || self.ahead.contains_key(&node) {
             self.ahead.insert(node, phase);
         }
@@ -132,18 +132,18 @@ impl News {
 
     /// Records that a member has adopted `phase`.
     pub(super) fn confirmed(&mut self, node: NodeId, phase: Phase) {
-        let told = self.told.entry(node).or_insert(phase);
-        *told = phase.max(*told);
+        let known = self.phases.entry(node).or_insert(phase);
+        *known = phase.max(*known);
     }
 
     fn has(&self, node: &NodeId, phase: Phase) -> bool {
-        self.told.get(node).is_some_and(|told| *told >= phase)
+        self.phases.get(node).is_some_and(|known| *known >= phase)
     }
 }
 
 impl Council {
     pub(super) fn send(&mut self, to: NodeId, kind: Kind, question: Question) -> bool {
-        let Some(id) = self.flights.begin(self.now, to, kind) else { return false };
+        let Some(id) = self.pending.begin(self.now, to, kind) else { return false };
         let request = Request {
             number: self.number().unwrap_or(0),
             cluster: self.constants().map(|c| c.cluster),
@@ -157,16 +157,16 @@ impl Council {
 
     /// Sends a request to each target whose pause has passed and that has none pending, up to [`WINDOW`] of this kind.
     fn ask(&mut self, targets: &[(NodeId, Duration)], kind: Kind, question: impl Fn(&Self) -> Question) {
-        let mut room = WINDOW.saturating_sub(self.flights.count(kind));
+        let mut room = WINDOW.saturating_sub(self.pending.count(kind));
         for (to, pause) in targets {
-            let asked = self.flights.asked.get(&(*to, kind));
+            let asked = self.pending.asked.get(&(*to, kind));
             let rested = asked.is_none_or(|at| self.now.since(*at) >= *pause);
-            if room == 0 || !rested || self.flights.any(Some(to), kind) {
+            if room == 0 || !rested || self.pending.any(Some(to), kind) {
                 continue;
             }
             let question = question(self);
             if self.send(*to, kind, question) {
-                self.flights.asked.insert((*to, kind), self.now);
+                self.pending.asked.insert((*to, kind), self.now);
                 room -= 1;
             }
         }
@@ -174,18 +174,18 @@ impl Council {
 
     pub(super) fn dispatch(&mut self) {
         self.ask_for_admission();
-        self.greet();
+        self.send_hellos();
         self.probe_strangers();
         let ahead: Vec<(NodeId, Duration)> = self.news.ahead.keys().map(|id| (*id, RETRY / 4)).collect();
         self.ask(&ahead, Kind::Learn, |_| Question::Learn);
-        self.tell();
+        self.spread_roster();
     }
 
     fn ask_for_admission(&mut self) {
         // A removed member waits until the floor is known, because its confirmation may be needed.
         let waits = |held: &Held| self.is_bound(held.roster()) || !held.phase().floor;
         let waits = self.held.as_ref().is_some_and(waits);
-        if waits || self.next_join > self.now || self.presence.leaving() || self.flights.any(None, Kind::Join)
+        if waits || self.next_join > self.now || self.presence.leaving() || self.pending.any(None, Kind::Join)
         {
             return;
         }
@@ -209,7 +209,7 @@ impl Council {
     }
 
     /// Sends `Hello` to the members. Their responses prove this database, and keep this node from becoming silent.
-    fn greet(&mut self) {
+    fn send_hellos(&mut self) {
         let Some(held) = &self.held else { return };
         let (silent, ping) = (self.is_silent(held), self.ping_interval());
         let pause = |id: &NodeId| {
@@ -237,7 +237,7 @@ impl Council {
     }
 
     /// Whether this node decided the roster and is still retrying members that lack it.
-    pub(super) fn is_telling(&self) -> bool {
+    pub(super) fn is_spreading_roster(&self) -> bool {
         let Some(held) = self.held.as_ref().filter(|_| self.news.decider) else { return false };
         let phase = held.phase();
         let mut all = held.roster().members.keys().chain(held.floor.previous.members.keys());
@@ -261,8 +261,8 @@ impl Council {
     }
 
     /// Sends the roster to the members that lack it, and collects confirmations for its floor.
-    fn tell(&mut self) {
-        let telling = self.is_telling();
+    fn spread_roster(&mut self) {
+        let telling = self.is_spreading_roster();
         let caught_up = self.is_caught_up();
         let Some(held) = &self.held else { return };
         let phase = held.phase();
