@@ -90,6 +90,7 @@ mod fetches;
 pub mod health;
 pub mod holding;
 mod limits;
+#[cfg(any(test, feature = "test-store"))]
 #[path = "replicator/tests/memory/rows.rs"]
 pub mod memory;
 mod mending;
