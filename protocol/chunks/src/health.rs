@@ -81,7 +81,7 @@ pub fn judge(facts: Facts<'_>, mut nodes: Vec<NodeHealth>) -> Health {
     let mut findings = Findings::default();
     let sum = |count: fn(&NodeHealth) -> u64| nodes.iter().map(count).fold(0_u64, u64::saturating_add);
     let owners = facts.roster.map_or(1, Roster::copies);
-    let (missing, fetching) = lost(&nodes, owners);
+    let (missing, fetching) = count_lost(&nodes, owners);
     let under_replicated = sum(|n| n.under_replicated.saturating_sub(n.fetching.len() as u64)) + fetching;
     let repair = RepairProgress {
         lacking_bytes: sum(|n| n.repair.unwrap_or_default().lacking_bytes),
@@ -115,12 +115,12 @@ pub fn judge(facts: Facts<'_>, mut nodes: Vec<NodeHealth>) -> Health {
     }
     // A node that its own clock cuts off knows nothing about the others, and must not blame them.
     if !hosts::is_cut_off(&nodes) {
-        data(&facts, &health, &nodes, &mut findings);
+        report_chunks(&facts, &health, &nodes, &mut findings);
         health.margin = margin::report(&facts, &health, &nodes, &mut findings);
         health.may_have_damage = may_have_damage(&facts, &health, &nodes);
         recovery::report(&facts, &nodes, &mut findings);
-        voting(&facts, &nodes, &mut findings);
-        presence(&facts, &nodes, &mut findings);
+        report_voting(&facts, &nodes, &mut findings);
+        report_presence(&facts, &nodes, &mut findings);
         disks::report(&nodes, health.missing > 0, &mut findings);
         work::report(&facts, &nodes, &health, &mut findings);
         network::report(&facts, &nodes, health.missing > 0, &mut findings);
@@ -198,7 +198,7 @@ fn time_left(nodes: &[NodeHealth], lacking: u64, all: RepairProgress) -> Option<
 /// The number of lost chunks, and of other chunks that are being fetched. Each owner that knows a chunk reports it, but the
 /// successor of a dead owner may not know it. So no single owner can count it, and the lists are merged instead. Unlisted
 /// chunks may overlap. Their lower bound is the largest count of one node, or the sum of all divided by `owners`.
-fn lost(nodes: &[NodeHealth], owners: usize) -> (u64, u64) {
+fn count_lost(nodes: &[NodeHealth], owners: usize) -> (u64, u64) {
     let missing: BTreeSet<ChunkId> = nodes.iter().flat_map(|n| &n.lost).copied().collect();
     let fetching: BTreeSet<ChunkId> = nodes.iter().flat_map(|n| &n.fetching).copied().collect();
     let unlisted = || nodes.iter().map(|n| n.missing.saturating_sub(n.lost.len() as u64));
@@ -224,7 +224,7 @@ fn may_have_damage(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth]) -> 
         && (health.missing > 0 || nodes.iter().any(is_unsettled))
 }
 
-fn data(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findings: &mut Findings) {
+fn report_chunks(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findings: &mut Findings) {
     let is_coded = margin::is_coded(health);
     if health.missing > 0 {
         let chunks_have = count(health.missing, "chunk has|chunks have");
@@ -286,7 +286,7 @@ fn data(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findings: &mut
     }
 }
 
-fn voting(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
+fn report_voting(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
     let Some(roster) = facts.roster else {
         let why = facts.standing.err().unwrap_or("it has no roster");
         let text = format!("this node is not admitted to a cluster: {why}");
@@ -346,7 +346,7 @@ fn no_majority(text: String) -> HealthProblem {
     HealthProblem::new(ProblemKind::NO_MAJORITY, Unavailable, text).about("roster")
 }
 
-fn presence(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
+fn report_presence(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Findings) {
     let on_roster = |node: &NodeId| facts.roster.is_some_and(|roster| roster.members.contains_key(node));
     for node in nodes {
         let id = node.node;

@@ -339,7 +339,7 @@ impl Placement {
             let owed = self.owners.iter().filter(|owner| !acked.contains(owner)).copied().collect();
             return Some(Outcome::Done { acked: self.acked.clone(), owed });
         }
-        let hopeless = nobody_left && self.acked.len() + self.hopes() < needed;
+        let hopeless = nobody_left && self.acked.len() + self.possible_acks() < needed;
         if !enough && (now >= deadline || hopeless) {
             return Some(Outcome::Failed { answered: self.acked.len(), needed: self.config.needed() });
         }
@@ -379,7 +379,7 @@ impl Placement {
     }
 
     /// The number of nodes that are not in flight but may still acknowledge: slow ones, and those with a retry left.
-    fn hopes(&self) -> usize {
+    fn possible_acks(&self) -> usize {
         let may = |attempt: &&Attempt| matches!(attempt.state, State::Slow | State::Failed(Some(_)));
         self.attempts.values().filter(may).count()
     }

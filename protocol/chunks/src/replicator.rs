@@ -240,12 +240,12 @@ impl Replicator {
                 }
                 self.ready = ready;
             }
-            Input::Question { from, token, question } => self.question(now, from, token, question),
-            Input::Answer { id, result } => self.answer(now, id, result.ok()),
-            Input::Done { id, done } => self.done(now, id, done),
-            Input::Lost(chunk) => self.lost(now, chunk),
+            Input::Question { from, token, question } => self.handle_question(now, from, token, question),
+            Input::Answer { id, result } => self.handle_answer(now, id, result.ok()),
+            Input::Done { id, done } => self.handle_done(now, id, done),
+            Input::Lost(chunk) => self.handle_lost(now, chunk),
             Input::Review(piece) => self.review(now, piece),
-            Input::Unreadable(chunk) => self.unreadable(now, chunk),
+            Input::Unreadable(chunk) => self.handle_unreadable(now, chunk),
             Input::Readable => self.rechecks.hurry(now),
             Input::Uncoded => self.rounds.grace_over(now, now),
             Input::DiskChanged => {
@@ -256,14 +256,14 @@ impl Replicator {
                 self.doubts.outdate();
                 self.resume = Resume::default();
                 self.rounds.restart(now);
-                self.rounds.unsure(now);
+                self.rounds.mark_unsure(now);
             }
             Input::Repair(action) => {
                 self.paused = action == api::Action::Pause;
                 if action == api::Action::Start {
                     self.pass.must_read_all = true;
                     self.resume = Resume::default();
-                    self.rounds.sooner(now);
+                    self.rounds.schedule_by(now);
                     self.rechecks.hurry(now);
                 }
             }
@@ -342,7 +342,7 @@ impl Replicator {
         }
         self.rounds.restart(now);
         self.resume = Resume::default();
-        self.releases.void();
+        self.releases.abort_all();
         self.doubts.outdate();
         let rings = &self.rings;
         self.rounds.filled.retain(|node| rings.is_reachable(node));
@@ -354,7 +354,7 @@ impl Replicator {
         if !self.rings.is_known() {
             return;
         }
-        while let Some(node) = self.rings.ask(now) {
+        while let Some(node) = self.rings.next_presence_check(now) {
             self.ask_held(node, Vec::new(), Call::Presence(node));
         }
         if self.rounds.is_idle() && self.rounds.ended && self.stripes.is_idle() {
@@ -363,7 +363,7 @@ impl Replicator {
         if self.rounds.is_idle() && self.survey.is_idle() && self.stripes.is_idle() {
             self.plan.overflow.end_round(self.rounds.settle());
         }
-        self.rounds.held = self.resume.copies_go_on();
+        self.rounds.held = self.resume.is_refill_running();
         if self.stripes.is_idle() && self.rounds.begin(now, self.rings.epoch()) {
             self.stripes.begin_round(self.rings.placement());
             self.plan.overflow.begin_round();
@@ -377,7 +377,7 @@ impl Replicator {
             while !self.waits_for_peers()
                 && let Some(step) = self.plan.next(now)
             {
-                self.step(step);
+                self.start_step(step);
             }
             while let Some(chunk) = self.fetches.next(now) {
                 let from = self.rings.reachable_owners(&chunk);
@@ -393,17 +393,17 @@ impl Replicator {
         self.survey_losses(now);
         self.resume();
         // A scan for overflowed copies is already under way, and finds this work too.
-        if !self.resume.copies()
+        if !self.resume.is_refilling()
             && std::mem::take(&mut self.plan.again) | std::mem::take(&mut self.releases.again)
         {
-            self.rounds.undone(now);
+            self.rounds.retry_later(now);
         }
         if self.ready
             && let Some(members) = self.search.next(now)
         {
             self.act(Call::Search, |id| Action::Search { id, members });
         }
-        self.refer(now);
+        self.start_reference_walk(now);
         if let Some((restart, limit)) = self.scrub.next(now) {
             self.act(Call::Scrub, |id| Action::Scrub { id, restart, limit });
         }
@@ -423,15 +423,15 @@ impl Replicator {
     /// After correlated failures, repair waits until all peers have reported what they lack. Only then does it know which
     /// chunks have a single replica left, and those are sent first.
     fn waits_for_peers(&self) -> bool {
-        let asking = !self.survey.is_idle() && !self.resume.copies();
+        let asking = !self.survey.is_idle() && !self.resume.is_refilling();
         self.rings.died_together() && (!self.rounds.is_idle() || asking)
     }
 
-    fn step(&mut self, Step { chunks, to, check, single }: Step) {
+    fn start_step(&mut self, Step { chunks, to, check, single }: Step) {
         // The owners may have changed since the missing replica was found.
         let reachable = self.rings.is_reachable(&to);
-        let still = |chunk: &ChunkId| reachable && self.rings.owners(chunk).contains(&to);
-        let (chunks, others): (Vec<_>, Vec<_>) = chunks.into_iter().partition(still);
+        let is_still_owner = |chunk: &ChunkId| reachable && self.rings.owners(chunk).contains(&to);
+        let (chunks, others): (Vec<_>, Vec<_>) = chunks.into_iter().partition(is_still_owner);
         for chunk in others {
             self.plan.remove(chunk, to);
         }

@@ -48,7 +48,7 @@ pub struct Clients {
 impl Clients {
     /// Records that a client was served.
     pub fn served(&mut self, now: Instant) {
-        self.served = self.until(now) | 1;
+        self.served = self.recent_slots(now) | 1;
         self.part = Self::part(now).max(self.part);
     }
 
@@ -57,7 +57,7 @@ impl Clients {
     }
 
     /// The slots of the second before `now`.
-    fn until(&self, now: Instant) -> u32 {
+    fn recent_slots(&self, now: Instant) -> u32 {
         let passed = Self::part(now).saturating_sub(self.part);
         let served = u32::try_from(passed).ok().and_then(|passed| self.served.checked_shl(passed));
         served.unwrap_or(0) & ((1 << PARTS) - 1)
@@ -65,7 +65,7 @@ impl Clients {
 
     /// Whether client load is high, so that background work proceeds in small steps.
     pub fn are_many(&self, now: Instant) -> bool {
-        self.until(now).count_ones() > FEW
+        self.recent_slots(now).count_ones() > FEW
     }
 
     /// How long background work pauses after it ran for `took`.
@@ -73,7 +73,7 @@ impl Clients {
         if !self.are_many(now) {
             return Duration::ZERO;
         }
-        (took * REST * self.until(now).count_ones() / PARTS).min(LONGEST_REST)
+        (took * REST * self.recent_slots(now).count_ones() / PARTS).min(LONGEST_REST)
     }
 }
 

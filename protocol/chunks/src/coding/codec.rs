@@ -22,7 +22,7 @@ use rusty_erasure::{Coder, Matrix};
 const BLOCK: usize = 16 << 10;
 
 /// The best SIMD code for this CPU. It is tested before its first use, because the tests have not run on every kind of CPU.
-static KERNELS: LazyLock<Kernels> = LazyLock::new(|| proven(rusty_erasure::best_kernels()));
+static KERNELS: LazyLock<Kernels> = LazyLock::new(|| verified_kernels(rusty_erasure::best_kernels()));
 
 /// Why shards could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
@@ -193,7 +193,7 @@ fn coder(scheme: Scheme, kernels: Kernels) -> Coder {
 }
 
 /// `simd` if it computes the same parity as the portable code, which is the fallback.
-fn proven(simd: Kernels) -> Kernels {
+fn verified_kernels(simd: Kernels) -> Kernels {
     let parity = |scheme: Scheme, kernels| {
         // Every byte value in every shard, and a length that leaves a rest at any vector width.
         let data: Vec<Vec<u8>> =
@@ -243,7 +243,7 @@ mod tests {
     #[test]
     fn simd_code_is_used_only_if_it_agrees_with_the_portable_code() {
         let best = rusty_erasure::best_kernels();
-        assert_eq!(proven(best).name, best.name);
+        assert_eq!(verified_kernels(best).name, best.name);
         let faulty = Kernels {
             name: "wrong in the last byte",
             encode: |tables, data, parity| {
@@ -252,7 +252,7 @@ mod tests {
             },
             ..Kernels::scalar()
         };
-        assert_eq!(proven(faulty).name, Kernels::scalar().name);
+        assert_eq!(verified_kernels(faulty).name, Kernels::scalar().name);
     }
 
     #[test]

@@ -27,7 +27,7 @@ pub fn plan(
     stored: &BTreeMap<NodeId, Forms>,
     health: &Health,
 ) -> RedundancyPlan {
-    let unsettled = unsettled(health);
+    let unsettled = unsettled_warning(health);
     // Until its owner has a piece, the surplus one stands for it.
     let lasting =
         |bytes: u64, surplus| if unsettled.is_none() { bytes.saturating_sub(surplus) } else { bytes };
@@ -48,7 +48,7 @@ pub fn plan(
         let after = if form == to && keeps_size(form) { bytes } else { wanted.stored(content(form, bytes)) };
         bytes_after = bytes_after.saturating_add(after);
         if form == to {
-            bytes_to_move = bytes_to_move.saturating_add(moved(roster, next, form, after));
+            bytes_to_move = bytes_to_move.saturating_add(bytes_with_new_owner(roster, next, form, after));
         } else {
             // Shards are gathered on one node before the new pieces are sent.
             let gathered = form.scheme().map_or(0, |_| content(form, bytes));
@@ -61,7 +61,8 @@ pub fn plan(
         copied.stored(content(Redundancy::Copies, small))
     };
     let bytes_after = bytes_after.saturating_add(small_after);
-    let bytes_to_move = bytes_to_move.saturating_add(moved(roster, next, Redundancy::Copies, small_after));
+    let bytes_to_move =
+        bytes_to_move.saturating_add(bytes_with_new_owner(roster, next, Redundancy::Copies, small_after));
 
     let usable = wanted.capacity(capacities(roster, stored)).map(|content| wanted.stored(content));
     let needs_room = to != roster.redundancy() || next.copies() > roster.copies();
@@ -76,13 +77,13 @@ pub fn plan(
     });
     let outlook = (next != roster).then(|| outlook::of(next));
     let warnings = [
-        weaker(roster, next),
-        too_few(next),
-        filled_witness(roster, next),
-        zones(roster, to),
-        promised(to, stored),
-        silent(roster, stored),
-        capped(to, roster, health),
+        weaker_warning(roster, next),
+        too_few_warning(next),
+        witness_warning(roster, next),
+        zone_warning(roster, to),
+        promise_warning(to, stored),
+        silence_warning(roster, stored),
+        capacity_warning(to, roster, health),
         unsettled,
     ];
     let warnings = warnings.into_iter().flatten().collect();
@@ -99,7 +100,7 @@ pub fn plan(
 }
 
 /// Of `bytes` that are stored in `form` afterwards, those that get a new owner.
-fn moved(roster: &Roster, next: &Roster, form: Redundancy, bytes: u64) -> u64 {
+fn bytes_with_new_owner(roster: &Roster, next: &Roster, form: Redundancy, bytes: u64) -> u64 {
     let owners = |roster: &Roster| {
         let ring = roster.ring();
         let copies = roster.copies();
@@ -117,14 +118,14 @@ fn moved(roster: &Roster, next: &Roster, form: Redundancy, bytes: u64) -> u64 {
     (u128::from(bytes) * new / all) as u64
 }
 
-fn filled_witness(roster: &Roster, next: &Roster) -> Option<String> {
+fn witness_warning(roster: &Roster, next: &Roster) -> Option<String> {
     let node = roster.witnesses().find(|node| !next.is_witness(node))?;
     Some(format!(
         "{node} stops being a witness and must store its share, so its size can limit the usable space"
     ))
 }
 
-fn too_few(next: &Roster) -> Option<String> {
+fn too_few_warning(next: &Roster) -> Option<String> {
     let wanted = usize::from(next.wanted_copies());
     (next.members.len() < wanted)
         .then(|| format!("{wanted} copies are made only once the cluster has {wanted} members"))
@@ -140,7 +141,7 @@ fn capacities(roster: &Roster, stored: &BTreeMap<NodeId, Forms>) -> Vec<u64> {
 }
 
 /// A warning if chunks may have more or fewer pieces than the members can account for.
-fn unsettled(health: &Health) -> Option<String> {
+fn unsettled_warning(health: &Health) -> Option<String> {
     if health.surplus > 0 && health.nodes.iter().any(|node| node.room_left.is_some()) {
         return Some("the sizes are rough while other members hold pieces for a full one".to_owned());
     }
@@ -152,13 +153,13 @@ fn unsettled(health: &Health) -> Option<String> {
     })
 }
 
-fn weaker(roster: &Roster, next: &Roster) -> Option<String> {
+fn weaker_warning(roster: &Roster, next: &Roster) -> Option<String> {
     let (before, after) = (roster.tolerates(), next.tolerates());
     (after < before).then(|| format!("fewer disks may be lost than before: {after} instead of {before}"))
 }
 
 /// Shards are spread over the zones as evenly as their sizes allow. A member without a zone is a zone of its own.
-fn zones(roster: &Roster, to: Redundancy) -> Option<String> {
+fn zone_warning(roster: &Roster, to: Redundancy) -> Option<String> {
     let scheme = to.scheme()?;
     let mut sizes: BTreeMap<&str, usize> = BTreeMap::new();
     for zone in roster.members.values().filter_map(|entry| entry.zone.as_deref()) {
@@ -179,7 +180,7 @@ fn zones(roster: &Roster, to: Redundancy) -> Option<String> {
 }
 
 /// A warning if pieces that the change replaces cannot be deleted yet, because their holders have promised to keep them.
-fn promised(to: Redundancy, stored: &BTreeMap<NodeId, Forms>) -> Option<String> {
+fn promise_warning(to: Redundancy, stored: &BTreeMap<NodeId, Forms>) -> Option<String> {
     let replaced = stored.values().flat_map(|forms| &forms.large_promised).filter(|(form, _)| **form != to);
     let bytes = replaced.map(|(_, bytes)| *bytes).fold(0, u64::saturating_add);
     (bytes > 0).then(|| {
@@ -192,7 +193,7 @@ fn promised(to: Redundancy, stored: &BTreeMap<NodeId, Forms>) -> Option<String> 
 }
 
 /// A warning if members cannot store a new piece beside the old one. Unlike a disk, `CAPACITY` has no reserve for that.
-fn capped(to: Redundancy, roster: &Roster, health: &Health) -> Option<String> {
+fn capacity_warning(to: Redundancy, roster: &Roster, health: &Health) -> Option<String> {
     let capped = health.nodes.iter().filter(|node| node.is_at_capacity == Some(true));
     let capped: Vec<&str> = capped.map(|node| node.node.as_str()).collect();
     (!capped.is_empty() && (to != roster.redundancy() || health.unconverted > 0)).then(|| {
@@ -204,7 +205,7 @@ fn capped(to: Redundancy, roster: &Roster, health: &Health) -> Option<String> {
     })
 }
 
-fn silent(roster: &Roster, stored: &BTreeMap<NodeId, Forms>) -> Option<String> {
+fn silence_warning(roster: &Roster, stored: &BTreeMap<NodeId, Forms>) -> Option<String> {
     let silent: Vec<&str> =
         roster.members.keys().filter(|node| !stored.contains_key(node)).map(NodeId::as_str).collect();
     (!silent.is_empty())

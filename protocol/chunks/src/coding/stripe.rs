@@ -54,7 +54,7 @@ impl Layout {
 
     /// How many lost nodes a complete stripe survives.
     pub fn margin(&self) -> i8 {
-        small(self.redundancy.scheme().map_or(self.wanted.saturating_sub(1), Scheme::parity))
+        saturating_i8(self.redundancy.scheme().map_or(self.wanted.saturating_sub(1), Scheme::parity))
     }
 }
 
@@ -174,15 +174,15 @@ impl Stripe {
         let of_scheme = |scheme: Scheme| {
             let distinct: BTreeSet<Shard> =
                 self.answers.keys().flat_map(|node| self.shards_of(node, scheme)).collect();
-            let spare = small(self.spread(&others, scheme)) - small(scheme.data());
+            let spare = saturating_i8(self.spread(&others, scheme)) - saturating_i8(scheme.data());
             // Several shards on one node are readable, but are lost together.
-            let readable = (small(distinct.len()) - small(scheme.data())).min(0);
+            let readable = (saturating_i8(distinct.len()) - saturating_i8(scheme.data())).min(0);
             (!distinct.is_empty()).then(|| match spare >= 0 {
-                true => spare.saturating_add(small(copies.len())),
+                true => spare.saturating_add(saturating_i8(copies.len())),
                 false => readable,
             })
         };
-        let by_copies = (!copies.is_empty()).then(|| small(copies.len() - 1));
+        let by_copies = (!copies.is_empty()).then(|| saturating_i8(copies.len() - 1));
         Scheme::ALL.into_iter().filter_map(of_scheme).chain(by_copies).max().unwrap_or(-1)
     }
 
@@ -396,7 +396,7 @@ impl Stripe {
     }
 }
 
-fn small(count: usize) -> i8 {
+fn saturating_i8(count: usize) -> i8 {
     i8::try_from(count).unwrap_or(i8::MAX)
 }
 

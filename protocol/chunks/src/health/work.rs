@@ -27,7 +27,7 @@ pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], health: &Health, f
     findings.extend(nodes.iter().filter_map(corruption));
 }
 
-fn those(nodes: &[NodeHealth], which: impl Fn(&NodeHealth) -> bool) -> BTreeSet<NodeId> {
+fn nodes_where(nodes: &[NodeHealth], which: impl Fn(&NodeHealth) -> bool) -> BTreeSet<NodeId> {
     nodes.iter().filter(|node| which(node)).map(|node| node.node).collect()
 }
 
@@ -43,7 +43,7 @@ fn queue(health: &Health) -> Option<HealthProblem> {
 }
 
 fn comparing(nodes: &[NodeHealth]) -> Option<HealthProblem> {
-    let comparing = those(nodes, |node| node.comparing);
+    let comparing = nodes_where(nodes, |node| node.comparing);
     if comparing.is_empty() {
         return None;
     }
@@ -58,7 +58,7 @@ fn comparing(nodes: &[NodeHealth]) -> Option<HealthProblem> {
 }
 
 fn breaker(nodes: &[NodeHealth]) -> Option<HealthProblem> {
-    let suspended = those(nodes, |node| node.breaker);
+    let suspended = nodes_where(nodes, |node| node.breaker);
     if suspended.is_empty() {
         return None;
     }
@@ -128,7 +128,7 @@ fn slow_disk(node: &NodeHealth) -> Option<HealthProblem> {
 fn lagging(nodes: &[NodeHealth]) -> impl Iterator<Item = HealthProblem> {
     let late: BTreeSet<NodeId> = nodes.iter().flat_map(|node| &node.lagging).copied().collect();
     late.into_iter().map(move |late| {
-        let writers = listed(&those(nodes, |node| node.lagging.contains(&late)));
+        let writers = listed(&nodes_where(nodes, |node| node.lagging.contains(&late)));
         let text = format!(
             "{late} is slow to store its copies, so quorum writes through {writers} do not wait for it"
         );

@@ -112,7 +112,7 @@ impl Calls {
 }
 
 /// A peer's state of each of the `asked` chunks; `None` unless the reply has exactly one entry for each.
-fn held(answer: Option<Answer>, asked: usize) -> Option<Vec<Holds>> {
+fn holds_in_reply(answer: Option<Answer>, asked: usize) -> Option<Vec<Holds>> {
     match answer {
         Some(Answer::Holds(holds)) if holds.len() == asked => Some(holds),
         _ => None,
@@ -121,7 +121,7 @@ fn held(answer: Option<Answer>, asked: usize) -> Option<Vec<Holds>> {
 
 impl Replicator {
     /// Handles a peer's reply; `None` means that the request failed.
-    pub(super) fn answer(&mut self, now: Instant, id: ActionId, answer: Option<Answer>) {
+    pub(super) fn handle_answer(&mut self, now: Instant, id: ActionId, answer: Option<Answer>) {
         let Some(call) = self.calls.under_way.remove(&id) else { return };
         match call {
             Call::Compare(peer) => {
@@ -131,23 +131,25 @@ impl Replicator {
             }
             Call::Presence(node) => {
                 if answer.is_some() {
-                    self.rings.is_there(now, &node);
+                    self.rings.handle_presence(now, &node);
                 }
             }
-            Call::Survey(asked) => self.surveyed(now, &asked, held(answer, asked.places.len())),
+            Call::Survey(asked) => {
+                self.handle_survey(now, &asked, holds_in_reply(answer, asked.places.len()))
+            }
             Call::Check(chunks, to) => {
-                let holds = held(answer, chunks.len());
+                let holds = holds_in_reply(answer, chunks.len());
                 if let Some(step) = self.plan.checked(now, chunks, to, holds) {
-                    self.step(step);
+                    self.start_step(step);
                 }
             }
-            Call::Vouch(batch, chunks, owner) => self.vouched(batch, &chunks, owner, answer),
-            Call::Known(asked) => self.known(&asked, held(answer, asked.len())),
+            Call::Vouch(batch, chunks, owner) => self.handle_promises(batch, &chunks, owner, answer),
+            Call::Known(asked) => self.handle_owner_references(&asked, holds_in_reply(answer, asked.len())),
             Call::Pieces(asked) => {
                 let pieces = if let Some(Answer::Pieces(pieces)) = answer { Some(pieces) } else { None };
-                self.pieces_told(now, &asked, pieces);
+                self.handle_pieces(now, &asked, pieces);
             }
-            Call::Job(job) => self.job_vouched(now, job, answer == Some(Answer::Vouched(true))),
+            Call::Job(job) => self.handle_job_promise(now, job, answer == Some(Answer::Vouched(true))),
             Call::Told => {}
             // The id is not that of a request, which is a bug in the executor. Keep waiting for the real result.
             other => drop(self.calls.under_way.insert(id, other)),
@@ -155,19 +157,19 @@ impl Replicator {
     }
 
     /// Handles the result of a local action.
-    pub(super) fn done(&mut self, now: Instant, id: ActionId, done: Done) {
+    pub(super) fn handle_done(&mut self, now: Instant, id: ActionId, done: Done) {
         let Some(call) = self.calls.under_way.remove(&id) else { return };
         match (call, done) {
-            (Call::Sum, Done::Summed(sums)) => self.summed(now, sums),
-            (Call::Page, Done::Page(page)) => self.page(now, page),
-            (Call::LeftOut, Done::Page(page)) => self.resumed_copies(now, page),
-            (Call::Resumed(list), Done::Page(page)) => self.resumed(now, list, page),
-            (Call::Look(token, items), Done::Looked(holds)) => self.looked(token, &items, holds),
-            (Call::Promise(asker), Done::Promised(given)) => self.promised(asker, given),
+            (Call::Sum, Done::Summed(sums)) => self.handle_sums(now, sums),
+            (Call::Page, Done::Page(page)) => self.handle_page(now, page),
+            (Call::LeftOut, Done::Page(page)) => self.survey_overflow(now, page),
+            (Call::Resumed(list), Done::Page(page)) => self.refill_queue(now, list, page),
+            (Call::Look(token, items), Done::Looked(holds)) => self.reply_with_holdings(token, &items, holds),
+            (Call::Promise(asker), Done::Promised(given)) => self.reply_with_promises(asker, given),
             (Call::References(batch, chunks), Done::References(references)) => {
                 self.ask_for_promises(now, batch, chunks, references);
             }
-            (Call::Send(chunk, to), Done::Sent(sent)) => self.sent(now, chunk, to, sent),
+            (Call::Send(chunk, to), Done::Sent(sent)) => self.handle_sent(now, chunk, to, sent),
             (Call::Fetch(chunk), Done::Fetched(size)) => self.fetches.fetched(now, chunk, size.is_some()),
             (Call::Fetch(chunk), Done::NoRoom) => self.fetches.postpone(now, chunk),
             (Call::Fetch(chunk), Done::NotNeeded { in_doubt }) => {
@@ -176,11 +178,11 @@ impl Replicator {
                     self.doubts.suspect(now, self.config.inventory_interval);
                 }
             }
-            (Call::Release(chunk), Done::Released(result)) => self.released(now, chunk, result),
+            (Call::Release(chunk), Done::Released(result)) => self.handle_released(now, chunk, result),
             (Call::Collect(decided), Done::Collected { chunks, bytes }) => {
-                self.collected(&decided, chunks, bytes);
+                self.handle_collected(&decided, chunks, bytes);
             }
-            (Call::Pieces(asked), Done::Inspected(pieces)) => self.pieces_told(now, &asked, pieces),
+            (Call::Pieces(asked), Done::Inspected(pieces)) => self.handle_pieces(now, &asked, pieces),
             (Call::Inspect(token), Done::Inspected(pieces)) => {
                 self.serving -= 1;
                 self.actions.push_back(Action::Answer {
@@ -188,19 +190,21 @@ impl Replicator {
                     answer: pieces.map_or(Answer::Later, Answer::Pieces),
                 });
             }
-            (Call::Job(job), Done::Mended(sent)) => self.job_made(now, job, &sent),
-            (Call::Job(job), Done::References(mut dots)) => self.job_read(now, job, dots.pop().flatten()),
-            (Call::Job(job), Done::Promised(given)) => self.job_vouched(now, job, given == [true]),
-            (Call::Job(job), Done::Released(result)) => self.job_released(now, job, result),
-            (Call::Refer, Done::Referred(is_complete)) => self.referred(now, is_complete),
+            (Call::Job(job), Done::Mended(sent)) => self.handle_job_sent(now, job, &sent),
+            (Call::Job(job), Done::References(mut dots)) => {
+                self.handle_job_dots(now, job, dots.pop().flatten())
+            }
+            (Call::Job(job), Done::Promised(given)) => self.handle_job_promise(now, job, given == [true]),
+            (Call::Job(job), Done::Released(result)) => self.handle_job_release(now, job, result),
+            (Call::Refer, Done::Referred(is_complete)) => self.handle_reference_walk(now, is_complete),
             // The next pass finds any chunks that are still in doubt.
             (Call::Recount, Done::Recounted) => self.recounting = false,
             (Call::Search, Done::Searched(whole)) => self.search.ended(now, whole),
-            (Call::Recheck, Done::Rechecked(step)) => self.rechecked(now, &step),
+            (Call::Recheck, Done::Rechecked(step)) => self.handle_rechecked(now, &step),
             (Call::Scrub, Done::Scrubbed(step)) => {
                 let over = self.scrub.stepped(now, &step);
                 for chunk in step.bad {
-                    self.lost(now, chunk);
+                    self.handle_lost(now, chunk);
                 }
                 self.events.extend(over);
             }
@@ -209,7 +213,7 @@ impl Replicator {
         }
     }
 
-    fn sent(&mut self, now: Instant, chunk: ChunkId, to: NodeId, sent: Sent) {
+    fn handle_sent(&mut self, now: Instant, chunk: ChunkId, to: NodeId, sent: Sent) {
         let bytes = match sent {
             Sent::Stored(bytes) => bytes,
             Sent::NotHere => {
@@ -230,7 +234,7 @@ impl Replicator {
         }
     }
 
-    fn released(&mut self, now: Instant, chunk: ChunkId, result: Result<u64, Kept>) {
+    fn handle_released(&mut self, now: Instant, chunk: ChunkId, result: Result<u64, Kept>) {
         let counted = self.releases.released(&chunk, result.is_ok());
         match result {
             Ok(bytes) => {
@@ -244,7 +248,7 @@ impl Replicator {
         }
     }
 
-    pub(super) fn question(&mut self, now: Instant, from: NodeId, token: u64, question: Question) {
+    pub(super) fn handle_question(&mut self, now: Instant, from: NodeId, token: u64, question: Question) {
         let epoch = self.rings.epoch();
         let refusal = match question {
             Question::Compare(_) if !self.rings.has_place(&from) && self.rounds.awaits_return(now, from) => {
@@ -285,7 +289,7 @@ impl Replicator {
     }
 
     /// Replies to a peer's inventory query with the result of the store's lookup.
-    pub(super) fn looked(&mut self, token: u64, items: &[Item], holds: Vec<Holds>) {
+    pub(super) fn reply_with_holdings(&mut self, token: u64, items: &[Item], holds: Vec<Holds>) {
         self.serving -= 1;
         if holds.contains(&Holds::Lacks) {
             // The peer will send the missing chunks.
@@ -314,13 +318,13 @@ impl Replicator {
         let asker = Asker { token, mine, many };
         self.serving += 1;
         if own.is_empty() {
-            return self.promised(asker, Vec::new());
+            return self.reply_with_promises(asker, Vec::new());
         }
         self.act(Call::Promise(asker), |id| Action::Promise { id, vouches: own });
     }
 
     /// Replies to a request for promises. `given` has the store's result for each accepted chunk.
-    pub(super) fn promised(&mut self, asker: Asker, given: Vec<bool>) {
+    pub(super) fn reply_with_promises(&mut self, asker: Asker, given: Vec<bool>) {
         self.serving -= 1;
         let mut given = given.into_iter();
         let vouched: Vec<bool> =

@@ -78,7 +78,7 @@ impl Releases {
     }
 
     /// Aborts all releases after a change of owners, except those that the store is already executing.
-    pub(super) fn void(&mut self) {
+    pub(super) fn abort_all(&mut self) {
         self.candidates.clear();
         self.batch += 1;
         self.under_way.retain(|_, state| matches!(state, State::Releasing));
@@ -100,7 +100,7 @@ impl Releases {
             return Vec::new();
         }
         let Some(mut dots) = dots else {
-            self.drop(&chunk);
+            self.abort(&chunk);
             return Vec::new();
         };
         if Bug::ReferencesLeftBehind.is_planted() {
@@ -148,11 +148,11 @@ impl Releases {
             // The planted bug ignores the refusal, and reuses these promises in the next attempt.
             if outstanding.values().all(|left| *left == 0) || !vouched {
                 let claim = claim.clone();
-                self.drop(&chunk);
+                self.abort(&chunk);
                 self.old.insert(chunk, claim);
             }
         } else if !vouched {
-            self.drop(&chunk);
+            self.abort(&chunk);
         }
         None
     }
@@ -174,7 +174,7 @@ impl Releases {
     }
 
     /// Aborts the release of a copy, and requests a retry.
-    fn drop(&mut self, chunk: &ChunkId) {
+    fn abort(&mut self, chunk: &ChunkId) {
         self.forget(chunk);
         self.again = true;
     }
@@ -247,7 +247,7 @@ impl Replicator {
     }
 
     /// Handles an owner's reply to a request for promises. A failed request counts as a refusal.
-    pub(super) fn vouched(
+    pub(super) fn handle_promises(
         &mut self,
         batch: Batch,
         chunks: &[ChunkId],
@@ -353,11 +353,11 @@ impl Replicator {
         for (owner, chunks) in questions {
             self.ask_held(owner, without_references(&chunks), Call::Known(chunks));
         }
-        self.decide();
+        self.collect_if_answered();
     }
 
     /// Handles an owner's reply, and keeps the chunks for which the owner knows a reference.
-    pub(super) fn known(&mut self, asked: &[ChunkId], holds: Option<Vec<Holds>>) {
+    pub(super) fn handle_owner_references(&mut self, asked: &[ChunkId], holds: Option<Vec<Holds>>) {
         let Collecting::Asking(chunks, outstanding) = &mut self.collection.batch else { return };
         *outstanding -= 1;
         // An owner that does not answer may have a reference to any of the chunks.
@@ -365,19 +365,19 @@ impl Replicator {
         for (chunk, _) in asked.iter().zip(holds).filter(|(_, holds)| *holds == Holds::Other) {
             chunks.remove(chunk);
         }
-        self.decide();
+        self.collect_if_answered();
     }
 
     /// Handles the survey of the batch's shards, and keeps the shards of the `kept` chunks.
-    pub(super) fn stripes_known(&mut self, kept: &BTreeSet<ChunkId>) {
+    pub(super) fn handle_stripe_references(&mut self, kept: &BTreeSet<ChunkId>) {
         let Collecting::Asking(chunks, outstanding) = &mut self.collection.batch else { return };
         *outstanding -= 1;
         chunks.retain(|chunk| chunk.shard().is_none() || !kept.contains(&chunk.whole()));
-        self.decide();
+        self.collect_if_answered();
     }
 
     /// Passes the remaining candidates to the store once all owners have answered.
-    fn decide(&mut self) {
+    fn collect_if_answered(&mut self) {
         let Collecting::Asking(chunks, 0) = &mut self.collection.batch else { return };
         let chunks: Vec<ChunkId> = std::mem::take(chunks).into_iter().collect();
         if chunks.is_empty() {
@@ -389,7 +389,7 @@ impl Replicator {
     }
 
     /// Ends the batch. The store has examined `decided`, and deleted `chunks` of them.
-    pub(super) fn collected(&mut self, decided: &[ChunkId], chunks: u64, bytes: u64) {
+    pub(super) fn handle_collected(&mut self, decided: &[ChunkId], chunks: u64, bytes: u64) {
         self.collection.batch = Collecting::Nothing;
         self.releases.collected(decided);
         if chunks > 0 {

@@ -81,14 +81,14 @@ impl Doubts {
 
 impl Replicator {
     /// Begins a walk, if one is due. A catalog that is not ready may lack versions.
-    pub(super) fn refer(&mut self, now: Instant) {
+    pub(super) fn start_reference_walk(&mut self, now: Instant) {
         if self.ready && self.doubts.begin(now) {
             self.act(Call::Refer, |id| Action::Refer { id });
         }
     }
 
     /// A walk has ended. The chunks that it was for are judged again, with the references that it recorded.
-    pub(super) fn referred(&mut self, now: Instant, is_complete: bool) {
+    pub(super) fn handle_reference_walk(&mut self, now: Instant, is_complete: bool) {
         if self.doubts.may_hide_loss() {
             self.fetches.retry_unneeded(now);
             self.rounds.invalidate(now);

@@ -88,7 +88,7 @@ impl Fetches {
     }
 
     /// Like [`Fetches::want`], for a chunk that overflowed the queue earlier.
-    pub fn takes_up(&mut self, now: Instant, chunk: ChunkId) -> bool {
+    pub fn want_overflowed(&mut self, now: Instant, chunk: ChunkId) -> bool {
         let known = self.wanted.contains_key(&chunk);
         let room = self.remember(now, chunk);
         if room && !known {
@@ -217,7 +217,7 @@ impl Fetches {
     }
 
     /// The chunks reported as lost if `in_vain` is set, else those still being fetched. Unneeded ones are left out.
-    pub fn which(&self, in_vain: bool) -> BTreeSet<ChunkId> {
+    pub fn needed_chunks(&self, in_vain: bool) -> BTreeSet<ChunkId> {
         let needed = self.wanted.keys().filter(|chunk| !self.unneeded.contains(chunk));
         needed.filter(|chunk| self.in_vain.contains(chunk) == in_vain).copied().collect()
     }
@@ -240,6 +240,6 @@ mod tests {
             assert_eq!(fetches.next(now), None);
             now = fetches.poll_timeout().expect("it is tried again");
         }
-        assert_eq!((fetches.which(true), fetches.which(false)), ([].into(), [chunk].into()));
+        assert_eq!((fetches.needed_chunks(true), fetches.needed_chunks(false)), ([].into(), [chunk].into()));
     }
 }

@@ -178,7 +178,7 @@ impl Replicator {
         let mut fresh = subject.clone();
         fresh.stripe = Stripe::new(chunk);
         self.mending.want((margin, turn, self.shuffled(&chunk), chunk), now + TURN * turn as u32, fresh);
-        self.rounds.undone(now);
+        self.rounds.retry_later(now);
         true
     }
 
@@ -222,7 +222,7 @@ impl Replicator {
     }
 
     /// A job's survey is complete.
-    pub(super) fn job_surveyed(&mut self, now: Instant, number: u64, stripe: &Stripe) {
+    pub(super) fn handle_job_survey(&mut self, now: Instant, number: u64, stripe: &Stripe) {
         self.mending.refusing.retain(|_, until| now < *until);
         let Some(job) = self.mending.running.get(&number) else { return };
         let (me, chunk) = (self.config.node, stripe.chunk());
@@ -243,12 +243,12 @@ impl Replicator {
             others
                 .into_iter()
                 .filter(|(node, _)| *node != me)
-                .for_each(|(node, piece)| self.tell(node, piece));
+                .for_each(|(node, piece)| self.request_review(node, piece));
         }
         let Verdict { mut lacking, differing, makers, complete, .. } = verdict;
         if !lacking.is_empty() && !makers.contains(&me) {
             if let Some(maker) = makers.first() {
-                self.tell(*maker, lacking[0].1);
+                self.request_review(*maker, lacking[0].1);
             }
         } else if let Some(piece) = releasable {
             self.set_step(number, Step::Reading(piece, complete));
@@ -270,7 +270,7 @@ impl Replicator {
         self.end_job(now, number);
     }
 
-    fn tell(&mut self, node: NodeId, piece: ChunkId) {
+    fn request_review(&mut self, node: NodeId, piece: ChunkId) {
         self.ask(node, Question::Review(piece), DEADLINE, Call::Told);
     }
 
@@ -281,7 +281,7 @@ impl Replicator {
     }
 
     /// Handles the results of a job's transfers, and surveys the stripe again.
-    pub(super) fn job_made(&mut self, now: Instant, number: u64, sent: &[Sent]) {
+    pub(super) fn handle_job_sent(&mut self, now: Instant, number: u64, sent: &[Sent]) {
         let Some(job) = self.mending.running.get_mut(&number) else { return };
         let Step::Making(targets) = std::mem::replace(&mut job.step, Step::Surveying) else { return };
         job.attempts += 1;
@@ -306,7 +306,7 @@ impl Replicator {
     }
 
     /// Takes the references of a job's surplus piece, and asks each owner to adopt them and promise its own piece.
-    pub(super) fn job_read(&mut self, now: Instant, number: u64, dots: Option<Vec<Dot>>) {
+    pub(super) fn handle_job_dots(&mut self, now: Instant, number: u64, dots: Option<Vec<Dot>>) {
         let Some(Job { step: Step::Reading(chunk, slots), .. }) = self.mending.running.get(&number) else {
             return;
         };
@@ -341,7 +341,7 @@ impl Replicator {
     }
 
     /// Handles an owner's promise or refusal.
-    pub(super) fn job_vouched(&mut self, now: Instant, number: u64, is_promised: bool) {
+    pub(super) fn handle_job_promise(&mut self, now: Instant, number: u64, is_promised: bool) {
         let Some(Job { step: Step::Asking(claim, awaited), .. }) = self.mending.running.get_mut(&number)
         else {
             return;
@@ -358,7 +358,7 @@ impl Replicator {
     }
 
     /// The store has decided about a job's surplus piece.
-    pub(super) fn job_released(&mut self, now: Instant, number: u64, result: Result<u64, Kept>) {
+    pub(super) fn handle_job_release(&mut self, now: Instant, number: u64, result: Result<u64, Kept>) {
         let Some(job) = self.mending.running.get_mut(&number) else { return };
         let Step::Releasing(piece) = job.step else { return };
         match result {
@@ -379,7 +379,7 @@ impl Replicator {
     fn end_job(&mut self, now: Instant, number: u64) {
         match self.mending.running.remove(&number) {
             Some(job) if job.has_progressed && !job.has_failed => self.mending.has_progressed = true,
-            _ => self.rounds.undone(now),
+            _ => self.rounds.retry_later(now),
         }
     }
 }

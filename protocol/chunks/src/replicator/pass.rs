@@ -83,15 +83,15 @@ impl Replicator {
         self.fetches.begin_pass();
         self.releases.counted.clear();
         self.collection.candidates.clear();
-        self.resume.reading();
+        self.resume.reset_other_cursors();
         if !self.rounds.is_counting() {
-            self.resume.listing();
+            self.resume.reset_repair_cursor();
         }
         self.pass.needs_sums = true;
     }
 
     /// Requests a page of the local inventory.
-    pub(super) fn read(&mut self, purpose: Call, after: Option<ChunkId>) {
+    pub(super) fn request_page(&mut self, purpose: Call, after: Option<ChunkId>) {
         let mut scope = self.pass.scope.clone();
         if matches!(purpose, Call::LeftOut) {
             scope.widen(self.rounds.listed());
@@ -100,11 +100,11 @@ impl Replicator {
     }
 
     /// Resumes a paused pass once few enough surveys are outstanding.
-    pub(super) fn read_on(&mut self) {
+    pub(super) fn continue_pass(&mut self) {
         if !self.awaits_answers()
             && let Some(last) = self.pass.held_back.take()
         {
-            self.read(Call::Page, Some(last));
+            self.request_page(Call::Page, Some(last));
         }
     }
 
@@ -112,7 +112,7 @@ impl Replicator {
         self.survey.is_busy() || self.stripes.is_busy()
     }
 
-    pub(super) fn page(&mut self, now: Instant, page: Option<Page>) {
+    pub(super) fn handle_page(&mut self, now: Instant, page: Option<Page>) {
         let Some(page) = page else {
             self.pass.must_read_all |= self.pass.reads_all;
             return self.rounds.fail(now);
@@ -121,7 +121,7 @@ impl Replicator {
         for holding in &page.holdings {
             // A chunk that has changed during the pass is on the page, but was counted with its range.
             if holding.pending || self.pass.scope.contains(holding.chunk.key()) {
-                self.holding(now, holding, &mut note);
+                self.process_holding(now, holding, &mut note);
                 self.settle(holding, &mut note);
             }
             self.pass.last = Some(holding.chunk);
@@ -141,12 +141,12 @@ impl Replicator {
         match self.pass.last.filter(|_| page.more) {
             // The pass goes on when owners have answered.
             last @ Some(_) if self.awaits_answers() => self.pass.held_back = last,
-            last @ Some(_) => self.read(Call::Page, last),
+            last @ Some(_) => self.request_page(Call::Page, last),
             None => self.end_of_pass(now),
         }
     }
 
-    fn holding(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
+    fn process_holding(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
         let Holding { chunk, size, kept, .. } = *holding;
         self.pass.counting.recovered |= holding.recovered;
         self.pass.counting.unreadable += u64::from(kept && holding.unreadable);
@@ -161,14 +161,14 @@ impl Replicator {
             (true, Some(_)) => note.referenced.push(chunk),
             (false, None) => {
                 note.unreferenced.push(chunk);
-                self.grace(now, gc_grace);
+                self.schedule_grace_end(now, gc_grace);
             }
             (false, Some(waited)) => {
                 if !self.collect(holding) {
-                    self.resume.full(List::Collection, self.pass.last);
+                    self.resume.mark_overflow(List::Collection, self.pass.last);
                 }
                 if let Some(wait) = gc_grace.checked_sub(waited).filter(|wait| !wait.is_zero()) {
-                    self.grace(now, wait);
+                    self.schedule_grace_end(now, wait);
                 }
             }
             (true, None) => {}
@@ -178,22 +178,22 @@ impl Replicator {
         }
         self.count_unconverted(holding);
         if self.rings.is_striped(holding) {
-            return self.piece(now, holding, note);
+            return self.process_piece(now, holding, note);
         }
         // Unreferenced chunks are not repaired. Otherwise two nodes that delete one would keep restoring it to each other.
         if !kept && !Bug::OffersTheDead.is_planted() {
             // The owners may know a reference that never reached this node, which makes this a surplus copy.
             if !mine && holding.file {
-                self.superfluous(now, holding, note);
+                self.process_surplus(now, holding, note);
             }
             return;
         }
         if !holding.file {
             // A row without a file is no copy: an owner fetches it, and other nodes have nothing to give.
             if mine && !self.fetches.want(now, chunk) {
-                self.resume.full(List::Fetches, self.pass.last);
+                self.resume.mark_overflow(List::Fetches, self.pass.last);
             } else if !mine && holding.unreadable {
-                self.superfluous(now, holding, note);
+                self.process_surplus(now, holding, note);
             }
             return;
         }
@@ -206,7 +206,7 @@ impl Replicator {
         }
         if !mine {
             self.pass.counting.surplus += 1;
-            self.superfluous(now, holding, note);
+            self.process_surplus(now, holding, note);
         }
     }
 
@@ -229,17 +229,17 @@ impl Replicator {
 
     /// Queues an unreferenced chunk for garbage collection if its grace period has ended. Returns `false` on overflow.
     pub(super) fn collect(&mut self, holding: &Holding) -> bool {
-        holding.kept || !self.is_over(holding) || self.collection.candidate(holding.chunk)
+        holding.kept || !self.is_past_gc_grace(holding) || self.collection.candidate(holding.chunk)
     }
 
     /// Whether a chunk has been unreferenced for its whole grace period.
-    pub(super) fn is_over(&self, holding: &Holding) -> bool {
+    pub(super) fn is_past_gc_grace(&self, holding: &Holding) -> bool {
         let grace = self.config.gc_grace.of(holding.lost);
         holding.unreferenced_for.is_some_and(|waited| waited >= grace || Bug::NoGcGrace.is_planted())
     }
 
     /// Starts the repair of a piece that was found missing locally. If the queue is full, the next round finds it again.
-    pub(super) fn lost(&mut self, now: Instant, chunk: ChunkId) {
+    pub(super) fn handle_lost(&mut self, now: Instant, chunk: ChunkId) {
         self.rechecks.hurry(now);
         // Other files are probably missing too.
         self.pass.must_read_all = true;
@@ -248,13 +248,13 @@ impl Replicator {
             self.rounds.invalidate(now);
             self.review(now, chunk);
         } else if self.rings.is_mine(&chunk) && !self.fetches.lost(now, chunk) {
-            self.rounds.undone(now);
+            self.rounds.retry_later(now);
         }
     }
 
-    fn superfluous(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
+    fn process_surplus(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
         if !self.release(now, holding, note) {
-            self.resume.full(List::Releases, self.pass.last);
+            self.resume.mark_overflow(List::Releases, self.pass.last);
         }
     }
 
@@ -268,7 +268,7 @@ impl Replicator {
     /// Whether the handoff grace period of a surplus copy or shard has ended. Starts the period if necessary.
     pub(super) fn is_past_grace(&mut self, now: Instant, holding: &Holding, note: &mut Note) -> bool {
         let chunk = holding.chunk;
-        if holding.lost && !holding.kept && !self.is_over(holding) {
+        if holding.lost && !holding.kept && !self.is_past_gc_grace(holding) {
             // It is kept in case a removed member returns. A release would make the owners keep their copies just as long.
             return false;
         }
@@ -281,12 +281,12 @@ impl Replicator {
         if !self.rings.is_leaving() {
             let waited = known.unwrap_or_default();
             if waited < self.config.handoff_grace {
-                self.grace(now, self.config.handoff_grace.saturating_sub(waited));
+                self.schedule_grace_end(now, self.config.handoff_grace.saturating_sub(waited));
                 return false;
             }
             let after = self.rings.grace_after_death(now, &owners);
             if let Some(at) = after.filter(|_| !Bug::GraceNotReset.is_planted()) {
-                self.grace(now, at.since(now));
+                self.schedule_grace_end(now, at.since(now));
                 return false;
             }
         }
@@ -294,7 +294,7 @@ impl Replicator {
     }
 
     /// Schedules a pass for when a grace period ends, after `wait`.
-    pub(super) fn grace(&mut self, now: Instant, wait: Duration) {
+    pub(super) fn schedule_grace_end(&mut self, now: Instant, wait: Duration) {
         let at = now + wait;
         if !self.rounds.is_reading() {
             // This page refills the release queue outside a pass, so no end of a pass will schedule the next one.

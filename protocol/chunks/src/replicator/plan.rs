@@ -107,8 +107,8 @@ impl Plan {
     }
 
     /// Queues the missing replicas of a chunk. For an entry that is already queued, updates its turn and priority.
-    pub fn lacks(&mut self, now: Instant, missing: &Missing) {
-        let new = self.unknown(missing);
+    pub fn enqueue(&mut self, now: Instant, missing: &Missing) {
+        let new = self.count_unqueued(missing);
         while new > 0 && self.wants.len() + new > self.limits.wants {
             if !self.make_room(missing) {
                 return self.leave_out(missing.lack, missing.owners.len(), missing.turn, missing.single);
@@ -119,9 +119,9 @@ impl Plan {
         }
     }
 
-    /// Like [`Plan::lacks`], for a chunk that overflowed earlier and is due now. Returns `false` if it still does not fit.
-    pub fn takes_up(&mut self, now: Instant, missing: &Missing) -> bool {
-        let new = self.unknown(missing);
+    /// Like [`Plan::enqueue`], for a chunk that overflowed earlier and is due now. Returns `false` if it still does not fit.
+    pub fn enqueue_overflowed(&mut self, now: Instant, missing: &Missing) -> bool {
+        let new = self.count_unqueued(missing);
         if self.wants.len() + new > self.limits.wants {
             return false;
         }
@@ -129,11 +129,11 @@ impl Plan {
         if new > 0 && new == missing.owners.len() {
             self.overflow.take_up(Amount::of(missing.lack, new, missing.single));
         }
-        self.lacks(now, missing);
+        self.enqueue(now, missing);
         true
     }
 
-    fn unknown(&self, missing: &Missing) -> usize {
+    fn count_unqueued(&self, missing: &Missing) -> usize {
         missing.owners.iter().filter(|to| !self.wants.contains_key(&(missing.chunk, **to))).count()
     }
 
@@ -210,7 +210,7 @@ impl Plan {
     }
 
     /// Drops a waiting entry, because the owner now has the chunk.
-    pub fn has(&mut self, chunk: ChunkId, to: NodeId) {
+    pub fn drop_waiting(&mut self, chunk: ChunkId, to: NodeId) {
         if self.wants.get(&(chunk, to)).is_some_and(|want| want.state == State::Waiting) {
             self.remove(chunk, to);
         }
@@ -249,7 +249,7 @@ impl Plan {
         let due = |single| self.first(single).filter(|(key, _)| key.1 <= now);
         let (first, to) = due(true).or_else(|| due(false))?;
         let check = self.wants[&(first.3, to)].is_doubtful();
-        let keys = self.together(now, first, to);
+        let keys = self.batch_with(now, first, to);
         let chunks: Vec<ChunkId> = keys.iter().map(|key| key.3).collect();
         if check && Bug::HealerNotReplaced.is_planted() {
             for chunk in chunks {
@@ -284,7 +284,7 @@ impl Plan {
     }
 
     /// Builds a batch: `first` and, if it is small, similar entries for the same node that are due.
-    fn together(&self, now: Instant, first: Key, to: NodeId) -> Vec<Key> {
+    fn batch_with(&self, now: Instant, first: Key, to: NodeId) -> Vec<Key> {
         let want = &self.wants[&(first.3, to)];
         if !want.lack.is_small() {
             return vec![first];
@@ -320,7 +320,7 @@ impl Plan {
             chunks.into_iter().for_each(|chunk| self.failed(now, chunk, to));
             return None;
         };
-        let (mut still, mut single) = (Vec::new(), false);
+        let (mut missing, mut single) = (Vec::new(), false);
         for (chunk, holds) in chunks.into_iter().zip(holds) {
             if holds != Holds::Lacks {
                 self.remove(chunk, to);
@@ -329,10 +329,10 @@ impl Plan {
             {
                 want.state = State::Sending(step);
                 single |= want.single;
-                still.push(chunk);
+                missing.push(chunk);
             }
         }
-        (!still.is_empty()).then_some(Step { chunks: still, to, check: false, single })
+        (!missing.is_empty()).then_some(Step { chunks: missing, to, check: false, single })
     }
 
     /// Records a successful transfer. The chunk no longer has a single replica.

@@ -89,10 +89,10 @@ impl Rechecks {
 
 impl Replicator {
     /// A piece was marked as unreadable. It is replaced like a lost one, and health counts it at once.
-    pub(super) fn unreadable(&mut self, now: Instant, piece: ChunkId) {
+    pub(super) fn handle_unreadable(&mut self, now: Instant, piece: ChunkId) {
         self.pass.counted.unreadable += 1;
         self.rounds.invalidate(now);
-        self.lost(now, piece);
+        self.handle_lost(now, piece);
     }
 
     /// Begins the next attempt, if it is due.
@@ -103,7 +103,7 @@ impl Replicator {
         }
     }
 
-    pub(super) fn rechecked(&mut self, now: Instant, step: &Rechecked) {
+    pub(super) fn handle_rechecked(&mut self, now: Instant, step: &Rechecked) {
         self.rechecks.end(now, step, self.config.inventory_interval);
         for piece in &step.recovered {
             self.fetches.fetched(now, *piece, true);

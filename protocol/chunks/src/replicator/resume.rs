@@ -61,7 +61,7 @@ impl Resume {
     }
 
     /// Records that a queue overflowed after this chunk. An earlier cursor is kept.
-    pub(super) fn full(&mut self, list: List, after: Option<ChunkId>) {
+    pub(super) fn mark_overflow(&mut self, list: List, after: Option<ChunkId>) {
         let place = self.place(list);
         if *place == Place::Nowhere {
             *place = Place::Waits(after);
@@ -69,12 +69,12 @@ impl Resume {
     }
 
     /// Drops the repair queue's cursor, because a listing pass finds the missing replicas again.
-    pub(super) fn listing(&mut self) {
+    pub(super) fn reset_repair_cursor(&mut self) {
         (self.copies, self.asked) = (Place::Nowhere, None);
     }
 
     /// Drops the other cursors, and a failed one, because a new pass finds that work again.
-    pub(super) fn reading(&mut self) {
+    pub(super) fn reset_other_cursors(&mut self) {
         self.lists.clear();
         if self.copies == Place::Failed {
             self.copies = Place::Nowhere;
@@ -96,13 +96,13 @@ impl Resume {
     }
 
     /// Whether a scan for overflowed replicas is open.
-    pub(super) fn copies(&self) -> bool {
+    pub(super) fn is_refilling(&self) -> bool {
         self.copies != Place::Nowhere
     }
 
     /// Whether that scan continues without a new round.
-    pub(super) fn copies_go_on(&self) -> bool {
-        self.copies() && self.copies != Place::Failed
+    pub(super) fn is_refill_running(&self) -> bool {
+        self.is_refilling() && self.copies != Place::Failed
     }
 }
 
@@ -114,13 +114,13 @@ impl Replicator {
         }
         let (any, single) = (self.plan.overflow.any(), self.plan.overflow.any_single());
         // The round must end first. Until then it is unknown which chunks have a single replica.
-        if any && !self.resume.copies() && self.rounds.ended && self.survey.is_idle() {
+        if any && !self.resume.is_refilling() && self.rounds.ended && self.survey.is_idle() {
             (self.resume.copies, self.resume.single) = (Place::Waits(None), single);
         }
         if self.plan.has_room()
             && let Some(after) = self.resume.copies.begin()
         {
-            self.read(Call::LeftOut, after);
+            self.request_page(Call::LeftOut, after);
         }
         // A running pass still adds to these queues.
         if self.rounds.is_reading() {
@@ -133,25 +133,25 @@ impl Replicator {
         ];
         for (list, has_room) in lists {
             if has_room && let Some(after) = self.resume.place(list).begin() {
-                self.read(Call::Resumed(list), after);
+                self.request_page(Call::Resumed(list), after);
             }
         }
     }
 
     /// Refills a queue from a page.
-    pub(super) fn resumed(&mut self, now: Instant, list: List, page: Option<Page>) {
+    pub(super) fn refill_queue(&mut self, now: Instant, list: List, page: Option<Page>) {
         if page.is_none() {
-            self.rounds.undone(now);
+            self.rounds.retry_later(now);
         }
         let Place::Reading(after) = *self.resume.place(list) else { return };
         let mut note = Note::default();
-        let place = on(after, page, |holding| {
+        let place = take_until_full(after, page, |holding| {
             let (kept, file, mine) = (holding.kept, holding.file, self.rings.is_mine(&holding.chunk));
             match list {
                 List::Collection => self.collect(holding),
                 _ if self.rings.is_striped(holding) => true,
                 List::Releases => mine || !file || self.release(now, holding, &mut note),
-                List::Fetches => !mine || file || !kept || self.fetches.takes_up(now, holding.chunk),
+                List::Fetches => !mine || file || !kept || self.fetches.want_overflowed(now, holding.chunk),
             }
         });
         *self.resume.place(list) = place;
@@ -164,9 +164,9 @@ impl Replicator {
     }
 
     /// Surveys a page to find the missing replicas that overflowed the repair queue.
-    pub(super) fn resumed_copies(&mut self, now: Instant, page: Option<Page>) {
+    pub(super) fn survey_overflow(&mut self, now: Instant, page: Option<Page>) {
         if page.is_none() {
-            self.rounds.undone(now);
+            self.rounds.retry_later(now);
         }
         let Place::Reading(_) = self.resume.copies else { return };
         let Some(page) = page else {
@@ -190,12 +190,12 @@ impl Replicator {
         self.resume.came.clear();
         self.resume.asked = Some((id, next));
         if !self.survey.has(id) {
-            self.resumed_sheet(now, id, &mut []);
+            self.refill_repair_queue(now, id, &mut []);
         }
     }
 
     /// Refills the repair queue from a completed survey. Returns `false` if the sheet does not belong to the refill scan.
-    pub(super) fn resumed_sheet(&mut self, now: Instant, sheet: SheetId, found: &mut [Found]) -> bool {
+    pub(super) fn refill_repair_queue(&mut self, now: Instant, sheet: SheetId, found: &mut [Found]) -> bool {
         let Some((_, next)) = self.resume.asked.take_if(|(asked, _)| *asked == sheet) else { return false };
         let Place::Reading(mut after) = self.resume.copies else { return true };
         for one in found {
@@ -214,7 +214,7 @@ impl Replicator {
         self.resume.copies = if self.resume.single { Place::Waits(None) } else { Place::Nowhere };
         if !std::mem::take(&mut self.resume.single) {
             // A round finds the chunks that arrived meanwhile, and those whose transfers failed.
-            self.rounds.undone(now);
+            self.rounds.retry_later(now);
         }
         true
     }
@@ -227,12 +227,17 @@ impl Replicator {
         if self.resume.single && !copies.single {
             return true;
         }
-        self.plan.takes_up(now, &references) && (others || self.plan.takes_up(now, &copies))
+        self.plan.enqueue_overflowed(now, &references)
+            && (others || self.plan.enqueue_overflowed(now, &copies))
     }
 }
 
 /// Passes holdings to `take` until it reports overflow. Returns the new cursor.
-fn on(after: Option<ChunkId>, page: Option<Page>, mut take: impl FnMut(&Holding) -> bool) -> Place {
+fn take_until_full(
+    after: Option<ChunkId>,
+    page: Option<Page>,
+    mut take: impl FnMut(&Holding) -> bool,
+) -> Place {
     let Some(page) = page else { return Place::Failed };
     let mut before = after;
     for holding in &page.holdings {

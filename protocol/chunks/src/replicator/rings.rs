@@ -212,15 +212,15 @@ impl Rings {
         Change { rings, given_up }
     }
 
-    /// The next returning member that is due for a liveness check. Report a reply to [`Rings::is_there`].
-    pub fn ask(&mut self, now: Instant) -> Option<NodeId> {
+    /// The next returning member that is due for a liveness check. Report a reply to [`Rings::handle_presence`].
+    pub fn next_presence_check(&mut self, now: Instant) -> Option<NodeId> {
         let (node, _) = self.to_be_asked().find(|(_, at)| *at <= now)?;
         self.asked.insert(node, now);
         Some(node)
     }
 
     /// Restarts the repair delay of a returning member that has answered.
-    pub fn is_there(&mut self, now: Instant, node: &NodeId) {
+    pub fn handle_presence(&mut self, now: Instant, node: &NodeId) {
         if let Some(since) = self.absent.get_mut(node) {
             *since = now;
         }
@@ -250,7 +250,7 @@ impl Rings {
         self.absent.values().min().map(|since| *since + self.delay)
     }
 
-    /// When [`Rings::advance`] or [`Rings::ask`] is next due.
+    /// When [`Rings::advance`] or [`Rings::next_presence_check`] is next due.
     pub fn poll_timeout(&self) -> Option<Instant> {
         self.next_given_up().into_iter().chain(self.to_be_asked().map(|(_, at)| at)).min()
     }

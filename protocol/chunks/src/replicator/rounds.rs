@@ -154,17 +154,17 @@ impl Rounds {
     }
 
     /// Schedules the next round no later than `at`.
-    pub fn sooner(&mut self, at: Instant) {
+    pub fn schedule_by(&mut self, at: Instant) {
         self.next = self.next.min(at);
     }
 
     /// Schedules a round for `at`, but late enough that passes do not run back to back.
     pub fn grace_over(&mut self, now: Instant, at: Instant) {
-        self.sooner(at.max(now + self.took.max(Duration::from_secs(1))));
+        self.schedule_by(at.max(now + self.took.max(Duration::from_secs(1))));
     }
 
     /// Schedules a round to retry unfinished work, with exponential backoff.
-    pub fn undone(&mut self, now: Instant) {
+    pub fn retry_later(&mut self, now: Instant) {
         if !self.is_idle() {
             self.undone = true;
             return;
@@ -178,22 +178,22 @@ impl Rounds {
     }
 
     /// Records that unknown replicas may be missing. The round then does not count as complete for health.
-    pub fn unsure(&mut self, now: Instant) {
+    pub fn mark_unsure(&mut self, now: Instant) {
         self.unsure = true;
-        self.undone(now);
+        self.retry_later(now);
     }
 
     /// Pieces on this disk have failed or recovered, so the counts of the last round are stale. Another round follows soon.
     pub fn invalidate(&mut self, now: Instant) {
         self.incomplete.get_or_insert(now);
         self.backoff = self.backoff.min(FIRST_BACKOFF);
-        self.unsure(now);
+        self.mark_unsure(now);
     }
 
     /// Records that a peer did not answer a survey.
     pub fn missed(&mut self, now: Instant, peer: NodeId) {
         self.missed.insert(peer);
-        self.unsure(now);
+        self.mark_unsure(now);
     }
 
     /// Concludes a round that has no outstanding requests. Returns whether it ran to its end and all peers answered.
@@ -435,7 +435,7 @@ impl Rounds {
             self.samplings.entry(*from).or_default().peer_holds = root.fingerprint.count;
         }
         let Some(counted) = self.counted.as_ref().filter(|counted| counted.epoch == epoch) else {
-            self.sooner(now);
+            self.schedule_by(now);
             return Answer::Later;
         };
         let differs = |range: &&Range| counted.fingerprint(from, range.prefix) != range.fingerprint;
@@ -450,7 +450,7 @@ impl Rounds {
         let old = now.since(counted.at) >= if blank { BACKOFF } else { self.interval / 4 };
         let counts_soon = !self.held && (self.is_idle() || self.is_reading());
         if prefixes.contains(&Prefix::ROOT) && old && counts_soon {
-            self.sooner(now);
+            self.schedule_by(now);
             return Answer::Later;
         }
         Answer::Differ(prefixes)

@@ -263,8 +263,8 @@ pub fn release(claim: &Claim, facts: &Facts, now: Instant, breaker: bool) -> Res
     if now.since(claim.asked_at) >= valid_for(claim.period) && !Bug::StalePromises.is_planted() {
         return Err(Kept::Stale);
     }
-    let told = |dot: &Dot, worth: &Reference| worth.has_ended() || claim.references.contains(dot);
-    let carried = facts.references.iter().all(|(dot, worth)| told(dot, worth));
+    let is_adopted = |dot: &Dot, worth: &Reference| worth.has_ended() || claim.references.contains(dot);
+    let carried = facts.references.iter().all(|(dot, worth)| is_adopted(dot, worth));
     if carried || Bug::ReferencesLeftBehind.is_planted() { Ok(()) } else { Err(Kept::Referenced) }
 }
 

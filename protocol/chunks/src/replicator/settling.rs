@@ -33,7 +33,7 @@ impl Replicator {
 
     /// Chooses the scope of the pass, counts the ranges outside it, and reads the first page. A store without sums, such as
     /// one on a full disk, is read in full.
-    pub(super) fn summed(&mut self, now: Instant, sums: Option<Sums>) {
+    pub(super) fn handle_sums(&mut self, now: Instant, sums: Option<Sums>) {
         if let Some(sums) = &sums {
             self.scrub.counted(now, sums.chunks);
         }
@@ -41,7 +41,7 @@ impl Replicator {
         let lacks_files = sums.as_ref().is_none_or(|sums| sums.lacks_files);
         let sums = sums.unwrap_or_default();
         if let Some(wait) = sums.next_due {
-            self.grace(now, wait);
+            self.schedule_grace_end(now, wait);
         }
         let surveys_all = self.rounds.is_counting() && self.survey_ranges(now, &sums);
         self.pass.reads_all = std::mem::take(&mut self.pass.must_read_all) || lacks_files;
@@ -65,7 +65,7 @@ impl Replicator {
             self.count_range(range);
         }
         self.pass.scope = scope;
-        self.read(Call::Page, None);
+        self.request_page(Call::Page, None);
     }
 
     /// Whether a peer may have missed the pending copies, and finding them among the settled ones would cost much more.
@@ -113,7 +113,11 @@ impl Replicator {
     /// Whether a piece is garbage that needs no attention before the ordinary grace ends.
     fn only_awaits_grace(&self, holding: &Holding) -> bool {
         let is_planted = Bug::NoGcGrace.is_planted() || Bug::OffersTheDead.is_planted();
-        !holding.kept && !holding.lost && !self.is_over(holding) && self.belongs_here(holding) && !is_planted
+        !holding.kept
+            && !holding.lost
+            && !self.is_past_gc_grace(holding)
+            && self.belongs_here(holding)
+            && !is_planted
     }
 
     fn belongs_here(&self, holding: &Holding) -> bool {

@@ -241,7 +241,7 @@ impl Replicator {
     }
 
     /// Processes a shard that the pass has found, or a copy that is due for coding.
-    pub(super) fn piece(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
+    pub(super) fn process_piece(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
         let Holding { chunk, size, file, kept, live, recovered: in_doubt, age, references, .. } = *holding;
         let is_converted = Redundancy::of(chunk.shard()) == self.rings.redundancy();
         // The row of a lost piece can stay for good, and must not make the piece after it look like a second one.
@@ -333,9 +333,9 @@ impl Replicator {
     }
 
     /// Handles a node's reply to a survey of stripes; `None` means that the request failed.
-    pub(super) fn pieces_told(&mut self, now: Instant, asked: &Asked, told: Option<Inspected>) {
+    pub(super) fn handle_pieces(&mut self, now: Instant, asked: &Asked, reply: Option<Inspected>) {
         let Some(mut survey) = self.stripes.surveys.remove(&asked.sheet) else { return };
-        match told.filter(|told| told.pieces.len() == asked.places.len()) {
+        match reply.filter(|reply| reply.pieces.len() == asked.places.len()) {
             Some(Inspected { pieces, is_full, awaits_disk }) => {
                 for (place, pieces) in asked.places.iter().zip(pieces) {
                     let stripe = &mut survey.subjects[*place].stripe;
@@ -363,15 +363,15 @@ impl Replicator {
                 if !note.is_empty() {
                     self.actions.push_back(Action::Note(note));
                 }
-                self.read_on();
+                self.continue_pass();
             }
-            Purpose::Job(job) => self.job_surveyed(now, job, &subjects.remove(0).stripe),
+            Purpose::Job(job) => self.handle_job_survey(now, job, &subjects.remove(0).stripe),
             Purpose::Losses => self.losses_surveyed(now, &subjects),
             Purpose::Collection => {
                 let is_referred = |stripe: &Stripe| stripe.pieces().any(|(_, piece)| piece.references != 0);
                 let stripes = subjects.iter().map(|subject| &subject.stripe);
                 let kept = stripes.filter(|stripe| !all_answered || is_referred(stripe));
-                self.stripes_known(&kept.map(Stripe::chunk).collect());
+                self.handle_stripe_references(&kept.map(Stripe::chunk).collect());
             }
         }
     }
@@ -424,7 +424,7 @@ impl Replicator {
         let wanted = self.rings.layout(&chunk, self.rings.redundancy()).margin();
         if let Some(chunk) = subject.unreadable.filter(|_| margin >= wanted && !verdict.complete.is_empty()) {
             self.actions.push_back(Action::SetAside { chunk });
-            self.rounds.undone(now);
+            self.rounds.retry_later(now);
         }
         if let Some(item) = subject.at_rest {
             self.count_differences(subject, &item);
@@ -479,7 +479,7 @@ impl Replicator {
             // Nodes answer at different times, so a stripe that is being converted can look unreadable once.
             (tally.margin, tally.unreadable, tally.unreadable_unlisted) = (Some(0), BTreeMap::new(), 0);
             self.rounds.incomplete.get_or_insert(now);
-            self.rounds.unsure(now);
+            self.rounds.mark_unsure(now);
         }
         if is_placement_new && self.rounds.is_sure() && placement == self.rings.placement() {
             self.actions.push_back(Action::Note(Note { surveyed: placement, ..Note::default() }));

@@ -160,14 +160,14 @@ impl Replicator {
     }
 
     /// Handles an owner's reply to a survey; `None` means that the request failed.
-    pub(super) fn surveyed(&mut self, now: Instant, asked: &Asked, holds: Option<Vec<Holds>>) {
+    pub(super) fn handle_survey(&mut self, now: Instant, asked: &Asked, holds: Option<Vec<Holds>>) {
         match &holds {
             None => {
                 self.rounds.missed(now, asked.owner);
                 self.resume.missed(asked.sheet);
             }
             // The two nodes have different rings, so one of them is stale.
-            Some(holds) if holds.contains(&Holds::NotMine) => self.rounds.unsure(now),
+            Some(holds) if holds.contains(&Holds::NotMine) => self.rounds.mark_unsure(now),
             Some(_) => {}
         }
         let Entry::Occupied(mut sheet) = self.survey.sheets.entry(asked.sheet) else { return };
@@ -185,7 +185,7 @@ impl Replicator {
             return;
         }
         let mut found = sheet.remove().chunks;
-        if !self.resumed_sheet(now, asked.sheet, &mut found) {
+        if !self.refill_repair_queue(now, asked.sheet, &mut found) {
             for found in &found {
                 for owner in found.lacks.iter().chain(&found.differs) {
                     if self.rings.is_mine(&found.chunk) {
@@ -193,18 +193,18 @@ impl Replicator {
                     }
                 }
                 for missing in self.judge(found) {
-                    self.plan.lacks(now, &missing);
+                    self.plan.enqueue(now, &missing);
                 }
             }
         }
-        self.read_on();
+        self.continue_pass();
     }
 
     /// Derives the repair work for a chunk from the owners' replies: missing references, and missing replicas.
     pub(super) fn judge(&mut self, found: &Found) -> [Missing; 2] {
         let Found { chunk, size, .. } = *found;
         for owner in &found.has {
-            self.plan.has(chunk, *owner);
+            self.plan.drop_waiting(chunk, *owner);
         }
         let owners = self.rings.owners(&chunk);
         let missing = |nodes: &[NodeId], lack| {

@@ -51,16 +51,16 @@ fn a_chunk_that_nobody_has_is_missing_until_it_is_here_or_nothing_refers_to_it()
         fetches.want(now, lost);
         fetches.end_of_pass();
     }
-    assert_eq!((fetches.which(true), fetches.which(false)), ([lost].into(), [].into()));
+    assert_eq!((fetches.needed_chunks(true), fetches.needed_chunks(false)), ([lost].into(), [].into()));
     assert!(now.since(Instant::ZERO) < 20 * 64 * SECOND, "and not too seldom");
     fetches.end_of_pass();
-    assert_eq!((fetches.which(true), fetches.which(false)), ([lost].into(), [].into()));
+    assert_eq!((fetches.needed_chunks(true), fetches.needed_chunks(false)), ([lost].into(), [].into()));
     fetches.end_of_pass();
     assert!(fetches.wanted.is_empty(), "two passes did not find it lacking");
 
     // The file was deleted just when the disk was lost. The chunk must not be reported as missing for minutes.
     fetches.want(now, lost);
-    while fetches.which(true).is_empty() {
+    while fetches.needed_chunks(true).is_empty() {
         now = fetches.poll_timeout().expect("it is tried again");
         assert_eq!(fetches.next(now), Some(lost));
         fetches.fetched(now, lost, false);
