@@ -56,14 +56,14 @@
 //! | [`sampling`] | how much of a wide difference with a peer is read |
 //! | [`pass`] | what to do with each chunk that a scan finds |
 //! | [`survey`] | which owners lack a local chunk, and which holder sends it first |
-//! | [`plan`] | what is sent next |
+//! | [`repair_queue`] | what is sent next |
 //! | [`fetches`] | which missing chunks are fetched, and which are reported as lost |
 //! | [`doubts`] | when the versions are walked to learn whether an unreadable chunk in doubt is needed |
 //! | [`deletion`] | whose promises are needed to release a surplus copy; garbage collection of unreferenced chunks |
 //! | [`stripes`] | which coded chunks a round surveys, and their margin |
-//! | [`mending`] | how a stripe is converted, repaired and handed off |
-//! | [`resume`] | how work that overflows a queue is counted, and when the scan for it resumes |
-//! | [`calls`] | how answers and finished actions are handled, and how peers are answered |
+//! | [`stripe_jobs`] | how a stripe is converted, repaired and handed off |
+//! | [`overflow`] | how work that overflows a queue is counted, and when the scan for it resumes |
+//! | [`dispatch`] | how answers and finished actions are handled, and how peers are answered |
 //! | [`holding`], [`message`] | the inventory of a disk, and how two nodes compare theirs; the wire format |
 //! | [`rules`] | what the store's transactions check before they mark, promise or collect |
 //! | [`scrub`] | when chunks are hashed again, and chunks that all disks have lost are searched for |
@@ -82,9 +82,9 @@
 //! - Every queue is bounded. A later pass finds the work that did not fit.
 
 mod action;
-mod calls;
 mod deletion;
 pub mod departure;
+mod dispatch;
 mod doubts;
 mod fetches;
 pub mod health;
@@ -93,12 +93,11 @@ mod limits;
 #[cfg(any(test, feature = "test-store"))]
 #[path = "replicator/tests/memory/rows.rs"]
 pub mod memory;
-mod mending;
 pub mod message;
+mod overflow;
 mod pass;
-mod plan;
 mod recheck;
-mod resume;
+mod repair_queue;
 mod rings;
 mod rounds;
 pub mod rules;
@@ -106,6 +105,7 @@ mod sampling;
 mod scrub;
 mod settling;
 mod stand_in;
+mod stripe_jobs;
 mod stripes;
 pub mod sums;
 mod survey;
@@ -118,8 +118,8 @@ use std::time::Duration;
 pub use action::{
     Action, ActionId, Config, Done, Event, Input, LastScrub, Rechecked, Scrubbed, Sent, Unreachable,
 };
-use calls::{Call, Calls};
 use deletion::{Collection, Releases};
+use dispatch::{Call, Calls};
 use doubts::Doubts;
 use fetches::Fetches;
 use health::Rate;
@@ -130,15 +130,15 @@ use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 use kepler_types::view::State;
 pub use limits::Limits;
-use mending::Mending;
 use message::{Held, Item, Question, without_references};
+use overflow::Resume;
 use pass::Pass;
-use plan::{Plan, Step};
 use recheck::Rechecks;
-use resume::Resume;
+use repair_queue::{Plan, Step};
 use rings::Rings;
 use rounds::Rounds;
 use scrub::{Scrub, Search};
+use stripe_jobs::Mending;
 use stripes::Stripes;
 use survey::Survey;
 

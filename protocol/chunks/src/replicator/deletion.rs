@@ -18,7 +18,7 @@ use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 
-use super::calls::{Batch, Call};
+use super::dispatch::{Batch, Call};
 use super::message::{Answer, Holds, MAX_DOTS, Question, Vouch, without_references};
 use super::rules::Claim;
 use super::stripes::{Purpose, Subject};

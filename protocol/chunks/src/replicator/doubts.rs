@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use kepler_types::time::Instant;
 
-use super::calls::Call;
+use super::dispatch::Call;
 use super::{Action, Replicator};
 
 /// The wait after a walk that failed.

@@ -10,7 +10,7 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 
-use super::calls::{Call, List};
+use super::dispatch::{Call, List};
 use super::holding::{Holding, Note, Page, Surplus};
 use super::message::Item;
 use super::sums::PassScope;

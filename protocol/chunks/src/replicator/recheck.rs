@@ -13,7 +13,7 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::time::Instant;
 
 use super::action::Rechecked;
-use super::calls::Call;
+use super::dispatch::Call;
 use super::{Action, Replicator};
 
 /// The wait before the first attempt. It doubles after each attempt that recovers nothing.

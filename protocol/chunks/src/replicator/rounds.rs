@@ -103,7 +103,7 @@ pub(super) struct Rounds {
     next: Instant,
     /// When the last round began.
     last: Instant,
-    /// Whether `resume` is refilling the repair queue. That scan finds the same work as a round, and each round restarts it.
+    /// Whether `overflow` is refilling the repair queue. That scan finds the same work as a round, and each round restarts it.
     /// So until it ends, rounds start only at the regular interval.
     pub(super) held: bool,
     backoff: Duration,

@@ -12,7 +12,7 @@ use kepler_types::planted::Bug;
 use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 
-use super::calls::Call;
+use super::dispatch::Call;
 use super::holding::{Holding, MAX_DEPTH, Note, Prefix};
 use super::message::Item;
 use super::sums::{KeyRange, PassScope, Sums, form_of};

@@ -16,7 +16,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 
-use super::calls::{Asked, Call, SheetId};
+use super::dispatch::{Asked, Call, SheetId};
 use super::health::Health;
 use super::holding::{Holding, Note};
 use super::message::{Inspected, Item, Question};

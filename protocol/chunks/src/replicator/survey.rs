@@ -12,7 +12,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 
 use super::Replicator;
-use super::calls::{Asked, Call, SheetId};
+use super::dispatch::{Asked, Call, SheetId};
 use super::holding::Holding;
 use super::message::{Holds, Item};
 

@@ -18,7 +18,7 @@ use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 
-use super::calls::Call;
+use super::dispatch::Call;
 use super::message::{MAX_DOTS, Question, Vouch};
 use super::rules::{Claim, Kept};
 use super::stripes::{Purpose, Subject};

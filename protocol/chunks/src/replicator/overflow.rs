@@ -13,7 +13,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 
-use super::calls::{Call, List, SheetId};
+use super::dispatch::{Call, List, SheetId};
 use super::holding::{Holding, Note, Page};
 use super::survey::{Found, Lack, Sheet};
 use super::{Action, Replicator};

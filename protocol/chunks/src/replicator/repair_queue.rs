@@ -7,7 +7,7 @@
 //! single replica go first. Small chunks for the same node are batched.
 //!
 //! Invariant: at most [`Limits::wants`] replicas are queued, and [`MAX_STEPS`] steps are in flight. Overflow is counted, and
-//! `resume` scans for it once the queue is half empty. A single replica evicts other entries, and so does an entry with an
+//! `overflow` scans for it once the queue is half empty. A single replica evicts other entries, and so does an entry with an
 //! earlier turn. So these priorities hold across the whole disk.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -21,7 +21,7 @@ use kepler_types::time::Instant;
 use super::Limits;
 use super::health::Health;
 use super::message::Holds;
-use super::resume::{Amount, Overflow};
+use super::overflow::{Amount, Overflow};
 use super::survey::{Lack, Missing, Turn};
 
 /// The limits on transfers and checks in flight, each for one chunk or a batch of small ones: in total, per node, and per
