@@ -111,6 +111,7 @@ impl Census {
         if let Some(new) = self.origins.get(&key) {
             self.whole.add(new);
         }
+        debug_assert_eq!(self.whole.count(), self.origins.len() as u64, "each origin is counted once");
     }
 
     /// The digest of all that is seen.

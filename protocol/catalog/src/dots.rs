@@ -102,6 +102,7 @@ impl Dots {
             self.open_next(storage)?;
         }
         self.last += 1;
+        debug_assert!(self.last <= self.opened, "a dot is recorded as open before it is used");
         Ok(self.dot(self.last))
     }
 
@@ -136,6 +137,7 @@ impl Dots {
             storage.put_record(Table::Catalog, BLOCK_KEY, Some(&block))?;
         }
         self.opened += 1;
+        debug_assert!(self.opened <= self.reserved, "a dot is reserved on disk before it is opened");
         storage.put_record(Table::Open, &to_record(self.dot(self.opened)), Some(&[]))
     }
 

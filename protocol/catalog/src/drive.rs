@@ -118,11 +118,14 @@ impl Catalog {
             self.writes.insert(dot, id);
         }
         self.operations.insert(id, op);
+        debug_assert!(self.writes.len() <= self.operations.len(), "no dot entry outlives its operation");
+        debug_assert!(self.alarms.len() <= self.operations.len(), "no timer outlives its operation");
         Ok(())
     }
 
     /// Removes the requests, timer and dot entry of a finished operation.
     pub(crate) fn retire(&mut self, op: &Operation, id: u64) {
+        debug_assert!(op.command.is_none(), "every command is answered before its operation ends");
         self.forget_requests(op);
         if let Some(at) = op.alarm {
             self.alarms.remove(&(at, id));

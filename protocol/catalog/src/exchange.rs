@@ -131,6 +131,7 @@ impl Catalog {
     }
 
     fn begin_exchange(&mut self, step: &mut Step<'_>) -> Result<()> {
+        debug_assert!(self.exchange.received.is_none(), "the previous exchange has merged all its pages");
         let is_here = |node: &NodeId| self.reachable.as_ref().is_none_or(|members| members.contains(node));
         let due = self.exchange.peers.due(step.now, is_here);
         let Some(peer) = self.rng.choice(due) else { return Ok(()) };

@@ -102,6 +102,7 @@ impl Fence {
     }
 
     pub fn poll_timeout(&self) -> Option<Instant> {
+        debug_assert_eq!(self.reservations.len(), self.expiries.len(), "each reservation expires once");
         let reservation = self.expiries.first().map(|(at, _)| *at);
         let vote = self.vote_expiries.first().map(|(at, _)| *at + VOTES_GATHERED);
         reservation.into_iter().chain(vote).min()

@@ -421,6 +421,7 @@ impl Catalog {
     }
 
     fn request(&mut self, to: NodeId, request: Request, deadline: Instant, purpose: Purpose) -> u64 {
+        debug_assert!(to != self.config.node, "a replica handles its own part without a request");
         let id = self.next_request;
         self.next_request += 1;
         self.requests.insert(id, purpose);

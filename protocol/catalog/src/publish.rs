@@ -303,6 +303,7 @@ impl Catalog {
                 publishing.votes.add(me);
             }
         }
+        debug_assert!(publishing.votes.0.len() <= publishing.acks.0.len(), "every voter has the version");
         let reached = self.has_majority(op, publishing.counted())
             && (op.durability != Durability::All || op.has_all(&publishing.acks));
         let settled = |node: &NodeId| {
@@ -386,6 +387,7 @@ impl Catalog {
         }
         self.relays += 1;
         self.request(to, request, deadline, Purpose::Relay(piece));
+        debug_assert!(self.relays <= self.requests.len(), "every counted relay awaits a response");
     }
 
     pub(crate) fn relay_answer(&mut self, step: &Step<'_>, mut piece: Piece, delivered: bool) {

@@ -175,6 +175,7 @@ impl Search {
             self.names.pop_first();
         }
         self.after = Some(last.clone());
+        debug_assert_eq!(self.names.is_empty(), self.bytes == 0, "the memory budget follows the names");
     }
 }
 

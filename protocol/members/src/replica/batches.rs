@@ -75,6 +75,7 @@ impl Batches {
             return taken.pop().map(|only| alone(route, only));
         }
         let first = taken[0].id;
+        debug_assert!(!self.sent.contains_key(&first), "each pending batch has its own id");
         self.sent.insert(first, taken.iter().map(|one| one.id).collect());
         let request = Request::Batch(taken.into_iter().map(|one| one.request).collect());
         Some(Output::Request { to: route.to, id: CallId::Catalog(first), request, deadline: route.deadline })

@@ -65,6 +65,7 @@ impl Broadcasts {
     pub fn fill(&mut self, out: &mut Vec<u8>, room: usize, most: usize, limit: u32, except: Option<Subject>) {
         /// The packet counts as full once this many updates did not fit.
         const MISSES: usize = 8;
+        debug_assert_eq!(self.entries.len(), self.order.len(), "each update is queued exactly once");
         let (mut taken, mut misses) = (Vec::new(), 0);
         for key in &self.order {
             if taken.len() == most || misses == MISSES {

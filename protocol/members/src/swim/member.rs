@@ -185,6 +185,7 @@ impl Members {
         } else {
             self.dead.remove(&slot);
         }
+        debug_assert!(self.reachable + self.dead.len() <= self.len(), "no member is counted twice");
     }
 
     /// Adds a member whose id is not in the table.
@@ -199,6 +200,7 @@ impl Members {
             Slot::try_from(self.slots.len() - 1).expect("the table is bounded")
         };
         self.order.insert(at, (id, slot));
+        debug_assert_eq!(self.order.len() + self.free.len(), self.slots.len(), "a slot is used or free");
         self.recount(slot, None, Some(state));
         slot
     }

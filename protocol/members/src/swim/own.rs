@@ -100,6 +100,7 @@ impl Swim {
         if self.stopped {
             return;
         }
+        debug_assert!(statement.state != State::Suspect, "peers reject a node that suspects itself");
         let previous = self.me.statement();
         statement.incarnation = (statement.incarnation.max(previous.incarnation) + 1).min(MAX_INCARNATION);
         let (was, state) = (previous.state, statement.state);

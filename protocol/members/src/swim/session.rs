@@ -75,6 +75,7 @@ impl Nonces {
             self.ends.remove(&(old.until, nonce));
         }
         self.ends.insert((until, nonce));
+        debug_assert_eq!(self.asked.len(), self.ends.len(), "each nonce expires exactly once");
         nonce
     }
 

@@ -56,6 +56,7 @@ impl Suspicions {
         (least, most): (Duration, Duration),
         others: usize,
     ) {
+        debug_assert!(least <= most, "confirmations can only shorten a suspicion");
         if self.open.contains_key(&slot) {
             return;
         }
@@ -127,6 +128,7 @@ impl Suspicions {
 
     /// When the next timer expires.
     pub fn next(&self) -> Option<Instant> {
+        debug_assert_eq!(self.open.len(), self.deadlines.len(), "each suspicion has exactly one timer");
         self.deadlines.first().map(|(at, _)| *at)
     }
 }

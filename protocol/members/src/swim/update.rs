@@ -203,6 +203,7 @@ impl Swim {
     pub(super) fn expire_suspicion(&mut self, now: Instant, slot: Slot) {
         let member = self.members.get(slot).and_then(|m| Some((m, m.accused?)));
         let Some((member, accused)) = member else { return self.suspicions.end(slot) };
+        debug_assert_eq!(accused.verdict, State::Suspect, "only a suspect has a running timer");
         let trusted = member.session.as_ref().map(|s| s.answered + self.trust_window());
         // Compare instants, which are whole microseconds. A suspicion postponed until `now` would be due again in an
         // endless loop.

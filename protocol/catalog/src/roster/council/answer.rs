@@ -259,6 +259,7 @@ impl Council {
 
     /// Stores the acceptor's state before its promise or acceptance is sent. A rejected ballot gets `Outbid`.
     fn vote(&mut self, storage: &mut dyn Storage, vote: Result<Answer, Ballot>) -> Result<Answer> {
+        debug_assert!(self.roster().is_some_and(|it| it.number == self.acceptor.base), "the base is current");
         if vote.is_ok() && !Bug::ForgetPromises.is_planted() {
             let acceptor = self.acceptor.clone();
             self.put(storage, ACCEPTOR, &acceptor)?;

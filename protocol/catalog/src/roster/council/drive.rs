@@ -70,6 +70,7 @@ impl Council {
         floor: Option<Seen>,
     ) -> Result<()> {
         let before = self.held.take();
+        debug_assert!(before.iter().all(|old| old.number() <= decided.roster.number), "no roster is undone");
         let held = Held::new(decided, before);
         self.confirmation = None;
         self.erase(storage, &[ACCEPTOR, FLOOR, CONFIRMATION])?;

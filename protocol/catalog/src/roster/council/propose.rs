@@ -209,6 +209,7 @@ impl Council {
         let me = self.config.node;
         let ballot = Ballot { counter, node: me };
         let proposer = Proposer::new(base, ballot, change.clone(), members, self.now + ATTEMPT_TIMEOUT);
+        debug_assert!(proposer.members.contains(&me), "only a member proposes the next roster");
         for to in proposer.members.iter().filter(|id| **id != me) {
             let change = change.clone();
             self.send(*to, Kind::Prepare(ballot), Question::Prepare { base, ballot, change });
@@ -241,6 +242,7 @@ impl Council {
             return Ok(());
         };
         let me = self.config.node;
+        debug_assert_eq!(self.acceptor.base, base, "both phases of a ballot decide the same roster");
         for to in members.into_iter().filter(|id| *id != me) {
             let question = Question::Accept { base, ballot, change: change.clone(), fresh };
             self.send(to, Kind::Accept(ballot), question);
@@ -259,6 +261,7 @@ impl Council {
         if let (Some(attempt), Some(held)) = (self.proposing.attempt.take(), &self.held)
             && held.number() == self.acceptor.base
         {
+            debug_assert_eq!(attempt.base, held.number(), "a change applies to the roster that decided it");
             let decided = Decided::after(held.roster(), &attempt.change);
             self.adopt(storage, decided, None)?;
             self.news.decider = true;

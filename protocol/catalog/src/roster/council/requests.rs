@@ -143,6 +143,7 @@ impl News {
 
 impl Council {
     pub(super) fn send(&mut self, to: NodeId, kind: Kind, question: Question) -> bool {
+        debug_assert!(to != self.config.node, "a council handles its own part without a request");
         let Some(id) = self.pending.begin(self.now, to, kind) else { return false };
         let request = Request {
             number: self.number().unwrap_or(0),
