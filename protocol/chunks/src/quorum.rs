@@ -314,6 +314,8 @@ impl Placement {
             let until = now + ATTEMPT_TIMEOUT;
             let first = Attempt { state: State::Slow, failures: 0, moved: self.started, is_lagging: false };
             let attempt = self.attempts.entry(node).or_insert(first);
+            debug_assert!(attempt.state != State::Acked, "a node is retried after its acknowledgement");
+            debug_assert!(attempt.failures <= RETRIES, "a node is retried too often");
             attempt.state = State::Waiting(until);
             self.transmits.push_back(node);
         }

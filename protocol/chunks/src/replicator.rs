@@ -325,6 +325,7 @@ impl Replicator {
     }
 
     fn ask(&mut self, to: NodeId, question: Question, deadline: Duration, call: Call) {
+        debug_assert!(to != self.config.node, "the replicator sends a request to itself");
         self.act(call, |id| Action::Ask { id, to, question, deadline });
     }
 
@@ -351,6 +352,7 @@ impl Replicator {
 
     /// Queues all actions that can start now.
     fn pump(&mut self, now: Instant) {
+        debug_assert!(self.serving <= dispatch::MAX_SERVING, "too many peer requests wait for the store");
         if !self.rings.is_known() {
             return;
         }

@@ -99,6 +99,7 @@ impl Placed {
     }
 
     pub(crate) fn shards(now: Instant, id: ChunkId, scheme: Scheme, acked: Vec<NodeId>) -> Self {
+        debug_assert!(acked.len() >= scheme.data(), "a coded write succeeds with fewer than k shards");
         let needs_review = acked.len() < scheme.width();
         Self { id, acked, scheme: Some(scheme), owed: Vec::new(), progressed: Some(now), needs_review }
     }

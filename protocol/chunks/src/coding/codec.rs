@@ -60,6 +60,7 @@ pub fn encode(chunk: &Chunk, scheme: Scheme) -> Vec<Chunk> {
         coder.encode(&sources, &mut blocks).expect("k and m blocks of one length");
         parity.iter_mut().zip(blocks).for_each(|(payload, block)| payload.extend_from_slice(block));
     }
+    debug_assert!(payloads.iter().all(|payload| payload.len() == length), "shards differ in length");
     scheme.shards().zip(payloads).map(|(shard, bytes)| Chunk::seal(chunk.id(), size, shard, bytes)).collect()
 }
 

@@ -268,6 +268,7 @@ impl Placement {
         if !self.layout.is_full() || !slots.iter().all(|slot| self.stripe.has_answered(&slot.node)) {
             return self.end(Outcome::Copies);
         }
+        debug_assert!(holders.len() < slots.len(), "the write would wait without a shard to send");
         self.is_sending = true;
         for slot in slots.iter().filter(|slot| slot.held.is_none()) {
             self.open.insert(slot.node, Awaited { moved: now, backlog: 0, is_suspect: false });
@@ -276,6 +277,7 @@ impl Placement {
     }
 
     fn end(&mut self, outcome: Outcome) {
+        debug_assert!(self.outcome.is_none(), "a placement ends twice");
         self.open.clear();
         self.transmits.clear();
         self.outcome = Some(outcome);

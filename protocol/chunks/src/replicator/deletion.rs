@@ -194,6 +194,7 @@ impl Replicator {
         if !releases.under_way.is_empty() || releases.candidates.is_empty() {
             return;
         }
+        debug_assert!(releases.known.len() == releases.candidates.len(), "the release queue is out of sync");
         let (mut chunks, mut bytes) = (Vec::new(), 0);
         while chunks.len() < releases.limits.release_batch
             && let Some((chunk, size)) =
@@ -390,6 +391,7 @@ impl Replicator {
 
     /// Ends the batch. The store has examined `decided`, and deleted `chunks` of them.
     pub(super) fn handle_collected(&mut self, decided: &[ChunkId], chunks: u64, bytes: u64) {
+        debug_assert!(matches!(self.collection.batch, Collecting::Deciding), "two collections overlap");
         self.collection.batch = Collecting::Nothing;
         self.releases.collected(decided);
         if chunks > 0 {

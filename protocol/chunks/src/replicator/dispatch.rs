@@ -16,7 +16,7 @@ use super::rules::Kept;
 use super::{Action, ActionId, Done, Event, Replicator, Sent};
 
 /// The maximum number of peer requests that wait for the store.
-const MAX_SERVING: usize = 1024;
+pub(super) const MAX_SERVING: usize = 1024;
 
 /// The number of a batch of releases. Replies that belong to an earlier batch are ignored.
 pub(super) type Batch = u64;

@@ -107,6 +107,7 @@ impl Fetches {
         let room = self.wanted.len() < self.limits.fetches || self.make_room();
         if room {
             self.wanted.insert(chunk, Fetch { due: now, tries: 0, under_way: false, passes: 0, found: true });
+            debug_assert!(self.wanted.len() <= self.limits.fetches, "the fetch queue exceeds its limit");
         }
         room
     }
@@ -114,6 +115,7 @@ impl Fetches {
     /// Evicts a chunk that no version needs, or else one that is reported as lost.
     fn make_room(&mut self) -> bool {
         if let Some(chunk) = self.unneeded.pop_first() {
+            debug_assert!(!self.in_vain.contains(&chunk), "an unneeded chunk is reported as lost");
             self.wanted.remove(&chunk);
             return true;
         }

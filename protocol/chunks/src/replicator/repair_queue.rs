@@ -157,6 +157,7 @@ impl Plan {
 
     /// Stores an entry, and adds it to its target's queue if it is waiting.
     fn put(&mut self, chunk: ChunkId, to: NodeId, want: Want) {
+        debug_assert!(want.tries < MAX_TRIES, "a transfer without retries left is queued");
         if want.state == State::Waiting {
             self.queues.entry(to).or_default().insert(key_of(chunk, &want));
         }
@@ -164,6 +165,7 @@ impl Plan {
     }
 
     fn dequeue(&mut self, to: NodeId, key: &Key) {
+        debug_assert!(self.queues.get(&to).is_some_and(|queue| queue.contains(key)), "not in the queue");
         if let Some(queue) = self.queues.get_mut(&to) {
             queue.remove(key);
             if queue.is_empty() {
@@ -179,6 +181,7 @@ impl Plan {
             self.dequeue(to, &key_of(chunk, &want));
         }
         change(&mut want);
+        debug_assert!(want.state == self.wants[&(chunk, to)].state, "an update has changed the state");
         self.put(chunk, to, want);
     }
 
@@ -259,7 +262,9 @@ impl Plan {
         }
         self.last_step += 1;
         let step = self.last_step;
+        debug_assert!(!chunks.is_empty(), "a step without chunks would never end");
         self.steps.insert(step, (to, chunks.len()));
+        debug_assert!(self.steps.len() <= MAX_STEPS, "too many steps are in flight");
         for key in keys {
             self.dequeue(to, &key);
             if let Some(want) = self.wants.get_mut(&(key.3, to)) {

@@ -256,6 +256,7 @@ impl Rounds {
     }
 
     fn open(&mut self, now: Instant, epoch: u64, list: Option<Differences>) {
+        debug_assert!(self.is_idle(), "a pass overlaps another pass or a comparison");
         // Until it ends, nothing is due.
         self.next = now + self.interval;
         self.pass = Some(Pass { epoch, began: now, list, summaries: BTreeMap::new() });

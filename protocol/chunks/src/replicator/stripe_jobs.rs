@@ -107,6 +107,7 @@ impl Mending {
         }
         self.delayed.insert((due, key));
         self.waiting.insert(key.3, Waiting { key, due, subject });
+        debug_assert!(self.waiting.len() <= self.limits.stripe_jobs, "the job queue exceeds its limit");
     }
 
     fn forget(&mut self, chunk: &ChunkId) -> Option<Waiting> {
@@ -126,6 +127,7 @@ impl Mending {
             return None;
         }
         let is_free = |key: &&Key| self.running.values().all(|job| job.subject.stripe.chunk() != key.3);
+        debug_assert!(self.waiting.len() == self.ready.len() + self.delayed.len(), "the job index is stale");
         let chunk = self.ready.iter().find(is_free)?.3;
         let subject = self.forget(&chunk)?.subject;
         self.last += 1;
@@ -311,6 +313,7 @@ impl Replicator {
             return;
         };
         let (chunk, slots) = (*chunk, slots.clone());
+        debug_assert!(!slots.is_empty(), "a piece would be released without promises");
         let Some(dots) = dots else { return self.end_job(now, number) };
         let parts: Vec<&[Dot]> = if dots.is_empty() { vec![&[]] } else { dots.chunks(MAX_DOTS).collect() };
         for Slot { node, piece, .. } in &slots {

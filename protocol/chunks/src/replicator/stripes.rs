@@ -320,6 +320,7 @@ impl Replicator {
         }
         self.stripes.last_survey += 1;
         let (sheet, outstanding) = (self.stripes.last_survey, questions.len());
+        debug_assert!(outstanding > 0, "a survey without requests would never end");
         for (owner, places) in questions {
             let chunks: Vec<ChunkId> = places.iter().map(|place| subjects[*place].stripe.chunk()).collect();
             let call = Call::Pieces(Asked { sheet, owner, places });

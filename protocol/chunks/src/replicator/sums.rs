@@ -203,6 +203,7 @@ impl LeafSums {
                 last = last.min(other.first - 1);
             }
         }
+        debug_assert!((first..=last).contains(&key), "a new range misses the key that it is for");
         self.0.push(KeyRange { first, last, form, fingerprint: Fingerprint::default(), bytes: 0 });
         self.0.len() - 1
     }
