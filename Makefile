@@ -82,7 +82,7 @@ check: ## The quick part of it: formatting, lints, unit tests
 
 client: ## The client's tests that need no node and nothing of Linux
 	$(CARGO) test --locked --no-fail-fast --lib $(addprefix --package=kepler-,sync requests terminal $(UNIX_CRATES))
-	$(CARGO) test --locked --no-fail-fast --package=kepler $(addprefix --test=,lost_answers no_node refusals several_nodes)
+	$(CARGO) test --locked --no-fail-fast --package=kepler --test=commands -- lost_answers:: no_node:: refusals:: several_nodes::
 # Their tests use symbolic links and modes.
 client: UNIX_CRATES = $(if $(filter Windows_NT,$(OS)),,local transfer folder-sync)
 

@@ -1,7 +1,5 @@
 //! Several addresses: what one node does not answer the next one is asked, and no write is repeated blindly.
 
-mod http;
-
 use std::process::Output;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
@@ -9,7 +7,7 @@ use std::sync::{Arc, Mutex};
 use assert_cmd::Command;
 use kepler_protocol::chunk::{ChunkId, Codec};
 
-use self::http::{Answer, Request};
+use crate::http::{self, Answer, Request};
 
 /// An address at which nobody listens.
 fn nobody() -> String {

@@ -1,13 +1,11 @@
 //! A node's refusals are explained in the terms of the command line, and keep their exit codes.
 
-mod http;
-
 use std::path::Path;
 
 use assert_cmd::Command;
 use serde_json::{Value, json};
 
-use self::http::Answer;
+use crate::http::{self, Answer};
 
 fn answer(status: u16, body: &Value) -> Answer {
     let body = body.to_string();

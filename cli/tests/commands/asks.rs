@@ -1,7 +1,5 @@
 //! Before something is replaced a person at a terminal is asked; scripts are not.
 
-mod http;
-
 use std::io::Write as _;
 use std::path::Path;
 use std::process::{Command, Stdio};
@@ -10,7 +8,7 @@ use std::sync::{Arc, Mutex};
 use assert_cmd::cargo::cargo_bin;
 use kepler_protocol::chunk::{ChunkId, Codec};
 
-use self::http::Answer;
+use crate::http::{self, Answer};
 
 /// Stores a file of a name that there is, at a terminal or not, and returns the conditions that were sent.
 fn conditions(folder: &Path, terminal: bool, answer: &str, flags: &str) -> Vec<String> {

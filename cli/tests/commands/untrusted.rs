@@ -1,7 +1,5 @@
 //! A gateway that lies, breaks off or redirects is caught, and what was fetched before is resumed.
 
-mod http;
-
 use std::collections::BTreeMap;
 use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
@@ -13,7 +11,7 @@ use bytes::Bytes;
 use kepler_protocol::chunk::{Chunk, Codec};
 use kepler_protocol::manifest::Builder;
 
-use self::http::Answer;
+use crate::http::{self, Answer};
 
 /// What the gateway does instead of the truth.
 #[derive(Clone, Copy, Debug, PartialEq)]

@@ -1,14 +1,12 @@
 //! `kepler cluster leave` says why a node has cancelled its leave.
 
-mod http;
-
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use assert_cmd::Command;
 use kepler_protocol::api::{Bandwidth, DiskState, DiskStatus, NodeHealth, QueueStatus, StorageStatus};
 use serde_json::json;
 
-use self::http::Answer;
+use crate::http::{self, Answer};
 
 /// Returns the error for a node that stays. Its second disk is `ok` in the first `stale_reports` reports, then missing.
 fn leave_error(stale_reports: u32) -> String {

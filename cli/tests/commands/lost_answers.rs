@@ -1,14 +1,12 @@
 //! A command whose change gets a proxy's 504 exits with 5, says that the outcome is unknown, and does not repeat the change.
 
-mod http;
-
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
 use assert_cmd::Command;
 use serde_json::{Value, json};
 
-use self::http::Answer;
+use crate::http::{self, Answer};
 
 fn answer(status: u16, body: String) -> Answer {
     Answer {
