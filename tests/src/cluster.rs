@@ -3,7 +3,7 @@
 //! Nothing here knows how a node works inside: it starts the binaries, speaks their public API
 //! and looks at their disks.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::fs::File;
 use std::net::{IpAddr, Ipv4Addr, TcpListener, UdpSocket};
 use std::os::fd::OwnedFd;
@@ -453,20 +453,29 @@ impl Cluster {
         Ok(self.nodes.last_mut().expect("just pushed"))
     }
 
-    /// Waits until every running node is ready and sees every running node alive.
+    /// Waits until every running node is ready, sees every running node alive, and has the same roster.
+    ///
+    /// Use it after a start. "Alive" alone may describe the killed process, and a node is ready before all have admitted it.
     pub async fn settle(&self) -> Result<()> {
         let running: Vec<&Node> = self.nodes.iter().filter(|n| n.child.is_some()).collect();
         let settled = eventually("the cluster settles", async || {
+            // Readiness comes first, so that no roster is read before the last admission.
             for node in &running {
                 if !node.is_ready().await {
                     return false;
                 }
-                let seen = node.statuses().await;
-                if running.iter().any(|other| seen.get(&other.id) != Some(&api::Status::Alive)) {
+            }
+            let mut rosters = BTreeSet::new();
+            for node in &running {
+                let Ok(seen) = node.json::<api::Cluster>("/v1/cluster").await else { return false };
+                let alive = seen.members.iter().filter(|member| member.status == api::Status::Alive);
+                let alive: BTreeSet<&str> = alive.map(|member| member.id.as_str()).collect();
+                if running.iter().any(|other| !alive.contains(other.id.as_str())) {
                     return false;
                 }
+                rosters.insert(seen.roster.as_ref().map(|roster| roster.number));
             }
-            true
+            rosters.len() <= 1
         });
         settled.await.inspect_err(|_| self.print_logs())
     }

@@ -218,11 +218,7 @@ async fn the_only_one_that_stays_takes_writes_while_the_others_leave() -> Result
     }
     wipe(&cluster.nodes[2].data)?;
     cluster.nodes[2].start()?;
-    eventually("the blank one is back", async || {
-        let seen = [cluster.nodes[0].sees("node-c").await, cluster.nodes[1].sees("node-c").await];
-        seen == [Some(api::Status::Alive); 2]
-    })
-    .await?;
+    cluster.settle().await?;
     for leaving in [0, 1] {
         let (status, text) = leave(&cluster.nodes[leaving], "?fewer_copies=1").await?;
         ensure!(status == StatusCode::ACCEPTED, "{status} {text}");
