@@ -55,6 +55,7 @@ const TIDY_EVERY: Duration = Duration::from_secs(5);
 #[derive(Debug)]
 enum Command {
     Health(oneshot::Sender<NodeHealth>),
+    StandInBytes(oneshot::Sender<Option<u64>>),
     /// An operator steers repair or the scrub, or the disks have changed.
     Steer(Input, oneshot::Sender<()>),
     Leave {
@@ -89,6 +90,11 @@ impl Handle {
     /// How healed this node is; without its replication queue.
     pub async fn health(&self) -> Option<NodeHealth> {
         self.ask(Command::Health).await
+    }
+
+    /// See [`Replicator::stand_in_bytes`].
+    pub async fn stand_in_bytes(&self) -> Option<u64> {
+        self.ask(Command::StandInBytes).await?
     }
 
     /// Whether copies that peers bring are taken: not by who leaves.
@@ -332,6 +338,9 @@ impl Driver {
         match command {
             Command::Health(answer) => {
                 let _ = answer.send(self.health().await);
+            }
+            Command::StandInBytes(answer) => {
+                let _ = answer.send(self.machine.stand_in_bytes(now));
             }
             Command::Steer(input, done) => {
                 self.machine.handle(now, input);

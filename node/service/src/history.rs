@@ -36,7 +36,7 @@ use std::time::Duration;
 
 use kepler_api::HistoryStatus;
 use kepler_base::clock::wall_clock;
-use kepler_replication::Handles;
+use kepler_replication::{Handles, replicator};
 
 use self::buckets::Buckets;
 use self::leases::Leases;
@@ -70,6 +70,7 @@ pub(crate) struct Base {
     pub leases: Arc<Leases>,
     pub members: Arc<Members>,
     pub admission: Arc<Admission>,
+    pub replicator: replicator::Handle,
     pub limits: Limits,
 }
 

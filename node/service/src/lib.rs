@@ -270,8 +270,13 @@ impl Services {
             keys: keys.clone(),
             records: records.clone(),
         };
-        let cluster =
-            Arc::new(Cluster::new(handles, catalog.clone(), replicator, sources, config.forget_after));
+        let cluster = Arc::new(Cluster::new(
+            handles,
+            catalog.clone(),
+            replicator.clone(),
+            sources,
+            config.forget_after,
+        ));
         let invitations = Invitations::new(
             handles,
             cluster.clone(),
@@ -290,6 +295,7 @@ impl Services {
             leases,
             members: members.clone(),
             admission: admission.clone(),
+            replicator,
             limits: config.limits,
         };
         let history = Arc::new(History::new(base.clone()));

@@ -1,7 +1,7 @@
 //! Whether a node that is short of space may evict history.
 //!
 //! An eviction ends versions on every member, so it must help. A node that is too small for its share gains nothing: repair
-//! fills the freed space with the chunks that the node still lacks.
+//! fills the freed space with the chunks that the node still lacks. Nor may a node evict for space that it gets back anyway.
 
 use std::collections::BTreeMap;
 
@@ -11,6 +11,12 @@ use kepler_types::node_id::NodeId;
 use kepler_types::wire::Load;
 
 use crate::disks::LITTLE;
+
+/// The part of a node's `shortage` that would remain without its
+/// [stand-in bytes](crate::replicator::Replicator::stand_in_bytes). While those are unknown, they may explain all of it.
+pub fn own_shortage(shortage: u64, stand_in_bytes: Option<u64>) -> u64 {
+    stand_in_bytes.map_or(0, |bytes| shortage.saturating_sub(bytes))
+}
 
 /// The bytes of history that must be evictable before the node `me` evicts any; `None` if that cannot be told.
 ///
@@ -22,7 +28,7 @@ pub fn least_evictable(
     shortage: u64,
     loads: &BTreeMap<NodeId, Load>,
 ) -> Option<u64> {
-    if is_large_member_silent(roster, loads) || stands_in(roster, me, loads) {
+    if is_large_member_silent(roster, loads) {
         return None;
     }
     let mut shares = fitting::shares(roster);
@@ -40,13 +46,6 @@ pub fn least_evictable(
         return Some(lacking as u64);
     }
     Some((lacking + shortage as f64 / own_share) as u64)
-}
-
-/// Whether `me` may be full of chunks that belong to a silent member of over twice its size. They leave when that returns.
-fn stands_in(roster: &Roster, me: NodeId, loads: &BTreeMap<NodeId, Load>) -> bool {
-    let own = roster.members.get(&me).map_or(0, |entry| entry.capacity);
-    let mut silent = roster.members.iter().filter(|(node, _)| !loads.contains_key(node));
-    roster.members.len() > roster.pieces() && silent.any(|(_, entry)| entry.capacity / 2 > own)
 }
 
 /// Whether a silent member is over twice as large as all that answered. It alone may know how much the store holds.
@@ -118,8 +117,11 @@ mod tests {
     }
 
     #[test]
-    fn a_small_member_that_stands_in_for_a_large_one_evicts_nothing() {
-        assert_eq!(least(&[FULL, LARGE, LARGE, (1_000, None)]), None);
+    fn stand_in_bytes_are_no_reason_to_evict() {
+        assert_eq!(own_shortage(50, None), 0);
+        assert_eq!(own_shortage(50, Some(200)), 0);
+        assert_eq!(own_shortage(50, Some(20)), 30);
+        assert_eq!(own_shortage(50, Some(0)), 50);
     }
 
     #[test]

@@ -5,9 +5,10 @@ use kepler_protocol::api::{Health, HealthStatus, NodeStatus, Problem};
 use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
 use reqwest::StatusCode;
 
-use super::healing::{MIB, with};
+use super::coding::operators::run;
+use super::healing::{MIB, with, write};
 use super::operations::kepler;
-use super::waits::until_counted;
+use super::waits::{try_eventually, until_counted};
 
 /// Bytes of the chunks on a node's disk, of files of their own and by its own word.
 async fn held(node: &Node) -> Result<(u64, u64)> {
@@ -133,6 +134,60 @@ async fn a_node_that_is_too_small_evicts_no_history() -> Result<()> {
     eventually("health says that it is too small", async || {
         let health = node.json::<Health>("/v1/health").await;
         health.is_ok_and(|health| health.reasons.iter().any(|why| why.contains("too small")))
+    })
+    .await
+}
+
+/// Waits until each of these nodes has decided anew whether to evict. Returns how many versions they have evicted.
+async fn evicted_after_a_sweep(nodes: &[Node]) -> Result<f64> {
+    let waiting = nodes.iter().map(async |node| {
+        let swept_at = async || node.metric("kepler_task_last_success_timestamp", "history-sweep").await;
+        // The first step to end may have measured the disk before this call.
+        for _ in 0..2 {
+            let before = swept_at().await?;
+            try_eventually("the sweep has run", async || Ok(swept_at().await? > before)).await?;
+        }
+        node.metric("kepler_history_evicted_total", "").await
+    });
+    Ok(futures::future::try_join_all(waiting).await?.iter().sum())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn an_outage_that_fills_the_other_machines_evicts_no_history_but_new_files_do() -> Result<()> {
+    const CAPACITY: u64 = 6 * MIB as u64;
+    const SIZE: usize = MIB / 8;
+    let settings = with(&[("HISTORY_DAYS", "7"), ("CAPACITY", "6MiB"), ("HANDOFF_GRACE_SECS", "6")]);
+    let mut cluster = Cluster::start_with(3, &settings).await?;
+    run(&cluster.nodes[0], 0, "cluster redundancy 2 --wait").await?;
+    run(&cluster.nodes[0], 0, "history --keep 7d --min 0").await?;
+    // Two copies of these fill three quarters of the machines.
+    write(&cluster, "kept", 24, SIZE).await?;
+    write(&cluster, "deleted", 30, SIZE).await?;
+    run(&cluster.nodes[0], 0, "rm -r --force deleted").await?;
+    let is_short = async |node: &Node| anyhow::Ok(held(node).await?.1 > CAPACITY - CAPACITY / 20);
+
+    cluster.nodes[2].kill();
+    for node in &cluster.nodes[..2] {
+        try_eventually("repair has filled the node", async || is_short(node).await).await?;
+    }
+    ensure!(evicted_after_a_sweep(&cluster.nodes[..2]).await? == 0.0, "during the outage");
+
+    // The first node restarts as well, so only its disk tells it of the outage.
+    cluster.nodes[0].kill();
+    cluster.nodes[0].start()?;
+    cluster.nodes[2].start()?;
+    cluster.settle().await?;
+    for node in &cluster.nodes {
+        try_eventually("the copies are handed back", async || Ok(!is_short(node).await?)).await?;
+    }
+    ensure!(evicted_after_a_sweep(&cluster.nodes).await? == 0.0, "after the return");
+
+    let mut number = 1_000;
+    try_eventually("new files evict history", async || {
+        number += 1;
+        cluster.nodes[0].try_put(&format!("new/{number}"), "", random_bytes(number, SIZE)).await?;
+        let evicted = cluster.nodes.iter().map(|node| node.metric("kepler_history_evicted_total", ""));
+        Ok(futures::future::try_join_all(evicted).await?.iter().any(|versions| *versions > 0.0))
     })
     .await
 }

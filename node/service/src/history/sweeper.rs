@@ -13,7 +13,7 @@ use kepler_records::history::home;
 use kepler_records::history::schedule::{Schedule, Situation, Space};
 use kepler_records::history::steady_clock::Believed;
 use kepler_records::history::sweep::{Conditions, Pass, Report, sweep_by};
-use kepler_store::DatabaseError;
+use kepler_store::{DatabaseError, Usage};
 use kepler_types::level;
 use kepler_types::quota::Quota;
 use kepler_types::time::UnixMillis;
@@ -100,10 +100,10 @@ impl Sweeper {
         let store = &self.base.handles.store;
         let is_sweeper = self.base.names.looks_after(&home());
         let (believed, _) = self.clock.read().await?;
-        let had_outage = store.disks().has_outage();
-        let usage = store.space().usage().await?;
-        let (capacity, has_outage) = (store.space().capacity(), had_outage || store.disks().has_outage());
-        let shortage = Space { room: usage.room(), disks: usage.capacity, capacity, has_outage }.shortage();
+        let (usage, mut shortage) = self.usage_and_shortage().await?;
+        if shortage > 0 {
+            shortage = self.own_shortage().await?;
+        }
         if !is_sweeper && shortage == 0 {
             failed.0.clear();
             return Ok(());
@@ -133,6 +133,24 @@ impl Sweeper {
         };
         failed.record(pass, result.is_err());
         result
+    }
+
+    /// See [`eviction::own_shortage`].
+    async fn own_shortage(&self) -> Result<u64, WriteError> {
+        let stand_in_bytes = self.base.replicator.stand_in_bytes().await;
+        // An earlier measurement may include pieces that were handed back before the replicator answered.
+        let (_, shortage) = self.usage_and_shortage().await?;
+        Ok(eviction::own_shortage(shortage, stand_in_bytes))
+    }
+
+    /// Measures the disks, and their [`Space::shortage`].
+    async fn usage_and_shortage(&self) -> Result<(Usage, u64), WriteError> {
+        let store = &self.base.handles.store;
+        let had_outage = store.disks().has_outage();
+        let usage = store.space().usage().await?;
+        let has_outage = had_outage || store.disks().has_outage();
+        let capacity = store.space().capacity();
+        Ok((usage, Space { room: usage.room(), disks: usage.capacity, capacity, has_outage }.shortage()))
     }
 
     async fn run(&self, pass: Pass, believed: Believed, agenda: &mut Agenda) -> Result<Report, WriteError> {

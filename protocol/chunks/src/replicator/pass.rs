@@ -22,6 +22,10 @@ use super::{Action, Event, Replicator};
 pub(super) struct Counts {
     pub(super) kept: u64,
     pub(super) surplus: u64,
+    /// See [`Replicator::stand_in_bytes`].
+    pub(super) stand_in_bytes: u64,
+    /// The epoch of the rings when the pass began.
+    pub(super) epoch: Option<u64>,
     /// Pieces that are needed and marked as unreadable.
     pub(super) unreadable: u64,
     /// Whether a piece that is needed has no readable file.
@@ -80,6 +84,7 @@ impl Pass {
 impl Replicator {
     pub(super) fn begin_pass(&mut self) {
         (self.pass.counting, self.pass.last, self.pass.last_stripe) = Default::default();
+        self.pass.counting.epoch = Some(self.rings.epoch());
         self.fetches.begin_pass();
         self.releases.counted.clear();
         self.collection.candidates.clear();
@@ -177,6 +182,7 @@ impl Replicator {
             self.count_awaited(&chunk, 1, size);
         }
         self.count_unconverted(holding);
+        self.count_stand_in(holding, mine);
         if self.rings.is_striped(holding) {
             return self.piece(now, holding, note);
         }

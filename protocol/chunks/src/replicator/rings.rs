@@ -245,6 +245,11 @@ impl Rings {
         self.roster.as_ref().map(|roster| roster.number)
     }
 
+    /// The roster, once this node has been admitted.
+    pub const fn roster(&self) -> Option<&Roster> {
+        self.roster.as_ref()
+    }
+
     /// When the first that is absent loses its place.
     pub fn next_given_up(&self) -> Option<Instant> {
         self.absent.values().min().map(|since| *since + self.delay)

@@ -1,12 +1,20 @@
-//! Whether repair may hand the chunks of absent members to the others.
+//! Standing in for absent members: whether repair may hand their chunks to the others, and how much space those take.
 //!
 //! A small member must keep its room for new writes. If repair filled it with old chunks, most of those would still lack a
 //! copy, and every write would be refused.
 
 use std::collections::BTreeSet;
+use std::time::Duration;
 
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
+use kepler_types::time::Instant;
+
+use super::Replicator;
+use super::holding::Holding;
+
+/// Pieces that are still out of place this long after the last outage wait for a full owner, and may stay for good.
+const HANDED_BACK_WITHIN: Duration = Duration::from_secs(24 * 3_600);
 
 /// Whether the other members can take the places of `absent`. `most_held` is the most bytes that any one member holds.
 pub(super) fn can_replace(roster: &Roster, absent: &BTreeSet<NodeId>, most_held: u64) -> bool {
@@ -21,6 +29,43 @@ pub(super) fn can_replace(roster: &Roster, absent: &BTreeSet<NodeId>, most_held:
     }
     // Members of similar size repair as far as their room goes. Much smaller ones begin only if half of it stays free.
     roster.scarce_space_without(&unused, roster.pieces()).is_none_or(|left| most_held <= left / 2)
+}
+
+/// Whether a member's share of the chunks grows while another one is away. It cannot if each has a copy of every chunk.
+fn shares_can_grow(roster: &Roster) -> bool {
+    roster.scheme_in_use().is_some() || roster.members.len() - roster.witnesses().count() > roster.copies()
+}
+
+/// Whether repair or writes may still give this node the chunks of `absent`. A witness owns none.
+fn stands_in_for_any(roster: &Roster, absent: &[NodeId]) -> bool {
+    absent.iter().any(|id| !roster.is_witness(id))
+}
+
+impl Replicator {
+    /// The bytes that this node holds only because a member was away, and that it will hand back.
+    ///
+    /// They are unknown while a member is away, because repair would fill any freed space. They are also unknown until a
+    /// pass has read the disk under the present rings. A restart cannot rule out an outage, so it counts as one.
+    pub fn stand_in_bytes(&self, now: Instant) -> Option<u64> {
+        let roster = self.rings.roster()?;
+        if !shares_can_grow(roster) || self.rings.is_whole_for(now, HANDED_BACK_WITHIN) {
+            return Some(0);
+        }
+        let (absent, _) = self.rings.absences();
+        let counts = &self.pass.counted;
+        if stands_in_for_any(roster, &absent) || counts.epoch != Some(self.rings.epoch()) {
+            return None;
+        }
+        Some(counts.stand_in_bytes)
+    }
+
+    /// Counts a piece that other members own, or a copy that a write stored in place of shards.
+    pub(super) fn count_stand_in(&mut self, holding: &Holding, is_mine: bool) {
+        let is_uncoded = holding.chunk.shard().is_none() && self.rings.is_striped(holding);
+        if holding.file && (!is_mine || is_uncoded) {
+            self.pass.counting.stand_in_bytes += holding.size;
+        }
+    }
 }
 
 #[cfg(test)]
@@ -47,5 +92,24 @@ mod tests {
     fn a_small_member_gets_them_only_if_they_leave_it_room() {
         assert!(replaces_first(&[4_000, 4_000, 500], 200));
         assert!(!replaces_first(&[4_000, 4_000, 500], 300));
+    }
+
+    /// Whether the others may fill up while the first of these machines is away.
+    fn others_stand_in(sizes: &[u64], copies: u8) -> bool {
+        let roster = Goal::copies(copies).outcome(&grown_roster(sizes));
+        shares_can_grow(&roster) && stands_in_for_any(&roster, &["n0".parse().unwrap()])
+    }
+
+    #[test]
+    fn members_of_any_size_stand_in_unless_they_have_every_chunk() {
+        assert!(others_stand_in(&[4_000, 4_000, 4_000], 2));
+        assert!(others_stand_in(&[1_000, 1_000, 1_000, 100], 3));
+        assert!(!others_stand_in(&[4_000, 4_000, 4_000], 3));
+        assert!(!others_stand_in(&[4_000, 4_000, 32], 2));
+    }
+
+    #[test]
+    fn no_member_stands_in_for_a_witness() {
+        assert!(!others_stand_in(&[32, 4_000, 4_000, 4_000], 2));
     }
 }

@@ -6,6 +6,7 @@ mod lost;
 mod promises;
 mod sampled;
 mod settled;
+mod stand_in;
 mod wire;
 mod world;
 

@@ -493,6 +493,33 @@ fn stand_ins_hold_the_rebuilt_shards_of_a_full_owner_until_it_has_room() {
 }
 
 #[test]
+fn copies_written_during_an_outage_are_stand_in_bytes_until_they_are_coded() {
+    let mut world = World::coded(1, 3, 5, TWO);
+    world.kill(2);
+    world.run(20 * SECOND);
+    for number in 5..15 {
+        let dot = world.upload(0, number, &[chunk(number)]);
+        world.publish(dot);
+    }
+    world.run(LONG);
+    assert_eq!(world.stand_in_bytes(0, Duration::ZERO), None);
+
+    world.full = Some(2);
+    world.start(2);
+    world.run(LONG);
+    assert!(world.stand_in_bytes(0, Duration::ZERO) >= Some(10 * world.size));
+    let day = 24 * 3_600 * SECOND;
+    assert_eq!(world.stand_in_bytes(0, day), Some(0), "a full owner must not stop evictions for good");
+
+    world.full = None;
+    world.start_rounds();
+    world.settle(LONG);
+    world.start_rounds();
+    world.run(20 * SECOND);
+    assert_eq!(world.stand_in_bytes(0, Duration::ZERO), Some(0));
+}
+
+#[test]
 fn chunks_of_a_full_owner_are_converted_if_another_node_has_room() {
     let mut world = World::with_copies(17, 7, 30);
     world.full = Some(0);

@@ -285,6 +285,11 @@ impl World {
         self.nodes[at].machine.as_ref().expect("it runs").health(self.clock(at))
     }
 
+    /// The stand-in bytes of a running node, if it is asked after `wait`.
+    pub fn stand_in_bytes(&self, at: usize, wait: Duration) -> Option<u64> {
+        self.nodes[at].machine.as_ref().expect("it runs").stand_in_bytes(self.clock(at) + wait)
+    }
+
     /// Killed and started at once, so that nobody notices.
     pub fn restart(&mut self, at: usize) {
         let node = &mut self.nodes[at];
