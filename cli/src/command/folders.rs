@@ -199,7 +199,7 @@ pub async fn follow(
             }
             FolderLine::Failed { name, problem } => {
                 succeeding.remove(&name);
-                bar.suspend(|| output.error(&anyhow::anyhow!("{name}: {problem}")));
+                output.error(&anyhow::anyhow!("{name}: {problem}"));
             }
             FolderLine::Total { done, failed } => return Ok(Some(Total { done, failed })),
         }

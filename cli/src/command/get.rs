@@ -20,6 +20,7 @@ use kepler_local::links::{make_folder, refuse_foreign};
 use kepler_local::places::Places;
 use kepler_local::platform::folder::Folder;
 use kepler_local::platform::names::{self, NameTaken};
+use kepler_local::platform::terminal::may_reach_screen;
 use kepler_local::platform::{files, flush};
 use kepler_protocol::api::FileEntry;
 use kepler_protocol::chunk::ChunkId;
@@ -90,7 +91,12 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
         None => Some(PathBuf::from(base()?)),
     };
     let client = &client.limited(get.transfer.bwlimit);
-    let bar = output.progress(name.as_str(), Some(remote.size));
+    // A bar would erase a line that the file has not ended yet.
+    let bar = if target.is_none() && may_reach_screen(std::io::stdout()) {
+        ProgressBar::hidden()
+    } else {
+        output.progress(name.as_str(), Some(remote.size))
+    };
     let Some(target) = target else {
         let copied = stream(client, &remote, options(&get), &mut std::io::stdout().lock(), &bar).await;
         bar.finish_and_clear();
@@ -178,7 +184,7 @@ async fn folder(client: &Client, output: &Output, get: &Get) -> Result<()> {
     };
     let note = |text: &str| {
         if !get.quiet {
-            bar.suspend(|| output.note(text));
+            output.note(text);
         }
     };
     let jobs = names.map(|file| {
@@ -211,7 +217,7 @@ async fn folder(client: &Client, output: &Output, get: &Get) -> Result<()> {
                 folders.extend(done.file.parent().map(Path::to_owned));
             }
             Ok(Ok(Got::Incomplete(file))) => {
-                bar.suspend(|| output.print(&file, Incomplete::describe))?;
+                output.print(&file, Incomplete::describe)?;
                 report.failed(&anyhow::anyhow!("get {}: only a part could be saved", file.name));
             }
             Ok(Ok(Got::Kept)) => report.left(),
@@ -231,7 +237,7 @@ async fn folder(client: &Client, output: &Output, get: &Get) -> Result<()> {
     }
     target.into_inner().finish(&warnings).iter().for_each(|error| report.failed(error));
     if !get.quiet {
-        bar.suspend(|| warnings.note(output));
+        warnings.note(output);
     }
     Folder::open(&root)
         .and_then(|root| root.sync_disk())
@@ -332,10 +338,13 @@ impl Fetcher<'_> {
         if old.as_ref().is_some_and(|found| !found.is_file()) {
             let file = std::fs::File::options().write(true).open(target);
             let mut file = file.with_context(|| format!("open {}", target.display()))?;
+            if may_reach_screen(&file) {
+                bar.finish_and_clear();
+            }
             return stream(client, remote, self.options.clone(), &mut file, bar).await.map(|()| done(0));
         }
         let what = target.display().to_string();
-        if old.is_some() && !confirm.replace(&what, bar).await? {
+        if old.is_some() && !confirm.replace(&what).await? {
             return Ok(Got::Kept);
         }
         // A link is followed: its target is replaced, not the link.
@@ -375,7 +384,7 @@ impl Fetcher<'_> {
                 return Err(NameTaken).with_context(|| format!("create {what}"));
             }
             // It was created meanwhile.
-            if !confirm.replace(&what, bar).await? {
+            if !confirm.replace(&what).await? {
                 return fetched.give_up().map(|()| Got::Kept);
             }
             named = fetched.publish(base, true);

@@ -1,6 +1,7 @@
 //! `kepler put`: which files are stored under which names.
 
 use std::collections::BTreeMap;
+use std::io::IsTerminal as _;
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
@@ -51,7 +52,9 @@ pub async fn run(client: &Client, output: &Output, mut put: Put) -> Result<()> {
             Source::File(path) => std::fs::metadata(path).ok().map(|file| file.len()).filter(|len| *len > 0),
             Source::Bytes(_) | Source::Stdin | Source::Piped(_) => None,
         };
-        let bar = output.progress(job.name.as_str(), length);
+        // A bar would erase the line that a person is typing.
+        let is_typed = matches!(job.source, Source::Stdin) && std::io::stdin().is_terminal();
+        let bar = if is_typed { ProgressBar::hidden() } else { output.progress(job.name.as_str(), length) };
         let stored = store_or_leave(client, &confirm, upload(&put, job), &bar).await;
         bar.finish_and_clear();
         return match stored? {
@@ -151,7 +154,7 @@ async fn store_or_leave(
     let mut ask = large;
     loop {
         if ask {
-            match condition(client, confirm, &upload.name, bar).await? {
+            match condition(client, confirm, &upload.name).await? {
                 Some(condition) => upload.condition = condition,
                 None => return Ok(None),
             }
@@ -164,15 +167,10 @@ async fn store_or_leave(
 }
 
 /// Under which condition a person wants a name written; none, if what is there is to stay.
-pub async fn condition(
-    client: &Client,
-    confirm: &Confirm,
-    name: &Name,
-    bar: &ProgressBar,
-) -> Result<Option<Condition>> {
+pub async fn condition(client: &Client, confirm: &Confirm, name: &Name) -> Result<Option<Condition>> {
     let Some(there) = head_of(client, name).await? else { return Ok(Some(Condition::Absent)) };
     let version = there.version.context("the node returned no version")?;
-    let replace = confirm.replace(&format!("{name} ({})", size(there.size)), bar).await?;
+    let replace = confirm.replace(&format!("{name} ({})", size(there.size))).await?;
     Ok(replace.then_some(Condition::Is(version)))
 }
 

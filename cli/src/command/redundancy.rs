@@ -139,7 +139,7 @@ async fn wait(client: &Client, output: &Output, mut status: RedundancyStatus) ->
             has_explained = true;
             let why = "pieces that were converted or moved lately are kept for about two minutes; \
                        `kepler health` shows other causes of delay";
-            bar.suspend(|| output.note(why));
+            output.note(why);
         }
         if bar.is_hidden() && noted.elapsed() >= NOTE_EVERY {
             noted = Instant::now();

@@ -6,7 +6,6 @@ use std::pin::pin;
 use anyhow::{Context as _, Result};
 use futures::TryStreamExt as _;
 use futures::stream::FuturesUnordered;
-use indicatif::ProgressBar;
 use kepler_protocol::api::endpoint::{CopyFile, Json, MoveFile};
 use kepler_protocol::api::{CopyRequest, FileEntry, FolderRequest, Receipt};
 use kepler_protocol::name::Name;
@@ -137,7 +136,7 @@ async fn file(
     let receipt = loop {
         match call(client, request, copies).condition(&condition_of_to).send().await {
             Err(error) if Cause::of(&error) == Cause::PreconditionFailed && policy == Policy::Ask => {
-                match condition(client, &confirm, &request.to, &ProgressBar::hidden()).await? {
+                match condition(client, &confirm, &request.to).await? {
                     Some(next) => condition_of_to = next,
                     None => return Ok(()),
                 }
@@ -165,7 +164,7 @@ async fn folder(client: &Client, output: &Output, copy: &Copy, copies: bool) -> 
     let asks = confirm.policy() != Policy::Replace && is_there(client, &to).await?;
     if asks {
         let what = format!("files in {to} with those in {from}");
-        if !confirm.replace(&what, &ProgressBar::hidden()).await? {
+        if !confirm.replace(&what).await? {
             return match copy.replace.no_clobber {
                 true => Err(Failure::Exists(format!("folder {to} already exists")).into()),
                 false => Ok(()),

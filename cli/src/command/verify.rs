@@ -26,7 +26,7 @@ pub async fn run(client: &Client, output: &Output, all: bool) -> Result<()> {
             // What a newer node says beside it is passed on as it is.
             _ => {}
         }
-        bar.suspend(|| output.print(&value, text))
+        output.print(&value, text)
     });
     let told = told.await;
     bar.finish_and_clear();

@@ -128,7 +128,7 @@ pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
         false => fetch(&trees, &sync, options, &mut report).await,
     };
     if !sync.quiet {
-        report.bar.suspend(|| warnings.print(output))?;
+        warnings.print(output)?;
     }
     if let Err(error) = synced {
         return Err(report.stop(error));
@@ -137,7 +137,7 @@ pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
     if let Some(Err(error)) = (mismatch.is_none() && !sync.dry_run).then(|| pairing.save())
         && !sync.quiet
     {
-        report.bar.suspend(|| output.note(&format!("warning: {error:#}")));
+        output.note(&format!("warning: {error:#}"));
     }
     let finished = report.finish();
     match too_many {

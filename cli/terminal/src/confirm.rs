@@ -2,12 +2,11 @@
 
 use std::io::{BufRead as _, IsTerminal as _, Write as _};
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::time::Duration;
 
 use anyhow::Result;
-use indicatif::{ProgressBar, ProgressDrawTarget};
 use tokio::sync::{Mutex, oneshot};
 
+use crate::bar_line::OpenQuestion;
 use crate::flags::Replace;
 use crate::output::visible;
 
@@ -48,22 +47,16 @@ impl Confirm {
         if self.all.load(Ordering::Relaxed) { Policy::Replace } else { self.policy }
     }
 
-    /// Whether `what` is replaced; `bar` makes room for the question.
+    /// Whether `what` is replaced.
     ///
     /// # Errors
     /// When standard input cannot be read.
-    pub async fn replace(&self, what: &str, bar: &ProgressBar) -> Result<bool> {
+    pub async fn replace(&self, what: &str) -> Result<bool> {
         let _turn = self.turn.lock().await;
         if self.policy() != Policy::Ask {
             return Ok(self.policy() == Policy::Replace);
         }
-        let hidden = bar.is_hidden();
-        bar.set_draw_target(ProgressDrawTarget::hidden());
         let answer = ask(&format!("replace {what}? (y)es, (n)o, (a)ll:")).await?;
-        if !hidden {
-            bar.set_draw_target(ProgressDrawTarget::stderr());
-            bar.enable_steady_tick(Duration::from_millis(200));
-        }
         let all = matches!(answer.as_str(), "a" | "all");
         self.all.fetch_or(all, Ordering::Relaxed);
         Ok(all || matches!(answer.as_str(), "y" | "yes"))
@@ -94,7 +87,8 @@ pub async fn is_yes(question: &str) -> Result<bool> {
 
 /// Prints a prompt and returns the answer in lower case.
 pub async fn ask(prompt: &str) -> Result<String> {
-    let prompt = format!("\r\u{1b}[K{} ", visible(prompt));
+    let _question = OpenQuestion::new();
+    let prompt = format!("{} ", visible(prompt));
     // A detached thread: transfers continue meanwhile, and the program can exit without an answer.
     let (sender, answer) = oneshot::channel();
     std::thread::spawn(move || {

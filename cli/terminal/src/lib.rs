@@ -3,6 +3,7 @@
 //! | module | owns |
 //! | --- | --- |
 //! | [`output`] | tables, JSON and progress bars |
+//! | `bar_line` | the one line of the screen that bars may draw on |
 //! | [`report`] | the lines and totals of a command that handles many files |
 //! | [`warnings`] | conflicts, and metadata that was not copied |
 //! | [`confirm`] | questions before something is replaced or deleted |
@@ -11,6 +12,7 @@
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
+mod bar_line;
 pub mod confirm;
 pub mod exit;
 pub mod flags;

@@ -15,6 +15,7 @@ use kepler_requests::Listener;
 use serde::Serialize;
 use serde_json::json;
 
+use crate::bar_line::{self, print_above};
 use crate::exit;
 
 /// Where results go: for people or for scripts.
@@ -41,7 +42,7 @@ impl Output {
     pub fn print<T: Serialize>(&self, value: &T, text: impl FnOnce(&T) -> String) -> Result<()> {
         let line = if self.json { plain_json(&serde_json::to_string(value)?) } else { visible(&text(value)) };
         if !line.is_empty() {
-            writeln!(std::io::stdout(), "{line}")?;
+            print_above(|| writeln!(std::io::stdout(), "{line}"))?;
         }
         Ok(())
     }
@@ -87,31 +88,31 @@ impl Output {
 
     /// A bar over `total` bytes, or a counter where the total is unknown; silent off a terminal.
     pub fn progress(&self, label: &str, total: Option<u64>) -> ProgressBar {
-        if self.json || !std::io::stderr().is_terminal() {
-            return ProgressBar::hidden();
-        }
-        let (bar, template) = match total {
-            Some(total) => (
-                ProgressBar::new(total),
-                "{msg:30!} {bar:30} {bytes:>10} / {total_bytes:10} {binary_bytes_per_sec:>12} {eta:>5}",
-            ),
-            None => (ProgressBar::no_length(), "{msg:30!} {spinner} {bytes:>10} {binary_bytes_per_sec:>12}"),
+        let template = match total {
+            Some(_) => {
+                "{msg:24!} {wide_bar} {bytes:>10} / {total_bytes:10} {binary_bytes_per_sec:>12} {eta:>3}"
+            }
+            None => "{msg:30!} {spinner} {bytes:>10} {binary_bytes_per_sec:>12}",
         };
-        bar.set_style(ProgressStyle::with_template(template).expect("the template is ours"));
-        bar.set_message(visible(label));
-        bar.enable_steady_tick(Duration::from_millis(200));
+        let bar = self.bar(template, total);
+        if !bar.is_hidden() {
+            bar.set_message(visible(label));
+            bar.enable_steady_tick(Duration::from_millis(200));
+        }
         bar
     }
 
     /// A bar that counts what is called so, with whatever its message says; silent off a terminal.
     pub fn counter(&self, what: &str) -> ProgressBar {
-        if self.json || !std::io::stderr().is_terminal() {
+        self.bar(&format!("{{bar:12}} {{human_pos}} / {{human_len}} {what}  {{msg}}"), Some(0))
+    }
+
+    fn bar(&self, template: &str, length: Option<u64>) -> ProgressBar {
+        if self.json {
             return ProgressBar::hidden();
         }
-        let bar = ProgressBar::new(0);
-        let template = format!("{{bar:30}} {{human_pos}} / {{human_len}} {what}  {{msg}}");
-        bar.set_style(ProgressStyle::with_template(&template).expect("the template is ours"));
-        bar
+        let style = ProgressStyle::with_template(template).expect("the template is ours");
+        ProgressBar::with_draw_target(length, bar_line::draw_target()).with_style(style)
     }
 }
 
@@ -142,7 +143,7 @@ fn escaped(text: &str, escape: impl Fn(char) -> String) -> String {
 
 /// A line to standard error; nobody is left to be told if that is closed.
 pub fn complain(line: &str) {
-    let _ = writeln!(std::io::stderr(), "{line}");
+    let _ = print_above(|| writeln!(std::io::stderr(), "{line}"));
 }
 
 /// A table without lines.

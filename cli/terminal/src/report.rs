@@ -115,12 +115,12 @@ impl<'a> Report<'a> {
             return Ok(());
         }
         self.lines -= 1;
-        self.bar.suspend(|| self.output.print(value, text))
+        self.output.print(value, text)
     }
 
     /// As [`Output::warn`], also if it is quiet.
     pub fn warn(&self, line: &serde_json::Value, text: &str) {
-        self.bar.suspend(|| self.output.warn(line, text));
+        self.output.warn(line, text);
     }
 
     /// Whether anything was done or deleted.
@@ -142,7 +142,7 @@ impl<'a> Report<'a> {
     pub fn failed(&mut self, error: &anyhow::Error) {
         self.failed += 1;
         if self.output.is_json() || self.failures.len() >= KEPT {
-            self.bar.suspend(|| self.output.error(error));
+            self.output.error(error);
         } else {
             self.failures.push(format!("{error:#}"));
         }

@@ -75,13 +75,13 @@ impl Report {
 
     /// Shows how many entries of a source were read.
     pub fn begin_counting(&self, source: &Path) {
-        self.begin("reading {msg}: {human_pos}");
+        self.begin("reading {wide_msg} {human_pos}");
         self.bar.set_message(source.display().to_string());
     }
 
     /// Shows how many of these bytes were written.
     pub fn begin_writing(&self, bytes: u64) {
-        self.begin("{bar:30} {bytes:>10} / {total_bytes:10} {binary_bytes_per_sec:>12} {eta:>5}");
+        self.begin("{wide_bar} {bytes:>10} / {total_bytes:10} {binary_bytes_per_sec:>12} {eta:>5}");
         self.bar.set_length(bytes);
     }
 

@@ -74,15 +74,13 @@ fn show(
         }
         // Scripts read the total as the only result of a real restore.
         BackupRestoreEvent::Plan(plan) if dry_run || !output.is_json() => {
-            bar.suspend(|| output.print(&event, |_| describe_plan(plan)))?;
+            output.print(&event, |_| describe_plan(plan))?;
         }
         BackupRestoreEvent::Change { name, action } => {
-            bar.suspend(|| output.print(&event, |_| format!("would {} {name}", word(action))))?;
+            output.print(&event, |_| format!("would {} {name}", word(action)))?;
         }
-        BackupRestoreEvent::Warning { text } => bar.suspend(|| output.warn(&json!(event), text)),
-        BackupRestoreEvent::Failed(file) => {
-            bar.suspend(|| output.error(&anyhow!("{}: {}", file.name, file.problem)))
-        }
+        BackupRestoreEvent::Warning { text } => output.warn(&json!(event), text),
+        BackupRestoreEvent::Failed(file) => output.error(&anyhow!("{}: {}", file.name, file.problem)),
         BackupRestoreEvent::Stopped { problem } => bail!("{problem}"),
         BackupRestoreEvent::Total(total) => return Ok(Some(total.clone())),
         _ => {}

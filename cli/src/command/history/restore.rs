@@ -167,7 +167,7 @@ impl<'a> Run<'a> {
                 RestoreLine::Change { action, name, version, size: bytes } => {
                     let verb = verb(*action, self.request.dry_run);
                     let text = |_: &_| format!("{verb} {name} ({}, version {version})", size(*bytes));
-                    self.bar.suspend(|| self.output.print(&line, text))?;
+                    self.output.print(&line, text)?;
                 }
                 RestoreLine::Progress { done, total, after, counts } => {
                     if *after > self.request.after {
@@ -178,7 +178,7 @@ impl<'a> Run<'a> {
                     self.bar.set_position(examined.saturating_add(*done).min(*total));
                 }
                 RestoreLine::Failed { name, problem, .. } => {
-                    self.bar.suspend(|| self.output.error(&anyhow::anyhow!("{name}: {problem}")));
+                    self.output.error(&anyhow::anyhow!("{name}: {problem}"));
                 }
                 RestoreLine::Stopped { problem } => return Err(Failure::Unavailable(problem.clone()).into()),
                 RestoreLine::Total { counts } => return Ok(Some(*counts)),

@@ -1,6 +1,8 @@
 //! Secrets and escape codes at a console.
 
-use std::io;
+use std::fs::File;
+use std::io::{self, IsTerminal as _};
+use std::os::windows::io::AsHandle;
 
 use winapi_util::HandleRef;
 use winapi_util::console::{mode, set_mode};
@@ -22,4 +24,10 @@ pub fn without_echo<T>(read: impl FnOnce() -> io::Result<T>) -> io::Result<T> {
     let result = read();
     set_mode(HandleRef::stdin(), shown)?;
     result
+}
+
+pub fn may_reach_screen(stream: impl AsHandle) -> bool {
+    let handle = stream.as_handle();
+    let kind = handle.try_clone_to_owned().map(File::from).and_then(winapi_util::file::typ);
+    handle.is_terminal() || kind.is_ok_and(|kind| kind.is_pipe())
 }
