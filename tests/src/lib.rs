@@ -4,13 +4,13 @@
 //! | --- | --- |
 //! | [`cluster`] | nodes in temporary directories, driven over HTTP and by signals |
 //! | [`situations`] | a member's key, unequal machines, interruptions, and a store that grows |
+//! | [`terminal`] | the screen that a command leaves in a terminal of 80 columns |
 //! | [`network`] | namespaces for them, whose links can be cut |
 //! | [`homes`] | namespaces behind NATs and firewalls, whose addresses change |
 //! | [`mount`], [`programs`] | a `kepler mount` with a home of its own; other projects' programs |
 //! | [`relay`] | a proxy in front of the gateways that loses requests or answers |
 //! | [`signed`] | requests with an S3 signature |
 //! | [`observer`] | what clients ask real nodes and are answered, for the checker of `kepler-sim` |
-//! | [`sources`] | the source files, for the tests of the code's structure |
 
 pub mod cluster;
 pub mod homes;
@@ -21,7 +21,7 @@ pub mod programs;
 pub mod relay;
 pub mod signed;
 pub mod situations;
-pub mod sources;
+pub mod terminal;
 
 /// Marks the test as skipped because it needs `what`, and returns the text of the error that ends it.
 pub fn not_here(what: &str) -> String {

@@ -1,4 +1,4 @@
-//! The workspace's source files, for the tests that check its structure.
+//! Finds the workspace's source files.
 
 use std::fs;
 use std::path::{Path, PathBuf};

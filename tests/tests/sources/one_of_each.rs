@@ -4,7 +4,7 @@
 use std::fs;
 use std::path::PathBuf;
 
-use kepler_tests::sources::{crates_in, rust_files, workspace};
+use crate::files::{crates_in, rust_files, workspace};
 
 /// The machines, the module each comes from, and how one is made or asked.
 const MACHINES: [(&str, &str, &[&str]); 12] = [

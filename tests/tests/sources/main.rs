@@ -1,0 +1,10 @@
+//! Tests that read the workspace's sources and manifests, and start no node.
+
+mod files;
+mod licences;
+mod modules;
+mod one_of_each;
+mod one_way;
+mod public_types;
+mod syntax;
+mod targets;
