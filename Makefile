@@ -24,10 +24,10 @@ ZIP ?= $(shell test -d "$$(rustc --print target-libdir --target $(WINDOWS))" && 
 
 .DEFAULT_GOAL := help
 .DELETE_ON_ERROR:
-.PHONY: help run build package zip release tools ui test check client deny sim cluster conformance browser bench fmt clean
+.PHONY: help run build package zip release tools ui test lint browser interop long rest everything check client deny sim cluster conformance bench fmt clean
 
 help: ## List these verbs
-	@grep -hE '^[a-z]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 10
+	@grep -hE '^[a-z]+:.*## ' $(MAKEFILE_LIST) | sed -E 's/:.*## /\t/' | expand -t 13
 
 run: build ## Build quickly and start a three-node cluster; PROFILE=release for full speed
 	$(DIST)/kepler dev --nodes 3
@@ -72,11 +72,35 @@ frontend/node_modules/.package-lock.json: frontend/package-lock.json
 	@command -v npm >/dev/null || { echo 'the browser UI needs npm, which comes with Node.js 20.19 or later' >&2; exit 1; }
 	cd frontend && npm ci && touch node_modules/.package-lock.json
 
-test: ## Install the test tools and run everything that CI runs; T=word for matching tests
-	tests/install
-	tests/all
+test: ## Test the crates, the simulations and real nodes, without root; T=word for matching tests of any part
+	tests/install runner
+	tests/all test
 
-check: ## The quick part of it: formatting, lints, unit tests
+lint: ## Formatting, clippy, doc links, the linters of scripts, and the web UI's checks
+	tests/install linters
+	tests/all lint
+
+browser: ## The browser UI in Chromium, against real clusters
+	tests/install
+	tests/all browser
+
+interop: ## Tests with other projects' programs, such as rclone, restic and nginx; installs them
+	tests/install
+	tests/all interop
+
+long: ## The long scenarios, and the tests that need root
+	tests/install
+	tests/all long
+
+rest: ## What CI runs after make test: lint, browser, interop and long, side by side
+	tests/install
+	tests/all rest
+
+everything: ## Both make test and make rest, in one run
+	tests/install
+	tests/all everything
+
+check: ## While you work: make lint, and the unit tests
 	tests/install linters
 	tests/all check
 
@@ -90,7 +114,7 @@ deny: ## Check the dependencies' advisories, licences and sources; needs cargo-d
 	$(CARGO) deny --locked --workspace check
 
 sim: ## Simulations; SEEDS=10000 for more, FULL=1 for hours: 10,000 nodes, 24 h of loss
-	tests/install linters
+	tests/install runner
 	tests/all sim
 
 cluster: ## Tests on real processes; FULL=1 for the full numbers
@@ -100,10 +124,6 @@ cluster: ## Tests on real processes; FULL=1 for the full numbers
 conformance: ## Every client of S3 and every program on a mount, in full; installs them
 	tests/install conformance
 	FULL=1 T=$(or $(T),clients::$(comma)mounts::) tests/all cluster
-
-browser: ## The browser UI in Chromium, against real clusters
-	tests/install
-	tests/all browser
 
 bench: ## Measure throughput (T=rivals), nodes and browsing into target/bench; T=history, mounts, homes, backup, sync, ageing or photos for other pages
 	tests/bench

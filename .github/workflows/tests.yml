@@ -1,4 +1,4 @@
-# Each job sets up its tools and then calls the Makefile, so that it can be repeated on any machine.
+# Each job sets up its tools and then calls the Makefile or .ci/run, so that it can be repeated on any machine.
 name: tests
 
 on:
@@ -41,10 +41,9 @@ jobs:
           node-version: 22
       - uses: mamba-org/setup-micromamba@v2
       - uses: Swatinem/rust-cache@v2
-      - run: make test
+      - run: .ci/run
         env:
           SHARD: ${{ matrix.shard }}
-          STRICT: 1
 
   client:
     runs-on: ${{ matrix.system }}

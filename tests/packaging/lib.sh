@@ -20,9 +20,13 @@ skip() {
   exit 1
 }
 
+# note_demands WHAT...: tells tests/wrap what the test needs, whether or not this machine has it.
+note_demands() { printf '%s\n' "$@" >>"${DEMANDS_FILE:-/dev/null}"; }
+
 # demand PROGRAM...
 demand() {
   local program
+  note_demands "$@"
   for program; do command -v "$program" >/dev/null || skip "$program"; done
 }
 
@@ -30,7 +34,10 @@ demand() {
 is_real_root() { [ "$EUID" = 0 ] && grep -Eq '^ *0 +0 +4294967295$' /proc/self/uid_map; }
 
 # demand_root WHY: for example, demand_root 'loop devices'.
-demand_root() { is_real_root || skip "root, for ${1#for }"; }
+demand_root() {
+  note_demands root
+  is_real_root || skip "root, for ${1#for }"
+}
 
 # demand_device PATH
 demand_device() { { [ -c "$1" ] && true <>"$1"; } 2>/dev/null || skip "access to $1"; }

@@ -19,6 +19,7 @@ pub fn search_path() -> String {
 
 /// Skips the test unless a program is installed.
 pub fn demand(program: &str) -> Result<()> {
+    kepler_skip::note_demand(program);
     let there =
         Command::new("sh").args(["-c", "command -v \"$0\"", program]).env("PATH", search_path()).output()?;
     ensure!(there.status.success(), not_here(program));
@@ -33,6 +34,7 @@ pub fn demand_device(path: &str) -> Result<()> {
 
 /// Skips the test unless it runs as the machine's root, and not only as that of a user namespace.
 pub fn demand_root(purpose: &str) -> Result<()> {
+    kepler_skip::note_demand("root");
     let maps_all_users =
         fs::read_to_string("/proc/self/uid_map")?.split_whitespace().eq(["0", "0", "4294967295"]);
     let is_root = fs::metadata("/proc/self")?.uid() == 0;
