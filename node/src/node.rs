@@ -25,6 +25,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
+use futures::future::BoxFuture;
 use kepler_base::config::Config;
 use kepler_base::tasks::Tasks;
 use kepler_catalog::roster::council;
@@ -87,7 +88,15 @@ impl Node {
     ///
     /// # Errors
     /// A port or the data directory is in use, a disk fails: the error names the setting.
-    pub async fn start(config: Config, limits: service::Limits, stop: CancellationToken) -> Result<Self> {
+    pub fn start(
+        config: Config,
+        limits: service::Limits,
+        stop: CancellationToken,
+    ) -> BoxFuture<'static, Result<Self>> {
+        Box::pin(Self::start_unboxed(config, limits, stop))
+    }
+
+    async fn start_unboxed(config: Config, limits: service::Limits, stop: CancellationToken) -> Result<Self> {
         let id = config.node.id;
         kepler_base::machine::raise_open_files_limit();
         let seeds = Seeds::resolve(&config.network.seeds).await;
@@ -212,7 +221,11 @@ impl Node {
     ///
     /// # Errors
     /// A part failed: a node that limps is worse than one that is gone.
-    pub async fn run(self) -> Result<()> {
+    pub fn run(self) -> BoxFuture<'static, Result<()>> {
+        Box::pin(self.run_unboxed())
+    }
+
+    async fn run_unboxed(self) -> Result<()> {
         let Self { listener, s3_listener, gateway, services, handles, left, stop } = self;
         let Handles { gossip, swarm, store, metrics, tasks, .. } = handles;
         // Whatever the node cannot do without ends its service, and is its error in the end.

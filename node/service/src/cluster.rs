@@ -8,6 +8,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::stream;
 use kepler_alerts::records::Alert;
 use kepler_api as api;
@@ -454,7 +455,11 @@ impl Cluster {
         }
     }
 
-    async fn health_now(&self) -> api::Health {
+    fn health_now(&self) -> BoxFuture<'_, api::Health> {
+        Box::pin(self.health_now_unboxed())
+    }
+
+    async fn health_now_unboxed(&self) -> api::Health {
         let view = self.view();
         let roster_status = self.handles.roster_status.borrow().clone();
         let states: BTreeMap<NodeId, State> = view.members().map(|m| (m.id, m.state)).collect();

@@ -4,6 +4,7 @@ use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::stream::{self, FuturesUnordered};
 use futures::{FutureExt as _, StreamExt as _};
 use kepler_api::FolderLine;
@@ -244,10 +245,12 @@ impl Folders {
         });
     }
 
-    async fn run(&self, mut job: Job, mut client: Client) {
-        if let Err(error) = self.drive(&mut job, &mut client).await {
-            warn!(%error, folder = %job.work().from(), "a folder operation was interrupted and will be resumed");
-        }
+    fn run(&self, mut job: Job, mut client: Client) -> BoxFuture<'_, ()> {
+        Box::pin(async move {
+            if let Err(error) = self.drive(&mut job, &mut client).await {
+                warn!(%error, folder = %job.work().from(), "a folder operation was interrupted and will be resumed");
+            }
+        })
     }
 
     async fn drive(&self, job: &mut Job, client: &mut Client) -> Result<(), WriteError> {

@@ -22,6 +22,7 @@ use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::{StreamExt as _, stream};
 use kepler_api as api;
 use kepler_api::Durability;
@@ -96,7 +97,7 @@ impl Guarded {
     /// read: a check beforehand would race with a move and a write.
     async fn confirm_link(&self, version: Option<&Version>) -> Result<(), ReadError> {
         match self.caller.id.key().filter(|id| id.kind() == KeyKind::Link) {
-            Some(id) if !Box::pin(self.services.keys.confirm_read(id, &self.caller, version)).await? => {
+            Some(id) if !self.services.keys.confirm_read(id, &self.caller, version).await? => {
                 Err(ReadError::NotFound(Missing::LinkTarget))
             }
             _ => Ok(()),
@@ -256,24 +257,26 @@ impl Guarded {
     }
 
     /// Writes a file for an S3 client. In a versioned bucket, `protection` is the lock that it asks for.
-    pub async fn write_object(
+    pub fn write_object(
         &self,
         mut request: WriteRequest,
         protection: Option<Protection>,
-    ) -> Result<Receipt, WriteError> {
-        // A request with a body is checked after its last byte.
-        if !request.pieces.iter().any(|piece| matches!(piece, Piece::Bytes(_) | Piece::Announced(..))) {
-            self.check_not_revoked().await?;
-        }
-        self.check_protection(protection)?;
-        request.name = self.name_for_new_file(request.name)?;
-        request.pieces.iter().try_for_each(|piece| self.check_read_piece(piece))?;
-        let sources = history::sources_of(&request.pieces);
-        self.check_marker_sources(&request.name, &sources).await?;
-        self.check_sources(sources).await?;
-        request.pieces = request.pieces.into_iter().map(|piece| self.recheck_at_end(piece)).collect();
-        let written = self.services.files.write(request, protection, self.by.clone()).await;
-        self.after_upload(written)
+    ) -> BoxFuture<'_, Result<Receipt, WriteError>> {
+        Box::pin(async move {
+            // A request with a body is checked after its last byte.
+            if !request.pieces.iter().any(|piece| matches!(piece, Piece::Bytes(_) | Piece::Announced(..))) {
+                self.check_not_revoked().await?;
+            }
+            self.check_protection(protection)?;
+            request.name = self.name_for_new_file(request.name)?;
+            request.pieces.iter().try_for_each(|piece| self.check_read_piece(piece))?;
+            let sources = history::sources_of(&request.pieces);
+            self.check_marker_sources(&request.name, &sources).await?;
+            self.check_sources(sources).await?;
+            request.pieces = request.pieces.into_iter().map(|piece| self.recheck_at_end(piece)).collect();
+            let written = self.services.files.write(request, protection, self.by.clone()).await;
+            self.after_upload(written)
+        })
     }
 
     /// Opens the head of a name, or another version of it.

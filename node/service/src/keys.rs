@@ -23,6 +23,7 @@ use std::sync::Arc;
 use std::sync::atomic::AtomicBool;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use kepler_api as api;
 use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
@@ -122,19 +123,23 @@ impl Keys {
     }
 
     /// The secret that proves the key `id`, whether or not that key exists; `None` before the first key is created.
-    pub async fn secret(&self, id: &KeyId) -> Result<Option<String>, ReadError> {
-        let Some(master) = self.master_secret().await? else { return Ok(None) };
-        let now = self.store.now();
-        if let Some(known) = self.known.key_secret(id, now) {
-            return Ok(Some(known));
-        }
-        // A local read, because the caller has proved nothing yet.
-        let secret = match self.records.get_local::<RestoredSecret>(id).await? {
-            Some(restored) => String::from_utf8_lossy(&self.unseal(&restored.value.0).await?).into_owned(),
-            None => master.of(id),
-        };
-        self.known.learn_key_secret(id, secret.clone(), now);
-        Ok(Some(secret))
+    pub fn secret<'a>(&'a self, id: &'a KeyId) -> BoxFuture<'a, Result<Option<String>, ReadError>> {
+        Box::pin(async move {
+            let Some(master) = self.master_secret().await? else { return Ok(None) };
+            let now = self.store.now();
+            if let Some(known) = self.known.key_secret(id, now) {
+                return Ok(Some(known));
+            }
+            // A local read, because the caller has proved nothing yet.
+            let secret = match self.records.get_local::<RestoredSecret>(id).await? {
+                Some(restored) => {
+                    String::from_utf8_lossy(&self.unseal(&restored.value.0).await?).into_owned()
+                }
+                None => master.of(id),
+            };
+            self.known.learn_key_secret(id, secret.clone(), now);
+            Ok(Some(secret))
+        })
     }
 
     /// The permissions of a key; `None` if it is unknown, revoked or expired.
@@ -152,21 +157,23 @@ impl Keys {
     }
 
     /// The permissions that everybody has.
-    pub async fn public(&self) -> Result<Vec<Grant>, ReadError> {
-        let now = self.store.now();
-        if let Some(known) = self.known.public(now) {
-            return Ok(known);
-        }
-        let mut grants = Vec::new();
-        for stored in self.records.scan_prefix::<Key>(KeyKind::Public.prefix()).await?.records {
-            match self.key(&stored.key).await {
-                // Its creator's key is undecodable.
-                Err(ReadError::Undecodable(_)) => {}
-                key => grants.extend(key?.into_iter().flat_map(|key| key.grants)),
+    pub fn public(&self) -> BoxFuture<'_, Result<Vec<Grant>, ReadError>> {
+        Box::pin(async move {
+            let now = self.store.now();
+            if let Some(known) = self.known.public(now) {
+                return Ok(known);
             }
-        }
-        self.known.learn_public(grants.clone(), now);
-        Ok(grants)
+            let mut grants = Vec::new();
+            for stored in self.records.scan_prefix::<Key>(KeyKind::Public.prefix()).await?.records {
+                match self.key(&stored.key).await {
+                    // Its creator's key is undecodable.
+                    Err(ReadError::Undecodable(_)) => {}
+                    key => grants.extend(key?.into_iter().flat_map(|key| key.grants)),
+                }
+            }
+            self.known.learn_public(grants.clone(), now);
+            Ok(grants)
+        })
     }
 
     pub(crate) async fn create_key(
@@ -249,9 +256,11 @@ impl Keys {
     /// A key, unless it or one of its creators is revoked or expired. A link also ends with its file or folder.
     /// What a user's device has made ends with the user, not with the device.
     /// The `grants` of a user's key are those that it has now.
-    pub(crate) async fn key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
-        let Some(key) = self.valid_key(id).await? else { return Ok(None) };
-        self.in_force(Box::pin(self.with_selection(key)).await?).await
+    pub(crate) fn key<'a>(&'a self, id: &'a KeyId) -> BoxFuture<'a, Result<Option<Key>, ReadError>> {
+        Box::pin(async move {
+            let Some(key) = self.valid_key(id).await? else { return Ok(None) };
+            self.in_force(Box::pin(self.with_selection(key)).await?).await
+        })
     }
 
     /// Whether a caller that had admin permission on the whole store still has it.

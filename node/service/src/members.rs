@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use futures::future::BoxFuture;
 use futures::{Stream, StreamExt as _};
 use kepler_api as api;
 use kepler_api::NodeHealth;
@@ -70,15 +71,20 @@ impl Members {
     }
 
     /// Asks one member, which may be this node.
-    pub async fn ask_one(&self, node: NodeId, question: &Question, within: Duration) -> Option<Answer> {
-        if node == self.me {
-            return tokio::time::timeout(within, Box::pin(self.responder.answer(question.clone())))
-                .await
-                .ok()?;
-        }
-        let body = minicbor::to_vec(question).expect("writing to memory cannot fail");
-        let answer = self.swarm.call(node, swarm::Service::Operations, body.into(), within).await.ok()?;
-        minicbor::decode(&answer).ok()
+    pub fn ask_one<'a>(
+        &'a self,
+        node: NodeId,
+        question: &'a Question,
+        within: Duration,
+    ) -> BoxFuture<'a, Option<Answer>> {
+        Box::pin(async move {
+            if node == self.me {
+                return tokio::time::timeout(within, self.responder.answer(question.clone())).await.ok()?;
+            }
+            let body = minicbor::to_vec(question).expect("writing to memory cannot fail");
+            let answer = self.swarm.call(node, swarm::Service::Operations, body.into(), within).await.ok()?;
+            minicbor::decode(&answer).ok()
+        })
     }
 
     /// Asks several members; `None` for each that is silent.

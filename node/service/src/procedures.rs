@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use futures::future::BoxFuture;
 use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
 use kepler_catalog::command::Precondition;
@@ -127,7 +128,16 @@ impl Procedures {
         self.perform_as(call, by, false).await
     }
 
-    async fn perform_as(
+    fn perform_as(
+        &self,
+        call: Call,
+        by: Option<CallerId>,
+        is_admitted: bool,
+    ) -> BoxFuture<'_, Result<Reply, WriteError>> {
+        Box::pin(self.perform_as_unboxed(call, by, is_admitted))
+    }
+
+    async fn perform_as_unboxed(
         &self,
         call: Call,
         by: Option<CallerId>,

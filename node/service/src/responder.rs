@@ -3,6 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use futures::future::BoxFuture;
 use kepler_api as api;
 use kepler_api::HostStatus;
 use kepler_api::wire::{
@@ -87,7 +88,11 @@ impl Responder {
     }
 
     /// Answers a question; `None` if this node cannot.
-    pub async fn answer(&self, question: Question) -> Option<Answer> {
+    pub fn answer(&self, question: Question) -> BoxFuture<'_, Option<Answer>> {
+        Box::pin(self.answer_unboxed(question))
+    }
+
+    async fn answer_unboxed(&self, question: Question) -> Option<Answer> {
         let done = |done: Option<()>| match done {
             Some(()) => Answer::Accepted,
             None => refused("this node is shutting down"),

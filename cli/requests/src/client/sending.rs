@@ -1,6 +1,7 @@
 //! Sends a request, repeats it on another node where that is safe, and turns an error into a [`Failure`].
 
 use anyhow::Result;
+use futures::future::BoxFuture;
 use kepler_protocol::api::Problem;
 use kepler_protocol::api::endpoint::{CheckBackupTarget, Endpoint as _, ListBackupSnapshots};
 use reqwest::header::CONTENT_TYPE;
@@ -39,7 +40,11 @@ impl Client {
     ///
     /// # Errors
     /// [`Failure::Problem`] with what the node said, [`Failure::Unreachable`] if it said nothing.
-    pub(super) async fn send(&self, request: RequestBuilder) -> Result<Response> {
+    pub(super) fn send(&self, request: RequestBuilder) -> BoxFuture<'_, Result<Response>> {
+        Box::pin(self.send_unboxed(request))
+    }
+
+    async fn send_unboxed(&self, request: RequestBuilder) -> Result<Response> {
         let (http, request) = request.build_split();
         let request = request.map_err(|error| self.unreachable(&error))?;
         let mut failover = self.failover();

@@ -5,6 +5,7 @@
 use std::time::Duration;
 
 use anyhow::Result;
+use futures::future::BoxFuture;
 use kepler_protocol::api::NodeStatus;
 use kepler_protocol::api::endpoint::{CheckLiveness, Endpoint as _, GetStatus};
 use reqwest::Method;
@@ -68,19 +69,21 @@ impl Client {
     }
 
     /// Asked twice, because the first look may fall between two transfers.
-    async fn is_transferring(&self, node: usize) -> bool {
-        let transfers = async || {
-            let mut request =
-                self.prepare(&self.http, Method::GET, &GetStatus.target()).timeout(PROBE).build().ok()?;
-            self.nodes.direct(&mut request, node);
-            let status: NodeStatus = self.http.execute(request).await.ok()?.json().await.ok()?;
-            Some(status.transfers)
-        };
-        match transfers().await {
-            Some(0) => tokio::time::sleep(BETWEEN).await,
-            other => return other.is_some(),
-        }
-        transfers().await.is_some_and(|transfers| transfers > 0)
+    fn is_transferring(&self, node: usize) -> BoxFuture<'_, bool> {
+        Box::pin(async move {
+            let transfers = async || {
+                let mut request =
+                    self.prepare(&self.http, Method::GET, &GetStatus.target()).timeout(PROBE).build().ok()?;
+                self.nodes.direct(&mut request, node);
+                let status: NodeStatus = self.http.execute(request).await.ok()?.json().await.ok()?;
+                Some(status.transfers)
+            };
+            match transfers().await {
+                Some(0) => tokio::time::sleep(BETWEEN).await,
+                other => return other.is_some(),
+            }
+            transfers().await.is_some_and(|transfers| transfers > 0)
+        })
     }
 
     /// Waits for something from a node, as long as that answers probes.

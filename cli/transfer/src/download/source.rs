@@ -8,6 +8,7 @@ use std::sync::{Arc, OnceLock};
 
 use anyhow::Result;
 use bytes::Bytes;
+use futures::future::BoxFuture;
 use kepler_protocol::api::endpoint::{GetChunk, StatFile};
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec, MAX_CHUNK_BYTES};
 use kepler_protocol::manifest::Builder;
@@ -78,18 +79,21 @@ impl<'a> Source<'a> {
     ///
     /// # Errors
     /// The request fails, the chunk is damaged, the version is [`Replaced`], or the node has [`NoManifest`].
-    pub async fn manifest_node(&self, id: ChunkId, offset: u64) -> Result<Chunk> {
-        if let Some(node) = self.by_cid(id).await? {
-            return Ok(node);
-        }
-        let file = Some(self.file.name.clone());
-        let request = GetChunk { cid: id, file, version: self.file.version.clone(), offset: Some(offset) };
-        match self.client.call(request).bytes(MAX_CHUNK_BYTES).await {
-            Ok((_, bytes)) => verify(id, bytes).await,
-            // An older node does not know these parameters.
-            Err(error) if error.status() == Some(400) => self.rebuild_manifest_node(id).await,
-            Err(error) => Err(Replaced::explain(self.file, error)),
-        }
+    pub fn manifest_node(&self, id: ChunkId, offset: u64) -> BoxFuture<'_, Result<Chunk>> {
+        Box::pin(async move {
+            if let Some(node) = self.by_cid(id).await? {
+                return Ok(node);
+            }
+            let file = Some(self.file.name.clone());
+            let request =
+                GetChunk { cid: id, file, version: self.file.version.clone(), offset: Some(offset) };
+            match self.client.call(request).bytes(MAX_CHUNK_BYTES).await {
+                Ok((_, bytes)) => verify(id, bytes).await,
+                // An older node does not know these parameters.
+                Err(error) if error.status() == Some(400) => self.rebuild_manifest_node(id).await,
+                Err(error) => Err(Replaced::explain(self.file, error)),
+            }
+        })
     }
 
     /// A leaf of the file. The caller will also want the leaves up to the byte `run_end`, in order, so one response may serve
@@ -97,21 +101,23 @@ impl<'a> Source<'a> {
     ///
     /// # Errors
     /// The request fails, the chunk is damaged, or the version is [`Replaced`].
-    pub async fn leaf(&self, leaf: &Leaf, run_end: u64) -> Result<Chunk> {
-        let by_cid = if self.route.get() == Some(&Route::Name) {
-            None
-        } else {
-            let _admitted = self.client.admit(Some(leaf.length())).await;
-            self.by_cid(leaf.id).await?
-        };
-        let chunk = match by_cid {
-            Some(chunk) => chunk,
-            None => verify(leaf.id, self.ranges.read(leaf.range.clone(), run_end).await?).await?,
-        };
-        if chunk.bytes().len() as u64 != leaf.length() {
-            return Err(untrusted(format!("chunk {} does not fit the file's manifest", leaf.id)));
-        }
-        Ok(chunk)
+    pub fn leaf<'b>(&'b self, leaf: &'b Leaf, run_end: u64) -> BoxFuture<'b, Result<Chunk>> {
+        Box::pin(async move {
+            let by_cid = if self.route.get() == Some(&Route::Name) {
+                None
+            } else {
+                let _admitted = self.client.admit(Some(leaf.length())).await;
+                self.by_cid(leaf.id).await?
+            };
+            let chunk = match by_cid {
+                Some(chunk) => chunk,
+                None => verify(leaf.id, self.ranges.read(leaf.range.clone(), run_end).await?).await?,
+            };
+            if chunk.bytes().len() as u64 != leaf.length() {
+                return Err(untrusted(format!("chunk {} does not fit the file's manifest", leaf.id)));
+            }
+            Ok(chunk)
+        })
     }
 
     /// Bytes that only the node has checked, for a read of less than a chunk or of a file that has [`NoManifest`].

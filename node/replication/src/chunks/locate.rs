@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use futures::StreamExt as _;
-use futures::future::join_all;
+use futures::future::{BoxFuture, join_all};
 use futures::stream::FuturesUnordered;
 use hashlink::LruCache;
 use kepler_chunks::retrieval;
@@ -83,17 +83,23 @@ impl Chunks {
     ///
     /// # Errors
     /// This node's database failed.
-    pub async fn pieces(&self, ids: &[ChunkId], within: Duration) -> Result<Vec<Vec<Holder>>, ReadError> {
-        let mut found = vec![Vec::new(); ids.len()];
-        add(&mut found, self.me(), self.list_local(ids).await?);
-        let asked = self.peers().into_iter().map(|peer| async move {
-            (peer, tokio::time::timeout(within, self.list_remote(peer, ids)).await.ok().flatten())
-        });
-        for (peer, listing) in join_all(asked).await {
-            add(&mut found, peer, listing.unwrap_or_default());
-        }
-        found.iter_mut().for_each(|holders| holders.sort());
-        Ok(found)
+    pub fn pieces<'a>(
+        &'a self,
+        ids: &'a [ChunkId],
+        within: Duration,
+    ) -> BoxFuture<'a, Result<Vec<Vec<Holder>>, ReadError>> {
+        Box::pin(async move {
+            let mut found = vec![Vec::new(); ids.len()];
+            add(&mut found, self.me(), self.list_local(ids).await?);
+            let asked = self.peers().into_iter().map(|peer| async move {
+                (peer, tokio::time::timeout(within, self.list_remote(peer, ids)).await.ok().flatten())
+            });
+            for (peer, listing) in join_all(asked).await {
+                add(&mut found, peer, listing.unwrap_or_default());
+            }
+            found.iter_mut().for_each(|holders| holders.sort());
+            Ok(found)
+        })
     }
 
     /// The holders that a recent lookup has found, if any.

@@ -9,6 +9,7 @@
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 
+use futures::future::BoxFuture;
 use kepler_api::Durability;
 use kepler_catalog::command::{Consistency, Precondition};
 use kepler_records::keys::{LinkSelection, bind_link};
@@ -37,7 +38,16 @@ impl Keys {
 
     /// Whether what a link has just read was shared. Its targets are read afterwards, and an identity never returns, so they
     /// were there at the time. If the link has read a `version` of a target, that tells for itself.
-    pub(crate) async fn confirm_read(
+    pub(crate) fn confirm_read<'a>(
+        &'a self,
+        id: &'a KeyId,
+        caller: &'a Caller,
+        version: Option<&'a Version>,
+    ) -> BoxFuture<'a, Result<bool, ReadError>> {
+        Box::pin(self.confirm_read_unboxed(id, caller, version))
+    }
+
+    async fn confirm_read_unboxed(
         &self,
         id: &KeyId,
         caller: &Caller,
@@ -88,10 +98,12 @@ impl Keys {
     }
 
     /// Binds a stored link, if it needs that. A link that cannot be bound now works by name until it can.
-    pub(super) async fn bind_stored(&self, id: &KeyId) {
-        if let Err(error) = self.try_bind_stored(id).await {
-            debug!(%error, key = %id, "could not bind a link to its file; retrying later");
-        }
+    pub(super) fn bind_stored<'a>(&'a self, id: &'a KeyId) -> BoxFuture<'a, ()> {
+        Box::pin(async move {
+            if let Err(error) = self.try_bind_stored(id).await {
+                debug!(%error, key = %id, "could not bind a link to its file; retrying later");
+            }
+        })
     }
 
     /// Binds the links of earlier releases as soon as the cluster is upgraded. It does nothing once it has bound them all.

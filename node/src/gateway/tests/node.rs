@@ -82,7 +82,7 @@ impl TestNode {
             ("MIN_FREE_MB", "1"),
         ];
         let config = Config::parse_from(["kepler-node"], usual.iter().chain(settings).copied()).unwrap();
-        let node = Box::pin(Node::start(config, limits, CancellationToken::new())).await.unwrap();
+        let node = Node::start(config, limits, CancellationToken::new()).await.unwrap();
         let (services, handles) = node.into_parts();
         Self { root: Guarded::unrestricted(services.clone()), services, handles, data }
     }
