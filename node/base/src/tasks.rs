@@ -3,6 +3,8 @@
 //! Most end by themselves soon. Those that the node cannot do without are *vital*: one that fails or
 //! ends before the node stops is a failure of the node, for a node that limps is worse than one that
 //! is gone. Work that is repeated, and retried when it fails, is a [`Worker`].
+//!
+//! Every task is boxed, because tokio's code for a task is compiled again for each type of future.
 
 mod attempts;
 mod metrics;
@@ -70,12 +72,11 @@ impl Tasks {
         F: Future + Send + 'static,
         F::Output: Send + 'static,
     {
-        self.tracker.spawn(task)
+        self.tracker.spawn(task.boxed())
     }
 
     /// Spawns a task that runs until [`Tasks::stop`]; if it ends before, [`Tasks::failed`] says so.
     pub fn spawn_vital(&self, name: &'static str, task: impl Future<Output = ()> + Send + 'static) {
-        // Boxed, so that all have one type: tokio's own code is compiled anew for each.
         let running = self.tracker.spawn(task.boxed());
         self.tracker.spawn(self.watch(name, running, false));
     }

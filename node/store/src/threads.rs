@@ -1,10 +1,13 @@
 //! Runs blocking work off the async threads.
 
+use std::any::Any;
 use std::sync::Arc;
 
 use tokio::sync::Semaphore;
 use tokio::task::JoinHandle;
 use tracing::warn;
+
+type AnyResult = Box<dyn Any + Send>;
 
 /// A limit on how much blocking work of one kind runs at once.
 pub(crate) struct Slots(Arc<Semaphore>);
@@ -17,10 +20,10 @@ impl Slots {
     /// Runs `work` on a blocking thread once a slot is free. Once started, it runs to its end even if the caller gives up.
     pub async fn run<T: Send + 'static>(&self, work: impl FnOnce() -> T + Send + 'static) -> T {
         let permit = self.0.clone().acquire_owned().await.expect("never closed");
-        joined(tokio::task::spawn_blocking(move || {
+        blocking(move || {
             let _permit = permit;
             work()
-        }))
+        })
         .await
     }
 }
@@ -39,7 +42,13 @@ pub(crate) fn in_background(
 
 /// Runs `work` on a blocking thread. Once started, it runs to its end even if the caller gives up.
 pub(crate) async fn blocking<T: Send + 'static>(work: impl FnOnce() -> T + Send + 'static) -> T {
-    joined(tokio::task::spawn_blocking(work)).await
+    let result = joined(spawn_boxed(Box::new(move || Box::new(work())))).await;
+    *result.downcast().expect("`work` returns this type")
+}
+
+/// Hides the types of the work and its result, because tokio's code for a task is compiled again for each pair of them.
+fn spawn_boxed(work: Box<dyn FnOnce() -> AnyResult + Send>) -> JoinHandle<AnyResult> {
+    tokio::task::spawn_blocking(work)
 }
 
 /// A task's result. A panic is passed on.
