@@ -8,8 +8,11 @@
 //! - A version's *context* lists the dots that it supersedes. A *survivor* is a version that nothing known supersedes.
 //! - A *stub* is the row that remains of a superseded version or a closed dot.
 //! - The *home replicas* of a name are the N roster members that vote on it. A *quorum* is a majority of them.
+//!   During a roster change a name has two such *home lists*, and needs a quorum in each.
+//! - A name's *head* is the survivor that a read returns. Its other survivors with content are conflicts.
+//! - A *fenced* write is a conditional write or a move. It reserves its names before it publishes.
 //!
-//! A quorum write gets a dot (`write`) and reads its name from a quorum (`read`). A conditional write then reserves the
+//! A quorum write gets a dot (`write`) and reads its name from a quorum (`read`). A fenced write then reserves the
 //! name (`reserve`). The coordinator stores a version that supersedes what it read, pushes it to the home replicas, and
 //! succeeds once a quorum has stored it (`publish`). Any two quorums overlap, so later quorum reads find it.
 //!

@@ -2,7 +2,7 @@
 //!
 //! [`Catalog::publish`] is the commit point. Before it stores the version, the operation can be aborted and its dot
 //! closed. Afterwards the version may surface whatever happens, so the only failure is [`Refusal::Unknown`]. The write
-//! succeeds once a majority of every home list has acknowledged it, or has voted for it in a conditional write.
+//! succeeds once a majority of every home list has acknowledged it, or has voted for it in a fenced write.
 //!
 //! The relay is a tree with bounded fan-out over the members, ordered in a circle by node id. A node splits its range
 //! into at most [`FAN_OUT`] pieces, and sends each to its first member, which relays to the rest. If that member is
@@ -45,6 +45,7 @@ fn time_after(now: UnixMillis, superseded: &[Survivor]) -> UnixMillis {
     UnixMillis(times.filter(|time| time.saturating_sub(now.0) <= MOST_AHEAD_MILLIS).fold(now.0, u64::max))
 }
 
+/// One branch of the relay tree: versions, and the members that are still to get them. It is unrelated to chunks.
 #[derive(Debug)]
 pub(crate) struct Piece {
     versions: Vec<Version>,

@@ -2,11 +2,14 @@
 //!
 //! A roster change, from n to n+1:
 //!
-//! 1. A member proposes one [`Change`]. The members of n decide it by Paxos, and the proposer sends them the result.
+//! 1. A member proposes one [`Change`]: a join that a newcomer asked it for, a departure that it observed, or an
+//!    operator's command. A majority of all members of n decides it by Paxos. The proposer sends the result to the
+//!    members of both rosters.
 //! 2. Each member of n that adopts n+1 stops voting under n, and *confirms* with the dots that it has seen by then.
 //! 3. The union of enough confirmations is the *floor* of n+1. It contains every write acknowledged under n. Until it
 //!    is known, reads and writes need a quorum under both rosters.
-//! 4. Once the floor is known, n+1 alone counts. A member votes as soon as anti-entropy has brought it the whole floor.
+//! 4. Once the floor is known, n+1 alone counts. A member votes once anti-entropy has brought it the whole floor.
+//!    [`Council::standing`](council::Council::standing) has the further conditions.
 //!
 //! | module | owns |
 //! | --- | --- |
@@ -444,7 +447,7 @@ pub struct Decided {
     /// The roster.
     #[n(0)]
     pub roster: Roster,
-    /// The member in which it differs from the roster before.
+    /// The member in which it differs from the roster before; the proposer, if the redundancy changed.
     #[n(1)]
     pub changed: NodeId,
     /// That member's entry in the roster before; absent if it had none.

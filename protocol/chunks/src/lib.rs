@@ -1,5 +1,8 @@
 //! Decides where the replicas and shards of chunks are stored, and how they are repaired.
 //!
+//! A chunk's *owners* are the members that the ring assigns it to. A *piece* is a whole copy or one shard. A *dot* is the
+//! unique id of a write, and a *reference* is a dot that is stored with a piece to keep it from garbage collection.
+//!
 //! | module | owns |
 //! | --- | --- |
 //! | [`upload`] | the steps of a file's write, from its first chunk to its publication |

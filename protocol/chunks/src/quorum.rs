@@ -54,7 +54,7 @@ pub struct Config {
 }
 
 impl Config {
-    /// The defaults: a grace of 500 ms, a deadline of 10 s.
+    /// The defaults: a grace of 500 ms, a deadline of 10 s. [`crate::write`] sets its own values for both.
     pub fn new(durability: Durability, wanted: usize) -> Self {
         let wanted = wanted.max(1);
         Self {

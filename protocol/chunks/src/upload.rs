@@ -4,7 +4,9 @@
 //!
 //! 1. Each of its chunks is placed ([`crate::write`]) under that dot.
 //! 2. Hints for the owners that lack a replica are queued on disk, so that they survive a crash.
-//! 3. The catalog publishes the version. From here on it owns the dot, and closes it if it refuses.
+//! 3. The catalog publishes the version, which makes the file visible. From here on the catalog owns the dot. If it
+//!    refuses, it *closes* the dot: it records that no version will ever have it.
+//!    The exception is [`Refusal::Unknown`], after which the version may still appear.
 //! 4. [`Progress::rest`] returns the follow-up work for the catalog's answer.
 //!
 //! A write that fails before step 3 closes its dot itself, and drops its hints.

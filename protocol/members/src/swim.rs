@@ -3,6 +3,9 @@
 //! [`Swim`] takes datagrams, the results of streams and the time. It produces datagrams, events and a [`View`].
 //! See Das, Gupta, Motivala, "SWIM" (DSN 2002), and Dadgar, Phillips, Currey, "Lifeguard" (DSN-W 2018).
 //!
+//! An *incarnation* numbers a member's statements about itself. Only that member can raise it. To follow a failure, read
+//! `probe` (detection), `suspicion` (the timer), `update` (suspect and dead) and `own` (refutation).
+//!
 //! Invariants:
 //! - Each member announces its own state in a signed statement. Other members can only suspect it or declare it dead, and
 //!   only for one incarnation. The member refutes that with a higher incarnation as soon as it learns of it.

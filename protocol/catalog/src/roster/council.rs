@@ -136,6 +136,7 @@ pub struct Council {
     /// Whether this process generated the database id, so that the database cannot be an older copy.
     drawn_here: bool,
     mark: u64,
+    /// Whether the open transaction has written something, so that it must raise the mark.
     marked: bool,
     held: Option<Held>,
     acceptor: Acceptor,

@@ -96,6 +96,7 @@ pub(super) struct Proposer {
     highest: Option<Vote>,
     /// The acceptors that have promised, or in phase 2, accepted.
     agreed: BTreeSet<NodeId>,
+    /// The acceptors that failed or refused in this phase.
     lost: BTreeSet<NodeId>,
 }
 

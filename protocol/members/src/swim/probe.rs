@@ -31,7 +31,7 @@ struct Probe {
     verdict: Instant,
     helpers: u8,
     nacks: u8,
-    /// The stream probe failed too.
+    /// The stream probe has failed, for any reason.
     refused: bool,
     /// The probe was extended by one period to wait for the stream probe.
     extended: bool,

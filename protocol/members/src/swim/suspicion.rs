@@ -7,6 +7,9 @@
 //!
 //! Each further member whose own probe fails confirms the suspicion and shortens the timer. With C of K confirmations
 //! the timeout is `max(min, max - (max - min) * log(C + 1) / log(K + 1))` (Lifeguard, section IV-B).
+//! K is [`CONFIRMATIONS`], or less in a small cluster; with K = 0 the timeout is `min`. Both bounds come from
+//! [`Config::suspicion_bounds`](super::Config::suspicion_bounds), multiplied by 1 + h/2. Here h is the greater
+//! [`health`](super::health) multiplier of this node and the suspect.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -24,6 +27,7 @@ struct Suspicion {
     deadline: Instant,
     least: Duration,
     most: Duration,
+    /// K: the confirmations that bring the timeout down to `least`. The first accuser is not one of them.
     wanted: usize,
     accusers: Vec<NodeId>,
 }

@@ -139,8 +139,8 @@ impl Swim {
         if !holds || !own.state.is_reachable() || member.accused.is_some_and(|a| a.verdict == State::Dead) {
             return;
         }
-        // A member that answered us after the suspicion must have begun is not dead. It only has to learn of the
-        // accusation, so a verdict counts as a suspicion.
+        // A member that answered this node within the trust window only has to learn of the accusation. A verdict that
+        // it is dead therefore counts as a suspicion.
         let doubtful = self.has_answered_lately(now, member) && !member.unheard;
         if verdict == State::Dead && !doubtful {
             self.declare_dead(slot, incarnation, accusers);

@@ -199,7 +199,7 @@ impl Council {
         self.held.as_ref().is_some_and(|h| h.number() == self.caught_up_number())
     }
 
-    /// Whether this node may take part in deciding the next roster.
+    /// Whether this node may take part in deciding the next roster. Votes on names need only [`Council::standing`].
     pub(super) fn may_vote(&self) -> bool {
         self.standing().is_ok() && (self.is_caught_up() || Bug::ProposeBeforeFloor.is_planted())
     }

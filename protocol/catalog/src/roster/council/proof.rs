@@ -1,5 +1,7 @@
 //! Whether the database of a restarted node is the latest.
 //!
+//! A node's *mark* is a counter that grows with its commits. The other members remember the greatest that they saw.
+//!
 //! A node that was restored from a backup has forgotten its votes. Its database is *proved* when a majority of the
 //! roster, this node included, has answered this start's nonce without remembering a greater mark. Nodes that were
 //! restored together cannot expose each other. So if that majority needs an unproved member, the others get time to
@@ -37,6 +39,7 @@ pub(super) struct Proof {
     agreed: BTreeMap<NodeId, Witness>,
 }
 
+/// A member that answered the nonce. It is unrelated to [`Roster::is_witness`].
 #[derive(Debug)]
 struct Witness {
     database: DatabaseId,
