@@ -1,4 +1,4 @@
-//! Driving operations: asking home replicas stage by stage, asking again, backing off, giving up.
+//! Drives operations through their stages: sends requests, counts quorums, retries with backoff, and handles timeouts.
 
 use std::time::Duration;
 
@@ -18,7 +18,7 @@ use crate::{Catalog, Purpose, REQUEST_TIMEOUT, Step, Unreachable};
 const RETRY_NOT_READY: Duration = Duration::from_millis(250);
 const RETRY_BACKOFF: Backoff = Backoff::new(Duration::from_millis(100), Duration::from_secs(1));
 
-/// How long a read waits for the replicas that it needs before it asks the others too.
+/// How long a read waits for a minimal quorum before it sends hedged requests to the other replicas.
 const HEDGE: Duration = Duration::from_millis(25);
 
 impl Catalog {
@@ -37,14 +37,14 @@ impl Catalog {
             })
     }
 
-    /// Begins an operation, which has come this far.
+    /// Registers a new operation and advances it.
     pub(crate) fn start(&mut self, step: &mut Step<'_>, op: Operation, progress: Progress) -> Result<()> {
         let id = self.next_operation;
         self.next_operation += 1;
         self.advance(step, id, op, progress)
     }
 
-    /// Begins a stage: the lists are read anew, and nobody has been asked yet.
+    /// Enters a stage: recomputes the home lists, and forgets the requests of the previous stage.
     pub(crate) fn enter(
         &mut self,
         step: &Step<'_>,
@@ -68,12 +68,13 @@ impl Catalog {
             .map(|node| (*node, Target::default()))
             .collect();
         if matches!(op.stage, Stage::Reading(_)) && op.durability != Durability::All {
-            self.spare(step, op);
+            self.delay_hedged_requests(step, op);
         }
     }
 
-    /// Leaves those for later that a majority can do without. Who is asked is drawn anew each time, of those that seem to be here.
-    fn spare(&mut self, step: &Step<'_>, op: &mut Operation) {
+    /// Delays the requests that a quorum does not need by [`HEDGE`]. It chooses randomly, preferring reachable
+    /// replicas.
+    fn delay_hedged_requests(&mut self, step: &Step<'_>, op: &mut Operation) {
         // While the roster changes each of its lists has a majority of its own.
         let [list] = op.homes.as_slice() else { return };
         let mine = list.nodes.contains(&self.config.node) && step.electorate.may_vote();
@@ -91,7 +92,7 @@ impl Catalog {
         }
     }
 
-    /// Takes an operation as far as it goes without further answers.
+    /// Advances an operation until it finishes or has to wait.
     pub(crate) fn advance(
         &mut self,
         step: &mut Step<'_>,
@@ -111,17 +112,20 @@ impl Catalog {
             self.retire(&op, id);
             return Ok(());
         }
-        self.pump(step, id, &mut op)?;
+        self.send_requests(step, id, &mut op)?;
         self.set_alarm(id, &mut op);
         if let Some(dot) = op.dot {
             self.writes.insert(dot, id);
         }
         self.operations.insert(id, op);
+        debug_assert!(self.writes.len() <= self.operations.len(), "no dot entry outlives its operation");
+        debug_assert!(self.alarms.len() <= self.operations.len(), "no timer outlives its operation");
         Ok(())
     }
 
-    /// Forgets an operation that was taken out and is answered.
+    /// Removes the requests, timer and dot entry of a finished operation.
     pub(crate) fn retire(&mut self, op: &Operation, id: u64) {
+        debug_assert!(op.command.is_none(), "every command is answered before its operation ends");
         self.forget_requests(op);
         if let Some(at) = op.alarm {
             self.alarms.remove(&(at, id));
@@ -131,8 +135,8 @@ impl Catalog {
         }
     }
 
-    /// Sends every replica what the stage wants of it, where nothing is under way.
-    fn pump(&mut self, step: &mut Step<'_>, id: u64, op: &mut Operation) -> Result<()> {
+    /// Sends the stage's next request to each replica that is neither awaited nor backing off.
+    fn send_requests(&mut self, step: &mut Step<'_>, id: u64, op: &mut Operation) -> Result<()> {
         let mut targets = std::mem::take(&mut op.targets);
         let mut disagrees = false;
         for (node, target) in &mut targets {
@@ -142,8 +146,8 @@ impl Catalog {
                 continue;
             }
             (target.waiting, target.not_before) = (None, None);
-            if let Some(request) = self.wanted(step, op, node)? {
-                // Slightly more than the wait for it, so that a late answer still counts.
+            if let Some(request) = self.request_for(step, op, node)? {
+                // Longer than the retry timeout, so that a late response still counts.
                 let deadline = step.now + REQUEST_TIMEOUT * 2;
                 let request = self.request(*node, request, deadline, Purpose::Operation(id));
                 target.requests.push(request);
@@ -152,16 +156,16 @@ impl Catalog {
             }
         }
         op.targets = targets;
-        // Who has to be asked again is not waited for alone.
-        if disagrees && op.ask_spared() { self.pump(step, id, op) } else { Ok(()) }
+        // A replica needs a second round, so hedge now instead of waiting for it alone.
+        if disagrees && op.hedge_now() { self.send_requests(step, id, op) } else { Ok(()) }
     }
 
-    fn wanted(&mut self, step: &Step<'_>, op: &Operation, node: &NodeId) -> Result<Option<Request>> {
+    fn request_for(&mut self, step: &Step<'_>, op: &Operation, node: &NodeId) -> Result<Option<Request>> {
         match &op.stage {
             Stage::Idle { .. } => Ok(None),
-            Stage::Reading(answers) => self.wanted_reading(step, op, answers.get(node)),
-            Stage::Reserving(reserving) => self.wanted_reserving(step, op, reserving, node),
-            Stage::Publishing(publishing) => self.wanted_publishing(step, op, publishing, node),
+            Stage::Reading(answers) => self.next_read_request(step, op, answers.get(node)),
+            Stage::Reserving(reserving) => self.next_reserve_request(step, op, reserving, node),
+            Stage::Publishing(publishing) => self.next_publish_request(step, op, publishing, node),
         }
     }
 
@@ -169,7 +173,7 @@ impl Catalog {
         if let Some(at) = op.alarm.take() {
             self.alarms.remove(&(at, id));
         }
-        // A target is asked again once both are over; the earlier of them alone wakes nobody up.
+        // A retry needs both the backoff and the timeout to be over, so only the later one sets a timer.
         let targets = op.targets.values().map(|target| {
             let waited = target.waiting.map(|(_, sent)| sent + REQUEST_TIMEOUT);
             target.not_before.max(waited)
@@ -201,7 +205,7 @@ impl Catalog {
                 target.waiting = None;
             }
             match &response {
-                // What failed was asked again since.
+                // A newer request has already replaced the failed one.
                 Err(Unreachable) if !is_newest => {}
                 Err(Unreachable) => {
                     target.failures += 1;
@@ -218,7 +222,7 @@ impl Catalog {
                 Ok(_) => target.failures = 0,
             }
             if target.failures > 0 {
-                op.ask_spared();
+                op.hedge_now();
             }
             if let Ok(response) = response {
                 let names = op.names();
@@ -257,7 +261,7 @@ impl Catalog {
         self.advance(step, id, op, progress)
     }
 
-    /// Members are up again: what waited for them is asked at once.
+    /// Ends the backoff for members that are reachable again.
     pub(crate) fn ask_again(&mut self, step: &mut Step<'_>, nodes: &[NodeId]) -> Result<()> {
         let ids: Vec<u64> = self.operations.keys().copied().collect();
         for id in ids {
@@ -272,7 +276,7 @@ impl Catalog {
         Ok(())
     }
 
-    /// Answers that were counted over another roster count no more.
+    /// Restarts the stage of each operation whose roster changed, because its responses no longer count.
     pub(crate) fn restart_operations(&mut self, step: &mut Step<'_>) -> Result<()> {
         let ids: Vec<u64> = self.operations.keys().copied().collect();
         for id in ids {
@@ -295,7 +299,7 @@ impl Catalog {
         Progress::Finished
     }
 
-    /// Gives an operation up before anything was published: its dot is closed.
+    /// Aborts an operation that has published nothing, and closes its dot.
     pub(crate) fn refuse(
         &mut self,
         step: &mut Step<'_>,

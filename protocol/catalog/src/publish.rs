@@ -1,13 +1,12 @@
-//! Writing: building a version, publishing it to the home replicas of its name, passing it on to all others.
+//! The last stage of a write: builds the version, replicates it to a quorum, and relays it to all other members.
 //!
-//! Until [`Catalog::publish`] has stored the version, an operation can be given up and its dot closed. From then on the
-//! version exists: it may surface whatever becomes of the operation, and the only failure is
-//! [`Refusal::Unknown`].
+//! [`Catalog::publish`] is the commit point. Before it stores the version, the operation can be aborted and its dot
+//! closed. Afterwards the version may surface whatever happens, so the only failure is [`Refusal::Unknown`]. The write
+//! succeeds once a majority of every home list has acknowledged it, or has voted for it in a fenced write.
 //!
-//! Every member gets to know it, with bounded fan-out: the members stand in a circle by node id. Whoever relays
-//! cuts the stretch it answers for into at most [`FAN_OUT`] pieces and sends each to its first member, which
-//! answers for the rest. Each member gets a version about once; a piece whose first member cannot be reached goes
-//! to the next one. Home replicas are left out, for they are pushed to. What gets lost is left to exchange.
+//! The relay is a tree with bounded fan-out over the members, ordered in a circle by node id. A node splits its range
+//! into at most [`FAN_OUT`] pieces, and sends each to its first member, which relays to the rest. If that member is
+//! unreachable, the next one is tried. Home replicas get a push instead. Anti-entropy repairs what is lost.
 
 use std::time::Duration;
 
@@ -31,21 +30,22 @@ use crate::{Catalog, Purpose, REQUEST_TIMEOUT, Step, identity};
 /// How many members one member passes a version to.
 const FAN_OUT: usize = 4;
 
-/// How many members of a piece are tried.
+/// How many members of a piece are tried as its relay.
 const MAX_TRIES: u32 = 3;
 
-/// The most pieces that wait for an answer; more are sent without a second try.
+/// The most relays that await a response. Further ones are sent without a retry.
 const MAX_PENDING: usize = 4096;
 
 /// A version that is further ahead of the writer's clock does not hold back the time of its successor.
 const MOST_AHEAD_MILLIS: u64 = 24 * 3_600_000;
 
 /// The time of a write at `now`, raised above that of the versions that it supersedes, so that history is in order.
-fn rising(now: UnixMillis, superseded: &[Survivor]) -> UnixMillis {
+fn time_after(now: UnixMillis, superseded: &[Survivor]) -> UnixMillis {
     let times = superseded.iter().map(|survivor| survivor.version.created_at.0.saturating_add(1));
     UnixMillis(times.filter(|time| time.saturating_sub(now.0) <= MOST_AHEAD_MILLIS).fold(now.0, u64::max))
 }
 
+/// One branch of the relay tree: versions, and the members that are still to get them. It is unrelated to chunks.
 #[derive(Debug)]
 pub(crate) struct Piece {
     versions: Vec<Version>,
@@ -63,7 +63,7 @@ impl Catalog {
         Ok(head(&survivors).map(|v| v.dot))
     }
 
-    /// The name is read: refuse, reserve, keep or publish.
+    /// After the read, checks the precondition. Then refuses the write, starts to reserve, or publishes.
     pub(crate) fn decide(&mut self, step: &mut Step<'_>, op: &mut Operation) -> Result<Progress> {
         let head = self.head_of(step, &op.name)?;
         let survivors = self.superseded_by(step, op)?;
@@ -100,21 +100,21 @@ impl Catalog {
         if !op.is_fenced() {
             return self.publish(step, op, Verdicts::new());
         }
-        // Longer than the reservation of somebody who has died stands.
+        // Outlast a reservation that a crashed coordinator left behind.
         let reserved_by = step.now + RESERVATION + Duration::from_secs(1);
         let deadline = op.end.map_or(reserved_by, |end| end.min(reserved_by));
         self.enter(step, op, Stage::Reserving(Reserving::default()), Some(deadline));
         Ok(Progress::Moved)
     }
 
-    /// Whether what an operation moves, if it moves something, is still where it was.
+    /// Whether the source of a move still survives under its name. True for other operations.
     pub(crate) fn is_left_to_move(&self, step: &Step<'_>, op: &Operation) -> Result<bool> {
         let Some(moved) = &op.moved else { return Ok(true) };
         let there = step.storage.survivor(&moved.dot)?;
         Ok(there.is_some_and(|s| s.published && !s.version.is_tombstone() && s.version.name == moved.name))
     }
 
-    /// The survivors that an operation may supersede: those a majority has, and its base.
+    /// The survivors that an operation may supersede: those that a quorum has, unpublished local ones, and its base.
     fn superseded_by(&self, step: &Step<'_>, op: &Operation) -> Result<Vec<Survivor>> {
         let mut survivors = step.storage.survivors(&op.name)?;
         if let Some(agreed) = &op.agreed {
@@ -127,7 +127,7 @@ impl Catalog {
         Ok(survivors)
     }
 
-    /// The version that an operation writes, over what survives here now.
+    /// Builds the version that an operation writes. `None` if its context would be too large.
     fn build(&self, step: &Step<'_>, op: &Operation) -> Result<Option<Version>> {
         let (content, created_at, by, single) = match &op.goal {
             Goal::Write { content, created_at, by } => (content.clone(), *created_at, by.clone(), None),
@@ -157,8 +157,7 @@ impl Catalog {
         // The flag is inherited, so that counts also rise for a member that does not know it.
         let is_dated = step.electorate.dates_versions || superseded.iter().any(|s| s.version.is_dated());
         let count = if is_dated { depth | DATED } else { depth };
-        // Others never learn of an unpublished version that is replaced here: what it was to replace has to be
-        // replaced by this one too.
+        // Peers never learn of an unpublished version that is replaced here, so this version inherits its context.
         let inherited = superseded.iter().filter(|s| !s.published).flat_map(|s| s.version.context.iter());
         let dots: Vec<Dot> = inherited.copied().chain(superseded.iter().map(|s| s.version.dot)).collect();
         let Some(context) = Context::new(dots) else {
@@ -175,7 +174,7 @@ impl Catalog {
         if has_history && op.moved.as_ref().is_some_and(|from| identity::changes_folder(&from.name, &name)) {
             first.get_or_insert_with(|| Box::new(dot));
         }
-        let created_at = if has_history { rising(created_at, &superseded) } else { created_at };
+        let created_at = if has_history { time_after(created_at, &superseded) } else { created_at };
         Ok(Some(Version { name, dot, context, count, content, created_at, moved, by, history, first }))
     }
 
@@ -204,7 +203,7 @@ impl Catalog {
         })))
     }
 
-    /// The point of no return. `verdicts`: who has reserved, in a conditional write.
+    /// Stores the version locally and starts to replicate it. `verdicts` has the reservations of a conditional write.
     pub(crate) fn publish(
         &mut self,
         step: &mut Step<'_>,
@@ -215,7 +214,7 @@ impl Catalog {
             return self.refuse(step, op, Refusal::TooManyConflicts);
         };
         if self.knowledge.contains(&version.dot) && !Bug::ReuseDots.is_planted() {
-            // It would be kept by nobody, as in `next_dot`.
+            // No replica would store a dot that already counts as seen; see `next_dot`.
             let refusal = op.too_few(step.electorate, &Tally::default());
             return self.refuse(step, op, refusal);
         }
@@ -223,7 +222,7 @@ impl Catalog {
         let local = op.durability == Durability::Fast && !op.is_fenced();
         if local && matches!(op.goal, Goal::Write { .. }) {
             step.storage.put_survivor(&Survivor { version: version.clone(), published: false })?;
-            self.tell_written(&version);
+            self.emit_written(&version);
             let wanted = step.electorate.homes(&op.name).last().map_or(1, |list| list.nodes.len());
             let acked = vec![self.config.node];
             return Ok(self.complete(op, Outcome::Published { version, acked, wanted }));
@@ -234,7 +233,7 @@ impl Catalog {
             self.vote(step, &vote)?;
         }
         if self.learn(step.storage, &vote.version)? == Learned::Refused {
-            // Only with dots that were used before: nothing was published.
+            // This happens only if a dot was reused. Nothing was published.
             let refusal = op.too_few(step.electorate, &Tally::default());
             return Ok(self.complete(op, Outcome::Refused(refusal)));
         }
@@ -255,7 +254,7 @@ impl Catalog {
         Ok(Progress::Moved)
     }
 
-    pub(crate) fn wanted_publishing(
+    pub(crate) fn next_publish_request(
         &self,
         step: &Step<'_>,
         op: &Operation,
@@ -305,6 +304,7 @@ impl Catalog {
                 publishing.votes.add(me);
             }
         }
+        debug_assert!(publishing.votes.0.len() <= publishing.acks.0.len(), "every voter has the version");
         let reached = self.has_majority(op, publishing.counted())
             && (op.durability != Durability::All || op.has_all(&publishing.acks));
         let settled = |node: &NodeId| {
@@ -328,7 +328,7 @@ impl Catalog {
         Ok(self.complete(op, Outcome::Published { version: publishing.version, acked, wanted }))
     }
 
-    /// Keeps what a coordinator or another member offers. It is an acknowledgement that counts if the roster is the same.
+    /// Stores pushed versions. The response counts toward a quorum only if this node may vote under the same roster.
     pub(crate) fn answer_push(&mut self, step: &mut Step<'_>, from: NodeId, push: &Push) -> Result<Response> {
         let mut pushed = Pushed::default();
         for version in &push.versions {
@@ -336,11 +336,11 @@ impl Catalog {
                 pushed.refused.push(version.dot);
             }
         }
-        let refused = push.roster.and_then(|number| self.gate(step, from, number));
+        let refused = push.roster.and_then(|number| self.roster_refusal(step, from, number));
         Ok(refused.unwrap_or(Response::Pushed(pushed)))
     }
 
-    /// Relays what this node has written to all.
+    /// Relays this node's new versions to all members that are not home replicas.
     pub(crate) fn relay(&mut self, step: &Step<'_>, versions: Vec<Version>) {
         self.pass_on(step, versions, self.config.node);
     }
@@ -388,6 +388,7 @@ impl Catalog {
         }
         self.relays += 1;
         self.request(to, request, deadline, Purpose::Relay(piece));
+        debug_assert!(self.relays <= self.requests.len(), "every counted relay awaits a response");
     }
 
     pub(crate) fn relay_answer(&mut self, step: &Step<'_>, mut piece: Piece, delivered: bool) {

@@ -39,6 +39,13 @@
 //! | [`Action::Rebuild`] | nothing | decodes the chunk of a local shard, checks the CID, and replaces the shard if it differs |
 //! | [`Action::Scrub`] | [`Done::Scrubbed`] | hashes the chunks after the durable cursor, quarantines corrupt ones, and advances the cursor |
 //!
+//! # Terms
+//!
+//! - A *pass* is one scan of the local chunks. A *round* is one cycle of anti-entropy: passes, and comparisons with peers.
+//! - A *survey* asks other nodes which copies or shards they hold. A *sheet* is a batch of chunks in one survey.
+//! - A *surplus* copy is on a node that does not own it. That node *releases* (deletes) it once each owner has *vouched*,
+//!   which means that the owner has promised to keep its own copy for a while.
+//!
 //! # The parts
 //!
 //! | part | decides |
@@ -49,14 +56,14 @@
 //! | [`sampling`] | how much of a wide difference with a peer is read |
 //! | [`pass`] | what to do with each chunk that a scan finds |
 //! | [`survey`] | which owners lack a local chunk, and which holder sends it first |
-//! | [`plan`] | what is sent next |
+//! | [`repair_queue`] | what is sent next |
 //! | [`fetches`] | which missing chunks are fetched, and which are reported as lost |
 //! | [`doubts`] | when the versions are walked to learn whether an unreadable chunk in doubt is needed |
 //! | [`deletion`] | whose promises are needed to release a surplus copy; garbage collection of unreferenced chunks |
 //! | [`stripes`] | which coded chunks a round surveys, and their margin |
-//! | [`mending`] | how a stripe is converted, repaired and handed off |
-//! | [`resume`] | how work that overflows a queue is counted, and when the scan for it resumes |
-//! | [`calls`] | how answers and finished actions are handled, and how peers are answered |
+//! | [`stripe_jobs`] | how a stripe is converted, repaired and handed off |
+//! | [`overflow`] | how work that overflows a queue is counted, and when the scan for it resumes |
+//! | [`dispatch`] | how answers and finished actions are handled, and how peers are answered |
 //! | [`holding`], [`message`] | the inventory of a disk, and how two nodes compare theirs; the wire format |
 //! | [`rules`] | what the store's transactions check before they mark, promise or collect |
 //! | [`scrub`] | when chunks are hashed again, and chunks that all disks have lost are searched for |
@@ -75,21 +82,22 @@
 //! - Every queue is bounded. A later pass finds the work that did not fit.
 
 mod action;
-mod calls;
 mod deletion;
 pub mod departure;
+mod dispatch;
 mod doubts;
 mod fetches;
 pub mod health;
 pub mod holding;
 mod limits;
+#[cfg(any(test, feature = "test-store"))]
+#[path = "replicator/tests/memory/rows.rs"]
 pub mod memory;
-mod mending;
 pub mod message;
+mod overflow;
 mod pass;
-mod plan;
 mod recheck;
-mod resume;
+mod repair_queue;
 mod rings;
 mod rounds;
 pub mod rules;
@@ -97,6 +105,7 @@ mod sampling;
 mod scrub;
 mod settling;
 mod stand_in;
+mod stripe_jobs;
 mod stripes;
 pub mod sums;
 mod survey;
@@ -109,8 +118,8 @@ use std::time::Duration;
 pub use action::{
     Action, ActionId, Config, Done, Event, Input, LastScrub, Rechecked, Scrubbed, Sent, Unreachable,
 };
-use calls::{Call, Calls};
 use deletion::{Collection, Releases};
+use dispatch::{Call, Calls};
 use doubts::Doubts;
 use fetches::Fetches;
 use health::Rate;
@@ -121,27 +130,27 @@ use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 use kepler_types::view::State;
 pub use limits::Limits;
-use mending::Mending;
 use message::{Held, Item, Question, without_references};
+use overflow::Resume;
 use pass::Pass;
-use plan::{Plan, Step};
 use recheck::Rechecks;
-use resume::Resume;
+use repair_queue::{Plan, Step};
 use rings::Rings;
 use rounds::Rounds;
 use scrub::{Scrub, Search};
+use stripe_jobs::Mending;
 use stripes::Stripes;
 use survey::Survey;
 
 use crate::throttle::Pace;
 
-/// How long a question may take.
+/// The timeout of a request to a peer.
 const DEADLINE: Duration = Duration::from_secs(10);
 
-/// How long a question for a promise may take: the owner hashes its copy first.
+/// The timeout of a request for a promise. It is longer because the owner hashes its copy first.
 const VOUCH_DEADLINE: Duration = Duration::from_secs(20);
 
-/// The machine.
+/// The state machine for repair, handoff, scrub and garbage collection on one node.
 #[derive(Debug)]
 pub struct Replicator {
     config: Config,
@@ -160,21 +169,21 @@ pub struct Replicator {
     rechecks: Rechecks,
     ready: bool,
     paused: bool,
-    /// References that were lost are being found again.
+    /// Whether an [`Action::Recount`] is in flight.
     recounting: bool,
     pass: Pass,
     collection: Collection,
     repaired: (u64, u64),
     rate: Rate,
     calls: Calls,
-    /// Questions of peers that wait for the store.
+    /// The number of peer requests that wait for the store.
     serving: usize,
     actions: VecDeque<Action>,
     events: VecDeque<Event>,
 }
 
 impl Replicator {
-    /// A machine that knows nothing yet. It does nothing before it is told a view and a roster.
+    /// Creates a replicator. It is idle until it has received a view and a roster.
     pub fn new(now: Instant, config: Config) -> Self {
         let delay = if Bug::NoRepairDelay.is_planted() { Duration::ZERO } else { config.repair_delay };
         Self {
@@ -206,7 +215,7 @@ impl Replicator {
         }
     }
 
-    /// Takes one input.
+    /// Handles one input.
     pub fn handle(&mut self, now: Instant, input: Input) {
         match input {
             Input::View(view) => {
@@ -231,30 +240,30 @@ impl Replicator {
                 }
                 self.ready = ready;
             }
-            Input::Question { from, token, question } => self.question(now, from, token, question),
-            Input::Answer { id, result } => self.answer(now, id, result.ok()),
-            Input::Done { id, done } => self.done(now, id, done),
-            Input::Lost(chunk) => self.lost(now, chunk),
+            Input::Question { from, token, question } => self.handle_question(now, from, token, question),
+            Input::Answer { id, result } => self.handle_answer(now, id, result.ok()),
+            Input::Done { id, done } => self.handle_done(now, id, done),
+            Input::Lost(chunk) => self.handle_lost(now, chunk),
             Input::Review(piece) => self.review(now, piece),
-            Input::Unreadable(chunk) => self.unreadable(now, chunk),
+            Input::Unreadable(chunk) => self.handle_unreadable(now, chunk),
             Input::Readable => self.rechecks.hurry(now),
             Input::Uncoded => self.rounds.grace_over(now, now),
             Input::DiskChanged => {
-                // A disk that is back may have what was looked for in vain. The next pass finds the rest again.
+                // A disk that is back may hold chunks that were reported as lost. The next pass finds the others again.
                 self.fetches = Fetches::new(self.config.limits);
                 self.pass.outdate();
                 self.pass.must_read_all = true;
                 self.doubts.outdate();
                 self.resume = Resume::default();
                 self.rounds.restart(now);
-                self.rounds.unsure(now);
+                self.rounds.mark_unsure(now);
             }
             Input::Repair(action) => {
                 self.paused = action == api::Action::Pause;
                 if action == api::Action::Start {
                     self.pass.must_read_all = true;
                     self.resume = Resume::default();
-                    self.rounds.sooner(now);
+                    self.rounds.schedule_by(now);
                     self.rechecks.hurry(now);
                 }
             }
@@ -265,7 +274,7 @@ impl Replicator {
         self.pump(now);
     }
 
-    /// Does what is due.
+    /// Starts the work that is due at `now`.
     pub fn handle_timeout(&mut self, now: Instant) {
         let change = self.rings.advance(now);
         self.rings_changed(now, change);
@@ -288,34 +297,35 @@ impl Replicator {
         work.chain(rest.into_iter().chain(losses).flatten()).min()
     }
 
-    /// The next thing to be done.
+    /// The next action for the executor.
     pub fn poll_action(&mut self) -> Option<Action> {
         self.actions.pop_front()
     }
 
-    /// The next thing to tell people.
+    /// The next event to report to operators.
     pub fn poll_event(&mut self) -> Option<Event> {
         self.events.pop_front()
     }
 
-    /// Whether so many members are dead, as of the last view and roster told, that nothing may be
-    /// deleted: for the executor's transactions ([`rules::release`], [`rules::collect`]).
+    /// Whether the circuit breaker is open: so many members are dead in the latest view and roster that nothing may be
+    /// deleted. The executor passes this to [`rules::release`] and [`rules::collect`] in its transactions.
     pub fn breaker(&self) -> bool {
         self.rings.breaker()
     }
 
-    /// Whether this node leaves and the last pass found nothing that is still to be handed over.
+    /// Whether this node is leaving, and the last pass found no chunk left to hand off.
     pub fn is_drained(&self) -> bool {
         self.pass.drained && self.rings.is_leaving()
     }
 
-    /// Has something done; the call says what follows from it.
+    /// Queues an action, and records `call` to dispatch its result.
     fn act(&mut self, call: Call, action: impl FnOnce(ActionId) -> Action) {
         let id = self.calls.begin(call);
         self.actions.push_back(action(id));
     }
 
     fn ask(&mut self, to: NodeId, question: Question, deadline: Duration, call: Call) {
+        debug_assert!(to != self.config.node, "the replicator sends a request to itself");
         self.act(call, |id| Action::Ask { id, to, question, deadline });
     }
 
@@ -333,19 +343,20 @@ impl Replicator {
         }
         self.rounds.restart(now);
         self.resume = Resume::default();
-        self.releases.void();
+        self.releases.abort_all();
         self.doubts.outdate();
         let rings = &self.rings;
         self.rounds.filled.retain(|node| rings.is_reachable(node));
         self.plan.retain(|chunk, to| rings.is_reachable(to) && rings.owners(chunk).contains(to));
     }
 
-    /// Gives out everything that may be done now.
+    /// Queues all actions that can start now.
     fn pump(&mut self, now: Instant) {
+        debug_assert!(self.serving <= dispatch::MAX_SERVING, "too many peer requests wait for the store");
         if !self.rings.is_known() {
             return;
         }
-        while let Some(node) = self.rings.ask(now) {
+        while let Some(node) = self.rings.next_presence_check(now) {
             self.ask_held(node, Vec::new(), Call::Presence(node));
         }
         if self.rounds.is_idle() && self.rounds.ended && self.stripes.is_idle() {
@@ -354,7 +365,7 @@ impl Replicator {
         if self.rounds.is_idle() && self.survey.is_idle() && self.stripes.is_idle() {
             self.plan.overflow.end_round(self.rounds.settle());
         }
-        self.rounds.held = self.resume.copies_go_on();
+        self.rounds.held = self.resume.is_refill_running();
         if self.stripes.is_idle() && self.rounds.begin(now, self.rings.epoch()) {
             self.stripes.begin_round(self.rings.placement());
             self.plan.overflow.begin_round();
@@ -368,7 +379,7 @@ impl Replicator {
             while !self.waits_for_peers()
                 && let Some(step) = self.plan.next(now)
             {
-                self.step(step);
+                self.start_step(step);
             }
             while let Some(chunk) = self.fetches.next(now) {
                 let from = self.rings.reachable_owners(&chunk);
@@ -383,18 +394,18 @@ impl Replicator {
         self.recheck(now);
         self.survey_losses(now);
         self.resume();
-        // What is left out is looked for already.
-        if !self.resume.copies()
+        // A scan for overflowed copies is already under way, and finds this work too.
+        if !self.resume.is_refilling()
             && std::mem::take(&mut self.plan.again) | std::mem::take(&mut self.releases.again)
         {
-            self.rounds.undone(now);
+            self.rounds.retry_later(now);
         }
         if self.ready
             && let Some(members) = self.search.next(now)
         {
             self.act(Call::Search, |id| Action::Search { id, members });
         }
-        self.refer(now);
+        self.start_reference_walk(now);
         if let Some((restart, limit)) = self.scrub.next(now) {
             self.act(Call::Scrub, |id| Action::Scrub { id, restart, limit });
         }
@@ -411,18 +422,18 @@ impl Replicator {
         may && !self.paused && (!self.breaker() || Bug::BreakerIgnored.is_planted())
     }
 
-    /// After members died together nothing is sent before all peers have said what they lack: only then
-    /// is it known which copies are the last, and those go first.
+    /// After correlated failures, repair waits until all peers have reported what they lack. Only then does it know which
+    /// chunks have a single replica left, and those are sent first.
     fn waits_for_peers(&self) -> bool {
-        let asking = !self.survey.is_idle() && !self.resume.copies();
+        let asking = !self.survey.is_idle() && !self.resume.is_refilling();
         self.rings.died_together() && (!self.rounds.is_idle() || asking)
     }
 
-    fn step(&mut self, Step { chunks, to, check, single }: Step) {
-        // Who owns a chunk may have changed since it was found to be lacking.
+    fn start_step(&mut self, Step { chunks, to, check, single }: Step) {
+        // The owners may have changed since the missing replica was found.
         let reachable = self.rings.is_reachable(&to);
-        let still = |chunk: &ChunkId| reachable && self.rings.owners(chunk).contains(&to);
-        let (chunks, others): (Vec<_>, Vec<_>) = chunks.into_iter().partition(still);
+        let is_still_owner = |chunk: &ChunkId| reachable && self.rings.owners(chunk).contains(&to);
+        let (chunks, others): (Vec<_>, Vec<_>) = chunks.into_iter().partition(is_still_owner);
         for chunk in others {
             self.plan.remove(chunk, to);
         }

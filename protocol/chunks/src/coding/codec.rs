@@ -22,15 +22,15 @@ use rusty_erasure::{Coder, Matrix};
 const BLOCK: usize = 16 << 10;
 
 /// The best SIMD code for this CPU. It is tested before its first use, because the tests have not run on every kind of CPU.
-static KERNELS: LazyLock<Kernels> = LazyLock::new(|| proven(rusty_erasure::best_kernels()));
+static KERNELS: LazyLock<Kernels> = LazyLock::new(|| verified_kernels(rusty_erasure::best_kernels()));
 
-/// Why shards did not give their chunk.
+/// Why shards could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// Equal shards count once.
     #[error("too few distinct shards to decode the chunk")]
     TooFew,
-    /// They cannot be combined.
+    /// The shards cannot be combined.
     #[error("the shards differ in chunk, scheme or size")]
     Mismatched,
     /// A shard has a valid checksum, but the wrong content.
@@ -60,6 +60,7 @@ pub fn encode(chunk: &Chunk, scheme: Scheme) -> Vec<Chunk> {
         coder.encode(&sources, &mut blocks).expect("k and m blocks of one length");
         parity.iter_mut().zip(blocks).for_each(|(payload, block)| payload.extend_from_slice(block));
     }
+    debug_assert!(payloads.iter().all(|payload| payload.len() == length), "shards differ in length");
     scheme.shards().zip(payloads).map(|(shard, bytes)| Chunk::seal(chunk.id(), size, shard, bytes)).collect()
 }
 
@@ -193,7 +194,7 @@ fn coder(scheme: Scheme, kernels: Kernels) -> Coder {
 }
 
 /// `simd` if it computes the same parity as the portable code, which is the fallback.
-fn proven(simd: Kernels) -> Kernels {
+fn verified_kernels(simd: Kernels) -> Kernels {
     let parity = |scheme: Scheme, kernels| {
         // Every byte value in every shard, and a length that leaves a rest at any vector width.
         let data: Vec<Vec<u8>> =
@@ -243,7 +244,7 @@ mod tests {
     #[test]
     fn simd_code_is_used_only_if_it_agrees_with_the_portable_code() {
         let best = rusty_erasure::best_kernels();
-        assert_eq!(proven(best).name, best.name);
+        assert_eq!(verified_kernels(best).name, best.name);
         let faulty = Kernels {
             name: "wrong in the last byte",
             encode: |tables, data, parity| {
@@ -252,7 +253,7 @@ mod tests {
             },
             ..Kernels::scalar()
         };
-        assert_eq!(proven(faulty).name, Kernels::scalar().name);
+        assert_eq!(verified_kernels(faulty).name, Kernels::scalar().name);
     }
 
     #[test]

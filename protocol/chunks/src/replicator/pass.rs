@@ -1,7 +1,7 @@
-//! The pass over what is held: what becomes of each chunk that the disk shows.
+//! A pass over the local inventory, and the decision for each chunk that it finds.
 //!
-//! Each is counted for the peers that own it too. Where a round lists it, they are asked about it. Its graces begin
-//! and end here. A pass reads no further while too many answers about what it found are still awaited.
+//! The pass adds each chunk to the fingerprints for its other owners, and asks them about it if the round lists it. Grace
+//! periods start and end here. For backpressure, the pass pauses while too many surveys are outstanding.
 
 use std::time::Duration;
 
@@ -10,7 +10,7 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 
-use super::calls::{Call, List};
+use super::dispatch::{Call, List};
 use super::holding::{Holding, Note, Page, Surplus};
 use super::message::Item;
 use super::sums::PassScope;
@@ -22,6 +22,10 @@ use super::{Action, Event, Replicator};
 pub(super) struct Counts {
     pub(super) kept: u64,
     pub(super) surplus: u64,
+    /// See [`Replicator::stand_in_bytes`].
+    pub(super) stand_in_bytes: u64,
+    /// The epoch of the rings when the pass began.
+    pub(super) epoch: Option<u64>,
     /// Pieces that are needed and marked as unreadable.
     pub(super) unreadable: u64,
     /// Whether a piece that is needed has no readable file.
@@ -29,9 +33,9 @@ pub(super) struct Counts {
     /// Whether a disk changed during the pass, which may then have missed its chunks.
     is_outdated: bool,
     pub(super) awaited: Awaited,
-    /// Whether references of any may have been lost.
+    /// Whether any chunk may have lost references with a database.
     pub(super) recovered: bool,
-    /// When the first grace of what was seen is over.
+    /// When the earliest grace period of these chunks ends.
     pub(super) grace_over: Option<Instant>,
 }
 
@@ -42,7 +46,7 @@ pub(super) struct Pass {
     pub(super) counted: Counts,
     /// Whether it has begun, and has yet to ask for the sums.
     pub(super) needs_sums: bool,
-    /// Where it reads settled chunks too.
+    /// The key prefixes in which it reads settled chunks too.
     pub(super) scope: PassScope,
     /// Whether it looks for the files of all chunks.
     pub(super) reads_all: bool,
@@ -50,15 +54,15 @@ pub(super) struct Pass {
     pub(super) must_read_all: bool,
     /// Whether it leaves copies pending that a peer may have missed.
     pub(super) keeps_pending: bool,
-    /// What owners are to be asked about next.
+    /// The next batch of chunks to survey.
     sheet: Sheet,
-    /// The last chunk that was looked at.
+    /// The last chunk that was processed.
     pub(super) last: Option<ChunkId>,
     /// The chunk of the last piece of a stripe that had its file.
     pub(super) last_stripe: Option<ChunkId>,
-    /// Where the pass goes on once fewer answers are awaited.
+    /// The cursor at which the pass resumes once fewer surveys are outstanding.
     held_back: Option<ChunkId>,
-    /// The last pass found nothing that who leaves has still to hand over.
+    /// Whether this node is leaving, and the last pass found nothing left to hand off.
     pub(super) drained: bool,
     /// The store gave no sums, so only this pass can tell the scrub how many chunks there are.
     pub(super) lacks_sums: bool,
@@ -70,7 +74,7 @@ impl Pass {
         (self.drained, self.counting.is_outdated) = (false, true);
     }
 
-    /// A superfluous copy is gone, which the pass under way had `counted` or has not come to.
+    /// Uncounts a released copy. `counted` says whether the current pass had already counted it.
     pub(super) fn released(&mut self, counted: bool) {
         self.counted.surplus = self.counted.surplus.saturating_sub(1);
         self.counting.surplus = self.counting.surplus.saturating_sub(u64::from(counted));
@@ -80,18 +84,19 @@ impl Pass {
 impl Replicator {
     pub(super) fn begin_pass(&mut self) {
         (self.pass.counting, self.pass.last, self.pass.last_stripe) = Default::default();
+        self.pass.counting.epoch = Some(self.rings.epoch());
         self.fetches.begin_pass();
         self.releases.counted.clear();
         self.collection.candidates.clear();
-        self.resume.reading();
+        self.resume.reset_other_cursors();
         if !self.rounds.is_counting() {
-            self.resume.listing();
+            self.resume.reset_repair_cursor();
         }
         self.pass.needs_sums = true;
     }
 
-    /// Reads a page of what the disk holds.
-    pub(super) fn read(&mut self, purpose: Call, after: Option<ChunkId>) {
+    /// Requests a page of the local inventory.
+    pub(super) fn request_page(&mut self, purpose: Call, after: Option<ChunkId>) {
         let mut scope = self.pass.scope.clone();
         if matches!(purpose, Call::LeftOut) {
             scope.widen(self.rounds.listed());
@@ -99,12 +104,12 @@ impl Replicator {
         self.act(purpose, |id| Action::Page { id, scope, after });
     }
 
-    /// Goes on with the pass, if it waited for answers.
-    pub(super) fn read_on(&mut self) {
+    /// Resumes a paused pass once few enough surveys are outstanding.
+    pub(super) fn continue_pass(&mut self) {
         if !self.awaits_answers()
             && let Some(last) = self.pass.held_back.take()
         {
-            self.read(Call::Page, Some(last));
+            self.request_page(Call::Page, Some(last));
         }
     }
 
@@ -112,7 +117,7 @@ impl Replicator {
         self.survey.is_busy() || self.stripes.is_busy()
     }
 
-    pub(super) fn page(&mut self, now: Instant, page: Option<Page>) {
+    pub(super) fn handle_page(&mut self, now: Instant, page: Option<Page>) {
         let Some(page) = page else {
             self.pass.must_read_all |= self.pass.reads_all;
             return self.rounds.fail(now);
@@ -121,7 +126,7 @@ impl Replicator {
         for holding in &page.holdings {
             // A chunk that has changed during the pass is on the page, but was counted with its range.
             if holding.pending || self.pass.scope.contains(holding.chunk.key()) {
-                self.holding(now, holding, &mut note);
+                self.process_holding(now, holding, &mut note);
                 self.settle(holding, &mut note);
             }
             self.pass.last = Some(holding.chunk);
@@ -141,12 +146,12 @@ impl Replicator {
         match self.pass.last.filter(|_| page.more) {
             // The pass goes on when owners have answered.
             last @ Some(_) if self.awaits_answers() => self.pass.held_back = last,
-            last @ Some(_) => self.read(Call::Page, last),
+            last @ Some(_) => self.request_page(Call::Page, last),
             None => self.end_of_pass(now),
         }
     }
 
-    fn holding(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
+    fn process_holding(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
         let Holding { chunk, size, kept, .. } = *holding;
         self.pass.counting.recovered |= holding.recovered;
         self.pass.counting.unreadable += u64::from(kept && holding.unreadable);
@@ -161,14 +166,14 @@ impl Replicator {
             (true, Some(_)) => note.referenced.push(chunk),
             (false, None) => {
                 note.unreferenced.push(chunk);
-                self.grace(now, gc_grace);
+                self.schedule_grace_end(now, gc_grace);
             }
             (false, Some(waited)) => {
                 if !self.collect(holding) {
-                    self.resume.full(List::Collection, self.pass.last);
+                    self.resume.mark_overflow(List::Collection, self.pass.last);
                 }
                 if let Some(wait) = gc_grace.checked_sub(waited).filter(|wait| !wait.is_zero()) {
-                    self.grace(now, wait);
+                    self.schedule_grace_end(now, wait);
                 }
             }
             (true, None) => {}
@@ -177,23 +182,24 @@ impl Replicator {
             self.count_awaited(&chunk, 1, size);
         }
         self.count_unconverted(holding);
+        self.count_stand_in(holding, mine);
         if self.rings.is_striped(holding) {
-            return self.piece(now, holding, note);
+            return self.process_piece(now, holding, note);
         }
-        // What nothing refers to is not sent any more: else two nodes that delete it bring it back to each other.
+        // Unreferenced chunks are not repaired. Otherwise two nodes that delete one would keep restoring it to each other.
         if !kept && !Bug::OffersTheDead.is_planted() {
-            // The owners may know of a reference that was never told here: then it is superfluous.
+            // The owners may know a reference that never reached this node, which makes this a surplus copy.
             if !mine && holding.file {
-                self.superfluous(now, holding, note);
+                self.process_surplus(now, holding, note);
             }
             return;
         }
         if !holding.file {
             // A row without a file is no copy: an owner fetches it, and other nodes have nothing to give.
             if mine && !self.fetches.want(now, chunk) {
-                self.resume.full(List::Fetches, self.pass.last);
+                self.resume.mark_overflow(List::Fetches, self.pass.last);
             } else if !mine && holding.unreadable {
-                self.superfluous(now, holding, note);
+                self.process_surplus(now, holding, note);
             }
             return;
         }
@@ -206,11 +212,11 @@ impl Replicator {
         }
         if !mine {
             self.pass.counting.surplus += 1;
-            self.superfluous(now, holding, note);
+            self.process_surplus(now, holding, note);
         }
     }
 
-    /// Counts `chunks` with the owners of `chunk`, if one is away and keeps its place, and this node is the first that is not.
+    /// Counts `chunks` that have the owners of `chunk`, if repair waits for one of them and this node is the first live one.
     pub(super) fn count_awaited(&mut self, chunk: &ChunkId, chunks: u64, bytes: u64) {
         if !self.rings.awaits_any() || !self.rings.leads(chunk) {
             return;
@@ -227,49 +233,49 @@ impl Replicator {
         }
     }
 
-    /// A chunk that nothing refers to is to be collected once its grace is over. Whether there was room for it.
+    /// Queues an unreferenced chunk for garbage collection if its grace period has ended. Returns `false` on overflow.
     pub(super) fn collect(&mut self, holding: &Holding) -> bool {
-        holding.kept || !self.is_over(holding) || self.collection.candidate(holding.chunk)
+        holding.kept || !self.is_past_gc_grace(holding) || self.collection.candidate(holding.chunk)
     }
 
-    /// Whether nothing has referred to a chunk for as long as it is kept then.
-    pub(super) fn is_over(&self, holding: &Holding) -> bool {
+    /// Whether a chunk has been unreferenced for its whole grace period.
+    pub(super) fn is_past_gc_grace(&self, holding: &Holding) -> bool {
         let grace = self.config.gc_grace.of(holding.lost);
         holding.unreferenced_for.is_some_and(|waited| waited >= grace || Bug::NoGcGrace.is_planted())
     }
 
-    /// A chunk that should be here was found to be gone; if there is no room for it, the next round finds it again.
-    pub(super) fn lost(&mut self, now: Instant, chunk: ChunkId) {
+    /// Starts the repair of a piece that was found missing locally. If the queue is full, the next round finds it again.
+    pub(super) fn handle_lost(&mut self, now: Instant, chunk: ChunkId) {
         self.rechecks.hurry(now);
-        // Files seldom vanish alone.
+        // Other files are probably missing too.
         self.pass.must_read_all = true;
         if chunk.shard().is_some() {
             // Only a round shows what is left of the stripe, and health must not rest on the last one.
             self.rounds.invalidate(now);
             self.review(now, chunk);
         } else if self.rings.is_mine(&chunk) && !self.fetches.lost(now, chunk) {
-            self.rounds.undone(now);
+            self.rounds.retry_later(now);
         }
     }
 
-    fn superfluous(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
+    fn process_surplus(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
         if !self.release(now, holding, note) {
-            self.resume.full(List::Releases, self.pass.last);
+            self.resume.mark_overflow(List::Releases, self.pass.last);
         }
     }
 
-    /// A copy that belongs elsewhere is to be released once its grace is over. Whether there was room for it.
+    /// Queues a surplus copy for release if its grace period has ended. Returns `false` on overflow.
     pub(super) fn release(&mut self, now: Instant, holding: &Holding, note: &mut Note) -> bool {
         !self.is_past_grace(now, holding, note)
             || self.rings.present_owners(&holding.chunk).len() < self.rings.promises_needed()
             || self.releases.candidate(holding.chunk, holding.size)
     }
 
-    /// Whether a copy or shard that belongs elsewhere has waited for its grace, which begins here if it has not yet.
+    /// Whether the handoff grace period of a surplus copy or shard has ended. Starts the period if necessary.
     pub(super) fn is_past_grace(&mut self, now: Instant, holding: &Holding, note: &mut Note) -> bool {
         let chunk = holding.chunk;
-        if holding.lost && !holding.kept && !self.is_over(holding) {
-            // It waits for a member that was given up. Owners who are asked about theirs would keep it as long.
+        if holding.lost && !holding.kept && !self.is_past_gc_grace(holding) {
+            // It is kept in case a removed member returns. A release would make the owners keep their copies just as long.
             return false;
         }
         let owners = self.rings.present_owners(&chunk);
@@ -281,30 +287,30 @@ impl Replicator {
         if !self.rings.is_leaving() {
             let waited = known.unwrap_or_default();
             if waited < self.config.handoff_grace {
-                self.grace(now, self.config.handoff_grace.saturating_sub(waited));
+                self.schedule_grace_end(now, self.config.handoff_grace.saturating_sub(waited));
                 return false;
             }
             let after = self.rings.grace_after_death(now, &owners);
             if let Some(at) = after.filter(|_| !Bug::GraceNotReset.is_planted()) {
-                self.grace(now, at.since(now));
+                self.schedule_grace_end(now, at.since(now));
                 return false;
             }
         }
         true
     }
 
-    /// Something that was seen in this pass may go after so long.
-    pub(super) fn grace(&mut self, now: Instant, wait: Duration) {
+    /// Schedules a pass for when a grace period ends, after `wait`.
+    pub(super) fn schedule_grace_end(&mut self, now: Instant, wait: Duration) {
         let at = now + wait;
         if !self.rounds.is_reading() {
-            // Read for the list of those to be released: no pass will say when to look again.
+            // This page refills the release queue outside a pass, so no end of a pass will schedule the next one.
             self.rounds.grace_over(now, at);
         }
         self.pass.counting.grace_over = Some(self.pass.counting.grace_over.map_or(at, |first| first.min(at)));
     }
 
-    /// Has lost references found again. A version may be known only to a member that is away. References of uploads that are
-    /// under way are in no catalog: the other owners bring them within an interval. So all must have been here for as long.
+    /// Rebuilds lost references once all members have been up for an interval. An absent member may be the only one that
+    /// knows a version. References of running uploads are in no catalog, and the other owners send them within an interval.
     fn recount(&mut self, now: Instant) {
         let whole = self.rings.is_whole_for(now, self.config.inventory_interval);
         if self.ready && whole && !self.recounting {
@@ -325,7 +331,7 @@ impl Replicator {
         if self.pass.counted.has_missing {
             self.rechecks.want(now);
         }
-        // Without a file there is nothing here, whatever the database says.
+        // A node without files counts as blank, whatever its database says.
         let blank = self.pass.counted.kept == 0 && !self.rings.is_leaving();
         self.rounds.end(now, self.rings.epoch(), blank, self.rings.peers());
         if let Some(at) = self.pass.counted.grace_over {
@@ -337,7 +343,7 @@ impl Replicator {
         if !self.rings.is_leaving() {
             return;
         }
-        // A peer whose view is behind may still bring a copy: it is looked for until the process ends.
+        // A peer with a stale view may still send a copy, so passes continue until the process ends.
         self.rounds.grace_over(now, now + Duration::from_secs(2));
         if !self.pass.drained {
             self.events.push_back(Event::Leaving { left });

@@ -13,7 +13,7 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::time::Instant;
 
 use super::action::Rechecked;
-use super::calls::Call;
+use super::dispatch::Call;
 use super::{Action, Replicator};
 
 /// The wait before the first attempt. It doubles after each attempt that recovers nothing.
@@ -28,7 +28,7 @@ pub(super) struct Rechecks {
     due: Option<Instant>,
     is_under_way: bool,
     wait: Duration,
-    /// Where the walk over the failed pieces goes on.
+    /// The cursor of the walk over the failed pieces.
     after: Option<ChunkId>,
     /// Whether this walk has met pieces that are still unreadable.
     has_unreadable: bool,
@@ -71,7 +71,7 @@ impl Rechecks {
         self.has_unreadable |= step.unreadable > 0;
         self.has_corrupt |= step.corrupt > 0;
         let wait = if step.recovered.is_empty() { self.wait.max(FIRST_WAIT) } else { FIRST_WAIT };
-        // A disk that gives nothing is left in peace between the steps of a walk too.
+        // A disk on which every read fails also gets a pause between the steps of a walk.
         let is_failing = step.unreadable > 0 && step.recovered.is_empty();
         let due = if step.next.is_some() && !is_failing {
             now
@@ -89,10 +89,10 @@ impl Rechecks {
 
 impl Replicator {
     /// A piece was marked as unreadable. It is replaced like a lost one, and health counts it at once.
-    pub(super) fn unreadable(&mut self, now: Instant, piece: ChunkId) {
+    pub(super) fn handle_unreadable(&mut self, now: Instant, piece: ChunkId) {
         self.pass.counted.unreadable += 1;
         self.rounds.invalidate(now);
-        self.lost(now, piece);
+        self.handle_lost(now, piece);
     }
 
     /// Begins the next attempt, if it is due.
@@ -103,7 +103,7 @@ impl Replicator {
         }
     }
 
-    pub(super) fn rechecked(&mut self, now: Instant, step: &Rechecked) {
+    pub(super) fn handle_rechecked(&mut self, now: Instant, step: &Rechecked) {
         self.rechecks.end(now, step, self.config.inventory_interval);
         for piece in &step.recovered {
             self.fetches.fetched(now, *piece, true);

@@ -1,4 +1,4 @@
-//! The pass over coded chunks: which stripes are surveyed in a round, and what health is told of them.
+//! The pass over erasure-coded chunks: which stripes a round surveys, and what it reports to health.
 //!
 //! Comparing summaries shows that an owner lacks a shard or a reference, but not that two owners hold the same index. That
 //! can happen only when a shard is stored or owners change. So beside what differs, a round surveys the pending pieces. A
@@ -16,7 +16,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 
-use super::calls::{Asked, Call, SheetId};
+use super::dispatch::{Asked, Call, SheetId};
 use super::health::Health;
 use super::holding::{Holding, Note};
 use super::message::{Inspected, Item, Question};
@@ -92,7 +92,7 @@ impl Subject {
     }
 }
 
-/// What a survey is for.
+/// The purpose of a survey.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum Purpose {
     /// The round under way.
@@ -165,7 +165,7 @@ impl Stripes {
         self.open() == 0
     }
 
-    /// Whether reading is to wait for answers.
+    /// Whether the pass must pause until surveys complete.
     pub(super) fn is_busy(&self) -> bool {
         self.open() >= MAX_OPEN
     }
@@ -187,7 +187,7 @@ impl Stripes {
         self.tally.unconverted_bytes = self.tally.unconverted_bytes.saturating_sub(bytes);
     }
 
-    /// Adds what is known of stripes.
+    /// Adds the counts of stripes to a health report.
     pub(super) fn report(&self, health: &mut Health) {
         let tally = &self.tally;
         // A round that is under way may lower the margin at once, but only its end confirms a loss.
@@ -240,8 +240,8 @@ impl Replicator {
         }
     }
 
-    /// The pass meets a shard, or a copy that is to be coded.
-    pub(super) fn piece(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
+    /// Processes a shard that the pass has found, or a copy that is due for coding.
+    pub(super) fn process_piece(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
         let Holding { chunk, size, file, kept, live, recovered: in_doubt, age, references, .. } = *holding;
         let is_converted = Redundancy::of(chunk.shard()) == self.rings.redundancy();
         // The row of a lost piece can stay for good, and must not make the piece after it look like a second one.
@@ -310,7 +310,7 @@ impl Replicator {
         }
     }
 
-    /// Asks this node and all that may hold pieces of at least one stripe which pieces they hold.
+    /// Asks this node and all possible holders which pieces of these stripes they have. `subjects` must not be empty.
     pub(super) fn survey_stripes(&mut self, purpose: Purpose, subjects: Vec<Subject>) {
         let mut questions: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
         for (place, subject) in subjects.iter().enumerate() {
@@ -320,6 +320,7 @@ impl Replicator {
         }
         self.stripes.last_survey += 1;
         let (sheet, outstanding) = (self.stripes.last_survey, questions.len());
+        debug_assert!(outstanding > 0, "a survey without requests would never end");
         for (owner, places) in questions {
             let chunks: Vec<ChunkId> = places.iter().map(|place| subjects[*place].stripe.chunk()).collect();
             let call = Call::Pieces(Asked { sheet, owner, places });
@@ -332,10 +333,10 @@ impl Replicator {
         self.stripes.surveys.insert(sheet, Survey { purpose, subjects, outstanding, all_answered: true });
     }
 
-    /// A node said which pieces it holds, or did not answer.
-    pub(super) fn pieces_told(&mut self, now: Instant, asked: &Asked, told: Option<Inspected>) {
+    /// Handles a node's reply to a survey of stripes; `None` means that the request failed.
+    pub(super) fn handle_pieces(&mut self, now: Instant, asked: &Asked, reply: Option<Inspected>) {
         let Some(mut survey) = self.stripes.surveys.remove(&asked.sheet) else { return };
-        match told.filter(|told| told.pieces.len() == asked.places.len()) {
+        match reply.filter(|reply| reply.pieces.len() == asked.places.len()) {
             Some(Inspected { pieces, is_full, awaits_disk }) => {
                 for (place, pieces) in asked.places.iter().zip(pieces) {
                     let stripe = &mut survey.subjects[*place].stripe;
@@ -363,15 +364,15 @@ impl Replicator {
                 if !note.is_empty() {
                     self.actions.push_back(Action::Note(note));
                 }
-                self.read_on();
+                self.continue_pass();
             }
-            Purpose::Job(job) => self.job_surveyed(now, job, &subjects.remove(0).stripe),
+            Purpose::Job(job) => self.handle_job_survey(now, job, &subjects.remove(0).stripe),
             Purpose::Losses => self.losses_surveyed(now, &subjects),
             Purpose::Collection => {
                 let is_referred = |stripe: &Stripe| stripe.pieces().any(|(_, piece)| piece.references != 0);
                 let stripes = subjects.iter().map(|subject| &subject.stripe);
                 let kept = stripes.filter(|stripe| !all_answered || is_referred(stripe));
-                self.stripes_known(&kept.map(Stripe::chunk).collect());
+                self.handle_stripe_references(&kept.map(Stripe::chunk).collect());
             }
         }
     }
@@ -424,7 +425,7 @@ impl Replicator {
         let wanted = self.rings.layout(&chunk, self.rings.redundancy()).margin();
         if let Some(chunk) = subject.unreadable.filter(|_| margin >= wanted && !verdict.complete.is_empty()) {
             self.actions.push_back(Action::SetAside { chunk });
-            self.rounds.undone(now);
+            self.rounds.retry_later(now);
         }
         if let Some(item) = subject.at_rest {
             self.count_differences(subject, &item);
@@ -479,7 +480,7 @@ impl Replicator {
             // Nodes answer at different times, so a stripe that is being converted can look unreadable once.
             (tally.margin, tally.unreadable, tally.unreadable_unlisted) = (Some(0), BTreeMap::new(), 0);
             self.rounds.incomplete.get_or_insert(now);
-            self.rounds.unsure(now);
+            self.rounds.mark_unsure(now);
         }
         if is_placement_new && self.rounds.is_sure() && placement == self.rings.placement() {
             self.actions.push_back(Action::Note(Note { surveyed: placement, ..Note::default() }));

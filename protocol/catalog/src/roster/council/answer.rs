@@ -1,4 +1,4 @@
-//! What the council answers to requests, and what it learns from others: that they are there, and what they answer.
+//! Handles incoming roster requests, including those to the Paxos acceptor, and the responses to this node's requests.
 
 use std::time::Duration;
 
@@ -9,7 +9,7 @@ use kepler_types::planted::Bug;
 
 use super::held::{ACCEPTOR, Held};
 use super::propose::JOIN_TRIES;
-use super::tell::{Flight, Kind};
+use super::requests::{Kind, PendingRequest};
 use super::{Council, Event, Peer};
 use crate::identity::tracks_files;
 use crate::roster::message::{Answer, Mark, Question, RING_VERSION, Request, Response};
@@ -47,7 +47,7 @@ impl Council {
             });
         }
         let mark = Mark { database: request.database, count: request.mark };
-        self.hear(storage, from.node, Some(from.key), request.number, mark)?;
+        self.record_contact(storage, from.node, Some(from.key), request.number, mark)?;
         match request.question {
             Question::Hello { nonce } => Ok(Answer::Hello {
                 nonce,
@@ -75,7 +75,7 @@ impl Council {
                 if let Some(answer) = self.check_ballot(from, base, ballot, request.database) {
                     return Ok(answer);
                 }
-                // What was accepted must be proposed whoever objects, so only a first value is judged.
+                // Paxos must be able to complete an accepted value, so only a first value is judged.
                 if self.acceptor.accepted.is_none()
                     && let Err(why) = self.judge(&change)
                 {
@@ -131,7 +131,7 @@ impl Council {
         if held.roster().members.get(&from.node) == Some(&entry) {
             return learned(held);
         }
-        // What all members understand may have been written already: it must not become less.
+        // A format that all members understand may be in use already, so the cluster's level must not drop.
         let theirs = self.presence.level(&from.node, &from.key);
         if theirs.is_some_and(|theirs| theirs < required) {
             return Answer::refused(
@@ -149,7 +149,7 @@ impl Council {
         if theirs.is_none() && (roster.redundancy.is_some() || !roster.arrangement.is_default()) {
             return Answer::later("gossip has not shown which release it runs yet");
         }
-        self.want(change, Duration::ZERO, JOIN_TRIES);
+        self.queue_change(change, Duration::ZERO, JOIN_TRIES);
         Answer::later("the members are voting on it")
     }
 
@@ -167,7 +167,7 @@ impl Council {
         }
         let number = decided.roster.number;
         let phase = Phase { number, floor: floor.is_some() };
-        self.take_roster(storage, decided, floor)?;
+        self.adopt_if_newer(storage, decided, floor)?;
         let confirmation = self.own_confirmation(number);
         if self.held.as_ref().is_some_and(|held| held.number() == number) {
             self.news.confirmed(from.node, phase);
@@ -179,21 +179,21 @@ impl Council {
         Ok(Answer::Adopted { confirmation, silent })
     }
 
-    /// The members of `roster` that are given up here: nothing was heard of them for long, or they lost their databases.
+    /// The members of `roster` that this node has given up, because they are silent or lost their databases.
     pub(super) fn silent_members(&self, roster: &Roster) -> Vec<NodeId> {
         let silent = |(id, entry): &(&NodeId, &Entry)| self.presence.is_given_up(self.now, id, entry);
         roster.members.iter().filter(silent).map(|(id, _)| *id).collect()
     }
 
-    /// Takes a decided roster from a member, if it is newer than what is held and meant for this node.
-    pub(super) fn take_roster(
+    /// Adopts a decided roster if it is newer and of this cluster. For the current roster, takes only the floor.
+    pub(super) fn adopt_if_newer(
         &mut self,
         storage: &mut dyn Storage,
         decided: Decided,
         floor: Option<Seen>,
     ) -> Result<()> {
         let Some(held) = &mut self.held else {
-            // Who belongs to no cluster takes only a roster that admits it.
+            // A node without a cluster adopts only a roster that admits it.
             let admits = self.is_bound(&decided.roster);
             return if admits { self.adopt(storage, decided, floor) } else { Ok(()) };
         };
@@ -211,8 +211,8 @@ impl Council {
         Ok(())
     }
 
-    /// Why a ballot is not even looked at: only members decide, among members, who hold the base
-    /// and may answer for it. `None` where this node is ready to answer.
+    /// The refusal of a Paxos request, if any. Proposer and acceptor must both be members that hold roster `base`, and
+    /// this node must have reached its floor.
     fn check_ballot(
         &mut self,
         from: Peer,
@@ -257,8 +257,9 @@ impl Council {
         self.vote(storage, accepted.map(|()| Answer::Accepted { ballot }))
     }
 
-    /// What the acceptor promised or accepted is durable before it is said; or it has promised a higher ballot.
+    /// Stores the acceptor's state before its promise or acceptance is sent. A rejected ballot gets `Outbid`.
     fn vote(&mut self, storage: &mut dyn Storage, vote: Result<Answer, Ballot>) -> Result<Answer> {
+        debug_assert!(self.roster().is_some_and(|it| it.number == self.acceptor.base), "the base is current");
         if vote.is_ok() && !Bug::ForgetPromises.is_planted() {
             let acceptor = self.acceptor.clone();
             self.put(storage, ACCEPTOR, &acceptor)?;
@@ -267,11 +268,11 @@ impl Council {
     }
 }
 
-// Answers of others.
+// Responses from other councils.
 impl Council {
-    /// Notes that a member spoke: that it is there, its mark, and whether it is ahead. Without a
-    /// key it is who gossip shows under that id: not the member, if that one had another key.
-    pub(super) fn hear(
+    /// Records a member's liveness, mark and phase. Without `key`, the sender's key is taken from gossip. A sender with
+    /// another key than the roster's does not count as that member.
+    pub(super) fn record_contact(
         &mut self,
         storage: &mut dyn Storage,
         from: NodeId,
@@ -305,35 +306,35 @@ impl Council {
         Ok(())
     }
 
-    /// Notes that `from` is ahead, if it is.
+    /// Records that `from` has a later phase, if it does.
     pub(super) fn note_phase(&mut self, from: NodeId, number: u64) {
         let theirs = Phase::from_wire(number);
         if self.held.as_ref().is_some_and(|held| held.phase() < theirs) && from != self.config.node {
-            self.news.is_at(from, theirs);
+            self.news.note_ahead(from, theirs);
         }
     }
 
-    pub(super) fn take_response(
+    pub(super) fn apply_response(
         &mut self,
         storage: &mut dyn Storage,
-        flight: &Flight,
+        request: &PendingRequest,
         response: Response,
     ) -> Result<()> {
-        let from = flight.to;
+        let from = request.to;
         if let (Some(own), Some(theirs)) = (self.constants(), response.constants)
             && own.cluster != theirs.cluster
         {
-            return self.take_foreign(storage, theirs, response.members);
+            return self.handle_foreign_cluster(storage, theirs, response.members);
         }
         let mark = Mark { database: response.database, count: response.mark };
-        self.hear(storage, from, None, response.number, mark)?;
+        self.record_contact(storage, from, None, response.number, mark)?;
         let phase = Phase::from_wire(response.number);
         let held = self.held.as_ref();
         let member = held.is_some_and(|held| held.roster().binds(&from, response.database));
         if held.is_some_and(|h| phase.number <= h.number()) && phase.number > 0 && member {
-            self.contact.answered(from, flight.sent);
+            self.contact.answered(from, request.sent);
         }
-        match (flight.kind, response.answer) {
+        match (request.kind, response.answer) {
             (Kind::Hello, Answer::Hello { nonce, remembered, is_unproved }) if nonce == self.proof.nonce => {
                 let ahead = remembered.is_some_and(|m| m.database == self.database && m.count > self.mark);
                 if ahead && !Bug::KeepDatabaseIdWhenBehind.is_planted() {
@@ -343,7 +344,7 @@ impl Council {
             }
             (Kind::Join | Kind::Learn, Answer::Learned { decided, floor }) => {
                 self.news.ahead.remove(&from);
-                self.take_roster(storage, decided, floor)?;
+                self.adopt_if_newer(storage, decided, floor)?;
             }
             (Kind::Learn, _) => _ = self.news.ahead.remove(&from),
             (Kind::Join, Answer::Refused { why }) => {
@@ -379,25 +380,25 @@ impl Council {
                     self.back_off();
                 }
             }
-            (Kind::Prepare(_) | Kind::Accept(_), _) => self.take_loss(flight),
+            (Kind::Prepare(_) | Kind::Accept(_), _) => self.handle_failure(request),
             _ => {}
         }
         Ok(())
     }
 
-    pub(super) fn take_loss(&mut self, flight: &Flight) {
-        let (Kind::Prepare(ballot) | Kind::Accept(ballot)) = flight.kind else { return };
+    pub(super) fn handle_failure(&mut self, request: &PendingRequest) {
+        let (Kind::Prepare(ballot) | Kind::Accept(ballot)) = request.kind else { return };
         if let Some(attempt) = &mut self.proposing.attempt
             && attempt.ballot == ballot
-            && attempt.accepting == matches!(flight.kind, Kind::Accept(_))
-            && attempt.handle_loss(flight.to)
+            && attempt.accepting == matches!(request.kind, Kind::Accept(_))
+            && attempt.handle_loss(request.to)
         {
             self.back_off();
         }
     }
 }
 
-/// The roster held, with its floor where it is known.
+/// The current roster, with its floor if known.
 fn learned(held: &Held) -> Answer {
     Answer::Learned { decided: held.decided.clone(), floor: held.floor.known.clone() }
 }

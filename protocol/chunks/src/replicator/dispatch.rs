@@ -1,8 +1,8 @@
-//! Actions that were given out, what each was given out for, and what follows from its answer. And what peers ask: which
-//! chunks are here, and whether a copy is promised to stay.
+//! Tracks the actions in flight, and dispatches their results. Also serves the requests of peers, such as inventory queries
+//! and requests for promises.
 //!
-//! An id is used once; an answer too many is an answer to nothing. The store is asked for at most [`MAX_SERVING`]
-//! questions of peers at a time; who comes then is told nothing that it could act upon.
+//! An action id is used once, so a duplicate result is ignored. At most [`MAX_SERVING`] peer requests wait for the store.
+//! Further requests get an empty reply or a refusal, on which the peer cannot act.
 
 use std::collections::BTreeMap;
 
@@ -15,28 +15,28 @@ use super::rings::Rings;
 use super::rules::Kept;
 use super::{Action, ActionId, Done, Event, Replicator, Sent};
 
-/// Questions of peers that wait for the store.
-const MAX_SERVING: usize = 1024;
+/// The maximum number of peer requests that wait for the store.
+pub(super) const MAX_SERVING: usize = 1024;
 
-/// Counts the batches of copies to be released: what was asked for an earlier one counts for nothing.
+/// The number of a batch of releases. Replies that belong to an earlier batch are ignored.
 pub(super) type Batch = u64;
 
-/// Names a sheet of the survey.
+/// Identifies a sheet, which is a batch of chunks in one survey.
 pub(super) type SheetId = u64;
 
-/// What an action was given out for.
+/// The purpose of an action in flight, which selects the handler of its result.
 #[derive(Debug)]
 pub(super) enum Call {
-    /// For the pass that begins.
+    /// The sums for a new pass.
     Sum,
-    /// For the pass under way.
+    /// A page for the current pass.
     Page,
-    /// For copies that owners lack and that there was no room to remember.
+    /// A page to find the missing replicas that overflowed the repair queue.
     LeftOut,
-    /// For another list that was full.
+    /// A page to refill another queue that overflowed.
     Resumed(List),
     Compare(NodeId),
-    /// Whether it is there.
+    /// A liveness check of a returning member.
     Presence(NodeId),
     Survey(Asked),
     Check(Vec<ChunkId>, NodeId),
@@ -58,43 +58,43 @@ pub(super) enum Call {
     Pieces(Asked),
     /// For a peer's survey, whose question has this token.
     Inspect(u64),
-    /// The present step of the job on a stripe with this number.
+    /// The current step of the stripe job with this number.
     Job(u64),
-    /// A peer was told to look at a stripe; its answer changes nothing.
+    /// A request that a peer review a stripe. The reply is ignored.
     Told,
 }
 
-/// A question about chunks of a sheet.
+/// A request to one node about some chunks of a sheet.
 #[derive(Debug)]
 pub(super) struct Asked {
     pub(super) sheet: SheetId,
     pub(super) owner: NodeId,
-    /// Which chunks of the sheet.
+    /// The indexes of those chunks in the sheet.
     pub(super) places: Vec<usize>,
 }
 
-/// Who asked for promises.
+/// A peer's request for promises that waits for the store.
 #[derive(Debug)]
 pub(super) struct Asker {
     pub(super) token: u64,
-    /// For each chunk whether it belongs here.
+    /// For each chunk, whether this node may promise it and has asked the store to.
     pub(super) mine: Vec<bool>,
-    /// Whether the question was one about many.
+    /// Whether the request was a [`Question::VouchAll`].
     pub(super) many: bool,
 }
 
-/// A list that goes on where it stopped once it has room again.
+/// A bounded queue whose scan resumes at the point of overflow once it has room.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum List {
-    /// Chunks that nothing refers to.
+    /// Unreferenced chunks to garbage-collect.
     Collection,
-    /// Superfluous copies.
+    /// Surplus copies to release.
     Releases,
-    /// Chunks that should be here and whose files are gone.
+    /// Owned chunks whose files are missing.
     Fetches,
 }
 
-/// The actions under way.
+/// The actions in flight.
 #[derive(Debug, Default)]
 pub(super) struct Calls {
     under_way: BTreeMap<ActionId, Call>,
@@ -102,7 +102,7 @@ pub(super) struct Calls {
 }
 
 impl Calls {
-    /// The id of another action.
+    /// Registers a new action, and returns its id.
     pub(super) fn begin(&mut self, call: Call) -> ActionId {
         self.last += 1;
         let id = ActionId(self.last);
@@ -111,8 +111,8 @@ impl Calls {
     }
 }
 
-/// What a peer has of so many chunks that it was asked about; nothing if it did not say so of each.
-fn held(answer: Option<Answer>, asked: usize) -> Option<Vec<Holds>> {
+/// A peer's state of each of the `asked` chunks; `None` unless the reply has exactly one entry for each.
+fn holds_in_reply(answer: Option<Answer>, asked: usize) -> Option<Vec<Holds>> {
     match answer {
         Some(Answer::Holds(holds)) if holds.len() == asked => Some(holds),
         _ => None,
@@ -120,8 +120,8 @@ fn held(answer: Option<Answer>, asked: usize) -> Option<Vec<Holds>> {
 }
 
 impl Replicator {
-    /// A peer answered, or did not.
-    pub(super) fn answer(&mut self, now: Instant, id: ActionId, answer: Option<Answer>) {
+    /// Handles a peer's reply; `None` means that the request failed.
+    pub(super) fn handle_answer(&mut self, now: Instant, id: ActionId, answer: Option<Answer>) {
         let Some(call) = self.calls.under_way.remove(&id) else { return };
         match call {
             Call::Compare(peer) => {
@@ -131,43 +131,45 @@ impl Replicator {
             }
             Call::Presence(node) => {
                 if answer.is_some() {
-                    self.rings.is_there(now, &node);
+                    self.rings.handle_presence(now, &node);
                 }
             }
-            Call::Survey(asked) => self.surveyed(now, &asked, held(answer, asked.places.len())),
+            Call::Survey(asked) => {
+                self.handle_survey(now, &asked, holds_in_reply(answer, asked.places.len()))
+            }
             Call::Check(chunks, to) => {
-                let holds = held(answer, chunks.len());
+                let holds = holds_in_reply(answer, chunks.len());
                 if let Some(step) = self.plan.checked(now, chunks, to, holds) {
-                    self.step(step);
+                    self.start_step(step);
                 }
             }
-            Call::Vouch(batch, chunks, owner) => self.vouched(batch, &chunks, owner, answer),
-            Call::Known(asked) => self.known(&asked, held(answer, asked.len())),
+            Call::Vouch(batch, chunks, owner) => self.handle_promises(batch, &chunks, owner, answer),
+            Call::Known(asked) => self.handle_owner_references(&asked, holds_in_reply(answer, asked.len())),
             Call::Pieces(asked) => {
                 let pieces = if let Some(Answer::Pieces(pieces)) = answer { Some(pieces) } else { None };
-                self.pieces_told(now, &asked, pieces);
+                self.handle_pieces(now, &asked, pieces);
             }
-            Call::Job(job) => self.job_vouched(now, job, answer == Some(Answer::Vouched(true))),
+            Call::Job(job) => self.handle_job_promise(now, job, answer == Some(Answer::Vouched(true))),
             Call::Told => {}
-            // Not a question's id: the executor is confused, the action is still awaited.
+            // The id is not that of a request, which is a bug in the executor. Keep waiting for the real result.
             other => drop(self.calls.under_way.insert(id, other)),
         }
     }
 
-    /// The executor has done something, or failed to.
-    pub(super) fn done(&mut self, now: Instant, id: ActionId, done: Done) {
+    /// Handles the result of a local action.
+    pub(super) fn handle_done(&mut self, now: Instant, id: ActionId, done: Done) {
         let Some(call) = self.calls.under_way.remove(&id) else { return };
         match (call, done) {
-            (Call::Sum, Done::Summed(sums)) => self.summed(now, sums),
-            (Call::Page, Done::Page(page)) => self.page(now, page),
-            (Call::LeftOut, Done::Page(page)) => self.resumed_copies(now, page),
-            (Call::Resumed(list), Done::Page(page)) => self.resumed(now, list, page),
-            (Call::Look(token, items), Done::Looked(holds)) => self.looked(token, &items, holds),
-            (Call::Promise(asker), Done::Promised(given)) => self.promised(asker, given),
+            (Call::Sum, Done::Summed(sums)) => self.handle_sums(now, sums),
+            (Call::Page, Done::Page(page)) => self.handle_page(now, page),
+            (Call::LeftOut, Done::Page(page)) => self.survey_overflow(now, page),
+            (Call::Resumed(list), Done::Page(page)) => self.refill_queue(now, list, page),
+            (Call::Look(token, items), Done::Looked(holds)) => self.reply_with_holdings(token, &items, holds),
+            (Call::Promise(asker), Done::Promised(given)) => self.reply_with_promises(asker, given),
             (Call::References(batch, chunks), Done::References(references)) => {
                 self.ask_for_promises(now, batch, chunks, references);
             }
-            (Call::Send(chunk, to), Done::Sent(sent)) => self.sent(now, chunk, to, sent),
+            (Call::Send(chunk, to), Done::Sent(sent)) => self.handle_sent(now, chunk, to, sent),
             (Call::Fetch(chunk), Done::Fetched(size)) => self.fetches.fetched(now, chunk, size.is_some()),
             (Call::Fetch(chunk), Done::NoRoom) => self.fetches.postpone(now, chunk),
             (Call::Fetch(chunk), Done::NotNeeded { in_doubt }) => {
@@ -176,11 +178,11 @@ impl Replicator {
                     self.doubts.suspect(now, self.config.inventory_interval);
                 }
             }
-            (Call::Release(chunk), Done::Released(result)) => self.released(now, chunk, result),
+            (Call::Release(chunk), Done::Released(result)) => self.handle_released(now, chunk, result),
             (Call::Collect(decided), Done::Collected { chunks, bytes }) => {
-                self.collected(&decided, chunks, bytes);
+                self.handle_collected(&decided, chunks, bytes);
             }
-            (Call::Pieces(asked), Done::Inspected(pieces)) => self.pieces_told(now, &asked, pieces),
+            (Call::Pieces(asked), Done::Inspected(pieces)) => self.handle_pieces(now, &asked, pieces),
             (Call::Inspect(token), Done::Inspected(pieces)) => {
                 self.serving -= 1;
                 self.actions.push_back(Action::Answer {
@@ -188,28 +190,30 @@ impl Replicator {
                     answer: pieces.map_or(Answer::Later, Answer::Pieces),
                 });
             }
-            (Call::Job(job), Done::Mended(sent)) => self.job_made(now, job, &sent),
-            (Call::Job(job), Done::References(mut dots)) => self.job_read(now, job, dots.pop().flatten()),
-            (Call::Job(job), Done::Promised(given)) => self.job_vouched(now, job, given == [true]),
-            (Call::Job(job), Done::Released(result)) => self.job_released(now, job, result),
-            (Call::Refer, Done::Referred(is_complete)) => self.referred(now, is_complete),
-            // What it could not do is found by the next pass.
+            (Call::Job(job), Done::Mended(sent)) => self.handle_job_sent(now, job, &sent),
+            (Call::Job(job), Done::References(mut dots)) => {
+                self.handle_job_dots(now, job, dots.pop().flatten())
+            }
+            (Call::Job(job), Done::Promised(given)) => self.handle_job_promise(now, job, given == [true]),
+            (Call::Job(job), Done::Released(result)) => self.handle_job_release(now, job, result),
+            (Call::Refer, Done::Referred(is_complete)) => self.handle_reference_walk(now, is_complete),
+            // The next pass finds any chunks that are still in doubt.
             (Call::Recount, Done::Recounted) => self.recounting = false,
             (Call::Search, Done::Searched(whole)) => self.search.ended(now, whole),
-            (Call::Recheck, Done::Rechecked(step)) => self.rechecked(now, &step),
+            (Call::Recheck, Done::Rechecked(step)) => self.handle_rechecked(now, &step),
             (Call::Scrub, Done::Scrubbed(step)) => {
                 let over = self.scrub.stepped(now, &step);
                 for chunk in step.bad {
-                    self.lost(now, chunk);
+                    self.handle_lost(now, chunk);
                 }
                 self.events.extend(over);
             }
-            // Done with something else than was asked: the executor is confused, the action is still awaited.
+            // The result does not match the action, which is a bug in the executor. Keep waiting for the real result.
             (call, _) => drop(self.calls.under_way.insert(id, call)),
         }
     }
 
-    fn sent(&mut self, now: Instant, chunk: ChunkId, to: NodeId, sent: Sent) {
+    fn handle_sent(&mut self, now: Instant, chunk: ChunkId, to: NodeId, sent: Sent) {
         let bytes = match sent {
             Sent::Stored(bytes) => bytes,
             Sent::NotHere => {
@@ -230,7 +234,7 @@ impl Replicator {
         }
     }
 
-    fn released(&mut self, now: Instant, chunk: ChunkId, result: Result<u64, Kept>) {
+    fn handle_released(&mut self, now: Instant, chunk: ChunkId, result: Result<u64, Kept>) {
         let counted = self.releases.released(&chunk, result.is_ok());
         match result {
             Ok(bytes) => {
@@ -238,13 +242,13 @@ impl Replicator {
                 self.rounds.progress();
                 self.events.push_back(Event::Released { chunk, bytes });
             }
-            // Nothing else would have it looked at just when that is over.
+            // Schedule a pass for when this node's own promise has expired. Nothing else would trigger one then.
             Err(Kept::Promised) => self.rounds.grace_over(now, now + self.config.promise),
             Err(_) => {}
         }
     }
 
-    pub(super) fn question(&mut self, now: Instant, from: NodeId, token: u64, question: Question) {
+    pub(super) fn handle_question(&mut self, now: Instant, from: NodeId, token: u64, question: Question) {
         let epoch = self.rings.epoch();
         let refusal = match question {
             Question::Compare(_) if !self.rings.has_place(&from) && self.rounds.awaits_return(now, from) => {
@@ -284,11 +288,11 @@ impl Replicator {
         self.actions.push_back(Action::Answer { token, answer: refusal });
     }
 
-    /// The store says what it has of what a peer asked about.
-    pub(super) fn looked(&mut self, token: u64, items: &[Item], holds: Vec<Holds>) {
+    /// Replies to a peer's inventory query with the result of the store's lookup.
+    pub(super) fn reply_with_holdings(&mut self, token: u64, items: &[Item], holds: Vec<Holds>) {
         self.serving -= 1;
         if holds.contains(&Holds::Lacks) {
-            // It will be brought.
+            // The peer will send the missing chunks.
             self.rounds.progress();
         }
         let of = |(item, holds): (&Item, Holds)| match holds {
@@ -299,7 +303,7 @@ impl Replicator {
         self.actions.push_back(Action::Answer { token, answer });
     }
 
-    /// Has the store promise to keep those of these copies that belong here.
+    /// Asks the store to record promises for the chunks that `belongs` accepts, and refuses the others.
     fn promise(
         &mut self,
         token: u64,
@@ -314,13 +318,13 @@ impl Replicator {
         let asker = Asker { token, mine, many };
         self.serving += 1;
         if own.is_empty() {
-            return self.promised(asker, Vec::new());
+            return self.reply_with_promises(asker, Vec::new());
         }
         self.act(Call::Promise(asker), |id| Action::Promise { id, vouches: own });
     }
 
-    /// The store has promised to keep them, or not.
-    pub(super) fn promised(&mut self, asker: Asker, given: Vec<bool>) {
+    /// Replies to a request for promises. `given` has the store's result for each accepted chunk.
+    pub(super) fn reply_with_promises(&mut self, asker: Asker, given: Vec<bool>) {
         self.serving -= 1;
         let mut given = given.into_iter();
         let vouched: Vec<bool> =
