@@ -1,4 +1,4 @@
-//! Requests signed as S3 does it: AWS Signature Version 4, with an unsigned body.
+//! Requests signed as S3 does it: AWS Signature Version 4, with an unsigned or an `aws-chunked` body.
 
 use std::collections::BTreeMap;
 use std::time::SystemTime;
@@ -53,15 +53,55 @@ pub fn request_at(
     query: &str,
     key: &Key,
 ) -> RequestBuilder {
-    let headers = sign(now, &method, url, path, query, None, key);
+    let (headers, _) = sign(now, &method, url, path, query, &[], key);
     let query = if query.is_empty() { String::new() } else { format!("?{query}") };
     with_headers(client.request(method, format!("{url}{path}{query}")), headers)
 }
 
 /// A `CopyObject` between two plain paths.
 pub fn copy(client: &reqwest::Client, url: &str, from: &str, to: &str, key: &Key) -> RequestBuilder {
-    let headers = sign(SystemTime::now(), &Method::PUT, url, to, "", Some(from), key);
+    let (headers, _) =
+        sign(SystemTime::now(), &Method::PUT, url, to, "", &[("x-amz-copy-source", from)], key);
     with_headers(client.put(format!("{url}{to}")), headers)
+}
+
+/// A request for an `aws-chunked` body. `headers` are signed too, and name the framing in `x-amz-content-sha256`.
+pub fn chunked(
+    client: &reqwest::Client,
+    method: Method,
+    url: &str,
+    target: &str,
+    headers: &[(&'static str, &str)],
+    key: &Key,
+) -> (RequestBuilder, ChunkSigner) {
+    let (path, query) = target.split_once('?').unwrap_or((target, ""));
+    let (headers, signer) = sign(SystemTime::now(), &method, url, path, query, headers, key);
+    (with_headers(client.request(method, format!("{url}{target}")), headers), signer)
+}
+
+/// Signs the chunks of a body in their order, and then its trailer.
+pub struct ChunkSigner {
+    key: Vec<u8>,
+    time_and_scope: String,
+    previous: String,
+}
+
+impl ChunkSigner {
+    /// The signature of the next chunk.
+    pub fn sign_chunk(&mut self, data: &[u8]) -> String {
+        self.sign_next("PAYLOAD", &format!("{}\n{}", hex(&Sha256::digest("")), hex(&Sha256::digest(data))))
+    }
+
+    /// The signature of one trailer, given as `name:value`.
+    pub fn sign_trailer(&mut self, trailer: &str) -> String {
+        self.sign_next("TRAILER", &hex(&Sha256::digest(format!("{trailer}\n"))))
+    }
+
+    fn sign_next(&mut self, kind: &str, hashes: &str) -> String {
+        let text = format!("AWS4-HMAC-SHA256-{kind}\n{}\n{}\n{hashes}", self.time_and_scope, self.previous);
+        self.previous = hex(&hmac(&self.key, &text));
+        self.previous.clone()
+    }
 }
 
 fn with_headers(request: RequestBuilder, headers: Headers) -> RequestBuilder {
@@ -75,9 +115,9 @@ fn sign(
     url: &str,
     path: &str,
     query: &str,
-    copy_source: Option<&str>,
+    more: &[(&'static str, &str)],
     key: &Key,
-) -> Headers {
+) -> (Headers, ChunkSigner) {
     // 2026-03-01T12:00:00.000Z
     let now = kepler_protocol::time::UnixMillis::from(now).to_string();
     let time = now[..19].replace(['-', ':'], "") + "Z";
@@ -87,10 +127,11 @@ fn sign(
         ("x-amz-content-sha256", "UNSIGNED-PAYLOAD".to_owned()),
         ("x-amz-date", time.clone()),
     ]);
-    headers.extend(copy_source.map(|source| ("x-amz-copy-source", source.to_owned())));
+    headers.extend(more.iter().map(|(name, value)| (*name, (*value).to_owned())));
     let signed = headers.keys().copied().collect::<Vec<_>>().join(";");
     let lines: Vec<String> = headers.iter().map(|(name, value)| format!("{name}:{value}")).collect();
-    let canonical = format!("{method}\n{path}\n{query}\n{}\n\n{signed}\nUNSIGNED-PAYLOAD", lines.join("\n"));
+    let payload = &headers["x-amz-content-sha256"];
+    let canonical = format!("{method}\n{path}\n{query}\n{}\n\n{signed}\n{payload}", lines.join("\n"));
     let scope = format!("{day}/us-east-1/s3/aws4_request");
     let text = format!("AWS4-HMAC-SHA256\n{time}\n{scope}\n{}", hex(&Sha256::digest(canonical)));
     let keys = [day, "us-east-1", "s3", "aws4_request"];
@@ -106,5 +147,5 @@ fn sign(
     headers.insert("authorization", authorization);
     // The client sends it.
     headers.remove("host");
-    headers
+    (headers, ChunkSigner { key: signing, time_and_scope: format!("{time}\n{scope}"), previous: signature })
 }

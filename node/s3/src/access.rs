@@ -8,12 +8,13 @@ use kepler_service::{Body, ChosenKey, Freshness, Guarded, ListQuery, Services, i
 use kepler_types::access::{Caller, CallerId, KeyId, ROOT};
 use parking_lot::Mutex;
 use s3s::auth::Credentials;
-use s3s::{S3Error, S3Result, TrailingHeaders, s3_error};
+use s3s::{S3Error, S3Result, s3_error};
 use tokio_util::sync::CancellationToken;
 use tracing::{Span, field};
 use warp::http::HeaderMap;
 use warp::http::request::Parts;
 
+use crate::chunked::PendingTrailers;
 use crate::error::read_error;
 use crate::hosts::Target;
 use crate::query::Query;
@@ -37,7 +38,7 @@ pub struct Payload {
     /// Its length without `aws-chunked` framing, if announced.
     pub length: Option<u64>,
     /// The trailers of an `aws-chunked` body, available once it is read.
-    pub trailers: Option<TrailingHeaders>,
+    pub trailers: Option<PendingTrailers>,
 }
 
 /// An authenticated request.

@@ -34,7 +34,7 @@ pub async fn read(operation: &Operation, asker: &Asker, payload: Payload) -> S3R
     let mut announced = Announced::read(&asker.headers, payload.trailers)?;
     if operation.name == "CompleteMultipartUpload" {
         // Its checksum header describes the object.
-        announced.ignore_checksum();
+        announced.ignore_checksum_header();
     }
     let (mut body, _) = summed(payload.body, announced);
     let mut bytes = Vec::new();

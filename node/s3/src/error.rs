@@ -8,6 +8,10 @@ use s3s::{HttpResponse, S3Error, S3ErrorCode, s3_error};
 use tracing::error;
 use warp::http::StatusCode;
 
+/// What a [`BodyError::Mismatch`] names when a signature in an `aws-chunked` body is wrong.
+pub const CHUNK_SIGNATURE: &str = "chunk signature";
+pub const TRAILER_SIGNATURE: &str = "trailer signature";
+
 /// An error as an HTTP answer. `s3s` returns its own errors in this form.
 pub struct Refusal(Box<HttpResponse>);
 
@@ -115,6 +119,9 @@ pub fn write_error(error: WriteError) -> S3Error {
             full(format_args!("{error}: {MAKE_ROOM}"))
         }
         WriteError::TooManyLocks | WriteError::OverQuota(_) | WriteError::FullOfHistory(_) => full(error),
+        WriteError::Body(BodyError::Mismatch(CHUNK_SIGNATURE | TRAILER_SIGNATURE)) => {
+            s3_error!(SignatureDoesNotMatch, "{error}")
+        }
         WriteError::Body(BodyError::Mismatch(_)) => s3_error!(BadDigest, "{error}"),
         WriteError::Body(BodyError::TooLarge(_)) => s3_error!(EntityTooLarge, "{error}"),
         WriteError::Body(BodyError::Idle(_) | BodyError::Slow { .. }) => s3_error!(RequestTimeout, "{error}"),

@@ -3,7 +3,7 @@
 //! A request passes these steps:
 //!
 //! 1. `hosts` finds its bucket and key, and `query` its parameters.
-//! 2. `signature` has `s3s` verify it. A browser form is verified by `form` instead. `access` finds the caller.
+//! 2. `signature` has `s3s` verify its head. A browser form is verified by `form` instead. `access` finds the caller.
 //! 3. `operations` finds the operation, and refuses every header and parameter that it would otherwise ignore.
 //!    `document` does the same for an XML body.
 //! 4. `s3s` parses what is left and hands it to `calls`, which calls one of the modules below.
@@ -15,6 +15,7 @@
 //! | `multipart`, `completion`, `uploads` | multipart uploads |
 //! | `versioning`, `object_lock`, `lifecycle` | what a bucket keeps |
 //! | `buckets`, `bucket_deletion`, `policy`, `acl`, `cors`, `tagging`, `settings` | buckets and their other settings |
+//! | `chunked`, `signing` | `aws-chunked` bodies and their signatures |
 //! | `seen` | short-lived caches of which buckets exist |
 //! | `sums`, `conditions`, `metadata`, `names`, `answer`, `error` | checksums, headers and responses |
 //!
@@ -29,6 +30,7 @@ mod answer;
 mod bucket_deletion;
 mod buckets;
 mod calls;
+mod chunked;
 mod completion;
 mod conditions;
 mod cors;
@@ -52,6 +54,7 @@ mod reading;
 mod seen;
 mod settings;
 mod signature;
+mod signing;
 mod sums;
 mod tagging;
 mod tags;

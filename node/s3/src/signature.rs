@@ -1,25 +1,24 @@
-//! Verifies the signature of a request with `s3s`, and refuses what a signature would not cover.
+//! Verifies the signature of a request's head with `s3s`, and refuses what a signature would not cover. `s3s` never gets the
+//! body.
 
 use std::sync::Arc;
 
-use futures::TryStreamExt as _;
-use http_body_util::StreamBody;
-use hyper::body::Frame;
 use kepler_base::clock::wall_clock;
-use kepler_http::body::in_pieces;
 use s3s::auth::{Credentials, S3Auth, SecretKey};
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::route::S3Route;
 use s3s::service::{S3Service, S3ServiceBuilder};
 use s3s::validation::NameValidation;
-use s3s::{HttpResponse, S3, S3Request, S3Response, S3Result, TrailingHeaders, s3_error};
+use s3s::{HttpResponse, S3, S3Request, S3Response, S3Result, s3_error};
 use warp::http::request::Parts;
 use warp::http::{Extensions, HeaderMap, Method, Request, StatusCode, Uri, header};
 
 use crate::access::{Doorkeeper, OPEN_SECRETS, Payload, header};
-use crate::error::{Refusal, body_error};
+use crate::chunked::{self, Decoder, Framing};
+use crate::error::Refusal;
 use crate::hosts::Target;
 use crate::query::Query;
+use crate::signing::SignatureChain;
 use crate::{conditions, sums};
 
 /// The longest life of a presigned URL, as on AWS.
@@ -106,9 +105,9 @@ impl Verifier {
         let service = |open_secret| {
             let mut config = S3Config::default();
             config.presigned_url_max_skew_time_secs = MAX_SKEW_SECS;
-            let mut builder = S3ServiceBuilder::new(Echo);
-            builder.set_route(Echo);
-            builder.set_validation(Echo);
+            let mut builder = S3ServiceBuilder::new(SignerReporter);
+            builder.set_route(SignerReporter);
+            builder.set_validation(SignerReporter);
             builder.set_auth(Secrets { doorkeeper: Arc::clone(doorkeeper), open_secret });
             builder.set_config(Arc::new(StaticConfigProvider::new(Arc::new(config))));
             builder.build()
@@ -141,8 +140,8 @@ impl Verifier {
         if scheme == Scheme::Unsigned {
             return Ok((None, payload));
         }
-        let (service, uri, signer) = self.find_signer(head, target, scheme).await?;
-        let payload = if is_framed { unframe(service, head, uri, payload).await? } else { payload };
+        let signer = self.find_signer(head, target, scheme).await?;
+        let payload = if is_framed { unframe(&head.headers, &signer, payload)? } else { payload };
         if is_sdk_presigned {
             sums::drop_placeholder(&mut head.headers);
         }
@@ -150,12 +149,7 @@ impl Verifier {
     }
 
     /// Tries each secret and each spelling of the URL that the client may have signed.
-    async fn find_signer(
-        &self,
-        head: &Parts,
-        target: &Target,
-        scheme: Scheme,
-    ) -> Result<(&S3Service, Uri, Signer), Refusal> {
+    async fn find_signer(&self, head: &Parts, target: &Target, scheme: Scheme) -> Result<Signer, Refusal> {
         let mut uris = vec![head.uri.clone()];
         if scheme == Scheme::Version2 {
             // Version 2 always signs the path style, and botocore adds a slash to a bucket's.
@@ -170,9 +164,9 @@ impl Verifier {
         let mut refusal = Refusal::from(s3_error!(InvalidURI, "The URL is too long."));
         for service in &self.services[..secrets] {
             for uri in &uris {
-                let mut answer = call(service, head, uri.clone(), s3s::Body::empty()).await?;
+                let mut answer = call(service, head, uri.clone()).await?;
                 match answer.extensions_mut().remove::<Signer>() {
-                    Some(signer) => return Ok((service, uri.clone(), signer)),
+                    Some(signer) => return Ok(signer),
                     None if answer.status() == StatusCode::FORBIDDEN => refusal = answer.into(),
                     None => return Err(answer.into()),
                 }
@@ -182,17 +176,30 @@ impl Verifier {
     }
 }
 
-/// Has `s3s` strip the `aws-chunked` framing and verify the signature of each chunk.
-async fn unframe(service: &S3Service, head: &Parts, uri: Uri, payload: Payload) -> Result<Payload, Refusal> {
-    let framed = s3s::Body::http_body_unsync(StreamBody::new(payload.body.map_ok(Frame::data)));
-    let mut answer = call(service, head, uri, framed).await?;
-    let Some(Signer { trailers, .. }) = answer.extensions_mut().remove() else { return Err(answer.into()) };
-    let length = header(&head.headers, "x-amz-decoded-content-length").and_then(|text| text.parse().ok());
-    Ok(Payload { body: in_pieces(answer.into_body().map_err(body_error)), length, trailers })
+/// Strips the `aws-chunked` framing from the body of a request whose head `signer` has signed.
+fn unframe(headers: &HeaderMap, signer: &Signer, payload: Payload) -> S3Result<Payload> {
+    let text = |name| header(headers, name).unwrap_or_default();
+    let framing = match text("x-amz-content-sha256") {
+        "STREAMING-UNSIGNED-PAYLOAD-TRAILER" => Framing::Unsigned,
+        "STREAMING-AWS4-HMAC-SHA256-PAYLOAD" => Framing::Signed,
+        "STREAMING-AWS4-HMAC-SHA256-PAYLOAD-TRAILER" => Framing::SignedWithTrailers,
+        other => return Err(s3_error!(NotImplemented, "The framing {other} is not implemented.")),
+    };
+    let length = text("x-amz-decoded-content-length")
+        .parse()
+        .map_err(|_| s3_error!(InvalidRequest, "x-amz-decoded-content-length is not a number of bytes."))?;
+    // `s3s` accepts the header only if it ends with the signature.
+    let (_, seed) = text("authorization")
+        .rsplit_once("Signature=")
+        .ok_or_else(|| s3_error!(NotImplemented, "An aws-chunked body needs an Authorization header."))?;
+    let secret = signer.credentials.secret_key.expose();
+    let chain = SignatureChain::new(secret, text("x-amz-date"), &signer.region, seed.trim_end());
+    let (body, trailers) = chunked::decode(payload.body, Decoder::new(framing, chain, length));
+    Ok(Payload { body, length: Some(length), trailers: Some(trailers) })
 }
 
-async fn call(service: &S3Service, head: &Parts, uri: Uri, body: s3s::Body) -> Result<HttpResponse, Refusal> {
-    let mut request = Request::new(body);
+async fn call(service: &S3Service, head: &Parts, uri: Uri) -> Result<HttpResponse, Refusal> {
+    let mut request = Request::new(s3s::Body::empty());
     *request.method_mut() = head.method.clone();
     *request.uri_mut() = uri;
     *request.headers_mut() = head.headers.clone();
@@ -215,15 +222,16 @@ impl S3Auth for Secrets {
 #[derive(Clone)]
 struct Signer {
     credentials: Credentials,
-    trailers: Option<TrailingHeaders>,
+    /// The region in the signature's scope, which may be empty.
+    region: String,
 }
 
-/// Answers every verified request with its own body and a [`Signer`].
-struct Echo;
+/// Answers every verified request with a [`Signer`].
+struct SignerReporter;
 
-impl S3 for Echo {}
+impl S3 for SignerReporter {}
 
-impl NameValidation for Echo {
+impl NameValidation for SignerReporter {
     /// The path may not begin with the bucket.
     fn validate_bucket_name(&self, _: &str) -> bool {
         true
@@ -231,7 +239,7 @@ impl NameValidation for Echo {
 }
 
 #[async_trait::async_trait]
-impl S3Route for Echo {
+impl S3Route for SignerReporter {
     fn is_match(&self, _: &Method, _: &Uri, _: &HeaderMap, _: &mut Extensions) -> bool {
         true
     }
@@ -240,9 +248,9 @@ impl S3Route for Echo {
         let credentials = request.credentials.filter(|_| request.service.as_deref() == Some("s3"));
         let credentials =
             credentials.ok_or_else(|| s3_error!(NotImplemented, "This node serves only S3."))?;
-        let mut response = S3Response::new(request.input);
-        let signer = Signer { credentials, trailers: request.trailing_headers };
-        response.extensions.insert(signer);
+        let mut response = S3Response::new(s3s::Body::empty());
+        let region = request.region.map(|region| region.as_str().to_owned()).unwrap_or_default();
+        response.extensions.insert(Signer { credentials, region });
         Ok(response)
     }
 }

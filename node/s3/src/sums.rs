@@ -12,16 +12,20 @@ use md5::{Digest as _, Md5};
 use s3s::checksum::ChecksumHasher;
 use s3s::crypto::{Checksum as _, Sha256};
 use s3s::dto::{Checksum, ChecksumType};
-use s3s::{S3Result, TrailingHeaders, s3_error};
+use s3s::{S3Result, s3_error};
 use tokio::sync::oneshot;
 use tokio::task::JoinHandle;
 use warp::http::HeaderMap;
 
 use crate::access::header;
+use crate::chunked::PendingTrailers;
 use crate::error::read_error;
 
 /// Bytes that go to another thread at once. Fewer would take longer to hand over than to hash.
 const BATCH: usize = 256 << 10;
+
+/// The most pieces of a batch. Even a piece of one byte keeps the buffer that it was read into alive.
+const MAX_BATCH_PIECES: usize = 256;
 
 /// The prefix of the checksum headers.
 const HEADER: &str = "x-amz-checksum-";
@@ -72,7 +76,7 @@ pub struct Announced {
     checksum: Option<(&'static str, Option<String>)>,
     /// The checksums to compute.
     algorithms: Vec<&'static str>,
-    trailers: Option<TrailingHeaders>,
+    trailers: Option<PendingTrailers>,
     /// The number of bytes without framing.
     length: Option<u64>,
 }
@@ -80,7 +84,7 @@ pub struct Announced {
 impl Announced {
     /// # Errors
     /// The MD5 is malformed, an algorithm is unknown, or there are several checksums.
-    pub fn read(headers: &HeaderMap, trailers: Option<TrailingHeaders>) -> S3Result<Self> {
+    pub fn read(headers: &HeaderMap, trailers: Option<PendingTrailers>) -> S3Result<Self> {
         let text = |name| header(headers, name);
         let md5 = text("content-md5").map(|text| {
             let md5 = base64_simd::STANDARD.decode_to_vec(text).ok().filter(|md5| md5.len() == 16);
@@ -113,9 +117,11 @@ impl Announced {
         self
     }
 
-    /// For a request whose checksum header does not describe its body.
-    pub fn ignore_checksum(&mut self) {
-        (self.checksum, self.algorithms) = (None, Vec::new());
+    /// For a request whose checksum header does not describe its body. A trailer always does.
+    pub fn ignore_checksum_header(&mut self) {
+        if !matches!(self.checksum, Some((_, None))) {
+            (self.checksum, self.algorithms) = (None, Vec::new());
+        }
     }
 
     fn check(self, received: u64, md5: &[u8], found: &BTreeMap<String, String>) -> Result<(), BodyError> {
@@ -125,10 +131,15 @@ impl Announced {
         if self.md5.is_some_and(|announced| announced != md5) {
             return Err(BodyError::Mismatch("MD5"));
         }
-        let Some((algorithm, given)) = self.checksum else { return Ok(()) };
-        let name = format!("{HEADER}{algorithm}");
-        let trailer = |trailers: TrailingHeaders| trailers.read(|all| header(all, &name).map(str::to_owned));
-        let announced = given.or_else(|| self.trailers.and_then(trailer).flatten());
+        let mut trailers = self.trailers.and_then(|pending| pending.get().cloned()).unwrap_or_default();
+        let checksum = self.checksum.map(|(algorithm, given)| {
+            (algorithm, given.or_else(|| trailers.remove(&format!("{HEADER}{algorithm}"))))
+        });
+        // Its checksum was not computed, so it could only be ignored.
+        if let Some(name) = trailers.keys().find(|name| name.starts_with(HEADER)) {
+            return Err(BodyError::Broken(format!("the trailer {name:.100} is not named in x-amz-trailer")));
+        }
+        let Some((algorithm, announced)) = checksum else { return Ok(()) };
         if announced.as_ref() == found.get(algorithm) { Ok(()) } else { Err(BodyError::Mismatch("checksum")) }
     }
 }
@@ -258,7 +269,7 @@ impl Passing {
         self.waiting.push(piece.clone());
         self.bytes += piece.len();
         self.received += piece.len() as u64;
-        if self.bytes >= BATCH {
+        if self.bytes >= BATCH || self.waiting.len() == MAX_BATCH_PIECES {
             let (mut hasher, pieces) = (Self::hasher(self.at).await?, std::mem::take(&mut self.waiting));
             self.bytes = 0;
             self.at = At::Away(tokio::task::spawn_blocking(move || {
@@ -343,6 +354,18 @@ mod tests {
         let sums = sums.unwrap_or_else(|| panic!("{passed:?}"));
         assert_eq!((passed.unwrap(), sums.etag.as_str()), (1_000_000, "7707d6ae4e027c70eea2a935c2296f21"));
         assert_eq!(sums.others["crc32"], "3CW/vA==");
+    }
+
+    #[tokio::test]
+    async fn tiny_pieces_do_not_pile_up() {
+        let buffer: std::sync::Arc<[u8]> = [0].into();
+        let pieces = stream::repeat(buffer.clone()).map(|buffer| Ok(Bytes::from_owner(buffer)));
+        let (mut body, _) = summed(Box::pin(pieces), Announced::default());
+        for _ in 0..10 * MAX_BATCH_PIECES {
+            body.try_next().await.unwrap();
+        }
+        // One batch is being hashed while the next is collected.
+        assert!(std::sync::Arc::strong_count(&buffer) < 3 * MAX_BATCH_PIECES);
     }
 
     #[tokio::test]

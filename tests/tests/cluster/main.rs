@@ -44,6 +44,7 @@ mod readme;
 mod records;
 mod recovery;
 mod restored;
+mod s3_chunked;
 mod s3_clocks;
 mod setup;
 mod shapes;

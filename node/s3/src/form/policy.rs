@@ -11,6 +11,7 @@ use s3s::{S3Result, s3_error};
 
 use super::fields::Fields;
 use crate::access::{Doorkeeper, OPEN_SECRETS};
+use crate::signing::signing_key;
 use crate::sums::base64;
 
 /// Fields that the policy need not mention.
@@ -20,10 +21,6 @@ fn required<'a>(fields: &'a Fields, name: &str) -> S3Result<&'a str> {
     fields
         .get(name)
         .ok_or_else(|| s3_error!(AccessDenied, "A form must be signed, and has no field named {name}."))
-}
-
-fn sign(algorithm: hmac::Algorithm, key: &[u8], text: &str) -> Vec<u8> {
-    hmac::sign(&hmac::Key::new(algorithm, key), text.as_bytes()).as_ref().to_vec()
 }
 
 /// Returns the credentials that signed the policy, with version 4 or 2.
@@ -42,13 +39,11 @@ pub async fn authenticate(doorkeeper: &Doorkeeper, fields: &Fields) -> S3Result<
     for open_secret in OPEN_SECRETS {
         let secret = doorkeeper.secret(access_key, open_secret).await?;
         let expected = match scope {
-            Some(scope) => {
-                let steps = scope.split('/').chain([policy]);
-                hex::encode(steps.fold(format!("AWS4{secret}").into_bytes(), |key, step| {
-                    sign(hmac::HMAC_SHA256, &key, step)
-                }))
+            Some(scope) => hex::encode(hmac::sign(&signing_key(&secret, scope), policy.as_bytes())),
+            None => {
+                let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret.as_bytes());
+                base64(hmac::sign(&key, policy.as_bytes()).as_ref())
             }
-            None => base64(&sign(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret.as_bytes(), policy)),
         };
         if is_same(&expected, signature) {
             return Ok(Credentials { access_key: access_key.to_owned(), secret_key: secret.into() });
