@@ -1,5 +1,5 @@
-//! A target without tests has `test = false` or `doctest = false`, which saves a program or a pass of rustdoc. Cargo would
-//! then ignore a new test silently.
+//! A target without tests has `test = false` or `doctest = false`, which saves a program or a pass of rustdoc. A new test
+//! in it would be left out silently.
 
 use std::fs;
 use std::path::{Path, PathBuf};
