@@ -9,6 +9,7 @@ mod basics;
 mod capacity;
 mod chunk_dirs;
 mod cli;
+mod cli_screens;
 mod clients;
 mod coding;
 mod conditional;
