@@ -29,7 +29,7 @@ use futures::future::BoxFuture;
 use kepler_base::config::Config;
 use kepler_base::tasks::Tasks;
 use kepler_catalog::roster::council;
-use kepler_catalog::roster::council::Founding;
+use kepler_catalog::roster::council::Bootstrap;
 use kepler_chunks::replicator::rules::GcGrace;
 use kepler_members::replica;
 use kepler_members::swim::{Record, SigningKey};
@@ -116,7 +116,7 @@ impl Node {
         let s3_port = s3_listener.as_ref().and_then(|listener| Some(listener.local_addr().ok()?.port()));
         let disk = Disk::open(&config, before.is_some()).await?;
         let founding = founding::decide(&config, &disk).await?;
-        let founds = founding != Founding::Join;
+        let founds = founding != Bootstrap::Join;
         let replica = replica_config(&config, &disk, founding)?;
         let (replicator, inbox) = replicator::Handle::new();
         let tasks = Tasks::new(limits.patience);
@@ -335,7 +335,7 @@ impl Disk {
     }
 }
 
-fn replica_config(config: &Config, disk: &Disk, founding: Founding) -> Result<replica::Config> {
+fn replica_config(config: &Config, disk: &Disk, founding: Bootstrap) -> Result<replica::Config> {
     let (id, ack_grace) = (config.node.id, config.timing.ack_grace);
     let council = council::Config {
         node: id,

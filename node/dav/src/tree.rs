@@ -11,7 +11,7 @@ use dav_server::fs::{FsError, FsResult};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_api::{Durability, FolderLine};
 use kepler_catalog::command::{Consistency, Precondition};
-use kepler_records::folder::{Existing, FolderWork};
+use kepler_records::folder::{FolderWork, OverwritePolicy};
 use kepler_records::history::object_version::is_copy;
 use kepler_records::lock;
 use kepler_records::lock::Scope;
@@ -297,17 +297,18 @@ impl Tree {
             let work = FolderWork::Move { from: folder(from)?, to: folder(to)?, existing };
             FsResult::Ok(self.services.change_folder(work, Some(self.submitted.clone())).await)
         };
-        let started = match start(if self.clears { Existing::Clear } else { Existing::Keep }).await? {
-            // An older member could not resume the job, so the target is replaced only if nothing in it would be lost.
-            Err(WriteError::MemberTooOld(_)) if self.clears => {
-                if !self.has_all_of(from, to).await.map_err(|error| self.trouble.unread(error))? {
-                    self.trouble.note(StatusCode::CONFLICT);
-                    return Err(FsError::Exists);
+        let started =
+            match start(if self.clears { OverwritePolicy::Clear } else { OverwritePolicy::Keep }).await? {
+                // An older member could not resume the job, so the target is replaced only if nothing in it would be lost.
+                Err(WriteError::MemberTooOld(_)) if self.clears => {
+                    if !self.has_all_of(from, to).await.map_err(|error| self.trouble.unread(error))? {
+                        self.trouble.note(StatusCode::CONFLICT);
+                        return Err(FsError::Exists);
+                    }
+                    start(OverwritePolicy::Keep).await?
                 }
-                start(Existing::Keep).await?
-            }
-            started => started,
-        };
+                started => started,
+            };
         let mut lines = started.map_err(|error| self.trouble.unwritten(error))?;
         while let Some(line) = lines.next().await {
             match line {

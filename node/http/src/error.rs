@@ -7,7 +7,7 @@ use bytesize::ByteSize;
 use headers::{ContentRange, HeaderMapExt as _};
 use kepler_api::endpoint::InvalidTarget;
 use kepler_api::{Problem, Quota};
-use kepler_records::history::Refused;
+use kepler_records::history::HistoryRefusal;
 use kepler_service::{
     AdminError, BodyError, HistoryError, InviteError, Missing, OperatorError, ReadError, WriteError,
 };
@@ -355,19 +355,19 @@ const fn reason_of(error: &WriteError) -> Option<&'static str> {
     Some(match error {
         WriteError::FullOfHistory(_) => "history-full",
         WriteError::Taken(_) => "exists",
-        WriteError::Busy(_) | WriteError::KeepsChanging(_) | WriteError::History(Refused::Contended) => {
-            "busy"
-        }
-        WriteError::Locked(_) | WriteError::History(Refused::Locked { .. }) => "locked",
+        WriteError::Busy(_)
+        | WriteError::KeepsChanging(_)
+        | WriteError::History(HistoryRefusal::Contended) => "busy",
+        WriteError::Locked(_) | WriteError::History(HistoryRefusal::Locked { .. }) => "locked",
         WriteError::Conflicted(_) => "has-conflicts",
-        WriteError::History(Refused::InSnapshot { .. }) => "in-snapshot",
-        WriteError::History(Refused::InBackup(_)) => "in-backup",
-        WriteError::History(Refused::HasSnapshots(_)) => "has-snapshots",
-        WriteError::History(Refused::SnapshotExists(_)) => "snapshot-exists",
-        WriteError::History(Refused::TooManySnapshots(_) | Refused::TooManyOwnSnapshots(_)) => {
+        WriteError::History(HistoryRefusal::InSnapshot { .. }) => "in-snapshot",
+        WriteError::History(HistoryRefusal::InBackup(_)) => "in-backup",
+        WriteError::History(HistoryRefusal::HasSnapshots(_)) => "has-snapshots",
+        WriteError::History(HistoryRefusal::SnapshotExists(_)) => "snapshot-exists",
+        WriteError::History(HistoryRefusal::TooManySnapshots(_) | HistoryRefusal::TooManyOwnSnapshots(_)) => {
             "too-many-snapshots"
         }
-        WriteError::History(Refused::WrittenByOthers(_)) => "not-yours",
+        WriteError::History(HistoryRefusal::WrittenByOthers(_)) => "not-yours",
         WriteError::MemberTooOld(_) => "member-too-old",
         WriteError::IntoItself { .. } => "into-itself",
         WriteError::InvalidName(_) => "invalid-name",

@@ -3,7 +3,7 @@
 use kepler_api as api;
 use kepler_api::endpoint::{CopyFolder, CreateFolder, DeleteFolder, MoveFolder};
 use kepler_api::{FolderLine, FolderRequest, NewFolder};
-use kepler_records::folder::{Existing, FolderWork};
+use kepler_records::folder::{FolderWork, OverwritePolicy};
 use kepler_types::name::Name;
 
 use crate::answer::{LineStream, WithHeaders};
@@ -46,8 +46,8 @@ pub(crate) async fn delete(call: Call, params: DeleteFolder) -> Result<LineStrea
     Ok(call.services.change_folder(work, None).await?)
 }
 
-fn existing(request: &FolderRequest) -> Existing {
-    if request.overwrite { Existing::Overwrite } else { Existing::Keep }
+fn existing(request: &FolderRequest) -> OverwritePolicy {
+    if request.overwrite { OverwritePolicy::Overwrite } else { OverwritePolicy::Keep }
 }
 
 /// A name that is a folder's.

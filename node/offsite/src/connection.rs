@@ -12,7 +12,7 @@ use bytes::Bytes;
 use futures::TryFutureExt as _;
 use futures::future::LocalBoxFuture;
 use kepler_api::S3Credentials;
-use kepler_backup::io::{BlobMap, Error, Folder, Io, Listed, Result};
+use kepler_backup::io::{BlobMap, Error, Folder, Io, ListedFile, Result};
 use kepler_backup::target::Target;
 use kepler_base::clock::wall_clock;
 use kepler_base::throttle::Throttle;
@@ -77,7 +77,7 @@ impl Connection {
 
 #[async_trait(?Send)]
 impl Io for Connection {
-    async fn list(&self, folder: Folder) -> Result<Vec<Listed>> {
+    async fn list(&self, folder: Folder) -> Result<Vec<ListedFile>> {
         unless(&self.cancel, self.storage.list(folder)).await
     }
 

@@ -13,7 +13,7 @@ use anyhow::{Context as _, Result, ensure};
 use async_trait::async_trait;
 use bytes::Bytes;
 use kepler_backup::format::MAX_BYTES;
-use kepler_backup::io::{CONFIG, Folder, Listed};
+use kepler_backup::io::{CONFIG, Folder, ListedFile};
 use kepler_base::staged::StagedFile;
 
 use crate::storage::{Meter, STALL, Storage};
@@ -75,7 +75,7 @@ impl Disk {
 
 #[async_trait]
 impl Storage for Disk {
-    async fn list(&self, folder: Folder) -> Result<Vec<Listed>> {
+    async fn list(&self, folder: Folder) -> Result<Vec<ListedFile>> {
         let (mut files, mut open) = (Vec::new(), vec![folder.as_str().to_owned()]);
         while let Some(path) = open.pop() {
             let may_create = self.may_create;
@@ -91,7 +91,7 @@ impl Storage for Disk {
                 if metadata.is_dir() {
                     open.push(format!("{path}/{name}"));
                 } else if let Ok(id) = name.parse() {
-                    files.push(Listed {
+                    files.push(ListedFile {
                         id,
                         size: metadata.len(),
                         written_at: metadata.modified().ok().map(Into::into),

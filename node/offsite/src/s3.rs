@@ -17,7 +17,7 @@ use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use kepler_api::S3Credentials;
 use kepler_backup::format::MAX_BYTES;
-use kepler_backup::io::{CONFIG, Folder, Listed};
+use kepler_backup::io::{CONFIG, Folder, ListedFile};
 use kepler_types::backoff::Backoff;
 use md5::{Digest as _, Md5};
 use parking_lot::Mutex;
@@ -197,7 +197,7 @@ impl S3 {
 
 #[async_trait]
 impl Storage for S3 {
-    async fn list(&self, folder: Folder) -> Result<Vec<Listed>> {
+    async fn list(&self, folder: Folder) -> Result<Vec<ListedFile>> {
         let mut files = Vec::new();
         let mut token: Option<String> = None;
         loop {
@@ -219,7 +219,7 @@ impl Storage for S3 {
                     object.key.rsplit('/').next()?.parse().ok()?,
                     object.last_modified.and_then(|at| at.parse().ok()),
                 );
-                Some(Listed { id, size: object.size.unwrap_or(u64::MAX), written_at })
+                Some(ListedFile { id, size: object.size.unwrap_or(u64::MAX), written_at })
             }));
             let Some(next) = page.next_continuation_token else { return Ok(files) };
             ensure!(

@@ -9,7 +9,7 @@ use std::time::Duration;
 use anyhow::{Result, ensure};
 use async_trait::async_trait;
 use bytes::Bytes;
-use kepler_backup::io::{Folder, Listed};
+use kepler_backup::io::{Folder, ListedFile};
 use kepler_base::throttle::Throttle;
 use kepler_chunks::throttle::{PIECE_BYTES, Pace};
 
@@ -19,7 +19,7 @@ pub const STALL: Duration = Duration::from_secs(120);
 /// The files of a repository; see [`kepler_backup::io::Io`].
 #[async_trait]
 pub trait Storage: Send + Sync {
-    async fn list(&self, folder: Folder) -> Result<Vec<Listed>>;
+    async fn list(&self, folder: Folder) -> Result<Vec<ListedFile>>;
     async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Option<Bytes>>;
     async fn put(&self, path: &str, bytes: Bytes) -> Result<()>;
     async fn delete(&self, path: &str) -> Result<()>;

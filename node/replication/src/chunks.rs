@@ -38,7 +38,7 @@ use kepler_chunks::cluster::Cluster;
 use kepler_chunks::coding::MIN_CODED_BYTES;
 use kepler_chunks::full_nodes::FullNodes;
 use kepler_chunks::replicator::message::Question;
-pub use kepler_chunks::write::{PLACEMENT_DEADLINE, Placed};
+pub use kepler_chunks::write::{PLACEMENT_DEADLINE, PlacedChunk};
 use kepler_net::swarm::{PeerError, Service};
 use kepler_store as store;
 use kepler_types::chunk::{Chunk, ChunkId, SMALL_BYTES};
@@ -348,13 +348,13 @@ impl Chunks {
     }
 
     /// Has an incomplete stripe reviewed. The result has its time by the store's clock, which callers use.
-    fn note_placed(&self, placed: Placed) -> Placed {
+    fn note_placed(&self, placed: PlacedChunk) -> PlacedChunk {
         if placed.needs_review {
             self.review(placed.id.piece(placed.scheme.and_then(|scheme| scheme.shard(0))), &placed.acked);
         }
         let Handles { store, swarm, .. } = &self.handles;
         let by_store = |at| store.now().since(Instant::ZERO).saturating_sub(swarm.links().now().since(at));
-        Placed { progressed: placed.progressed.map(|at| Instant::ZERO + by_store(at)), ..placed }
+        PlacedChunk { progressed: placed.progressed.map(|at| Instant::ZERO + by_store(at)), ..placed }
     }
 
     /// Asks the replicator of one of `holders` to review the stripe of a piece; only a holder can pass on its references. A

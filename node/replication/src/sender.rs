@@ -15,7 +15,7 @@ use kepler_api::Durability;
 use kepler_base::tasks::{Reporter, Spec};
 use kepler_catalog::command::Command;
 use kepler_chunks::hint::{Aim, Aims};
-use kepler_chunks::upload::Owed;
+use kepler_chunks::upload::OwedCopy;
 use kepler_members::replica::Input;
 use kepler_net::swarm::{PeerError, Refusal};
 use kepler_store::{DatabaseError, DueRow, Store};
@@ -180,7 +180,7 @@ impl Sender {
                 Aim::Instead(owners) => {
                     let dots = &row.dots;
                     copies.extend(owners.into_iter().flat_map(|target| {
-                        dots.iter().map(move |dot| Owed { chunk: row.chunk, target, dot: *dot })
+                        dots.iter().map(move |dot| OwedCopy { chunk: row.chunk, target, dot: *dot })
                     }));
                     moved.push(row);
                 }

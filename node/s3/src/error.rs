@@ -1,7 +1,7 @@
 //! What went wrong, in the codes of S3. Clients try again on 503, and on nothing else.
 
 use kepler_http::error::MAKE_ROOM;
-use kepler_records::history::Refused;
+use kepler_records::history::HistoryRefusal;
 use kepler_service::{BodyError, ReadError, WriteError};
 use kepler_types::attributes::InvalidAttribute;
 use s3s::{HttpResponse, S3Error, S3ErrorCode, s3_error};
@@ -132,22 +132,22 @@ pub fn write_error(error: WriteError) -> S3Error {
     }
 }
 
-fn refusal(refused: &Refused) -> S3Error {
+fn refusal(refused: &HistoryRefusal) -> S3Error {
     let code = match refused {
-        Refused::Locked { .. }
-        | Refused::InSnapshot { .. }
-        | Refused::InBackup(_)
-        | Refused::WrittenByOthers(_) => S3ErrorCode::AccessDenied,
-        Refused::Removed(_) => S3ErrorCode::NoSuchVersion,
-        Refused::NoObjectLock(_) => S3ErrorCode::InvalidRequest,
-        Refused::RetentionTooLong(_) => S3ErrorCode::InvalidArgument,
-        Refused::LockNeedsVersioning(_) => S3ErrorCode::InvalidBucketState,
-        Refused::HasVersions(_) => S3ErrorCode::BucketNotEmpty,
-        Refused::SnapshotExists(_)
-        | Refused::TooManySnapshots(_)
-        | Refused::TooManyOwnSnapshots(_)
-        | Refused::HasSnapshots(_)
-        | Refused::Contended => S3ErrorCode::OperationAborted,
+        HistoryRefusal::Locked { .. }
+        | HistoryRefusal::InSnapshot { .. }
+        | HistoryRefusal::InBackup(_)
+        | HistoryRefusal::WrittenByOthers(_) => S3ErrorCode::AccessDenied,
+        HistoryRefusal::Removed(_) => S3ErrorCode::NoSuchVersion,
+        HistoryRefusal::NoObjectLock(_) => S3ErrorCode::InvalidRequest,
+        HistoryRefusal::RetentionTooLong(_) => S3ErrorCode::InvalidArgument,
+        HistoryRefusal::LockNeedsVersioning(_) => S3ErrorCode::InvalidBucketState,
+        HistoryRefusal::HasVersions(_) => S3ErrorCode::BucketNotEmpty,
+        HistoryRefusal::SnapshotExists(_)
+        | HistoryRefusal::TooManySnapshots(_)
+        | HistoryRefusal::TooManyOwnSnapshots(_)
+        | HistoryRefusal::HasSnapshots(_)
+        | HistoryRefusal::Contended => S3ErrorCode::OperationAborted,
     };
     S3Error::with_message(code, refused.to_string())
 }

@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, bail};
 use kepler_base::clock::wall_clock;
 use kepler_base::config::Config;
 use kepler_catalog::roster::DefaultHistory;
-use kepler_catalog::roster::council::Founding;
+use kepler_catalog::roster::council::Bootstrap;
 use kepler_replication::RosterStatus;
 use kepler_replication::catalog::CatalogHandle;
 use kepler_types::identity::ClusterId;
@@ -21,15 +21,15 @@ use super::{Disk, random};
 ///
 /// # Errors
 /// The data directory belongs to another cluster than `CLUSTER_ID` names.
-pub(super) async fn decide(config: &Config, disk: &Disk) -> Result<Founding> {
+pub(super) async fn decide(config: &Config, disk: &Disk) -> Result<Bootstrap> {
     let Some(expected) = config.node.cluster else {
         let founds = disk.is_new && config.network.seeds.is_empty();
         let days = config.storage.history_days;
         let history = (days > 0).then(|| DefaultHistory { days, since: wall_clock() });
         return Ok(if founds {
-            Founding::Found { cluster: ClusterId(random()?), history }
+            Bootstrap::Found { cluster: ClusterId(random()?), history }
         } else {
-            Founding::Join
+            Bootstrap::Join
         });
     };
     let path = config.node.data_dir.display();
@@ -45,7 +45,7 @@ pub(super) async fn decide(config: &Config, disk: &Disk) -> Result<Founding> {
         ),
         _ => {}
     }
-    Ok(Founding::Join)
+    Ok(Bootstrap::Join)
 }
 
 /// Reacts to gossip from other clusters that have the same key.

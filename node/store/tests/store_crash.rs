@@ -7,7 +7,7 @@ use std::process::{Command, Stdio};
 
 use bytes::Bytes;
 use kepler_chunks::replicator::rules::PROMISE;
-use kepler_chunks::upload::Owed;
+use kepler_chunks::upload::OwedCopy;
 use kepler_store::{Config, Store};
 use kepler_types::chunk::{Chunk, ChunkId, Codec};
 use kepler_types::version::{Dot, Origin};
@@ -74,7 +74,7 @@ async fn store_for_ever(store: Store, seed: u64, task: u64) {
             incoming.finish(&dots).await.unwrap();
         }
         say(&format!("stored {id} {}", dots[0]));
-        let row = Owed { chunk: id, target: "node-b".parse().unwrap(), dot: dots[0] };
+        let row = OwedCopy { chunk: id, target: "node-b".parse().unwrap(), dot: dots[0] };
         store.queue().enqueue(vec![row]).await.unwrap();
         say(&format!("queued {id} {}", dots[0]));
     }

@@ -10,8 +10,8 @@ use kepler_types::time::{Instant, UnixMillis};
 
 use crate::episode::Episode;
 use crate::evidence;
-use crate::ledger::{Ledger, Standing};
-use crate::message::{self, Change, Message, Section, Unchanged};
+use crate::ledger::{CurrentNotices, Ledger};
+use crate::message::{self, Change, Message, Section, UnchangedProblem};
 use crate::records::{Notice, Severity};
 
 /// The most problems that are followed at once. Further ones wait, the worst first, until others have ended.
@@ -143,7 +143,7 @@ impl Announcer {
                 if gone_for.is_some_and(|gone| !gone.is_zero()) {
                     summary.push_str(" (seems to have ended)");
                 }
-                Some(Unchanged { kind: id.kind.clone(), severity: standing.severity()?, summary })
+                Some(UnchangedProblem { kind: id.kind.clone(), severity: standing.severity()?, summary })
             });
         Some(message::compose(self.me, changes, unchanged.collect()))
     }
@@ -177,7 +177,7 @@ impl Announcer {
     }
 
     /// The latest short text of a problem.
-    fn summary(&self, id: &ProblemId, standing: &Standing<'_>) -> Option<String> {
+    fn summary(&self, id: &ProblemId, standing: &CurrentNotices<'_>) -> Option<String> {
         let sighting = self.episodes.get(id).and_then(|episode| episode.problem.as_ref());
         let announced = || standing.open().next().map(|notice| notice.text.clone());
         sighting.map(|problem| message::summary(&problem.text)).or_else(announced)
@@ -203,7 +203,7 @@ struct Case<'a> {
     round: Round<'a>,
     id: &'a ProblemId,
     episode: &'a Episode,
-    standing: Standing<'a>,
+    standing: CurrentNotices<'a>,
 }
 
 impl Case<'_> {

@@ -19,7 +19,7 @@ pub struct Ledger {
 
 /// The notices of one problem that nothing supersedes. There are several only after concurrent messages.
 #[derive(Clone, Debug, Default)]
-pub struct Standing<'a>(pub Vec<&'a Notice>);
+pub struct CurrentNotices<'a>(pub Vec<&'a Notice>);
 
 impl Ledger {
     /// Replaces the stored notices by those of a new read.
@@ -41,10 +41,10 @@ impl Ledger {
         &self.unsaved
     }
 
-    pub fn standings(&self) -> BTreeMap<ProblemId, Standing<'_>> {
+    pub fn standings(&self) -> BTreeMap<ProblemId, CurrentNotices<'_>> {
         let all = || self.stored.iter().chain(&self.unsaved);
         let superseded = superseded_by(all());
-        let mut standings = BTreeMap::<ProblemId, Standing<'_>>::new();
+        let mut standings = BTreeMap::<ProblemId, CurrentNotices<'_>>::new();
         for notice in all().filter(|notice| !superseded.contains(&notice.id)) {
             standings.entry(notice.problem()).or_default().0.push(notice);
         }
@@ -69,7 +69,7 @@ fn superseded_by<'a>(notices: impl Iterator<Item = &'a Notice>) -> BTreeSet<u64>
     notices.flat_map(|notice| &notice.supersedes).copied().collect()
 }
 
-impl<'a> Standing<'a> {
+impl<'a> CurrentNotices<'a> {
     /// The notices by which the problem is open.
     pub fn open(&self) -> impl Iterator<Item = &'a Notice> {
         self.0.iter().copied().filter(|notice| notice.is_open())

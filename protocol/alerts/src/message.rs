@@ -65,7 +65,7 @@ pub struct Change {
 
 /// A problem that stays open, and that a message has no news of.
 #[derive(Debug)]
-pub struct Unchanged {
+pub struct UnchangedProblem {
     pub kind: ProblemKind,
     pub severity: Severity,
     pub summary: String,
@@ -106,7 +106,7 @@ pub fn fit(changes: &mut Vec<Change>) {
 }
 
 /// A message from `node` with these changes, which must [`fit`].
-pub fn compose(node: NodeId, changes: Vec<Change>, mut unchanged: Vec<Unchanged>) -> Message {
+pub fn compose(node: NodeId, changes: Vec<Change>, mut unchanged: Vec<UnchangedProblem>) -> Message {
     let changed =
         changes.iter().filter_map(|change| Some((change.notice.problem().kind, change.notice.severity?)));
     let open: Vec<_> =
@@ -149,7 +149,7 @@ pub fn monitor_status(open: impl IntoIterator<Item = (ProblemKind, Severity)>) -
     breakages.map(|(_, severity)| severity.status()).max().unwrap_or(HealthStatus::Ok)
 }
 
-fn list_while_they_fit(text: &mut String, problems: &[Unchanged]) {
+fn list_while_they_fit(text: &mut String, problems: &[UnchangedProblem]) {
     let more = |count: usize| item(&format!("and {count} more"));
     let limit = MAX_TEXT - ADVICE.len() - more(problems.len()).len();
     for (listed, problem) in problems.iter().enumerate() {

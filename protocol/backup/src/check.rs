@@ -10,7 +10,7 @@ use crate::format::{Id, pack};
 use crate::io::{Error, Folder, Result};
 use crate::repository::Repository;
 use crate::repository::index::Index;
-use crate::repository::lock::{Held, with_lock};
+use crate::repository::lock::{HeldLock, with_lock};
 use crate::repository::snapshots::Snapshots;
 
 /// The most corrupt packs that are remembered. With more, the repository [is broken](Damage::is_broken).
@@ -172,7 +172,7 @@ fn has_snapshot(snapshots: &Snapshots, short: &str) -> bool {
 }
 
 /// Verifies the next hundredth of `packs`, or what earlier attempts have left of it. Returns whether those are intact.
-pub(crate) async fn sample(lock: &Held<'_>, packs: &[Id], damage: &mut Damage) -> Result<bool> {
+pub(crate) async fn sample(lock: &HeldLock<'_>, packs: &[Id], damage: &mut Damage) -> Result<bool> {
     let packs: BTreeSet<Id> = packs.iter().copied().collect();
     let whole = Sample { left: packs.len().div_ceil(100), began_at: lock.repository.io.now() };
     let mut sample = *damage.sample.get_or_insert(whole);
@@ -189,7 +189,7 @@ pub(crate) async fn sample(lock: &Held<'_>, packs: &[Id], damage: &mut Damage) -
 }
 
 /// Like [`read_back`], but it passes over an archived pack.
-pub(crate) async fn is_found_damaged(lock: &Held<'_>, id: Id, damage: &mut Damage) -> Result<bool> {
+pub(crate) async fn is_found_damaged(lock: &HeldLock<'_>, id: Id, damage: &mut Damage) -> Result<bool> {
     match read_back(lock, id, damage).await {
         Err(Error::Archived(_)) => Ok(false),
         is_intact => Ok(!is_intact?),
@@ -197,17 +197,17 @@ pub(crate) async fn is_found_damaged(lock: &Held<'_>, id: Id, damage: &mut Damag
 }
 
 /// Verifies a pack by its SHA-256, and returns whether it is intact.
-pub(crate) async fn read_back(lock: &Held<'_>, id: Id, damage: &mut Damage) -> Result<bool> {
+pub(crate) async fn read_back(lock: &HeldLock<'_>, id: Id, damage: &mut Damage) -> Result<bool> {
     verify(lock, &IndexedPack { id, blobs: Vec::new() }, damage).await
 }
 
-async fn verify(lock: &Held<'_>, pack: &IndexedPack, damage: &mut Damage) -> Result<bool> {
+async fn verify(lock: &HeldLock<'_>, pack: &IndexedPack, damage: &mut Damage) -> Result<bool> {
     let is_intact = is_intact(lock, pack).await?;
     damage.note(pack.id, is_intact);
     Ok(is_intact)
 }
 
-async fn is_intact(lock: &Held<'_>, IndexedPack { id, blobs }: &IndexedPack) -> Result<bool> {
+async fn is_intact(lock: &HeldLock<'_>, IndexedPack { id, blobs }: &IndexedPack) -> Result<bool> {
     let key = &lock.repository.key;
     lock.renew().await?;
     let bytes = match lock.repository.get(&Folder::Data.path(*id), None).await {

@@ -68,7 +68,7 @@ pub const CONFIG: &str = "config";
 
 /// A file of a [`Folder`].
 #[derive(Clone, Copy, Debug)]
-pub struct Listed {
+pub struct ListedFile {
     /// Its name.
     pub id: Id,
     /// Bytes.
@@ -110,7 +110,7 @@ impl BlobMap for BTreeMap<BlobKey, Vec<u8>> {
 #[async_trait(?Send)]
 pub trait Io {
     /// All files in and below a folder that are named by an id.
-    async fn list(&self, folder: Folder) -> Result<Vec<Listed>>;
+    async fn list(&self, folder: Folder) -> Result<Vec<ListedFile>>;
 
     /// A file, or as much of a range as it has. `None` if there is no such file.
     async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Option<Bytes>>;

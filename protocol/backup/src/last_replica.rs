@@ -11,5 +11,5 @@ mod pacing;
 mod repairs;
 
 pub use self::contents::{Contents, FileSearch};
-pub use self::pacing::{Absences, Pacing, Searched};
+pub use self::pacing::{Absences, SearchOutcome, SearchSchedule};
 pub use self::repairs::Repairs;

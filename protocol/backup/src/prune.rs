@@ -12,10 +12,10 @@ use crate::check::{Damage, LOST_SNAPSHOTS, read_back};
 use crate::format::Id;
 use crate::format::documents::{INCOMPLETE, IndexFile, IndexedPack};
 use crate::format::pack::{Blob, Kind};
-use crate::io::{Error, Folder, Listed, Result};
+use crate::io::{Error, Folder, ListedFile, Result};
 use crate::repository::Repository;
 use crate::repository::index::Index;
-use crate::repository::lock::{Held, with_lock};
+use crate::repository::lock::{HeldLock, with_lock};
 use crate::repository::snapshots::Snapshots;
 use crate::repository::writer::Writer;
 use crate::run::{Plan, Source};
@@ -76,7 +76,7 @@ fn expired(snapshots: &Snapshots, cluster: &str, keep: BackupRetention, now: Uni
 
 /// Marks the leaves that a run would back up now.
 async fn mark_leaves(
-    lock: &Held<'_>,
+    lock: &HeldLock<'_>,
     index: &mut Index<'_>,
     source: &mut dyn Source,
     plan: Plan<'_>,
@@ -95,7 +95,7 @@ async fn mark_leaves(
 
 /// A prune whose index has every needed blob marked.
 struct Prune<'a> {
-    lock: &'a Held<'a>,
+    lock: &'a HeldLock<'a>,
     index: Index<'a>,
     writer: Writer<'a>,
     damage: &'a mut Damage,
@@ -107,7 +107,7 @@ impl Prune<'_> {
     /// Deletes the packs that were retired a day ago, and retires those that no index file knows.
     async fn delete_retired(&mut self) -> Result<()> {
         let mut unknown = Vec::new();
-        for Listed { id, .. } in self.index.unindexed() {
+        for ListedFile { id, .. } in self.index.unindexed() {
             match self.index.retired.get(&id) {
                 Some(time) if age(*time, self.now) >= DAY => {
                     delete(self.lock, Folder::Data, [id]).await?;
@@ -129,7 +129,7 @@ impl Prune<'_> {
         let mut staying = BTreeSet::new();
         let mut replaced = Vec::new();
         let files = repository.io.list(Folder::Index).await?;
-        for (number, Listed { id, .. }) in files.iter().enumerate() {
+        for (number, ListedFile { id, .. }) in files.iter().enumerate() {
             let file = repository.load(Folder::Index, *id).await?;
             if self.rewrite_file(file, may_copy, &mut staying).await? {
                 replaced.push(*id);
@@ -264,7 +264,7 @@ impl Prune<'_> {
     }
 }
 
-async fn delete(lock: &Held<'_>, folder: Folder, ids: impl IntoIterator<Item = Id>) -> Result<()> {
+async fn delete(lock: &HeldLock<'_>, folder: Folder, ids: impl IntoIterator<Item = Id>) -> Result<()> {
     for id in ids {
         lock.confirm().await?;
         lock.repository.io.delete(&folder.path(id)).await?;

@@ -18,7 +18,7 @@ use serde::de::DeserializeOwned;
 use crate::format::cipher::{Key, KeyFile};
 use crate::format::documents::{self, Config};
 use crate::format::{Id, to_json};
-use crate::io::{CONFIG, Error, Folder, Io, Listed, Result};
+use crate::io::{CONFIG, Error, Folder, Io, ListedFile, Result};
 
 /// An irreducible polynomial of degree 53. restic requires one, although KeplerFS's chunks are not cut by it.
 const POLYNOMIAL: &str = "25b468838dcb75";
@@ -156,9 +156,9 @@ impl<'a> Repository<'a> {
     pub(crate) fn load_each<T: DeserializeOwned>(
         &self,
         folder: Folder,
-        files: Vec<Listed>,
+        files: Vec<ListedFile>,
     ) -> impl Stream<Item = (Id, Result<T>)> {
-        let load = move |file: Listed| async move { (file.id, self.load(folder, file.id).await) };
+        let load = move |file: ListedFile| async move { (file.id, self.load(folder, file.id).await) };
         stream::iter(files).map(load).buffered(AT_ONCE)
     }
 

@@ -21,8 +21,8 @@ use std::pin::pin;
 use kepler_api::{ListedBackupSnapshot, SkippedFile};
 
 use self::blobs::Blobs;
-use self::choice::{Chosen, choose};
-pub use self::choice::{Wanted, list};
+use self::choice::{ChosenSnapshot, choose};
+pub use self::choice::{SnapshotSelector, list};
 pub use self::file::File;
 use self::read_ahead::ReadAhead;
 pub use self::selection::Selection;
@@ -35,7 +35,7 @@ use crate::repository::Repository;
 use crate::trees::CLUSTER;
 
 /// A walk through one snapshot.
-pub struct Reading<'a> {
+pub struct SnapshotReader<'a> {
     /// The snapshot.
     pub snapshot: ListedBackupSnapshot,
     /// The folders that it leaves out.
@@ -53,13 +53,17 @@ pub struct Reading<'a> {
     walk: Walk,
 }
 
-impl<'a> Reading<'a> {
+impl<'a> SnapshotReader<'a> {
     /// Opens a snapshot, and selects all its files.
     ///
     /// # Errors
     /// There is no such snapshot, or it is unclear which is meant.
-    pub async fn open(repository: &'a Repository<'a>, wanted: impl Into<Wanted<'_>>) -> Result<Self> {
-        let Chosen { listed, snapshot, doubts, mut warnings } = choose(repository, wanted.into()).await?;
+    pub async fn open(
+        repository: &'a Repository<'a>,
+        wanted: impl Into<SnapshotSelector<'_>>,
+    ) -> Result<Self> {
+        let ChosenSnapshot { listed, snapshot, doubts, mut warnings } =
+            choose(repository, wanted.into()).await?;
         let mut blobs = Blobs::load(repository).await?;
         warnings.extend(blobs.index.damaged_files.iter().map(|id| {
             format!("the index file {} is damaged and was skipped: run `restic repair index`", id.short())

@@ -22,7 +22,7 @@ use crate::format::pack::Kind;
 use crate::io::{Error, Folder, Result};
 use crate::repository::Repository;
 use crate::repository::index::Index;
-use crate::repository::lock::{Held, with_lock};
+use crate::repository::lock::{HeldLock, with_lock};
 use crate::repository::snapshots::Snapshots;
 use crate::repository::writer::Writer;
 use crate::trees::Trees;
@@ -145,7 +145,7 @@ pub async fn run(
 }
 
 struct Run<'a> {
-    lock: &'a Held<'a>,
+    lock: &'a HeldLock<'a>,
     index: Index<'a>,
     writer: Writer<'a>,
     trees: Trees,

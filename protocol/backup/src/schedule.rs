@@ -75,14 +75,14 @@ impl Cbor for Backup {}
 
 /// The cluster has restored the repository whose id is the key, and may therefore continue it.
 #[derive(Clone, Copy, Debug)]
-pub struct Restored;
+pub struct RestoredRepository;
 
-impl Record for Restored {
+impl Record for RestoredRepository {
     const PREFIX: &'static str = "backup/restored/";
     type Key = Id;
 }
 
-marker_encoding!(Restored);
+marker_encoding!(RestoredRepository);
 
 /// What a backup has done, and is doing.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]

@@ -20,7 +20,7 @@ pub struct Task<'a> {
     pub state: &'a State,
     /// The time by the majority's clocks.
     pub time: UnixMillis,
-    /// Whether the cluster has [restored](crate::schedule::Restored) this repository.
+    /// Whether the cluster has [restored](crate::schedule::RestoredRepository) this repository.
     pub is_restored: bool,
     /// See [`Plan::has_old_readers`].
     pub has_old_readers: bool,

@@ -23,8 +23,8 @@ use crate::census::Fingerprint;
 use crate::command::Ends;
 use crate::merge::{is_accounted_for, published};
 use crate::message::{
-    Audit, Check, MAX_CHECKED, MAX_RANGES, NamePart, Range, Recall, Recalled, Request, Response, Survivors,
-    Testimony, encoded_len,
+    Audit, Check, MAX_CHECKED, MAX_RANGES, NamePart, Range, Recall, RecallResponse, Request, Response,
+    Survivors, Testimony, encoded_len,
 };
 use crate::pace::Pace;
 use crate::storage::{Result, Storage};
@@ -185,7 +185,7 @@ impl Catalog {
         }
         let versions = found.versions.iter().filter(|version| !version.is_tombstone()).cloned().collect();
         let part = NamePart::new(name.clone(), Vec::new(), versions);
-        let recalled = Recalled { names: vec![part], gone: found.superseded.clone(), next: None };
+        let recalled = RecallResponse { names: vec![part], gone: found.superseded.clone(), next: None };
         let mut round =
             Round { peer, requests: BTreeSet::new(), phase: Phase::Hearing, doubts: BTreeMap::new() };
         self.record_disputes(step, &mut round, recalled)?;
@@ -276,7 +276,12 @@ impl Catalog {
     }
 
     /// Records the versions that both nodes have seen, but only one holds.
-    fn record_disputes(&mut self, step: &mut Step<'_>, round: &mut Round, recalled: Recalled) -> Result<()> {
+    fn record_disputes(
+        &mut self,
+        step: &mut Step<'_>,
+        round: &mut Round,
+        recalled: RecallResponse,
+    ) -> Result<()> {
         for part in recalled.names {
             let ours = step.storage.survivors(&part.name)?;
             for version in part.versions {
@@ -351,10 +356,11 @@ impl Catalog {
     }
 
     /// The differences between this node's and a peer's live versions in a range.
-    pub(crate) fn recalled(&self, step: &Step<'_>, recall: Recall) -> Result<Recalled> {
+    pub(crate) fn recalled(&self, step: &Step<'_>, recall: Recall) -> Result<RecallResponse> {
         let theirs: BTreeSet<Dot> = recall.holds.iter().copied().collect();
         let (names, all) = names_of(&*step.storage, &(recall.after, recall.until), MOST_NAMES)?;
-        let mut answer = Recalled { gone: self.testify(step, &recall.holds)?.gone, ..Recalled::default() };
+        let mut answer =
+            RecallResponse { gone: self.testify(step, &recall.holds)?.gone, ..RecallResponse::default() };
         let (mut room, mut last) = (RECALL_BYTES, None);
         for name in &names {
             let live = live(&*step.storage, name)?;

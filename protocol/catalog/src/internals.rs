@@ -11,12 +11,12 @@ use kepler_types::version::Version;
 
 use crate::Catalog;
 pub use crate::census::{Bucket, Census, SPLIT};
-pub use crate::merge::{Knowledge, Learned};
+pub use crate::merge::{Knowledge, LearnOutcome};
 use crate::seen::Seen;
 use crate::storage::{Result, Storage};
 
 /// Merges a published version, as if a peer had sent it.
-pub fn learn(catalog: &mut Catalog, storage: &mut dyn Storage, version: &Version) -> Result<Learned> {
+pub fn learn(catalog: &mut Catalog, storage: &mut dyn Storage, version: &Version) -> Result<LearnOutcome> {
     catalog.learn(storage, version)
 }
 

@@ -23,7 +23,7 @@ use crate::{Catalog, Event, relocation, tombstones};
 
 /// The result of merging a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Learned {
+pub enum LearnOutcome {
     /// It survives here now.
     New,
     /// It was already known or superseded. That counts as stored.
@@ -141,27 +141,27 @@ impl Knowledge {
     }
 
     /// Merges a published version.
-    pub fn learn(&mut self, storage: &mut dyn Storage, version: &Version) -> Result<Learned> {
+    pub fn learn(&mut self, storage: &mut dyn Storage, version: &Version) -> Result<LearnOutcome> {
         if !is_plausible(version) {
-            return Ok(Learned::Refused);
+            return Ok(LearnOutcome::Refused);
         }
         let stub = storage.stub(&version.dot)?;
-        let mut outcome = Learned::New;
+        let mut outcome = LearnOutcome::New;
         if stub.as_ref().is_some_and(|stub| stub.name.as_ref() != Some(&version.name)) {
-            return Ok(Learned::Refused); // Closed, or of another name.
+            return Ok(LearnOutcome::Refused); // Closed, or of another name.
         }
         match storage.survivor(&version.dot)? {
-            Some(known) if known.version != *version => return Ok(Learned::Refused),
-            Some(known) if known.published => return Ok(Learned::Known),
-            Some(_) => outcome = Learned::Known, // Our own `fast` version is published now.
-            None if self.contains(&version.dot) => return Ok(Learned::Known),
+            Some(known) if known.version != *version => return Ok(LearnOutcome::Refused),
+            Some(known) if known.published => return Ok(LearnOutcome::Known),
+            Some(_) => outcome = LearnOutcome::Known, // Our own `fast` version is published now.
+            None if self.contains(&version.dot) => return Ok(LearnOutcome::Known),
             None => {}
         }
         let mut superseded = Vec::new();
         for dot in version.context.iter() {
             let survivor = storage.survivor(dot)?;
             if survivor.as_ref().is_some_and(|s| s.version.name != version.name) {
-                return Ok(Learned::Refused);
+                return Ok(LearnOutcome::Refused);
             }
             superseded.push((*dot, survivor));
         }
@@ -198,7 +198,7 @@ impl Knowledge {
                     changes::keep_late(storage, version, stub)?;
                 }
             }
-            return Ok(Learned::Known); // It was superseded before it came.
+            return Ok(LearnOutcome::Known); // It was superseded before it came.
         }
         storage.put_survivor(&Survivor { version: version.clone(), published: true })?;
         Ok(outcome)
@@ -302,9 +302,9 @@ pub fn visible(survivors: Vec<Survivor>) -> Vec<Version> {
 // Merging with events, for versions from any source.
 impl Catalog {
     /// Merges a published version, and emits its events.
-    pub(crate) fn learn(&mut self, storage: &mut dyn Storage, version: &Version) -> Result<Learned> {
+    pub(crate) fn learn(&mut self, storage: &mut dyn Storage, version: &Version) -> Result<LearnOutcome> {
         let learned = self.learn_quietly(storage, version)?;
-        if learned == Learned::New {
+        if learned == LearnOutcome::New {
             self.report_conflict(storage, version)?;
         }
         Ok(learned)
@@ -319,7 +319,7 @@ impl Catalog {
         let was_empty = storage.survivors(&part.name)?.is_empty();
         let mut new = Vec::new();
         for version in part.versions.iter().filter(|version| version.name == part.name) {
-            if self.learn_quietly(storage, version)? == Learned::New {
+            if self.learn_quietly(storage, version)? == LearnOutcome::New {
                 new.push(version.dot);
             }
         }
@@ -334,9 +334,9 @@ impl Catalog {
         Ok(survivors)
     }
 
-    fn learn_quietly(&mut self, storage: &mut dyn Storage, version: &Version) -> Result<Learned> {
+    fn learn_quietly(&mut self, storage: &mut dyn Storage, version: &Version) -> Result<LearnOutcome> {
         let learned = self.knowledge.learn(storage, version)?;
-        if learned == Learned::New {
+        if learned == LearnOutcome::New {
             self.emit_written(version);
         }
         Ok(learned)

@@ -8,9 +8,9 @@ use minicbor::{Decode, Encode};
 mod exchange;
 
 pub use exchange::{
-    Audit, Check, CheckPast, Claim, Compare, Compared, Cursor, Division, MAX_CHECKED, MAX_COMPARED,
-    MAX_RANGES, NamePart, Page, PastChecked, Pull, Range, Recall, Recalled, Review, Reviewed, Sync, Synced,
-    Testimony,
+    Audit, Check, CheckPast, Claim, Compare, CompareResponse, Cursor, Division, MAX_CHECKED, MAX_COMPARED,
+    MAX_RANGES, NamePart, Page, PastChecked, Pull, Range, Recall, RecallResponse, Review, ReviewResponse,
+    Sync, SyncResponse, Testimony,
 };
 use kepler_types::name::Name;
 use kepler_types::planted::Bug;
@@ -30,7 +30,7 @@ pub const MAX_BATCH: usize = 512;
 pub enum Request {
     /// Which versions of a name survive?
     #[n(0)]
-    Read(#[n(0)] Read),
+    Read(#[n(0)] ReadRequest),
     /// Keep these versions. With a roster number the answer is an acknowledgement that counts.
     #[n(1)]
     Push(#[n(0)] Push),
@@ -78,7 +78,7 @@ pub enum Request {
 /// Reads a name.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct Read {
+pub struct ReadRequest {
     /// The sender's roster.
     #[n(0)]
     pub roster: u64,
@@ -206,7 +206,7 @@ pub enum Response {
     Read(#[n(0)] Survivors),
     /// To [`Request::Push`]: the versions are durable, except the refused ones.
     #[n(1)]
-    Pushed(#[n(0)] Pushed),
+    Pushed(#[n(0)] PushResponse),
     /// The name is reserved for the attempt.
     #[n(2)]
     Reserved,
@@ -245,19 +245,19 @@ pub enum Response {
     Superseded(#[n(0)] Vec<Dot>),
     /// To [`Request::Compare`].
     #[n(14)]
-    Compared(#[n(0)] Compared),
+    Compared(#[n(0)] CompareResponse),
     /// To [`Request::Audit`]: the ranges that differ, by their places in the request.
     #[n(15)]
     Audited(#[n(0)] Vec<u8>),
     /// To [`Request::Recall`].
     #[n(16)]
-    Recalled(#[n(0)] Recalled),
+    Recalled(#[n(0)] RecallResponse),
     /// To [`Request::Testify`].
     #[n(17)]
     Testified(#[n(0)] Testimony),
     /// To [`Request::Sync`].
     #[n(18)]
-    Synced(#[n(0)] Synced),
+    Synced(#[n(0)] SyncResponse),
     /// Both names of a move are reserved for the attempt. Carries this replica's count of such reservations.
     #[n(19)]
     Ticket(#[n(0)] u64),
@@ -266,7 +266,7 @@ pub enum Response {
     PastChecked(#[n(0)] PastChecked),
     /// To [`Request::Review`], if the past versions differ.
     #[n(21)]
-    Reviewed(#[n(0)] Reviewed),
+    Reviewed(#[n(0)] ReviewResponse),
 }
 
 /// The survivors of a name on one replica.
@@ -287,7 +287,7 @@ pub struct Survivors {
 /// The result of a push.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct Pushed {
+pub struct PushResponse {
     /// Versions whose dots are known with other content.
     #[n(0)]
     pub refused: Vec<Dot>,
@@ -382,7 +382,7 @@ impl Request {
     pub fn checked(mut self) -> Result<Self, &'static str> {
         let versions: &[Version] = match &mut self {
             Self::Vote(vote) if !vote.versions().all(is_plausible) => return Err("implausible version"),
-            Self::Read(Read { offers, .. }) | Self::Reserve(Reserve { offers, .. }) => offers,
+            Self::Read(ReadRequest { offers, .. }) | Self::Reserve(Reserve { offers, .. }) => offers,
             Self::Push(Push { versions, .. }) | Self::Relay(Relay { versions, .. }) => versions,
             Self::Pull(pull) => {
                 pull.wanted = normal(&pull.wanted).ok_or("implausible seen")?;
@@ -420,13 +420,13 @@ impl Response {
                 compared.seen = normal(&compared.seen).ok_or("implausible seen")?;
                 compared.is_plausible()
             }
-            Self::Synced(Synced { seen, page }) => {
+            Self::Synced(SyncResponse { seen, page }) => {
                 *seen = normal(seen).ok_or("implausible seen")?;
                 page.is_plausible()
             }
             Self::Page(page) => page.is_plausible(),
             Self::PastChecked(PastChecked { past_versions, .. })
-            | Self::Reviewed(Reviewed { past_versions, .. }) => {
+            | Self::Reviewed(ReviewResponse { past_versions, .. }) => {
                 past_versions.iter().all(is_plausible_past_version)
             }
             _ => true,

@@ -192,8 +192,8 @@ pub(crate) enum Stage {
     },
     /// The quorum read, with each replica's response.
     Reading(BTreeMap<NodeId, Answer>),
-    Reserving(Reserving),
-    Publishing(Box<Publishing>),
+    Reserving(ReservePhase),
+    Publishing(Box<PublishPhase>),
 }
 
 impl Stage {
@@ -205,8 +205,8 @@ impl Stage {
         match self {
             Self::Idle { read_at } => Self::Idle { read_at: *read_at },
             Self::Reading(_) => Self::READING,
-            Self::Reserving(Reserving { attempts, .. }) => {
-                Self::Reserving(Reserving { attempts: *attempts, ..Reserving::default() })
+            Self::Reserving(ReservePhase { attempts, .. }) => {
+                Self::Reserving(ReservePhase { attempts: *attempts, ..ReservePhase::default() })
             }
             Self::Publishing(publishing) => {
                 let verdicts = publishing.verdicts.as_ref().map(|_| Verdicts::new());
@@ -217,7 +217,7 @@ impl Stage {
 
     /// The start of publishing. `verdicts` has the replicas' reservations if the write is conditional.
     pub fn publishing(version: Version, ended: Option<Box<Version>>, verdicts: Option<Verdicts>) -> Self {
-        Self::Publishing(Box::new(Publishing {
+        Self::Publishing(Box::new(PublishPhase {
             version,
             ended,
             verdicts,
@@ -256,7 +256,7 @@ pub(crate) type Verdicts = BTreeMap<NodeId, Verdict>;
 
 /// The state of the reservation stage.
 #[derive(Clone, Debug, Default)]
-pub(crate) struct Reserving {
+pub(crate) struct ReservePhase {
     pub verdicts: Verdicts,
     /// In a move: see [`Moved`].
     pub tickets: BTreeMap<NodeId, u64>,
@@ -266,7 +266,7 @@ pub(crate) struct Reserving {
     pub resume: Option<Instant>,
 }
 
-impl Reserving {
+impl ReservePhase {
     /// The replicas that gave one of these verdicts.
     pub fn tally(&self, accepted: &[Verdict]) -> Tally {
         let mut tally = Tally::default();
@@ -277,7 +277,7 @@ impl Reserving {
 
 /// The state of the publishing stage: the version, and the replicas that have stored it.
 #[derive(Clone, Debug)]
-pub(crate) struct Publishing {
+pub(crate) struct PublishPhase {
     pub version: Version,
     /// In a move, the tombstone of the old name.
     pub ended: Option<Box<Version>>,
@@ -290,7 +290,7 @@ pub(crate) struct Publishing {
     pub grace_end: Option<Instant>,
 }
 
-impl Publishing {
+impl PublishPhase {
     /// The responses that count toward the quorum: votes in a conditional write, otherwise acknowledgements.
     pub const fn counted(&self) -> &Tally {
         if self.verdicts.is_some() { &self.votes } else { &self.acks }

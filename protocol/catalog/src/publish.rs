@@ -20,9 +20,11 @@ use kepler_types::version::{Context, DATED, Dot, MAX_CONTEXT, Moved, Note, Versi
 use crate::command::{Outcome, Precondition, Refusal};
 use crate::dots::forget_open;
 use crate::fence::RESERVATION;
-use crate::merge::{Learned, visible};
-use crate::message::{Push, Pushed, Relay, Request, Response, Vote};
-use crate::operation::{Goal, Operation, Progress, Publishing, Reserving, Stage, Tally, Verdict, Verdicts};
+use crate::merge::{LearnOutcome, visible};
+use crate::message::{Push, PushResponse, Relay, Request, Response, Vote};
+use crate::operation::{
+    Goal, Operation, Progress, PublishPhase, ReservePhase, Stage, Tally, Verdict, Verdicts,
+};
 use crate::reserve::verdict_of;
 use crate::storage::{Result, Survivor};
 use crate::{Catalog, Purpose, REQUEST_TIMEOUT, Step, identity};
@@ -103,7 +105,7 @@ impl Catalog {
         // Outlast a reservation that a crashed coordinator left behind.
         let reserved_by = step.now + RESERVATION + Duration::from_secs(1);
         let deadline = op.end.map_or(reserved_by, |end| end.min(reserved_by));
-        self.enter(step, op, Stage::Reserving(Reserving::default()), Some(deadline));
+        self.enter(step, op, Stage::Reserving(ReservePhase::default()), Some(deadline));
         Ok(Progress::Moved)
     }
 
@@ -232,7 +234,7 @@ impl Catalog {
         if op.is_fenced() && op.number.is_some() {
             self.vote(step, &vote)?;
         }
-        if self.learn(step.storage, &vote.version)? == Learned::Refused {
+        if self.learn(step.storage, &vote.version)? == LearnOutcome::Refused {
             // This happens only if a dot was reused. Nothing was published.
             let refusal = op.too_few(step.electorate, &Tally::default());
             return Ok(self.complete(op, Outcome::Refused(refusal)));
@@ -258,7 +260,7 @@ impl Catalog {
         &self,
         step: &Step<'_>,
         op: &Operation,
-        publishing: &Publishing,
+        publishing: &PublishPhase,
         node: &NodeId,
     ) -> Result<Option<Request>> {
         let Some(roster) = op.number else { return Ok(None) };
@@ -276,7 +278,7 @@ impl Catalog {
         }
     }
 
-    pub(crate) fn absorb_publishing(publishing: &mut Publishing, node: NodeId, response: Response) {
+    pub(crate) fn absorb_publishing(publishing: &mut PublishPhase, node: NodeId, response: Response) {
         match &response {
             Response::Pushed(pushed) if pushed.refused.is_empty() => publishing.acks.add(node),
             Response::Pushed(_) | Response::Invalid(_) => {
@@ -330,9 +332,9 @@ impl Catalog {
 
     /// Stores pushed versions. The response counts toward a quorum only if this node may vote under the same roster.
     pub(crate) fn answer_push(&mut self, step: &mut Step<'_>, from: NodeId, push: &Push) -> Result<Response> {
-        let mut pushed = Pushed::default();
+        let mut pushed = PushResponse::default();
         for version in &push.versions {
-            if self.learn(step.storage, version)? == Learned::Refused {
+            if self.learn(step.storage, version)? == LearnOutcome::Refused {
                 pushed.refused.push(version.dot);
             }
         }

@@ -14,7 +14,7 @@ use kepler_types::version::{Dot, Version};
 
 use crate::command::{Consistency, Ends, HomeList, Outcome};
 use crate::merge::{is_accounted_for, is_lost_there, only_published, published, visible};
-use crate::message::{Read, Request, Response, Survivors, cut_to_size};
+use crate::message::{ReadRequest, Request, Response, Survivors, cut_to_size};
 use crate::operation::{Answer, Goal, Operation, Progress, Stage, Tally};
 use crate::storage::{Result, Survivor};
 use crate::{Catalog, Event, Step};
@@ -43,7 +43,7 @@ impl Catalog {
         }
         let lacking = |v: &Version| answer.is_some_and(|a| !a.holds.contains(&v.dot));
         let offers = cut_to_size(ours.into_iter().filter(lacking));
-        Ok(Some(Request::Read(Read { roster, name: op.name.clone(), known, offers })))
+        Ok(Some(Request::Read(ReadRequest { roster, name: op.name.clone(), known, offers })))
     }
 
     /// Whether the replica knows all local survivors, and this node has seen all of the replica's.
@@ -211,7 +211,12 @@ impl Catalog {
     }
 
     /// Answers a coordinator as a home replica.
-    pub(crate) fn answer_read(&mut self, step: &mut Step<'_>, from: NodeId, read: &Read) -> Result<Response> {
+    pub(crate) fn answer_read(
+        &mut self,
+        step: &mut Step<'_>,
+        from: NodeId,
+        read: &ReadRequest,
+    ) -> Result<Response> {
         if let Some(refused) = self.roster_refusal(step, from, read.roster) {
             return Ok(refused);
         }

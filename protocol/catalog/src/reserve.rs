@@ -18,9 +18,9 @@ use kepler_types::node_id::NodeId;
 use kepler_types::version::{Version, head};
 
 use crate::command::{HomeList, Precondition, Refusal};
-use crate::merge::{Learned, published};
+use crate::merge::{LearnOutcome, published};
 use crate::message::{Base, Release, Request, Reserve, Response, Vote, cut_to_size};
-use crate::operation::{Operation, Progress, Reserving, Stage, Target, Verdict};
+use crate::operation::{Operation, Progress, ReservePhase, Stage, Target, Verdict};
 use crate::storage::Result;
 use crate::{Catalog, Purpose, REQUEST_TIMEOUT, Step};
 
@@ -73,7 +73,7 @@ impl Catalog {
         &self,
         step: &Step<'_>,
         op: &Operation,
-        reserving: &Reserving,
+        reserving: &ReservePhase,
         node: &NodeId,
     ) -> Result<Option<Request>> {
         if reserving.resume.is_some() || reserving.verdicts.contains_key(node) {
@@ -86,7 +86,7 @@ impl Catalog {
         &mut self,
         step: &mut Step<'_>,
         names: &[Name],
-        reserving: &mut Reserving,
+        reserving: &mut ReservePhase,
         node: NodeId,
         response: Response,
     ) -> Result<()> {
@@ -166,13 +166,13 @@ impl Catalog {
         // Competing attempts retry at about the same time now, so restart the backoff.
         let attempts = if wait < usual { 0 } else { reserving.attempts + 1 };
         let resume = step.now + wait;
-        let again = Reserving { attempts, resume: Some(resume), ..Reserving::default() };
+        let again = ReservePhase { attempts, resume: Some(resume), ..ReservePhase::default() };
         let deadline = op.deadline;
         self.enter(step, op, Stage::Reserving(again), deadline);
         Ok(Progress::Waiting)
     }
 
-    fn release_all(&mut self, step: &mut Step<'_>, op: &Operation, reserving: &Reserving) -> Result<()> {
+    fn release_all(&mut self, step: &mut Step<'_>, op: &Operation, reserving: &ReservePhase) -> Result<()> {
         let Some(attempt) = op.dot else { return Ok(()) };
         let deadline = step.now + REQUEST_TIMEOUT;
         for name in op.names() {
@@ -266,7 +266,7 @@ impl Catalog {
             return Ok(Response::Voted);
         }
         for version in vote.versions() {
-            if self.learn(step.storage, version)? == Learned::Refused {
+            if self.learn(step.storage, version)? == LearnOutcome::Refused {
                 return Ok(Response::Invalid("the dot is known with other content".into()));
             }
         }
@@ -283,7 +283,7 @@ impl Catalog {
             return Ok(false);
         }
         for version in vote.versions() {
-            if self.learn(step.storage, version)? == Learned::Refused {
+            if self.learn(step.storage, version)? == LearnOutcome::Refused {
                 return Ok(false);
             }
         }

@@ -37,7 +37,7 @@ use kepler_types::identity::{ClusterId, DatabaseId};
 use kepler_types::level::Level;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
-use kepler_types::ring::{Ring, Weighted};
+use kepler_types::ring::{Ring, WeightedNode};
 use kepler_types::shard::{Redundancy, Scheme};
 use kepler_types::time::UnixMillis;
 use kepler_types::view::{State, View};
@@ -104,8 +104,8 @@ pub struct Entry {
 
 impl Entry {
     /// The member's share of a ring.
-    pub fn weighted(&self, id: NodeId) -> Weighted<'_> {
-        Weighted { id, zone: self.zone.as_deref(), capacity: self.capacity }
+    pub fn weighted(&self, id: NodeId) -> WeightedNode<'_> {
+        WeightedNode { id, zone: self.zone.as_deref(), capacity: self.capacity }
     }
 
     /// Validates a decoded entry.
@@ -311,7 +311,7 @@ impl Roster {
     }
 
     /// The ring of chunks over these nodes, with this roster's tokens.
-    pub fn ring_of<'a>(&self, nodes: impl IntoIterator<Item = Weighted<'a>>, before: &Ring) -> Ring {
+    pub fn ring_of<'a>(&self, nodes: impl IntoIterator<Item = WeightedNode<'a>>, before: &Ring) -> Ring {
         before.rebuild_fitted(self.constants.reference_capacity, &self.arrangement.tokens, nodes)
     }
 
@@ -443,7 +443,7 @@ impl Change {
 /// A decided roster with its change, from which the previous roster can be derived.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct Decided {
+pub struct DecidedRoster {
     /// The roster.
     #[n(0)]
     pub roster: Roster,
@@ -467,7 +467,7 @@ pub struct Decided {
 /// The jump of the roster number when an operator forces out a lost majority.
 pub const LOST_STEP: u64 = 1 << 32;
 
-impl Decided {
+impl DecidedRoster {
     /// The roster that results from applying `change` to `roster`.
     pub fn after(roster: &Roster, change: &Change) -> Self {
         let mut next = roster.clone();

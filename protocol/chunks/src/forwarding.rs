@@ -50,12 +50,12 @@ pub struct Chain {
 
 /// The pairs of members between which forwarding has recently failed.
 #[derive(Clone, Debug, Default)]
-pub struct Forwarding {
+pub struct ForwardingState {
     /// When the suspension of each (source, follower) pair ends.
     suspended: BTreeMap<(NodeId, NodeId), Instant>,
 }
 
-impl Forwarding {
+impl ForwardingState {
     /// The chain for a chunk of so many bytes, if one saves time on the uplink.
     pub fn plan(&self, now: Instant, bytes: u64, targets: &[Target]) -> Option<Chain> {
         let is_worth_it = |target: &&Target| {
@@ -143,13 +143,13 @@ mod tests {
     }
 
     fn source(targets: &[Target]) -> Option<NodeId> {
-        Forwarding::default().plan(NOW, CHUNK, targets).map(|chain| chain.source)
+        ForwardingState::default().plan(NOW, CHUNK, targets).map(|chain| chain.source)
     }
 
     #[test]
     fn distant_owners_take_turns_as_the_source_and_a_near_one_gets_its_copy_directly() {
         let [mut b, c] = homes();
-        let plan = |b| Forwarding::default().plan(NOW, CHUNK, &[target("a", 1, None), b, c]);
+        let plan = |b| ForwardingState::default().plan(NOW, CHUNK, &[target("a", 1, None), b, c]);
         assert_eq!(plan(b), Some(Chain { source: id("b"), followers: vec![id("c")] }));
         b.link.half_mut(Direction::Send).queued = CHUNK;
         assert_eq!(plan(b), Some(Chain { source: id("c"), followers: vec![id("b")] }));
@@ -163,7 +163,7 @@ mod tests {
             None,
             "long and wide"
         );
-        assert_eq!(Forwarding::default().plan(NOW, MIN_BYTES - 1, &homes()), None, "a small chunk");
+        assert_eq!(ForwardingState::default().plan(NOW, MIN_BYTES - 1, &homes()), None, "a small chunk");
         assert_eq!(source(&homes()[..1]), None, "one copy");
     }
 
@@ -181,7 +181,7 @@ mod tests {
 
     #[test]
     fn a_pair_that_failed_is_suspended_for_a_while_in_that_direction() {
-        let mut forwarding = Forwarding::default();
+        let mut forwarding = ForwardingState::default();
         forwarding.handle_failure(NOW, id("b"), id("c"));
         assert_eq!(forwarding.plan(NOW, CHUNK, &homes()).map(|chain| chain.source), Some(id("c")));
         forwarding.handle_failure(NOW, id("c"), id("b"));

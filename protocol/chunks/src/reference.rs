@@ -19,10 +19,10 @@ use crate::coding::FORMER_OWNERS;
 use crate::coding::placement::hit_needs;
 use crate::coding::stripe::{Layout, Piece, Stripe};
 use crate::quorum;
-use crate::write::Placed;
+use crate::write::PlacedChunk;
 
 /// A node that was asked, with those of its pieces that took the reference; `None` stands for a whole copy.
-pub type Referred = (NodeId, Vec<Option<Shard>>);
+pub type ReferencedPieces = (NodeId, Vec<Option<Shard>>);
 
 /// One way in which a stored chunk can take a reference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -89,8 +89,8 @@ impl Attempt {
         cluster: &Cluster<'_>,
         chunk: ChunkId,
         durability: Durability,
-        referred: &[Referred],
-    ) -> Option<Placed> {
+        referred: &[ReferencedPieces],
+    ) -> Option<PlacedChunk> {
         let holders = referred.iter().filter(|(_, pieces)| !pieces.is_empty());
         let holders: Vec<NodeId> = holders.map(|(node, _)| *node).collect();
         let (scheme, needed) = match self {
@@ -98,7 +98,7 @@ impl Attempt {
             Self::Copies => {
                 let owed =
                     cluster.owners(chunk).into_iter().filter(|owner| !holders.contains(owner)).collect();
-                return Some(Placed::copies(chunk, holders, owed));
+                return Some(PlacedChunk::copies(chunk, holders, owed));
             }
             Self::Stripe(scheme) => (scheme, hit_needs(scheme, durability)),
             Self::Remains(scheme) => (scheme, scheme.data()),
@@ -110,7 +110,7 @@ impl Attempt {
             Layout { redundancy: Redundancy::Coded(scheme), owners: holders, wanted: scheme.width() };
         let slots = stripe.assign(&layout).into_iter().filter(|slot| slot.held.is_some());
         let distinct: Vec<NodeId> = slots.map(|slot| slot.node).collect();
-        (distinct.len() >= needed).then(|| Placed::shards(cluster.now, chunk, scheme, distinct))
+        (distinct.len() >= needed).then(|| PlacedChunk::shards(cluster.now, chunk, scheme, distinct))
     }
 }
 
@@ -132,7 +132,7 @@ mod tests {
     fn counted(attempt: Attempt, indexes: &[&[usize]]) -> Option<usize> {
         let pieces =
             |indexes: &&[usize]| indexes.iter().map(|index| attempt.scheme()?.shard(*index)).collect();
-        let referred: Vec<Referred> = (0..).map(node).zip(indexes.iter().map(pieces)).collect();
+        let referred: Vec<ReferencedPieces> = (0..).map(node).zip(indexes.iter().map(pieces)).collect();
         Some(attempt.judge(&members().seen_by(node(0)), chunk(), Durability::Quorum, &referred)?.acked.len())
     }
 

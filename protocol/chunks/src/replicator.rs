@@ -17,22 +17,22 @@
 //!
 //! | action | answered by | the executor |
 //! | --- | --- | --- |
-//! | [`Action::Sum`] | [`Done::Summed`] | makes the chunks pending that have changed or are due, and reads the sums of the others. Deletes ended references, checking [`rules::prune`] |
-//! | [`Action::Page`] | [`Done::Page`] | reads the rows after a chunk that are pending or in scope, in the store's own order, except those marked gone |
+//! | [`Action::Sum`] | [`ActionOutcome::Summed`] | makes the chunks pending that have changed or are due, and reads the sums of the others. Deletes ended references, checking [`rules::prune`] |
+//! | [`Action::Page`] | [`ActionOutcome::Page`] | reads the rows after a chunk that are pending or in scope, in the store's own order, except those marked gone |
 //! | [`Action::Note`] | nothing | writes grace marks in one transaction, and settles the chunks that have not changed since the last [`Action::Sum`] |
 //! | [`Action::Ask`] | [`Input::Answer`] | sends a [`Question`] to a peer, and reports [`Unreachable`] after the deadline |
 //! | [`Action::Answer`] | nothing | answers a peer's question |
 //! | [`Action::Look`] | [`Done::Looked`] | looks up chunks and the digests of their references |
 //! | [`Action::Inspect`] | [`Done::Inspected`] | looks up the shards and copies of chunks, and whether the node is full |
 //! | [`Action::Mend`] | [`Done::Mended`] | sends a local piece unchanged. For any other piece it decodes the chunk, checks the CID, encodes it and test-decodes it. Throttled |
-//! | [`Action::Promise`] | [`Done::Promised`] | hashes the file, unless it was just hashed and is unchanged. Then, in one transaction, checks [`rules::promise`], adopts the references, and records a promise that lasts [`message::Vouch::period`] from the commit |
-//! | [`Action::References`] | [`Done::References`] | reads the references that have not ended |
+//! | [`Action::Promise`] | [`ActionOutcome::Promised`] | hashes the file, unless it was just hashed and is unchanged. Then, in one transaction, checks [`rules::promise`], adopts the references, and records a promise that lasts [`message::Vouch::period`] from the commit |
+//! | [`Action::References`] | [`ActionOutcome::References`] | reads the references that have not ended |
 //! | [`Action::Send`] | [`Done::Sent`] for each | pushes chunks with their references, or only the references if the receiver has the chunk. Throttled |
-//! | [`Action::Fetch`] | [`Done::Fetched`], [`Done::NoRoom`], [`Done::NotNeeded`] | fetches a chunk from one of the given nodes, or else from any node. Throttled. If that fails, it looks up whether a version needs the chunk |
-//! | [`Action::Release`] | [`Done::Released`] | checks [`rules::release`] and marks the chunk gone in one transaction. Then unlinks the file, fsyncs the folder and deletes the row |
-//! | [`Action::Collect`] | [`Done::Collected`] | does the same for each chunk, checking [`rules::collect`] |
+//! | [`Action::Fetch`] | [`Done::Fetched`], [`ActionOutcome::NoRoom`], [`ActionOutcome::NotNeeded`] | fetches a chunk from one of the given nodes, or else from any node. Throttled. If that fails, it looks up whether a version needs the chunk |
+//! | [`Action::Release`] | [`ActionOutcome::Released`] | checks [`rules::release`] and marks the chunk gone in one transaction. Then unlinks the file, fsyncs the folder and deletes the row |
+//! | [`Action::Collect`] | [`ActionOutcome::Collected`] | does the same for each chunk, checking [`rules::collect`] |
 //! | [`Action::Refer`] | [`Done::Referred`] | walks all surviving versions, and records their references to chunks whose references are in doubt |
-//! | [`Action::Recount`] | [`Done::Recounted`] | does the same, and then clears the doubts |
+//! | [`Action::Recount`] | [`ActionOutcome::Recounted`] | does the same, and then clears the doubts |
 //! | [`Action::Search`] | [`Done::Searched`] | walks all surviving versions for chunks that belong here, are unknown here and are on no node. Notes that they are needed, reports [`Input::Lost`] for each, and stores for which members it has searched |
 //! | [`Action::SetAside`] | [`Input::Lost`], or nothing | quarantines a piece if it is still unreadable |
 //! | [`Action::Recheck`] | [`Done::Rechecked`] | reads some of the unreadable pieces again, and of the quarantined ones that are needed and missing. Intact ones count again |
@@ -116,7 +116,8 @@ use std::collections::VecDeque;
 use std::time::Duration;
 
 pub use action::{
-    Action, ActionId, Config, Done, Event, Input, LastScrub, Rechecked, Scrubbed, Sent, Unreachable,
+    Action, ActionId, ActionOutcome, Config, Event, Input, LastScrub, RecheckReport, ScrubReport,
+    SendOutcome, Unreachable,
 };
 use deletion::{Collection, Releases};
 use dispatch::{Call, Calls};
@@ -130,7 +131,7 @@ use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 use kepler_types::view::State;
 pub use limits::Limits;
-use message::{Held, Item, Question, without_references};
+use message::{HeldQuestion, Item, Question, without_references};
 use overflow::Resume;
 use pass::Pass;
 use recheck::Rechecks;
@@ -138,7 +139,7 @@ use repair_queue::{Plan, Step};
 use rings::Rings;
 use rounds::Rounds;
 use scrub::{Scrub, Search};
-use stripe_jobs::Mending;
+use stripe_jobs::StripeJobs;
 use stripes::Stripes;
 use survey::Survey;
 
@@ -158,7 +159,7 @@ pub struct Replicator {
     rounds: Rounds,
     survey: Survey,
     stripes: Stripes,
-    mending: Mending,
+    mending: StripeJobs,
     resume: Resume,
     plan: Plan,
     releases: Releases,
@@ -191,7 +192,7 @@ impl Replicator {
             rounds: Rounds::new(now, config.inventory_interval, config.limits.listed_at_once),
             survey: Survey::default(),
             stripes: Stripes::default(),
-            mending: Mending::new(config.limits),
+            mending: StripeJobs::new(config.limits),
             resume: Resume::default(),
             plan: Plan::new(config.limits),
             releases: Releases::new(config.limits),
@@ -331,7 +332,7 @@ impl Replicator {
 
     /// Asks a peer which of these chunks it holds.
     fn ask_held(&mut self, to: NodeId, chunks: Vec<Item>, call: Call) {
-        self.ask(to, Question::Held(Held { chunks }), DEADLINE, call);
+        self.ask(to, Question::Held(HeldQuestion { chunks }), DEADLINE, call);
     }
 
     fn rings_changed(&mut self, now: Instant, change: rings::Change) {

@@ -41,7 +41,7 @@ pub type Holder = (NodeId, Option<Shard>);
 
 /// The parameters of a read.
 #[derive(Clone, Debug)]
-pub struct Wanted {
+pub struct ReadTarget {
     /// The chunk.
     pub chunk: ChunkId,
     /// Its size. An upper estimate will do for a read without a `part`.
@@ -101,7 +101,7 @@ pub enum Step {
 }
 
 #[derive(Clone, Debug)]
-struct Asked {
+struct SentRequest {
     request: Request,
     read: link::Read,
     answer: Option<Answer>,
@@ -111,10 +111,10 @@ struct Asked {
 /// The read of one chunk, or of a part of it. Call [`Retrieval::poll`] until it returns a result.
 #[derive(Clone, Debug)]
 pub struct Retrieval {
-    wanted: Wanted,
+    wanted: ReadTarget,
     /// The pieces that may be asked for.
     holders: Vec<Holder>,
-    asked: Vec<Asked>,
+    asked: Vec<SentRequest>,
     /// How many of `asked` were handed to the driver.
     sent: usize,
     /// Pieces that are not asked for again.
@@ -137,7 +137,7 @@ pub struct Retrieval {
 
 impl Retrieval {
     /// Begins a read with the `known` pieces, or with a guess if there are none.
-    pub fn new(cluster: &Cluster<'_>, mut wanted: Wanted, known: Vec<Holder>) -> Self {
+    pub fn new(cluster: &Cluster<'_>, mut wanted: ReadTarget, known: Vec<Holder>) -> Self {
         // A small chunk has no block checksums that could verify a part.
         wanted.part.take_if(|_| wanted.size <= SMALL_BYTES as u64);
         let redundancy = cluster.redundancy().filter(|_| is_codable(&wanted.chunk, wanted.size));
@@ -232,7 +232,7 @@ impl Retrieval {
     }
 
     /// The parameters of the read. [`Step::Decode`] must produce their `part`.
-    pub const fn wanted(&self) -> &Wanted {
+    pub const fn wanted(&self) -> &ReadTarget {
         &self.wanted
     }
 
@@ -305,7 +305,7 @@ impl Retrieval {
         let node = request.holder.0;
         let ahead = if node == cluster.me { 0 } else { (cluster.link)(node).half(Receive).queued };
         let read = link::Read { asked: cluster.now, bytes: request.bytes(self.wanted.size), ahead };
-        self.asked.push(Asked { request, read, answer: None, is_late: false });
+        self.asked.push(SentRequest { request, read, answer: None, is_late: false });
         self.fruitless = 0;
     }
 
@@ -317,14 +317,14 @@ impl Retrieval {
 
     /// The request to the next member clockwise that was not asked for a copy yet.
     fn next_member(&self, cluster: &Cluster<'_>) -> Option<Request> {
-        let Wanted { chunk, size, part, is_background } = &self.wanted;
+        let ReadTarget { chunk, size, part, is_background } = &self.wanted;
         let peers = cluster.view.sources(chunk.key(), cluster.copies(), cluster.me, |_| 0.0);
         let mut members = (!is_background).then_some(cluster.me).into_iter().chain(peers);
         let node = members.find(|node| !self.was_asked((*node, None)))?;
         Some(Request { holder: (node, None), part: part.clone().filter(|part| *part != (0..*size)) })
     }
 
-    fn should_hedge(&self, cluster: &Cluster<'_>, Asked { request, read, .. }: &Asked) -> bool {
+    fn should_hedge(&self, cluster: &Cluster<'_>, SentRequest { request, read, .. }: &SentRequest) -> bool {
         let Cluster { me, now, link, .. } = *cluster;
         if request.holder.0 == me {
             return now.since(read.asked) >= LOCAL_HEDGE_AFTER;
@@ -352,7 +352,7 @@ impl Retrieval {
         cluster.now.since(received.fold(self.moved, Ord::max)) >= GIVE_UP_AFTER
     }
 
-    fn open(&self) -> impl Iterator<Item = &Asked> {
+    fn open(&self) -> impl Iterator<Item = &SentRequest> {
         self.asked.iter().filter(|asked| asked.answer.is_none())
     }
 
@@ -366,7 +366,7 @@ impl Retrieval {
 }
 
 /// Where the pieces of a chunk in this form probably are. Shard i is on the i-th owner.
-fn guess(cluster: &Cluster<'_>, wanted: &Wanted, form: Redundancy) -> Vec<Holder> {
+fn guess(cluster: &Cluster<'_>, wanted: &ReadTarget, form: Redundancy) -> Vec<Holder> {
     let (ring, key) = (cluster.view.ring(), wanted.chunk.key());
     let Some(scheme) = form.scheme() else {
         let peers = ring.owners(key, cluster.copies()).into_iter().filter(|node| *node != cluster.me);

@@ -28,12 +28,12 @@ pub struct Evidence {
     /// The [`Roster::losses`] that it has acted on; `None` if it started without a database and without chunks.
     pub losses: Option<u64>,
     /// Set if it started on a database that was lost or older than the data directory.
-    pub restored: Option<Restored>,
+    pub restored: Option<RestoredDatabase>,
 }
 
 /// A database that was lost, or older than its data directory.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Restored {
+pub struct RestoredDatabase {
     /// The id under which it was in the roster, if it was.
     pub database: Option<DatabaseId>,
 }
@@ -193,7 +193,7 @@ mod tests {
 
     #[test]
     fn a_restored_database_opens_a_hold_unless_the_other_members_replaced_it() {
-        let restored = |database| Evidence { losses: Some(0), restored: Some(Restored { database }) };
+        let restored = |database| Evidence { losses: Some(0), restored: Some(RestoredDatabase { database }) };
         assert_eq!(verdict(restored(Some(OWN)), 0, &["a", "b"], false), Wait);
         assert_eq!(verdict(restored(Some(OWN)), 0, &["a", "b"], true), Hold);
         assert_eq!(verdict(restored(Some(DatabaseId([2; 16]))), 0, &["a", "b"], true), Dismiss);

@@ -22,7 +22,7 @@ use kepler_types::version::Dot;
 
 /// A hint: a replica that an owner has yet to receive.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
-pub struct Owed {
+pub struct OwedCopy {
     /// The chunk to deliver.
     pub chunk: ChunkId,
     /// The owner that lacks it.
@@ -55,7 +55,7 @@ pub struct Progress {
     /// How many chunks each node is owed.
     queued: BTreeMap<NodeId, u64>,
     /// The hints that [`Progress::take_owed`] has not returned yet.
-    owed: Vec<Owed>,
+    owed: Vec<OwedCopy>,
 }
 
 impl Progress {
@@ -76,7 +76,7 @@ impl Progress {
         self.count(acked);
         for target in owed {
             *self.queued.entry(*target).or_default() += 1;
-            self.owed.push(Owed { chunk, target: *target, dot: self.dot });
+            self.owed.push(OwedCopy { chunk, target: *target, dot: self.dot });
         }
     }
 
@@ -99,7 +99,7 @@ impl Progress {
 
     /// Takes the hints, for the caller to queue on disk. All must be queued before the version is published. The caller may
     /// also take them earlier, so that memory does not grow with the file.
-    pub fn take_owed(&mut self) -> Vec<Owed> {
+    pub fn take_owed(&mut self) -> Vec<OwedCopy> {
         std::mem::take(&mut self.owed)
     }
 
@@ -150,7 +150,7 @@ mod tests {
         progress.placed(chunk, &nodes(&["a", "b"]), &nodes(&["c"]));
         progress.placed(chunk, &nodes(&["a", "b", "c"]), &[]);
         assert_eq!(progress.unqueued(), 1);
-        assert_eq!(progress.take_owed(), [Owed { chunk, target: "c".parse().unwrap(), dot: dot() }]);
+        assert_eq!(progress.take_owed(), [OwedCopy { chunk, target: "c".parse().unwrap(), dot: dot() }]);
         assert_eq!(progress.take_owed(), []);
         let replicas = progress.into_replicas(&nodes(&["a", "b", "c"]), 3);
         assert_eq!((replicas.wanted, replicas.acked, replicas.queued.len()), (3, 2, 1));

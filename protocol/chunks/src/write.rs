@@ -73,12 +73,12 @@ pub enum Step {
     /// Wait for an answer, or call [`ChunkWrite::handle_timeout`] at this time.
     Wait(Option<Instant>),
     /// The write has ended with this result.
-    End(Result<Placed, Failure>),
+    End(Result<PlacedChunk, Failure>),
 }
 
 /// Where a written chunk is stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Placed {
+pub struct PlacedChunk {
     /// The chunk.
     pub id: ChunkId,
     /// The nodes that hold it durably.
@@ -93,7 +93,7 @@ pub struct Placed {
     pub needs_review: bool,
 }
 
-impl Placed {
+impl PlacedChunk {
     pub(crate) fn copies(id: ChunkId, acked: Vec<NodeId>, owed: Vec<NodeId>) -> Self {
         Self { id, acked, scheme: None, owed, progressed: None, needs_review: false }
     }
@@ -164,7 +164,7 @@ impl ChunkWrite {
             Stage::Shards(shards) => match (shards.outcome(), within) {
                 (None, _) => Step::Wait(within.and(shards.poll_timeout()).min(Some(now + CHECK_EVERY))),
                 (Some(placement::Outcome::Coded(holders)), _) => {
-                    Step::End(Ok(Placed::shards(now, self.chunk, shards.scheme(), holders.clone())))
+                    Step::End(Ok(PlacedChunk::shards(now, self.chunk, shards.scheme(), holders.clone())))
                 }
                 (Some(placement::Outcome::Copies), None) => Step::End(Err(Failure::NotTried)),
                 (Some(placement::Outcome::Copies), Some(within)) => {
@@ -271,11 +271,11 @@ impl ChunkWrite {
         Some(quorum::Placement::new(cluster.now, config, candidates, owners, self.me))
     }
 
-    fn result(&self, outcome: quorum::Outcome) -> Result<Placed, Failure> {
+    fn result(&self, outcome: quorum::Outcome) -> Result<PlacedChunk, Failure> {
         let (progressed, needs_review) = (self.progressed, self.has_begun_stripe);
         match outcome {
             quorum::Outcome::Done { acked, owed } => {
-                Ok(Placed { progressed, needs_review, ..Placed::copies(self.chunk, acked, owed) })
+                Ok(PlacedChunk { progressed, needs_review, ..PlacedChunk::copies(self.chunk, acked, owed) })
             }
             quorum::Outcome::Failed { answered, needed } if answered + self.full.len() >= needed => {
                 Err(Failure::NoRoom)
@@ -336,7 +336,7 @@ mod tests {
         answer(&mut write, &copies, &Answer::Stored);
         assert!(matches!(
             write.poll(&cluster),
-            Step::End(Ok(Placed { scheme: None, needs_review: true, .. }))
+            Step::End(Ok(PlacedChunk { scheme: None, needs_review: true, .. }))
         ));
     }
 

@@ -6,7 +6,7 @@
 use std::time::Duration;
 
 use kepler_types::name::Name;
-use kepler_types::record::{Encoded, Encoding, Malformed, Record, TooLarge};
+use kepler_types::record::{EncodedRecord, Encoding, MalformedRecord, Record, TooLarge};
 use kepler_types::version::Dot;
 use sha2::{Digest as _, Sha256};
 
@@ -29,16 +29,16 @@ impl Record for Approval {
 }
 
 impl Encoding for Approval {
-    fn encode(&self) -> Result<Encoded, TooLarge> {
-        let mut encoded = Encoded::default();
+    fn encode(&self) -> Result<EncodedRecord, TooLarge> {
+        let mut encoded = EncodedRecord::default();
         encoded.set(DIGESTS, self.0.as_flattened())?;
         Ok(encoded)
     }
 
-    fn decode(encoded: &Encoded) -> Result<Self, Malformed> {
+    fn decode(encoded: &EncodedRecord) -> Result<Self, MalformedRecord> {
         match encoded.get(DIGESTS)?.as_chunks() {
             (digests, []) => Ok(Self(digests.to_vec())),
-            _ => Err(Malformed("a digest is incomplete".to_owned())),
+            _ => Err(MalformedRecord("a digest is incomplete".to_owned())),
         }
     }
 }

@@ -1,6 +1,6 @@
 //! Decides which node calls the update URL of a dynamic DNS name, and when.
 //!
-//! A node stores its [`Following::claim`] with a majority before it calls, so a node that is cut off never takes the name.
+//! A node stores its [`DynamicDnsRecord::claim`] with a majority before it calls, so a node that is cut off never takes the name.
 //! An update counts as failed until it succeeds, so a node that crashes in a loop backs off too.
 //!
 //! No decision reads a wall clock. Each node measures the pauses from when it first saw the latest update.
@@ -28,7 +28,7 @@ const TAKE_BACK_AFTER: Duration = Duration::from_secs(60);
 const FAILURE_BACKOFF: Backoff = Backoff::new(Duration::from_secs(30), Duration::from_mins(30));
 const REFUSAL_BACKOFF: Backoff = Backoff::new(Duration::from_mins(30), Duration::from_hours(12));
 
-/// Each pause of this length takes one update off [`Following::burst`].
+/// Each pause of this length takes one update off [`DynamicDnsRecord::burst`].
 const COOL_DOWN: Duration = Duration::from_secs(5 * 60);
 
 /// The burst from which updates slow down while the holder is alive. The rest is reserved for takeovers.
@@ -71,7 +71,7 @@ pub struct UpdateFailure {
 /// The settings of dynamic DNS, and the state of its updates.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct Following {
+pub struct DynamicDnsRecord {
     /// The settings.
     #[n(0)]
     pub settings: FollowSettings,
@@ -99,12 +99,12 @@ pub struct Following {
     is_overtaken: bool,
 }
 
-impl Record for Following {
+impl Record for DynamicDnsRecord {
     const PREFIX: &'static str = "https/follow";
     type Key = Singleton;
 }
 
-impl Cbor for Following {}
+impl Cbor for DynamicDnsRecord {}
 
 /// What one node has observed since it started.
 #[derive(Clone, Debug)]
@@ -123,8 +123,8 @@ impl Claimant {
         Self { node, majority_since: None, seen_update: None, seen_at: Instant::ZERO, may_have_moved: true }
     }
 
-    /// Notes the current state. Call it before each [`Following::claim`].
-    pub fn observe(&mut self, following: &Following, has_majority: bool, now: Instant) {
+    /// Notes the current state. Call it before each [`DynamicDnsRecord::claim`].
+    pub fn observe(&mut self, following: &DynamicDnsRecord, has_majority: bool, now: Instant) {
         if self.seen_update != following.update {
             self.seen_update = following.update;
             self.seen_at = now;
@@ -139,7 +139,7 @@ impl Claimant {
     }
 }
 
-impl Following {
+impl DynamicDnsRecord {
     /// The level from which members update the name.
     pub const LEVEL: Level = level::DYNAMIC_DNS;
 

@@ -20,7 +20,9 @@ mod window;
 use kepler_catalog::seen::Seen;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
-use kepler_types::record::{Cbor, Encoded, Encoding, MAX_BODY_BYTES, Malformed, Record, TooLarge, to_cbor};
+use kepler_types::record::{
+    Cbor, EncodedRecord, Encoding, MAX_BODY_BYTES, MalformedRecord, Record, TooLarge, to_cbor,
+};
 use minicbor::{Decode, Encode};
 use sha2::{Digest as _, Sha256};
 
@@ -37,7 +39,7 @@ pub enum FolderWork {
         /// Its new name.
         to: Name,
         /// What happens to files that are there.
-        existing: Existing,
+        existing: OverwritePolicy,
     },
     /// It is copied.
     Copy {
@@ -46,7 +48,7 @@ pub enum FolderWork {
         /// The name of the copy.
         to: Name,
         /// What happens to files that are there.
-        existing: Existing,
+        existing: OverwritePolicy,
     },
     /// It is deleted.
     Delete(Name),
@@ -54,7 +56,7 @@ pub enum FolderWork {
 
 /// What happens to files that were in the target folder when a job began. Files written there later are always kept.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub enum Existing {
+pub enum OverwritePolicy {
     /// They stay, and a source file whose new name is taken fails.
     #[default]
     Keep,
@@ -82,12 +84,12 @@ impl FolderWork {
 
     /// What happens to files in the target folder. If it contains the source they are kept, because replacing one could
     /// destroy a file that is still to be moved.
-    pub fn existing(&self) -> Existing {
+    pub fn existing(&self) -> OverwritePolicy {
         match self {
             Self::Move { from, to, existing } | Self::Copy { from, to, existing } if !overlap(from, to) => {
                 *existing
             }
-            _ => Existing::Keep,
+            _ => OverwritePolicy::Keep,
         }
     }
 
@@ -104,9 +106,9 @@ impl FolderWork {
     /// Gives up clearing the target, which may hold the files of an earlier attempt.
     fn spare_target(&mut self) {
         if let Self::Move { existing, .. } | Self::Copy { existing, .. } = self
-            && *existing == Existing::Clear
+            && *existing == OverwritePolicy::Clear
         {
-            *existing = Existing::Overwrite;
+            *existing = OverwritePolicy::Overwrite;
         }
     }
 
@@ -122,19 +124,19 @@ impl FolderWork {
         }
     }
 
-    fn decode(encoded: &Encoded) -> Result<Self, Malformed> {
+    fn decode(encoded: &EncodedRecord) -> Result<Self, MalformedRecord> {
         let from = encoded.parse("from")?;
         let existing = match encoded.attributes.get("existing") {
-            None => Existing::Keep,
-            Some(b"overwrite") => Existing::Overwrite,
-            Some(b"clear") => Existing::Clear,
-            Some(_) => return Err(Malformed("the field existing is invalid".to_owned())),
+            None => OverwritePolicy::Keep,
+            Some(b"overwrite") => OverwritePolicy::Overwrite,
+            Some(b"clear") => OverwritePolicy::Clear,
+            Some(_) => return Err(MalformedRecord("the field existing is invalid".to_owned())),
         };
         match encoded.get("verb")? {
             b"move" => Ok(Self::Move { from, to: encoded.parse("to")?, existing }),
             b"copy" => Ok(Self::Copy { from, to: encoded.parse("to")?, existing }),
             b"delete" => Ok(Self::Delete(from)),
-            _ => Err(Malformed("the field verb is invalid".to_owned())),
+            _ => Err(MalformedRecord("the field verb is invalid".to_owned())),
         }
     }
 }
@@ -164,13 +166,13 @@ impl Record for JobRecord {
 }
 
 impl Encoding for JobRecord {
-    fn encode(&self) -> Result<Encoded, TooLarge> {
+    fn encode(&self) -> Result<EncodedRecord, TooLarge> {
         let existing = match self.work.existing() {
-            Existing::Keep => None,
-            Existing::Overwrite => Some("overwrite"),
-            Existing::Clear => Some("clear"),
+            OverwritePolicy::Keep => None,
+            OverwritePolicy::Overwrite => Some("overwrite"),
+            OverwritePolicy::Clear => Some("clear"),
         };
-        let mut encoded = Encoded::default();
+        let mut encoded = EncodedRecord::default();
         for (field, value) in [
             ("verb", Some(self.work.verb())),
             ("from", Some(self.work.from().as_str())),
@@ -190,7 +192,7 @@ impl Encoding for JobRecord {
         Ok(encoded)
     }
 
-    fn decode(encoded: &Encoded) -> Result<Self, Malformed> {
+    fn decode(encoded: &EncodedRecord) -> Result<Self, MalformedRecord> {
         Ok(Self {
             work: FolderWork::decode(encoded)?,
             node: encoded.parse("node")?,
@@ -201,7 +203,7 @@ impl Encoding for JobRecord {
     }
 }
 
-fn has_begun(encoded: &Encoded) -> bool {
+fn has_begun(encoded: &EncodedRecord) -> bool {
     encoded.attributes.get("begun") != Some(b"0")
 }
 
@@ -237,7 +239,7 @@ mod tests {
 
     use super::*;
 
-    fn moving(from: &str, to: &str, existing: Existing) -> FolderWork {
+    fn moving(from: &str, to: &str, existing: OverwritePolicy) -> FolderWork {
         FolderWork::Move { from: from.parse().unwrap(), to: to.parse().unwrap(), existing }
     }
 
@@ -247,7 +249,7 @@ mod tests {
             seen.insert(Dot { origin: Origin { node, generation }, sequence: 1 });
         }
         JobRecord {
-            work: moving("x/", "y/", Existing::Keep),
+            work: moving("x/", "y/", OverwritePolicy::Keep),
             node,
             begun: true,
             after: Some("x/1".into()),
@@ -274,7 +276,7 @@ mod tests {
 
     #[test]
     fn a_large_set_of_seen_versions_goes_into_the_body() {
-        let large = JobRecord { work: moving("x/", "y/", Existing::Clear), ..job(1_000) };
+        let large = JobRecord { work: moving("x/", "y/", OverwritePolicy::Clear), ..job(1_000) };
         let encoded = large.encode().unwrap();
         assert!(encoded.attributes.get("seen").is_none() && encoded.body.len() > INLINE_SEEN_BYTES);
         assert_eq!(JobRecord::decode(&encoded), Ok(large));
@@ -282,7 +284,7 @@ mod tests {
 
     #[test]
     fn a_target_that_contains_the_source_is_never_overwritten() {
-        assert_eq!(moving("a/b/", "a/", Existing::Clear).existing(), Existing::Keep);
-        assert_eq!(moving("a/b/", "a/c/", Existing::Clear).existing(), Existing::Clear);
+        assert_eq!(moving("a/b/", "a/", OverwritePolicy::Clear).existing(), OverwritePolicy::Keep);
+        assert_eq!(moving("a/b/", "a/c/", OverwritePolicy::Clear).existing(), OverwritePolicy::Clear);
     }
 }

@@ -59,7 +59,7 @@ use kepler_types::name::{InvalidName, Name};
 use kepler_types::quota::folders_of;
 use kepler_types::time::UnixMillis;
 
-pub use self::refusal::Refused;
+pub use self::refusal::HistoryRefusal;
 
 const MINUTE: Duration = Duration::from_secs(60);
 const HOUR: Duration = Duration::from_secs(3_600);

@@ -16,7 +16,7 @@ use kepler_types::record::{Cbor, Record, Singleton};
 use kepler_types::time::UnixMillis;
 use minicbor::{Decode, Encode};
 
-pub use self::window::{Polling, Window};
+pub use self::window::{PollSchedule, Window};
 
 const MINUTE: u64 = 60_000;
 const HOUR: u64 = 60 * MINUTE;
@@ -74,7 +74,7 @@ pub struct Site {
 /// The latest certificate. It has a record of its own, so that both fit into every member's catalog.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct Issued {
+pub struct IssuedCertificate {
     /// [`Site::name`]
     #[n(0)]
     pub name: String,
@@ -101,14 +101,14 @@ pub struct Issued {
     pub rescheduled: Option<UnixMillis>,
 }
 
-impl Record for Issued {
+impl Record for IssuedCertificate {
     const PREFIX: &'static str = "https/certificate";
     type Key = Singleton;
 }
 
-impl Cbor for Issued {}
+impl Cbor for IssuedCertificate {}
 
-impl Issued {
+impl IssuedCertificate {
     const fn lifetime(&self) -> u64 {
         self.until.0.saturating_sub(self.from.0)
     }
@@ -130,7 +130,7 @@ impl Issued {
 /// An order whose certificate the CA may have issued. Any node can resume it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct Finalized {
+pub struct FinalizedOrder {
     /// The URL of the order.
     #[n(0)]
     pub url: String,
@@ -201,7 +201,7 @@ pub struct Renewal {
     failed_nodes: Option<Vec<NodeId>>,
     /// The order that the next attempt resumes.
     #[n(10)]
-    pub finalized: Option<Finalized>,
+    pub finalized: Option<FinalizedOrder>,
     /// Since when the certificate is to be replaced ahead of the schedule.
     #[n(11)]
     requested_at: Option<UnixMillis>,
@@ -238,7 +238,7 @@ impl Renewal {
     ///
     /// # Errors
     /// Https is off, or the request would risk the CA's weekly limit.
-    pub fn renew(mut self, issued: Option<&Issued>, now: UnixMillis) -> Result<Self, RenewError> {
+    pub fn renew(mut self, issued: Option<&IssuedCertificate>, now: UnixMillis) -> Result<Self, RenewError> {
         if !self.is_enabled {
             return Err(RenewError::Disabled);
         }
@@ -259,7 +259,7 @@ impl Renewal {
         mut self,
         id: u64,
         candidate: &Candidate,
-        issued: Option<&Issued>,
+        issued: Option<&IssuedCertificate>,
         now: UnixMillis,
     ) -> Option<Self> {
         if self.order == Some(id) {
@@ -268,7 +268,7 @@ impl Renewal {
         if !self.is_due(candidate, issued, now) {
             return None;
         }
-        if self.matching(issued).is_some_and(Issued::is_recalled) {
+        if self.matching(issued).is_some_and(IssuedCertificate::is_recalled) {
             self.requested_at.get_or_insert(now);
         }
         if !self.is_resumable(now) {
@@ -286,7 +286,7 @@ impl Renewal {
     }
 
     /// Ends the order with a certificate.
-    pub fn succeed(mut self, issued: &Issued, now: UnixMillis) -> Self {
+    pub fn succeed(mut self, issued: &IssuedCertificate, now: UnixMillis) -> Self {
         if self.requested_at.take().is_some() {
             let early_renewals = self.early_renewals.get_or_insert_default();
             early_renewals.insert(0, now);
@@ -320,12 +320,12 @@ impl Renewal {
     }
 
     /// Whether this node should begin an order.
-    pub fn is_due(&self, candidate: &Candidate, issued: Option<&Issued>, now: UnixMillis) -> bool {
+    pub fn is_due(&self, candidate: &Candidate, issued: Option<&IssuedCertificate>, now: UnixMillis) -> bool {
         self.is_enabled && self.due_at(issued, now).0.saturating_add(self.delay_of(candidate)) <= now.0
     }
 
     /// What an admin is shown.
-    pub fn status(&self, issued: Option<&Issued>, now: UnixMillis) -> HttpsStatus {
+    pub fn status(&self, issued: Option<&IssuedCertificate>, now: UnixMillis) -> HttpsStatus {
         if !self.is_enabled {
             return HttpsStatus::default();
         }
@@ -343,7 +343,7 @@ impl Renewal {
     }
 
     /// A reason for health. For a certificate of 90 days it appears 29 days before the expiry.
-    pub fn warning(&self, issued: Option<&Issued>, now: UnixMillis) -> Option<String> {
+    pub fn warning(&self, issued: Option<&IssuedCertificate>, now: UnixMillis) -> Option<String> {
         let (name, problem) = (&self.site.name, self.last_problem(now));
         let state = match self.matching(issued) {
             _ if !self.is_enabled => return None,
@@ -365,7 +365,7 @@ impl Renewal {
     }
 
     /// The certificate, if it is for the current name and from the current CA.
-    pub fn matching<'a>(&self, issued: Option<&'a Issued>) -> Option<&'a Issued> {
+    pub fn matching<'a>(&self, issued: Option<&'a IssuedCertificate>) -> Option<&'a IssuedCertificate> {
         issued.filter(|issued| issued.name == self.site.name && issued.directory == self.site.directory)
     }
 
@@ -376,12 +376,12 @@ impl Renewal {
     }
 
     /// When the next order is due for the node that goes first. This may be in the past.
-    fn due_at(&self, issued: Option<&Issued>, now: UnixMillis) -> UnixMillis {
+    fn due_at(&self, issued: Option<&IssuedCertificate>, now: UnixMillis) -> UnixMillis {
         let issued = self.matching(issued);
         let mut pauses = vec![self.refused_until];
         pauses.extend(self.failures.get(FAILURES_PER_HOUR - 1).map(|began| UnixMillis(began.0 + HOUR)));
         let skips_pause_after_success = self.failures.is_empty()
-            && issued.is_some_and(Issued::is_recalled)
+            && issued.is_some_and(IssuedCertificate::is_recalled)
             && self.weekly_limit_until(now).is_none();
         if !skips_pause_after_success {
             pauses.push(self.paused_until);

@@ -11,7 +11,7 @@ use kepler_types::access::{CallerId, Key, KeyId};
 use kepler_types::key_records::SignIn;
 use kepler_types::level::{self, Level};
 use kepler_types::name::Name;
-use kepler_types::record::{self, Cbor, Record, Stored};
+use kepler_types::record::{self, Cbor, Record, StoredRecord};
 use kepler_types::time::UnixMillis;
 use minicbor::{Decode, Encode};
 
@@ -88,7 +88,7 @@ pub async fn is_of_user(calls: &Calls, author: Option<&CallerId>, user: &KeyId) 
 }
 
 /// Spends the sign-in code that was read, and creates its key. Returns `false` if another request has spent or cancelled it.
-pub fn spend_sign_in(code: Stored<SignIn>) -> Procedure<bool> {
+pub fn spend_sign_in(code: StoredRecord<SignIn>) -> Procedure<bool> {
     Procedure::new(async move |calls| {
         if !delete_if_unchanged::<SignIn>(&calls, &code.key, code.version).await? {
             return Ok(false);

@@ -7,7 +7,9 @@ pub mod update;
 
 use std::collections::BTreeMap;
 
-use kepler_types::record::{Encoded, Encoding, Malformed, Record, Stored, TooLarge, to_cbor};
+use kepler_types::record::{
+    EncodedRecord, Encoding, MalformedRecord, Record, StoredRecord, TooLarge, to_cbor,
+};
 use kepler_types::time::UnixMillis;
 use minicbor::{Decode, Encode};
 
@@ -58,7 +60,7 @@ pub struct LockTable(pub Vec<Lock>);
 
 impl LockTable {
     /// The locks in all live versions of a table that have not expired by `now`.
-    pub fn merge(versions: Vec<Stored<Self>>, now: UnixMillis) -> Self {
+    pub fn merge(versions: Vec<StoredRecord<Self>>, now: UnixMillis) -> Self {
         let mut locks: Vec<Lock> = versions.into_iter().flat_map(|stored| stored.value.0).collect();
         locks.retain(|lock| lock.ends > now);
         locks.sort_by_key(|lock| lock.ends);
@@ -74,13 +76,13 @@ impl Record for LockTable {
 }
 
 impl Encoding for LockTable {
-    fn encode(&self) -> Result<Encoded, TooLarge> {
-        let mut encoded = Encoded::default();
+    fn encode(&self) -> Result<EncodedRecord, TooLarge> {
+        let mut encoded = EncodedRecord::default();
         encoded.set_or_spill(LOCKS, to_cbor(&self.0))?;
         Ok(encoded)
     }
 
-    fn decode(encoded: &Encoded) -> Result<Self, Malformed> {
+    fn decode(encoded: &EncodedRecord) -> Result<Self, MalformedRecord> {
         Ok(Self(minicbor::decode(encoded.get_or_spilled(LOCKS)?)?))
     }
 }

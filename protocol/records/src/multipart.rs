@@ -20,7 +20,9 @@ use kepler_catalog::command::Precondition;
 use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
 use kepler_types::planted::Bug;
-use kepler_types::record::{Encoded, Encoding, Malformed, Record, Stored, TooLarge, to_cbor};
+use kepler_types::record::{
+    EncodedRecord, Encoding, MalformedRecord, Record, StoredRecord, TooLarge, to_cbor,
+};
 use kepler_types::sums::Sums;
 use kepler_types::version::{Dot, Moved, Version, head};
 use kepler_types::{attributes, record, sums};
@@ -104,8 +106,9 @@ impl Record for UploadRecord {
 }
 
 impl Encoding for UploadRecord {
-    fn encode(&self) -> Result<Encoded, TooLarge> {
-        let mut encoded = Encoded { content_type: self.content_type.clone(), ..Encoded::default() };
+    fn encode(&self) -> Result<EncodedRecord, TooLarge> {
+        let mut encoded =
+            EncodedRecord { content_type: self.content_type.clone(), ..EncodedRecord::default() };
         encoded.set("name", self.name.as_str())?;
         encoded.set("attributes", to_cbor(&self.attributes))?;
         encoded.set("chunk-size", self.chunk_size.to_string())?;
@@ -115,14 +118,14 @@ impl Encoding for UploadRecord {
         Ok(encoded)
     }
 
-    fn decode(encoded: &Encoded) -> Result<Self, Malformed> {
+    fn decode(encoded: &EncodedRecord) -> Result<Self, MalformedRecord> {
         let receipt = encoded.attributes.get("receipt").map(serde_json::from_slice).transpose();
         Ok(Self {
             name: encoded.parse("name")?,
             content_type: encoded.content_type.clone(),
             attributes: minicbor::decode(encoded.get("attributes")?)?,
             chunk_size: encoded.parse("chunk-size")?,
-            receipt: receipt.map_err(|error| Malformed(error.to_string()))?,
+            receipt: receipt.map_err(|error| MalformedRecord(error.to_string()))?,
         })
     }
 }
@@ -154,7 +157,7 @@ pub struct CompleteRequest {
 
 /// How a completion succeeded.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Completed {
+pub struct CompletedUpload {
     /// The receipt of the file.
     pub receipt: Receipt,
     /// Whether an earlier completion wrote the file.
@@ -162,13 +165,13 @@ pub struct Completed {
 }
 
 /// Makes a file of an upload's parts. A repeated completion finds the file of the first. [`clean_up`] deletes the parts.
-pub fn complete(id: UploadId, request: CompleteRequest) -> Procedure<Completed> {
+pub fn complete(id: UploadId, request: CompleteRequest) -> Procedure<CompletedUpload> {
     Procedure::new(async move |calls| {
         let deadline = calls.now() + RETRY_FOR;
         loop {
             let upload = get::<UploadRecord>(&calls, &id).await?.ok_or_else(|| id.unknown())?.value;
             if let Some(receipt) = upload.receipt {
-                return Ok(Completed { receipt, is_repeated: true });
+                return Ok(CompletedUpload { receipt, is_repeated: true });
             }
             let markers = calls.perform(Call::Read(id.marker())).await?.into_versions();
             let (written, is_repeated) = match head(&markers) {
@@ -186,7 +189,7 @@ pub fn complete(id: UploadId, request: CompleteRequest) -> Procedure<Completed> 
             };
             // The file exists. If its receipt cannot be saved now, the cleanup does that.
             let _ = save_receipt(&calls, id, &receipt).await;
-            return Ok(Completed { receipt, is_repeated });
+            return Ok(CompletedUpload { receipt, is_repeated });
         }
     })
 }
@@ -218,7 +221,7 @@ pub fn clean_up(id: UploadId, is_expired: bool) -> Procedure<Vec<Name>> {
         {
             return Ok(Vec::new());
         }
-        let Some(Stored { value: upload, .. }) = upload else { return Ok(parts) };
+        let Some(StoredRecord { value: upload, .. }) = upload else { return Ok(parts) };
         let mut is_forgotten = is_expired;
         if upload.receipt.is_none() && !is_expired {
             match find_file(&calls, id, &upload, &markers).await? {
@@ -284,7 +287,7 @@ fn is_aborted(markers: &[Version]) -> bool {
 /// Saves the answer for a repeated completion. One write is enough, because a receipt that is lost is found again.
 async fn save_receipt(calls: &Calls, id: UploadId, receipt: &Receipt) -> Result<(), Stop> {
     let stored = get::<UploadRecord>(calls, &id).await?.filter(|stored| stored.value.receipt.is_none());
-    let Some(Stored { value, version, .. }) = stored else { return Ok(()) };
+    let Some(StoredRecord { value, version, .. }) = stored else { return Ok(()) };
     let upload = UploadRecord { receipt: Some(receipt.clone()), ..value };
     // A record with many attributes has no room for it.
     let Ok(put) = Call::put(&id, &upload, Precondition::Head(version)) else { return Ok(()) };

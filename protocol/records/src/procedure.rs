@@ -18,14 +18,14 @@ use kepler_catalog::seen::Seen;
 use kepler_types::attributes::Attributes;
 use kepler_types::name::{InvalidName, Name};
 use kepler_types::record;
-use kepler_types::record::{Encoded, Record, Stored, TooLarge, Undecodable};
+use kepler_types::record::{EncodedRecord, Record, StoredRecord, TooLarge, Undecodable};
 use kepler_types::sums::Sums;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Moved, Version};
 
 pub use self::runner::{Calls, Procedure, Step, Stop};
 use crate::history::object_version::{Chain, Entry, VersionId, Versioning};
-use crate::history::refusal::Refused;
+use crate::history::refusal::HistoryRefusal;
 use crate::history::timeline::{PastQuery, Query, Timeline};
 
 /// One operation on the catalog. Writes have `quorum` durability unless they say otherwise.
@@ -55,7 +55,7 @@ pub enum Call {
         /// Its system name.
         name: Name,
         /// Its value.
-        encoded: Encoded,
+        encoded: EncodedRecord,
         /// What must hold.
         precondition: Precondition,
     },
@@ -243,9 +243,9 @@ impl Reply {
     }
 
     /// Decodes the live versions of a record, the head last.
-    pub(crate) fn into_records<R: Record>(self) -> Result<Vec<Stored<R>>, Failure> {
+    pub(crate) fn into_records<R: Record>(self) -> Result<Vec<StoredRecord<R>>, Failure> {
         let Self::Records(versions) = self else { self.unexpected() };
-        Ok(Stored::decode_all(versions)?)
+        Ok(StoredRecord::decode_all(versions)?)
     }
 
     pub(crate) fn into_dot(self) -> Dot {
@@ -343,7 +343,7 @@ pub enum Failure {
     ClockJumped,
     /// The rules of history forbid it.
     #[error(transparent)]
-    History(#[from] Refused),
+    History(#[from] HistoryRefusal),
     /// A purge has deleted the live file, and was refused afterwards.
     #[error("{0} was deleted, but its versions were not destroyed: {1}")]
     DeletedOnly(Name, Box<Failure>),
@@ -352,6 +352,9 @@ pub enum Failure {
 impl Failure {
     /// Whether it is an interruption, which a retry may get past, and not a decision.
     const fn is_transient(&self) -> bool {
-        matches!(self, Self::Busy(_) | Self::NotSynced | Self::NoMajority | Self::History(Refused::Contended))
+        matches!(
+            self,
+            Self::Busy(_) | Self::NotSynced | Self::NoMajority | Self::History(HistoryRefusal::Contended)
+        )
     }
 }

@@ -5,10 +5,10 @@ use std::time::Duration;
 use kepler_catalog::command::Precondition;
 use kepler_types::planted::Bug;
 use kepler_types::record;
-use kepler_types::record::{Record, Scan, Stored};
+use kepler_types::record::{Record, Scan, StoredRecord};
 use kepler_types::version::Dot;
 
-use crate::history::Refused;
+use crate::history::HistoryRefusal;
 use crate::procedure::{Call, Calls, Failure, Reply, Stop};
 
 /// Records that are read at a time.
@@ -24,12 +24,12 @@ const PAUSE: Duration = Duration::from_millis(40);
 const WRITTEN_ONCE: &str = "the change was stored, but may not last: repeat the request";
 
 /// Reads a record from a majority.
-pub(crate) async fn get<R: Record>(calls: &Calls, key: &R::Key) -> Result<Option<Stored<R>>, Stop> {
+pub(crate) async fn get<R: Record>(calls: &Calls, key: &R::Key) -> Result<Option<StoredRecord<R>>, Stop> {
     Ok(get_all(calls, key).await?.pop())
 }
 
 /// Reads all live versions of a record from a majority, the head last.
-pub(crate) async fn get_all<R: Record>(calls: &Calls, key: &R::Key) -> Result<Vec<Stored<R>>, Stop> {
+pub(crate) async fn get_all<R: Record>(calls: &Calls, key: &R::Key) -> Result<Vec<StoredRecord<R>>, Stop> {
     let name = record::name_of::<R>(key)?;
     Ok(calls.perform(Call::Get(name)).await?.into_records()?)
 }
@@ -60,7 +60,7 @@ pub(crate) async fn scan_page<R: Record>(
         unreachable!("records were asked for")
     };
     for (head, body) in heads {
-        scan.push(Stored::decode_scanned(&head, body));
+        scan.push(StoredRecord::decode_scanned(&head, body));
     }
     Ok(next)
 }
@@ -106,7 +106,7 @@ pub async fn update<R: Record>(
             }
         }
         if calls.now() >= deadline {
-            return Err(Refused::Contended.into());
+            return Err(HistoryRefusal::Contended.into());
         }
         calls.perform(Call::Backoff(PAUSE)).await?;
     }

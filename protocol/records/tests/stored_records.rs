@@ -7,14 +7,14 @@ use std::fmt::Debug;
 use kepler_alerts::records::Alert;
 use kepler_backup::schedule::{Backup, State};
 use kepler_catalog::storage::Survivor;
-use kepler_records::folder::{Existing, FolderWork, JobRecord};
-use kepler_records::https::{Issued, Renewal};
+use kepler_records::folder::{FolderWork, JobRecord, OverwritePolicy};
+use kepler_records::https::{IssuedCertificate, Renewal};
 use kepler_records::lock::LockTable;
 use kepler_records::multipart::{OpenUpload, UploadRecord};
 use kepler_types::access::{Key, KeyKind, User};
 use kepler_types::key_records::{LastUse, RestoredSecret, Revocation, SealedSecret};
 use kepler_types::quota::QuotaLimit;
-use kepler_types::record::{Encoded, Record, Stored, key_of};
+use kepler_types::record::{EncodedRecord, Record, StoredRecord, key_of};
 
 /// The recorded values of a type, each checked to encode as it was stored.
 fn recorded<R: Record + Debug>() -> Vec<R> {
@@ -22,10 +22,13 @@ fn recorded<R: Record + Debug>() -> Vec<R> {
     let rows = lines.map(|line| hex::decode(line.split_once(' ').unwrap().1).unwrap());
     let versions = rows.map(|row| minicbor::decode::<Survivor>(&row).unwrap().version);
     let values = versions.filter(|version| key_of::<R>(&version.name).is_some()).map(|version| {
-        let value = Stored::<R>::decode(&version, Vec::new()).map(|stored| stored.value).unwrap();
+        let value = StoredRecord::<R>::decode(&version, Vec::new()).map(|stored| stored.value).unwrap();
         let content = version.content.unwrap();
-        let stored =
-            Encoded { content_type: content.content_type, attributes: content.attributes, body: Vec::new() };
+        let stored = EncodedRecord {
+            content_type: content.content_type,
+            attributes: content.attributes,
+            body: Vec::new(),
+        };
         assert_eq!(value.encode(), Ok(stored), "{value:?}");
         value
     });
@@ -72,7 +75,7 @@ fn open_and_completed_uploads_keep_their_encoding() {
 fn an_unfinished_folder_job_keeps_its_encoding() {
     let job = recorded::<JobRecord>().remove(0);
     let (from, to) = ("old/".parse().unwrap(), "new/".parse().unwrap());
-    assert_eq!(job.work, FolderWork::Move { from, to, existing: Existing::Keep });
+    assert_eq!(job.work, FolderWork::Move { from, to, existing: OverwritePolicy::Keep });
     assert!(job.begun && job.after.is_some() && job.node.as_str() == "node-a");
 }
 
@@ -89,7 +92,7 @@ fn users_and_their_devices_keep_their_encoding() {
 
 #[test]
 fn certificates_backups_and_alerts_keep_their_encoding() {
-    assert_eq!(recorded::<Issued>()[0].name, "home.example.org");
+    assert_eq!(recorded::<IssuedCertificate>()[0].name, "home.example.org");
     assert!(recorded::<Renewal>()[0].is_enabled);
     assert_eq!(recorded::<Backup>()[0].target, "n1:/mnt/repo");
     assert!(recorded::<State>()[0].last.is_some());

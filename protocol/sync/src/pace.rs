@@ -38,13 +38,13 @@ pub(crate) const MAX_FILES: usize = 4096;
 /// The files that have changed recently. Times are durations since any fixed moment.
 #[derive(Default)]
 pub struct Pace {
-    files: BTreeMap<String, Changing>,
+    files: BTreeMap<String, ChangingFile>,
     /// When calm files were last removed.
     pruned_at: Duration,
 }
 
 #[derive(Default)]
-struct Changing {
+struct ChangingFile {
     strikes: u32,
     released_at: Option<Duration>,
     waiting_since: Option<Duration>,
@@ -77,7 +77,7 @@ impl Pace {
     }
 }
 
-impl Changing {
+impl ChangingFile {
     fn delay(&mut self, now: Duration, age: Duration, is_open: bool) -> Option<Duration> {
         self.seen_at = now;
         if self.waiting_since.is_none() {

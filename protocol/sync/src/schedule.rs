@@ -40,11 +40,11 @@ pub struct Scheduler {
     /// For each round, how many of its new files have yet to be uploaded.
     arriving: BTreeMap<u64, usize>,
     /// The started tasks, by the paths of their entries.
-    started: BTreeMap<String, Started>,
+    started: BTreeMap<String, StartedTask>,
     busy: Busy,
 }
 
-struct Started {
+struct StartedTask {
     phase: Phase,
     lane: usize,
     is_running: bool,
@@ -251,14 +251,14 @@ impl Scheduler {
 
     /// The started tasks that later phases wait for. A folder's move may take minutes, and a later plan has left out the paths
     /// that depend on it.
-    fn ordered_tasks(&self) -> impl Iterator<Item = &Started> {
-        let is_earlier_move = |task: &Started| task.moves_since.is_some_and(|round| round < self.round);
+    fn ordered_tasks(&self) -> impl Iterator<Item = &StartedTask> {
+        let is_earlier_move = |task: &StartedTask| task.moves_since.is_some_and(|round| round < self.round);
         self.started.values().filter(move |task| !is_earlier_move(task) || Bug::MoveHoldsSaves.is_planted())
     }
 
     fn take(&mut self, action: Action) -> Task {
         let task = Task::new(&self.entries, action);
-        let started = Started {
+        let started = StartedTask {
             phase: action.phase,
             lane: lane(&task.entry, action),
             is_running: true,

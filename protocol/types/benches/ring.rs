@@ -4,7 +4,7 @@ use std::hint::black_box;
 use std::time::{Duration, Instant};
 
 use kepler_types::node_id::NodeId;
-use kepler_types::ring::{Ring, Weighted};
+use kepler_types::ring::{Ring, WeightedNode};
 
 const REFERENCE: u64 = 100 << 30;
 const LOOKUPS: u32 = 2_000_000;
@@ -15,7 +15,7 @@ fn main() {
         let ids: Vec<NodeId> =
             (0..=count).map(|i| format!("node-{i}").parse().expect("a plain name")).collect();
         let nodes =
-            |n: usize| ids[..n].iter().map(|id| Weighted { id: *id, zone: None, capacity: REFERENCE });
+            |n: usize| ids[..n].iter().map(|id| WeightedNode { id: *id, zone: None, capacity: REFERENCE });
         let (ring, build) = timed(|| Ring::build(REFERENCE, nodes(count)));
         let (_, join) = timed(|| ring.rebuild(REFERENCE, nodes(count + 1)));
         let mut owners = Vec::with_capacity(3);

@@ -10,7 +10,7 @@ use crate::view::{Member, State, View};
 
 /// Why a chunk belongs where it belongs.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Explained {
+pub struct PlacementTrace {
     /// Tokens passed clockwise until the owners were found.
     pub tokens_walked: u64,
     /// Each node that was met on the way, at its first token, in that order.
@@ -96,16 +96,16 @@ impl<'a> Explainer<'a> {
     }
 
     /// Why a chunk with this key belongs where it belongs; `n` copies are wanted.
-    pub fn explain(&self, key: u64, n: usize) -> Explained {
+    pub fn explain(&self, key: u64, n: usize) -> PlacementTrace {
         self.walk_to(key, self.owning.owners(key, n))
     }
 
     /// Why the shards of a chunk with this key belong where they belong.
-    pub fn explain_shards(&self, key: u64, scheme: Scheme) -> Explained {
+    pub fn explain_shards(&self, key: u64, scheme: Scheme) -> PlacementTrace {
         self.walk_to(key, self.owning.spread(key, scheme.width()))
     }
 
-    fn walk_to(&self, key: u64, owners: Vec<NodeId>) -> Explained {
+    fn walk_to(&self, key: u64, owners: Vec<NodeId>) -> PlacementTrace {
         let mut walk: Vec<Step> = Vec::new();
         let mut tokens_walked = 0;
         let start = self.tokens.partition_point(|(token, _)| *token < key);
@@ -124,7 +124,7 @@ impl<'a> Explainer<'a> {
             lacking -= usize::from(why.is_owner());
             walk.push(Step { token: *token, node: *node, zone, why });
         }
-        Explained { tokens_walked, walk, owners }
+        PlacementTrace { tokens_walked, walk, owners }
     }
 
     fn why(&self, node: &NodeId, zone: Option<&str>, owners: &[NodeId], walk: &[Step]) -> Why {

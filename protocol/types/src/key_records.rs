@@ -3,7 +3,7 @@
 use minicbor::{Decode, Encode};
 
 use crate::access::{CallerId, Key, KeyId, User};
-use crate::record::{self, Cbor, Encoded, Encoding, Malformed, Record, Singleton, TooLarge};
+use crate::record::{self, Cbor, EncodedRecord, Encoding, MalformedRecord, Record, Singleton, TooLarge};
 use crate::time::UnixMillis;
 
 impl Record for Key {
@@ -121,13 +121,13 @@ impl Record for SealedSecret {
 }
 
 impl Encoding for SealedSecret {
-    fn encode(&self) -> Result<Encoded, TooLarge> {
-        let mut encoded = Encoded::default();
+    fn encode(&self) -> Result<EncodedRecord, TooLarge> {
+        let mut encoded = EncodedRecord::default();
         encoded.set("record", self.0.as_slice())?;
         Ok(encoded)
     }
 
-    fn decode(encoded: &Encoded) -> Result<Self, Malformed> {
+    fn decode(encoded: &EncodedRecord) -> Result<Self, MalformedRecord> {
         Ok(Self(encoded.get("record")?.to_vec()))
     }
 }

@@ -218,20 +218,20 @@ impl<const N: usize> From<[Bug; N]> for Bugs {
 impl Bugs {
     /// Plants these in this thread, and no others, for as long as what is returned lives.
     #[must_use]
-    pub fn plant(self) -> Planted {
-        Planted { before: PLANTED.replace(self) }
+    pub fn plant(self) -> PlantedBugsGuard {
+        PlantedBugsGuard { before: PLANTED.replace(self) }
     }
 }
 
 /// While it lives, bugs are planted in this thread.
 #[cfg(any(test, feature = "planted"))]
 #[derive(Debug)]
-pub struct Planted {
+pub struct PlantedBugsGuard {
     before: Bugs,
 }
 
 #[cfg(any(test, feature = "planted"))]
-impl Drop for Planted {
+impl Drop for PlantedBugsGuard {
     fn drop(&mut self) {
         PLANTED.set(self.before);
     }

@@ -15,7 +15,7 @@ use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
 use crate::name::Name;
-use crate::record::{Encoded, Encoding, Malformed, Record, TooLarge};
+use crate::record::{EncodedRecord, Encoding, MalformedRecord, Record, TooLarge};
 
 /// The number of bytes that is set as the quota of a folder, which is the key.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -27,13 +27,13 @@ impl Record for QuotaLimit {
 }
 
 impl Encoding for QuotaLimit {
-    fn encode(&self) -> Result<Encoded, TooLarge> {
-        let mut encoded = Encoded::default();
+    fn encode(&self) -> Result<EncodedRecord, TooLarge> {
+        let mut encoded = EncodedRecord::default();
         encoded.set("bytes", self.0.to_string())?;
         Ok(encoded)
     }
 
-    fn decode(encoded: &Encoded) -> Result<Self, Malformed> {
+    fn decode(encoded: &EncodedRecord) -> Result<Self, MalformedRecord> {
         encoded.parse("bytes").map(Self)
     }
 }

@@ -43,13 +43,13 @@ pub trait Encoding: Sized {
     ///
     /// # Errors
     /// The value is too large to be stored.
-    fn encode(&self) -> Result<Encoded, TooLarge>;
+    fn encode(&self) -> Result<EncodedRecord, TooLarge>;
 
     /// The value of a stored form.
     ///
     /// # Errors
     /// The form is damaged, or a later release wrote it.
-    fn decode(encoded: &Encoded) -> Result<Self, Malformed>;
+    fn decode(encoded: &EncodedRecord) -> Result<Self, MalformedRecord>;
 }
 
 /// The standard encoding: CBOR with a format number.
@@ -64,14 +64,14 @@ pub trait Cbor: Encode<()> + for<'b> Decode<'b, ()> {
     ///
     /// # Errors
     /// The bytes are not of that format.
-    fn upgrade(format: u32, _bytes: &[u8]) -> Result<Self, Malformed> {
-        Err(Malformed(format!("format {format} is unknown")))
+    fn upgrade(format: u32, _bytes: &[u8]) -> Result<Self, MalformedRecord> {
+        Err(MalformedRecord(format!("format {format} is unknown")))
     }
 }
 
 impl<T: Cbor> Encoding for T {
-    fn encode(&self) -> Result<Encoded, TooLarge> {
-        let mut encoded = Encoded::default();
+    fn encode(&self) -> Result<EncodedRecord, TooLarge> {
+        let mut encoded = EncodedRecord::default();
         if T::FORMAT != 1 {
             encoded.set(FORMAT, T::FORMAT.to_string())?;
         }
@@ -79,13 +79,15 @@ impl<T: Cbor> Encoding for T {
         Ok(encoded)
     }
 
-    fn decode(encoded: &Encoded) -> Result<Self, Malformed> {
+    fn decode(encoded: &EncodedRecord) -> Result<Self, MalformedRecord> {
         let format = encoded.parse_optional(FORMAT)?.unwrap_or(1);
         let bytes = encoded.get_or_spilled(VALUE)?;
         match format.cmp(&T::FORMAT) {
             std::cmp::Ordering::Less => T::upgrade(format, bytes),
             std::cmp::Ordering::Equal => Ok(minicbor::decode(bytes)?),
-            std::cmp::Ordering::Greater => Err(Malformed(format!("format {format} needs a later release"))),
+            std::cmp::Ordering::Greater => {
+                Err(MalformedRecord(format!("format {format} needs a later release")))
+            }
         }
     }
 }
@@ -95,11 +97,11 @@ impl<T: Cbor> Encoding for T {
 macro_rules! marker_encoding {
     ($type:ty) => {
         impl $crate::record::Encoding for $type {
-            fn encode(&self) -> Result<$crate::record::Encoded, $crate::record::TooLarge> {
-                Ok($crate::record::Encoded::default())
+            fn encode(&self) -> Result<$crate::record::EncodedRecord, $crate::record::TooLarge> {
+                Ok($crate::record::EncodedRecord::default())
             }
 
-            fn decode(_: &$crate::record::Encoded) -> Result<Self, $crate::record::Malformed> {
+            fn decode(_: &$crate::record::EncodedRecord) -> Result<Self, $crate::record::MalformedRecord> {
                 Ok(Self)
             }
         }
@@ -110,7 +112,7 @@ pub use marker_encoding;
 
 /// The stored form of a record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Encoded {
+pub struct EncodedRecord {
     /// The content type of its version.
     pub content_type: Option<String>,
     /// The attributes of its version. Every member has them in its catalog.
@@ -119,7 +121,7 @@ pub struct Encoded {
     pub body: Vec<u8>,
 }
 
-impl Encoded {
+impl EncodedRecord {
     /// Sets a field that was not set before.
     ///
     /// # Errors
@@ -146,15 +148,15 @@ impl Encoded {
     ///
     /// # Errors
     /// The field is missing.
-    pub fn get(&self, field: &str) -> Result<&[u8], Malformed> {
-        self.attributes.get(field).ok_or_else(|| Malformed(format!("the field {field} is missing")))
+    pub fn get(&self, field: &str) -> Result<&[u8], MalformedRecord> {
+        self.attributes.get(field).ok_or_else(|| MalformedRecord(format!("the field {field} is missing")))
     }
 
-    /// The value that [`Encoded::set_or_spill`] stored.
+    /// The value that [`EncodedRecord::set_or_spill`] stored.
     ///
     /// # Errors
     /// There is neither a body nor the field.
-    pub fn get_or_spilled(&self, field: &str) -> Result<&[u8], Malformed> {
+    pub fn get_or_spilled(&self, field: &str) -> Result<&[u8], MalformedRecord> {
         if self.body.is_empty() { self.get(field) } else { Ok(&self.body) }
     }
 
@@ -162,16 +164,16 @@ impl Encoded {
     ///
     /// # Errors
     /// The field is missing or invalid.
-    pub fn parse<T: FromStr>(&self, field: &str) -> Result<T, Malformed> {
+    pub fn parse<T: FromStr>(&self, field: &str) -> Result<T, MalformedRecord> {
         let parsed = std::str::from_utf8(self.get(field)?).ok().and_then(|text| text.parse().ok());
-        parsed.ok_or_else(|| Malformed(format!("the field {field} is invalid")))
+        parsed.ok_or_else(|| MalformedRecord(format!("the field {field} is invalid")))
     }
 
     /// Parses an optional text field.
     ///
     /// # Errors
     /// The field is present and invalid.
-    pub fn parse_optional<T: FromStr>(&self, field: &str) -> Result<Option<T>, Malformed> {
+    pub fn parse_optional<T: FromStr>(&self, field: &str) -> Result<Option<T>, MalformedRecord> {
         self.attributes.get(field).map(|_| self.parse(field)).transpose()
     }
 }
@@ -196,7 +198,7 @@ impl FromStr for Singleton {
 
 /// A record as it was read.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Stored<R: Record> {
+pub struct StoredRecord<R: Record> {
     /// Its key.
     pub key: R::Key,
     /// Its value.
@@ -207,7 +209,7 @@ pub struct Stored<R: Record> {
     pub written_at: UnixMillis,
 }
 
-impl<R: Record> Stored<R> {
+impl<R: Record> StoredRecord<R> {
     /// Decodes a version under a name of this type. `body` is the version's content.
     ///
     /// # Errors
@@ -216,8 +218,9 @@ impl<R: Record> Stored<R> {
         let undecodable = |reason: String| Undecodable::new(version, reason);
         let key = key_of::<R>(&version.name).ok_or_else(|| undecodable("its key is invalid".to_owned()))?;
         let content = version.content.clone().ok_or_else(|| undecodable("it is deleted".to_owned()))?;
-        let encoded = Encoded { content_type: content.content_type, attributes: content.attributes, body };
-        let value = R::decode(&encoded).map_err(|Malformed(reason)| undecodable(reason))?;
+        let encoded =
+            EncodedRecord { content_type: content.content_type, attributes: content.attributes, body };
+        let value = R::decode(&encoded).map_err(|MalformedRecord(reason)| undecodable(reason))?;
         Ok(Self { key, value, version: version.dot, written_at: version.created_at })
     }
 
@@ -249,7 +252,7 @@ impl<R: Record> Stored<R> {
 /// The records of one type, in the order of their names.
 pub struct Scan<R: Record> {
     /// Those that could be decoded.
-    pub records: Vec<Stored<R>>,
+    pub records: Vec<StoredRecord<R>>,
     /// The others.
     pub undecodable: Vec<Undecodable>,
 }
@@ -262,7 +265,7 @@ impl<R: Record> Default for Scan<R> {
 
 impl<R: Record> Scan<R> {
     /// Adds the next record.
-    pub fn push(&mut self, decoded: Result<Stored<R>, Undecodable>) {
+    pub fn push(&mut self, decoded: Result<StoredRecord<R>, Undecodable>) {
         match decoded {
             Ok(stored) => self.records.push(stored),
             Err(undecodable) => self.undecodable.push(undecodable),
@@ -278,9 +281,9 @@ pub struct TooLarge(pub usize);
 /// Why a stored form is no value of its type.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
-pub struct Malformed(pub String);
+pub struct MalformedRecord(pub String);
 
-impl From<minicbor::decode::Error> for Malformed {
+impl From<minicbor::decode::Error> for MalformedRecord {
     fn from(error: minicbor::decode::Error) -> Self {
         Self(error.to_string())
     }
@@ -370,7 +373,7 @@ mod tests {
     impl Cbor for Period {
         const FORMAT: u32 = 2;
 
-        fn upgrade(_: u32, bytes: &[u8]) -> Result<Self, Malformed> {
+        fn upgrade(_: u32, bytes: &[u8]) -> Result<Self, MalformedRecord> {
             Ok(Self(format!("{}d", minicbor::decode::<Days>(bytes)?.0)))
         }
     }
@@ -394,14 +397,16 @@ mod tests {
     fn a_record_is_read_back_with_its_key_and_version() {
         let written = version("keep/3", Encoding::encode(&Days(30)).unwrap().attributes);
         assert_eq!(name_of::<Days>(&3), Ok(written.name.clone()));
-        let expected = Stored { key: 3, value: Days(30), version: written.dot, written_at: UnixMillis(7) };
-        assert_eq!(Stored::decode(&written, Vec::new()), Ok(expected));
+        let expected =
+            StoredRecord { key: 3, value: Days(30), version: written.dot, written_at: UnixMillis(7) };
+        assert_eq!(StoredRecord::decode(&written, Vec::new()), Ok(expected));
     }
 
     #[test]
     fn an_unavailable_body_is_not_reported_as_damage() {
         let written = version("keep/3", Encoding::encode(&Days(30)).unwrap().attributes);
-        let error = Stored::<Days>::decode_scanned(&written, Err("no copy is reachable".into())).unwrap_err();
+        let error =
+            StoredRecord::<Days>::decode_scanned(&written, Err("no copy is reachable".into())).unwrap_err();
         assert!(error.is_unavailable);
         assert_eq!(error.to_string(), "the record keep/3 cannot be read (no copy is reachable)");
     }
@@ -412,7 +417,10 @@ mod tests {
             (Encoding::encode(&Days(30)).unwrap(), Encoding::encode(&Period("1y".into())).unwrap());
         assert_eq!(Encoding::decode(&old), Ok(Period("30d".into())));
         assert_eq!(Encoding::decode(&new), Ok(Period("1y".into())));
-        assert_eq!(<Days as Encoding>::decode(&new), Err(Malformed("format 2 needs a later release".into())));
+        assert_eq!(
+            <Days as Encoding>::decode(&new),
+            Err(MalformedRecord("format 2 needs a later release".into()))
+        );
     }
 
     #[test]
@@ -431,7 +439,7 @@ mod tests {
         let intact = Encoding::encode(&Days(1)).unwrap().attributes;
         for (path, attributes) in [("keep/3", garbage), ("keep/3", Attributes::default()), ("keep/x", intact)]
         {
-            let error = Stored::<Days>::decode(&version(path, attributes), Vec::new()).unwrap_err();
+            let error = StoredRecord::<Days>::decode(&version(path, attributes), Vec::new()).unwrap_err();
             assert!(
                 error.to_string().starts_with(&format!("the record {path} cannot be decoded (")),
                 "{error}"

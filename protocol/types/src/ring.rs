@@ -25,7 +25,7 @@ const INLINE_OWNERS: usize = 16;
 
 /// A node with what decides its share of the ring.
 #[derive(Clone, Copy, Debug)]
-pub struct Weighted<'a> {
+pub struct WeightedNode<'a> {
     /// The node.
     pub id: NodeId,
     /// Its failure zone; without one it is a zone of its own.
@@ -83,7 +83,7 @@ impl Ring {
     /// Places every node's tokens. `reference_capacity` is the cluster's constant, in bytes.
     ///
     /// Of nodes that are given twice the one with the greatest capacity counts.
-    pub fn build<'a>(reference_capacity: u64, nodes: impl IntoIterator<Item = Weighted<'a>>) -> Self {
+    pub fn build<'a>(reference_capacity: u64, nodes: impl IntoIterator<Item = WeightedNode<'a>>) -> Self {
         Self::default().rebuild(reference_capacity, nodes)
     }
 
@@ -94,7 +94,7 @@ impl Ring {
     pub fn rebuild<'a>(
         &self,
         reference_capacity: u64,
-        nodes: impl IntoIterator<Item = Weighted<'a>>,
+        nodes: impl IntoIterator<Item = WeightedNode<'a>>,
     ) -> Self {
         self.rebuild_fitted(reference_capacity, &FittedTokens::new(), nodes)
     }
@@ -105,7 +105,7 @@ impl Ring {
         &self,
         reference_capacity: u64,
         fitted: &FittedTokens,
-        nodes: impl IntoIterator<Item = Weighted<'a>>,
+        nodes: impl IntoIterator<Item = WeightedNode<'a>>,
     ) -> Self {
         let nodes = number_zones(reference_capacity, fitted, nodes);
         if self.inner.has_nodes(&nodes) {
@@ -441,9 +441,9 @@ impl Token {
 fn number_zones<'a>(
     reference: u64,
     fitted: &FittedTokens,
-    nodes: impl IntoIterator<Item = Weighted<'a>>,
+    nodes: impl IntoIterator<Item = WeightedNode<'a>>,
 ) -> Vec<Node> {
-    let mut by_id: BTreeMap<NodeId, Weighted<'a>> = BTreeMap::new();
+    let mut by_id: BTreeMap<NodeId, WeightedNode<'a>> = BTreeMap::new();
     for node in nodes {
         let entry = by_id.entry(node.id).or_insert(node);
         if (node.capacity, node.zone) > (entry.capacity, entry.zone) {

@@ -13,7 +13,7 @@ use sha2::{Digest, Sha256};
 
 use crate::level::Level;
 use crate::node_id::NodeId;
-use crate::ring::{FittedTokens, Ring, Weighted};
+use crate::ring::{FittedTokens, Ring, WeightedNode};
 
 /// What a member is doing, as the membership protocol sees it.
 #[derive(
@@ -142,9 +142,9 @@ pub struct Member {
 
 impl Member {
     /// What the ring asks of it.
-    pub(crate) fn weighted(&self) -> Weighted<'_> {
+    pub(crate) fn weighted(&self) -> WeightedNode<'_> {
         let Metadata { zone, capacity, .. } = &self.metadata;
-        Weighted { id: self.id, zone: zone.as_deref(), capacity: *capacity }
+        WeightedNode { id: self.id, zone: zone.as_deref(), capacity: *capacity }
     }
 }
 

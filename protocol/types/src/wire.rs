@@ -12,7 +12,7 @@ pub const MAX_CALL_BYTES: usize = 4 << 20;
 /// Bytes that are no message of a member, and why.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed message: {0}")]
-pub struct Malformed(String);
+pub struct MalformedMessage(String);
 
 /// A question or an answer of a member: one CBOR item.
 pub trait Message: Encode<()> + for<'b> Decode<'b, ()> {
@@ -31,12 +31,12 @@ pub trait Message: Encode<()> + for<'b> Decode<'b, ()> {
     ///
     /// # Errors
     /// If it is too long, is no such message, or holds what no member sends.
-    fn from_bytes(bytes: &[u8]) -> Result<Self, Malformed> {
+    fn from_bytes(bytes: &[u8]) -> Result<Self, MalformedMessage> {
         if bytes.len() > Self::LONGEST {
-            return Err(Malformed("it is too long".into()));
+            return Err(MalformedMessage("it is too long".into()));
         }
-        let message: Self = minicbor::decode(bytes).map_err(|error| Malformed(error.to_string()))?;
-        message.checked().map_err(|why| Malformed(why.into()))
+        let message: Self = minicbor::decode(bytes).map_err(|error| MalformedMessage(error.to_string()))?;
+        message.checked().map_err(|why| MalformedMessage(why.into()))
     }
 }
 

@@ -3,7 +3,7 @@
 use std::net::Ipv4Addr;
 use std::time::Duration;
 
-use kepler_catalog::roster::council::{self, Founding};
+use kepler_catalog::roster::council::{self, Bootstrap};
 use kepler_catalog::roster::{Change, Constants, Entry, Reason, Roster, recoding};
 use kepler_members::replica;
 use kepler_types::identity::{ClusterId, DatabaseId};
@@ -70,7 +70,7 @@ pub fn founder() -> replica::Config {
         capacity: 1 << 30,
         replication_factor: 1,
         forget_after: Duration::from_secs(3_600),
-        founding: Founding::Found { cluster: ClusterId([2; 16]), history: None },
+        founding: Bootstrap::Found { cluster: ClusterId([2; 16]), history: None },
         fresh_database: DatabaseId([3; 16]),
         seed: 4,
     };

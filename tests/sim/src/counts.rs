@@ -9,7 +9,9 @@ use std::time::Duration;
 use kepler_catalog::roster::{Constants, Entry, Roster};
 use kepler_chunks::replicator::holding::{Holding, PAGE, Page};
 use kepler_chunks::replicator::message::{Answer, Holds, Item};
-use kepler_chunks::replicator::{Action, ActionId, Config, Done, Input, Replicator, Scrubbed, Sent};
+use kepler_chunks::replicator::{
+    Action, ActionId, ActionOutcome, Config, Input, Replicator, ScrubReport, SendOutcome,
+};
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::identity::{ClusterId, DatabaseId};
 use kepler_types::node_id::NodeId;
@@ -165,7 +167,7 @@ impl World {
         self.inputs.insert((self.now + time, self.next), (to, input));
     }
 
-    fn done(&mut self, time: Duration, at: usize, id: ActionId, done: Done) {
+    fn done(&mut self, time: Duration, at: usize, id: ActionId, done: ActionOutcome) {
         self.after(time, at, Input::Done { id, done });
     }
 
@@ -202,10 +204,10 @@ impl World {
     fn act(&mut self, at: usize, action: Action) {
         match action {
             // These stores keep no sums, which is the costliest case.
-            Action::Sum { id, .. } => self.done(READING, at, id, Done::Summed(None)),
+            Action::Sum { id, .. } => self.done(READING, at, id, ActionOutcome::Summed(None)),
             Action::Page { id, after, .. } => {
                 let page = self.page(at, after.map_or(0, |after| number(&after) + 1));
-                self.done(READING, at, id, Done::Page(Some(page)));
+                self.done(READING, at, id, ActionOutcome::Page(Some(page)));
             }
             Action::Ask { id, to, question, .. } => {
                 let to = self.ids.iter().position(|node| *node == to).expect("a member");
@@ -220,7 +222,7 @@ impl World {
                     false => Holds::Lacks,
                 };
                 let holds: Vec<Holds> = items.iter().map(holds).collect();
-                self.done(LOOKING * items.len() as u32, at, id, Done::Looked(holds));
+                self.done(LOOKING * items.len() as u32, at, id, ActionOutcome::Looked(holds));
             }
             Action::Send { chunks, to, .. } => {
                 let to = self.ids.iter().position(|node| *node == to).expect("a member");
@@ -230,7 +232,12 @@ impl World {
                     // A little too early, which nobody can tell: who asks meanwhile learns that it is there.
                     let came = !std::mem::replace(&mut self.has[to][number(&chunk)], true);
                     self.lacking -= usize::from(came);
-                    self.done(wait, at, id, Done::Sent(Sent::Stored(if came { SIZE } else { 0 })));
+                    self.done(
+                        wait,
+                        at,
+                        id,
+                        ActionOutcome::Sent(SendOutcome::Stored(if came { SIZE } else { 0 })),
+                    );
                 }
             }
             Action::Scrub { id, .. } => {
@@ -238,11 +245,11 @@ impl World {
                     READING,
                     at,
                     id,
-                    Done::Scrubbed(Scrubbed { finished: true, ..Scrubbed::default() }),
+                    ActionOutcome::Scrubbed(ScrubReport { finished: true, ..ScrubReport::default() }),
                 );
             }
             Action::Note(_) => {}
-            Action::Search { id, .. } => self.done(READING, at, id, Done::Searched(true)),
+            Action::Search { id, .. } => self.done(READING, at, id, ActionOutcome::Searched(true)),
             // Nothing was lost, deleted or moved.
             other => panic!("n{at} wants {other:?}"),
         }

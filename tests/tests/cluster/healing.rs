@@ -28,7 +28,7 @@ use futures::StreamExt as _;
 use kepler_protocol::api;
 use kepler_protocol::chunk::{Chunk, ChunkId, SMALL_BYTES};
 use kepler_tests::cluster::{Cluster, Node, eventually, full_or, is_full, random_bytes};
-use kepler_types::ring::{Ring, Weighted};
+use kepler_types::ring::{Ring, WeightedNode};
 
 use crate::operations::kepler;
 
@@ -119,7 +119,8 @@ impl Owners {
         let constants: Vec<&str> = cluster.ring.version.split('/').collect();
         let [_, reference, wanted] = constants[..] else { bail!("a ring of {}", cluster.ring.version) };
         let on_ring = cluster.members.iter().filter(|member| member.status.is_on_ring());
-        let weighted = on_ring.map(|m| Weighted { id: m.id, zone: m.zone.as_deref(), capacity: m.capacity });
+        let weighted =
+            on_ring.map(|m| WeightedNode { id: m.id, zone: m.zone.as_deref(), capacity: m.capacity });
         Ok(Self { ring: Ring::build(reference.parse()?, weighted), wanted: wanted.parse()? })
     }
 

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_base::throttle::Throttle;
-use kepler_chunks::forwarding::Forwarding;
+use kepler_chunks::forwarding::ForwardingState;
 use kepler_chunks::throttle::Pace;
 use kepler_types::chunk::SMALL_BYTES;
 use kepler_types::link;
@@ -36,7 +36,7 @@ const HOLDER_DELAY: Duration = Duration::from_millis(250);
 /// The links of a node.
 pub struct Links {
     peers: Mutex<BTreeMap<NodeId, Link>>,
-    forwarding: Mutex<Forwarding>,
+    forwarding: Mutex<ForwardingState>,
     shared: Arc<Shared>,
 }
 
@@ -85,7 +85,7 @@ impl Links {
     }
 
     /// Between which peers chunks are forwarded.
-    pub fn forwarding(&self) -> MutexGuard<'_, Forwarding> {
+    pub fn forwarding(&self) -> MutexGuard<'_, ForwardingState> {
         self.forwarding.lock()
     }
 

@@ -3,7 +3,7 @@
 
 use kepler_base::telemetry::{Direction, Purpose};
 use kepler_chunks::coding::{MIN_CODED_BYTES, is_codable};
-use kepler_chunks::replicator::{Done, Sent};
+use kepler_chunks::replicator::{ActionOutcome, SendOutcome};
 use kepler_chunks::retrieval;
 use kepler_chunks::retrieval::Holder;
 use kepler_chunks::throttle::Pace;
@@ -30,7 +30,7 @@ impl Chunks {
         let sent = self.send_small(&ids, target, Pace::Full, as_owed).await;
         let (mut taken, mut rest) = (Vec::new(), Vec::new());
         for (row, sent) in owed.into_iter().zip(sent) {
-            if matches!(sent, Some(Sent::Stored(_))) { taken.push(row) } else { rest.push(row) }
+            if matches!(sent, Some(SendOutcome::Stored(_))) { taken.push(row) } else { rest.push(row) }
         }
         (taken, rest)
     }
@@ -86,7 +86,7 @@ impl Chunks {
 
     /// Brings chunks that are here to `to`, with those of their references that have not ended: small ones together, if it
     /// takes them so. The answers are in the order of `ids`.
-    pub async fn send(&self, ids: Vec<ChunkId>, to: NodeId, pace: Pace) -> Vec<Sent> {
+    pub async fn send(&self, ids: Vec<ChunkId>, to: NodeId, pace: Pace) -> Vec<SendOutcome> {
         let sent = self.send_small(&ids, to, pace, |_, entry| entry).await;
         let unsent = ids.iter().zip(&sent).filter(|(_, sent)| sent.is_none()).map(|(id, _)| *id).collect();
         let withheld = self.withheld_repairs(to, unsent).await;
@@ -94,7 +94,7 @@ impl Chunks {
         for (id, sent) in ids.into_iter().zip(sent) {
             all.push(match sent {
                 Some(sent) => sent,
-                None if withheld.contains(&id) => Sent::Failed,
+                None if withheld.contains(&id) => SendOutcome::Failed,
                 None => self.send_one(id, to, pace).await,
             });
         }
@@ -109,7 +109,7 @@ impl Chunks {
         to: NodeId,
         pace: Pace,
         address: impl Fn(usize, Entry) -> Entry + Send,
-    ) -> Vec<Option<Sent>> {
+    ) -> Vec<Option<SendOutcome>> {
         let takes_packs = self.view().member(&to).is_some_and(|member| member.metadata.level >= PACKS);
         if ids.len() < 2 || to == self.handles.me || !takes_packs {
             return vec![None; ids.len()];
@@ -138,7 +138,7 @@ impl Chunks {
         sent
     }
 
-    async fn push_pack(&self, to: NodeId, pack: &[Entry], pace: Pace) -> Vec<Sent> {
+    async fn push_pack(&self, to: NodeId, pack: &[Entry], pace: Pace) -> Vec<SendOutcome> {
         let started = self.handles.store.now();
         let result = self.handles.swarm.push_pack(to, pack, pace).await;
         let moved = result.as_ref().ok().map(|each| each.iter().flatten().sum());
@@ -153,54 +153,58 @@ impl Chunks {
             debug!(chunks = pack.len(), peer = %to, %error, "a peer did not accept chunks");
             vec![None; pack.len()]
         });
-        each.into_iter().map(|bytes| bytes.map_or(Sent::Failed, Sent::Stored)).collect()
+        each.into_iter().map(|bytes| bytes.map_or(SendOutcome::Failed, SendOutcome::Stored)).collect()
     }
 
-    async fn send_one(&self, id: ChunkId, to: NodeId, pace: Pace) -> Sent {
+    async fn send_one(&self, id: ChunkId, to: NodeId, pace: Pace) -> SendOutcome {
         let Handles { store, swarm, .. } = &self.handles;
         let _only_copy = self.sending(to, id).lock_owned().await;
         let kept = match store.references().kept(vec![id]).await.map(|mut kept| kept.pop().flatten()) {
             Ok(Some(kept)) => kept,
-            Ok(None) => return Sent::NotHere,
+            Ok(None) => return SendOutcome::NotHere,
             Err(error) => {
                 warn!(chunk = %id, %error, "could not read references");
-                return Sent::Failed;
+                return SendOutcome::Failed;
             }
         };
         // It may lack nothing but references; then nothing has to be read here.
         if !kept.recovered {
             match swarm.adopt(to, id, &kept.dots).await {
-                Ok(true) => return Sent::Stored(0),
+                Ok(true) => return SendOutcome::Stored(0),
                 Ok(false) => {}
                 Err(error) => {
                     debug!(chunk = %id, peer = %to, %error, "could not offer a chunk");
-                    return Sent::Failed;
+                    return SendOutcome::Failed;
                 }
             }
         }
         let _share = self.shared.background.take(usize::try_from(kept.size).unwrap_or(usize::MAX)).await;
         let chunk = match store.chunks().read(id).await {
             Ok(chunk) => chunk,
-            Err(ReadError::Missing(_)) => return Sent::NotHere,
+            Err(ReadError::Missing(_)) => return SendOutcome::NotHere,
             Err(error) => {
                 warn!(chunk = %id, %error, "could not read a chunk to be sent");
                 // A disk that fails may have lost the chunk; a database that fails says nothing of it.
-                return if matches!(error, ReadError::Database(_)) { Sent::Failed } else { Sent::NotHere };
+                return if matches!(error, ReadError::Database(_)) {
+                    SendOutcome::Failed
+                } else {
+                    SendOutcome::NotHere
+                };
             }
         };
         let how = How { pace: Some(pace), recovered: kept.recovered };
         match self.push(to, &chunk, &kept.dots, how).await {
-            Ok(bytes) => Sent::Stored(bytes),
+            Ok(bytes) => SendOutcome::Stored(bytes),
             Err(error) => {
                 debug!(chunk = %id, peer = %to, %error, "a peer did not accept a chunk");
-                Sent::Failed
+                SendOutcome::Failed
             }
         }
     }
 
     /// Fetches a chunk that should be here from one of `from`, else from whoever has it, and stores it
     /// under the references that are known here. Returns the answer for the replicator.
-    pub async fn restore(&self, id: ChunkId, from: &[NodeId]) -> Done {
+    pub async fn restore(&self, id: ChunkId, from: &[NodeId]) -> ActionOutcome {
         let store = &self.handles.store;
         let local = match store.chunks().for_repair(&id) {
             Ok(local) if !(store.disks().has_outage() && self.is_full().await) => local,
@@ -212,22 +216,22 @@ impl Chunks {
         let _share = self.shared.background.take(self.shared.unknown_bytes).await;
         // An upload may have stored it since, and no other node need have a copy.
         if let Ok(true) = self.handles.store.chunks().adopt(id, &[]).await {
-            return Done::Fetched(Some(0));
+            return ActionOutcome::Fetched(Some(0));
         }
         let known = from.iter().filter(|node| **node != self.me()).map(|node| (*node, None)).collect();
         let chunk = match self.gather(id, known, Pace::Full).await {
             Ok(chunk) => chunk,
             Err(error) => {
                 debug!(chunk = %id, %error, "a lost chunk was not found");
-                return Done::Fetched(None);
+                return ActionOutcome::Fetched(None);
             }
         };
         let bytes = chunk.bytes().len() as u64;
         let stored = local.put(chunk, &[]).await;
         match stored.inspect_err(|error| warn!(chunk = %id, %error, "could not store a refetched chunk")) {
-            Ok(()) => Done::Fetched(Some(bytes)),
-            Err(WriteError::DiskFull { .. } | WriteError::AtCapacity { .. }) => Done::NoRoom,
-            Err(_) => Done::Fetched(None),
+            Ok(()) => ActionOutcome::Fetched(Some(bytes)),
+            Err(WriteError::DiskFull { .. } | WriteError::AtCapacity { .. }) => ActionOutcome::NoRoom,
+            Err(_) => ActionOutcome::Fetched(None),
         }
     }
 
@@ -253,13 +257,13 @@ impl Chunks {
 }
 
 /// The answer for a chunk that cannot be stored here, given its holders. A failed query does not prove that it is lost.
-fn without_room(id: ChunkId, holders: Result<Vec<Vec<Holder>>, ReadError>) -> Done {
+fn without_room(id: ChunkId, holders: Result<Vec<Vec<Holder>>, ReadError>) -> ActionOutcome {
     match holders {
-        Ok(holders) if retrieval::is_readable(&holders.concat()) => Done::NoRoom,
-        Ok(_) => Done::Fetched(None),
+        Ok(holders) if retrieval::is_readable(&holders.concat()) => ActionOutcome::NoRoom,
+        Ok(_) => ActionOutcome::Fetched(None),
         Err(error) => {
             warn!(chunk = %id, %error, "could not look up the holders of a missing chunk, and will try again");
-            Done::NoRoom
+            ActionOutcome::NoRoom
         }
     }
 }
@@ -273,7 +277,7 @@ mod tests {
     #[test]
     fn only_an_answer_without_holders_makes_a_chunk_lost() {
         let id = ChunkId::of(Codec::Raw, b"a");
-        assert!(matches!(without_room(id, Ok(vec![Vec::new()])), Done::Fetched(None)));
-        assert!(matches!(without_room(id, Err(ReadError::Missing(id))), Done::NoRoom));
+        assert!(matches!(without_room(id, Ok(vec![Vec::new()])), ActionOutcome::Fetched(None)));
+        assert!(matches!(without_room(id, Err(ReadError::Missing(id))), ActionOutcome::NoRoom));
     }
 }

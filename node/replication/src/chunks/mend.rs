@@ -6,7 +6,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use kepler_chunks::coding::codec;
-use kepler_chunks::replicator::Sent;
+use kepler_chunks::replicator::SendOutcome;
 use kepler_chunks::throttle::Pace;
 use kepler_net::swarm::How;
 use kepler_store::{Entry, Kept, ReadError};
@@ -26,7 +26,7 @@ pub(super) const CHUNKS_IN_MEMORY: u64 = 2;
 #[derive(Debug)]
 pub struct Mended {
     /// One for each target.
-    pub sent: Vec<Sent>,
+    pub sent: Vec<SendOutcome>,
     /// Local pieces that could not be read. The caller has them checked and quarantined.
     pub suspects: Vec<ChunkId>,
 }
@@ -70,15 +70,15 @@ impl Chunks {
             Ok(pieces) => Local::of(&pieces),
             Err(error) => {
                 warn!(%chunk, %error, "could not read references");
-                return for_all(Sent::Failed);
+                return for_all(SendOutcome::Failed);
             }
         };
-        let Some(local) = local else { return for_all(Sent::NotHere) };
+        let Some(local) = local else { return for_all(SendOutcome::NotHere) };
         let adopting = targets.iter().map(async |target| match holders.contains(target) {
             true => self.add_references(target.0, target.1, &local.dots).await,
             false => None,
         });
-        let adopted: Vec<Option<Sent>> = join_all(adopting).await;
+        let adopted: Vec<Option<SendOutcome>> = join_all(adopting).await;
         let lacking = targets.iter().zip(&adopted).filter(|(_, sent)| sent.is_none());
         let wanted: BTreeSet<ChunkId> = lacking.map(|((_, piece), _)| *piece).collect();
         if wanted.is_empty() {
@@ -93,7 +93,7 @@ impl Chunks {
             targets.iter().zip(adopted).map(async |((to, id), sent)| match (sent, pieces.get(id)) {
                 (Some(sent), _) => sent,
                 (None, Some(piece)) => self.store_piece(*to, piece, &local.dots, local.recovered, pace).await,
-                (None, None) => Sent::Failed,
+                (None, None) => SendOutcome::Failed,
             });
         Mended { sent: join_all(storing).await, suspects }
     }
@@ -104,16 +104,21 @@ impl Chunks {
     }
 
     /// Has `node` verify a piece that it holds, and add references to it. `None` if it needs the bytes after all.
-    pub(super) async fn add_references(&self, node: NodeId, piece: ChunkId, dots: &[Dot]) -> Option<Sent> {
+    pub(super) async fn add_references(
+        &self,
+        node: NodeId,
+        piece: ChunkId,
+        dots: &[Dot],
+    ) -> Option<SendOutcome> {
         let adopted = match node == self.handles.me {
             true => Ok(matches!(self.handles.store.chunks().adopt(piece, dots).await, Ok(true))),
             false => self.handles.swarm.adopt(node, piece, dots).await,
         };
         match adopted {
-            Ok(is_held) => is_held.then_some(Sent::Stored(0)),
+            Ok(is_held) => is_held.then_some(SendOutcome::Stored(0)),
             Err(error) => {
                 debug!(chunk = %piece, peer = %node, %error, "a peer did not accept references");
-                Some(Sent::Failed)
+                Some(SendOutcome::Failed)
             }
         }
     }
@@ -170,7 +175,7 @@ impl Chunks {
         dots: &[Dot],
         recovered: bool,
         pace: Pace,
-    ) -> Sent {
+    ) -> SendOutcome {
         let stored = if to == self.handles.me {
             let entry = Entry { chunk: piece.clone(), dots: dots.to_vec(), recovered };
             let storing = async {
@@ -185,9 +190,9 @@ impl Chunks {
         stored.map_or_else(
             |error| {
                 debug!(chunk = %piece.id(), peer = %to, %error, "an owner did not accept its piece");
-                Sent::Failed
+                SendOutcome::Failed
             },
-            Sent::Stored,
+            SendOutcome::Stored,
         )
     }
 }

@@ -12,7 +12,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use kepler_api::{Durability, LinkInfo};
 use kepler_chunks::coding::codec;
-use kepler_chunks::replicator::Sent;
+use kepler_chunks::replicator::SendOutcome;
 use kepler_chunks::throttle::Pace;
 use kepler_chunks::write::{Answer, ChunkWrite, Failure, Request, Step, Terms};
 use kepler_net::swarm::{PeerError, Refusal};
@@ -29,7 +29,7 @@ use tracing::debug;
 use super::forward::Role;
 use super::mend::encode;
 use super::send::Phase;
-use super::{Chunks, PLACEMENT_DEADLINE, PlaceError, Placed, Source, Unavailable};
+use super::{Chunks, PLACEMENT_DEADLINE, PlaceError, PlacedChunk, Source, Unavailable};
 use crate::Share;
 
 /// A copy to a straggler is left to the queue when its link has moved nothing for this long.
@@ -74,7 +74,7 @@ impl Chunks {
         dot: Dot,
         durability: Durability,
         within: Duration,
-    ) -> Result<Placed, PlaceError> {
+    ) -> Result<PlacedChunk, PlaceError> {
         self.write(source, None, dot, durability, Some(within)).await
     }
 
@@ -89,7 +89,7 @@ impl Chunks {
         dot: Dot,
         durability: Durability,
         within: Duration,
-    ) -> Result<Placed, PlaceError> {
+    ) -> Result<PlacedChunk, PlaceError> {
         self.write(source, Some(size as u64), dot, durability, Some(within)).await
     }
 
@@ -118,7 +118,7 @@ impl Chunks {
         dot: Dot,
         durability: Durability,
         within: Option<Duration>,
-    ) -> BoxFuture<'_, Result<Placed, PlaceError>> {
+    ) -> BoxFuture<'_, Result<PlacedChunk, PlaceError>> {
         if within.is_some() {
             self.handles.swarm.throttle().serves_client();
         }
@@ -146,7 +146,7 @@ impl Chunks {
 }
 
 impl Placing<'_> {
-    async fn run(mut self) -> Result<Placed, PlaceError> {
+    async fn run(mut self) -> Result<PlacedChunk, PlaceError> {
         let chunks = self.chunks;
         loop {
             match chunks.with_cluster(|cluster| self.machine.poll(cluster)) {
@@ -204,7 +204,11 @@ impl Placing<'_> {
         let task = self.chunks.handles.tasks.spawn(async move {
             if is_background && let Source::Chunk(shard) = &piece {
                 let sent = Box::pin(chunks.store_piece(node, shard, &[dot], false, Pace::Full)).await;
-                return Ok(if matches!(sent, Sent::Stored(_)) { Answer::Stored } else { Answer::Failed });
+                return Ok(if matches!(sent, SendOutcome::Stored(_)) {
+                    Answer::Stored
+                } else {
+                    Answer::Failed
+                });
             }
             chunks.send_piece(node, piece, dot, role, &phase).await.map(|()| Answer::Stored)
         });

@@ -11,9 +11,11 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use kepler_chunks::coding::codec;
 use kepler_chunks::coding::codec::DecodeError;
-use kepler_chunks::retrieval::{Answer, Holder, Request, Retrieval, Step, Wanted, lacks_shards, piece_bytes};
+use kepler_chunks::retrieval::{
+    Answer, Holder, ReadTarget, Request, Retrieval, Step, lacks_shards, piece_bytes,
+};
 use kepler_chunks::throttle::Pace;
-use kepler_chunks::upload::Owed;
+use kepler_chunks::upload::OwedCopy;
 use kepler_net::swarm::Part;
 use kepler_types::chunk::{Chunk, ChunkId, Codec, SMALL_BYTES};
 use kepler_types::link::{Direction, Link};
@@ -139,7 +141,7 @@ impl Chunks {
             Codec::DagPb => SMALL_BYTES as u64,
         });
         let wanted =
-            Wanted { chunk: id, size, part: options.part.clone(), is_background: options.pace.is_some() };
+            ReadTarget { chunk: id, size, part: options.part.clone(), is_background: options.pace.is_some() };
         let machine = self.with_cluster(|cluster| Retrieval::new(cluster, wanted, known));
         let (work, replies, suspects, replaces_copy) = Default::default();
         Reading { chunks: self, id, options, machine, work, replies, suspects, replaces_copy }.run().boxed()
@@ -314,7 +316,8 @@ impl Reading<'_> {
         if !owed.is_empty()
             && let Ok(permit) = chunks.shared.repairs.clone().try_acquire_owned()
         {
-            let rows: Vec<Owed> = owed.into_iter().map(|target| Owed { chunk: id, target, dot }).collect();
+            let rows: Vec<OwedCopy> =
+                owed.into_iter().map(|target| OwedCopy { chunk: id, target, dot }).collect();
             let store = store.clone();
             chunks.handles.tasks.spawn(async move {
                 let _permit = permit;

@@ -4,15 +4,15 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
 use kepler_api::Durability;
-use kepler_chunks::coding::inspection::Found;
+use kepler_chunks::coding::inspection::FoundPieces;
 use kepler_chunks::coding::is_codable;
-use kepler_chunks::reference::{Attempt, Referred};
+use kepler_chunks::reference::{Attempt, ReferencedPieces};
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Scheme, Shard};
 use kepler_types::version::Dot;
 
-use super::{Chunks, HOLDERS_WITHIN, Placed};
+use super::{Chunks, HOLDERS_WITHIN, PlacedChunk};
 use crate::Handles;
 
 impl Chunks {
@@ -23,7 +23,7 @@ impl Chunks {
         leaves: &[(ChunkId, usize)],
         dot: Dot,
         durability: Durability,
-    ) -> Vec<Option<Placed>> {
+    ) -> Vec<Option<PlacedChunk>> {
         let (mut placed, mut silent) = (vec![None; leaves.len()], BTreeSet::new());
         for attempt in self.with_cluster(|cluster| Attempt::all(cluster, durability)) {
             let may_have =
@@ -56,13 +56,13 @@ impl Chunks {
         }
         // A stand-in may hold the rest. Its full owner would refuse the shard at every retry, after the chunk was encoded.
         let Ok(found) = self.pieces(&[id], HOLDERS_WITHIN).await else { return false };
-        let found = Found { chunk: id, pieces: found.concat() };
+        let found = FoundPieces { chunk: id, pieces: found.concat() };
         let referring = found.holders().into_iter().map(async |node| {
             let pieces = self.refer_at(node, vec![id], Some(scheme), dot).await.unwrap_or_default();
             pieces.concat().into_iter().map(|piece| (node, piece)).collect::<Vec<_>>()
         });
         found.has_stripe(scheme)
-            && Found { chunk: id, pieces: join_all(referring).await.concat() }.has_stripe(scheme)
+            && FoundPieces { chunk: id, pieces: join_all(referring).await.concat() }.has_stripe(scheme)
     }
 
     /// Asks the targets of all `ids`, with one request to each node. Nodes that were `silent` are not waited for again.
@@ -73,7 +73,7 @@ impl Chunks {
         dot: Dot,
         durability: Durability,
         silent: &mut BTreeSet<NodeId>,
-    ) -> Vec<Vec<Referred>> {
+    ) -> Vec<Vec<ReferencedPieces>> {
         let mut asked: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
         for (at, id) in ids.iter().enumerate() {
             for node in self.with_cluster(|cluster| attempt.targets(cluster, *id, durability)) {

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kepler_base::telemetry::{Direction, Purpose};
-use kepler_chunks::replicator::Sent;
+use kepler_chunks::replicator::SendOutcome;
 use kepler_net::swarm::{PeerError, Ticket};
 use kepler_types::chunk::{Chunk, ChunkId, SMALL_BYTES};
 use kepler_types::link;
@@ -43,8 +43,8 @@ impl Chunks {
         let mut intact = Vec::new();
         for shard in self.refer_at(node, vec![id], Some(scheme), dot).await?.pop()? {
             match self.add_references(node, id.piece(shard), &[]).await {
-                Some(Sent::Stored(_)) => intact.extend(shard),
-                Some(Sent::NotHere | Sent::Failed) => return None,
+                Some(SendOutcome::Stored(_)) => intact.extend(shard),
+                Some(SendOutcome::NotHere | SendOutcome::Failed) => return None,
                 None => {}
             }
         }

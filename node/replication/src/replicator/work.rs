@@ -9,11 +9,11 @@ use futures::{StreamExt as _, stream};
 use kepler_base::tasks::Reporter;
 use kepler_chunks::replicator;
 use kepler_chunks::replicator::holding::Need;
-use kepler_chunks::replicator::message::{Answer, Inspected, Vouch};
-use kepler_chunks::replicator::rules::{GcGrace, Kept};
+use kepler_chunks::replicator::message::{Answer, StripeReport, Vouch};
+use kepler_chunks::replicator::rules::{GcGrace, KeepReason};
 use kepler_chunks::replicator::sums::{Cuts, PassScope};
 use kepler_chunks::replicator::{
-    Action, ActionId, Done, Input, Rechecked, Scrubbed, Sent, Unreachable, rules,
+    Action, ActionId, ActionOutcome, Input, RecheckReport, ScrubReport, SendOutcome, Unreachable, rules,
 };
 use kepler_net::swarm;
 use kepler_store::{Looked, ReadError, Unreadable};
@@ -72,7 +72,11 @@ impl Worker {
             noted.await;
             let may_prune = may_prune && worker.ready() && !worker.breaker();
             let sums = worker.handles.store.holdings().sums(cuts, worker.gc_grace, may_prune).await;
-            Done::Summed(or_warn(sums.map(Some), "could not update the inventory: reading all chunks", None))
+            ActionOutcome::Summed(or_warn(
+                sums.map(Some),
+                "could not update the inventory: reading all chunks",
+                None,
+            ))
         });
     }
 
@@ -94,7 +98,7 @@ impl Worker {
                 .beside_clients(worker.handles.store.holdings().page(scope, after))
                 .await;
             worker.inventory.report(page.as_ref().map(drop));
-            Done::Page(page.ok())
+            ActionOutcome::Page(page.ok())
         });
     }
 
@@ -119,27 +123,27 @@ impl Worker {
                     let looked = worker.handles.store.holdings().look(items).await;
                     // Where nothing can be looked up, nothing is said to be here.
                     let nothing = vec![replicator::message::Holds::NotMine; asked];
-                    Done::Looked(or_warn(looked, "could not look up chunks for a peer", nothing))
+                    ActionOutcome::Looked(or_warn(looked, "could not look up chunks for a peer", nothing))
                 });
             }
             Action::Promise { id, vouches } => self.start(id, async move {
                 let promises = vouches.into_iter().map(|vouch| worker.promise(vouch));
-                Done::Promised(stream::iter(promises).buffered(PROMISED_AT_ONCE).collect().await)
+                ActionOutcome::Promised(stream::iter(promises).buffered(PROMISED_AT_ONCE).collect().await)
             }),
             Action::References { id, chunks } => self.start(id, async move {
                 let kept = worker.handles.store.references().kept(chunks).await;
                 let kept = or_warn(kept, "could not read references", Vec::new());
-                Done::References(kept.into_iter().map(|kept| kept.map(|kept| kept.dots)).collect())
+                ActionOutcome::References(kept.into_iter().map(|kept| kept.map(|kept| kept.dots)).collect())
             }),
             Action::Send { chunks, to, pace } => {
                 self.spawn(async move {
                     let sent =
                         worker.chunks.send(chunks.iter().map(|(_, chunk)| *chunk).collect(), to, pace).await;
                     for ((id, chunk), sent) in chunks.into_iter().zip(sent) {
-                        if sent == Sent::NotHere {
+                        if sent == SendOutcome::NotHere {
                             worker.set_aside(chunk, Unreadable::Stays).await;
                         }
-                        worker.tell(Input::Done { id, done: Done::Sent(sent) });
+                        worker.tell(Input::Done { id, done: ActionOutcome::Sent(sent) });
                     }
                 });
             }
@@ -151,7 +155,11 @@ impl Worker {
                 let released = store.release().delete(claim.chunk, move |facts, now| {
                     rules::release(&claim, facts, now, worker.breaker())
                 });
-                Done::Released(or_warn(released.await, "could not release a chunk", Err(Kept::Gone)))
+                ActionOutcome::Released(or_warn(
+                    released.await,
+                    "could not release a chunk",
+                    Err(KeepReason::Gone),
+                ))
             }),
             Action::Collect { id, chunks } => self.start(id, async move {
                 let store = worker.handles.store.clone();
@@ -159,41 +167,43 @@ impl Worker {
                     rules::collect(facts, now, worker.gc_grace, worker.ready(), worker.breaker())
                 });
                 let (chunks, bytes) = or_warn(collected.await, "could not collect chunks", (0, 0));
-                Done::Collected { chunks, bytes }
+                ActionOutcome::Collected { chunks, bytes }
             }),
-            Action::Refer { id } => self.start(id, async move { Done::Referred(worker.refer().await) }),
+            Action::Refer { id } => {
+                self.start(id, async move { ActionOutcome::Referred(worker.refer().await) })
+            }
             Action::Recount { id } => self.start(id, async move {
                 worker.recount().await;
-                Done::Recounted
+                ActionOutcome::Recounted
             }),
             Action::Search { id, members } => {
-                self.start(id, async move { Done::Searched(worker.search(members).await) })
+                self.start(id, async move { ActionOutcome::Searched(worker.search(members).await) })
             }
             Action::SetAside { chunk } => {
                 self.spawn(async move { worker.set_aside(chunk, Unreadable::SetAside).await })
             }
             Action::Recheck { id, after } => self.start(id, async move {
                 let rechecked = worker.handles.store.scrubber().recheck(after).await;
-                let retry = Rechecked { unreadable: 1, ..Rechecked::default() };
-                Done::Rechecked(or_warn(rechecked, "could not try unreadable chunks again", retry))
+                let retry = RecheckReport { unreadable: 1, ..RecheckReport::default() };
+                ActionOutcome::Rechecked(or_warn(rechecked, "could not try unreadable chunks again", retry))
             }),
             Action::Rebuild { shard } => self.spawn(async move { worker.chunks.rebuild(shard).await }),
             Action::Scrub { id, restart, limit } => {
-                self.start(id, async move { Done::Scrubbed(worker.scrub(restart, limit).await) });
+                self.start(id, async move { ActionOutcome::Scrubbed(worker.scrub(restart, limit).await) });
             }
             Action::Inspect { id, chunks } => self.start(id, async move {
                 let is_full = worker.chunks.is_full().await;
                 let pieces = worker.handles.store.holdings().survey(chunks).await;
                 let awaits_disk = worker.handles.store.disks().repair_wait().map(|_| true);
-                let inspected = pieces.map(|pieces| Some(Inspected { pieces, is_full, awaits_disk }));
-                Done::Inspected(or_warn(inspected, "could not look up shards", None))
+                let inspected = pieces.map(|pieces| Some(StripeReport { pieces, is_full, awaits_disk }));
+                ActionOutcome::Inspected(or_warn(inspected, "could not look up shards", None))
             }),
             Action::Mend { id, chunk, holders, targets, pace } => self.start(id, async move {
                 let mended = worker.chunks.mend(chunk, &holders, &targets, pace).await;
                 for piece in mended.suspects {
                     worker.set_aside(piece, Unreadable::Stays).await;
                 }
-                Done::Mended(mended.sent)
+                ActionOutcome::Mended(mended.sent)
             }),
             // Carried out by who owns the machine.
             Action::Sum { .. } | Action::Page { .. } | Action::Note(_) | Action::Answer { .. } => {}
@@ -207,11 +217,15 @@ impl Worker {
     }
 
     /// Fetches a chunk that should be here. After a failure the answer says whether a version needs it.
-    async fn fetch(&self, chunk: ChunkId, from: &[NodeId]) -> Done {
+    async fn fetch(&self, chunk: ChunkId, from: &[NodeId]) -> ActionOutcome {
         match self.chunks.restore(chunk, from).await {
-            Done::Fetched(None) => {
+            ActionOutcome::Fetched(None) => {
                 let need = self.handles.store.references().need(chunk).await;
-                Done::not_fetched(or_warn(need, "could not look up the references of a chunk", Need::Version))
+                ActionOutcome::not_fetched(or_warn(
+                    need,
+                    "could not look up the references of a chunk",
+                    Need::Version,
+                ))
             }
             done => done,
         }
@@ -256,7 +270,7 @@ impl Worker {
         }
     }
 
-    async fn scrub(&self, restart: bool, limit: usize) -> Scrubbed {
+    async fn scrub(&self, restart: bool, limit: usize) -> ScrubReport {
         match self.handles.store.scrubber().scrub(restart, limit).await {
             Ok(step) => {
                 for id in &step.bad {
@@ -272,7 +286,7 @@ impl Worker {
                     self.drifted.inc_by(step.drifted);
                 }
                 self.scrubs.succeeded();
-                Scrubbed {
+                ScrubReport {
                     checked: step.checked,
                     bad: step.bad,
                     untried: step.untried,
@@ -281,12 +295,12 @@ impl Worker {
             }
             Err(error) => {
                 self.scrubs.failed(&error);
-                Scrubbed::default()
+                ScrubReport::default()
             }
         }
     }
 
-    fn start(&self, id: ActionId, work: impl Future<Output = Done> + Send + 'static) {
+    fn start(&self, id: ActionId, work: impl Future<Output = ActionOutcome> + Send + 'static) {
         let worker = self.clone();
         self.spawn(async move { worker.tell(Input::Done { id, done: work.await }) });
     }

@@ -8,7 +8,7 @@ use kepler_backup::hold::Watch;
 use kepler_backup::schedule::{Backup, State};
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_records::history::snapshot::{Snapshot, SnapshotId};
-use kepler_types::record::{self, Stored};
+use kepler_types::record::{self, StoredRecord};
 use kepler_types::time::UnixMillis;
 use tracing::warn;
 
@@ -37,7 +37,8 @@ impl HoldSweeper {
         let Backups { handles, names, records, .. } = &*self.backups;
         // After a failure the watches start over, because without a majority no runner can renew its lease.
         let mut earlier = std::mem::take(&mut self.watches);
-        for Stored { key: id, value: snapshot, .. } in records.scan_prefix::<Snapshot>(LABELS).await?.records
+        for StoredRecord { key: id, value: snapshot, .. } in
+            records.scan_prefix::<Snapshot>(LABELS).await?.records
         {
             if !snapshot.is_for_backup || !names.looks_after(&record::name_of::<Snapshot>(&id)?) {
                 continue;

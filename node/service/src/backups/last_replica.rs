@@ -18,14 +18,14 @@ use anyhow::ensure;
 use kepler_api::HealthProblem;
 use kepler_api::wire::MAX_CHUNKS;
 use kepler_backup::io::{self, Error};
-use kepler_backup::last_replica::{Pacing, Repairs, Searched};
+use kepler_backup::last_replica::{Repairs, SearchOutcome, SearchSchedule};
 use kepler_backup::repository::Repository;
 use kepler_backup::schedule::{Backup, State};
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_chunks::retrieval;
 use kepler_replication::chunks::HOLDERS_WITHIN;
-use kepler_types::record::{self, Stored};
+use kepler_types::record::{self, StoredRecord};
 
 use self::losses::{LossWatch, Losses};
 use self::search::Search;
@@ -50,7 +50,7 @@ pub struct LastReplica {
     backups: Arc<Backups>,
     watch: LossWatch,
     /// By the id of the backup.
-    pacings: BTreeMap<u64, Pacing>,
+    pacings: BTreeMap<u64, SearchSchedule>,
     /// The most chunk ids that a search remembers.
     most_remembered: usize,
 }
@@ -87,7 +87,7 @@ impl LastReplica {
     /// Adds the references that an interrupted search has left out, and deletes old records.
     async fn tidy(&self) -> Result<(), WriteError> {
         let Backups { handles, names, records, procedures, .. } = &*self.backups;
-        for Stored { key, value, .. } in records.scan::<Repairs>().await?.records {
+        for StoredRecord { key, value, .. } in records.scan::<Repairs>().await?.records {
             let looks_after = names.looks_after(&record::name_of::<Repairs>(&key)?);
             match value.unfinished_on {
                 Some(node) if node == handles.me || looks_after && !names.is_reachable(&node) => {
@@ -106,7 +106,7 @@ impl LastReplica {
     }
 
     /// Searches one backup. An error means that its repository could not be opened.
-    async fn search(&self, own: Own, losses: &Losses) -> io::Result<Searched> {
+    async fn search(&self, own: Own, losses: &Losses) -> io::Result<SearchOutcome> {
         let backups = self.backups.clone();
         let watch = self.watch.clone();
         let reported = losses.listed.clone();

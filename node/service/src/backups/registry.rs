@@ -8,13 +8,13 @@ use kepler_api::{
 };
 use kepler_backup::format::Id;
 use kepler_backup::io;
-use kepler_backup::schedule::{Backup, Restored, State};
+use kepler_backup::schedule::{Backup, RestoredRepository, State};
 use kepler_backup::target::Target;
 use kepler_base::clock::wall_clock;
 use kepler_records::history::Folder;
 use kepler_types::level;
 use kepler_types::node_id::NodeId;
-use kepler_types::record::Stored;
+use kepler_types::record::StoredRecord;
 use tracing::info;
 
 use super::{Backups, failed, options};
@@ -95,13 +95,13 @@ impl Backups {
     /// Permits this cluster to continue a repository that it has restored.
     pub(super) async fn note_restored(&self, repository: Id) -> io::Result<()> {
         if !self.has_restored(repository).await? {
-            self.records.put(&repository, &Restored, Durability::Quorum).await.map_err(failed)?;
+            self.records.put(&repository, &RestoredRepository, Durability::Quorum).await.map_err(failed)?;
         }
         Ok(())
     }
 
     pub(super) async fn has_restored(&self, repository: Id) -> io::Result<bool> {
-        Ok(self.records.get::<Restored>(&repository).await.map_err(failed)?.is_some())
+        Ok(self.records.get::<RestoredRepository>(&repository).await.map_err(failed)?.is_some())
     }
 
     /// Forgets a backup. Its repository stays as it is.
@@ -117,7 +117,9 @@ impl Backups {
 
     /// Deletes the state of a removed backup, unless the repository's next backup must learn of damage from it.
     async fn forget_state(&self, id: u64) -> Result<(), WriteError> {
-        let Some(Stored { value: state, .. }) = self.records.get::<State>(&id).await? else { return Ok(()) };
+        let Some(StoredRecord { value: state, .. }) = self.records.get::<State>(&id).await? else {
+            return Ok(());
+        };
         if let Some(repository) = state.repository {
             for older in self.removed_states(repository).await? {
                 if older.key != id {
@@ -132,7 +134,7 @@ impl Backups {
     }
 
     /// The states that removed backups of a repository have left.
-    pub(super) async fn removed_states(&self, repository: Id) -> Result<Vec<Stored<State>>, ReadError> {
+    pub(super) async fn removed_states(&self, repository: Id) -> Result<Vec<StoredRecord<State>>, ReadError> {
         let mut states = self.records.scan::<State>().await?.records;
         let backups = self.records.scan::<Backup>().await?.records;
         states.retain(|state| state.value.repository == Some(repository));
@@ -226,7 +228,7 @@ pub async fn problems(records: &Records) -> Result<(Option<usize>, Vec<HealthPro
 /// The backups in this node's catalog.
 pub(super) async fn local(records: &Records) -> Result<Vec<(String, Backup, State)>, ReadError> {
     let mut all = Vec::new();
-    for Stored { key, value, .. } in records.scan::<Backup>().await?.records {
+    for StoredRecord { key, value, .. } in records.scan::<Backup>().await?.records {
         let state = records.get_local(&value.id).await?.map(|stored| stored.value).unwrap_or_default();
         all.push((key, value, state));
     }

@@ -10,8 +10,8 @@ use futures::TryStreamExt as _;
 use kepler_api::Durability;
 use kepler_backup::format::Id;
 use kepler_backup::io::{Error, Result};
-use kepler_backup::restore::{File, Reading};
-use kepler_chunks::upload::Owed;
+use kepler_backup::restore::{File, SnapshotReader};
+use kepler_chunks::upload::OwedCopy;
 use kepler_replication::chunks::{PLACEMENT_DEADLINE, Source};
 use kepler_types::chunk::{Chunk, ChunkId, Codec, MAX_CHUNK_BYTES};
 use kepler_types::file_meta::FileMeta;
@@ -58,7 +58,7 @@ struct Repair<'a, 'r> {
     returned: &'a mut Returned,
     version: &'a Version,
     content: &'a Content,
-    reading: &'a mut Reading<'r>,
+    reading: &'a mut SnapshotReader<'r>,
     /// The leaves that the file has in the backup.
     blobs: Vec<Leaf>,
     /// The blob that was read last. It may span several of the stored file's leaves.
@@ -69,7 +69,7 @@ impl Repairer<'_> {
     /// Makes `version` readable if it has the content of `file`. [`Error::Damaged`] concerns only this file.
     pub async fn repair(
         self,
-        reading: &mut Reading<'_>,
+        reading: &mut SnapshotReader<'_>,
         version: &Version,
         file: &File,
         only_blob: Option<Bytes>,
@@ -118,7 +118,8 @@ impl Repairer<'_> {
         let placed = placed.map_err(|error| {
             failed(anyhow::Error::new(WriteError::from(error)).context(format!("repair {}", version.name)))
         })?;
-        let owed: Vec<Owed> = placed.owed.into_iter().map(|target| Owed { chunk: id, target, dot }).collect();
+        let owed: Vec<OwedCopy> =
+            placed.owed.into_iter().map(|target| OwedCopy { chunk: id, target, dot }).collect();
         if !owed.is_empty() {
             self.backups.handles.store.queue().enqueue(owed).await.map_err(failed)?;
         }
@@ -240,13 +241,13 @@ impl Repair<'_, '_> {
 }
 
 /// Whether a stored file consists of the backup's blobs. It reads nothing.
-pub(super) fn has_same_root(reading: &Reading<'_>, version: &Version, file: &File) -> bool {
+pub(super) fn has_same_root(reading: &SnapshotReader<'_>, version: &Version, file: &File) -> bool {
     let Some(content) = &version.content else { return false };
     blobs_of(reading, file, &[]).is_ok_and(|blobs| manifest_of(&blobs, content.root).is_some())
 }
 
 /// The leaves of a file in the backup, at least one. The `stored` chunks give the lengths that a damaged index lacks.
-fn blobs_of(reading: &Reading<'_>, file: &File, stored: &[(ChunkId, u64)]) -> Result<Vec<Leaf>> {
+fn blobs_of(reading: &SnapshotReader<'_>, file: &File, stored: &[(ChunkId, u64)]) -> Result<Vec<Leaf>> {
     let mut blobs = Vec::with_capacity(file.content.len());
     for (number, blob) in file.content.iter().enumerate() {
         let id = ChunkId::from_digest(Codec::Raw, blob.0);

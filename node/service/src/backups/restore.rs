@@ -19,7 +19,7 @@ use futures::Stream;
 use kepler_api::{BackupRestoreEvent, BackupSnapshotRestore, SkippedFile};
 use kepler_backup::io::{Error, Result};
 use kepler_backup::repository::Repository;
-use kepler_backup::restore::{Reading, Selection, Wanted};
+use kepler_backup::restore::{Selection, SnapshotReader, SnapshotSelector};
 use kepler_types::access::CallerId;
 
 use self::files::{Files, Rules};
@@ -127,19 +127,19 @@ impl Restoring {
     }
 
     /// Whether this cluster takes the place of a lost one.
-    fn rebuilds_cluster(&self, reading: &Reading<'_>) -> bool {
+    fn rebuilds_cluster(&self, reading: &SnapshotReader<'_>) -> bool {
         self.selection.is_whole() && !reading.snapshot.own
     }
 
     /// Chooses the snapshot, and reports what it is known to lack.
-    async fn open_snapshot<'a>(&mut self, repository: &'a Repository<'a>) -> Result<Reading<'a>> {
+    async fn open_snapshot<'a>(&mut self, repository: &'a Repository<'a>) -> Result<SnapshotReader<'a>> {
         let Self { request, report, .. } = self;
         let wanted = match &request.snapshot {
-            Some(digits) => Wanted::Id(digits),
-            None if request.from.secrets.is_none() => Wanted::Newest,
-            None => Wanted::NewestUnlessHiding,
+            Some(digits) => SnapshotSelector::Id(digits),
+            None if request.from.secrets.is_none() => SnapshotSelector::Newest,
+            None => SnapshotSelector::NewestUnlessHiding,
         };
-        let reading = Reading::open(repository, wanted).await?;
+        let reading = SnapshotReader::open(repository, wanted).await?;
         report.total.snapshot.clone_from(&reading.snapshot.id);
         report.total.time = reading.snapshot.time;
         for SkippedFile { name, problem } in &reading.doubts {
@@ -161,7 +161,7 @@ impl Restoring {
     }
 
     /// The settings to restore, which may be none.
-    async fn read_settings(&mut self, reading: &mut Reading<'_>) -> Result<Settings> {
+    async fn read_settings(&mut self, reading: &mut SnapshotReader<'_>) -> Result<Settings> {
         let mut settings = Settings::default();
         if !self.selection.is_whole() {
             return Ok(settings);
@@ -191,7 +191,7 @@ impl Restoring {
 
     async fn restore_files(
         &mut self,
-        reading: &mut Reading<'_>,
+        reading: &mut SnapshotReader<'_>,
         settings: &Settings,
         returned: &mut Returned,
     ) -> Result<()> {

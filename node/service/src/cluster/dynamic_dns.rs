@@ -13,7 +13,7 @@ use kepler_api::{FollowStatus, HealthProblem, HealthStatus, NewFollow, ProblemKi
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_offsite::webhook::{self, dynamic_dns};
-use kepler_records::dynamic_dns::{Claimant, FollowSettings, Following, UpdateFailure};
+use kepler_records::dynamic_dns::{Claimant, DynamicDnsRecord, FollowSettings, UpdateFailure};
 use kepler_replication::Handles;
 use kepler_types::node_id::NodeId;
 use kepler_types::record::Singleton;
@@ -57,20 +57,20 @@ impl DynamicDns {
         if let Some(name) = https_name {
             self.check_movable(&name, &new.nodes).map_err(invalid)?;
         }
-        self.names.requires(Following::LEVEL).await?;
+        self.names.requires(DynamicDnsRecord::LEVEL).await?;
         let sealed_url = self.keys.seal(url.as_bytes()).await?;
         let settings = FollowSettings { sealed_url, provider, nodes: new.nodes, every_secs };
-        let replace = move |stored: Option<Following>| match stored {
+        let replace = move |stored: Option<DynamicDnsRecord>| match stored {
             // A node has begun its update between the two writes of this change.
             Some(stored) if stored.settings == settings => Some(stored),
-            _ => Some(Following::new(settings.clone())),
+            _ => Some(DynamicDnsRecord::new(settings.clone())),
         };
         self.procedures.change(Singleton, replace).await?;
         Ok(())
     }
 
     pub async fn stop(&self) -> Result<(), WriteError> {
-        let clear = |stored: Option<Following>| stored.map(|_| Following::default());
+        let clear = |stored: Option<DynamicDnsRecord>| stored.map(|_| DynamicDnsRecord::default());
         self.procedures.change(Singleton, clear).await.map(drop)
     }
 
@@ -150,8 +150,12 @@ pub async fn problem(handles: &Handles, records: &Records) -> Result<Option<Heal
         .map(|cause| problem.caused_by(&cause).remedy("fix the cause, then run `kepler https follow` again")))
 }
 
-async fn read(records: &Records) -> Result<Following, ReadError> {
-    Ok(records.get_local::<Following>(&Singleton).await?.map(|stored| stored.value).unwrap_or_default())
+async fn read(records: &Records) -> Result<DynamicDnsRecord, ReadError> {
+    Ok(records
+        .get_local::<DynamicDnsRecord>(&Singleton)
+        .await?
+        .map(|stored| stored.value)
+        .unwrap_or_default())
 }
 
 /// A suspect counts, so that a slow holder keeps the name.
@@ -213,7 +217,7 @@ impl Updater {
             return Ok(());
         };
         let template = keys.unseal(&following.settings.sealed_url).await?;
-        let claim = move |stored: Option<Following>| {
+        let claim = move |stored: Option<DynamicDnsRecord>| {
             [&following, &claimed].contains(&&stored?).then(|| claimed.clone())
         };
         if procedures.change(Singleton, claim).await?.is_none() {
@@ -230,7 +234,7 @@ impl Updater {
         self.record().await
     }
 
-    fn observe(&mut self, following: &Following) {
+    fn observe(&mut self, following: &DynamicDnsRecord) {
         let Handles { me, view, roster_status, swarm, store, .. } = &self.dns.handles;
         let view = view.borrow().clone();
         let may_vote = roster_status.borrow().standing().is_ok();
@@ -247,7 +251,7 @@ impl Updater {
     async fn record(&mut self) -> Result<(), WriteError> {
         let Some(EndedUpdate { id, result }) = self.unrecorded.clone() else { return Ok(()) };
         let me = self.dns.handles.me;
-        let finish = move |stored: Option<Following>| Some(stored?.finish(id, me, result.clone()));
+        let finish = move |stored: Option<DynamicDnsRecord>| Some(stored?.finish(id, me, result.clone()));
         self.dns.procedures.change(Singleton, finish).await?;
         self.unrecorded = None;
         Ok(())

@@ -13,7 +13,7 @@ use kepler_base::clock::wall_clock;
 use kepler_base::config::{Certificate, Host, PublicUrl};
 use kepler_base::tasks::Worker;
 use kepler_offsite::acme::{self, Authority};
-use kepler_records::https::{Issued, Renewal, Site};
+use kepler_records::https::{IssuedCertificate, Renewal, Site};
 use kepler_replication::Handles;
 use kepler_types::invitation::is_private_host;
 use kepler_types::level;
@@ -39,7 +39,7 @@ pub struct Served(Arc<RwLock<State>>);
 struct State {
     /// `None` while https is off.
     name: Option<String>,
-    certificate: Option<(Issued, Certificate)>,
+    certificate: Option<(IssuedCertificate, Certificate)>,
 }
 
 impl Served {
@@ -95,7 +95,7 @@ impl Https {
 
     pub(crate) async fn renew(&self) -> Result<HttpsStatus, AdminError> {
         self.names.requires(level::RENEWAL).await?;
-        let issued = self.records.get::<Issued>(&Singleton).await?.map(|stored| stored.value);
+        let issued = self.records.get::<IssuedCertificate>(&Singleton).await?.map(|stored| stored.value);
         let renew =
             move |stored: Option<Renewal>| stored.unwrap_or_default().renew(issued.as_ref(), wall_clock());
         let stored = self.records.get::<Renewal>(&Singleton).await?.map(|stored| stored.value);
@@ -153,7 +153,7 @@ impl Https {
     }
 
     /// Serves what this node's catalog has, and returns that.
-    async fn refresh(&self) -> Result<(Renewal, Option<Issued>), ReadError> {
+    async fn refresh(&self) -> Result<(Renewal, Option<IssuedCertificate>), ReadError> {
         let (renewal, issued) = read(&self.records).await?;
         let name = issued.as_ref().map_or(&renewal.site.name, |issued| &issued.name);
         // First, so that a certificate that cannot be decrypted does not open plain HTTP.
@@ -179,10 +179,11 @@ pub async fn warning(records: &Records) -> Result<Option<String>, ReadError> {
 }
 
 /// The records in this node's catalog. There is no certificate while https is off.
-async fn read(records: &Records) -> Result<(Renewal, Option<Issued>), ReadError> {
+async fn read(records: &Records) -> Result<(Renewal, Option<IssuedCertificate>), ReadError> {
     let renewal =
         records.get_local::<Renewal>(&Singleton).await?.map(|stored| stored.value).unwrap_or_default();
-    let issued = if renewal.is_enabled { records.get_local::<Issued>(&Singleton).await? } else { None };
+    let issued =
+        if renewal.is_enabled { records.get_local::<IssuedCertificate>(&Singleton).await? } else { None };
     Ok((renewal, issued.map(|stored| stored.value)))
 }
 

@@ -20,7 +20,7 @@ use kepler_types::invitation::ledger::{Entry, MAX_OPEN, NameUse};
 use kepler_types::invitation::message::{Answer, Offer, Refusal, Request, Welcome};
 use kepler_types::invitation::{Contact, Invitation, Secret, ledger};
 use kepler_types::node_id::NodeId;
-use kepler_types::record::Stored;
+use kepler_types::record::StoredRecord;
 use kepler_types::time::UnixMillis;
 use kepler_types::view::{State, View};
 use kepler_types::{invitation, record};
@@ -220,14 +220,14 @@ impl Invitations {
     }
 
     /// The record under a key, unless the access key that made it has ended or is no admin any more.
-    async fn standing(&self, key: &String) -> Result<Option<Stored<Entry>>, ReadError> {
+    async fn standing(&self, key: &String) -> Result<Option<StoredRecord<Entry>>, ReadError> {
         let Some(stored) = self.records.get::<Entry>(key).await? else { return Ok(None) };
         // This node may have missed the end of that key.
         self.names.sync().await?;
         Ok(self.keys.is_still_admin(&stored.value.made_by).await?.then_some(stored))
     }
 
-    async fn entries(&self) -> Result<Vec<Stored<Entry>>, ReadError> {
+    async fn entries(&self) -> Result<Vec<StoredRecord<Entry>>, ReadError> {
         Ok(self.records.scan::<Entry>().await?.records)
     }
 

@@ -9,7 +9,7 @@ use std::sync::Arc;
 use kepler_api as api;
 use kepler_api::wire::{MAX_CHUNKS, Question};
 use kepler_catalog::command::Consistency;
-use kepler_chunks::coding::inspection::Found;
+use kepler_chunks::coding::inspection::FoundPieces;
 use kepler_replication::Handles;
 use kepler_replication::chunks::{Chunks, HOLDERS_WITHIN};
 use kepler_store::DiskCommandError;
@@ -69,7 +69,7 @@ impl Operations {
             for (id, size) in batch {
                 let held = held.get(id).map_or(&[][..], Vec::as_slice);
                 let pieces = held.iter().map(|(holder, shard)| (holder.node, *shard)).collect();
-                let found = Found { chunk: *id, pieces };
+                let found = FoundPieces { chunk: *id, pieces };
                 let goal = found.goal(*size, storing.redundancy, view.ring());
                 let explain = |explainer: &Explainer<'_>| match goal.scheme() {
                     Some(scheme) => explainer.explain_shards(id.key(), scheme),
@@ -111,7 +111,7 @@ impl Operations {
         if storing.was_coded {
             let found =
                 find(&self.chunks, &ids, HOLDERS_WITHIN).await.map_err(|e| ReadError::Store(e.into()))?;
-            for Found { chunk, pieces: held } in found {
+            for FoundPieces { chunk, pieces: held } in found {
                 pieces.extend(held.into_iter().map(|(_, shard)| chunk.piece(shard)));
             }
         }

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use bytesize::ByteSize;
 use kepler_catalog::command::{Outcome, Refusal};
-use kepler_records::history::Refused;
+use kepler_records::history::HistoryRefusal;
 use kepler_records::history::snapshot::SnapshotId;
 use kepler_replication::catalog::CommandError;
 use kepler_replication::chunks::{PlaceError, Unavailable};
@@ -215,7 +215,7 @@ pub enum WriteError {
     Locked(Name),
     /// A snapshot, an object lock or another rule of history forbids it.
     #[error(transparent)]
-    History(#[from] Refused),
+    History(#[from] HistoryRefusal),
     /// A member runs a release that would refuse this write.
     #[error("member {0} runs an older version that does not support this operation: upgrade it first")]
     MemberTooOld(NodeId),

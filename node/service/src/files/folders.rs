@@ -11,10 +11,10 @@ use kepler_api::FolderLine;
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::Tasks;
 use kepler_catalog::command::Consistency;
-use kepler_records::folder::begin::{Begin, Begun};
+use kepler_records::folder::begin::{Begin, BeginOutcome};
 use kepler_records::folder::job::{Event, Job};
-use kepler_records::folder::takeover::{Abandoned, Surroundings, Takeover};
-use kepler_records::folder::{Existing, FolderWork, JobRecord, PartialMove};
+use kepler_records::folder::takeover::{Surroundings, Takeover, TakeoverAction};
+use kepler_records::folder::{FolderWork, JobRecord, OverwritePolicy, PartialMove};
 use kepler_records::history::Folder;
 use kepler_records::history::folders::{copied_policies, prepare_move};
 use kepler_records::procedure::{Call, CallError as _, ErrorKind, Failure, Reply};
@@ -126,8 +126,8 @@ impl Folders {
             let this = &running.folders;
             loop {
                 let begin = match begun {
-                    Begun::Owned(job) => return this.run(*job, client).await,
-                    Begun::Repeated(begin) => begin,
+                    BeginOutcome::Owned(job) => return this.run(*job, client).await,
+                    BeginOutcome::Repeated(begin) => begin,
                 };
                 let total = match this.store.catalog().count(from.as_str()).await {
                     Ok(total) => total,
@@ -153,8 +153,8 @@ impl Folders {
         let mut result = Ok(());
         for abandoned in abandoned {
             let dealt_with = match abandoned {
-                Abandoned::Discard(call) => self.procedures.perform(call, None).await.map(drop),
-                Abandoned::Resume(stored) => Job::take_over(*stored, self.me, self.store.now())
+                TakeoverAction::Discard(call) => self.procedures.perform(call, None).await.map(drop),
+                TakeoverAction::Resume(stored) => Job::take_over(*stored, self.me, self.store.now())
                     .map(|job| self.resume(job))
                     .map_err(Into::into),
             };
@@ -185,7 +185,7 @@ impl Folders {
         {
             return Err(WriteError::IntoItself { from: work.from().clone(), to: to.clone() });
         }
-        if work.existing() != Existing::Keep {
+        if work.existing() != OverwritePolicy::Keep {
             self.names.requires(level::FOLDER_OVERWRITE).await?;
         }
         let mut consistency = Consistency::Local;
@@ -212,7 +212,7 @@ impl Folders {
         match work.to() {
             // Replaced files make room, which shows only name by name.
             Some(to)
-                if work.existing() == Existing::Keep
+                if work.existing() == OverwritePolicy::Keep
                     || self.store.catalog().count(to.as_str()).await? == 0 =>
             {
                 self.admission.admit_folder(work.from(), to, matches!(work, FolderWork::Move { .. })).await

@@ -8,7 +8,7 @@ use std::sync::Arc;
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::Tasks;
 use kepler_records::lock;
-use kepler_records::lock::update::{Edit, Edited, Refused};
+use kepler_records::lock::update::{Edit, EditResult, LockRefusal};
 use kepler_records::lock::{Lock, LockTable, Scope, is_within, top_of};
 use kepler_types::access::{Caller, CallerId, Right};
 use kepler_types::name::Name;
@@ -39,7 +39,7 @@ impl Submitted {
 }
 
 /// An edit and the request that waits for it. Requests are limited by the gateway's connection limit.
-type Waiter = (Edit, oneshot::Sender<Result<Edited, WriteError>>);
+type Waiter = (Edit, oneshot::Sender<Result<EditResult, WriteError>>);
 
 /// WebDAV locks.
 pub struct Locks {
@@ -83,8 +83,8 @@ impl Locks {
     pub async fn lock(self: &Arc<Self>, lock: Lock) -> Result<Result<(), Lock>, WriteError> {
         match self.edit(top_of(&lock.path).to_owned(), Edit::Set(lock)).await? {
             Ok(_) => Ok(Ok(())),
-            Err(Refused::Conflict(other)) => Ok(Err(other)),
-            Err(Refused::Full) => Err(WriteError::TooManyLocks),
+            Err(LockRefusal::Conflict(other)) => Ok(Err(other)),
+            Err(LockRefusal::Full) => Err(WriteError::TooManyLocks),
         }
     }
 
@@ -117,7 +117,7 @@ impl Locks {
         result
     }
 
-    async fn edit(self: &Arc<Self>, top: String, edit: Edit) -> Result<Edited, WriteError> {
+    async fn edit(self: &Arc<Self>, top: String, edit: Edit) -> Result<EditResult, WriteError> {
         if top.is_empty() {
             return Err(WriteError::Denied("the root folder cannot be locked".to_owned()));
         }
@@ -160,7 +160,7 @@ impl Locks {
     }
 
     /// Applies edits after releasing the orphaned locks that this node knows of.
-    async fn update(&self, top: String, edits: Vec<Edit>) -> Result<Vec<Edited>, WriteError> {
+    async fn update(&self, top: String, edits: Vec<Edit>) -> Result<Vec<EditResult>, WriteError> {
         let known =
             self.records.get_local::<LockTable>(&top).await?.map(|table| table.value).unwrap_or_default();
         let orphans = self.orphans(&known.0).await?;

@@ -20,7 +20,7 @@ use kepler_types::attributes::Attributes;
 use kepler_types::chunk::ChunkId;
 use kepler_types::name::Name;
 use kepler_types::record;
-use kepler_types::record::Stored;
+use kepler_types::record::StoredRecord;
 use kepler_types::sums::Sums;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Version};
@@ -75,8 +75,8 @@ pub struct UploadPart {
     pub sums: Option<Sums>,
 }
 
-impl From<Stored<UploadRecord>> for Upload {
-    fn from(Stored { key, value, written_at, .. }: Stored<UploadRecord>) -> Self {
+impl From<StoredRecord<UploadRecord>> for Upload {
+    fn from(StoredRecord { key, value, written_at, .. }: StoredRecord<UploadRecord>) -> Self {
         Self {
             id: key,
             name: value.name,

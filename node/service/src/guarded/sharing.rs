@@ -7,7 +7,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use kepler_api as api;
 use kepler_api::FolderRole;
-use kepler_records::folder::{Existing, FolderWork};
+use kepler_records::folder::{FolderWork, OverwritePolicy};
 use kepler_records::sharing::SharedFolder;
 use kepler_records::sharing::person::{Person, folders_of};
 use kepler_types::access::{Key, KeyKind, Owner, Right, User};
@@ -256,7 +256,7 @@ impl Guarded {
 
     /// Fails if a job would move or delete a folder against its owner, or give its members the files of another folder.
     pub(super) async fn check_shared_folders(&self, work: &FolderWork) -> Result<(), WriteError> {
-        let clears = work.existing() == Existing::Clear;
+        let clears = work.existing() == OverwritePolicy::Clear;
         if clears && let Some(to) = work.to() {
             self.check_delete_folder(to).await?;
         }

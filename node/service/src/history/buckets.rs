@@ -6,7 +6,7 @@ use std::time::Instant;
 use kepler_api::wire::{Answer, Question};
 use kepler_records::history::bucket::Bucket;
 use kepler_records::history::lifecycle::Lifecycle;
-use kepler_records::history::{Refused, bucket, folders, lifecycle};
+use kepler_records::history::{HistoryRefusal, bucket, folders, lifecycle};
 use kepler_records::procedure::CallError as _;
 use kepler_types::level;
 use kepler_types::name::Name;
@@ -52,7 +52,7 @@ impl Buckets {
     /// Sets or removes the longest retention of a bucket with object lock.
     pub async fn limit_retention(&self, bucket: &Name, max_days: Option<u32>) -> Result<(), WriteError> {
         match self.get(bucket).await?.lock {
-            None if max_days.is_some() => Err(Refused::NoObjectLock(bucket.clone()).into()),
+            None if max_days.is_some() => Err(HistoryRefusal::NoObjectLock(bucket.clone()).into()),
             Some(lock) if lock.max_days != max_days => {
                 self.base.names.requires(level::MAX_RETENTION).await?;
                 self.change(bucket, move |settings| {
@@ -121,7 +121,7 @@ impl Buckets {
     /// Gives a deleted bucket its `settings` back, if it has an object.
     pub async fn revive(&self, bucket: &Name, settings: Bucket) -> Result<(), WriteError> {
         match self.base.procedures.run(folders::keep_bucket_if_used(bucket.clone(), settings), None).await {
-            Err(WriteError::History(Refused::HasVersions(_))) => {
+            Err(WriteError::History(HistoryRefusal::HasVersions(_))) => {
                 self.revoke_leases().await;
                 Ok(())
             }

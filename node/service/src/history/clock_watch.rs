@@ -2,7 +2,7 @@
 
 use kepler_base::clock::wall_clock;
 use kepler_records::history::calls::Time;
-use kepler_records::history::steady_clock::{Believed, SteadyClock};
+use kepler_records::history::steady_clock::{ClockReading, SteadyClock};
 use kepler_store::{DatabaseError, Store};
 use tokio::sync::Mutex;
 use tracing::{info, warn};
@@ -26,7 +26,7 @@ impl ClockWatch {
     }
 
     /// Reads the clock. Returns the believed time, and whether the clock is ahead of it.
-    pub async fn read(&self) -> Result<(Believed, bool), DatabaseError> {
+    pub async fn read(&self) -> Result<(ClockReading, bool), DatabaseError> {
         let mut state = self.state.lock().await;
         let state = match &mut *state {
             Some(state) => state,
@@ -36,7 +36,7 @@ impl ClockWatch {
             }
         };
         let (wall, at) = (wall_clock(), self.store.now());
-        let believed = Believed { time: state.clock.read(wall, self.store.running()), at };
+        let believed = ClockReading { time: state.clock.read(wall, self.store.running()), at };
         let is_ahead = believed.doubts(Time { agreed: wall, own: wall }, at);
         match (std::mem::replace(&mut state.is_ahead, is_ahead), is_ahead) {
             (false, true) => warn!(

@@ -6,7 +6,7 @@ use std::time::Duration;
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_records::history::schedule::Effort;
-use kepler_records::history::space::{self, Counted};
+use kepler_records::history::space::{self, HistoryUsage};
 use kepler_types::time::Instant;
 use tokio::sync::Mutex;
 
@@ -25,7 +25,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(2);
 /// The last count, which both workers bring up to date.
 #[derive(Default)]
 pub struct RunningCount {
-    counted: Counted,
+    counted: HistoryUsage,
     /// Up to where the changed names are known to the agenda.
     position: u64,
     effort: Effort,
@@ -36,7 +36,7 @@ impl RunningCount {
     async fn refresh(&mut self, base: &Storage) -> Result<(), WriteError> {
         let store = &base.handles.store;
         if !store.quotas().any() {
-            self.counted = Counted::default();
+            self.counted = HistoryUsage::default();
             return Ok(());
         }
         let before = store.quotas().before_count().await?;

@@ -8,7 +8,7 @@ use futures::future::join_all;
 use futures::{FutureExt as _, stream};
 use kepler_api::FolderLine;
 use kepler_catalog::command::Consistency;
-use kepler_records::history::purge::{OwnHistory, Purged, Request, Scope, Target};
+use kepler_records::history::purge::{OwnHistory, PurgeResult, Request, Scope, Target};
 use kepler_records::history::{Folder, purge};
 use kepler_records::procedure::Failure;
 use kepler_types::access::{Caller, Right};
@@ -81,7 +81,7 @@ impl Progress {
 }
 
 impl Purge {
-    async fn names(&self, names: Vec<Name>) -> Result<BTreeMap<Name, Purged>, WriteError> {
+    async fn names(&self, names: Vec<Name>) -> Result<BTreeMap<Name, PurgeResult>, WriteError> {
         let procedure =
             purge::purge_within(self.request.clone(), names, self.caller.clone(), self.own.clone());
         self.base.procedures.run(procedure, Some(self.caller.id.clone())).await

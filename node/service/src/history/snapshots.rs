@@ -2,11 +2,11 @@
 
 use kepler_base::clock::wall_clock;
 use kepler_records::history::snapshot::{Label, Snapshot, SnapshotId};
-use kepler_records::history::{Folder, Refused, snapshot};
+use kepler_records::history::{Folder, HistoryRefusal, snapshot};
 use kepler_records::keys::is_of_user;
 use kepler_records::procedure::{Call, Procedure};
 use kepler_types::access::{CallerId, KeyId};
-use kepler_types::record::{self, Stored};
+use kepler_types::record::{self, StoredRecord};
 use tracing::info;
 
 use crate::storage::Storage;
@@ -66,7 +66,7 @@ impl Snapshots {
         &self,
         id: &SnapshotId,
         user: KeyId,
-    ) -> Result<Option<Stored<Snapshot>>, WriteError> {
+    ) -> Result<Option<StoredRecord<Snapshot>>, WriteError> {
         let stored = self.0.records.get::<Snapshot>(id).await?;
         let stored = stored.ok_or_else(|| WriteError::NotFound(Missing::Snapshot(id.clone())))?;
         let author = stored.value.by.clone();
@@ -75,9 +75,9 @@ impl Snapshots {
     }
 
     /// Deletes the snapshot that was read, and no later one of its name.
-    pub async fn delete_unchanged(&self, snapshot: &Stored<Snapshot>) -> Result<(), WriteError> {
+    pub async fn delete_unchanged(&self, snapshot: &StoredRecord<Snapshot>) -> Result<(), WriteError> {
         if !self.0.procedures.delete_if_unchanged(snapshot).await? {
-            return Err(Refused::Contended.into());
+            return Err(HistoryRefusal::Contended.into());
         }
         self.note_deleted(&snapshot.key).await;
         Ok(())

@@ -11,7 +11,7 @@ use kepler_records::history::agenda::Agenda;
 use kepler_records::history::calls::agreed_time;
 use kepler_records::history::home;
 use kepler_records::history::schedule::{Schedule, Situation, Space};
-use kepler_records::history::steady_clock::Believed;
+use kepler_records::history::steady_clock::ClockReading;
 use kepler_records::history::sweep::{Conditions, Pass, Report, sweep_by};
 use kepler_store::{DatabaseError, Usage};
 use kepler_types::level;
@@ -154,7 +154,12 @@ impl Sweeper {
         Ok((usage, Space { room: usage.room(), disks: usage.capacity, capacity, has_outage }.shortage()))
     }
 
-    async fn run(&self, pass: Pass, believed: Believed, agenda: &mut Agenda) -> Result<Report, WriteError> {
+    async fn run(
+        &self,
+        pass: Pass,
+        believed: ClockReading,
+        agenda: &mut Agenda,
+    ) -> Result<Report, WriteError> {
         let has_old_member =
             self.base.names.announced_levels().iter().any(|level| *level < Some(level::FOLDER_EVICTIONS));
         let mut conditions = Conditions { believed: Some(believed), has_old_member, least_evictable: 0 };

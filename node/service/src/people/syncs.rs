@@ -9,7 +9,7 @@ use kepler_api::{Durability, HealthProblem, SyncInfo, SyncReport, SyncState};
 use kepler_base::clock::wall_clock;
 use kepler_records::syncs::{SyncKey, SyncRecord};
 use kepler_types::access::{CallerId, UserName};
-use kepler_types::record::{self, Stored};
+use kepler_types::record::{self, StoredRecord};
 use kepler_types::time::UnixMillis;
 use parking_lot::Mutex;
 use tracing::debug;
@@ -91,7 +91,7 @@ impl Syncs {
         self.names.check_caught_up()?;
         let now = wall_clock();
         let mut syncs = Vec::new();
-        for Stored { key, value, .. } in self.records.scan::<SyncRecord>().await?.records {
+        for StoredRecord { key, value, .. } in self.records.scan::<SyncRecord>().await?.records {
             if is_shown(&key)
                 && let KeyState::Valid(user) = self.key_state(&key).await?
             {
@@ -130,7 +130,7 @@ impl Syncs {
     /// A record could not be read or deleted.
     pub async fn sweep(&self) -> Result<(), WriteError> {
         let now = wall_clock();
-        for Stored { key, value, .. } in self.records.scan::<SyncRecord>().await?.records {
+        for StoredRecord { key, value, .. } in self.records.scan::<SyncRecord>().await?.records {
             if self.names.looks_after(&record::name_of::<SyncRecord>(&key)?)
                 && (value.has_expired(now) || matches!(self.key_state(&key).await?, KeyState::Ended))
             {

@@ -13,7 +13,7 @@ use kepler_records::history::bucket::Bucket;
 use kepler_records::history::calls::agreed_time;
 use kepler_types::name::Name;
 use kepler_types::record;
-use kepler_types::record::Stored;
+use kepler_types::record::StoredRecord;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Version;
 use parking_lot::Mutex;
@@ -136,7 +136,7 @@ fn record_of(bucket: &str) -> Result<Name, ReadError> {
 fn decode(head: Option<Version>) -> Result<Bucket, ReadError> {
     let Some(head) = head else { return Ok(Bucket::default()) };
     // The record is small, so it has no body.
-    Ok(Stored::<Bucket>::decode(&head, Vec::new())?.value)
+    Ok(StoredRecord::<Bucket>::decode(&head, Vec::new())?.value)
 }
 
 #[cfg(test)]

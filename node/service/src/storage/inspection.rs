@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kepler_chunks::coding::inspection::Found;
+use kepler_chunks::coding::inspection::FoundPieces;
 use kepler_replication::RosterStatus;
 use kepler_replication::chunks::Chunks;
 use kepler_store::ReadError;
@@ -33,7 +33,7 @@ pub(crate) async fn find(
     chunks: &Chunks,
     ids: &[ChunkId],
     within: Duration,
-) -> Result<Vec<Found>, ReadError> {
+) -> Result<Vec<FoundPieces>, ReadError> {
     let pieces = chunks.pieces(ids, within).await?;
-    Ok(ids.iter().zip(pieces).map(|(id, pieces)| Found { chunk: *id, pieces }).collect())
+    Ok(ids.iter().zip(pieces).map(|(id, pieces)| FoundPieces { chunk: *id, pieces }).collect())
 }

@@ -12,7 +12,7 @@ use kepler_records::records;
 use kepler_store::Store;
 use kepler_types::access::CallerId;
 use kepler_types::name::Name;
-use kepler_types::record::{Record, Stored};
+use kepler_types::record::{Record, StoredRecord};
 use tokio::sync::watch;
 
 use crate::storage::chains::Chains;
@@ -102,7 +102,7 @@ impl Procedures {
     }
 
     /// Deletes a record unless it has changed since it was read, and returns whether it did.
-    pub async fn delete_if_unchanged<R>(&self, stored: &Stored<R>) -> Result<bool, WriteError>
+    pub async fn delete_if_unchanged<R>(&self, stored: &StoredRecord<R>) -> Result<bool, WriteError>
     where
         R: Record<Key: Clone + Send + Sync> + 'static,
     {

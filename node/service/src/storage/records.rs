@@ -10,7 +10,7 @@ use kepler_catalog::command::Precondition;
 use kepler_store::Store;
 use kepler_types::name::Name;
 use kepler_types::record;
-use kepler_types::record::{Body, Encoded, MAX_BODY_BYTES, Record, Scan, Stored, Undecodable};
+use kepler_types::record::{Body, EncodedRecord, MAX_BODY_BYTES, Record, Scan, StoredRecord, Undecodable};
 use kepler_types::version::{Dot, Version};
 use parking_lot::Mutex;
 use tracing::warn;
@@ -43,12 +43,12 @@ impl Records {
     }
 
     /// Reads a record from a majority. One that cannot be decoded is an error.
-    pub async fn get<R: Record>(&self, key: &R::Key) -> Result<Option<Stored<R>>, ReadError> {
+    pub async fn get<R: Record>(&self, key: &R::Key) -> Result<Option<StoredRecord<R>>, ReadError> {
         Ok(self.get_all(key).await?.pop())
     }
 
-    /// Reads all live versions of a record from a majority; see [`Stored::decode_all`].
-    pub async fn get_all<R: Record>(&self, key: &R::Key) -> Result<Vec<Stored<R>>, ReadError> {
+    /// Reads all live versions of a record from a majority; see [`StoredRecord::decode_all`].
+    pub async fn get_all<R: Record>(&self, key: &R::Key) -> Result<Vec<StoredRecord<R>>, ReadError> {
         self.versions(key, Freshness::Majority).await
     }
 
@@ -56,7 +56,7 @@ impl Records {
     pub(crate) async fn get_acknowledged<R: Record>(
         &self,
         key: &R::Key,
-    ) -> Result<Option<Stored<R>>, ReadError> {
+    ) -> Result<Option<StoredRecord<R>>, ReadError> {
         Ok(self.versions(key, Freshness::Acknowledged).await?.pop())
     }
 
@@ -65,20 +65,24 @@ impl Records {
         &self,
         key: &R::Key,
         freshness: Freshness,
-    ) -> Result<Vec<Stored<R>>, ReadError> {
+    ) -> Result<Vec<StoredRecord<R>>, ReadError> {
         let Ok(name) = record::name_of::<R>(key) else { return Ok(Vec::new()) };
-        Ok(Stored::decode_all(self.bodies(&name, freshness).await?).inspect_err(|error| self.note(error))?)
+        Ok(StoredRecord::decode_all(self.bodies(&name, freshness).await?)
+            .inspect_err(|error| self.note(error))?)
     }
 
     /// Reads a record from this node's catalog, which may be behind.
-    pub async fn get_local<R: Record>(&self, key: &R::Key) -> Result<Option<Stored<R>>, ReadError> {
+    pub async fn get_local<R: Record>(&self, key: &R::Key) -> Result<Option<StoredRecord<R>>, ReadError> {
         let Ok(name) = record::name_of::<R>(key) else { return Ok(None) };
         let Some(head) = self.names.local_head(&name).await? else { return Ok(None) };
-        Ok(Some(Stored::decode(&head, self.body(&head).await?).inspect_err(|error| self.note(error))?))
+        Ok(Some(StoredRecord::decode(&head, self.body(&head).await?).inspect_err(|error| self.note(error))?))
     }
 
     /// Reads a record from this node's catalog, or from a majority if it is not there.
-    pub async fn get_local_first<R: Record>(&self, key: &R::Key) -> Result<Option<Stored<R>>, ReadError> {
+    pub async fn get_local_first<R: Record>(
+        &self,
+        key: &R::Key,
+    ) -> Result<Option<StoredRecord<R>>, ReadError> {
         match self.get_local(key).await? {
             None => self.get(key).await,
             found => Ok(found),
@@ -179,11 +183,11 @@ impl Records {
     pub(crate) async fn write(
         &self,
         name: Name,
-        encoded: Encoded,
+        encoded: EncodedRecord,
         precondition: Precondition,
         durability: Durability,
     ) -> Result<Dot, WriteError> {
-        let Encoded { content_type, attributes, body } = encoded;
+        let EncodedRecord { content_type, attributes, body } = encoded;
         let body = (!body.is_empty()).then(|| Piece::Bytes(Box::pin(stream::iter([Ok(Bytes::from(body))]))));
         let (pieces, description) =
             (body.into_iter().collect(), Some(Description { content_type, attributes }));
@@ -235,7 +239,7 @@ impl Records {
         }
         for head in heads {
             let body = self.scanned_body(&head).await;
-            scan.push(Stored::decode_scanned(&head, body).inspect_err(|error| self.note(error)));
+            scan.push(StoredRecord::decode_scanned(&head, body).inspect_err(|error| self.note(error)));
         }
         Ok(page.next)
     }

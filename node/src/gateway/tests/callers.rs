@@ -6,7 +6,7 @@ use bytes::Bytes;
 use futures::{StreamExt as _, stream};
 use kepler_api::{Durability, NewUpload};
 use kepler_catalog::command::Precondition;
-use kepler_records::folder::{Existing, FolderWork};
+use kepler_records::folder::{FolderWork, OverwritePolicy};
 use kepler_service::*;
 use kepler_types::access::{Caller, CallerId, Grant, Right};
 use kepler_types::attributes::Attributes;
@@ -57,7 +57,10 @@ async fn allowed(caller: Caller, granted: CancellationToken) -> String {
     let (content_type, attributes) = (None, Attributes::default());
     let new = NewUpload { name: name("inbox/u"), content_type, attributes, size: None };
     let copies = async |from: &str, to: &str| match services
-        .change_folder(FolderWork::Copy { from: name(from), to: name(to), existing: Existing::Keep }, None)
+        .change_folder(
+            FolderWork::Copy { from: name(from), to: name(to), existing: OverwritePolicy::Keep },
+            None,
+        )
         .await
     {
         Ok(lines) => lines.count().await > 0,

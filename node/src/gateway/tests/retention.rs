@@ -12,7 +12,7 @@ use kepler_records::history::object_lock::{Edit, VersionKey};
 use kepler_records::history::object_version::{Mode, Protection, Retention, Versioning};
 use kepler_records::history::policy::Keep;
 use kepler_records::history::purge::{Request, Scope, Target};
-use kepler_records::history::{DAY, Folder, Refused};
+use kepler_records::history::{DAY, Folder, HistoryRefusal};
 use kepler_service::{Guarded, WriteError};
 use kepler_types::access::{Caller, CallerId, Right};
 use kepler_types::name::Name;
@@ -146,7 +146,7 @@ async fn a_version_in_compliance_mode_survives_root_through_every_interface() {
     for target in [Target::Name(name("b/sub/locked")), Target::Version(name("b/sub/locked"), identity)] {
         assert!(matches!(
             root.purge(purge_of(target)).await,
-            Err(WriteError::History(Refused::Locked { .. }))
+            Err(WriteError::History(HistoryRefusal::Locked { .. }))
         ));
     }
     let lines: Vec<FolderLine> =

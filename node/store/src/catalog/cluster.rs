@@ -6,7 +6,7 @@ use std::{fs, io};
 
 use kepler_base::clock::wall_millis;
 use kepler_catalog::roster::council::stored_cluster;
-use kepler_chunks::replicator::rules::{Bound, Databases, Dropped};
+use kepler_chunks::replicator::rules::{DatabaseBindings, Databases, DroppedDatabases};
 use kepler_members::swim::{Record, Statement};
 use kepler_types::identity::ClusterId;
 use kepler_types::typed;
@@ -133,8 +133,8 @@ impl ClusterState {
     ///
     /// # Errors
     /// The database failed.
-    pub async fn noted_databases(&self) -> Result<Bound, DatabaseError> {
-        self.db.query(|db| Ok(Bound { databases: noted(db, BOUND)?, dropped: dropped(db)? })).await
+    pub async fn noted_databases(&self) -> Result<DatabaseBindings, DatabaseError> {
+        self.db.query(|db| Ok(DatabaseBindings { databases: noted(db, BOUND)?, dropped: dropped(db)? })).await
     }
 
     /// The members' databases for which lost chunks were last looked for in all files.
@@ -158,7 +158,7 @@ impl ClusterState {
     ///
     /// # Errors
     /// The database failed.
-    pub async fn note_databases(&self, bound: Bound) -> Result<(), DatabaseError> {
+    pub async fn note_databases(&self, bound: DatabaseBindings) -> Result<(), DatabaseError> {
         self.db
             .execute(move |db| {
                 set_meta(db, BOUND, encode(&bound.databases))?;
@@ -189,7 +189,7 @@ pub(crate) fn forget_searched(db: &Connection) -> Result<(), DatabaseError> {
 }
 
 /// The databases that were dropped.
-pub(crate) fn dropped(db: &Connection) -> Result<Dropped, DatabaseError> {
+pub(crate) fn dropped(db: &Connection) -> Result<DroppedDatabases, DatabaseError> {
     noted(db, DROPPED)
 }
 

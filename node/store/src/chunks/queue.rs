@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_base::clock::{elapsed, to_millis, wall_millis};
-use kepler_chunks::upload::Owed;
+use kepler_chunks::upload::OwedCopy;
 use kepler_types::backoff::Backoff;
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
@@ -75,7 +75,7 @@ impl Queue {
     ///
     /// # Errors
     /// The database failed; nothing is queued.
-    pub async fn enqueue(&self, rows: Vec<Owed>) -> Result<(), DatabaseError> {
+    pub async fn enqueue(&self, rows: Vec<OwedCopy>) -> Result<(), DatabaseError> {
         let clock = self.db.clock();
         self.db.execute(move |db| {
             let now = clock.running_millis();
@@ -87,7 +87,7 @@ impl Queue {
                 "INSERT INTO replication_queue_dots (chunk_id, target_node_id, dot) VALUES (?1, ?2, ?3)
                  ON CONFLICT DO NOTHING",
             )?;
-            for Owed { chunk, target, dot: wanted } in &rows {
+            for OwedCopy { chunk, target, dot: wanted } in &rows {
                 let chunk = chunk.to_string();
                 row.execute(params![chunk, target.as_str(), now])?;
                 dot.execute(params![chunk, target.as_str(), wanted.to_string()])?;

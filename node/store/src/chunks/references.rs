@@ -16,7 +16,7 @@ use kepler_catalog::hold;
 use kepler_catalog::seen::Seen;
 use kepler_chunks::replicator::holding::Need;
 use kepler_chunks::replicator::rules;
-use kepler_chunks::replicator::rules::{Dropped, Reference};
+use kepler_chunks::replicator::rules::{DroppedDatabases, Reference};
 use kepler_types::chunk::ChunkId;
 use kepler_types::identity::DatabaseId;
 use kepler_types::time::UnixMillis;
@@ -59,7 +59,7 @@ pub(crate) struct Judge<'a> {
     /// Origins that were looked up, and whether they are of a database that was dropped.
     known: BTreeMap<Origin, bool>,
     /// Read when the first origin is looked up.
-    dropped: Option<Dropped>,
+    dropped: Option<DroppedDatabases>,
 }
 
 impl<'a> Judge<'a> {

@@ -16,7 +16,7 @@ use futures::StreamExt as _;
 use kepler_api::DiskId;
 use kepler_base::clock::{Clock, elapsed, to_millis, wall_millis};
 use kepler_chunks::replicator::rules;
-use kepler_chunks::replicator::rules::{Facts, Kept};
+use kepler_chunks::replicator::rules::{Facts, KeepReason};
 use kepler_types::chunk::ChunkId;
 use kepler_types::time::Instant;
 use kepler_types::version::Dot;
@@ -137,7 +137,7 @@ impl Release {
     pub async fn delete_all(
         &self,
         chunks: Vec<ChunkId>,
-        rule: impl Fn(&Facts, Instant) -> Result<(), Kept> + Clone + Send + 'static,
+        rule: impl Fn(&Facts, Instant) -> Result<(), KeepReason> + Clone + Send + 'static,
     ) -> Result<(u64, u64), DatabaseError> {
         let deleting = futures::stream::iter(chunks).map(move |id| self.delete(id, rule.clone()));
         let mut deleting = std::pin::pin!(deleting.buffer_unordered(DELETED_AT_ONCE));
@@ -159,8 +159,8 @@ impl Release {
     pub async fn delete(
         &self,
         id: ChunkId,
-        rule: impl FnOnce(&Facts, Instant) -> Result<(), Kept> + Send + 'static,
-    ) -> Result<Result<u64, Kept>, DatabaseError> {
+        rule: impl FnOnce(&Facts, Instant) -> Result<(), KeepReason> + Send + 'static,
+    ) -> Result<Result<u64, KeepReason>, DatabaseError> {
         // In a task of its own: given up in the middle, it would leave a chunk that is gone until the
         // next start.
         let store = self.clone();
@@ -225,9 +225,9 @@ fn mark_gone(
     clock: Clock,
     after_restart: Duration,
     id: &ChunkId,
-    rule: impl FnOnce(&Facts, Instant) -> Result<(), Kept>,
-) -> Result<Result<Held, Kept>, DatabaseError> {
-    let Some(held) = find(db, id)? else { return Ok(Err(Kept::Gone)) };
+    rule: impl FnOnce(&Facts, Instant) -> Result<(), KeepReason>,
+) -> Result<Result<Held, KeepReason>, DatabaseError> {
+    let Some(held) = find(db, id)? else { return Ok(Err(KeepReason::Gone)) };
     let text = id.to_string();
     let sql = "SELECT recovered, until, since FROM chunks LEFT JOIN promises ON promises.chunk_id = id
          LEFT JOIN unreferenced ON unreferenced.chunk_id = id WHERE id = ?1";

@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use kepler_base::clock::{to_millis, wall_millis};
 use kepler_catalog::roster::council::stored_mark;
-use kepler_chunks::unclaimed::Restored;
+use kepler_chunks::unclaimed::RestoredDatabase;
 use kepler_types::identity::DatabaseId;
 use rusqlite::Connection;
 
@@ -105,9 +105,9 @@ fn merge_closest(gaps: &mut Vec<(i64, i64)>) {
 }
 
 /// The evidence of an old database that has not been acted on.
-pub(crate) fn pending(db: &Connection) -> Result<Option<Restored>, DatabaseError> {
+pub(crate) fn pending(db: &Connection) -> Result<Option<RestoredDatabase>, DatabaseError> {
     let id = meta::<Vec<u8>>(db, RESTORED)?;
-    Ok(id.map(|id| Restored { database: id.try_into().ok().map(DatabaseId) }))
+    Ok(id.map(|id| RestoredDatabase { database: id.try_into().ok().map(DatabaseId) }))
 }
 
 /// That evidence was acted on.

@@ -10,7 +10,7 @@ use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _};
 
 use kepler_api::DiskId;
 use kepler_chunks::disks::Volume;
-use kepler_chunks::disks::inventory::Found;
+use kepler_chunks::disks::inventory::FolderState;
 use kepler_types::node_id::NodeId;
 use rustix::fs::{Access, access};
 use serde::{Deserialize, Serialize};
@@ -72,13 +72,13 @@ pub(crate) struct Owner {
 
 /// The result of a probe.
 pub(crate) struct Probed {
-    pub found: Found,
+    pub found: FolderState,
     /// The cluster that the marker names.
     pub cluster: Option<String>,
 }
 
-impl From<Found> for Probed {
-    fn from(found: Found) -> Self {
+impl From<FolderState> for Probed {
+    fn from(found: FolderState) -> Self {
         Self { found, cluster: None }
     }
 }
@@ -88,22 +88,24 @@ pub(crate) fn probe(layout: &Layout, owner: &Owner) -> Option<Probed> {
     match examine(layout, owner) {
         Ok(probed) => Some(probed),
         Err(error) if is_transient(&error) => None,
-        Err(error) => Some(Found::Failed(error.to_string()).into()),
+        Err(error) => Some(FolderState::Failed(error.to_string()).into()),
     }
 }
 
 fn examine(layout: &Layout, owner: &Owner) -> io::Result<Probed> {
     if shares_chunks(layout, &owner.data_dir) {
-        return Ok(Found::Foreign("its folder chunks/ is that of the data directory".to_owned()).into());
+        return Ok(FolderState::Foreign("its folder chunks/ is that of the data directory".to_owned()).into());
     }
     let Some(marker) = Marker::read(layout)? else { return Ok(unmarked(layout)?.into()) };
     let known = owner.disks.get(&marker.disk).copied();
     let is_other_cluster =
         marker.cluster.is_some() && owner.cluster.is_some() && marker.cluster != owner.cluster;
     if marker.node != owner.node {
-        return Ok(Found::Foreign(format!("it belongs to node {}", marker.node)).into());
+        return Ok(FolderState::Foreign(format!("it belongs to node {}", marker.node)).into());
     } else if known.is_none() && is_other_cluster {
-        return Ok(Found::Foreign(format!("it belongs to node {} of another cluster", marker.node)).into());
+        return Ok(
+            FolderState::Foreign(format!("it belongs to node {} of another cluster", marker.node)).into()
+        );
     }
     let mut volume = volume(&layout.root)?;
     let written = check_writes(layout, known.unwrap_or(Depth::Prepare)).and_then(|()| {
@@ -126,13 +128,13 @@ fn examine(layout: &Layout, owner: &Owner) -> io::Result<Probed> {
             let found = match Marker::read(layout)? {
                 // It was unmounted during this probe.
                 None => unmarked(layout)?,
-                Some(_) => Found::Failed("its folder chunks/ is gone".to_owned()),
+                Some(_) => FolderState::Failed("its folder chunks/ is gone".to_owned()),
             };
             return Ok(found.into());
         }
         Err(error) => Some(error.to_string()),
     };
-    Ok(Probed { found: Found::Disk { id: marker.disk, volume, unwritable }, cluster: marker.cluster })
+    Ok(Probed { found: FolderState::Disk { id: marker.disk, volume, unwritable }, cluster: marker.cluster })
 }
 
 /// Whether a link or a bind mount gives both the same folder of chunks. A scan would take each file for a second one and remove it.
@@ -141,14 +143,14 @@ fn shares_chunks(one: &Layout, other: &Layout) -> bool {
     inode(one).is_some_and(|found| inode(other) == Some(found))
 }
 
-fn unmarked(layout: &Layout) -> io::Result<Found> {
+fn unmarked(layout: &Layout) -> io::Result<FolderState> {
     Ok(if !fs::exists(&layout.root)? {
-        Found::Nothing
+        FolderState::Nothing
     } else if layout.is_data_dir()? {
-        Found::Foreign("it is the data directory of another node".to_owned())
+        FolderState::Foreign("it is the data directory of another node".to_owned())
     } else {
         let denied = access(&layout.root, Access::WRITE_OK).err();
-        Found::Unmarked { unwritable: denied.map(|errno| io::Error::from(errno).to_string()) }
+        FolderState::Unmarked { unwritable: denied.map(|errno| io::Error::from(errno).to_string()) }
     })
 }
 

@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 
 use kepler_api::{DiskId, DiskState};
 use kepler_chunks::disks::Volume;
-use kepler_chunks::disks::inventory::{Condition, Found, Inventory, Role};
+use kepler_chunks::disks::inventory::{Condition, FolderState, Inventory, Role};
 use kepler_chunks::disks::traffic::FAILED_AFTER;
 use kepler_types::node_id::NodeId;
 use parking_lot::Mutex;
@@ -47,7 +47,7 @@ struct Tracked {
     /// What `disks.json` holds.
     saved: Inventory,
     /// The listed folders, with what their last probe found.
-    folders: Vec<(String, Found)>,
+    folders: Vec<(String, FolderState)>,
     /// Probes that have not returned, by folder.
     hanging: BTreeMap<String, Receiver<Option<Probed>>>,
     /// Whether repair waited for a disk at the last check.
@@ -83,7 +83,7 @@ impl DiskWatch {
         let listed: Vec<String> = listed.iter().map(|path| path.to_string_lossy().into_owned()).collect();
         let mut inventory = saved.clone();
         inventory.retain_listed(&listed);
-        let unknown = Found::Failed("it could not be examined yet".to_owned());
+        let unknown = FolderState::Failed("it could not be examined yet".to_owned());
         let folders = listed.into_iter().map(|path| (path, unknown.clone())).collect();
         let tracked = &mut *self.tracked.lock();
         *tracked = Tracked { inventory, saved, folders, ..Tracked::default() };
@@ -148,13 +148,17 @@ impl DiskWatch {
         self.publish(tracked);
         let refused = |why: &str| Err(DiskCommandError::Refused(format!("{path} cannot be replaced: {why}")));
         match tracked.folders.iter().find(|(listed, _)| listed == path).map(|(_, found)| found) {
-            Some(Found::Unmarked { unwritable: None }) => {}
+            Some(FolderState::Unmarked { unwritable: None }) => {}
             None => return refused("it is not in CHUNK_DIRS"),
-            Some(Found::Nothing) => return refused("the folder does not exist"),
-            Some(Found::Disk { .. }) => {
+            Some(FolderState::Nothing) => return refused("the folder does not exist"),
+            Some(FolderState::Disk { .. }) => {
                 return refused("it still holds a disk of this node; mount an empty one there first");
             }
-            Some(Found::Unmarked { unwritable: Some(why) } | Found::Foreign(why) | Found::Failed(why)) => {
+            Some(
+                FolderState::Unmarked { unwritable: Some(why) }
+                | FolderState::Foreign(why)
+                | FolderState::Failed(why),
+            ) => {
                 return refused(why);
             }
         }
@@ -234,7 +238,7 @@ impl DiskWatch {
         let owner = Arc::new(self.owner(tracked));
         // The result of a probe that returns late is outdated.
         tracked.hanging.retain(|_, probe| matches!(probe.try_recv(), Err(mpsc::TryRecvError::Empty)));
-        let start = |(path, _): &(String, Found)| {
+        let start = |(path, _): &(String, FolderState)| {
             if tracked.hanging.contains_key(path) {
                 return None;
             }
@@ -251,23 +255,24 @@ impl DiskWatch {
                 Ok(Some(probed)) => *found = self.accept(probed, &owner),
                 Ok(None) | Err(RecvTimeoutError::Disconnected) => {}
                 Err(RecvTimeoutError::Timeout) => {
-                    *found = Found::Failed(format!("it has not answered for {} s", PROBE_WITHIN.as_secs()));
+                    *found =
+                        FolderState::Failed(format!("it has not answered for {} s", PROBE_WITHIN.as_secs()));
                     tracked.hanging.insert(path.clone(), probe);
                 }
             }
         }
     }
 
-    fn accept(&self, Probed { found, cluster }: Probed, owner: &Owner) -> Found {
-        let Found::Disk { id, volume, .. } = found else { return found };
+    fn accept(&self, Probed { found, cluster }: Probed, owner: &Owner) -> FolderState {
+        let FolderState::Disk { id, volume, .. } = found else { return found };
         let seconds = FAILED_AFTER.as_secs();
         // A probe can succeed while other files hang. Without this, waits for the disk would never end.
         if self.disks.get(id).is_some_and(|disk| disk.hangs()) {
-            return Found::Failed(format!("its reads and writes have not returned for {seconds} s"));
+            return FolderState::Failed(format!("its reads and writes have not returned for {seconds} s"));
         }
         if self.has_hung_operation(id) {
             let unwritable = Some(format!("a read or write on it has not returned for {seconds} s"));
-            return Found::Disk { id, volume, unwritable };
+            return FolderState::Disk { id, volume, unwritable };
         }
         match (owner.disks.get(&id), cluster) {
             (Some(Depth::Routine), _) => {}
@@ -276,7 +281,7 @@ impl DiskWatch {
                 if let Err(error) =
                     replace_file(&self.data_dir.cluster(), 0o600, format!("{cluster}\n").as_bytes())
                 {
-                    return Found::Failed(format!(
+                    return FolderState::Failed(format!(
                         "its cluster cannot be recorded in the data directory: {error}"
                     ));
                 }

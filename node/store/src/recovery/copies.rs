@@ -20,7 +20,7 @@ use bytesize::ByteSize;
 use kepler_api::DiskId;
 use kepler_base::clock::wall_millis;
 use kepler_catalog::seen::Seen;
-use kepler_chunks::disks::copies::{Superseded, renewal_age, retained};
+use kepler_chunks::disks::copies::{SupersededCopy, renewal_age, retained};
 use kepler_types::time::UnixMillis;
 use rusqlite::Connection;
 use tracing::{info, warn};
@@ -240,13 +240,18 @@ fn names(db: &Connection) -> rusqlite::Result<u64> {
 
 /// Describes an earlier copy if the new one, which knows `writes`, supersedes it. The new one then has the small chunks that
 /// it needs of that one: a database that was rebuilt from its peers knows all names before it has their bytes.
-fn take_over(earlier: &Path, node: &str, writes: &Seen, new: &Snapshot<'_>) -> Result<Option<Superseded>> {
+fn take_over(
+    earlier: &Path,
+    node: &str,
+    writes: &Seen,
+    new: &Snapshot<'_>,
+) -> Result<Option<SupersededCopy>> {
     let earlier = OfflineDatabase::open(earlier)?;
     if earlier.node().as_deref() != Some(node) {
         return Ok(None);
     }
     let copy =
-        Superseded { writes: known_writes(earlier.connection())?, names: names(earlier.connection())? };
+        SupersededCopy { writes: known_writes(earlier.connection())?, names: names(earlier.connection())? };
     if !writes.is_superset(&copy.writes) {
         return Ok(None);
     }

@@ -51,7 +51,11 @@ async fn nothing_is_taken_beyond_it_large_or_small_and_deleting_makes_room() {
         );
     }
     assert_eq!(
-        store.release().delete(of_size(4, left - 1).id(), |_, _| Ok::<(), rules::Kept>(())).await.unwrap(),
+        store
+            .release()
+            .delete(of_size(4, left - 1).id(), |_, _| Ok::<(), rules::KeepReason>(()))
+            .await
+            .unwrap(),
         Ok(left - 1)
     );
     store.chunks().put(of_size(6, left - 1), &[]).await.unwrap();

@@ -7,7 +7,7 @@ use kepler_catalog::seen::SeenSet;
 use kepler_chunks::replicator::holding::{Note, digest_of};
 use kepler_chunks::replicator::message::{Holds, Item};
 use kepler_chunks::replicator::rules;
-use kepler_chunks::replicator::rules::{Bound, Claim, GcGrace, Kept};
+use kepler_chunks::replicator::rules::{Claim, DatabaseBindings, GcGrace, KeepReason};
 use kepler_types::identity::{ClusterId, DatabaseId};
 use kepler_types::node_id::NodeId;
 
@@ -27,7 +27,7 @@ impl Store {
         &self,
         claim: Claim,
         node: Calm,
-    ) -> Result<Result<u64, Kept>, DatabaseError> {
+    ) -> Result<Result<u64, KeepReason>, DatabaseError> {
         self.release()
             .delete(claim.chunk, move |facts, now| rules::release(&claim, facts, now, node.breaker))
             .await
@@ -130,13 +130,13 @@ async fn a_release_is_refused_for_want_of_anything() {
         let good = claim(&store, id, &[dot(1), dot(2)]);
         let mut short = good.clone();
         short.promises.pop_first();
-        assert_eq!(store.release_claim(short, CALM).await.unwrap(), Err(Kept::NoPromise));
+        assert_eq!(store.release_claim(short, CALM).await.unwrap(), Err(KeepReason::NoPromise));
         let untold = claim(&store, id, &[dot(1)]);
-        assert_eq!(store.release_claim(untold, CALM).await.unwrap(), Err(Kept::Referenced));
+        assert_eq!(store.release_claim(untold, CALM).await.unwrap(), Err(KeepReason::Referenced));
         let breaker = Calm { breaker: true, ..CALM };
-        assert_eq!(store.release_claim(good.clone(), breaker).await.unwrap(), Err(Kept::Breaker));
+        assert_eq!(store.release_claim(good.clone(), breaker).await.unwrap(), Err(KeepReason::Breaker));
         assert!(store.release().promise(id, vec![dot(1)], PROMISE).await.unwrap());
-        assert_eq!(store.release_claim(good, CALM).await.unwrap(), Err(Kept::Promised));
+        assert_eq!(store.release_claim(good, CALM).await.unwrap(), Err(KeepReason::Promised));
         assert!(is_here(&store, id).await);
     }
 }
@@ -157,7 +157,7 @@ async fn a_promise_is_given_after_hashing_and_begins_anew_with_the_process() {
     let (store, _) = open(dir.path());
     store.release().forget_promises().await.unwrap();
     let claimed = claim(&store, id, &[dot(1)]);
-    assert_eq!(store.release_claim(claimed, CALM).await.unwrap(), Err(Kept::Promised));
+    assert_eq!(store.release_claim(claimed, CALM).await.unwrap(), Err(KeepReason::Promised));
     std::fs::write(file_of(dir.path(), &chunk), b"rot").unwrap();
     assert!(matches!(store.release().promise(id, vec![], PROMISE).await, Err(ReadError::Corrupt(_))));
 }
@@ -335,14 +335,18 @@ async fn logs_of_a_lost_database_end_and_others_do_not() {
     store.chunks().put(b.clone(), &[other, longer, new]).await.unwrap();
     let dropped = |now| [("node-x".parse().unwrap(), now)].into();
     let databases = [("node-x".parse().unwrap(), successor)].into();
-    store.cluster().note_databases(Bound { databases, dropped: dropped(Some(successor)) }).await.unwrap();
+    store
+        .cluster()
+        .note_databases(DatabaseBindings { databases, dropped: dropped(Some(successor)) })
+        .await
+        .unwrap();
     let kept = |id| {
         let store = store.clone();
         async move { store.references().kept(vec![id]).await.unwrap().remove(0).unwrap().dots }
     };
     assert!(kept(a.id()).await.is_empty());
     assert_eq!(kept(b.id()).await.len(), 3, "the log of the new database goes on");
-    let later = Bound { databases: [].into(), dropped: dropped(None) };
+    let later = DatabaseBindings { databases: [].into(), dropped: dropped(None) };
     store.cluster().note_databases(later.clone()).await.unwrap();
     assert_eq!(store.cluster().noted_databases().await.unwrap(), later);
     assert_eq!(kept(b.id()).await.len(), 2, "the member is gone");
@@ -363,7 +367,7 @@ async fn a_long_promise_outlasts_a_later_short_one_and_a_restart_with_a_short_se
 
     let (store, _) = Store::open(Config { promise: Duration::ZERO, ..config(dir.path()) }).unwrap();
     let release = async |id| store.release_claim(claim(&store, id, &[]), CALM).await.unwrap();
-    assert_eq!(release(long.id()).await, Err(Kept::Promised));
+    assert_eq!(release(long.id()).await, Err(KeepReason::Promised));
     assert_eq!(release(short.id()).await, Ok(100));
 }
 

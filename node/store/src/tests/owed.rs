@@ -1,11 +1,11 @@
 //! What is owed, as the versions that asked for it come and go.
 
-use kepler_chunks::upload::Owed;
+use kepler_chunks::upload::OwedCopy;
 
 use super::*;
 
-fn row(chunk: &Chunk, target: &str, sequence: u64) -> Owed {
-    Owed { chunk: chunk.id(), target: target.parse().unwrap(), dot: dot(sequence) }
+fn row(chunk: &Chunk, target: &str, sequence: u64) -> OwedCopy {
+    OwedCopy { chunk: chunk.id(), target: target.parse().unwrap(), dot: dot(sequence) }
 }
 
 #[tokio::test]

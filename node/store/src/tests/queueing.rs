@@ -2,12 +2,12 @@
 
 use std::time::Duration;
 
-use kepler_chunks::upload::Owed;
+use kepler_chunks::upload::OwedCopy;
 
 use super::*;
 
-fn row(text: &str, target: &str, sequence: u64) -> Owed {
-    Owed { chunk: chunk(text).id(), target: target.parse().unwrap(), dot: dot(sequence) }
+fn row(text: &str, target: &str, sequence: u64) -> OwedCopy {
+    OwedCopy { chunk: chunk(text).id(), target: target.parse().unwrap(), dot: dot(sequence) }
 }
 
 fn node(id: &str) -> NodeId {

@@ -6,7 +6,7 @@ use kepler_api::Durability;
 use kepler_catalog::command::{Command, CommandId, Outcome, Precondition};
 use kepler_catalog::message as catalog_message;
 use kepler_catalog::roster::council;
-use kepler_catalog::roster::council::Founding;
+use kepler_catalog::roster::council::Bootstrap;
 use kepler_catalog::seen::SeenSet;
 use kepler_members::replica::{Config, Input, Output, Request, Unreachable};
 use kepler_testkit::samples::founder;
@@ -184,7 +184,7 @@ async fn the_next_names_are_asked_for_before_the_last_ones_are_merged() {
 async fn what_is_due_is_done_though_nothing_comes() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
-    let joins = council::Config { founding: Founding::Join, ..founder().council };
+    let joins = council::Config { founding: Bootstrap::Join, ..founder().council };
     let mut said = Said::by(&store, Config { council: joins, ..founder() }).await;
     store.database().tell_replica(a_second_node()).await.unwrap();
     let asked = |output| match output {

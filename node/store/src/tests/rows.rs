@@ -8,7 +8,7 @@ use kepler_catalog::seen::{Seen, SeenSet};
 use kepler_chunks::replicator::holding::{Holding, Note, digest_of};
 use kepler_chunks::replicator::memory::{ChunkRows, Judge};
 use kepler_chunks::replicator::message::Item;
-use kepler_chunks::replicator::rules::{Bound, GcGrace, Reference};
+use kepler_chunks::replicator::rules::{DatabaseBindings, GcGrace, Reference};
 
 use super::deleting::{CALM, claim, end, unreferenced};
 use super::*;
@@ -70,7 +70,7 @@ impl Both {
         keep(&store, vec![survivor("live", LIVE, 1, true)]).await;
         end(&store, SEEN).await;
         let dropped = [(gone().origin.node, None)].into();
-        store.cluster().note_databases(Bound { databases: [].into(), dropped }).await.unwrap();
+        store.cluster().note_databases(DatabaseBindings { databases: [].into(), dropped }).await.unwrap();
         let chunks = (0..6).map(|n| if n % 2 == 0 { large(&n.to_string()) } else { chunk(&n.to_string()) });
         Self { rows: ChunkRows::default(), store, chunks: chunks.collect(), dir, deleted: [0; 2] }
     }

@@ -5,7 +5,7 @@ use std::time::Duration;
 use kepler_chunks::replicator::holding::{Holding, Item, MAX_DEPTH, Note, PAGE, Prefix};
 use kepler_chunks::replicator::rules::GcGrace;
 use kepler_chunks::replicator::sums::{Cuts, Sums};
-use kepler_types::ring::{Ring, Weighted};
+use kepler_types::ring::{Ring, WeightedNode};
 
 use super::deleting::{CALM, claim, end};
 use super::*;
@@ -103,7 +103,7 @@ async fn a_pass_reads_only_what_has_changed_or_is_due_or_in_scope() {
     assert_eq!(ids(read(&store, scope).await), expected);
 
     let uncut = sums(&store, HOUR).await.ranges;
-    let ring = Ring::build(1, [Weighted { id: dot(1).origin.node, zone: None, capacity: 1 }]);
+    let ring = Ring::build(1, [WeightedNode { id: dot(1).origin.node, zone: None, capacity: 1 }]);
     let cut = store.holdings().sums(Cuts::of(&ring), GcGrace::new(HOUR), true).await.unwrap().ranges;
     assert!(cut.len() > uncut.len());
     assert_eq!(drift(&store).await, 0);

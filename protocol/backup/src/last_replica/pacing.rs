@@ -36,7 +36,7 @@ impl Absences {
 
 /// The result of a search.
 #[derive(Debug, Default)]
-pub struct Searched {
+pub struct SearchOutcome {
     /// The chunks that it brought back.
     pub chunks: u64,
     /// Their bytes.
@@ -49,7 +49,7 @@ pub struct Searched {
 
 /// The searches of one backup.
 #[derive(Debug, Default)]
-pub struct Pacing {
+pub struct SearchSchedule {
     /// The reported chunks that were searched for, each with the time at which it came back, if it did.
     searched: BTreeMap<ChunkId, Option<Instant>>,
     /// The most losses beyond the members' lists that were searched for.
@@ -59,7 +59,7 @@ pub struct Pacing {
     unopened: u32,
 }
 
-impl Pacing {
+impl SearchSchedule {
     /// Whether to search now, when the members list these `lost` chunks, and count `unlisted` more.
     pub fn is_due(&mut self, now: Instant, lost: &BTreeSet<ChunkId>, unlisted: u64) -> bool {
         if lost.is_empty() {
@@ -93,7 +93,7 @@ impl Pacing {
         now: Instant,
         lost: &BTreeSet<ChunkId>,
         unlisted: u64,
-        searched: &Searched,
+        searched: &SearchOutcome,
     ) {
         self.unopened = 0;
         self.fruitless = if searched.chunks > 0 { 0 } else { self.fruitless.saturating_add(1) };
@@ -123,8 +123,8 @@ mod tests {
     }
 
     /// The minutes of a week in which a search with this result begins.
-    fn searches(lost_at: impl Fn(u64) -> BTreeSet<ChunkId>, result: &Searched) -> Vec<u64> {
-        let mut pacing = Pacing::default();
+    fn searches(lost_at: impl Fn(u64) -> BTreeSet<ChunkId>, result: &SearchOutcome) -> Vec<u64> {
+        let mut pacing = SearchSchedule::default();
         let mut minutes = Vec::new();
         for minute in 0..WEEK {
             let lost = lost_at(minute);
@@ -138,34 +138,35 @@ mod tests {
 
     #[test]
     fn each_loss_that_the_backup_lacks_causes_one_search() {
-        assert_eq!(searches(|minute| chunks(0..minute / 4_000), &Searched::default()), [4_000, 8_000]);
+        assert_eq!(searches(|minute| chunks(0..minute / 4_000), &SearchOutcome::default()), [4_000, 8_000]);
     }
 
     #[test]
     fn failing_searches_and_lists_that_keep_changing_slow_down_to_one_search_a_day() {
-        let failed = Searched { error: Some("damaged".to_owned()), ..Searched::default() };
-        for minutes in
-            [searches(|_| chunks(0..1), &failed), searches(|it| chunks(it..it + 1), &Searched::default())]
-        {
+        let failed = SearchOutcome { error: Some("damaged".to_owned()), ..SearchOutcome::default() };
+        for minutes in [
+            searches(|_| chunks(0..1), &failed),
+            searches(|it| chunks(it..it + 1), &SearchOutcome::default()),
+        ] {
             assert!(minutes.len() < 21 && minutes.last() >= Some(&(WEEK - 24 * 60)), "{minutes:?}");
         }
     }
 
     #[test]
     fn a_chunk_is_fetched_again_if_it_is_lost_again() {
-        let found = Searched { chunks: 1, readable: chunks(0..1), ..Searched::default() };
+        let found = SearchOutcome { chunks: 1, readable: chunks(0..1), ..SearchOutcome::default() };
         assert_eq!(searches(|minute| chunks(0..u64::from(minute != 2 && minute < 20)), &found), [0, 3, 18]);
     }
 
     #[test]
     fn an_unplugged_disk_is_tried_every_minute_and_a_loss_beyond_the_lists_counts() {
-        let mut pacing = Pacing::default();
+        let mut pacing = SearchSchedule::default();
         let lost = chunks(0..1);
         for minute in 0..100 {
             assert!(pacing.is_due(at(minute), &lost, 5));
             pacing.handle_unopened(at(minute));
         }
-        pacing.handle_searched(at(100), &lost, 5, &Searched::default());
+        pacing.handle_searched(at(100), &lost, 5, &SearchOutcome::default());
         assert_eq!([5, 6].map(|unlisted| pacing.is_due(at(101), &lost, unlisted)), [false, true]);
     }
 

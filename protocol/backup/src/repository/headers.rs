@@ -5,14 +5,14 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use super::{AT_ONCE, Repository};
 use crate::format::documents::IndexedPack;
 use crate::format::{MAX_BYTES, pack};
-use crate::io::{Error, Folder, Listed, Result};
+use crate::io::{Error, Folder, ListedFile, Result};
 
 /// The first request for a header. It is enough for a hundred blobs.
 const TAIL: u64 = 4 << 10;
 
 impl Repository<'_> {
     /// The blobs of each of these packs. A pack that is incomplete, unreadable or archived is left out.
-    pub(crate) async fn headers(&self, packs: &[Listed]) -> Result<Vec<IndexedPack>> {
+    pub(crate) async fn headers(&self, packs: &[ListedFile]) -> Result<Vec<IndexedPack>> {
         let read = |file| async move {
             match self.header(file).await {
                 Err(Error::Damaged(_) | Error::Archived(_)) => Ok(None),
@@ -24,7 +24,7 @@ impl Repository<'_> {
         Ok(headers.into_iter().flatten().collect())
     }
 
-    async fn header(&self, Listed { id, size, .. }: Listed) -> Result<Option<IndexedPack>> {
+    async fn header(&self, ListedFile { id, size, .. }: ListedFile) -> Result<Option<IndexedPack>> {
         if size == 0 || size > MAX_BYTES as u64 {
             return Ok(None);
         }

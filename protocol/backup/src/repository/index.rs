@@ -10,14 +10,14 @@ use serde::Deserialize;
 use serde::de::DeserializeOwned;
 
 use super::Repository;
-use super::lock::Held;
+use super::lock::HeldLock;
 use super::places::{Place, Places};
 use crate::format::Id;
 use crate::format::body::BlobBody;
 use crate::format::documents::{IndexFile, IndexedPack};
 use crate::format::pack::{self, Kind};
 use crate::format::tree::Tree;
-use crate::io::{Error, Folder, Listed, Result};
+use crate::io::{Error, Folder, ListedFile, Result};
 
 /// Small blobs are read in blocks of this size, because their neighbours are usually wanted next.
 const BLOCK: u64 = 1 << 20;
@@ -48,7 +48,7 @@ pub struct Index<'a> {
     /// Those of them that are missing, too short or known to be damaged.
     pub unsound: BTreeSet<Id>,
     /// The packs that the target has.
-    pub stored: BTreeMap<Id, Listed>,
+    pub stored: BTreeMap<Id, ListedFile>,
     places: Places,
     blocks: VecDeque<((Id, u64), Bytes)>,
 }
@@ -92,7 +92,7 @@ impl<'a> Index<'a> {
     }
 
     /// The stored packs that are not in the index.
-    pub fn unindexed(&self) -> Vec<Listed> {
+    pub fn unindexed(&self) -> Vec<ListedFile> {
         let indexed: BTreeSet<&Id> = self.packs.iter().collect();
         self.stored.values().filter(|file| !indexed.contains(&file.id)).copied().collect()
     }
@@ -157,7 +157,7 @@ impl<'a> Index<'a> {
     }
 
     /// Marks every blob below a tree as used. Fails if one is not in the index.
-    pub async fn mark(&mut self, lock: &Held<'_>, root: Id) -> Result<()> {
+    pub async fn mark(&mut self, lock: &HeldLock<'_>, root: Id) -> Result<()> {
         #[derive(Deserialize)]
         struct Links {
             content: Option<Box<[Id]>>,

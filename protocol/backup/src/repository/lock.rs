@@ -1,7 +1,7 @@
 //! restic's locks. A backup or a check takes a shared one, and a prune an exclusive one.
 //!
 //! A client gets past a lock only by deleting its file, once it is stale. So a holder that finds its file still there, and
-//! fresh, has the lock for a good while longer. It [confirms](Held::confirm) that before each write that others rely on.
+//! fresh, has the lock for a good while longer. It [confirms](HeldLock::confirm) that before each write that others rely on.
 
 use std::cell::Cell;
 use std::time::Duration;
@@ -27,7 +27,7 @@ const SETTLE: Duration = Duration::from_millis(200);
 const ATTEMPTS: usize = 5;
 
 /// A lock that this client has taken.
-pub struct Held<'a> {
+pub struct HeldLock<'a> {
     pub repository: &'a Repository<'a>,
     is_exclusive: bool,
     file: Cell<(Id, UnixMillis)>,
@@ -37,7 +37,7 @@ pub struct Held<'a> {
 pub async fn with_lock<T>(
     repository: &Repository<'_>,
     is_exclusive: bool,
-    work: impl AsyncFnOnce(&Held<'_>) -> Result<T>,
+    work: impl AsyncFnOnce(&HeldLock<'_>) -> Result<T>,
 ) -> Result<T> {
     remove_abandoned(repository).await?;
     let file = write(repository, is_exclusive).await.map_err(|error| match error {
@@ -46,7 +46,7 @@ pub async fn with_lock<T>(
         }
         other => other,
     })?;
-    let held = Held { repository, is_exclusive, file: Cell::new(file) };
+    let held = HeldLock { repository, is_exclusive, file: Cell::new(file) };
     repository.io.sleep(SETTLE).await;
     let result = match held.check_alone().await {
         Ok(()) => work(&held).await,
@@ -56,7 +56,7 @@ pub async fn with_lock<T>(
     result.and_then(|value| released.map(|()| value))
 }
 
-impl Held<'_> {
+impl HeldLock<'_> {
     /// Renews the lock if that is due.
     pub async fn renew(&self) -> Result<()> {
         let (io, (old, time)) = (self.repository.io, self.file.get());

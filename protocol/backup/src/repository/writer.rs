@@ -4,7 +4,7 @@ use futures::future::LocalBoxFuture;
 use kepler_types::planted::Bug;
 use kepler_types::time::UnixMillis;
 
-use super::lock::Held;
+use super::lock::HeldLock;
 use super::{Repository, places, random};
 use crate::format::Id;
 use crate::format::body::BlobBody;
@@ -17,7 +17,7 @@ const TREE_PACK_BYTES: usize = 4 << 20;
 
 /// Fills packs, and sends one while it fills the next.
 pub struct Writer<'a> {
-    lock: &'a Held<'a>,
+    lock: &'a HeldLock<'a>,
     /// One for each [`Kind`].
     packers: [Packer; 2],
     /// The size at which the next pack is sent.
@@ -32,7 +32,7 @@ pub struct Writer<'a> {
 }
 
 impl<'a> Writer<'a> {
-    pub fn new(lock: &'a Held<'a>) -> Result<Self> {
+    pub fn new(lock: &'a HeldLock<'a>) -> Result<Self> {
         Ok(Self {
             lock,
             packers: Default::default(),

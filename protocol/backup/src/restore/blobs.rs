@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use super::read_ahead::{Fetched, ReadAhead};
+use super::read_ahead::{FetchedBlob, ReadAhead};
 use crate::format::Id;
 use crate::format::pack::{self, Kind};
 use crate::format::tree::{Node, Tree};
@@ -43,7 +43,7 @@ impl<'a> Blobs<'a> {
     }
 
     /// The plaintext of a blob that was read ahead. If that failed, a direct read tries every copy and names the cause.
-    pub async fn open(&mut self, kind: Kind, fetched: Fetched) -> Result<Vec<u8>> {
+    pub async fn open(&mut self, kind: Kind, fetched: FetchedBlob) -> Result<Vec<u8>> {
         match pack::open(&self.repository.key, fetched.id, fetched.is_compressed, &fetched.sealed) {
             Some(plain) => Ok(plain),
             None => self.read(kind, fetched.id).await,

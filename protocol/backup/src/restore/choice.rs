@@ -8,7 +8,7 @@ use kepler_types::time::UnixMillis;
 use crate::age;
 use crate::format::Id;
 use crate::format::documents::{INCOMPLETE, Snapshot, TAG};
-use crate::io::{Error, Folder, Listed, Result};
+use crate::io::{Error, Folder, ListedFile, Result};
 use crate::repository::Repository;
 use crate::repository::snapshots::Snapshots;
 
@@ -19,7 +19,7 @@ const CHOOSE: &str = "see `kepler backup snapshots`, and choose one with --snaps
 
 /// The snapshot to restore.
 #[derive(Clone, Copy, Debug)]
-pub enum Wanted<'a> {
+pub enum SnapshotSelector<'a> {
     /// The one whose id begins with these digits.
     Id(&'a str),
     /// The newest of a backup that this cluster runs.
@@ -28,13 +28,13 @@ pub enum Wanted<'a> {
     NewestUnlessHiding,
 }
 
-impl<'a> From<Option<&'a str>> for Wanted<'a> {
+impl<'a> From<Option<&'a str>> for SnapshotSelector<'a> {
     fn from(digits: Option<&'a str>) -> Self {
         digits.map_or(Self::NewestUnlessHiding, Self::Id)
     }
 }
 
-pub struct Chosen {
+pub struct ChosenSnapshot {
     pub listed: ListedBackupSnapshot,
     pub snapshot: Snapshot,
     pub doubts: Vec<SkippedFile>,
@@ -53,13 +53,13 @@ pub async fn list(repository: &Repository<'_>) -> Result<BackupSnapshots> {
     })
 }
 
-pub async fn choose(repository: &Repository<'_>, wanted: Wanted<'_>) -> Result<Chosen> {
+pub async fn choose(repository: &Repository<'_>, wanted: SnapshotSelector<'_>) -> Result<ChosenSnapshot> {
     let all = of_clusters(repository).await?;
     let now = repository.io.now();
     let (id, snapshot) = match wanted {
-        Wanted::Id(digits) => by_digits(&all, digits)?,
-        Wanted::Newest => newest(&all, now)?,
-        Wanted::NewestUnlessHiding => {
+        SnapshotSelector::Id(digits) => by_digits(&all, digits)?,
+        SnapshotSelector::Newest => newest(&all, now)?,
+        SnapshotSelector::NewestUnlessHiding => {
             check_hides_none(&all, &repository.client.cluster)?;
             newest(&all, now)?
         }
@@ -70,7 +70,7 @@ pub async fn choose(repository: &Repository<'_>, wanted: Wanted<'_>) -> Result<C
         if all.damaged.is_empty() { Vec::new() } else { repository.io.list(Folder::Snapshots).await? };
     for file in files.iter().filter(|file| all.damaged.contains(&file.id)) {
         let name = format!("snapshot {}", file.id.short());
-        if matches!(wanted, Wanted::Id(_)) || is_superseded(&all, file, snapshot.time.min(now)) {
+        if matches!(wanted, SnapshotSelector::Id(_)) || is_superseded(&all, file, snapshot.time.min(now)) {
             warnings.push(format!("the {name} is damaged and was skipped"));
         } else {
             let problem =
@@ -78,7 +78,12 @@ pub async fn choose(repository: &Repository<'_>, wanted: Wanted<'_>) -> Result<C
             doubts.push(SkippedFile { name, problem });
         }
     }
-    Ok(Chosen { listed: listed(repository, *id, snapshot), snapshot: snapshot.clone(), doubts, warnings })
+    Ok(ChosenSnapshot {
+        listed: listed(repository, *id, snapshot),
+        snapshot: snapshot.clone(),
+        doubts,
+        warnings,
+    })
 }
 
 async fn of_clusters(repository: &Repository<'_>) -> Result<Snapshots> {
@@ -136,7 +141,7 @@ fn check_hides_none(all: &Snapshots, cluster: &str) -> Result<()> {
 
 /// Whether a damaged snapshot is known to be older than a readable one. Copying a file only makes it look newer, and the day
 /// allows for the target's clock and time zone.
-fn is_superseded(all: &Snapshots, damaged: &Listed, newest: UnixMillis) -> bool {
+fn is_superseded(all: &Snapshots, damaged: &ListedFile, newest: UnixMillis) -> bool {
     all.list.iter().any(|(_, snapshot)| snapshot.parent == Some(damaged.id))
         || damaged.written_at.is_some_and(|written_at| age(written_at, newest) > DAY)
 }

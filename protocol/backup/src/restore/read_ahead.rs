@@ -26,7 +26,7 @@ const REQUEST_BYTES: u64 = 4 << 20;
 const MAX_GAP: u64 = 128 << 10;
 
 /// A blob as its pack has it.
-pub struct Fetched {
+pub struct FetchedBlob {
     pub id: Id,
     pub is_compressed: bool,
     /// Empty if it could not be fetched.
@@ -78,13 +78,13 @@ impl<'a> ReadAhead<'a> {
     }
 
     /// Takes the oldest blob.
-    pub async fn pop(&mut self) -> Fetched {
+    pub async fn pop(&mut self) -> FetchedBlob {
         let fetched = std::future::poll_fn(|context| {
             self.advance(context);
             let slot = self.slots.front_mut().expect("only queued blobs are read");
             let Some(sealed) = slot.sealed.take() else { return Poll::Pending };
             let is_compressed = slot.location.as_ref().is_some_and(|location| location.is_compressed);
-            Poll::Ready(Fetched { id: slot.id, is_compressed, sealed })
+            Poll::Ready(FetchedBlob { id: slot.id, is_compressed, sealed })
         })
         .await;
         self.skip(1);

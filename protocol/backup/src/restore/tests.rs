@@ -15,12 +15,12 @@ use serde_json::json;
 
 use super::read_ahead::{AHEAD_BYTES, REQUESTS_AT_ONCE, ReadAhead};
 use super::walk::AHEAD_ITEMS;
-use super::{Reading, Selection, Wanted};
+use super::{Selection, SnapshotReader, SnapshotSelector};
 use crate::entry::{Role, file};
 use crate::format::Id;
 use crate::format::body::BlobBody;
 use crate::format::pack::{Kind, Packer};
-use crate::io::{Folder, Io, Listed, Result};
+use crate::io::{Folder, Io, ListedFile, Result};
 use crate::repository::index::Location;
 use crate::repository::{Client, Limits, Repository};
 use crate::trees::Trees;
@@ -39,10 +39,10 @@ struct Target {
 
 #[async_trait(?Send)]
 impl Io for Target {
-    async fn list(&self, folder: Folder) -> Result<Vec<Listed>> {
+    async fn list(&self, folder: Folder) -> Result<Vec<ListedFile>> {
         let listed = |(path, bytes): (&String, &Bytes)| {
             let id = path.strip_prefix(folder.as_str())?.rsplit('/').next()?.parse().ok()?;
-            Some(Listed { id, size: bytes.len() as u64, written_at: Some(UnixMillis(NOW - 9 * DAY)) })
+            Some(ListedFile { id, size: bytes.len() as u64, written_at: Some(UnixMillis(NOW - 9 * DAY)) })
         };
         Ok(self.files.borrow().iter().filter_map(listed).collect())
     }
@@ -139,7 +139,7 @@ impl Target {
     }
 }
 
-async fn contents(reading: &mut Reading<'_>) -> Vec<String> {
+async fn contents(reading: &mut SnapshotReader<'_>) -> Vec<String> {
     let mut count = 0;
     while let Some(file) = reading.next().await.unwrap() {
         reading.queue(&file.unwrap());
@@ -158,7 +158,7 @@ fn round_trips_follow_the_depth_and_a_path_reads_only_its_trees() {
     let target = Target::default();
     target.snapshot(&names, NOW, None);
     let repository = target.repository();
-    let mut reading = target.run(Reading::open(&repository, Wanted::Newest)).unwrap();
+    let mut reading = target.run(SnapshotReader::open(&repository, SnapshotSelector::Newest)).unwrap();
     target.rounds.set(0);
     target.requests.set(0);
     target.bytes.set(0);
@@ -210,7 +210,7 @@ fn the_headers_of_packs_replace_a_damaged_index() {
     target.snapshot(&["a/b".to_owned()], NOW, None);
     target.damage("index");
     let repository = target.repository();
-    let mut reading = target.run(Reading::open(&repository, Wanted::Newest)).unwrap();
+    let mut reading = target.run(SnapshotReader::open(&repository, SnapshotSelector::Newest)).unwrap();
     assert_eq!(target.run(contents(&mut reading)), ["a/b"]);
     assert_eq!(reading.warnings.len(), 2);
 }
@@ -223,10 +223,14 @@ fn a_damaged_snapshot_is_a_doubt_unless_it_is_known_to_be_older() {
         let intact = target.snapshot(&[], NOW - days_ago * DAY, is_child.then_some(damaged));
         target.damage(&Folder::Snapshots.path(damaged));
         let repository = target.repository();
-        let reading = target.run(Reading::open(&repository, Wanted::Newest)).unwrap();
+        let reading = target.run(SnapshotReader::open(&repository, SnapshotSelector::Newest)).unwrap();
         assert_eq!([reading.doubts.len(), reading.warnings.len()], [doubts, 1 - doubts]);
         assert!(
-            target.run(Reading::open(&repository, Wanted::Id(&intact.short()))).unwrap().doubts.is_empty()
+            target
+                .run(SnapshotReader::open(&repository, SnapshotSelector::Id(&intact.short())))
+                .unwrap()
+                .doubts
+                .is_empty()
         );
     }
 }
@@ -238,6 +242,6 @@ fn a_snapshot_from_the_future_is_the_newest_only_in_a_chain() {
         let other = target.snapshot(&[], NOW, None);
         target.snapshot(&[], NOW + DAY, is_child.then_some(other));
         let repository = target.repository();
-        assert_eq!(target.run(Reading::open(&repository, Wanted::Newest)).is_ok(), is_child);
+        assert_eq!(target.run(SnapshotReader::open(&repository, SnapshotSelector::Newest)).is_ok(), is_child);
     }
 }

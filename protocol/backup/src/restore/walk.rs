@@ -23,18 +23,18 @@ pub const AHEAD_ITEMS: usize = 4_096;
 /// No further tree joins a read that has this much JSON.
 const AHEAD_TREE_BYTES: u64 = 4 << 20;
 
-type Found = std::result::Result<File, SkippedFile>;
+type WalkItem = std::result::Result<File, SkippedFile>;
 
 enum Item {
     /// A folder whose tree is not read yet.
-    Closed(Id, Placed),
+    Closed(Id, NodeAtPath),
     /// A node that may stand for a version.
-    Node(Placed),
+    Node(NodeAtPath),
     Skipped(SkippedFile),
 }
 
 /// A node and its place in the snapshot.
-struct Placed {
+struct NodeAtPath {
     node: Box<Node>,
     /// Below `/files` or `/extra`. That of a folder ends with a slash, or is empty.
     path: String,
@@ -64,7 +64,7 @@ impl Walk {
         let tree = |name: &str| top.iter().find(|node| node.name == name)?.subtree;
         let folder = |name: &str| {
             let names = (name == EXTRA).then(Rc::default);
-            Some(Item::Closed(tree(name)?, Placed { node: Box::default(), path: String::new(), names }))
+            Some(Item::Closed(tree(name)?, NodeAtPath { node: Box::default(), path: String::new(), names }))
         };
         let tally = Tally { summary: snapshot.bytes, settings: tree(CLUSTER), ..Tally::default() };
         Self {
@@ -74,7 +74,7 @@ impl Walk {
         }
     }
 
-    pub async fn next(&mut self, blobs: &mut Blobs<'_>) -> Result<Option<Found>> {
+    pub async fn next(&mut self, blobs: &mut Blobs<'_>) -> Result<Option<WalkItem>> {
         while let Some(item) = self.items.pop_front() {
             let found = match item {
                 Item::Closed(..) => {
@@ -129,7 +129,7 @@ impl Walk {
     async fn push_folder(
         &mut self,
         blobs: &mut Blobs<'_>,
-        folder: Placed,
+        folder: NodeAtPath,
         mut nodes: Vec<Node>,
     ) -> Result<()> {
         let is_extra = folder.names.is_some();
@@ -142,7 +142,7 @@ impl Walk {
             if !is_extra && !self.selection.reaches(&path) {
                 continue;
             }
-            let placed = Placed { node: Box::new(node), path, names: names.clone() };
+            let placed = NodeAtPath { node: Box::new(node), path, names: names.clone() };
             self.items.push_front(match placed.node.subtree {
                 _ if name.is_none() => Item::Skipped(placed.skipped("the store cannot hold this name")),
                 Some(tree) => Item::Closed(tree, placed),
@@ -174,7 +174,7 @@ impl Walk {
     }
 
     /// `None` if the node is not selected.
-    fn file(&mut self, placed: Placed) -> Option<Found> {
+    fn file(&mut self, placed: NodeAtPath) -> Option<WalkItem> {
         if let Some(tally) = &mut self.tally {
             tally.versions += placed.node.size;
         }
@@ -197,7 +197,7 @@ impl Walk {
     }
 }
 
-impl Placed {
+impl NodeAtPath {
     fn skipped(&self, problem: impl ToString) -> SkippedFile {
         let top = if self.names.is_some() { EXTRA } else { FILES };
         SkippedFile { name: format!("/{top}/{}", self.path), problem: problem.to_string() }

@@ -11,7 +11,7 @@ use futures::executor::block_on;
 use futures::future::LocalBoxFuture;
 use kepler_api::{BackupOptions, BackupProgress, BackupTask};
 use kepler_backup::entry::{Entry, Role};
-use kepler_backup::io::{Error, Folder, Io, Listed, Result};
+use kepler_backup::io::{Error, Folder, Io, ListedFile, Result};
 use kepler_backup::repository::{Client, Limits, Repository};
 use kepler_backup::run::{Readable, Source};
 use kepler_backup::schedule::{Backup, Lease, Outcome, State};
@@ -141,7 +141,7 @@ fn down(_: usize) -> Error {
 
 #[async_trait(?Send)]
 impl Io for Line {
-    async fn list(&self, folder: Folder) -> Result<Vec<Listed>> {
+    async fn list(&self, folder: Folder) -> Result<Vec<ListedFile>> {
         self.carry(0).map_err(down)?;
         self.world.list(folder).await
     }

@@ -13,9 +13,9 @@ use futures::future::LocalBoxFuture;
 use kepler_api::{BackupRetention, BackupSnapshot};
 use kepler_backup::check::Damage;
 use kepler_backup::entry::{Entry, Role};
-use kepler_backup::io::{Error, Folder, Io, Listed, Result};
+use kepler_backup::io::{Error, Folder, Io, ListedFile, Result};
 use kepler_backup::repository::{Client, Limits, Repository};
-use kepler_backup::restore::Reading;
+use kepler_backup::restore::SnapshotReader;
 use kepler_backup::run::{Plan, Readable, Source};
 use kepler_backup::{check, prune, run};
 use kepler_types::chunk::{ChunkId, Codec};
@@ -131,7 +131,7 @@ impl World {
 
     pub async fn restore(&self, snapshot: Option<&str>) -> Result<Files> {
         let (repository, mut files) = (self.open("restorer").await?, Files::new());
-        let mut reading = Reading::open(&repository, snapshot).await?;
+        let mut reading = SnapshotReader::open(&repository, snapshot).await?;
         assert_eq!(reading.settings().await?, b"settings");
         while let Some(file) = reading.next().await? {
             let (file, mut text) = (file.map_err(|skipped| Error::Damaged(skipped.problem))?, Vec::new());
@@ -168,10 +168,10 @@ impl World {
 
 #[async_trait(?Send)]
 impl Io for World {
-    async fn list(&self, folder: Folder) -> Result<Vec<Listed>> {
+    async fn list(&self, folder: Folder) -> Result<Vec<ListedFile>> {
         let listed = |path: &String| {
             let (bytes, at) = &self.target.borrow()[path];
-            Listed {
+            ListedFile {
                 id: path[path.len() - 64..].parse().unwrap(),
                 size: bytes.len() as u64,
                 written_at: Some(*at),

@@ -16,12 +16,12 @@ use kepler_types::name::Name;
 use kepler_types::planted::Bug;
 use kepler_types::version::{Dot, Origin};
 
-use super::search::{Missed, Search};
+use super::search::{MissedNames, Search};
 use crate::census::{Bucket, Census, Fingerprint, SPLIT};
 use crate::merge::published;
 use crate::message::{
-    Claim, Compare, Compared, Cursor, Division, MAX_CHECKED, MAX_COMPARED, NamePart, Page, Pull, Response,
-    encoded_len,
+    Claim, Compare, CompareResponse, Cursor, Division, MAX_CHECKED, MAX_COMPARED, NamePart, Page, Pull,
+    Response, encoded_len,
 };
 use crate::seen::{Seen, SeenSet};
 use crate::storage::{Result, Stub};
@@ -92,7 +92,7 @@ impl Comparison {
     }
 
     /// Applies the peer's response. Returns whether it is valid.
-    pub fn take(&mut self, answer: Compared) -> bool {
+    pub fn take(&mut self, answer: CompareResponse) -> bool {
         let answered = answer.answered as usize;
         let same_database = self.answers == 0 || self.database == answer.database;
         self.answers += 1;
@@ -134,11 +134,16 @@ impl Comparison {
 
 impl Catalog {
     /// Where this node's buckets differ from a peer's.
-    pub(crate) fn compare(&self, step: &Step<'_>, compare: &Compare) -> Compared {
+    pub(crate) fn compare(&self, step: &Step<'_>, compare: &Compare) -> CompareResponse {
         let census = self.knowledge.census();
         let database = self.own_database(step);
-        let mut answer =
-            Compared { database, answered: 0, splits: Vec::new(), listed: Vec::new(), seen: Seen::default() };
+        let mut answer = CompareResponse {
+            database,
+            answered: 0,
+            splits: Vec::new(),
+            listed: Vec::new(),
+            seen: Seen::default(),
+        };
         let nothing = Fingerprint::default().short();
         let mut room = ANSWER_BYTES;
         for Claim { bucket, digest } in &compare.buckets {
@@ -298,7 +303,7 @@ impl Catalog {
                 return Ok(page.closed.last().copied().map(Cursor::Closed));
             }
         }
-        let Missed { names, has_more } =
+        let MissedNames { names, has_more } =
             search.next_names(&*step.storage, self.knowledge.seen(), &asker.wanted, self.config.limits)?;
         for name in names {
             let before = room;

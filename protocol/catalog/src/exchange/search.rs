@@ -60,7 +60,7 @@ impl Searches {
 }
 
 /// The names for one page.
-pub(super) struct Missed {
+pub(super) struct MissedNames {
     /// In order. The peer may have all of some.
     pub names: Vec<Name>,
     /// Whether more may follow. If so, there is at least one name.
@@ -91,12 +91,12 @@ impl Search {
         seen: &Seen,
         wanted: &Seen,
         limits: Limits,
-    ) -> Result<Missed> {
+    ) -> Result<MissedNames> {
         if self.is_dense || !self.read_by_dot(storage, seen, wanted, limits)? {
             return self.scan_by_name(storage, wanted, limits.page_names);
         }
         let names = self.names.iter().chain(&self.cut).take(limits.page_names).cloned().collect();
-        Ok(Missed { names, has_more: self.names.len() > limits.page_names || self.cut.is_some() })
+        Ok(MissedNames { names, has_more: self.names.len() > limits.page_names || self.cut.is_some() })
     }
 
     /// Returns whether all missed rows are read.
@@ -135,7 +135,7 @@ impl Search {
         Ok(true)
     }
 
-    fn scan_by_name(&mut self, storage: &dyn Storage, wanted: &Seen, limit: usize) -> Result<Missed> {
+    fn scan_by_name(&mut self, storage: &dyn Storage, wanted: &Seen, limit: usize) -> Result<MissedNames> {
         let rows = storage.rows_by_name(self.after.as_ref(), limit)?;
         // The last name may have further rows, so it is sent in any case.
         let unfinished = rows.get(limit - 1).map(|row| row.name.clone());
@@ -147,7 +147,7 @@ impl Search {
         let has_more = unfinished.is_some();
         names.extend(unfinished);
         names.dedup();
-        Ok(Missed { names, has_more })
+        Ok(MissedNames { names, has_more })
     }
 
     fn insert(&mut self, name: Name, most_bytes: usize) {

@@ -15,7 +15,7 @@ use kepler_types::version::Origin;
 
 use super::{Current, Phase};
 use crate::command::{CommandId, Consistency, Ends, Outcome};
-use crate::message::{Pull, Request, Response, Sync, Synced, encoded_len};
+use crate::message::{Pull, Request, Response, Sync, SyncResponse, encoded_len};
 use crate::seen::Seen;
 use crate::storage::Result;
 use crate::{Catalog, Purpose, Step, Unreachable};
@@ -180,7 +180,7 @@ impl Catalog {
         if encoded_len(&seen) > SEEN_BYTES {
             return Ok(Response::NotReady("the response would exceed the size limit".into()));
         }
-        Ok(Response::Synced(Synced { seen, page: self.page(step, Pull { wanted, after: None })? }))
+        Ok(Response::Synced(SyncResponse { seen, page: self.page(step, Pull { wanted, after: None })? }))
     }
 
     pub(crate) fn sync_answer(
@@ -195,7 +195,7 @@ impl Catalog {
             return Ok(());
         };
         let page = match response {
-            Ok(Response::Synced(Synced { seen, page })) => {
+            Ok(Response::Synced(SyncResponse { seen, page })) => {
                 current.wanted = self.seen_sets_for(&seen.iter().map(|(origin, _)| *origin).collect());
                 current.theirs = Arc::new(seen);
                 page

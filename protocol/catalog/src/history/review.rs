@@ -13,7 +13,7 @@ use kepler_types::version::Dot;
 use sha2::{Digest, Sha256};
 
 use super::{PastVersion, changes};
-use crate::message::{Request, Response, Review, Reviewed, cut_to_size};
+use crate::message::{Request, Response, Review, ReviewResponse, cut_to_size};
 use crate::pace::Pace;
 use crate::storage::{Result, Storage, to_record};
 use crate::{Catalog, Config, Event, Purpose, REQUEST_TIMEOUT, Step, Unreachable};
@@ -117,7 +117,7 @@ impl Catalog {
         let count = past_versions.len();
         let past_versions = cut_to_size(past_versions);
         let cut = if past_versions.len() < count { past_versions.last().map(PastVersion::dot) } else { cut };
-        Ok(Response::Reviewed(Reviewed { past_versions, cut }))
+        Ok(Response::Reviewed(ReviewResponse { past_versions, cut }))
     }
 
     pub(crate) fn review_answer(
@@ -130,7 +130,7 @@ impl Catalog {
             return Ok(());
         };
         let mut others = Vec::new();
-        if let Ok(Response::Reviewed(Reviewed { past_versions, cut })) = response {
+        if let Ok(Response::Reviewed(ReviewResponse { past_versions, cut })) = response {
             round.differing += 1;
             round.cut = round.cut.into_iter().chain(cut).min();
             for past_version in past_versions {

@@ -40,7 +40,7 @@ pub struct Claim {
 /// The answer to [`Compare`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct Compared {
+pub struct CompareResponse {
     /// The sender's present database.
     #[n(0)]
     pub database: Option<DatabaseId>,
@@ -78,7 +78,7 @@ impl Compare {
     }
 }
 
-impl Compared {
+impl CompareResponse {
     pub(super) fn is_plausible(&self) -> bool {
         self.splits.iter().all(|split| split.bucket.is_divisible() && split.digests.len() == 8 * SPLIT)
             && self.splits.iter().map(|split| &split.bucket).chain(&self.listed).all(|b| b.is_valid())
@@ -136,7 +136,7 @@ pub struct Sync {
 /// The answer to [`Sync`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct Synced {
+pub struct SyncResponse {
     /// The sender's seen sets of the origins in which it is ahead.
     #[n(0)]
     pub seen: Seen,
@@ -282,7 +282,7 @@ pub struct Recall {
 /// The answer to [`Recall`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct Recalled {
+pub struct RecallResponse {
     /// The names with live versions that the requester did not list.
     #[n(0)]
     pub names: Vec<NamePart>,
@@ -351,7 +351,7 @@ pub struct Review {
 /// The answer to [`Review`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct Reviewed {
+pub struct ReviewResponse {
     /// The sender's past versions in the range, by dot.
     #[n(0)]
     pub past_versions: Vec<PastVersion>,

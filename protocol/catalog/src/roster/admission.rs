@@ -15,14 +15,14 @@ use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 use kepler_types::view::{State, View};
 
-use super::recoding::{self, Announced};
+use super::recoding::{self, AnnouncedState};
 use super::{Change, Entry, MAX_MEMBERS, Reason, Roster};
 
 /// The longest silence that is required of a dead member before another key may take over its id.
 const TAKEOVER_QUIET: Duration = Duration::from_secs(10);
 
 #[derive(Debug)]
-struct Seen {
+struct GossipEntry {
     state: State,
     key: [u8; 32],
     level: Level,
@@ -32,7 +32,7 @@ struct Seen {
 
 /// When a member was heard from directly.
 #[derive(Debug, Default)]
-struct Heard {
+struct ContactTimes {
     /// The last message from each database that the current or previous roster binds it to.
     bound: BTreeMap<DatabaseId, Instant>,
     /// The last message from any other database under the member's key.
@@ -46,8 +46,8 @@ pub(super) struct Presence {
     /// The silence after which a member is given up.
     forget_after: Duration,
     opened: Instant,
-    heard: BTreeMap<NodeId, Heard>,
-    view: BTreeMap<NodeId, Seen>,
+    heard: BTreeMap<NodeId, ContactTimes>,
+    view: BTreeMap<NodeId, GossipEntry>,
 }
 
 impl Presence {
@@ -66,7 +66,7 @@ impl Presence {
     }
 
     /// What gossip shows of a node under this key.
-    fn seen(&self, node: &NodeId, key: &[u8; 32]) -> Option<&Seen> {
+    fn seen(&self, node: &NodeId, key: &[u8; 32]) -> Option<&GossipEntry> {
         self.view.get(node).filter(|seen| seen.key == *key)
     }
 
@@ -87,7 +87,7 @@ impl Presence {
                 Some(_) => now,
                 None => self.opened,
             };
-            next.insert(member.id, Seen { state, key, level, live_at });
+            next.insert(member.id, GossipEntry { state, key, level, live_at });
         }
         self.view = next;
     }
@@ -184,9 +184,9 @@ impl Presence {
     }
 
     /// What gossip shows of a node under this key.
-    pub fn announced(&self, node: &NodeId, key: &[u8; 32]) -> Option<Announced> {
+    pub fn announced(&self, node: &NodeId, key: &[u8; 32]) -> Option<AnnouncedState> {
         let seen = self.seen(node, key)?;
-        Some(Announced { level: seen.level, is_departing: seen.state.is_departing() })
+        Some(AnnouncedState { level: seen.level, is_departing: seen.state.is_departing() })
     }
 
     /// Whether `change` admits a node that is not known to understand the level `needed`.

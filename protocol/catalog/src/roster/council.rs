@@ -35,8 +35,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use held::{
-    ACCEPTOR, CAUGHT_UP, CONFIRMATION, CaughtUp, Confirmation, Contact, DATABASE, DECIDED, FLOOR, Held,
-    KnownFloor, MARK, load,
+    ACCEPTOR, CAUGHT_UP, CONFIRMATION, CaughtUp, Confirmation, Contact, CurrentRoster, DATABASE, DECIDED,
+    FLOOR, KnownFloor, MARK, load,
 };
 use kepler_types::identity::{ClusterId, DatabaseId};
 use kepler_types::level;
@@ -46,20 +46,20 @@ use kepler_types::view::View;
 use kepler_types::wire::Unreachable;
 use marks::Marks;
 use proof::Proof;
-use propose::Proposing;
+use propose::ProposalState;
 pub use propose::{OperatorRefused, RECODE_TRIES};
 use requests::{News, PendingRequests};
 
 use super::admission::Presence;
 use super::message::{Mark, Request, Response};
 use super::paxos::Acceptor;
-use super::{Change, Constants, Decided, DefaultHistory, Entry, Reason, Roster};
+use super::{Change, Constants, DecidedRoster, DefaultHistory, Entry, Reason, Roster};
 use crate::command::Electorate;
 use crate::storage::{Result, Storage};
 
 /// How this node gets its first roster, if none is stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Founding {
+pub enum Bootstrap {
     /// It founds a cluster: it has neither seeds nor persisted peers. The id is random.
     Found {
         /// The new cluster's name.
@@ -87,7 +87,7 @@ pub struct Config {
     /// `FORGET_AFTER_SECS`: the silence after which a member is given up.
     pub forget_after: Duration,
     /// How this node gets its first roster.
-    pub founding: Founding,
+    pub founding: Bootstrap,
     /// A random id, used if the database has none yet or needs a new one.
     pub fresh_database: DatabaseId,
     /// Random: seeds nonces, delays and further database ids.
@@ -118,7 +118,7 @@ pub enum Event {
 
 /// The cluster of the roster in `storage`; `None` if the node was never admitted to one.
 pub fn stored_cluster(storage: &dyn Storage) -> Result<Option<ClusterId>> {
-    Ok(load::<Decided>(storage, DECIDED)?.map(|decided| decided.roster.constants.cluster))
+    Ok(load::<DecidedRoster>(storage, DECIDED)?.map(|decided| decided.roster.constants.cluster))
 }
 
 /// The [mark](Council::mark) in `storage`.
@@ -138,7 +138,7 @@ pub struct Council {
     mark: u64,
     /// Whether the open transaction has written something, so that it must raise the mark.
     marked: bool,
-    held: Option<Held>,
+    held: Option<CurrentRoster>,
     acceptor: Acceptor,
     confirmation: Option<Confirmation>,
     caught_up: Option<CaughtUp>,
@@ -148,7 +148,7 @@ pub struct Council {
     proof: Proof,
     contact: Contact,
     presence: Presence,
-    proposing: Proposing,
+    proposing: ProposalState,
     news: News,
     next_join: Instant,
     next_probe: Instant,
@@ -166,7 +166,7 @@ impl Council {
     pub fn open(config: Config, storage: &mut dyn Storage, now: Instant) -> Result<Self> {
         let mut rng = fastrand::Rng::with_seed(config.seed);
         let stored: Option<DatabaseId> = load(storage, DATABASE)?;
-        let decided: Option<Decided> = load(storage, DECIDED)?;
+        let decided: Option<DecidedRoster> = load(storage, DECIDED)?;
         let nonce = rng.u64(..);
         let mut council = Self {
             presence: Presence::new(config.node, config.forget_after, now),
@@ -181,8 +181,8 @@ impl Council {
             remembered_writes: 0,
             proof: Proof::new(nonce, now),
             contact: Contact::default(),
-            held: decided.map(|decided| Held::new(decided, None)),
-            proposing: Proposing::new(now),
+            held: decided.map(|decided| CurrentRoster::new(decided, None)),
+            proposing: ProposalState::new(now),
             news: News::new(now),
             next_join: now,
             next_probe: now,
@@ -208,7 +208,7 @@ impl Council {
             held.floor_kept = true;
         }
         if council.held.is_none()
-            && let Founding::Found { cluster, history } = council.config.founding
+            && let Bootstrap::Found { cluster, history } = council.config.founding
         {
             council.found(storage, cluster, history)?;
         }
@@ -231,7 +231,7 @@ impl Council {
         let mut empty = Roster::new(0, constants, BTreeMap::new());
         empty.arrangement.fits = true;
         let change = Change::member(self.config.node, Some(self.entry()), Reason::Founded);
-        self.adopt(storage, Decided::after(&empty, &change), None)
+        self.adopt(storage, DecidedRoster::after(&empty, &change), None)
     }
 
     /// The roster entry that this node should have.
@@ -374,7 +374,7 @@ impl Council {
         Electorate {
             number: self.number(),
             members: held.map(|held| Arc::clone(&held.members)).unwrap_or_default(),
-            rings: held.map(Held::rings).unwrap_or_default(),
+            rings: held.map(CurrentRoster::rings).unwrap_or_default(),
             standing: self.standing(),
             is_intact: self.is_intact(),
             has_every_write: self.has_every_write(),
@@ -401,7 +401,7 @@ impl Council {
 
     /// The current roster.
     pub fn roster(&self) -> Option<&Roster> {
-        self.held.as_ref().map(Held::roster)
+        self.held.as_ref().map(CurrentRoster::roster)
     }
 
     /// The cluster's constants, once admitted.

@@ -55,7 +55,7 @@ pub fn best_possible(mut disks: Vec<u64>, pieces: usize) -> Option<u64> {
 /// The bytes that each member should hold for one byte of large files.
 pub fn shares(roster: &Roster) -> BTreeMap<NodeId, f64> {
     let data_shards = roster.scheme_in_use().map_or(1, |scheme| scheme.data()) as f64;
-    let owned = Measured::of(roster, &roster.arrangement.tokens).shares;
+    let owned = RingMeasurement::of(roster, &roster.arrangement.tokens).shares;
     owned.into_iter().map(|(id, share)| (id, share / data_shards)).collect()
 }
 
@@ -78,7 +78,7 @@ pub fn refit(before: &Roster, next: &mut Roster) {
     let has_its_role = |id: &NodeId| holders.contains(id) == (kept.get(id) != Some(&0));
     let targets = Targets::of(next, &holders);
     let to_beat = if next.members.keys().all(has_its_role) {
-        Measured::of(next, &kept).space * LEAST_GAIN
+        RingMeasurement::of(next, &kept).space * LEAST_GAIN
     } else {
         0.0
     };
@@ -172,12 +172,12 @@ impl Targets {
 }
 
 /// What a ring achieves, in the units of [`Targets`].
-struct Measured {
+struct RingMeasurement {
     shares: BTreeMap<NodeId, f64>,
     space: f64,
 }
 
-impl Measured {
+impl RingMeasurement {
     fn of(roster: &Roster, tokens: &FittedTokens) -> Self {
         let members = roster.members.iter().map(|(id, entry)| entry.weighted(*id));
         let ring = Ring::default().rebuild_fitted(roster.constants.reference_capacity, tokens, members);
@@ -198,7 +198,7 @@ fn search(roster: &Roster, kept: &FittedTokens, targets: &Targets, mut to_beat: 
     };
     if targets.shares.len() > MOST_MEASURED {
         let tokens = counts(&proportional(targets));
-        return (Measured::of(roster, &tokens).space > to_beat).then_some(tokens);
+        return (RingMeasurement::of(roster, &tokens).space > to_beat).then_some(tokens);
     }
     let first_count = |id: &NodeId| match kept.get(id) {
         Some(count @ 1..) => *count,
@@ -210,7 +210,7 @@ fn search(roster: &Roster, kept: &FittedTokens, targets: &Targets, mut to_beat: 
     for round in 0..MOST_ROUNDS {
         rescale(&mut weights);
         let tokens = counts(&weights);
-        let measured = Measured::of(roster, &tokens);
+        let measured = RingMeasurement::of(roster, &tokens);
         if measured.space > to_beat {
             to_beat = measured.space;
             best = Some(tokens);

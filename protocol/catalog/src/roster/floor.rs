@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 
-use super::{Decided, Roster};
+use super::{DecidedRoster, Roster};
 use crate::seen::Seen;
 
 /// The confirmations and the floor of the current roster.
@@ -35,7 +35,7 @@ pub(super) struct Floor {
 }
 
 impl Floor {
-    pub fn new(decided: &Decided) -> Self {
+    pub fn new(decided: &DecidedRoster) -> Self {
         Self {
             previous: decided.previous(),
             gone: decided.gone().collect(),

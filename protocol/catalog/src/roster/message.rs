@@ -8,7 +8,7 @@ use kepler_types::node_id::NodeId;
 use minicbor::{Decode, Encode};
 
 use super::paxos::{Ballot, Vote};
-use super::{Change, Constants, Decided, Entry, MAX_MEMBERS};
+use super::{Change, Constants, DecidedRoster, Entry, MAX_MEMBERS};
 use crate::seen::Seen;
 
 /// The longest explanation carried, in bytes.
@@ -69,7 +69,7 @@ pub enum Question {
     Adopt {
         /// The roster.
         #[n(0)]
-        decided: Decided,
+        decided: DecidedRoster,
         /// Its floor, where the sender knows it.
         #[n(1)]
         floor: Option<Seen>,
@@ -176,7 +176,7 @@ pub enum Answer {
     Learned {
         /// The roster.
         #[n(0)]
-        decided: Decided,
+        decided: DecidedRoster,
         /// Its floor.
         #[n(1)]
         floor: Option<Seen>,

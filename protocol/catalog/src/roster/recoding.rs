@@ -6,7 +6,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Redundancy, Scheme};
 use kepler_types::view::View;
 
-use super::{Arrangement, Change, Decided, Roster, fitting};
+use super::{Arrangement, Change, DecidedRoster, Roster, fitting};
 
 /// The voters with which any one member may be down.
 const SAFE_VOTERS: u8 = 3;
@@ -104,7 +104,7 @@ pub enum Unfit {
 
 /// What gossip shows of a member under the key that the roster binds it to.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Announced {
+pub(super) struct AnnouncedState {
     pub level: Level,
     pub is_departing: bool,
 }
@@ -116,19 +116,19 @@ pub(super) struct Announced {
 pub fn change(roster: &Roster, view: &View, proposer: NodeId, goal: Goal) -> Result<Option<Change>, Unfit> {
     change_by(roster, proposer, goal, &|node, key| {
         let member = view.member(node).filter(|member| member.metadata.key == *key)?;
-        Some(Announced { level: member.metadata.level, is_departing: member.state.is_departing() })
+        Some(AnnouncedState { level: member.metadata.level, is_departing: member.state.is_departing() })
     })
 }
 
 /// The roster that follows from `change`, with fitted tokens.
 pub fn apply(roster: &Roster, change: &Change) -> Roster {
-    let mut next = Decided::after(roster, change).roster;
+    let mut next = DecidedRoster::after(roster, change).roster;
     fitting::refit(roster, &mut next);
     next
 }
 
 /// Tells what gossip shows of a member under a key.
-pub(super) type Gossip<'a> = &'a dyn Fn(&NodeId, &[u8; 32]) -> Option<Announced>;
+pub(super) type Gossip<'a> = &'a dyn Fn(&NodeId, &[u8; 32]) -> Option<AnnouncedState>;
 
 pub(super) fn change_by(
     roster: &Roster,

@@ -20,7 +20,7 @@ use kepler_types::planted::{Bug, Bugs};
 use kepler_types::view::{Member, State, View};
 use world::{World, id};
 
-use super::council::{Founding, OperatorRefused, Peer};
+use super::council::{Bootstrap, OperatorRefused, Peer};
 use super::message::{Question, RING_VERSION, Request};
 use super::{Constants, Entry, Roster};
 
@@ -410,15 +410,15 @@ fn the_level_of_a_roster_is_the_least_that_its_members_announced_last() {
 #[test]
 fn a_founder_alone_joins_the_larger_cluster_of_the_same_key() {
     let mut world = cluster(9, 3);
-    let lone = world.add(Founding::Found { cluster: ClusterId([1; 16]), history: None });
+    let lone = world.add(Bootstrap::Found { cluster: ClusterId([1; 16]), history: None });
     world.start(lone);
     assert!(world.is_ready(lone));
     world.run_until("there is one cluster", MINUTE, |w| w.settled(&all(4)));
     assert_eq!(world.council(lone).constants().unwrap().cluster, ClusterId([7; 16]));
     // Two founders: the one with the greater id joins the other.
     let mut world = World::new(10);
-    world.add(Founding::Found { cluster: ClusterId([2; 16]), history: None });
-    world.add(Founding::Found { cluster: ClusterId([1; 16]), history: None });
+    world.add(Bootstrap::Found { cluster: ClusterId([2; 16]), history: None });
+    world.add(Bootstrap::Found { cluster: ClusterId([1; 16]), history: None });
     world.start_all();
     world.run_until("there is one cluster", MINUTE, |w| w.settled(&all(2)));
     assert_eq!(world.council(0).constants().unwrap().cluster, ClusterId([1; 16]));
@@ -469,7 +469,7 @@ fn chaos(seed: u64) -> World {
             6 if up && damaged.is_none() && world.acknowledged.len() > 3 && world.quiet() => {
                 world.crash(index);
                 world.nodes[index].disk = backups[index].take().unwrap_or_default();
-                world.nodes[index].founding = Founding::Join;
+                world.nodes[index].founding = Bootstrap::Join;
                 backups = vec![None; 5];
                 damaged = Some(index);
                 world.start(index);
@@ -597,8 +597,8 @@ fn decided_unheard(seed: u64) -> World {
     world.nodes[1].level = level::ARRANGEMENT - 1;
     world.start_all();
     world.run_until("three are admitted", MINUTE, |w| w.settled(&all(3)));
-    world.add(Founding::Join);
-    world.add(Founding::Join);
+    world.add(Bootstrap::Join);
+    world.add(Bootstrap::Join);
     let ask = |world: &mut World, member: usize, newcomer: usize| {
         let key = [newcomer as u8 + 1; 32];
         let entry =

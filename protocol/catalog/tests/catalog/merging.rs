@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
-use kepler_catalog::internals::{self, Census, Knowledge, Learned};
+use kepler_catalog::internals::{self, Census, Knowledge, LearnOutcome};
 use kepler_catalog::storage::Storage;
 use kepler_testkit::memory::MemoryStorage;
 use kepler_types::name::Name;
@@ -61,11 +61,15 @@ fn survivors_depend_on_what_was_merged_and_on_nothing_else() {
             let mut storage = MemoryStorage::new();
             let mut knowledge = Knowledge::open(&storage).unwrap();
             for version in &order[..known] {
-                assert_ne!(knowledge.learn(&mut storage, version).unwrap(), Learned::Refused, "seed {seed}");
+                assert_ne!(
+                    knowledge.learn(&mut storage, version).unwrap(),
+                    LearnOutcome::Refused,
+                    "seed {seed}"
+                );
                 let again = &order[rng.usize(..known)];
                 if knowledge.contains(&again.dot) {
                     let learned = knowledge.learn(&mut storage, again).unwrap();
-                    assert_eq!(learned, Learned::Known, "seed {seed}");
+                    assert_eq!(learned, LearnOutcome::Known, "seed {seed}");
                 }
             }
             assert_eq!(held(&storage), survivors_of(&order[..known]), "seed {seed}");
@@ -87,13 +91,13 @@ fn a_known_dot_with_other_content_is_refused() {
     for version in storage.clone().all_survivors() {
         let mut forged = version.version.clone();
         forged.content = Some(content(999));
-        assert_eq!(knowledge.learn(&mut storage, &forged).unwrap(), Learned::Refused);
+        assert_eq!(knowledge.learn(&mut storage, &forged).unwrap(), LearnOutcome::Refused);
     }
     let closed = Dot { origin: versions[0].dot.origin, sequence: 1000 };
     knowledge.close(&mut storage, closed).unwrap();
     assert!(knowledge.contains(&closed));
     let forged = Version { dot: closed, context: Context::default(), ..versions[0].clone() };
-    assert_eq!(knowledge.learn(&mut storage, &forged).unwrap(), Learned::Refused);
+    assert_eq!(knowledge.learn(&mut storage, &forged).unwrap(), LearnOutcome::Refused);
     assert_eq!(held(&storage), before);
 }
 

@@ -18,7 +18,7 @@ use kepler_types::identity::DatabaseId;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
-use kepler_types::ring::{Ring, Weighted};
+use kepler_types::ring::{Ring, WeightedNode};
 use kepler_types::time::{Instant, UnixMillis};
 use kepler_types::version::{Content, Dot, Version, head};
 
@@ -39,7 +39,7 @@ pub(super) fn content(number: u64) -> Content {
 pub(super) fn electorate(members: impl IntoIterator<Item = NodeId>, replicas: usize) -> Electorate {
     let databases = (1_u128..).map(|number| DatabaseId(number.to_be_bytes()));
     let members: BTreeMap<NodeId, DatabaseId> = members.into_iter().zip(databases).collect();
-    let ring = Ring::build(1, members.keys().map(|id| Weighted { id: *id, zone: None, capacity: 0 }));
+    let ring = Ring::build(1, members.keys().map(|id| WeightedNode { id: *id, zone: None, capacity: 0 }));
     let rings = if members.is_empty() { vec![] } else { vec![(ring, replicas)] };
     Electorate {
         has_every_write: false,

@@ -3,9 +3,9 @@
 use kepler_catalog::history::{End, Fate, MAX_ENDED, Note, PastVersion};
 use kepler_catalog::internals::{Bucket, SPLIT};
 use kepler_catalog::message::{
-    Audit, Base, Check, CheckPast, Claim, Compare, Compared, Cursor, Division, NamePart, Page, PastChecked,
-    Pull, Push, Pushed, Range, Read, Recall, Recalled, Relay, Release, Request, Reserve, Response, Review,
-    Reviewed, Survivors, Sync, Synced, Testimony, Vote,
+    Audit, Base, Check, CheckPast, Claim, Compare, CompareResponse, Cursor, Division, NamePart, Page,
+    PastChecked, Pull, Push, PushResponse, Range, ReadRequest, Recall, RecallResponse, Relay, Release,
+    Request, Reserve, Response, Review, ReviewResponse, Survivors, Sync, SyncResponse, Testimony, Vote,
 };
 use kepler_catalog::seen::Seen;
 use kepler_catalog::storage::Stub;
@@ -62,7 +62,12 @@ fn examples() -> (Vec<Request>, Vec<Response>) {
         PastVersion { version: marker.clone(), ends: vec![] },
     ];
     let requests = vec![
-        Request::Read(Read { roster: 2, name: name.clone(), known: vec![dot], offers: vec![version(2)] }),
+        Request::Read(ReadRequest {
+            roster: 2,
+            name: name.clone(),
+            known: vec![dot],
+            offers: vec![version(2)],
+        }),
         Request::Push(Push { roster: None, versions: versions.clone() }),
         Request::Push(Push { roster: Some(3), versions: vec![Version { content: None, ..version(2) }] }),
         Request::Reserve(Reserve {
@@ -133,7 +138,7 @@ fn examples() -> (Vec<Request>, Vec<Response>) {
         Survivors { holds: dots.clone(), versions: versions.clone(), superseded: vec![version(3).dot] };
     let responses = vec![
         Response::Read(survivors.clone()),
-        Response::Pushed(Pushed { refused: dots.clone() }),
+        Response::Pushed(PushResponse { refused: dots.clone() }),
         Response::Reserved,
         Response::Held,
         Response::Gone(survivors),
@@ -146,7 +151,7 @@ fn examples() -> (Vec<Request>, Vec<Response>) {
         Response::Ahead(u64::MAX),
         Response::Invalid("no".to_owned()),
         Response::Superseded(dots.clone()),
-        Response::Compared(Compared {
+        Response::Compared(CompareResponse {
             database,
             answered: 1,
             splits: vec![Division { bucket, digests: vec![9; 8 * SPLIT] }],
@@ -154,12 +159,12 @@ fn examples() -> (Vec<Request>, Vec<Response>) {
             seen: seen.clone(),
         }),
         Response::Audited(vec![0, 15]),
-        Response::Recalled(Recalled { names: vec![part], gone: dots.clone(), next: after }),
+        Response::Recalled(RecallResponse { names: vec![part], gone: dots.clone(), next: after }),
         Response::Testified(Testimony { held: dots.clone(), gone: dots }),
-        Response::Synced(Synced { seen, page }),
+        Response::Synced(SyncResponse { seen, page }),
         Response::Ticket(7),
         Response::PastChecked(PastChecked { ended: vec![dot], past_versions: past_versions.clone() }),
-        Response::Reviewed(Reviewed { past_versions, cut: Some(dot) }),
+        Response::Reviewed(ReviewResponse { past_versions, cut: Some(dot) }),
         Response::Page(history),
     ];
     (requests, responses)

@@ -13,7 +13,7 @@ use super::stripe::{Layout, Piece, Stripe};
 
 /// The copies and shards of one chunk that were found, each with its holder.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Found {
+pub struct FoundPieces {
     /// The whole chunk.
     pub chunk: ChunkId,
     /// `None` stands for a whole copy.
@@ -51,7 +51,7 @@ pub fn owners(ring: &Ring, chunk: &ChunkId, form: Redundancy, copies: usize) -> 
     }
 }
 
-impl Found {
+impl FoundPieces {
     /// The nodes that hold any piece, by id.
     pub fn holders(&self) -> Vec<NodeId> {
         self.pieces.iter().map(|(node, _)| *node).collect::<BTreeSet<_>>().into_iter().collect()
@@ -146,11 +146,11 @@ mod tests {
             .clone()
     }
 
-    fn found(pieces: &[(&str, Option<usize>)]) -> Found {
+    fn found(pieces: &[(&str, Option<usize>)]) -> FoundPieces {
         let piece = |(node, index): &(&str, Option<usize>)| {
             (node.parse().unwrap(), index.and_then(|index| Scheme::TwoPlusOne.shard(index)))
         };
-        Found { chunk: ChunkId::of(Codec::Raw, b"x"), pieces: pieces.iter().map(piece).collect() }
+        FoundPieces { chunk: ChunkId::of(Codec::Raw, b"x"), pieces: pieces.iter().map(piece).collect() }
     }
 
     #[test]

@@ -64,7 +64,7 @@ pub struct Placement {
     durability: Durability,
     stripe: Stripe,
     /// The owners with an outstanding request.
-    open: BTreeMap<NodeId, Awaited>,
+    open: BTreeMap<NodeId, PendingRequest>,
     /// The links to the other owners, as last reported.
     links: BTreeMap<NodeId, Link>,
     is_sending: bool,
@@ -80,7 +80,7 @@ pub struct Placement {
 
 /// A request that an owner has not answered.
 #[derive(Clone, Copy, Debug)]
-struct Awaited {
+struct PendingRequest {
     /// The time of its last progress.
     moved: Instant,
     /// The most bytes that were queued on the link meanwhile. The request shares the link with them.
@@ -104,7 +104,7 @@ impl Placement {
         let owners = view.ring().spread(chunk.key(), scheme.width());
         let awaited = |owner: &NodeId| {
             let is_suspect = view.member(owner).is_some_and(|member| member.state == State::Suspect);
-            (*owner, Awaited { moved: now, backlog: 0, is_suspect })
+            (*owner, PendingRequest { moved: now, backlog: 0, is_suspect })
         };
         (owners.len() >= hit_needs(scheme, durability)).then(|| Self {
             me,
@@ -235,7 +235,7 @@ impl Placement {
     }
 
     /// How long an owner may make no progress. A suspect is still asked, because a full link delays probes too.
-    fn patience(&self, node: NodeId, awaited: &Awaited) -> Duration {
+    fn patience(&self, node: NodeId, awaited: &PendingRequest) -> Duration {
         let is_long = node == self.me || self.links.get(&node).is_some_and(Link::is_distant);
         let patience = if is_long { LONG_STALL } else { STALL };
         if awaited.is_suspect { patience / 2 } else { patience }
@@ -245,7 +245,7 @@ impl Placement {
     ///
     /// The measure is how long the links that are done would need for the backlog on its link. Comparing the times of single
     /// shards would not do: the queue forms on the slowest link, however little slower that is.
-    fn falls_behind(&self, node: NodeId, awaited: &Awaited) -> Option<Instant> {
+    fn falls_behind(&self, node: NodeId, awaited: &PendingRequest) -> Option<Instant> {
         let readable_at = self.readable_at.filter(|_| node != self.me)?;
         let needs = |other: &NodeId| self.links.get(other)?.send_time(awaited.backlog);
         let others_need = self.stored.iter().filter_map(needs).max()?;
@@ -271,7 +271,7 @@ impl Placement {
         debug_assert!(holders.len() < slots.len(), "the write would wait without a shard to send");
         self.is_sending = true;
         for slot in slots.iter().filter(|slot| slot.held.is_none()) {
-            self.open.insert(slot.node, Awaited { moved: now, backlog: 0, is_suspect: false });
+            self.open.insert(slot.node, PendingRequest { moved: now, backlog: 0, is_suspect: false });
             self.transmits.extend(slot.piece.shard().map(|shard| (slot.node, Transmit::Shard(shard))));
         }
     }

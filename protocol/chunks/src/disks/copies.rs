@@ -23,7 +23,7 @@ pub fn renewal_age(interval: Duration, bytes: u64, changes: u64) -> Duration {
 
 /// An earlier copy, all of whose writes the new one has seen.
 #[derive(Clone, Debug)]
-pub struct Superseded {
+pub struct SupersededCopy {
     /// The writes that it knows.
     pub writes: Seen,
     /// Its number of names.
@@ -32,7 +32,7 @@ pub struct Superseded {
 
 /// The positions of the copies that stay beside a new one with so many `names`: the latest, and the fullest if the new one
 /// has fewer than half of its names. `copies` are in the order of their times, which only break ties.
-pub fn retained(copies: &[Superseded], names: u64) -> Vec<usize> {
+pub fn retained(copies: &[SupersededCopy], names: u64) -> Vec<usize> {
     let all = || copies.iter().enumerate();
     let latest =
         all().reduce(|best, next| if next.1.writes.is_superset(&best.1.writes) { next } else { best });
@@ -44,12 +44,12 @@ pub fn retained(copies: &[Superseded], names: u64) -> Vec<usize> {
 mod tests {
     use super::*;
 
-    fn copy(writes: u64, names: u64) -> Superseded {
+    fn copy(writes: u64, names: u64) -> SupersededCopy {
         let mut seen = Seen::default();
         for sequence in 1..=writes {
             seen.insert(format!("a.0123456789abcdef.{sequence}").parse().unwrap());
         }
-        Superseded { writes: seen, names }
+        SupersededCopy { writes: seen, names }
     }
 
     #[test]

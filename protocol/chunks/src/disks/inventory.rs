@@ -25,7 +25,7 @@ pub enum Role {
 
 /// The stored record of a disk.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
-pub struct Known {
+pub struct KnownDisk {
     /// Where it was last found.
     pub path: String,
     /// The role that the operator has given it.
@@ -40,14 +40,14 @@ pub struct Known {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Inventory {
     /// The disks beside the data directory.
-    pub disks: BTreeMap<DiskId, Known>,
+    pub disks: BTreeMap<DiskId, KnownDisk>,
     /// The listed folders that hold a disk or have held one.
     pub used_folders: BTreeSet<String>,
 }
 
 /// What was found in a folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Found {
+pub enum FolderState {
     /// There is no such folder.
     Nothing,
     /// It has no marker.
@@ -93,26 +93,30 @@ impl Inventory {
     }
 
     /// Whether a start takes this folder into use as a new disk.
-    pub fn is_new(&self, path: &str, found: &Found) -> bool {
-        *found == Found::Unmarked { unwritable: None }
+    pub fn is_new(&self, path: &str, found: &FolderState) -> bool {
+        *found == FolderState::Unmarked { unwritable: None }
             && !self.used_folders.contains(path)
             && self.disks.values().all(|disk| disk.path != path)
     }
 
     /// Notes what was found in each listed folder, and returns the condition of all disks and of the folders without one.
-    pub fn update(&mut self, folders: &[(String, Found)]) -> Vec<Condition> {
+    pub fn update(&mut self, folders: &[(String, FolderState)]) -> Vec<Condition> {
         let places = self.places(folders);
         let mut conditions = Vec::new();
         for (path, found) in folders {
-            let Found::Disk { id, volume, unwritable } = found else { continue };
+            let FolderState::Disk { id, volume, unwritable } = found else { continue };
             if places.get(id) != Some(&path) {
                 continue;
             }
             let known = self.disks.entry(*id).or_default();
             // The size of a ZFS dataset changes all the time, which is no reason to save the inventory.
             if (&known.path, known.device) != (path, volume.device) {
-                *known =
-                    Known { path: path.clone(), role: known.role, device: volume.device, size: volume.size };
+                *known = KnownDisk {
+                    path: path.clone(),
+                    role: known.role,
+                    device: volume.device,
+                    size: volume.size,
+                };
             }
             self.used_folders.insert(path.clone());
             let state = if unwritable.is_some() { DiskState::ReadOnly } else { DiskState::Ok };
@@ -143,10 +147,10 @@ impl Inventory {
     }
 
     /// The folder of each disk that was found. Of a disk and its clone, the one in the known place counts.
-    fn places<'a>(&self, folders: &'a [(String, Found)]) -> BTreeMap<DiskId, &'a String> {
+    fn places<'a>(&self, folders: &'a [(String, FolderState)]) -> BTreeMap<DiskId, &'a String> {
         let mut places = BTreeMap::new();
         for (path, found) in folders {
-            if let Found::Disk { id, .. } = found
+            if let FolderState::Disk { id, .. } = found
                 && (!places.contains_key(id) || self.disks.get(id).is_some_and(|known| known.path == *path))
             {
                 places.insert(*id, path);
@@ -156,29 +160,29 @@ impl Inventory {
     }
 
     /// The state of a listed folder in which no disk is expected.
-    fn vacancy(&self, path: &str, found: &Found) -> (DiskState, Option<String>) {
+    fn vacancy(&self, path: &str, found: &FolderState) -> (DiskState, Option<String>) {
         match found {
-            Found::Disk { id, .. } => {
+            FolderState::Disk { id, .. } => {
                 let original = self.disks.get(id).map_or("", |known| &known.path);
                 (DiskState::Refused, Some(format!("it has the same marker file as {original}")))
             }
-            Found::Foreign(_) => absence(found),
+            FolderState::Foreign(_) => absence(found),
             _ if self.used_folders.contains(path) => (DiskState::Unused, None),
-            Found::Unmarked { unwritable: None } => (DiskState::Unused, None),
-            Found::Unmarked { unwritable: Some(why) } => (DiskState::Failed, Some(why.clone())),
-            Found::Nothing | Found::Failed(_) => absence(found),
+            FolderState::Unmarked { unwritable: None } => (DiskState::Unused, None),
+            FolderState::Unmarked { unwritable: Some(why) } => (DiskState::Failed, Some(why.clone())),
+            FolderState::Nothing | FolderState::Failed(_) => absence(found),
         }
     }
 }
 
 /// The state of a disk whose folder shows something else.
-fn absence(found: &Found) -> (DiskState, Option<String>) {
+fn absence(found: &FolderState) -> (DiskState, Option<String>) {
     let (state, detail) = match found {
-        Found::Nothing => (DiskState::Missing, "the folder does not exist"),
-        Found::Unmarked { .. } => (DiskState::Missing, "the folder has no marker file"),
-        Found::Disk { .. } => (DiskState::Missing, "another disk is mounted there"),
-        Found::Foreign(why) => (DiskState::Refused, why.as_str()),
-        Found::Failed(why) => (DiskState::Failed, why.as_str()),
+        FolderState::Nothing => (DiskState::Missing, "the folder does not exist"),
+        FolderState::Unmarked { .. } => (DiskState::Missing, "the folder has no marker file"),
+        FolderState::Disk { .. } => (DiskState::Missing, "another disk is mounted there"),
+        FolderState::Foreign(why) => (DiskState::Refused, why.as_str()),
+        FolderState::Failed(why) => (DiskState::Failed, why.as_str()),
     };
     (state, Some(detail.to_owned()))
 }
@@ -200,15 +204,15 @@ mod tests {
 
     use super::*;
 
-    const EMPTY: Found = Found::Unmarked { unwritable: None };
+    const EMPTY: FolderState = FolderState::Unmarked { unwritable: None };
     const OK: DiskState = DiskState::Ok;
 
-    fn disk(id: u32) -> Found {
-        Found::Disk { id: DiskId(id), volume: Volume::default(), unwritable: None }
+    fn disk(id: u32) -> FolderState {
+        FolderState::Disk { id: DiskId(id), volume: Volume::default(), unwritable: None }
     }
 
     /// Shows `/0`, `/1` … to the inventory, and returns the id, folder number and state of each condition.
-    fn update(inventory: &mut Inventory, found: &[Found]) -> Vec<(u32, u8, DiskState)> {
+    fn update(inventory: &mut Inventory, found: &[FolderState]) -> Vec<(u32, u8, DiskState)> {
         let folders: Vec<_> =
             found.iter().enumerate().map(|(at, found)| (format!("/{at}"), found.clone())).collect();
         let short = |c: Condition| (c.id.unwrap_or_default().0, c.path[1..].parse().unwrap(), c.state);
@@ -218,7 +222,7 @@ mod tests {
     #[test]
     fn a_folder_that_has_held_a_disk_is_never_new() {
         let mut inventory = Inventory::default();
-        assert!(inventory.is_new("/0", &EMPTY) && !inventory.is_new("/0", &Found::Nothing));
+        assert!(inventory.is_new("/0", &EMPTY) && !inventory.is_new("/0", &FolderState::Nothing));
         update(&mut inventory, &[disk(7)]);
         assert_eq!(update(&mut inventory, &[EMPTY]), [(7, 0, Missing)]);
         assert!(!inventory.is_new("/0", &EMPTY));
@@ -235,7 +239,7 @@ mod tests {
         assert_eq!(update(&mut inventory, &[disk(8), disk(7)]), [(8, 0, OK), (7, 1, OK)]);
         let cloned = update(&mut inventory, &[disk(7), disk(7), disk(7)]);
         assert_eq!(cloned, [(8, 0, Missing), (7, 1, OK), (0, 2, Refused)]);
-        let foreign = Found::Foreign("it belongs to node b".to_owned());
+        let foreign = FolderState::Foreign("it belongs to node b".to_owned());
         assert_eq!(update(&mut inventory, &[foreign]), [(8, 0, Refused), (7, 1, Unlisted)]);
     }
 

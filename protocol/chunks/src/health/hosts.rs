@@ -15,10 +15,10 @@ const CLOCK_TOLERANCE_MS: u64 = 60_000;
 const SET_THE_CLOCK: &str = "enable time synchronization, for example with `timedatectl set-ntp true`";
 
 type Hosts<'a> = [(NodeId, &'a HostStatus)];
-type Found = Vec<(HealthStatus, HostFinding)>;
+type HostFindings = Vec<(HealthStatus, HostFinding)>;
 
 /// All findings, for a cluster that keeps `replicas` copies.
-pub(super) fn judge(nodes: &[NodeHealth], replicas: usize) -> Found {
+pub(super) fn judge(nodes: &[NodeHealth], replicas: usize) -> HostFindings {
     let hosts: Vec<_> = nodes.iter().filter_map(|node| Some((node.node, node.host.as_ref()?))).collect();
     let mut found = unset_clocks(nodes);
     found.extend(wrong_clocks(&hosts));
@@ -51,7 +51,7 @@ fn finding(kind: HostFindingKind, nodes: BTreeSet<NodeId>, problem: String, fix:
     HostFinding { kind, nodes: nodes.into_iter().collect(), problem, fix: fix.to_owned() }
 }
 
-fn unset_clocks(nodes: &[NodeHealth]) -> Found {
+fn unset_clocks(nodes: &[NodeHealth]) -> HostFindings {
     let status = if is_cut_off(nodes) { HealthStatus::Unavailable } else { HealthStatus::Degraded };
     let unset = nodes.iter().filter(|node| node.clock_unset).map(|node| {
         let id = node.node;
@@ -62,7 +62,7 @@ fn unset_clocks(nodes: &[NodeHealth]) -> Found {
 }
 
 /// A clock is wrong if more than half of the clocks agree on another time. Without such a majority all are named.
-fn wrong_clocks(hosts: &Hosts<'_>) -> Found {
+fn wrong_clocks(hosts: &Hosts<'_>) -> HostFindings {
     let mut offsets: Vec<i64> = hosts.iter().map(|(_, host)| host.clock_offset_ms).collect();
     offsets.sort_unstable();
     let Some(&median) = offsets.get(offsets.len() / 2) else { return Vec::new() };
@@ -95,7 +95,7 @@ fn roughly(millis: u64) -> String {
 
 /// Nodes share a machine if they run on one kernel. If the whole cluster does, as in containers or network namespaces that
 /// stand for machines, addresses tell the machines apart. A cluster on a single machine has no better placement to advise.
-fn shared_machines(hosts: &Hosts<'_>) -> Found {
+fn shared_machines(hosts: &Hosts<'_>) -> HostFindings {
     let is_one_kernel = hosts.windows(2).all(|pair| pair[0].1.kernel == pair[1].1.kernel);
     let mut machines = BTreeMap::<_, Vec<_>>::new();
     for (id, host) in hosts.iter().filter(|(_, host)| host.kernel.is_some()) {

@@ -13,8 +13,8 @@ pub use kepler_types::wire::Unreachable;
 
 use super::holding::{Need, Note, Page};
 use super::limits::Limits;
-use super::message::{Answer, Holds, Inspected, Item, Question, Vouch};
-use super::rules::{Claim, Databases, GcGrace, Kept, PROMISE};
+use super::message::{Answer, Holds, Item, Question, StripeReport, Vouch};
+use super::rules::{Claim, Databases, GcGrace, KeepReason, PROMISE};
 use super::sums::{Cuts, PassScope, Sums};
 use crate::throttle::Pace;
 
@@ -91,7 +91,7 @@ pub enum Input {
         /// The id of the action.
         id: ActionId,
         /// The action's result.
-        done: Done,
+        done: ActionOutcome,
     },
     /// The local copy of this chunk is missing, or was corrupt and is quarantined. It must be fetched again.
     Lost(ChunkId),
@@ -256,7 +256,7 @@ pub enum Action {
     Recheck {
         /// The id of the action.
         id: ActionId,
-        /// [`Rechecked::next`] of the previous step.
+        /// [`RecheckReport::next`] of the previous step.
         after: Option<ChunkId>,
     },
     /// Compare a local shard with what its chunk encodes to, and replace it if it differs.
@@ -277,7 +277,7 @@ pub enum Action {
 
 /// The result of an action.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Done {
+pub enum ActionOutcome {
     /// Of [`Action::Sum`]; `None` if the store failed.
     Summed(Option<Sums>),
     /// Of [`Action::Page`]; `None` if the store failed.
@@ -286,15 +286,15 @@ pub enum Done {
     /// file. Only the replicator produces [`Holds::NotMine`].
     Looked(Vec<Holds>),
     /// Of [`Action::Inspect`]; `None` if the store failed.
-    Inspected(Option<Inspected>),
+    Inspected(Option<StripeReport>),
     /// Of [`Action::Mend`]: one for each target. A piece that was stored on this node counts with its size.
-    Mended(Vec<Sent>),
+    Mended(Vec<SendOutcome>),
     /// Of [`Action::Promise`]: one for each chunk.
     Promised(Vec<bool>),
     /// Of [`Action::References`]: one for each chunk; `None` if it is not here or the store failed.
     References(Vec<Option<Vec<Dot>>>),
     /// Of one chunk of [`Action::Send`].
-    Sent(Sent),
+    Sent(SendOutcome),
     /// Of [`Action::Fetch`]: the chunk's size if it is now stored locally.
     Fetched(Option<u64>),
     /// Of [`Action::Fetch`]: a peer has the chunk, but this node has no room for it.
@@ -305,7 +305,7 @@ pub enum Done {
         in_doubt: bool,
     },
     /// Of [`Action::Release`]: the bytes freed, or why the copy was kept.
-    Released(Result<u64, Kept>),
+    Released(Result<u64, KeepReason>),
     /// Of [`Action::Collect`]: what was freed.
     Collected {
         /// The number of chunks deleted.
@@ -320,12 +320,12 @@ pub enum Done {
     /// Of [`Action::Search`]: whether all files could be examined.
     Searched(bool),
     /// Of [`Action::Recheck`].
-    Rechecked(Rechecked),
+    Rechecked(RecheckReport),
     /// Of [`Action::Scrub`].
-    Scrubbed(Scrubbed),
+    Scrubbed(ScrubReport),
 }
 
-impl Done {
+impl ActionOutcome {
     /// The result of an [`Action::Fetch`] that failed.
     pub const fn not_fetched(need: Need) -> Self {
         match need {
@@ -338,7 +338,7 @@ impl Done {
 
 /// The result of sending one chunk or shard.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Sent {
+pub enum SendOutcome {
     /// The receiver has stored it durably with its references. Holds the bytes sent, which are zero if the receiver had it.
     Stored(u64),
     /// The local copy is missing or corrupt. The executor quarantines a corrupt copy, and reports [`Input::Lost`].
@@ -358,7 +358,7 @@ pub struct LastScrub {
 
 /// What a step of the scrub found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Scrubbed {
+pub struct ScrubReport {
     /// Chunks hashed.
     pub checked: u64,
     /// The corrupt chunks, which are now quarantined.
@@ -371,7 +371,7 @@ pub struct Scrubbed {
 
 /// The result of reading failed pieces again.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Rechecked {
+pub struct RecheckReport {
     /// The pieces that are intact, and count again.
     pub recovered: Vec<ChunkId>,
     /// How many still cannot be read, or could not be put back.

@@ -292,7 +292,7 @@ fn bundles(vouches: Vec<Vouch>, max_chunks: usize) -> Vec<Vec<Vouch>> {
 
 /// The state of the current batch of garbage collection.
 #[derive(Debug, Default)]
-enum Collecting {
+enum CollectionPhase {
     #[default]
     Nothing,
     /// The remaining candidates, and the number of outstanding replies. An owner may know a reference that this node lacks.
@@ -307,7 +307,7 @@ pub(super) struct Collection {
     limits: Limits,
     /// The chunks that the latest pass has found.
     pub(super) candidates: VecDeque<ChunkId>,
-    batch: Collecting,
+    batch: CollectionPhase,
 }
 
 impl Collection {
@@ -334,7 +334,7 @@ impl Replicator {
     /// Starts the next batch by asking its owners for references, unless a batch is in flight.
     pub(super) fn collect_some(&mut self) {
         let candidates = &mut self.collection.candidates;
-        if !matches!(self.collection.batch, Collecting::Nothing) || candidates.is_empty() {
+        if !matches!(self.collection.batch, CollectionPhase::Nothing) || candidates.is_empty() {
             return;
         }
         let count = candidates.len().min(self.config.limits.chunks_per_question / 4);
@@ -347,7 +347,8 @@ impl Replicator {
                 questions.entry(owner).or_default().push(*chunk);
             }
         }
-        self.collection.batch = Collecting::Asking(chunks, questions.len() + usize::from(!shards.is_empty()));
+        self.collection.batch =
+            CollectionPhase::Asking(chunks, questions.len() + usize::from(!shards.is_empty()));
         if !shards.is_empty() {
             self.survey_stripes(Purpose::Collection, shards.into_iter().map(Subject::of).collect());
         }
@@ -359,7 +360,7 @@ impl Replicator {
 
     /// Handles an owner's reply, and keeps the chunks for which the owner knows a reference.
     pub(super) fn handle_owner_references(&mut self, asked: &[ChunkId], holds: Option<Vec<Holds>>) {
-        let Collecting::Asking(chunks, outstanding) = &mut self.collection.batch else { return };
+        let CollectionPhase::Asking(chunks, outstanding) = &mut self.collection.batch else { return };
         *outstanding -= 1;
         // An owner that does not answer may have a reference to any of the chunks.
         let holds = holds.unwrap_or_else(|| vec![Holds::Other; asked.len()]);
@@ -371,7 +372,7 @@ impl Replicator {
 
     /// Handles the survey of the batch's shards, and keeps the shards of the `kept` chunks.
     pub(super) fn handle_stripe_references(&mut self, kept: &BTreeSet<ChunkId>) {
-        let Collecting::Asking(chunks, outstanding) = &mut self.collection.batch else { return };
+        let CollectionPhase::Asking(chunks, outstanding) = &mut self.collection.batch else { return };
         *outstanding -= 1;
         chunks.retain(|chunk| chunk.shard().is_none() || !kept.contains(&chunk.whole()));
         self.collect_if_answered();
@@ -379,20 +380,20 @@ impl Replicator {
 
     /// Passes the remaining candidates to the store once all owners have answered.
     fn collect_if_answered(&mut self) {
-        let Collecting::Asking(chunks, 0) = &mut self.collection.batch else { return };
+        let CollectionPhase::Asking(chunks, 0) = &mut self.collection.batch else { return };
         let chunks: Vec<ChunkId> = std::mem::take(chunks).into_iter().collect();
         if chunks.is_empty() {
-            self.collection.batch = Collecting::Nothing;
+            self.collection.batch = CollectionPhase::Nothing;
             return;
         }
-        self.collection.batch = Collecting::Deciding;
+        self.collection.batch = CollectionPhase::Deciding;
         self.act(Call::Collect(chunks.clone()), |id| Action::Collect { id, chunks });
     }
 
     /// Ends the batch. The store has examined `decided`, and deleted `chunks` of them.
     pub(super) fn handle_collected(&mut self, decided: &[ChunkId], chunks: u64, bytes: u64) {
-        debug_assert!(matches!(self.collection.batch, Collecting::Deciding), "two collections overlap");
-        self.collection.batch = Collecting::Nothing;
+        debug_assert!(matches!(self.collection.batch, CollectionPhase::Deciding), "two collections overlap");
+        self.collection.batch = CollectionPhase::Nothing;
         self.releases.collected(decided);
         if chunks > 0 {
             self.events.push_back(Event::Collected { chunks, bytes });

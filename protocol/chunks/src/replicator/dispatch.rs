@@ -10,10 +10,10 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 
-use super::message::{Answer, Held, Holds, Item, MAX_CHUNKS, Question, Vouch};
+use super::message::{Answer, HeldQuestion, Holds, Item, MAX_CHUNKS, Question, Vouch};
 use super::rings::Rings;
-use super::rules::Kept;
-use super::{Action, ActionId, Done, Event, Replicator, Sent};
+use super::rules::KeepReason;
+use super::{Action, ActionId, ActionOutcome, Event, Replicator, SendOutcome};
 
 /// The maximum number of peer requests that wait for the store.
 pub(super) const MAX_SERVING: usize = 1024;
@@ -38,7 +38,7 @@ pub(super) enum Call {
     Compare(NodeId),
     /// A liveness check of a returning member.
     Presence(NodeId),
-    Survey(Asked),
+    Survey(SheetQuestion),
     Check(Vec<ChunkId>, NodeId),
     References(Batch, Vec<ChunkId>),
     Vouch(Batch, Vec<ChunkId>, NodeId),
@@ -55,7 +55,7 @@ pub(super) enum Call {
     Look(u64, Vec<Item>),
     Promise(Asker),
     /// For a survey of stripes.
-    Pieces(Asked),
+    Pieces(SheetQuestion),
     /// For a peer's survey, whose question has this token.
     Inspect(u64),
     /// The current step of the stripe job with this number.
@@ -66,7 +66,7 @@ pub(super) enum Call {
 
 /// A request to one node about some chunks of a sheet.
 #[derive(Debug)]
-pub(super) struct Asked {
+pub(super) struct SheetQuestion {
     pub(super) sheet: SheetId,
     pub(super) owner: NodeId,
     /// The indexes of those chunks in the sheet.
@@ -157,51 +157,63 @@ impl Replicator {
     }
 
     /// Handles the result of a local action.
-    pub(super) fn handle_done(&mut self, now: Instant, id: ActionId, done: Done) {
+    pub(super) fn handle_done(&mut self, now: Instant, id: ActionId, done: ActionOutcome) {
         let Some(call) = self.calls.under_way.remove(&id) else { return };
         match (call, done) {
-            (Call::Sum, Done::Summed(sums)) => self.handle_sums(now, sums),
-            (Call::Page, Done::Page(page)) => self.handle_page(now, page),
-            (Call::LeftOut, Done::Page(page)) => self.survey_overflow(now, page),
-            (Call::Resumed(list), Done::Page(page)) => self.refill_queue(now, list, page),
-            (Call::Look(token, items), Done::Looked(holds)) => self.reply_with_holdings(token, &items, holds),
-            (Call::Promise(asker), Done::Promised(given)) => self.reply_with_promises(asker, given),
-            (Call::References(batch, chunks), Done::References(references)) => {
+            (Call::Sum, ActionOutcome::Summed(sums)) => self.handle_sums(now, sums),
+            (Call::Page, ActionOutcome::Page(page)) => self.handle_page(now, page),
+            (Call::LeftOut, ActionOutcome::Page(page)) => self.survey_overflow(now, page),
+            (Call::Resumed(list), ActionOutcome::Page(page)) => self.refill_queue(now, list, page),
+            (Call::Look(token, items), ActionOutcome::Looked(holds)) => {
+                self.reply_with_holdings(token, &items, holds)
+            }
+            (Call::Promise(asker), ActionOutcome::Promised(given)) => self.reply_with_promises(asker, given),
+            (Call::References(batch, chunks), ActionOutcome::References(references)) => {
                 self.ask_for_promises(now, batch, chunks, references);
             }
-            (Call::Send(chunk, to), Done::Sent(sent)) => self.handle_sent(now, chunk, to, sent),
-            (Call::Fetch(chunk), Done::Fetched(size)) => self.fetches.fetched(now, chunk, size.is_some()),
-            (Call::Fetch(chunk), Done::NoRoom) => self.fetches.postpone(now, chunk),
-            (Call::Fetch(chunk), Done::NotNeeded { in_doubt }) => {
+            (Call::Send(chunk, to), ActionOutcome::Sent(sent)) => self.handle_sent(now, chunk, to, sent),
+            (Call::Fetch(chunk), ActionOutcome::Fetched(size)) => {
+                self.fetches.fetched(now, chunk, size.is_some())
+            }
+            (Call::Fetch(chunk), ActionOutcome::NoRoom) => self.fetches.postpone(now, chunk),
+            (Call::Fetch(chunk), ActionOutcome::NotNeeded { in_doubt }) => {
                 self.fetches.not_needed(now, chunk);
                 if in_doubt {
                     self.doubts.suspect(now, self.config.inventory_interval);
                 }
             }
-            (Call::Release(chunk), Done::Released(result)) => self.handle_released(now, chunk, result),
-            (Call::Collect(decided), Done::Collected { chunks, bytes }) => {
+            (Call::Release(chunk), ActionOutcome::Released(result)) => {
+                self.handle_released(now, chunk, result)
+            }
+            (Call::Collect(decided), ActionOutcome::Collected { chunks, bytes }) => {
                 self.handle_collected(&decided, chunks, bytes);
             }
-            (Call::Pieces(asked), Done::Inspected(pieces)) => self.handle_pieces(now, &asked, pieces),
-            (Call::Inspect(token), Done::Inspected(pieces)) => {
+            (Call::Pieces(asked), ActionOutcome::Inspected(pieces)) => {
+                self.handle_pieces(now, &asked, pieces)
+            }
+            (Call::Inspect(token), ActionOutcome::Inspected(pieces)) => {
                 self.serving -= 1;
                 self.actions.push_back(Action::Answer {
                     token,
                     answer: pieces.map_or(Answer::Later, Answer::Pieces),
                 });
             }
-            (Call::Job(job), Done::Mended(sent)) => self.handle_job_sent(now, job, &sent),
-            (Call::Job(job), Done::References(mut dots)) => {
+            (Call::Job(job), ActionOutcome::Mended(sent)) => self.handle_job_sent(now, job, &sent),
+            (Call::Job(job), ActionOutcome::References(mut dots)) => {
                 self.handle_job_dots(now, job, dots.pop().flatten())
             }
-            (Call::Job(job), Done::Promised(given)) => self.handle_job_promise(now, job, given == [true]),
-            (Call::Job(job), Done::Released(result)) => self.handle_job_release(now, job, result),
-            (Call::Refer, Done::Referred(is_complete)) => self.handle_reference_walk(now, is_complete),
+            (Call::Job(job), ActionOutcome::Promised(given)) => {
+                self.handle_job_promise(now, job, given == [true])
+            }
+            (Call::Job(job), ActionOutcome::Released(result)) => self.handle_job_release(now, job, result),
+            (Call::Refer, ActionOutcome::Referred(is_complete)) => {
+                self.handle_reference_walk(now, is_complete)
+            }
             // The next pass finds any chunks that are still in doubt.
-            (Call::Recount, Done::Recounted) => self.recounting = false,
-            (Call::Search, Done::Searched(whole)) => self.search.ended(now, whole),
-            (Call::Recheck, Done::Rechecked(step)) => self.handle_rechecked(now, &step),
-            (Call::Scrub, Done::Scrubbed(step)) => {
+            (Call::Recount, ActionOutcome::Recounted) => self.recounting = false,
+            (Call::Search, ActionOutcome::Searched(whole)) => self.search.ended(now, whole),
+            (Call::Recheck, ActionOutcome::Rechecked(step)) => self.handle_rechecked(now, &step),
+            (Call::Scrub, ActionOutcome::Scrubbed(step)) => {
                 let over = self.scrub.stepped(now, &step);
                 for chunk in step.bad {
                     self.handle_lost(now, chunk);
@@ -213,14 +225,14 @@ impl Replicator {
         }
     }
 
-    fn handle_sent(&mut self, now: Instant, chunk: ChunkId, to: NodeId, sent: Sent) {
+    fn handle_sent(&mut self, now: Instant, chunk: ChunkId, to: NodeId, sent: SendOutcome) {
         let bytes = match sent {
-            Sent::Stored(bytes) => bytes,
-            Sent::NotHere => {
+            SendOutcome::Stored(bytes) => bytes,
+            SendOutcome::NotHere => {
                 self.plan.remove(chunk, to);
                 return;
             }
-            Sent::Failed => return self.plan.failed(now, chunk, to),
+            SendOutcome::Failed => return self.plan.failed(now, chunk, to),
         };
         self.plan.copied(chunk, to);
         self.resume.copied(chunk, to);
@@ -234,7 +246,7 @@ impl Replicator {
         }
     }
 
-    fn handle_released(&mut self, now: Instant, chunk: ChunkId, result: Result<u64, Kept>) {
+    fn handle_released(&mut self, now: Instant, chunk: ChunkId, result: Result<u64, KeepReason>) {
         let counted = self.releases.released(&chunk, result.is_ok());
         match result {
             Ok(bytes) => {
@@ -243,7 +255,7 @@ impl Replicator {
                 self.events.push_back(Event::Released { chunk, bytes });
             }
             // Schedule a pass for when this node's own promise has expired. Nothing else would trigger one then.
-            Err(Kept::Promised) => self.rounds.grace_over(now, now + self.config.promise),
+            Err(KeepReason::Promised) => self.rounds.grace_over(now, now + self.config.promise),
             Err(_) => {}
         }
     }
@@ -255,7 +267,7 @@ impl Replicator {
                 Answer::Later
             }
             Question::Compare(compare) => self.rounds.compare(now, epoch, &from, &compare),
-            Question::Held(Held { chunks }) => {
+            Question::Held(HeldQuestion { chunks }) => {
                 if self.serving < MAX_SERVING && chunks.len() <= MAX_CHUNKS {
                     self.serving += 1;
                     self.act(Call::Look(token, chunks.clone()), |id| Action::Look { id, items: chunks });

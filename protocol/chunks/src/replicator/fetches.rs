@@ -45,19 +45,19 @@ pub(super) struct Fetches {
     /// Those that no version needed when their last attempt failed. None of them is in `in_vain`.
     unneeded: BTreeSet<ChunkId>,
     /// The number of missing chunks that did not fit into the queue.
-    pub(super) left_out: Counted,
+    pub(super) left_out: PassCounter,
     /// The number of lost chunks that were evicted from the queue.
-    pub(super) given_up: Counted,
+    pub(super) given_up: PassCounter,
 }
 
 /// A count of the current pass so far, and that of the previous pass.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Counted {
+pub(super) struct PassCounter {
     now: u64,
     before: u64,
 }
 
-impl Counted {
+impl PassCounter {
     fn begin_pass(&mut self) {
         *self = Self { now: 0, before: self.get() };
     }
@@ -134,7 +134,7 @@ impl Fetches {
 
     /// Resets the overflow count once the scan for overflowed chunks is complete.
     pub fn found_again(&mut self) {
-        self.left_out = Counted::default();
+        self.left_out = PassCounter::default();
     }
 
     /// Starts the counts of a new pass, which finds the overflowed chunks again.

@@ -35,7 +35,7 @@ pub enum Question {
     Compare(#[n(0)] Compare),
     /// Asks which of these chunks the receiver holds.
     #[n(1)]
-    Held(#[n(0)] Held),
+    Held(#[n(0)] HeldQuestion),
     /// Adopt these references, and promise to keep the chunk.
     #[n(2)]
     Vouch(#[n(0)] Vouch),
@@ -84,7 +84,7 @@ pub struct Range {
 /// An inventory query for specific chunks.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct Held {
+pub struct HeldQuestion {
     /// At most [`MAX_CHUNKS`].
     #[n(0)]
     pub chunks: Vec<Item>,
@@ -144,7 +144,7 @@ pub enum Answer {
     VouchedAll(#[n(0)] Vec<bool>),
     /// To [`Question::Pieces`].
     #[n(5)]
-    Pieces(#[n(0)] Inspected),
+    Pieces(#[n(0)] StripeReport),
     /// To [`Question::Review`] or [`Question::Rebuild`].
     #[n(6)]
     Noted,
@@ -153,7 +153,7 @@ pub enum Answer {
 /// What a node holds of the stripes that it was asked about.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct Inspected {
+pub struct StripeReport {
     /// For each chunk, in the order asked, its pieces that have their bytes and are not marked gone.
     #[n(0)]
     pub pieces: Vec<Vec<Piece>>,
@@ -236,7 +236,7 @@ impl Message for Answer {
             }
             Self::Holds(holds) => holds.len() <= MAX_CHUNKS,
             Self::VouchedAll(vouched) => vouched.len() <= MAX_CHUNKS,
-            Self::Pieces(Inspected { pieces: all, .. }) => {
+            Self::Pieces(StripeReport { pieces: all, .. }) => {
                 all.len() <= MAX_CHUNKS && all.iter().all(|pieces| pieces.len() <= MAX_PIECES)
             }
             Self::Later | Self::Vouched(_) | Self::Noted => true,
@@ -271,7 +271,7 @@ mod tests {
         let shard = Scheme::FourPlusTwo.shard(5);
         let questions = [
             Question::Compare(Compare { ranges: vec![Range { prefix: Prefix::ROOT, fingerprint }] }),
-            Question::Held(Held { chunks: vec![Item { chunk, references: u64::MAX }] }),
+            Question::Held(HeldQuestion { chunks: vec![Item { chunk, references: u64::MAX }] }),
             Question::Vouch(Vouch::new(chunk, vec![dot, dot], PROMISE)),
             Question::VouchAll(vec![
                 Vouch::new(chunk, vec![dot], PROMISE),
@@ -288,7 +288,7 @@ mod tests {
             Answer::Holds(vec![Holds::Same, Holds::Other, Holds::Lacks, Holds::NotMine]),
             Answer::Vouched(true),
             Answer::VouchedAll(vec![true, false]),
-            Answer::Pieces(Inspected {
+            Answer::Pieces(StripeReport {
                 pieces: vec![
                     vec![
                         Piece { shard: None, references: 0, kept: false },
@@ -347,7 +347,7 @@ mod tests {
         assert!(asks(MAX_CHUNKS) && !asks(MAX_CHUNKS + 1));
         let piece = Piece { shard: Scheme::EightPlusThree.shard(10), references: u64::MAX, kept: true };
         let told = |chunks, pieces| {
-            Answer::Pieces(Inspected {
+            Answer::Pieces(StripeReport {
                 pieces: vec![vec![piece; pieces]; chunks],
                 is_full: true,
                 awaits_disk: None,

@@ -15,7 +15,7 @@ use kepler_types::time::Instant;
 
 use super::dispatch::{Call, List, SheetId};
 use super::holding::{Holding, Note, Page};
-use super::survey::{Found, Lack, Sheet};
+use super::survey::{Lack, OwnerAnswers, Sheet};
 use super::{Action, Replicator};
 
 /// The cursor of the scan that refills a queue.
@@ -195,7 +195,12 @@ impl Replicator {
     }
 
     /// Refills the repair queue from a completed survey. Returns `false` if the sheet does not belong to the refill scan.
-    pub(super) fn refill_repair_queue(&mut self, now: Instant, sheet: SheetId, found: &mut [Found]) -> bool {
+    pub(super) fn refill_repair_queue(
+        &mut self,
+        now: Instant,
+        sheet: SheetId,
+        found: &mut [OwnerAnswers],
+    ) -> bool {
         let Some((_, next)) = self.resume.asked.take_if(|(asked, _)| *asked == sheet) else { return false };
         let Place::Reading(mut after) = self.resume.copies else { return true };
         for one in found {
@@ -220,7 +225,7 @@ impl Replicator {
     }
 
     /// Queues what this node must send now of a chunk. Returns `false` on overflow.
-    fn take_up(&mut self, now: Instant, found: &Found) -> bool {
+    fn take_up(&mut self, now: Instant, found: &OwnerAnswers) -> bool {
         let [references, copies] = self.judge(found);
         let others = copies.turn.is_others();
         self.plan.again |= others;

@@ -12,7 +12,7 @@ use std::time::Duration;
 use kepler_types::chunk::ChunkId;
 use kepler_types::time::Instant;
 
-use super::action::Rechecked;
+use super::action::RecheckReport;
 use super::dispatch::Call;
 use super::{Action, Replicator};
 
@@ -66,7 +66,7 @@ impl Rechecks {
         is_due
     }
 
-    fn end(&mut self, now: Instant, step: &Rechecked, inventory_interval: Duration) {
+    fn end(&mut self, now: Instant, step: &RecheckReport, inventory_interval: Duration) {
         (self.is_under_way, self.after) = (false, step.next);
         self.has_unreadable |= step.unreadable > 0;
         self.has_corrupt |= step.corrupt > 0;
@@ -103,7 +103,7 @@ impl Replicator {
         }
     }
 
-    pub(super) fn handle_rechecked(&mut self, now: Instant, step: &Rechecked) {
+    pub(super) fn handle_rechecked(&mut self, now: Instant, step: &RecheckReport) {
         self.rechecks.end(now, step, self.config.inventory_interval);
         for piece in &step.recovered {
             self.fetches.fetched(now, *piece, true);
@@ -123,10 +123,10 @@ mod tests {
     use super::*;
 
     /// The seconds until the next attempt, after each of these results.
-    fn waits(steps: &[Rechecked]) -> Vec<Option<u64>> {
+    fn waits(steps: &[RecheckReport]) -> Vec<Option<u64>> {
         let mut rechecks = Rechecks::default();
         rechecks.hurry(Instant::ZERO);
-        let attempt = |step: &Rechecked| {
+        let attempt = |step: &RecheckReport| {
             let now = rechecks.poll_timeout().expect("an attempt is due");
             assert!(rechecks.begin(now) && !rechecks.begin(now));
             rechecks.end(now, step, Duration::from_secs(600));
@@ -137,19 +137,19 @@ mod tests {
 
     #[test]
     fn failed_pieces_are_read_less_and_less_often_until_none_is_left() {
-        let mut steps = vec![Rechecked { unreadable: 1, ..Rechecked::default() }; 7];
-        steps.extend(vec![Rechecked { corrupt: 1, ..Rechecked::default() }; 6]);
+        let mut steps = vec![RecheckReport { unreadable: 1, ..RecheckReport::default() }; 7];
+        steps.extend(vec![RecheckReport { corrupt: 1, ..RecheckReport::default() }; 6]);
         let expected = [2, 4, 8, 16, 32, 64, 64, 64, 128, 256, 512, 600, 600];
         assert_eq!(waits(&steps), expected.map(Some));
-        assert_eq!(waits(&[steps[0].clone(), Rechecked::default()]), [Some(2), None]);
+        assert_eq!(waits(&[steps[0].clone(), RecheckReport::default()]), [Some(2), None]);
     }
 
     #[test]
     fn a_walk_pauses_only_on_a_disk_that_gives_nothing() {
         let piece = ChunkId::of(Codec::Raw, b"a");
-        let failing = Rechecked { unreadable: 64, next: Some(piece), ..Rechecked::default() };
-        let recovering = Rechecked { recovered: vec![piece], ..failing.clone() };
+        let failing = RecheckReport { unreadable: 64, next: Some(piece), ..RecheckReport::default() };
+        let recovering = RecheckReport { recovered: vec![piece], ..failing.clone() };
         // The last step is clean, but the walk has met unreadable pieces.
-        assert_eq!(waits(&[failing, recovering, Rechecked::default()]), [Some(2), Some(0), Some(4)]);
+        assert_eq!(waits(&[failing, recovering, RecheckReport::default()]), [Some(2), Some(0), Some(4)]);
     }
 }

@@ -23,7 +23,7 @@ use super::Limits;
 use super::health::Health;
 use super::message::Holds;
 use super::overflow::{Amount, Overflow};
-use super::survey::{Lack, Missing, Turn};
+use super::survey::{Lack, MissingCopies, Turn};
 
 /// The limits on transfers and checks in flight, each for one chunk or a batch of small ones: in total, per node, and per
 /// joining node. A joining node serves clients only once it has synced its catalog, and repair competes for its disk.
@@ -109,7 +109,7 @@ impl Plan {
     }
 
     /// Queues the missing replicas of a chunk. For an entry that is already queued, updates its turn and priority.
-    pub fn enqueue(&mut self, now: Instant, missing: &Missing) {
+    pub fn enqueue(&mut self, now: Instant, missing: &MissingCopies) {
         let new = self.count_unqueued(missing);
         while new > 0 && self.wants.len() + new > self.limits.wants {
             if !self.make_room(missing) {
@@ -122,7 +122,7 @@ impl Plan {
     }
 
     /// Like [`Plan::enqueue`], for a chunk that overflowed earlier and is due now. Returns `false` if it still does not fit.
-    pub fn enqueue_overflowed(&mut self, now: Instant, missing: &Missing) -> bool {
+    pub fn enqueue_overflowed(&mut self, now: Instant, missing: &MissingCopies) -> bool {
         let new = self.count_unqueued(missing);
         if self.wants.len() + new > self.limits.wants {
             return false;
@@ -135,12 +135,12 @@ impl Plan {
         true
     }
 
-    fn count_unqueued(&self, missing: &Missing) -> usize {
+    fn count_unqueued(&self, missing: &MissingCopies) -> usize {
         missing.owners.iter().filter(|to| !self.wants.contains_key(&(missing.chunk, **to))).count()
     }
 
-    fn want(&mut self, now: Instant, to: NodeId, missing: &Missing) {
-        let Missing { chunk, lack, turn, single, .. } = *missing;
+    fn want(&mut self, now: Instant, to: NodeId, missing: &MissingCopies) {
+        let MissingCopies { chunk, lack, turn, single, .. } = *missing;
         if self.wants.contains_key(&(chunk, to)) {
             self.change(chunk, to, |want| {
                 want.single = single;
@@ -188,7 +188,7 @@ impl Plan {
     }
 
     /// Evicts the last waiting entry if its priority is lower than that of `missing`. Returns whether it did.
-    fn make_room(&mut self, missing: &Missing) -> bool {
+    fn make_room(&mut self, missing: &MissingCopies) -> bool {
         let lasts = self.queues.iter().filter_map(|(to, queue)| Some((*queue.last()?, *to)));
         let Some(((.., chunk), to)) = lasts.max() else { return false };
         let last = self.wants[&(chunk, to)];

@@ -17,7 +17,7 @@ use kepler_catalog::roster::Roster;
 use kepler_types::chunk::ChunkId;
 use kepler_types::level::Level;
 use kepler_types::node_id::NodeId;
-use kepler_types::ring::{Ring, Weighted};
+use kepler_types::ring::{Ring, WeightedNode};
 use kepler_types::shard::{Redundancy, Scheme};
 use kepler_types::time::Instant;
 use kepler_types::view::{Member, State, View};
@@ -192,7 +192,7 @@ impl Rings {
             self.irreplaceable.clear();
         }
         given_up.retain(|id| !self.irreplaceable.contains(id));
-        let present = view.members().filter(|m| view.ring().contains(&m.id)).map(|m| Weighted {
+        let present = view.members().filter(|m| view.ring().contains(&m.id)).map(|m| WeightedNode {
             id: m.id,
             zone: m.metadata.zone.as_deref(),
             capacity: m.metadata.capacity,

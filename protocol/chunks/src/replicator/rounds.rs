@@ -13,7 +13,7 @@ use kepler_types::time::Instant;
 
 use super::holding::{Fingerprint, MAX_DEPTH, Prefix, Summary};
 use super::message::{Answer, Compare, Item, MAX_FINGERPRINTS, Range};
-use super::sampling::Sampling;
+use super::sampling::SamplingState;
 use super::sums::KeyRange;
 
 /// A differing range with at most this many chunks is listed without descending further.
@@ -62,13 +62,13 @@ struct Pass {
 
 /// The last complete pass.
 #[derive(Debug)]
-struct Counted {
+struct CompletedPass {
     epoch: u64,
     at: Instant,
     summaries: BTreeMap<NodeId, Summary>,
 }
 
-impl Counted {
+impl CompletedPass {
     /// The local fingerprint under a prefix, of the chunks that `peer` owns too.
     fn fingerprint(&self, peer: &NodeId, prefix: Prefix) -> Fingerprint {
         self.summaries.get(peer).map_or_else(Fingerprint::default, |summary| summary.fingerprint(prefix))
@@ -88,7 +88,7 @@ struct Descent {
 pub(super) struct Rounds {
     interval: Duration,
     pass: Option<Pass>,
-    counted: Option<Counted>,
+    counted: Option<CompletedPass>,
     descents: BTreeMap<NodeId, Descent>,
     /// Peers still to be compared with.
     peers: VecDeque<NodeId>,
@@ -97,7 +97,7 @@ pub(super) struct Rounds {
     listed: Differences,
     /// See [`Limits::listed_at_once`](super::Limits::listed_at_once).
     listed_at_once: u64,
-    samplings: BTreeMap<NodeId, Sampling>,
+    samplings: BTreeMap<NodeId, SamplingState>,
     /// A sample has shown that everything must be listed, so the next round does not wait.
     is_urgent: bool,
     next: Instant,
@@ -211,7 +211,7 @@ impl Rounds {
 
     /// Whether only a sample of the difference with some peer was read.
     pub fn is_sampling(&self) -> bool {
-        self.samplings.values().any(Sampling::is_partial)
+        self.samplings.values().any(SamplingState::is_partial)
     }
 
     /// A peer lacks a chunk that both should hold, or has it with other references.
@@ -321,7 +321,7 @@ impl Rounds {
             self.peers = peers.filter(|peer| blank || pass.summaries.contains_key(peer)).collect();
             self.samplings.retain(|peer, _| self.peers.contains(peer));
         }
-        self.counted = Some(Counted { epoch, at: now, summaries: pass.summaries });
+        self.counted = Some(CompletedPass { epoch, at: now, summaries: pass.summaries });
         if self.peers.is_empty() {
             self.close(now);
         }

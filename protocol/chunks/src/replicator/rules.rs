@@ -109,11 +109,11 @@ pub fn databases(roster: &Roster) -> Databases {
 }
 
 /// The nodes that have had a database dropped from the roster, each with its current database.
-pub type Dropped = BTreeMap<NodeId, Option<DatabaseId>>;
+pub type DroppedDatabases = BTreeMap<NodeId, Option<DatabaseId>>;
 
 /// Extends `known` for a change of the roster's databases from `before` to `after`. It adds nodes that lost a database, and
 /// nodes with a new one, whose earlier databases may have come and gone in rosters that this node missed.
-pub fn dropped(known: &Dropped, before: &Databases, after: &Databases) -> Dropped {
+pub fn dropped(known: &DroppedDatabases, before: &Databases, after: &Databases) -> DroppedDatabases {
     let other = |one: &Databases, (node, database): (&NodeId, &DatabaseId)| one.get(node) != Some(database);
     let lost = before.iter().filter(|bound| other(after, *bound));
     let new = after.iter().filter(|bound| other(before, *bound));
@@ -123,14 +123,14 @@ pub fn dropped(known: &Dropped, before: &Databases, after: &Databases) -> Droppe
 
 /// The databases that this node has seen rosters bind and drop. The record is durable in the node's own database.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Bound {
+pub struct DatabaseBindings {
     /// The databases of the last recorded roster.
     pub databases: Databases,
     /// The databases that were dropped up to that roster.
-    pub dropped: Dropped,
+    pub dropped: DroppedDatabases,
 }
 
-impl Bound {
+impl DatabaseBindings {
     /// The new record for a roster, if it differs. `ready` means that this node has all that the others know of the logs that
     /// the roster ends. Nothing is recorded before that, because a version that is still in transit is not lost.
     pub fn follow(&self, roster: &Roster, ready: bool) -> Option<Self> {
@@ -154,14 +154,14 @@ impl Bound {
 
 /// Whether garbage collection treats a log's dots that the floor lacks as ended. That is so if a database of its node was
 /// dropped, and the log does not belong to the node's current database.
-pub fn is_dropped(origin: &Origin, dropped: &Dropped) -> bool {
+pub fn is_dropped(origin: &Origin, dropped: &DroppedDatabases) -> bool {
     let began_in = |now: &Option<DatabaseId>| now.is_some_and(|database| database.began(origin.generation));
     dropped.get(&origin.node).is_some_and(|now| !began_in(now))
 }
 
 /// Why the store refuses to delete a copy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Kept {
+pub enum KeepReason {
     /// It is being deleted already, or is not here.
     #[error("the chunk is marked gone or is not here")]
     Gone,
@@ -204,14 +204,14 @@ pub struct Facts {
 }
 
 impl Facts {
-    fn free(&self, now: Instant, breaker: bool) -> Result<(), Kept> {
+    fn free(&self, now: Instant, breaker: bool) -> Result<(), KeepReason> {
         if !self.here {
-            return Err(Kept::Gone);
+            return Err(KeepReason::Gone);
         }
         if self.promised_until.is_some_and(|until| now < until) && !Bug::PromiseForgotten.is_planted() {
-            return Err(Kept::Promised);
+            return Err(KeepReason::Promised);
         }
-        if breaker && !Bug::BreakerIgnored.is_planted() { Err(Kept::Breaker) } else { Ok(()) }
+        if breaker && !Bug::BreakerIgnored.is_planted() { Err(KeepReason::Breaker) } else { Ok(()) }
     }
 }
 
@@ -254,18 +254,18 @@ impl Claim {
 ///
 /// # Errors
 /// Why the copy must be kept.
-pub fn release(claim: &Claim, facts: &Facts, now: Instant, breaker: bool) -> Result<(), Kept> {
+pub fn release(claim: &Claim, facts: &Facts, now: Instant, breaker: bool) -> Result<(), KeepReason> {
     facts.free(now, breaker)?;
     let is_replaced = claim.covers_scheme() || claim.is_inherited();
     if claim.owners.is_empty() || claim.promises != claim.owners || !is_replaced {
-        return Err(Kept::NoPromise);
+        return Err(KeepReason::NoPromise);
     }
     if now.since(claim.asked_at) >= valid_for(claim.period) && !Bug::StalePromises.is_planted() {
-        return Err(Kept::Stale);
+        return Err(KeepReason::Stale);
     }
     let is_adopted = |dot: &Dot, worth: &Reference| worth.has_ended() || claim.references.contains(dot);
     let carried = facts.references.iter().all(|(dot, worth)| is_adopted(dot, worth));
-    if carried || Bug::ReferencesLeftBehind.is_planted() { Ok(()) } else { Err(Kept::Referenced) }
+    if carried || Bug::ReferencesLeftBehind.is_planted() { Ok(()) } else { Err(KeepReason::Referenced) }
 }
 
 /// Whether a copy may be marked gone because nothing refers to it. `ready`: the catalog is ready and
@@ -279,17 +279,17 @@ pub fn collect(
     gc_grace: GcGrace,
     ready: bool,
     breaker: bool,
-) -> Result<(), Kept> {
+) -> Result<(), KeepReason> {
     facts.free(now, breaker)?;
     if !ready && !Bug::CollectWhenCutOff.is_planted() {
-        return Err(Kept::NotReady);
+        return Err(KeepReason::NotReady);
     }
     if facts.recovered || !facts.references.values().all(|worth| worth.has_ended()) {
-        return Err(Kept::Referenced);
+        return Err(KeepReason::Referenced);
     }
     let grace = gc_grace.of(facts.references.values().any(|worth| *worth == Reference::Lost));
     if facts.unreferenced_for.is_none_or(|waited| waited < grace) && !Bug::NoGcGrace.is_planted() {
-        return Err(Kept::Grace);
+        return Err(KeepReason::Grace);
     }
     Ok(())
 }

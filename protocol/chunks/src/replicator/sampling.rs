@@ -21,7 +21,7 @@ const BACKLOG_SHARE: u64 = 16;
 
 /// What the rounds have learned about the difference with one peer.
 #[derive(Debug, Default)]
-pub(super) struct Sampling {
+pub(super) struct SamplingState {
     /// How many of the common chunks the peer held when it last compared.
     pub(super) peer_holds: u64,
     /// The chunks that the last doubling allowed.
@@ -53,7 +53,7 @@ const fn explains(chunks: u64, prefixes: u64) -> bool {
     chunks >= prefixes.div_ceil(2)
 }
 
-impl Sampling {
+impl SamplingState {
     /// Chooses the prefixes whose settled chunks this round reads. A difference of up to `limit` chunks is read in full.
     pub fn choose(&mut self, differing: &BTreeSet<Prefix>, held: &Summary, limit: u64) -> BTreeSet<Prefix> {
         let chunks: u64 = differing.iter().map(|prefix| held.fingerprint(*prefix).count).sum();

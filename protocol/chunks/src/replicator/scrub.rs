@@ -11,7 +11,7 @@ use std::time::Duration;
 
 use kepler_types::time::Instant;
 
-use super::action::{Event, LastScrub, Scrubbed};
+use super::action::{Event, LastScrub, ScrubReport};
 use super::health::Scrub as Health;
 use super::rules::Databases;
 
@@ -79,7 +79,7 @@ impl Scrub {
     }
 
     /// Records the result of a step. Returns the event for the pass if this was its last step.
-    pub fn stepped(&mut self, now: Instant, step: &Scrubbed) -> Option<Event> {
+    pub fn stepped(&mut self, now: Instant, step: &ScrubReport) -> Option<Event> {
         self.under_way = false;
         self.health.checked += step.checked;
         self.health.bad += step.bad.len() as u64;
@@ -172,7 +172,7 @@ mod tests {
         let mut step = |checked, untried, finished| {
             let now = scrub.poll_timeout().expect("a step is due");
             assert!(scrub.next(now).is_some());
-            scrub.stepped(now, &Scrubbed { checked, untried, finished, ..Scrubbed::default() })
+            scrub.stepped(now, &ScrubReport { checked, untried, finished, ..ScrubReport::default() })
         };
         assert_eq!(step(14, 2, false), None);
         assert_eq!(step(3, 2, true), Some(Event::ScrubIncomplete { checked: 17, bad: 0, untried: 2 }));
@@ -194,7 +194,10 @@ mod tests {
                 now = scrub.poll_timeout().expect("a step is due");
                 assert!(scrub.next(now).is_some());
                 now += Duration::from_millis(step_millis);
-                scrub.stepped(now, &Scrubbed { checked: 16, finished: left == 0, ..Scrubbed::default() });
+                scrub.stepped(
+                    now,
+                    &ScrubReport { checked: 16, finished: left == 0, ..ScrubReport::default() },
+                );
             }
             scrub.counted(now, chunks);
             let next = scrub.poll_timeout().expect("another pass is due");

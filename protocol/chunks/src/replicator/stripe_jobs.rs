@@ -20,9 +20,9 @@ use kepler_types::version::Dot;
 
 use super::dispatch::Call;
 use super::message::{MAX_DOTS, Question, Vouch};
-use super::rules::{Claim, Kept};
+use super::rules::{Claim, KeepReason};
 use super::stripes::{Purpose, Subject};
-use super::{Action, DEADLINE, Event, Limits, Replicator, Sent, VOUCH_DEADLINE};
+use super::{Action, DEADLINE, Event, Limits, Replicator, SendOutcome, VOUCH_DEADLINE};
 use crate::coding::stripe::{Slot, Stripe, Verdict};
 use crate::throttle::Pace;
 
@@ -41,7 +41,7 @@ const REFUSAL: Duration = Duration::from_secs(5);
 type Key = (i8, usize, u64, ChunkId);
 
 #[derive(Debug)]
-struct Waiting {
+struct WaitingJob {
     key: Key,
     due: Instant,
     subject: Subject,
@@ -73,9 +73,9 @@ struct Job {
 
 /// The jobs of one node.
 #[derive(Debug, Default)]
-pub(super) struct Mending {
+pub(super) struct StripeJobs {
     limits: Limits,
-    waiting: BTreeMap<ChunkId, Waiting>,
+    waiting: BTreeMap<ChunkId, WaitingJob>,
     /// The waiting jobs that are due. `delayed` has the others, ordered by due time.
     ready: BTreeSet<Key>,
     delayed: BTreeSet<(Instant, Key)>,
@@ -87,7 +87,7 @@ pub(super) struct Mending {
     has_progressed: bool,
 }
 
-impl Mending {
+impl StripeJobs {
     pub(super) fn new(limits: Limits) -> Self {
         Self { limits, ..Self::default() }
     }
@@ -106,11 +106,11 @@ impl Mending {
             self.forget(&last.3);
         }
         self.delayed.insert((due, key));
-        self.waiting.insert(key.3, Waiting { key, due, subject });
+        self.waiting.insert(key.3, WaitingJob { key, due, subject });
         debug_assert!(self.waiting.len() <= self.limits.stripe_jobs, "the job queue exceeds its limit");
     }
 
-    fn forget(&mut self, chunk: &ChunkId) -> Option<Waiting> {
+    fn forget(&mut self, chunk: &ChunkId) -> Option<WaitingJob> {
         let waiting = self.waiting.remove(chunk)?;
         self.ready.remove(&waiting.key);
         self.delayed.remove(&(waiting.due, waiting.key));
@@ -283,24 +283,24 @@ impl Replicator {
     }
 
     /// Handles the results of a job's transfers, and surveys the stripe again.
-    pub(super) fn handle_job_sent(&mut self, now: Instant, number: u64, sent: &[Sent]) {
+    pub(super) fn handle_job_sent(&mut self, now: Instant, number: u64, sent: &[SendOutcome]) {
         let Some(job) = self.mending.running.get_mut(&number) else { return };
         let Step::Making(targets) = std::mem::replace(&mut job.step, Step::Surveying) else { return };
         job.attempts += 1;
         job.has_failed =
-            sent.len() != targets.len() || sent.iter().any(|sent| !matches!(sent, Sent::Stored(_)));
-        let has_stored = sent.iter().any(|sent| matches!(sent, Sent::Stored(1..)));
+            sent.len() != targets.len() || sent.iter().any(|sent| !matches!(sent, SendOutcome::Stored(_)));
+        let has_stored = sent.iter().any(|sent| matches!(sent, SendOutcome::Stored(1..)));
         job.has_progressed |= has_stored;
         let subject = job.subject.clone();
         for ((to, piece), sent) in targets.into_iter().zip(sent) {
             match *sent {
-                Sent::Stored(bytes @ 1..) => {
+                SendOutcome::Stored(bytes @ 1..) => {
                     self.repaired = (self.repaired.0 + 1, self.repaired.1 + bytes);
                     self.rate.add(now, bytes);
                     self.events.push_back(Event::Moved { chunk: piece.whole(), to, bytes });
                 }
                 // If no target took its piece, the cause may be this one chunk, which must not hold up the others.
-                Sent::Failed if has_stored => drop(self.mending.refusing.insert(to, now + REFUSAL)),
+                SendOutcome::Failed if has_stored => drop(self.mending.refusing.insert(to, now + REFUSAL)),
                 _ => {}
             }
         }
@@ -361,7 +361,7 @@ impl Replicator {
     }
 
     /// The store has decided about a job's surplus piece.
-    pub(super) fn handle_job_release(&mut self, now: Instant, number: u64, result: Result<u64, Kept>) {
+    pub(super) fn handle_job_release(&mut self, now: Instant, number: u64, result: Result<u64, KeepReason>) {
         let Some(job) = self.mending.running.get_mut(&number) else { return };
         let Step::Releasing(piece) = job.step else { return };
         match result {
@@ -372,7 +372,7 @@ impl Replicator {
                 }
                 self.events.push_back(Event::Released { chunk: piece.whole(), bytes });
             }
-            Err(Kept::Promised) => self.rounds.grace_over(now, now + self.config.promise),
+            Err(KeepReason::Promised) => self.rounds.grace_over(now, now + self.config.promise),
             Err(_) => {}
         }
         self.end_job(now, number);

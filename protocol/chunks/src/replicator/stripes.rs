@@ -16,10 +16,10 @@ use kepler_types::node_id::NodeId;
 use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 
-use super::dispatch::{Asked, Call, SheetId};
+use super::dispatch::{Call, SheetId, SheetQuestion};
 use super::health::Health;
 use super::holding::{Holding, Note};
-use super::message::{Inspected, Item, Question};
+use super::message::{Item, Question, StripeReport};
 use super::sums::Sums;
 use super::{Action, DEADLINE, Replicator};
 use crate::coding::is_codable;
@@ -323,7 +323,7 @@ impl Replicator {
         debug_assert!(outstanding > 0, "a survey without requests would never end");
         for (owner, places) in questions {
             let chunks: Vec<ChunkId> = places.iter().map(|place| subjects[*place].stripe.chunk()).collect();
-            let call = Call::Pieces(Asked { sheet, owner, places });
+            let call = Call::Pieces(SheetQuestion { sheet, owner, places });
             if owner == self.config.node {
                 self.act(call, |id| Action::Inspect { id, chunks });
             } else {
@@ -334,10 +334,10 @@ impl Replicator {
     }
 
     /// Handles a node's reply to a survey of stripes; `None` means that the request failed.
-    pub(super) fn handle_pieces(&mut self, now: Instant, asked: &Asked, reply: Option<Inspected>) {
+    pub(super) fn handle_pieces(&mut self, now: Instant, asked: &SheetQuestion, reply: Option<StripeReport>) {
         let Some(mut survey) = self.stripes.surveys.remove(&asked.sheet) else { return };
         match reply.filter(|reply| reply.pieces.len() == asked.places.len()) {
-            Some(Inspected { pieces, is_full, awaits_disk }) => {
+            Some(StripeReport { pieces, is_full, awaits_disk }) => {
                 for (place, pieces) in asked.places.iter().zip(pieces) {
                     let stripe = &mut survey.subjects[*place].stripe;
                     stripe.answer(asked.owner, pieces);

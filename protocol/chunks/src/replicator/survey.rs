@@ -12,7 +12,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 
 use super::Replicator;
-use super::dispatch::{Asked, Call, SheetId};
+use super::dispatch::{Call, SheetId, SheetQuestion};
 use super::holding::Holding;
 use super::message::{Holds, Item};
 
@@ -24,7 +24,7 @@ const TURN: Duration = Duration::from_secs(15);
 
 /// What some owners lack of a local chunk, and when this node sends it.
 #[derive(Clone, Debug)]
-pub(super) struct Missing {
+pub(super) struct MissingCopies {
     pub(super) chunk: ChunkId,
     pub(super) owners: Vec<NodeId>,
     pub(super) lack: Lack,
@@ -81,7 +81,7 @@ impl Turn {
 
 /// The owners' replies about one local chunk.
 #[derive(Clone, Debug)]
-pub(super) struct Found {
+pub(super) struct OwnerAnswers {
     pub(super) chunk: ChunkId,
     size: u64,
     is_pending: bool,
@@ -96,7 +96,7 @@ pub(super) struct Found {
 /// A batch of chunks in scan order, with the request for each of their owners.
 #[derive(Debug, Default)]
 pub(super) struct Sheet {
-    chunks: Vec<Found>,
+    chunks: Vec<OwnerAnswers>,
     /// The chunks to ask each owner about, with their indexes in `chunks`.
     questions: BTreeMap<NodeId, Vec<(usize, Item)>>,
     outstanding: usize,
@@ -107,7 +107,14 @@ impl Sheet {
     pub(super) fn add(&mut self, owner: NodeId, holding: &Holding) {
         let Holding { chunk, size, references, pending: is_pending, .. } = *holding;
         if self.chunks.last().is_none_or(|last| last.chunk != chunk) {
-            self.chunks.push(Found { chunk, size, is_pending, lacks: vec![], differs: vec![], has: vec![] });
+            self.chunks.push(OwnerAnswers {
+                chunk,
+                size,
+                is_pending,
+                lacks: vec![],
+                differs: vec![],
+                has: vec![],
+            });
         }
         self.questions.entry(owner).or_default().push((self.chunks.len() - 1, Item { chunk, references }));
     }
@@ -154,13 +161,13 @@ impl Replicator {
         }
         for (owner, items) in questions {
             let (places, items) = items.into_iter().unzip();
-            self.ask_held(owner, items, Call::Survey(Asked { sheet: id, owner, places }));
+            self.ask_held(owner, items, Call::Survey(SheetQuestion { sheet: id, owner, places }));
         }
         id
     }
 
     /// Handles an owner's reply to a survey; `None` means that the request failed.
-    pub(super) fn handle_survey(&mut self, now: Instant, asked: &Asked, holds: Option<Vec<Holds>>) {
+    pub(super) fn handle_survey(&mut self, now: Instant, asked: &SheetQuestion, holds: Option<Vec<Holds>>) {
         match &holds {
             None => {
                 self.rounds.missed(now, asked.owner);
@@ -201,15 +208,15 @@ impl Replicator {
     }
 
     /// Derives the repair work for a chunk from the owners' replies: missing references, and missing replicas.
-    pub(super) fn judge(&mut self, found: &Found) -> [Missing; 2] {
-        let Found { chunk, size, .. } = *found;
+    pub(super) fn judge(&mut self, found: &OwnerAnswers) -> [MissingCopies; 2] {
+        let OwnerAnswers { chunk, size, .. } = *found;
         for owner in &found.has {
             self.plan.drop_waiting(chunk, *owner);
         }
         let owners = self.rings.owners(&chunk);
         let missing = |nodes: &[NodeId], lack| {
             let still = nodes.iter().filter(|node| owners.contains(node)).copied().collect();
-            Missing { chunk, owners: still, lack, turn: Turn::First, single: false }
+            MissingCopies { chunk, owners: still, lack, turn: Turn::First, single: false }
         };
         let references = missing(&found.differs, Lack::References(size));
         let mut copies = missing(&found.lacks, Lack::Chunk(size));

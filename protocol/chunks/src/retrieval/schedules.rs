@@ -106,7 +106,7 @@ impl World {
             events: vec![Event::Convert; if converts { random.usize(1..8) } else { 0 }],
             read: Retrieval::new(
                 &CODED.seen_by(me),
-                Wanted { chunk: chunk(), size, part: wanted.clone(), is_background: false },
+                ReadTarget { chunk: chunk(), size, part: wanted.clone(), is_background: false },
                 guess,
             ),
             requests: Vec::new(),

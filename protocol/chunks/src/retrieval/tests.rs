@@ -25,8 +25,8 @@ pub(super) fn measured(megabits: u64) -> Link {
     link
 }
 
-fn wanted(part: Option<Range<u64>>) -> Wanted {
-    Wanted { chunk: chunk(), size: SIZE, part, is_background: false }
+fn wanted(part: Option<Range<u64>>) -> ReadTarget {
+    ReadTarget { chunk: chunk(), size: SIZE, part, is_background: false }
 }
 
 /// The nodes that a read asks before it waits or ends.
@@ -150,7 +150,7 @@ fn equal_shards_and_shards_of_two_schemes_do_not_add_up() {
 
 #[test]
 fn repair_decodes_from_local_shards_first() {
-    let (cluster, wanted) = (CODED.seen_by(node(2)), Wanted { is_background: true, ..wanted(None) });
+    let (cluster, wanted) = (CODED.seen_by(node(2)), ReadTarget { is_background: true, ..wanted(None) });
     let mut read = Retrieval::new(&cluster, wanted, stripe(Scheme::TwoPlusOne));
     assert_eq!((asks(&mut read, &cluster), read.poll_timeout()), ([2, 0].map(node).into(), None));
 }

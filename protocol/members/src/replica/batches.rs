@@ -135,7 +135,7 @@ pub(super) fn answer<E>(
 
 #[cfg(test)]
 mod tests {
-    use kepler_catalog::message::{MAX_BATCH, Push, Read};
+    use kepler_catalog::message::{MAX_BATCH, Push, ReadRequest};
     use kepler_testkit::samples::member;
     use kepler_types::view::State;
     use kepler_types::wire::Message as _;
@@ -143,7 +143,12 @@ mod tests {
     use super::*;
 
     fn read(name: &str) -> catalog::Request {
-        catalog::Request::Read(Read { roster: 1, name: name.parse().unwrap(), known: vec![], offers: vec![] })
+        catalog::Request::Read(ReadRequest {
+            roster: 1,
+            name: name.parse().unwrap(),
+            known: vec![],
+            offers: vec![],
+        })
     }
 
     fn batches() -> Batches {

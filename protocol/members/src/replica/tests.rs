@@ -5,7 +5,7 @@ mod databases;
 mod pages;
 mod world;
 
-use kepler_catalog::message::{Compared, NamePart, Page, Push};
+use kepler_catalog::message::{CompareResponse, NamePart, Page, Push};
 use kepler_catalog::roster;
 use kepler_catalog::roster::Entry;
 use kepler_catalog::roster::message::{Answer, Question, RING_VERSION};
@@ -67,7 +67,7 @@ fn compared() -> Response {
     for sequence in [1, 2, 4] {
         seen.insert(version(sequence).dot);
     }
-    let compared = Compared { database: None, answered: 1, splits: vec![], listed: vec![], seen };
+    let compared = CompareResponse { database: None, answered: 1, splits: vec![], listed: vec![], seen };
     Response::Catalog(catalog::message::Response::Compared(compared))
 }
 

@@ -12,7 +12,7 @@ use super::health::MAX_HEALTH;
 use super::member::{Session, Slot};
 use super::outbound::Extras;
 use super::route::Route;
-use super::session::{CHALLENGE_LIFE, Purpose, Received};
+use super::session::{CHALLENGE_LIFE, Purpose, ReceivedPacket};
 use super::{Event, Swim};
 use crate::wire::gossip::{Message, Packet};
 use crate::wire::seal::{Header, Window};
@@ -50,7 +50,7 @@ pub struct Counters {
     pub stalls: u64,
 }
 
-enum Standing {
+enum SenderStatus {
     Member(Slot),
     Replayed,
     Stranger,
@@ -89,37 +89,38 @@ impl Swim {
             let roster = packet.announcement.map_or(0, |said| Phase::from_wire(said.roster).number);
             return self.push_event(Event::ForeignCluster { node: header.sender, from, cluster, roster });
         }
-        let received = Received { from: Route { addr: from, via: packet.via }, header, packet, updates };
+        let received =
+            ReceivedPacket { from: Route { addr: from, via: packet.via }, header, packet, updates };
         match (self.classify_sender(now, &header), header.receiver.filter(|receiver| *receiver != me)) {
-            (Standing::Replayed, _) => self.counters.replayed += 1,
-            (Standing::Member(slot), None) => self.handle_packet(now, slot, received),
-            (Standing::Stranger, None) => self.handle_stranger(now, received),
-            (Standing::Member(_), Some(receiver)) => self.forward(&receiver, datagram),
-            (Standing::Stranger, Some(_)) => self.counters.misaddressed += 1,
+            (SenderStatus::Replayed, _) => self.counters.replayed += 1,
+            (SenderStatus::Member(slot), None) => self.handle_packet(now, slot, received),
+            (SenderStatus::Stranger, None) => self.handle_stranger(now, received),
+            (SenderStatus::Member(_), Some(receiver)) => self.forward(&receiver, datagram),
+            (SenderStatus::Stranger, Some(_)) => self.counters.misaddressed += 1,
         }
     }
 
-    fn classify_sender(&mut self, now: Instant, header: &Header) -> Standing {
+    fn classify_sender(&mut self, now: Instant, header: &Header) -> SenderStatus {
         let slot = self.members.find(&header.sender).map(|(slot, _)| slot);
         let member = slot.and_then(|slot| Some((slot, self.members.session_mut(slot)?.session.as_mut()?)));
-        let Some((slot, session)) = member else { return Standing::Stranger };
+        let Some((slot, session)) = member else { return SenderStatus::Stranger };
         if session.process == header.process() {
             if !session.window.accept(header.counter) {
-                return Standing::Replayed;
+                return SenderStatus::Replayed;
             }
             session.heard = now;
-            return Standing::Member(slot);
+            return SenderStatus::Member(slot);
         }
         let (epoch, _) = session.process;
         if header.epoch < epoch && now.since(session.heard) < SESSION_REST {
-            return Standing::Replayed;
+            return SenderStatus::Replayed;
         }
-        Standing::Stranger
+        SenderStatus::Stranger
     }
 
     /// Handles a datagram from a process without a session. If it echoes one of our nonces, it starts the session.
-    fn handle_stranger(&mut self, now: Instant, received: Received) {
-        let Received { from, header, packet, ref updates } = received;
+    fn handle_stranger(&mut self, now: Instant, received: ReceivedPacket) {
+        let ReceivedPacket { from, header, packet, ref updates } = received;
         let sender = header.sender;
         if let Message::Refused { nonce } = packet.message {
             // Echoing a fresh nonce is proof enough for a refusal, even if we know the sender's id under another key.
@@ -182,8 +183,8 @@ impl Swim {
     }
 
     /// Challenges a process without a session to echo a fresh nonce. Its own ping or challenge is acknowledged.
-    fn challenge(&mut self, now: Instant, received: Received) {
-        let Received { from, header, packet, .. } = received;
+    fn challenge(&mut self, now: Instant, received: ReceivedPacket) {
+        let ReceivedPacket { from, header, packet, .. } = received;
         if !self.challenges.keep(now, received) {
             return;
         }
@@ -229,8 +230,8 @@ impl Swim {
         }
     }
 
-    fn handle_packet(&mut self, now: Instant, slot: Slot, received: Received) {
-        let Received { from, header, packet, updates } = received;
+    fn handle_packet(&mut self, now: Instant, slot: Slot, received: ReceivedPacket) {
+        let ReceivedPacket { from, header, packet, updates } = received;
         let sender = header.sender;
         self.counters.accepted += 1;
         self.note_packet(slot, &header, &packet);

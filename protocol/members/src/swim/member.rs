@@ -19,7 +19,7 @@ pub(super) type Slot = u32;
 
 /// The accusation against a member. It applies to `incarnation` and earlier ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) struct Accused {
+pub(super) struct ReportedVerdict {
     pub verdict: State,
     pub incarnation: u64,
 }
@@ -48,7 +48,7 @@ pub(super) struct Session {
 #[derive(Clone, Debug)]
 pub(super) struct Member {
     pub record: Arc<Record>,
-    pub accused: Option<Accused>,
+    pub accused: Option<ReportedVerdict>,
     /// Known only from an earlier run. It counts as dead until confirmed, and is left out of exchanges.
     pub unheard: bool,
     /// The local health it reports.
@@ -112,7 +112,7 @@ impl Member {
     }
 
     /// The accusation against the member, if it is still only a suspicion.
-    pub fn suspicion(&self) -> Option<Accused> {
+    pub fn suspicion(&self) -> Option<ReportedVerdict> {
         self.accused.filter(|a| a.verdict == State::Suspect)
     }
 

@@ -41,7 +41,7 @@ pub(super) enum Purpose {
 }
 
 #[derive(Clone, Copy, Debug)]
-struct Asked {
+struct PendingNonce {
     to: Option<NodeId>,
     purpose: Purpose,
     until: Instant,
@@ -50,7 +50,7 @@ struct Asked {
 /// Nonces whose answers are awaited.
 #[derive(Debug, Default)]
 pub(super) struct Nonces {
-    asked: BTreeMap<u64, Asked>,
+    asked: BTreeMap<u64, PendingNonce>,
     ends: BTreeSet<(Instant, u64)>,
 }
 
@@ -71,7 +71,7 @@ impl Nonces {
             self.asked.remove(&nonce);
         }
         let nonce = rng.u64(..);
-        if let Some(old) = self.asked.insert(nonce, Asked { to, purpose, until }) {
+        if let Some(old) = self.asked.insert(nonce, PendingNonce { to, purpose, until }) {
             self.ends.remove(&(old.until, nonce));
         }
         self.ends.insert((until, nonce));
@@ -94,7 +94,7 @@ impl Nonces {
 
 /// A datagram that was opened and parsed.
 #[derive(Debug)]
-pub(super) struct Received {
+pub(super) struct ReceivedPacket {
     /// The route that it arrived on, which the response takes too.
     pub from: Route,
     pub header: Header,
@@ -105,7 +105,7 @@ pub(super) struct Received {
 /// A stranger's datagram, kept until it proves to be fresh.
 #[derive(Debug)]
 struct Stash {
-    received: Received,
+    received: ReceivedPacket,
     at: Instant,
     answers: u8,
 }
@@ -118,7 +118,7 @@ pub(super) struct Challenges {
 
 impl Challenges {
     /// Stashes a stranger's datagram. Returns whether the limits allow a response now.
-    pub fn keep(&mut self, now: Instant, received: Received) -> bool {
+    pub fn keep(&mut self, now: Instant, received: ReceivedPacket) -> bool {
         let sender = received.header.sender;
         if let Some(stash) = self.open.get_mut(&sender)
             && now.since(stash.at) < PACE
@@ -137,7 +137,7 @@ impl Challenges {
     }
 
     /// Takes the stashed datagram of the process that has just answered its challenge, if it is recent enough.
-    pub fn release(&mut self, now: Instant, answer: &Header) -> Option<Received> {
+    pub fn release(&mut self, now: Instant, answer: &Header) -> Option<ReceivedPacket> {
         let Stash { received, at, .. } = self.open.remove(&answer.sender)?;
         let gap = answer.counter.checked_sub(received.header.counter);
         let fresh = received.header.process() == answer.process()

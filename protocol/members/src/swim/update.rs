@@ -15,7 +15,7 @@ use kepler_types::view::State;
 
 use super::broadcast::Subject;
 use super::config::{MAX_JUMP, MAX_MEMBERS};
-use super::member::{Accused, Member, Slot};
+use super::member::{Member, ReportedVerdict, Slot};
 use super::{Event, Swim};
 use crate::wire::gossip::{Accusation, Claim, Record, Statement, Update};
 
@@ -174,7 +174,7 @@ impl Swim {
         if let Some(accused) = member.suspicion() {
             let raised = incarnation > accused.incarnation;
             if raised {
-                self.members.change(slot, |m| m.accused = Some(Accused { incarnation, ..accused }));
+                self.members.change(slot, |m| m.accused = Some(ReportedVerdict { incarnation, ..accused }));
             }
             if self.suspicions.confirm(slot, accusers) || raised {
                 self.spread_accusation(slot);
@@ -187,7 +187,7 @@ impl Swim {
         let patience = 1.0 + f64::from(self.health.value().max(member.health)) / 2.0;
         let bounds = (least.mul_f64(patience), most.mul_f64(patience));
         self.suspicions.start(now, slot, accusers, bounds, members.saturating_sub(3));
-        self.transition(slot, |m| m.accused = Some(Accused { verdict: State::Suspect, incarnation }));
+        self.transition(slot, |m| m.accused = Some(ReportedVerdict { verdict: State::Suspect, incarnation }));
         self.spread_accusation(slot);
         true
     }
@@ -218,7 +218,7 @@ impl Swim {
     /// Marks a member dead, and broadcasts the verdict with its accusers.
     fn declare_dead(&mut self, slot: Slot, incarnation: u64, accusers: Vec<NodeId>) {
         self.transition(slot, |m| {
-            m.accused = Some(Accused { verdict: State::Dead, incarnation });
+            m.accused = Some(ReportedVerdict { verdict: State::Dead, incarnation });
             m.unheard = false;
         });
         if let Some(accusation) = self.members.get(slot).and_then(|m| self.accusation(slot, m)) {

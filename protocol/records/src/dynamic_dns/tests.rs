@@ -13,7 +13,7 @@ fn failure(is_refusal: bool, retry_after_secs: u64) -> UpdateFailure {
 
 /// The nodes a, b and c, of which a and b are listed.
 struct Homes {
-    record: Following,
+    record: DynamicDnsRecord,
     claimants: [Claimant; 3],
     now: Instant,
     /// The nodes whose updates end with `failure`.
@@ -25,7 +25,11 @@ impl Homes {
     fn new() -> Self {
         let nodes = vec![node('a'), node('b')];
         Self {
-            record: Following::new(FollowSettings { nodes, every_secs: HOUR, ..FollowSettings::default() }),
+            record: DynamicDnsRecord::new(FollowSettings {
+                nodes,
+                every_secs: HOUR,
+                ..FollowSettings::default()
+            }),
             claimants: ['a', 'b', 'c'].map(node).map(Claimant::new),
             now: Instant::ZERO,
             failing: "",

@@ -11,7 +11,7 @@ use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
 use kepler_types::record;
-use kepler_types::record::{Encoded, Encoding as _};
+use kepler_types::record::{EncodedRecord, Encoding as _};
 use kepler_types::version::Version;
 
 use super::job::Job;
@@ -37,7 +37,7 @@ pub struct Begin {
 
 /// How a start ended.
 #[derive(Debug)]
-pub enum Begun {
+pub enum BeginOutcome {
     /// This node owns the job.
     Owned(Box<Job>),
     /// Another job is doing the same work. This one can be attempted again.
@@ -54,7 +54,7 @@ struct Rival {
 impl Rival {
     /// Needs no body, so it does not depend on chunks. A job that cannot be decoded is one that no node runs.
     fn decode(head: Version) -> Option<Self> {
-        let encoded = Encoded { attributes: head.content?.attributes, ..Encoded::default() };
+        let encoded = EncodedRecord { attributes: head.content?.attributes, ..EncodedRecord::default() };
         Some(Self { name: head.name, work: FolderWork::decode(&encoded).ok()?, begun: has_begun(&encoded) })
     }
 }
@@ -77,7 +77,7 @@ impl Begin {
     }
 
     /// Tries to start the job.
-    pub fn attempt(mut self) -> Procedure<Begun> {
+    pub fn attempt(mut self) -> Procedure<BeginOutcome> {
         Procedure::new(async move |calls| {
             if std::mem::replace(&mut self.is_retry, true) {
                 calls.perform(Call::Backoff(REPEAT_PAUSE)).await?;
@@ -87,7 +87,12 @@ impl Begin {
             if is_synced && rivals.is_empty() {
                 self.record.begun = true;
                 let version = calls.perform(self.write(Precondition::Head(announcement))?).await?.into_dot();
-                return Ok(Begun::Owned(Box::new(Job::start(self.name, self.record, version, calls.now()))));
+                return Ok(BeginOutcome::Owned(Box::new(Job::start(
+                    self.name,
+                    self.record,
+                    version,
+                    calls.now(),
+                ))));
             }
             calls.conditionally(Call::delete(self.name.clone())).await?;
             if let Some(rival) = rivals.iter().find(|rival| !rival.work.repeats(&self.record.work)) {
@@ -98,7 +103,7 @@ impl Begin {
             }
             // `seen` includes whatever the other job had already brought to the target.
             self.record.work.spare_target();
-            Ok(Begun::Repeated(Box::new(self)))
+            Ok(BeginOutcome::Repeated(Box::new(self)))
         })
     }
 

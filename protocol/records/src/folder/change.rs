@@ -13,7 +13,7 @@ use kepler_catalog::seen::Seen;
 use kepler_types::name::Name;
 use kepler_types::version::{Version, head};
 
-use super::{Existing, FolderWork};
+use super::{FolderWork, OverwritePolicy};
 use crate::history::object_version::is_copy;
 use crate::procedure::{Call, Calls, ErrorKind, Failure, Procedure, Stop};
 
@@ -106,7 +106,7 @@ impl Change {
             Some(there) if to.is_folder() || is_copy(there, source) => {
                 (!self.copies()).then_some(Precondition::Head(there.dot))
             }
-            Some(_) if self.work.existing() == Existing::Keep || !live().all(|v| self.was_seen(v)) => {
+            Some(_) if self.work.existing() == OverwritePolicy::Keep || !live().all(|v| self.was_seen(v)) => {
                 return Err(Failure::Exists(to.clone()).into());
             }
             // A conditional write would leave the target's conflicts behind.

@@ -12,13 +12,13 @@ use kepler_catalog::seen::Seen;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::record;
-use kepler_types::record::{Encoding as _, Stored};
+use kepler_types::record::{Encoding as _, StoredRecord};
 use kepler_types::time::Instant;
 use kepler_types::version::{Dot, head};
 
 use super::change::change;
 use super::window::{Window, weight};
-use super::{Existing, FolderWork, JobRecord, PartialMove};
+use super::{FolderWork, JobRecord, OverwritePolicy, PartialMove};
 use crate::procedure::{Call, CallError, ErrorKind, Failure, Procedure, Reply, Step, error_kind};
 
 /// Names between two checkpoints.
@@ -67,7 +67,7 @@ pub struct Job {
     /// Whether a [`PartialMove`] of the same folders was found.
     is_retry: bool,
     checked_at: Instant,
-    changes: BTreeMap<CallId, Running>,
+    changes: BTreeMap<CallId, RunningChange>,
     window: Window,
     last_id: u64,
     done: u64,
@@ -85,7 +85,7 @@ struct Entry {
 
 /// A change in flight.
 #[derive(Debug)]
-struct Running {
+struct RunningChange {
     entry: Entry,
     change: Procedure<()>,
     started: Instant,
@@ -139,7 +139,7 @@ impl Job {
     ///
     /// # Errors
     /// The record cannot be written again.
-    pub fn take_over(stored: Stored<JobRecord>, node: NodeId, now: Instant) -> Result<Self, Failure> {
+    pub fn take_over(stored: StoredRecord<JobRecord>, node: NodeId, now: Instant) -> Result<Self, Failure> {
         let name = record::name_of::<JobRecord>(&stored.key)?;
         let mut job = Self::new(name, JobRecord { node, ..stored.value }, stored.version, now);
         job.write_record(State::TakingOver)?;
@@ -222,7 +222,7 @@ impl Job {
         Ok(())
     }
 
-    fn finish_change(&mut self, now: Instant, running: Running, error: Option<impl CallError>) {
+    fn finish_change(&mut self, now: Instant, running: RunningChange, error: Option<impl CallError>) {
         let Entry { name, weight } = running.entry;
         self.window.finish(weight, now.since(running.started));
         match error {
@@ -285,11 +285,11 @@ impl Job {
     /// Clearing is repeated after a takeover. That is safe, because the files that the job has moved are not in `seen`.
     fn prepare(&mut self) {
         match (self.record.work.existing(), self.partial_move()) {
-            (Existing::Clear, Some(partial)) => {
+            (OverwritePolicy::Clear, Some(partial)) => {
                 self.call(State::FindingPartialMove, Call::Read(partial_name(&partial)))
             }
-            (Existing::Clear, None) => self.find_in_source(State::FindingSource),
-            (Existing::Keep | Existing::Overwrite, _) => self.list(),
+            (OverwritePolicy::Clear, None) => self.find_in_source(State::FindingSource),
+            (OverwritePolicy::Keep | OverwritePolicy::Overwrite, _) => self.list(),
         }
     }
 
@@ -303,7 +303,7 @@ impl Job {
             self.last_id += 1;
             let change = change(Arc::clone(&self.pass.work), Arc::clone(&self.seen), entry.name.clone());
             self.calls.push_back((CallId(self.last_id), change.start()));
-            self.changes.insert(CallId(self.last_id), Running { entry, change, started: now });
+            self.changes.insert(CallId(self.last_id), RunningChange { entry, change, started: now });
         }
         if !self.changes.is_empty() {
             return Ok(());

@@ -7,7 +7,7 @@ use kepler_catalog::command::Precondition;
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::record;
-use kepler_types::record::Stored;
+use kepler_types::record::StoredRecord;
 use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 
@@ -29,9 +29,9 @@ pub trait Surroundings {
 
 /// What is to be done with an abandoned job.
 #[derive(Debug)]
-pub enum Abandoned {
+pub enum TakeoverAction {
     /// It had begun: pass it to [`Job::take_over`](super::job::Job::take_over).
-    Resume(Box<Stored<JobRecord>>),
+    Resume(Box<StoredRecord<JobRecord>>),
     /// It never began and only blocks others: this call deletes it.
     Discard(Call),
 }
@@ -54,9 +54,9 @@ impl Takeover {
     pub fn abandoned(
         &mut self,
         now: Instant,
-        jobs: Vec<Stored<JobRecord>>,
+        jobs: Vec<StoredRecord<JobRecord>>,
         around: &impl Surroundings,
-    ) -> Vec<Abandoned> {
+    ) -> Vec<TakeoverAction> {
         let (known, mut found) = (std::mem::take(&mut self.announced), Vec::new());
         for job in jobs {
             let Ok(name) = record::name_of::<JobRecord>(&job.key) else { continue };
@@ -66,7 +66,7 @@ impl Takeover {
             let is_ours = job.value.node == self.node;
             if job.value.begun {
                 if is_ours || !around.is_reachable(&job.value.node) && around.looks_after(&name) {
-                    found.push(Abandoned::Resume(Box::new(job)));
+                    found.push(TakeoverAction::Resume(Box::new(job)));
                 }
                 continue;
             }
@@ -74,7 +74,7 @@ impl Takeover {
             self.announced.insert(job.version, since);
             if is_ours || now.since(since) > BEGINS_WITHIN && around.looks_after(&name) {
                 let precondition = Precondition::Head(job.version);
-                found.push(Abandoned::Discard(Call::Delete { name, version: None, precondition }));
+                found.push(TakeoverAction::Discard(Call::Delete { name, version: None, precondition }));
             }
         }
         found

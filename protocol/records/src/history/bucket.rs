@@ -7,7 +7,7 @@ use kepler_types::time::UnixMillis;
 use minicbor::{Decode, Encode};
 
 use super::object_version::{Mode, Retention, Versioning};
-use super::refusal::Refused;
+use super::refusal::HistoryRefusal;
 use super::{DAY, later};
 use crate::procedure::Procedure;
 use crate::records::update;
@@ -51,12 +51,12 @@ impl LockSettings {
     ///
     /// # Errors
     /// It is too long.
-    pub fn check(&self, retention: Retention, now: UnixMillis) -> Result<(), Refused> {
+    pub fn check(&self, retention: Retention, now: UnixMillis) -> Result<(), HistoryRefusal> {
         let days = self.max_days.unwrap_or(u32::MAX).min(MAX_RETENTION_DAYS);
         if retention.until < later(now, DAY * (days + 1)) {
             Ok(())
         } else {
-            Err(Refused::RetentionTooLong(days))
+            Err(HistoryRefusal::RetentionTooLong(days))
         }
     }
 }
@@ -109,7 +109,7 @@ pub fn change(bucket: Name, edit: impl Fn(&mut Bucket) + Send + Sync + 'static) 
             edit(&mut after);
             let is_versioned = after.versioning.is_some_and(|versioning| !versioning.is_suspended);
             if (before.lock.is_some() || after.lock.is_some()) && !(after.lock.is_some() && is_versioned) {
-                return Err(Refused::LockNeedsVersioning(bucket.clone()).into());
+                return Err(HistoryRefusal::LockNeedsVersioning(bucket.clone()).into());
             }
             if let Some(lock @ LockSettings { default: Some(default), .. }) = after.lock {
                 lock.check(default.from(UnixMillis(0)), UnixMillis(0))?;

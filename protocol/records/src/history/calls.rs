@@ -58,12 +58,12 @@ pub(super) async fn seen(calls: &Calls) -> Result<Seen, Stop> {
 
 /// The dots that a majority of N members has seen, so that every later [`sync`] on any node brings them.
 #[derive(Debug)]
-pub(super) struct Witnessed {
+pub(super) struct MajorityDots {
     answers: Vec<Seen>,
     majority: usize,
 }
 
-impl Witnessed {
+impl MajorityDots {
     pub async fn ask(calls: &Calls) -> Result<Self, Stop> {
         let Reply::SeenByEach(replicas) = calls.perform(Call::SeenByReplicas(super::home())).await? else {
             unreachable!("the dots that replicas have seen were asked for")

@@ -7,7 +7,7 @@ use super::bucket::Bucket;
 use super::calls::{sync, time, timelines};
 use super::lifecycle::Lifecycle;
 use super::object_lock::{is_locked, protection_of};
-use super::refusal::Refused;
+use super::refusal::HistoryRefusal;
 use super::rules::{Case, Rules};
 use super::timeline::Query;
 use super::walk::Walk;
@@ -26,7 +26,7 @@ pub fn prepare_move(from: Folder, to: Folder, is_admin: bool) -> Procedure<bool>
         rules.check_decodable_below(from.as_str())?;
         if let Some(snapshot) = rules.snapshots().find(|snapshot| from.contains(snapshot.key.folder.as_str()))
         {
-            return Err(Refused::HasSnapshots(snapshot.key.describe()).into());
+            return Err(HistoryRefusal::HasSnapshots(snapshot.key.describe()).into());
         }
         let has_lock = rules.bucket(from.as_str()).is_some_and(|bucket| bucket.lock.is_some());
         let own: Vec<_> = rules.policies.own().filter(|(folder, _)| from.contains(folder.as_str())).collect();
@@ -96,7 +96,7 @@ pub fn keep_bucket_if_used(bucket: Name, settings: Bucket) -> Procedure<()> {
             Ok([Bucket::default(), settings].contains(&now.unwrap_or_default()).then_some(settings))
         };
         update(&calls, &bucket, restore).await?;
-        Err(Refused::HasVersions(object.name).into())
+        Err(HistoryRefusal::HasVersions(object.name).into())
     })
 }
 
@@ -109,7 +109,7 @@ async fn check_without_versions(calls: &Calls, bucket: &Name) -> Result<Bucket, 
         let check = |case: &Case<'_>| {
             let name = &case.timeline.name;
             if name != bucket && case.chain.as_ref().is_some_and(|chain| !chain.entries().is_empty()) {
-                return Err(Refused::HasVersions(name.clone()));
+                return Err(HistoryRefusal::HasVersions(name.clone()));
             }
             check_unlocked(case, now)
         };
@@ -118,10 +118,12 @@ async fn check_without_versions(calls: &Calls, bucket: &Name) -> Result<Bucket, 
     Ok(settings)
 }
 
-fn check_unlocked(case: &Case<'_>, now: UnixMillis) -> Result<(), Refused> {
+fn check_unlocked(case: &Case<'_>, now: UnixMillis) -> Result<(), HistoryRefusal> {
     let mut locks = case.timeline.versions().map(|version| protection_of(version, &case.states));
     let lock = locks.find(|protection| is_locked(protection, now, false));
-    lock.map_or(Ok(()), |protection| Err(Refused::Locked { name: case.timeline.name.clone(), protection }))
+    lock.map_or(Ok(()), |protection| {
+        Err(HistoryRefusal::Locked { name: case.timeline.name.clone(), protection })
+    })
 }
 
 /// Looks at all versions below `prefix`.
@@ -129,7 +131,7 @@ async fn visit(
     calls: &Calls,
     rules: &Rules,
     prefix: &str,
-    mut look: impl FnMut(&Case<'_>) -> Result<(), Refused>,
+    mut look: impl FnMut(&Case<'_>) -> Result<(), HistoryRefusal>,
 ) -> Result<(), Stop> {
     let mut walk = Walk::folder(prefix, true);
     while let Some(timeline) = walk.next(calls).await? {

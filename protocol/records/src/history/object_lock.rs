@@ -21,7 +21,7 @@ use super::bucket::{Bucket, LockSettings, bucket_of};
 use super::calls::{sync, time, timelines};
 use super::object_version;
 use super::object_version::{Mode, Protection, Retention};
-use super::refusal::Refused;
+use super::refusal::HistoryRefusal;
 use super::timeline::{Query, Timeline};
 use crate::procedure::{Calls, Procedure, Stop};
 use crate::records::{get, scan, update};
@@ -120,15 +120,15 @@ impl VersionState {
     ///
     /// # Errors
     /// The lock forbids the edit, or the version has been removed.
-    pub fn apply(mut self, name: &Name, edit: &Edit, now: UnixMillis) -> Result<Self, Refused> {
+    pub fn apply(mut self, name: &Name, edit: &Edit, now: UnixMillis) -> Result<Self, HistoryRefusal> {
         let protection = self.protection;
-        let locked = |protection| Err(Refused::Locked { name: name.clone(), protection });
+        let locked = |protection| Err(HistoryRefusal::Locked { name: name.clone(), protection });
         match edit {
             Edit::Remove { .. } if self.removed.is_some() => {}
             Edit::Remove { bypass } if is_locked(&protection, now, *bypass) => return locked(protection),
             Edit::Remove { .. } => (self.removed, self.protection) = (Some(now), Protection::default()),
             _ if self.removed.is_some() && !Bug::HoldOverridesMark.is_planted() => {
-                return Err(Refused::Removed(name.clone()));
+                return Err(HistoryRefusal::Removed(name.clone()));
             }
             Edit::Retention { to, bypass } => {
                 if let Some(before) = binding(&protection, now, *bypass)
@@ -162,7 +162,7 @@ pub fn edit(key: VersionKey, initial: Protection, edit: Edit) -> Procedure<()> {
             ));
             sync(&calls).await?;
             if !has_identity(&calls, &key.name, key.identity).await? {
-                return Err(Refused::Removed(key.name).into());
+                return Err(HistoryRefusal::Removed(key.name).into());
             }
         }
         Ok(())
@@ -199,7 +199,7 @@ pub(super) async fn apply(
 
 /// Refuses unless the bucket of a name has object lock.
 async fn lock_settings(calls: &Calls, name: &Name) -> Result<LockSettings, Stop> {
-    let refusal = || Refused::NoObjectLock(name.clone());
+    let refusal = || HistoryRefusal::NoObjectLock(name.clone());
     let stored = get::<Bucket>(calls, &bucket_of(name.as_str()).ok_or_else(refusal)?).await?;
     Ok(stored.and_then(|stored| stored.value.lock).ok_or_else(refusal)?)
 }

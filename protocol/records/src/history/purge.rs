@@ -24,7 +24,7 @@ use super::object_lock::{
     self, Edit, VersionKey, identity_of, identity_of_past, initial_protection, is_locked, protection_of,
 };
 use super::object_version::Protection;
-use super::refusal::Refused;
+use super::refusal::HistoryRefusal;
 use super::rules::{Case, Mandate};
 use super::timeline::PastQuery;
 use super::walk::Walk;
@@ -69,10 +69,10 @@ pub enum Scope {
 }
 
 /// The number of versions of a name that were destroyed, or why none was.
-pub type Purged = Result<usize, Failure>;
+pub type PurgeResult = Result<usize, Failure>;
 
 /// Purges some `names` of the request's target. Its [progress](Procedure::progress) counts versions.
-pub fn purge(request: Request, names: Vec<Name>, caller: Caller) -> Procedure<BTreeMap<Name, Purged>> {
+pub fn purge(request: Request, names: Vec<Name>, caller: Caller) -> Procedure<BTreeMap<Name, PurgeResult>> {
     purge_within(request, names, caller, None)
 }
 
@@ -82,7 +82,7 @@ pub fn purge_within(
     names: Vec<Name>,
     caller: Caller,
     own: Option<OwnHistory>,
-) -> Procedure<BTreeMap<Name, Purged>> {
+) -> Procedure<BTreeMap<Name, PurgeResult>> {
     Procedure::new(async move |calls| {
         let mut purge = Purge { calls, request, caller, own, begun: BTreeSet::new(), done: 0, total: 0 };
         let (mut results, mut names) = (BTreeMap::new(), names);
@@ -379,7 +379,7 @@ fn check_unprotected(
     dots: &BTreeSet<Dot>,
     now: UnixMillis,
     bypass: bool,
-) -> Result<(), Refused> {
+) -> Result<(), HistoryRefusal> {
     let (timeline, name) = (case.timeline, &case.timeline.name);
     let past = || timeline.past.iter().filter(|past_version| dots.contains(&past_version.dot()));
     let current = || timeline.live.iter().filter(|version| dots.contains(&version.dot));
@@ -387,17 +387,17 @@ fn check_unprotected(
         case.rules.snapshots_of(name).find(|snapshot| current().any(|v| snapshot.value.holds(&v.dot, None)))
     });
     if let Some(snapshot) = holder {
-        return Err(Refused::InSnapshot { name: name.clone(), snapshot: snapshot.key.describe() });
+        return Err(HistoryRefusal::InSnapshot { name: name.clone(), snapshot: snapshot.key.describe() });
     }
     for backup in &case.rules.backups {
         if past().any(|past| backup.holds_past(past)) || current().any(|v| backup.holds(&v.dot, None)) {
-            return Err(Refused::InBackup(name.clone()));
+            return Err(HistoryRefusal::InBackup(name.clone()));
         }
     }
     let victims = timeline.versions().filter(|v| dots.contains(&v.dot) && !v.is_tombstone());
     let mut locks = victims.map(|version| protection_of(version, &case.states));
     let lock = locks.find(|protection| is_locked(protection, now, bypass));
-    lock.map_or(Ok(()), |protection| Err(Refused::Locked { name: name.clone(), protection }))
+    lock.map_or(Ok(()), |protection| Err(HistoryRefusal::Locked { name: name.clone(), protection }))
 }
 
 impl Marks {

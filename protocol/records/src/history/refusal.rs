@@ -6,7 +6,7 @@ use super::object_version::{Mode, Protection, Retention};
 
 /// A change that would destroy or unprotect something that must be kept.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Refused {
+pub enum HistoryRefusal {
     /// Object lock protects the version.
     #[error("a version of {name} is {}", describe(protection))]
     Locked {

@@ -8,11 +8,11 @@ use kepler_catalog::history::{PastVersion, Why};
 use kepler_types::name::Name;
 use kepler_types::planted::Bug;
 use kepler_types::record;
-use kepler_types::record::{Record, Scan, Stored, Undecodable};
+use kepler_types::record::{Record, Scan, StoredRecord, Undecodable};
 use kepler_types::time::{Instant, UnixMillis};
 
 use super::bucket::{Bucket, bucket_of};
-use super::calls::{Time, Witnessed, sync, time};
+use super::calls::{MajorityDots, Time, sync, time};
 use super::object_lock::{States, identity_of_past, is_locked, protection_of, read_states};
 use super::object_version::{Chain, Write};
 use super::policy::{Keep, Policies};
@@ -33,11 +33,11 @@ const SNAPSHOTS_PER_READ: usize = 100;
 #[derive(Debug, Default)]
 pub struct Rules {
     pub(super) policies: Policies,
-    snapshots: BTreeMap<Folder, Vec<Stored<Snapshot>>>,
+    snapshots: BTreeMap<Folder, Vec<StoredRecord<Snapshot>>>,
     /// The snapshots of running backups, which are of the whole store.
     pub(super) backups: Vec<Snapshot>,
     /// By their targets.
-    restore_points: BTreeMap<String, Vec<Stored<RestorePoint>>>,
+    restore_points: BTreeMap<String, Vec<StoredRecord<RestorePoint>>>,
     buckets: BTreeMap<Name, Bucket>,
     /// Other undecodable records than policies, each with what the names that it may protect begin with.
     undecodable: Vec<(String, Undecodable)>,
@@ -83,7 +83,11 @@ impl Rules {
     }
 
     /// Notes the undecodable records of a scan, and returns the others. One without a valid key may protect any name.
-    fn decoded<R: Record>(&mut self, scan: Scan<R>, scope: impl Fn(R::Key) -> String) -> Vec<Stored<R>> {
+    fn decoded<R: Record>(
+        &mut self,
+        scan: Scan<R>,
+        scope: impl Fn(R::Key) -> String,
+    ) -> Vec<StoredRecord<R>> {
         let scope = |record: &Undecodable| record::key_of::<R>(&record.name).map(&scope).unwrap_or_default();
         self.undecodable.extend(scan.undecodable.into_iter().map(|record| (scope(&record), record)));
         scan.records
@@ -100,16 +104,19 @@ impl Rules {
         found.map_or(Ok(()), |(_, record)| Err(record.clone()))
     }
 
-    pub(super) fn snapshots(&self) -> impl Iterator<Item = &Stored<Snapshot>> {
+    pub(super) fn snapshots(&self) -> impl Iterator<Item = &StoredRecord<Snapshot>> {
         self.snapshots.values().flatten()
     }
 
     /// The snapshots of the folders that a name is in.
-    pub(super) fn snapshots_of<'a>(&'a self, name: &'a Name) -> impl Iterator<Item = &'a Stored<Snapshot>> {
+    pub(super) fn snapshots_of<'a>(
+        &'a self,
+        name: &'a Name,
+    ) -> impl Iterator<Item = &'a StoredRecord<Snapshot>> {
         ancestors(name.as_str()).filter_map(|folder| self.snapshots.get(folder)).flatten()
     }
 
-    pub(super) fn restore_points(&self) -> impl Iterator<Item = &Stored<RestorePoint>> {
+    pub(super) fn restore_points(&self) -> impl Iterator<Item = &StoredRecord<RestorePoint>> {
         self.restore_points.values().flatten()
     }
 
@@ -270,7 +277,7 @@ impl Case<'_> {
     }
 
     /// The snapshot that holds a past version, if any does.
-    pub fn snapshot_of(&self, past_version: &PastVersion) -> Option<&Stored<Snapshot>> {
+    pub fn snapshot_of(&self, past_version: &PastVersion) -> Option<&StoredRecord<Snapshot>> {
         self.rules.snapshots_of(&self.timeline.name).find(|snapshot| snapshot.value.holds_past(past_version))
     }
 
@@ -338,12 +345,12 @@ pub(super) struct Mandate {
     pub time: Time,
     pub read_at: Instant,
     /// What a majority had seen before this node asked for the rules.
-    pub known: Witnessed,
+    pub known: MajorityDots,
 }
 
 impl Mandate {
     pub async fn obtain(calls: &Calls) -> Result<Self, Stop> {
-        let (known, time) = (Witnessed::ask(calls).await?, time(calls).await?);
+        let (known, time) = (MajorityDots::ask(calls).await?, time(calls).await?);
         if !Bug::StalePolicy.is_planted() {
             sync(calls).await?;
         }

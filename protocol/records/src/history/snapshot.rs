@@ -22,7 +22,7 @@ use minicbor::{Decode, Encode};
 
 use super::Folder;
 use super::calls::{seen, sync, time};
-use super::refusal::Refused;
+use super::refusal::HistoryRefusal;
 use crate::procedure::Call;
 use crate::procedure::{Calls, Procedure, Stop};
 use crate::records::delete_if_unchanged;
@@ -178,7 +178,7 @@ fn take(
     is_for_backup: bool,
 ) -> Procedure<Snapshot> {
     Procedure::new(async move |calls| {
-        let exists = || Refused::SnapshotExists(id.describe());
+        let exists = || HistoryRefusal::SnapshotExists(id.describe());
         let base = match get::<Snapshot>(&calls, &id).await? {
             None => Precondition::Absent,
             Some(stored) if stored.value.seen.is_none() => Precondition::Head(stored.version),
@@ -186,11 +186,11 @@ fn take(
         };
         let list = Call::List { prefix: record::prefix_of::<Snapshot>(), after: None, limit };
         if base == Precondition::Absent && calls.perform(list).await?.into_page().0.len() >= limit {
-            return Err(Refused::TooManySnapshots(limit).into());
+            return Err(HistoryRefusal::TooManySnapshots(limit).into());
         }
         let announced = Snapshot { created_at: time(&calls).await?.agreed, by, seen: None, is_for_backup };
         if Bug::SnapshotUnannounced.is_planted() {
-            return complete(&calls, &id, announced).await?.ok_or_else(|| Refused::Contended.into());
+            return complete(&calls, &id, announced).await?.ok_or_else(|| HistoryRefusal::Contended.into());
         }
         let version =
             calls.conditionally(Call::put(&id, &announced, base)?).await?.ok_or_else(exists)?.into_dot();
@@ -210,7 +210,7 @@ fn take(
         {
             calls.leave(None);
         }
-        completed?.ok_or_else(|| Refused::Contended.into())
+        completed?.ok_or_else(|| HistoryRefusal::Contended.into())
     })
 }
 
@@ -219,7 +219,7 @@ async fn check_own(calls: &Calls, by: Option<&CallerId>, limit: usize) -> Result
     sync(calls).await?;
     let own =
         scan::<Snapshot>(calls, "").await?.records.iter().filter(|one| one.value.by.as_ref() == by).count();
-    if own > limit { Err(Refused::TooManyOwnSnapshots(limit).into()) } else { Ok(()) }
+    if own > limit { Err(HistoryRefusal::TooManyOwnSnapshots(limit).into()) } else { Ok(()) }
 }
 
 /// Gives an announced snapshot its dots. Returns `None` if another request has taken the announcement over, or deleted it.

@@ -25,7 +25,7 @@ use crate::procedure::{Calls, Procedure, Stop};
 
 /// The history in folders with quotas.
 #[derive(Clone, Debug, Default)]
-pub struct Counted {
+pub struct HistoryUsage {
     /// By folder.
     pub folders: BTreeMap<Name, HistoryBytes>,
     /// The versions that were read, as a measure of the cost.
@@ -38,12 +38,12 @@ pub struct Counted {
 
 /// Counts the history in `folders` from the local catalog, by this node's clock. It reads only what is changed or due in the
 /// `agenda`. A moved file depends on its new name, so a change of that must be reported for the old name too.
-pub fn count(mut agenda: Agenda, folders: Vec<Name>, now: UnixMillis) -> Procedure<Counted> {
+pub fn count(mut agenda: Agenda, folders: Vec<Name>, now: UnixMillis) -> Procedure<HistoryUsage> {
     Procedure::new(async move |calls| {
         let rules = Rules::read(&calls).await?;
         agenda.begin_pass(now);
         let mut ledgers = std::mem::take(&mut agenda.past);
-        let mut counted = Counted { examined: rules.cost(), agenda, ..Counted::default() };
+        let mut counted = HistoryUsage { examined: rules.cost(), agenda, ..HistoryUsage::default() };
         for name in &folders {
             let mut scales = Scales::new(Folder::of(name));
             let mut revision = ledgers.remove(&scales.folder).unwrap_or_default().revise(now, folders.len());

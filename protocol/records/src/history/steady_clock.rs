@@ -25,7 +25,7 @@ pub struct SteadyClock {
 
 /// The time that a node believed at a moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Believed {
+pub struct ClockReading {
     /// The time.
     pub time: UnixMillis,
     /// The moment.
@@ -64,7 +64,7 @@ impl SteadyClock {
     }
 }
 
-impl Believed {
+impl ClockReading {
     /// Whether both this node's clock and the majority's are ahead of the believed time. A node whose own clock is steady
     /// follows the majority.
     pub fn doubts(self, time: Time, now: Instant) -> bool {

@@ -11,7 +11,7 @@ use std::time::Duration;
 use kepler_catalog::command::Precondition;
 use kepler_catalog::history::{Fate, MAX_ENDED};
 use kepler_types::name::Name;
-use kepler_types::record::{self, Scan, Stored, Undecodable};
+use kepler_types::record::{self, Scan, StoredRecord, Undecodable};
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, head};
 
@@ -27,7 +27,7 @@ use super::policy::FolderEviction;
 use super::rules::{COST_OF_QUERY, Case, Mandate, Verdict};
 use super::snapshot::Snapshot;
 use super::space::{Scales, Urgency};
-use super::steady_clock::Believed;
+use super::steady_clock::ClockReading;
 use super::thinning::{RestorePoint, restore_point_lifetime};
 use super::timeline::Timeline;
 use super::walk::Walk;
@@ -71,7 +71,7 @@ pub enum Pass {
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Conditions {
     /// The time that it believes. The pass stops if the clocks get ahead of that.
-    pub believed: Option<Believed>,
+    pub believed: Option<ClockReading>,
     /// Whether a member may be below [`FOLDER_EVICTIONS`](kepler_types::level::FOLDER_EVICTIONS).
     pub has_old_member: bool,
     /// [`Pass::Evict`] ends nothing unless the policies allow it to end this many bytes.
@@ -495,8 +495,9 @@ impl Sweep {
     }
 
     async fn delete_states_in(&mut self, range: &NameRange, revision: &mut Revision) -> Result<(), Stop> {
-        let name_of =
-            |state: &Stored<VersionState>| format!("{}{}", record::prefix_of::<VersionState>(), state.key);
+        let name_of = |state: &StoredRecord<VersionState>| {
+            format!("{}{}", record::prefix_of::<VersionState>(), state.key)
+        };
         let mut after = range.after.clone();
         let mut limit = STATES_AT_ONCE;
         loop {
@@ -518,7 +519,7 @@ impl Sweep {
     }
 
     /// Deletes those of a name's `states` whose versions have ended.
-    async fn delete_unneeded(&mut self, states: &[Stored<VersionState>]) -> Result<(), Stop> {
+    async fn delete_unneeded(&mut self, states: &[StoredRecord<VersionState>]) -> Result<(), Stop> {
         let Self { calls, mandate, report, .. } = self;
         let mut unneeded: BTreeMap<Dot, _> = states.iter().map(|state| (state.key.identity, state)).collect();
         let (mut walk, now) = (Walk::name(&states[0].key.name), mandate.time.agreed);

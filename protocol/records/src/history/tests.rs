@@ -11,7 +11,7 @@ use kepler_catalog::command::Precondition;
 use kepler_types::access::{Caller, CallerId, Right};
 use kepler_types::attributes::Attributes;
 use kepler_types::record;
-use kepler_types::record::Encoded;
+use kepler_types::record::EncodedRecord;
 use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 
@@ -22,7 +22,7 @@ use super::lifecycle::{self, Expiration, Filter, Lifecycle, Noncurrent, Rule, TA
 use super::object_lock::{self, Edit, VersionKey};
 use super::object_version::{Mode, Protection, Retention, Versioning};
 use super::policy::{self, Effective, InvalidPolicy, Keep, Policies};
-use super::purge::{Purged, Request, Scope, Target, purge};
+use super::purge::{PurgeResult, Request, Scope, Target, purge};
 use super::snapshot::{self, Label, Snapshot, SnapshotId};
 use super::sweep::{Pass, Report, sweep};
 use super::{object_version, *};
@@ -34,7 +34,7 @@ fn folder(text: &str) -> Folder {
     text.parse().unwrap()
 }
 
-fn refusal<T: fmt::Debug>(result: Result<T, Error>) -> Refused {
+fn refusal<T: fmt::Debug>(result: Result<T, Error>) -> HistoryRefusal {
     match result {
         Err(Error::Failure(Failure::History(refused))) => refused,
         other => panic!("not refused: {other:?}"),
@@ -92,12 +92,12 @@ impl World {
         self.run(object_lock::edit(VersionKey { name: name(file), identity }, Protection::default(), edit))
     }
 
-    fn purge_as(&mut self, caller: Caller, file: &str, scope: Scope, bypass: bool) -> Purged {
+    fn purge_as(&mut self, caller: Caller, file: &str, scope: Scope, bypass: bool) -> PurgeResult {
         let request = Request { target: Target::Name(name(file)), scope, bypass };
         self.run(purge(request, vec![name(file)], caller)).unwrap().remove(&name(file)).unwrap()
     }
 
-    fn purge(&mut self, file: &str) -> Purged {
+    fn purge(&mut self, file: &str) -> PurgeResult {
         self.purge_as(Caller::root(), file, Scope::All, true)
     }
 
@@ -183,8 +183,11 @@ fn whatever_an_undecodable_record_may_protect_is_kept() {
     ] {
         let mut world = World::new(0);
         let record = Name::system(&format!("history/{record}")).unwrap();
-        let put =
-            Call::Put { name: record.clone(), encoded: Encoded::default(), precondition: Precondition::None };
+        let put = Call::Put {
+            name: record.clone(),
+            encoded: EncodedRecord::default(),
+            precondition: Precondition::None,
+        };
         world.perform(put).unwrap();
         let dots = ["a/f", "b/f"].map(|file| world.trash(file));
         assert_eq!(world.sweep().undecodable[0].name, record);
@@ -222,13 +225,13 @@ fn a_snapshot_holds_what_was_current_until_it_is_deleted() {
     world.delete("b/f");
     world.sweep_after(DAY * 400);
     assert_eq!([before, held, outside, after].map(|dot| world.has(dot)), [false, true, false, false]);
-    assert_eq!(refusal(world.snapshot("a/one")), Refused::SnapshotExists("one of a/".into()));
-    assert!(matches!(world.purge("a/f"), Err(Failure::History(Refused::InSnapshot { .. }))));
+    assert_eq!(refusal(world.snapshot("a/one")), HistoryRefusal::SnapshotExists("one of a/".into()));
+    assert!(matches!(world.purge("a/f"), Err(Failure::History(HistoryRefusal::InSnapshot { .. }))));
     world.drop_snapshot("a/one");
     assert_eq!(world.sweep().ended, 1);
 
     (0..MAX_SNAPSHOTS).for_each(|number| drop(world.snapshot(&number.to_string()).unwrap()));
-    assert_eq!(refusal(world.snapshot("more")), Refused::TooManySnapshots(MAX_SNAPSHOTS));
+    assert_eq!(refusal(world.snapshot("more")), HistoryRefusal::TooManySnapshots(MAX_SNAPSHOTS));
 }
 
 #[test]
@@ -241,7 +244,10 @@ fn an_announced_snapshot_holds_everything_until_it_is_abandoned() {
     world.sweep_after(HOUR);
     world.sweep();
     assert_eq!((world.has(dot), world.records("history/snapshots/")), (false, 0));
-    assert_eq!(refusal(world.run_until(&mut creating, Some(Call::Sync), |_| false)), Refused::Contended);
+    assert_eq!(
+        refusal(world.run_until(&mut creating, Some(Call::Sync), |_| false)),
+        HistoryRefusal::Contended
+    );
 }
 
 #[test]
@@ -264,7 +270,10 @@ fn a_version_that_ends_during_a_pass_is_left_to_the_next() {
 fn a_retention_is_only_extended_unless_governance_is_bypassed() {
     let mut world = World::new(0);
     let (plain, now) = (world.put("plain/f"), world.now);
-    assert!(matches!(refusal(world.edit("plain/f", plain, Edit::LegalHold(true))), Refused::NoObjectLock(_)));
+    assert!(matches!(
+        refusal(world.edit("plain/f", plain, Edit::LegalHold(true))),
+        HistoryRefusal::NoObjectLock(_)
+    ));
     world.version("b/", true);
     for mode in [Mode::Governance, Mode::Compliance] {
         let dot = world.put("b/f");
@@ -293,17 +302,17 @@ fn a_locked_version_outlasts_everything_until_its_retention_ends() {
     let label = object_version::Label { protection, ..Default::default() };
     object_version::Label::write(Some(&label), &mut attributes).unwrap();
     let dot = world.put_with("b/f", attributes);
-    let locked = Refused::Locked { name: name("b/f"), protection };
+    let locked = HistoryRefusal::Locked { name: name("b/f"), protection };
     assert_eq!(world.purge("b/f"), Err(locked.clone().into()));
     assert!(world.is_live("b/f"), "a refused purge changes nothing");
     assert_eq!(refusal(world.run(prepare_move(folder("b/"), folder("c/"), true))), locked);
-    assert_eq!(refusal(world.run(forget_bucket(name("b/")))), Refused::HasVersions(name("b/f")));
+    assert_eq!(refusal(world.run(forget_bucket(name("b/")))), HistoryRefusal::HasVersions(name("b/f")));
     let changes: [fn(&mut bucket::Bucket); 2] =
         [|bucket| bucket.lock = None, |bucket| bucket.versioning = None];
     for change in changes {
         assert_eq!(
             refusal(world.run(bucket::change(name("b/"), change))),
-            Refused::LockNeedsVersioning(name("b/"))
+            HistoryRefusal::LockNeedsVersioning(name("b/"))
         );
     }
 
@@ -338,12 +347,12 @@ fn a_bucket_keeps_its_lock_until_it_is_deleted_and_if_an_object_arrives_meanwhil
     world.put("b/late");
     assert_eq!(
         refusal(world.run(keep_bucket_if_used(name("b/"), settings))),
-        Refused::HasVersions(name("b/late"))
+        HistoryRefusal::HasVersions(name("b/late"))
     );
     let unlock = bucket::change(name("b/"), |bucket| bucket.lock = None);
     let is_locked = bucket::change(name("b/"), move |bucket| assert_eq!(*bucket, settings));
     world.run(is_locked).unwrap();
-    assert_eq!(refusal(world.run(unlock)), Refused::LockNeedsVersioning(name("b/")));
+    assert_eq!(refusal(world.run(unlock)), HistoryRefusal::LockNeedsVersioning(name("b/")));
 }
 
 #[test]
@@ -356,7 +365,7 @@ fn a_hold_and_a_purge_exclude_each_other_and_a_late_mark_does_not_count() {
     world.run_until(&mut purging, None, |call| matches!(call, Call::End { .. })).unwrap();
     assert_eq!(
         refusal(world.edit("b/purged", purged, Edit::LegalHold(true))),
-        Refused::Removed(name("b/purged"))
+        HistoryRefusal::Removed(name("b/purged"))
     );
 
     let held = world.trash("b/held");
@@ -505,7 +514,7 @@ fn a_folder_move_copies_policies_but_shortens_no_history() {
     world.snapshot("a/docs/one").unwrap();
     assert_eq!(
         refusal(world.run(prepare_move(folder("a/"), folder("c/"), true))),
-        Refused::HasSnapshots("one of a/docs/".into())
+        HistoryRefusal::HasSnapshots("one of a/docs/".into())
     );
 }
 
@@ -531,7 +540,7 @@ fn a_late_announcement_does_not_hide_a_complete_snapshot() {
     takeover.count += 1;
     world.run_until(&mut creating, Some(Call::Sync), |_| false).unwrap();
     world.surface(takeover);
-    assert_eq!(refusal(world.snapshot("a/one")), Refused::SnapshotExists("one of a/".into()));
+    assert_eq!(refusal(world.snapshot("a/one")), HistoryRefusal::SnapshotExists("one of a/".into()));
 }
 
 #[test]
@@ -549,7 +558,7 @@ fn a_snapshot_that_times_out_withdraws_its_announcement() {
         now += Duration::from_secs(1);
         step = procedure.resume(now, result);
     }
-    assert_eq!((refusal(step), world.records("history/snapshots/")), (Refused::Contended, 0));
+    assert_eq!((refusal(step), world.records("history/snapshots/")), (HistoryRefusal::Contended, 0));
 }
 
 #[test]
@@ -572,11 +581,11 @@ fn many_newer_versions_do_not_hide_a_lock_from_the_purge_of_a_moved_file() {
     let held = world.put("b/f");
     world.edit("b/f", held, Edit::LegalHold(true)).unwrap();
     world.rename("b/f", "c/f");
-    assert!(matches!(world.purge("c/f"), Err(Failure::History(Refused::Locked { .. }))));
+    assert!(matches!(world.purge("c/f"), Err(Failure::History(HistoryRefusal::Locked { .. }))));
     for _ in 0..=MAX_PAST_VERSIONS {
         world.put("b/f");
     }
-    assert!(matches!(world.purge("c/f"), Err(Failure::History(Refused::Locked { .. }))));
+    assert!(matches!(world.purge("c/f"), Err(Failure::History(HistoryRefusal::Locked { .. }))));
     assert!(world.has(held));
 }
 

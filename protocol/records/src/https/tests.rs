@@ -12,17 +12,17 @@ fn alone() -> Candidate {
     among("a", &["a"])
 }
 
-fn finalized(at: UnixMillis) -> Option<Finalized> {
-    Some(Finalized { url: "order/1".to_owned(), sealed_key: Vec::new(), at })
+fn finalized(at: UnixMillis) -> Option<FinalizedOrder> {
+    Some(FinalizedOrder { url: "order/1".to_owned(), sealed_key: Vec::new(), at })
 }
 
 fn enabled() -> Renewal {
     Renewal::default().enable(Site::default(), UnixMillis(0))
 }
 
-pub(super) fn issued() -> Issued {
+pub(super) fn issued() -> IssuedCertificate {
     let Site { name, directory, .. } = Site::default();
-    Issued {
+    IssuedCertificate {
         name,
         directory,
         sealed: Vec::new(),
@@ -37,7 +37,7 @@ pub(super) fn issued() -> Issued {
 /// The minutes at which orders begin, if each ends as `end` says.
 fn orders(
     minutes: std::ops::Range<u64>,
-    issued: Option<&Issued>,
+    issued: Option<&IssuedCertificate>,
     end: impl Fn(Renewal, UnixMillis) -> Renewal,
 ) -> Vec<u64> {
     let (mut renewal, mut began) = (enabled(), Vec::new());
@@ -120,7 +120,7 @@ fn a_node_that_failed_waits_only_for_live_members_and_not_for_ever() {
     assert!(!failed.is_due(&among("a", &["a", "b"]), None, minute(30)));
     assert!(failed.is_due(&among("a", &["a", "b"]), None, minute(31)));
 
-    let by_b = Issued { by: node("b"), ..issued() };
+    let by_b = IssuedCertificate { by: node("b"), ..issued() };
     let renewed =
         failed.begin(2, &among("b", &["a", "b"]), None, minute(16)).unwrap().succeed(&by_b, minute(16));
     let is_due = |name| renewed.is_due(&among(name, &["a", "b"]), Some(&by_b), UnixMillis(60 * DAY));
@@ -151,7 +151,7 @@ fn requests_and_recalls_renew_at_once_but_only_three_times_a_week() {
     let began = orders(day_60..day_60 + 1_440, Some(&issued), request_again);
     assert_eq!(began, [day_60, day_60 + 1, day_60 + 2, day_60 + 3]);
 
-    let recalled = Issued { rescheduled: Some(UnixMillis(MINUTE)), ..issued.clone() };
+    let recalled = IssuedCertificate { rescheduled: Some(UnixMillis(MINUTE)), ..issued.clone() };
     assert_eq!(orders(0..3_000, Some(&recalled), succeed), [1, 2, 3, 3 + 48 * 60]);
 
     let used = Renewal { early_renewals: Some(vec![UnixMillis(DAY); EARLY_PER_WEEK]), ..enabled() };
@@ -184,7 +184,7 @@ fn a_finalized_order_is_resumed_for_a_day_unless_its_key_is_to_be_replaced() {
     let resumed = |at| crashed.clone().begin(2, &alone(), None, hour(at)).unwrap().finalized;
     assert_eq!([24, 25].map(resumed), [finalized(hour(1)), None]);
 
-    let stored = Issued { order_url: Some("order/1".to_owned()), ..issued() };
+    let stored = IssuedCertificate { order_url: Some("order/1".to_owned()), ..issued() };
     assert!(crashed.is_due(&alone(), Some(&stored), hour(2)));
     assert_eq!(crashed.clone().renew(Some(&issued()), hour(2)).unwrap().finalized, finalized(hour(1)));
     assert_eq!(crashed.clone().renew(Some(&stored), hour(2)).unwrap().finalized, None);

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kepler_types::backoff::Backoff;
 use kepler_types::time::UnixMillis;
 
-use super::{DAY, HOUR, Issued, MINUTE};
+use super::{DAY, HOUR, IssuedCertificate, MINUTE};
 
 /// The wait after a lasting error, and after an answer without `Retry-After`.
 const DEFAULT_WAIT: u64 = 6 * HOUR;
@@ -30,7 +30,7 @@ impl Window {
     }
 }
 
-impl Issued {
+impl IssuedCertificate {
     /// Moves the renewal to a `random` time in the window. `None` if the planned time agrees with the window.
     pub fn follow(&self, window: Window, random: u64, now: UnixMillis) -> Option<Self> {
         // A renewal that fails needs time for its retries, and for the owner to act.
@@ -50,14 +50,14 @@ impl Issued {
 
 /// When a node next asks for the window of one certificate. The first time is at once.
 #[derive(Clone, Copy, Debug, Default)]
-pub struct Polling {
+pub struct PollSchedule {
     next: UnixMillis,
     retries: u32,
 }
 
-impl Polling {
+impl PollSchedule {
     /// Whether to ask now. The CA is not asked about an expired certificate.
-    pub fn is_due(&self, issued: &Issued, now: UnixMillis) -> bool {
+    pub fn is_due(&self, issued: &IssuedCertificate, now: UnixMillis) -> bool {
         let has_clock_gone_back = self.next.0 > now.0 + 2 * DAY;
         now < issued.until && (self.next <= now || has_clock_gone_back)
     }
@@ -112,7 +112,7 @@ mod tests {
 
     #[test]
     fn polls_follow_retry_after_within_limits_and_back_off_after_errors() {
-        let mut polling = Polling::default();
+        let mut polling = PollSchedule::default();
         assert!(polling.is_due(&issued(), day(1)));
         let minutes = [None, Some(0), Some(2 * HOUR), Some(30 * DAY)].map(|retry_at| {
             polling.wait(retry_at.map(UnixMillis), day(0));

@@ -48,31 +48,31 @@ pub enum Edit {
 }
 
 /// The result of an [`Edit`]: the lock that was set or ended, if there is one.
-pub type Edited = Result<Option<Lock>, Refused>;
+pub type EditResult = Result<Option<Lock>, LockRefusal>;
 
 /// Why a lock was not set.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub enum Refused {
+pub enum LockRefusal {
     /// It conflicts with this one.
     Conflict(Lock),
     /// The table has no room for it.
     Full,
 }
 
-struct Pending {
+struct PendingEdit {
     edit: Edit,
-    result: Edited,
+    result: EditResult,
     /// Whether the result is final.
     is_settled: bool,
 }
 
 /// Applies edits to the table of the top-level folder `top`, and gives their results in order. Locks that end by `wall` are
 /// dropped.
-pub fn edit(top: String, edits: Vec<Edit>, wall: UnixMillis) -> Procedure<Vec<Edited>> {
+pub fn edit(top: String, edits: Vec<Edit>, wall: UnixMillis) -> Procedure<Vec<EditResult>> {
     Procedure::new(async move |calls| {
         let (name, deadline) = (record::name_of::<LockTable>(&top)?, calls.now() + RETRY_FOR);
-        let pending = |edit| Pending { edit, result: Ok(None), is_settled: false };
-        let mut edits: Vec<Pending> = edits.into_iter().map(pending).collect();
+        let pending = |edit| PendingEdit { edit, result: Ok(None), is_settled: false };
+        let mut edits: Vec<PendingEdit> = edits.into_iter().map(pending).collect();
         loop {
             let mut versions = get_all::<LockTable>(&calls, &top).await?;
             if Bug::LocksOfHeadOnly.is_planted() {
@@ -117,19 +117,19 @@ pub fn edit(top: String, edits: Vec<Edit>, wall: UnixMillis) -> Procedure<Vec<Ed
 }
 
 /// Setting a lock that the table already has checks it again, and removes it if it conflicts.
-fn apply(LockTable(locks): &mut LockTable, edit: &Edit) -> Edited {
+fn apply(LockTable(locks): &mut LockTable, edit: &Edit) -> EditResult {
     match edit {
         Edit::Set(lock) => {
             let conflict = locks.iter().find(|other| other.token != lock.token && other.conflicts_with(lock));
             if let Some(other) = conflict.cloned() {
                 locks.retain(|other| other.token != lock.token);
-                return Err(Refused::Conflict(other));
+                return Err(LockRefusal::Conflict(other));
             }
             if locks.iter().all(|other| other.token != lock.token) {
                 locks.push(lock.clone());
                 if to_cbor(locks).len() > MAX_BYTES {
                     locks.pop();
-                    return Err(Refused::Full);
+                    return Err(LockRefusal::Full);
                 }
             }
             Ok(Some(lock.clone()))
@@ -189,6 +189,6 @@ mod tests {
             |path| Edit::Set(Lock { owner: Some("x".repeat(MAX_BYTES / 2)), ..lock(path, false, false) });
         let mut table = LockTable::default();
         assert!(apply(&mut table, &large("a/1")).is_ok());
-        assert_eq!((apply(&mut table, &large("a/2")), table.0.len()), (Err(Refused::Full), 1));
+        assert_eq!((apply(&mut table, &large("a/2")), table.0.len()), (Err(LockRefusal::Full), 1));
     }
 }

@@ -19,12 +19,12 @@ pub struct HistoryAccess {
     by_name: Caller,
     /// The present names of the user's folders.
     present: Vec<NameSpan>,
-    vacated: Vec<Vacated>,
+    vacated: Vec<FormerName>,
 }
 
 /// A name that one of the user's folders had before it was moved or deleted.
 #[derive(Clone, Debug)]
-struct Vacated {
+struct FormerName {
     span: NameSpan,
     /// The folder to which its files are restored.
     successor: Option<String>,
@@ -57,7 +57,7 @@ impl HistoryAccess {
             };
             for span in folder.former.iter().chain([&folder.latest]).map(limited) {
                 if span.until >= Some(span.since) {
-                    access.vacated.push(Vacated { span, successor: successor.clone() });
+                    access.vacated.push(FormerName { span, successor: successor.clone() });
                 }
             }
         }
@@ -110,7 +110,7 @@ impl HistoryAccess {
     /// The caller with the permission to read the names that its folders had. Filter what it lists by [`Self::sees`].
     pub fn with_former_names(&self) -> Caller {
         let mut caller = self.caller.clone();
-        let read = |vacated: &Vacated| Grant { right: Right::Read, on: vacated.span.name.to_string() };
+        let read = |vacated: &FormerName| Grant { right: Right::Read, on: vacated.span.name.to_string() };
         caller.grants.extend(self.vacated.iter().map(read));
         caller
     }
@@ -118,7 +118,7 @@ impl HistoryAccess {
     /// Where a name in a moved or deleted folder is restored: in the moved folder, or else in the user's home.
     pub fn successor_of(&self, name: &str) -> Option<Name> {
         let around = self.vacated.iter().filter(|vacated| name.starts_with(vacated.span.name.as_str()));
-        let Vacated { span, successor } = around.max_by_key(|vacated| vacated.span.until)?;
+        let FormerName { span, successor } = around.max_by_key(|vacated| vacated.span.until)?;
         format!("{}{}", successor.as_ref()?, &name[span.name.as_str().len()..]).parse().ok()
     }
 

@@ -27,7 +27,7 @@ impl Entries for State {
 }
 
 /// How a task ended.
-enum Ending {
+enum TaskResult {
     Done(Outcome),
     /// It certainly had no effect.
     Refused,
@@ -57,7 +57,7 @@ pub struct Client {
     now: Duration,
     running: Vec<Task>,
     /// The results that are not recorded yet.
-    ended: Vec<(Task, Ending)>,
+    ended: Vec<(Task, TaskResult)>,
     /// The folders whose move has failed.
     unmovable: BTreeSet<String>,
 }
@@ -91,7 +91,7 @@ impl Client {
 
     /// An outage ends every task.
     pub fn halt(&mut self) {
-        self.ended.extend(self.running.drain(..).map(|task| (task, Ending::Unknown)));
+        self.ended.extend(self.running.drain(..).map(|task| (task, TaskResult::Unknown)));
         self.record();
         self.scheduler.clear();
     }
@@ -158,7 +158,7 @@ impl Client {
         let in_the_way = self.scheduler.replan(entries, actions, &unready);
         for task in self.running.extract_if(.., |task| in_the_way.contains(&task.entry.path)) {
             self.scheduler.stopped(&task);
-            self.ended.push((task, Ending::Unknown));
+            self.ended.push((task, TaskResult::Unknown));
         }
     }
 
@@ -189,7 +189,7 @@ impl Client {
         let task = self.running.remove(sequential.unwrap_or_else(|| rng.usize(..self.running.len())));
         let ending = match task.step {
             Step::MoveFolder { .. } => self.move_folder(&task, store, rng),
-            _ => self.perform(&task, store, rng).map_or(Ending::Refused, Ending::Done),
+            _ => self.perform(&task, store, rng).map_or(TaskResult::Refused, TaskResult::Done),
         };
         self.scheduler.stopped(&task);
         self.ended.push((task, ending));
@@ -268,13 +268,13 @@ impl Client {
         for (task, ending) in std::mem::take(&mut self.ended) {
             self.scheduler.recorded(&task);
             let moved_folder = task.from.as_ref().filter(|from| from.is_folder());
-            if moved_folder.is_some() || !matches!(ending, Ending::Done(_)) {
+            if moved_folder.is_some() || !matches!(ending, TaskResult::Done(_)) {
                 self.hints.extend(task.paths().map(str::to_owned));
             }
-            if !matches!(ending, Ending::Done(_)) {
+            if !matches!(ending, TaskResult::Done(_)) {
                 self.unmovable.extend(moved_folder.map(|from| from.path.clone()));
             }
-            if let Ending::Done(outcome) = &ending {
+            if let TaskResult::Done(outcome) = &ending {
                 self.moves.note(&task.entry.path, outcome, self.now);
                 if task.is_loss {
                     self.deleted
@@ -282,29 +282,29 @@ impl Client {
                 }
             }
             let Ok(()) = match ending {
-                Ending::Done(outcome) => task.finish(&mut self.state, outcome),
-                Ending::Refused => task.withdraw(&mut self.state),
-                Ending::Unknown => Ok(()),
+                TaskResult::Done(outcome) => task.finish(&mut self.state, outcome),
+                TaskResult::Refused => task.withdraw(&mut self.state),
+                TaskResult::Unknown => Ok(()),
             };
         }
     }
 
     /// The store moves a folder name by name, and may stop halfway.
-    fn move_folder(&self, task: &Task, store: &mut Store, rng: &mut Rng) -> Ending {
+    fn move_folder(&self, task: &Task, store: &mut Store, rng: &mut Rng) -> TaskResult {
         let from = &task.from.as_ref().unwrap().path;
         if self.disk.get(from).is_some() {
-            return Ending::Refused;
+            return TaskResult::Refused;
         }
         let mut inside: Vec<_> = store.names.keys().filter(|path| path.starts_with(from)).cloned().collect();
         // It works on several names at once.
         rng.shuffle(&mut inside);
         for path in &inside {
             if rng.u32(..20) == 0 {
-                return Ending::Unknown;
+                return TaskResult::Unknown;
             }
             store.rename(path, &format!("{}{}", task.entry.path, &path[from.len()..]), rng);
         }
-        if store.has_folder(from) { Ending::Unknown } else { Ending::Done(Outcome::Changed) }
+        if store.has_folder(from) { TaskResult::Unknown } else { TaskResult::Done(Outcome::Changed) }
     }
 
     fn perform(&mut self, task: &Task, store: &mut Store, rng: &mut Rng) -> Option<Outcome> {

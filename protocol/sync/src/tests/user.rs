@@ -17,7 +17,7 @@ const FOLDERS: [&str; 5] = ["x/", "x/z/", "y/", "y/z/", "w/"];
 
 /// What the users expect of the store.
 #[derive(Default)]
-pub struct Expected {
+pub struct ExpectedContents {
     /// Saved, and neither replaced nor deleted by a user.
     pub needed: BTreeSet<Content>,
     /// What files held while programs were still writing them.
@@ -28,7 +28,7 @@ pub struct Expected {
 
 pub struct User<'a> {
     pub client: &'a mut Client,
-    pub expected: &'a mut Expected,
+    pub expected: &'a mut ExpectedContents,
     pub rng: &'a mut Rng,
     pub now: Duration,
 }

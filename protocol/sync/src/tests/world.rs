@@ -13,7 +13,7 @@ use super::client::Client;
 use super::disk::Disk;
 use super::file;
 use super::store::Store;
-use super::user::{Expected, NAMES, User};
+use super::user::{ExpectedContents, NAMES, User};
 use crate::{Answer, Content};
 
 /// The time of one step. No run is so long that an open file is sent because its wait has ended.
@@ -84,7 +84,7 @@ struct World {
     store: Store,
     backup: Store,
     clients: [Client; 3],
-    expected: Expected,
+    expected: ExpectedContents,
     writer: usize,
     has_expired: bool,
 }
@@ -97,7 +97,7 @@ pub fn run(seed: u64) -> Result<(), Violation> {
         store: Store::default(),
         backup: Store::default(),
         clients: Default::default(),
-        expected: Expected::default(),
+        expected: ExpectedContents::default(),
         writer: 0,
         has_expired: false,
     };
@@ -219,7 +219,7 @@ impl World {
     }
 
     fn check_contents(&self) -> Result<(), Violation> {
-        let Expected { needed, unfinished, .. } = &self.expected;
+        let ExpectedContents { needed, unfinished, .. } = &self.expected;
         ensure(!unfinished.iter().any(|content| self.store.has_held(content)), Violation::HalfWritten)?;
         let heads = self.store.names.values().map(|all| all[0].content.clone());
         let files: Vec<_> = heads.filter(|content| *content != Content::Folder).collect();

@@ -10,9 +10,9 @@ fn id(text: &str) -> NodeId {
     text.parse().unwrap()
 }
 
-fn equal_nodes(prefix: &str, count: usize) -> Vec<Weighted<'static>> {
+fn equal_nodes(prefix: &str, count: usize) -> Vec<WeightedNode<'static>> {
     (0..count)
-        .map(|i| Weighted { id: id(&format!("{prefix}-{i}")), zone: None, capacity: REFERENCE })
+        .map(|i| WeightedNode { id: id(&format!("{prefix}-{i}")), zone: None, capacity: REFERENCE })
         .collect()
 }
 
@@ -39,7 +39,7 @@ mod golden {
             let name = case["name"].as_str().unwrap();
             let ring = Ring::build(
                 case["reference_capacity"].as_u64().unwrap(),
-                case["members"].as_array().unwrap().iter().map(|member| Weighted {
+                case["members"].as_array().unwrap().iter().map(|member| WeightedNode {
                     id: id(member["id"].as_str().unwrap()),
                     zone: member["zone"].as_str(),
                     capacity: member["capacity"].as_u64().unwrap(),
@@ -153,10 +153,10 @@ fn ring_of(members: &BTreeMap<NodeId, (Option<String>, u64)>) -> Ring {
     Ring::build(REFERENCE, weigh(members))
 }
 
-fn weigh(members: &BTreeMap<NodeId, (Option<String>, u64)>) -> Vec<Weighted<'_>> {
+fn weigh(members: &BTreeMap<NodeId, (Option<String>, u64)>) -> Vec<WeightedNode<'_>> {
     members
         .iter()
-        .map(|(id, (zone, capacity))| Weighted { id: *id, zone: zone.as_deref(), capacity: *capacity })
+        .map(|(id, (zone, capacity))| WeightedNode { id: *id, zone: zone.as_deref(), capacity: *capacity })
         .collect()
 }
 
@@ -263,16 +263,16 @@ fn an_unchanged_ring_is_not_made_again() {
 
 #[test]
 fn of_a_node_given_twice_the_greater_capacity_counts_in_either_order() {
-    let small = Weighted { id: id("a"), zone: None, capacity: 1 };
-    let large = Weighted { capacity: REFERENCE, ..small };
+    let small = WeightedNode { id: id("a"), zone: None, capacity: 1 };
+    let large = WeightedNode { capacity: REFERENCE, ..small };
     assert!(Ring::build(REFERENCE, [small, large]) == Ring::build(REFERENCE, [large, small]));
     assert_eq!(Ring::build(REFERENCE, [small, large]).tokens().count(), 512);
 }
 
 #[test]
 fn a_zone_changes_the_digest_though_it_moves_no_token() {
-    let node = Weighted { id: id("a"), zone: None, capacity: REFERENCE };
-    let zoned = Weighted { zone: Some("eu"), ..node };
+    let node = WeightedNode { id: id("a"), zone: None, capacity: REFERENCE };
+    let zoned = WeightedNode { zone: Some("eu"), ..node };
     assert_ne!(Ring::build(REFERENCE, [node]).digest(), Ring::build(REFERENCE, [zoned]).digest());
 }
 
@@ -313,7 +313,7 @@ fn tokens_at_one_position_are_ordered_by_node_id_and_the_walk_wraps() {
     let order: Vec<_> = tokens.iter().map(Token::order).collect();
     assert_eq!(order, [(5, 0), (5, 1), (5, 2), (9, 0), (far, 1), (far, 2)]);
     let (buckets, shift) = index(&tokens);
-    let nodes = ["a", "b", "c"].map(|name| Weighted { id: id(name), zone: None, capacity: 0 });
+    let nodes = ["a", "b", "c"].map(|name| WeightedNode { id: id(name), zone: None, capacity: 0 });
     let nodes = number_zones(1, &FittedTokens::new(), nodes);
     let inner =
         Inner { nodes, zones: 3, witnesses: Vec::new(), tokens, buckets, shift, digest: OnceLock::new() };
@@ -356,7 +356,7 @@ fn shards_are_spread_evenly_over_zones_and_a_join_displaces_one_holder_at_most()
 fn with_tokens(counts: &[u32]) -> (Ring, Vec<NodeId>) {
     let ids: Vec<NodeId> = (0..counts.len()).map(|at| format!("n{at}").parse().unwrap()).collect();
     let fitted = ids.iter().copied().zip(counts.iter().copied()).collect();
-    let nodes = ids.iter().map(|id| Weighted { id: *id, zone: None, capacity: 1 });
+    let nodes = ids.iter().map(|id| WeightedNode { id: *id, zone: None, capacity: 1 });
     (Ring::default().rebuild_fitted(1, &fitted, nodes), ids)
 }
 

@@ -23,7 +23,7 @@ use kepler_chunks::replicator::health::Health;
 use kepler_chunks::replicator::message::{Answer, Question as Asked};
 use kepler_chunks::replicator::rules::GcGrace;
 use kepler_chunks::replicator::{
-    ActionId, Config, Done, Input as Told, Replicator, Sent as Came, Unreachable,
+    ActionId, ActionOutcome, Config, Input as Told, Replicator, SendOutcome, Unreachable,
 };
 use kepler_chunks::throttle::{Pace, Throttle};
 use kepler_types::chunk::ChunkId;
@@ -190,11 +190,11 @@ impl Node {
         let sent = match reply {
             Some(Reply::Pushed { stored: true, held }) => {
                 room.witness.pushed += u64::from(!held);
-                Came::Stored(if held { 0 } else { CHUNK_BYTES })
+                SendOutcome::Stored(if held { 0 } else { CHUNK_BYTES })
             }
-            _ => Came::Failed,
+            _ => SendOutcome::Failed,
         };
-        self.healing.machine.handle(now, Told::Done { id, done: Done::Sent(sent) });
+        self.healing.machine.handle(now, Told::Done { id, done: ActionOutcome::Sent(sent) });
     }
 
     /// A chunk that is fetched was found, or not.
@@ -207,10 +207,10 @@ impl Node {
         found: bool,
     ) {
         let done = if found && room.take(chunk, &[], false).0 {
-            Done::Fetched(Some(CHUNK_BYTES))
+            ActionOutcome::Fetched(Some(CHUNK_BYTES))
         } else {
             let seen = self.replica.catalog().seen();
-            Done::not_fetched(room.rows.need(&|dot| room.worth(seen, dot), &chunk))
+            ActionOutcome::not_fetched(room.rows.need(&|dot| room.worth(seen, dot), &chunk))
         };
         self.healing.machine.handle(now, Told::Done { id, done });
     }
@@ -226,7 +226,7 @@ impl Node {
                 self.healing.unlinks.push_back((now + UNLINK_AGAIN, chunk, None));
             }
             if let Some((id, bytes)) = done {
-                self.healing.machine.handle(now, Told::Done { id, done: Done::Released(Ok(bytes)) });
+                self.healing.machine.handle(now, Told::Done { id, done: ActionOutcome::Released(Ok(bytes)) });
             }
         }
         self.let_through(room, now);
@@ -280,7 +280,9 @@ impl Node {
 
     fn send(&mut self, room: &mut Room, now: Instant, id: ActionId, chunk: ChunkId, to: NodeId) {
         if !self.admits_copy(now, to) {
-            self.healing.machine.handle(now, Told::Done { id, done: Done::Sent(Came::Failed) });
+            self.healing
+                .machine
+                .handle(now, Told::Done { id, done: ActionOutcome::Sent(SendOutcome::Failed) });
             return;
         }
         if !Bug::SendsUnhashed.is_planted() {
@@ -288,8 +290,8 @@ impl Node {
         }
         let unreadable = room.is_unreadable(&chunk);
         let Some(row) = room.rows.row(&chunk).filter(|row| row.is_here() && !unreadable) else {
-            let came = if unreadable { Came::Failed } else { Came::NotHere };
-            self.healing.machine.handle(now, Told::Done { id, done: Done::Sent(came) });
+            let came = if unreadable { SendOutcome::Failed } else { SendOutcome::NotHere };
+            self.healing.machine.handle(now, Told::Done { id, done: ActionOutcome::Sent(came) });
             return;
         };
         let question =

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kepler_catalog::command::Command;
 use kepler_catalog::storage::{Storage as _, StorageError};
 use kepler_chunks::hint::{Aim, Aims};
-use kepler_chunks::upload::Owed;
+use kepler_chunks::upload::OwedCopy;
 use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 
@@ -55,8 +55,8 @@ impl Delivery {
 
 impl Node {
     /// Queues copies that a write owes.
-    pub(super) fn owe(&mut self, room: &mut Room, now: Instant, owed: Vec<Owed>) {
-        for Owed { chunk, target, dot } in owed {
+    pub(super) fn owe(&mut self, room: &mut Room, now: Instant, owed: Vec<OwedCopy>) {
+        for OwedCopy { chunk, target, dot } in owed {
             room.queue.owe((target, chunk), [dot]);
         }
         self.delivery.next.get_or_insert(now);

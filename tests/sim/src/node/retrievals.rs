@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kepler_chunks::replicator::ActionId;
-use kepler_chunks::retrieval::{Answer, Holder, Request, Retrieval, Step, Wanted};
+use kepler_chunks::retrieval::{Answer, Holder, ReadTarget, Request, Retrieval, Step};
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Scheme, Shard};
@@ -74,7 +74,7 @@ impl Node {
         let is_background = !matches!(need, Need::Read(_));
         // Clients take turns: a range joins data shards, and a read by CID decodes and verifies the whole chunk.
         let part = (!is_background && self.retrievals.last.is_multiple_of(2)).then_some(0..CHUNK_BYTES);
-        let wanted = Wanted { chunk, size: CHUNK_BYTES, part, is_background };
+        let wanted = ReadTarget { chunk, size: CHUNK_BYTES, part, is_background };
         let machine = self.with_cluster(now, |cluster| Retrieval::new(cluster, wanted, known));
         let read = Retrieving { machine, need, listed: Vec::new(), awaited: 0, all_answered: true };
         self.retrievals.last += 1;

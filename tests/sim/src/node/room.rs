@@ -12,9 +12,9 @@ use kepler_catalog::history::PastVersion;
 use kepler_catalog::relocation::seen_for_snapshot;
 use kepler_catalog::seen::Seen;
 use kepler_catalog::storage::Storage;
-use kepler_chunks::replicator::Rechecked;
+use kepler_chunks::replicator::RecheckReport;
 use kepler_chunks::replicator::memory::{ChunkRows, Row};
-use kepler_chunks::replicator::rules::{Bound, Reference};
+use kepler_chunks::replicator::rules::{DatabaseBindings, Reference};
 use kepler_members::swim;
 use kepler_testkit::memory::MemoryStorage;
 use kepler_types::chunk::ChunkId;
@@ -49,8 +49,8 @@ pub struct Room {
     backup_queue: Queue,
     pub(super) leaving: bool,
     /// Kept in the database: which databases of members were bound and dropped.
-    pub(super) bound: Bound,
-    backup_bound: Bound,
+    pub(super) bound: DatabaseBindings,
+    backup_bound: DatabaseBindings,
     pub(super) witness: Witness,
 }
 
@@ -72,8 +72,8 @@ impl Room {
             queue: Queue::default(),
             backup_queue: Queue::default(),
             leaving: false,
-            bound: Bound::default(),
-            backup_bound: Bound::default(),
+            bound: DatabaseBindings::default(),
+            backup_bound: DatabaseBindings::default(),
             witness: Witness::default(),
         }
     }
@@ -114,13 +114,13 @@ impl Room {
     }
 
     /// Reads the pieces again that are marked as unreadable, and the quarantined ones that `is_needed`.
-    pub(super) fn recheck(&mut self, is_needed: impl Fn(&Self, &Row) -> bool) -> Rechecked {
+    pub(super) fn recheck(&mut self, is_needed: impl Fn(&Self, &Row) -> bool) -> RecheckReport {
         let failed = self
             .rows
             .iter()
             .filter(|(_, row)| !row.gone && if row.aside { is_needed(self, row) } else { row.unreadable });
         let failed: Vec<ChunkId> = failed.map(|(piece, _)| *piece).collect();
-        let mut step = Rechecked::default();
+        let mut step = RecheckReport::default();
         for piece in failed {
             let quarantined =
                 self.disk.peek(&quarantine_of(&piece)).filter(|_| !Bug::QuarantineForgotten.is_planted());
@@ -258,7 +258,7 @@ impl Durable for Room {
         self.peers.clear();
         self.leaving = false;
         self.queue = Queue::default();
-        self.bound = Bound::default();
+        self.bound = DatabaseBindings::default();
         self.rebuild_rows();
     }
 

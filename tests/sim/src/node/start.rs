@@ -5,7 +5,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_catalog as catalog;
-use kepler_catalog::roster::council::Founding;
+use kepler_catalog::roster::council::Bootstrap;
 use kepler_catalog::roster::{DefaultHistory, council};
 use kepler_catalog::storage::StorageError;
 use kepler_chunks::replicator::departure::Departure;
@@ -57,9 +57,9 @@ impl Node {
         room.db.begin();
         let founding = if seat.place == 0 && seat.run == 1 {
             let history = setup.history.then_some(DefaultHistory { days: 0, since: UnixMillis(0) });
-            Founding::Found { cluster: ClusterId(id16(seat.seed, "cluster", 0)), history }
+            Bootstrap::Found { cluster: ClusterId(id16(seat.seed, "cluster", 0)), history }
         } else {
-            Founding::Join
+            Bootstrap::Join
         };
         let moved = seat.place as u64 + seat.run;
         let zone = (setup.zones > 0).then(|| format!("zone-{}", moved % u64::from(setup.zones)));

@@ -10,7 +10,7 @@ use kepler_api::Durability;
 use kepler_catalog::command::Command;
 use kepler_catalog::storage::StorageError;
 use kepler_chunks::upload::Progress;
-use kepler_chunks::write::{Answer, ChunkWrite, PLACEMENT_DEADLINE, Placed, Request, Step, Terms};
+use kepler_chunks::write::{Answer, ChunkWrite, PLACEMENT_DEADLINE, PlacedChunk, Request, Step, Terms};
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
@@ -68,7 +68,7 @@ impl Placing {
 pub(super) struct Uploads {
     placements: BTreeMap<u64, Placing>,
     /// Placements that have just ended; `None` if one failed.
-    ended: Vec<(Placing, Option<Placed>)>,
+    ended: Vec<(Placing, Option<PlacedChunk>)>,
     last: u64,
     /// Writes whose second chunk is still to come.
     slow: VecDeque<(Instant, Upload, Progress)>,
@@ -138,7 +138,7 @@ impl Node {
         for (Placing { upload, mut progress, chunk, is_hit, .. }, placed) in
             std::mem::take(&mut self.uploads.ended)
         {
-            let Some(Placed { acked, scheme, owed, .. }) = placed else {
+            let Some(PlacedChunk { acked, scheme, owed, .. }) = placed else {
                 let issued = Issued::Abort { operation: upload.operation };
                 self.command(room, clocks.now, Command::Abort { dot: upload.dot }, issued)?;
                 continue;

@@ -29,7 +29,7 @@ use std::time::Duration;
 
 use kepler_records::procedure::{Call, Procedure, Reply, Step};
 use kepler_types::chunk::ChunkId;
-use kepler_types::record::Encoded;
+use kepler_types::record::EncodedRecord;
 use kepler_types::time::Instant;
 use kepler_types::version::{Dot, Version};
 
@@ -66,7 +66,7 @@ pub(super) struct Procedures<P: Process> {
     /// `None` stands for an answer that never came.
     requests: BTreeMap<u64, Then<P, Option<Answer>>>,
     /// The records that were written, by the id that stands for each.
-    encodings: BTreeMap<ChunkId, Encoded>,
+    encodings: BTreeMap<ChunkId, EncodedRecord>,
     folders: folders::Observed,
     uploads: uploads::Observed,
     invitations: invitations::Observed,

@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use kepler_api::Event;
 use kepler_backup::io::{Error, Result};
-use kepler_backup::last_replica::{Contents, Repairs, Searched};
+use kepler_backup::last_replica::{Contents, Repairs, SearchOutcome};
 use kepler_backup::repository::Repository;
 use kepler_backup::schedule::Backup;
 use kepler_base::clock::wall_clock;
@@ -48,7 +48,7 @@ pub(super) struct Search<'a> {
     earlier: Option<Repairs>,
     /// Needs that the backup cannot meet.
     lacking: usize,
-    result: Searched,
+    result: SearchOutcome,
 }
 
 impl<'a> Search<'a> {
@@ -71,17 +71,17 @@ impl<'a> Search<'a> {
             most_remembered,
             earlier: None,
             lacking: 0,
-            result: Searched::default(),
+            result: SearchOutcome::default(),
         }
     }
 
-    pub async fn run(mut self) -> Searched {
+    pub async fn run(mut self) -> SearchOutcome {
         let fetched = Box::pin(self.fetch_all()).await;
         let finished = Box::pin(self.finish()).await;
         if let Err(error) = fetched.and(finished) {
             self.result.error = Some(error.to_string());
         }
-        let Searched { chunks, bytes, .. } = self.result;
+        let SearchOutcome { chunks, bytes, .. } = self.result;
         if chunks > 0 {
             warn!(backup = self.name, chunks, bytes, "fetched lost chunks from a backup: check the disks");
             let handles = &self.backups.handles;

@@ -10,7 +10,7 @@ use futures::future::BoxFuture;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_api::{BackupRestoreAction as Action, Durability, SkippedFile};
 use kepler_backup::io::{Error, Result};
-use kepler_backup::restore::{File, Reading};
+use kepler_backup::restore::{File, SnapshotReader};
 use kepler_catalog::command::Precondition;
 use kepler_records::history::object_version::Label;
 use kepler_types::access::CallerId;
@@ -52,7 +52,7 @@ pub struct Rules {
 
 pub struct Files<'a, 'r> {
     backups: &'a Backups,
-    reading: &'a mut Reading<'r>,
+    reading: &'a mut SnapshotReader<'r>,
     rules: Rules,
     returned: &'a mut Returned,
     report: &'a mut Report,
@@ -85,7 +85,7 @@ struct Write {
 impl<'a, 'r> Files<'a, 'r> {
     pub fn new(
         backups: &'a Backups,
-        reading: &'a mut Reading<'r>,
+        reading: &'a mut SnapshotReader<'r>,
         rules: Rules,
         returned: &'a mut Returned,
         report: &'a mut Report,

@@ -2,7 +2,7 @@
 
 use kepler_api::{BackupRestorePlan, BackupSnapshotRestore};
 use kepler_backup::io::{Error, Result};
-use kepler_backup::restore::{Reading, Selection};
+use kepler_backup::restore::{Selection, SnapshotReader};
 use kepler_catalog::roster::Roster;
 use kepler_chunks::space;
 use kepler_types::name::Name;
@@ -42,7 +42,7 @@ struct Survey {
 /// Makes the plan, and sends it with its warnings. It changes nothing.
 pub async fn announce(
     backups: &Backups,
-    reading: &mut Reading<'_>,
+    reading: &mut SnapshotReader<'_>,
     request: &BackupSnapshotRestore,
     selection: &Selection,
     settings: &Settings,
@@ -143,7 +143,7 @@ fn obstacle(backups: &Backups, roster: &Roster, wanted: Redundancy, own_bytes: u
 }
 
 impl Survey {
-    async fn take(backups: &Backups, reading: &mut Reading<'_>) -> Result<Self> {
+    async fn take(backups: &Backups, reading: &mut SnapshotReader<'_>) -> Result<Self> {
         let is_empty = backups.handles.store.space().usage().await.map_err(failed)?.files == 0;
         let mut survey = Self::default();
         while let Some(next) = reading.next().await? {

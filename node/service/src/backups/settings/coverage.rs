@@ -21,8 +21,14 @@ const RECORDS: &[(Coverage, &[&str])] = &[
     (BackedUp, &["VersionState"]),
     (Manual("add the backup again: `kepler backup add NAME TARGET --password-file FILE`"), &["Backup"]),
     (Manual("add your alerts again: `kepler alert add URL`"), &["Alert"]),
-    (Manual("if you used automatic https, turn it on again: `kepler https enable`"), &["Issued", "Renewal"]),
-    (Manual("if a dynamic DNS name followed the nodes, run `kepler https follow` again"), &["Following"]),
+    (
+        Manual("if you used automatic https, turn it on again: `kepler https enable`"),
+        &["IssuedCertificate", "Renewal"],
+    ),
+    (
+        Manual("if a dynamic DNS name followed the nodes, run `kepler https follow` again"),
+        &["DynamicDnsRecord"],
+    ),
     (
         Manual("repeat any revocation, removal of a user or change of a password since the snapshot"),
         &["Revocation"],
@@ -49,7 +55,7 @@ const RECORDS: &[(Coverage, &[&str])] = &[
     // One-time codes, and the secret that each cluster draws for itself.
     (LeftOut, &["SignIn", "Entry", "SealedSecret"]),
     // What this cluster has done or seen.
-    (LeftOut, &["State", "Restored", "Repairs", "Notice", "AnnouncedStatus", "LastUse"]),
+    (LeftOut, &["State", "RestoredRepository", "Repairs", "Notice", "AnnouncedStatus", "LastUse"]),
 ];
 
 /// The advice for what a restore does not bring back.

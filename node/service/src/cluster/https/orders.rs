@@ -11,7 +11,9 @@ use kepler_base::clock::wall_clock;
 use kepler_base::config::{Certificate, Host};
 use kepler_base::tasks::{self, Spec, Worker};
 use kepler_offsite::acme::{Authority, KeyedOrder, NoRenewalInfo, Obtained, Previous, RenewalInfo, Step};
-use kepler_records::https::{Candidate, Finalized, Issued, ORDER_WITHIN, Polling, Renewal, Site};
+use kepler_records::https::{
+    Candidate, FinalizedOrder, IssuedCertificate, ORDER_WITHIN, PollSchedule, Renewal, Site,
+};
 use kepler_types::record::Singleton;
 use kepler_types::view::State;
 use tracing::info;
@@ -21,9 +23,9 @@ use crate::random;
 
 pub(super) struct Orders {
     https: Arc<Https>,
-    /// The certificate that `polling` is for, as [`Issued::sealed`].
+    /// The certificate that `polling` is for, as [`IssuedCertificate::sealed`].
     polled: Vec<u8>,
-    polling: Polling,
+    polling: PollSchedule,
 }
 
 impl Worker for Orders {
@@ -43,7 +45,7 @@ impl Worker for Orders {
         } else if let Some(issued) = renewal.matching(issued.as_ref()) {
             if self.polled != issued.sealed {
                 self.polled.clone_from(&issued.sealed);
-                self.polling = Polling::default();
+                self.polling = PollSchedule::default();
             }
             if self.polling.is_due(issued, wall_clock()) {
                 self.poll(&renewal.site, issued).boxed().await.context("ask the CA when to renew")?;
@@ -59,7 +61,7 @@ impl Worker for Orders {
 
 impl Orders {
     pub(super) fn new(https: Arc<Https>) -> Self {
-        Self { https, polled: Vec::new(), polling: Polling::default() }
+        Self { https, polled: Vec::new(), polling: PollSchedule::default() }
     }
 
     fn candidate(&self) -> Candidate {
@@ -69,7 +71,7 @@ impl Orders {
     }
 
     /// Fetches the CA's renewal information, and moves the renewal if that asks for it.
-    async fn poll(&mut self, site: &Site, issued: &Issued) -> Result<()> {
+    async fn poll(&mut self, site: &Site, issued: &IssuedCertificate) -> Result<()> {
         let pem = self.https.keys.unseal(&issued.sealed).await?;
         let authority = Authority::new(site)?;
         let RenewalInfo { window, explanation, retry_at } = match authority.renewal_info(site, &pem).await {
@@ -93,7 +95,7 @@ impl Orders {
             return Ok(());
         }
         let sealed = issued.sealed.clone();
-        let follow = move |stored: Option<Issued>| {
+        let follow = move |stored: Option<IssuedCertificate>| {
             stored.filter(|stored| stored.sealed == sealed)?.follow(window, random, wall_clock())
         };
         if let Some(at) =
@@ -107,7 +109,8 @@ impl Orders {
     /// Begins an order unless another node is first, and records its result.
     async fn attempt(&self, candidate: Candidate) -> Result<()> {
         let id = u64::from_be_bytes(random::bytes()?);
-        let current = self.https.records.get::<Issued>(&Singleton).await?.map(|stored| stored.value);
+        let current =
+            self.https.records.get::<IssuedCertificate>(&Singleton).await?.map(|stored| stored.value);
         let issued = current.clone();
         let begin =
             move |stored: Option<Renewal>| stored?.begin(id, &candidate, issued.as_ref(), wall_clock());
@@ -139,9 +142,9 @@ impl Orders {
         &self,
         id: u64,
         renewal: &Renewal,
-        current: Option<&Issued>,
+        current: Option<&IssuedCertificate>,
         authority: &Authority,
-    ) -> Result<Issued> {
+    ) -> Result<IssuedCertificate> {
         let previous = self.previous(renewal, current).await?;
         let Obtained { pem, from, until, order_url } =
             authority.order(&renewal.site, previous, |step| self.store(id, step).boxed()).await?;
@@ -149,7 +152,7 @@ impl Orders {
         let is_usable =
             Certificate::from_pem(pem.as_bytes(), Certificate::HTTP)?.is_for(&Host::Name(name.clone()));
         ensure!(is_usable, "the CA sent a certificate for another name");
-        let issued = Issued {
+        let issued = IssuedCertificate {
             name,
             directory,
             sealed: self.https.keys.seal(pem.as_bytes()).await?,
@@ -169,13 +172,13 @@ impl Orders {
     }
 
     /// Decrypts what earlier attempts have stored.
-    async fn previous(&self, renewal: &Renewal, current: Option<&Issued>) -> Result<Previous> {
+    async fn previous(&self, renewal: &Renewal, current: Option<&IssuedCertificate>) -> Result<Previous> {
         let keys = &self.https.keys;
         let mut previous = Previous::default();
         if let Some(sealed) = &renewal.account {
             previous.account = Some(keys.unseal(sealed).await?);
         }
-        if let Some(Finalized { url, sealed_key, .. }) = &renewal.finalized {
+        if let Some(FinalizedOrder { url, sealed_key, .. }) = &renewal.finalized {
             let key = String::from_utf8(keys.unseal(sealed_key).await?)?;
             previous.order = Some(KeyedOrder { url: url.clone(), key });
         }
@@ -198,7 +201,8 @@ impl Orders {
                 self.edit_order(id, move |renewal| renewal.challenge = Some(digest)).await
             }
             Step::Finalize(KeyedOrder { url, key }) => {
-                let order = Finalized { url, sealed_key: keys.seal(key.as_bytes()).await?, at: wall_clock() };
+                let order =
+                    FinalizedOrder { url, sealed_key: keys.seal(key.as_bytes()).await?, at: wall_clock() };
                 self.edit_order(id, move |renewal| renewal.finalized = Some(order.clone())).await
             }
         }

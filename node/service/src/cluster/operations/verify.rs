@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use kepler_api::wire::{CopyState, MAX_CHUNKS};
 use kepler_api::{VerifyLine, VerifyTotal};
 use kepler_catalog::command::Consistency;
-use kepler_chunks::coding::inspection::{Completeness, Found};
+use kepler_chunks::coding::inspection::{Completeness, FoundPieces};
 use kepler_replication::Handles;
 use kepler_replication::chunks::{Chunks, HOLDERS_WITHIN, ReportedFold};
 use kepler_types::chunk::ChunkId;
@@ -231,7 +231,7 @@ impl<'a> Run<'a> {
             let Some(id) = fronts.min_by(|a, b| a.0.cmp(&b.0)).map(|(_, checked)| checked.id.whole()) else {
                 return Ok(());
             };
-            let (mut intact, mut bad) = (Found { chunk: id, pieces: Vec::new() }, Bad::new());
+            let (mut intact, mut bad) = (FoundPieces { chunk: id, pieces: Vec::new() }, Bad::new());
             self.total.chunks += 1;
             let mut needed = false;
             let mut folds = Vec::new();
@@ -276,7 +276,7 @@ impl<'a> Run<'a> {
     }
 
     /// Judges the pieces of a chunk that at least one holder considers needed.
-    async fn judge(&mut self, intact: &Found, bad: Bad) -> Result<(), Ended> {
+    async fn judge(&mut self, intact: &FoundPieces, bad: Bad) -> Result<(), Ended> {
         let id = intact.chunk;
         if !self.all {
             return self.bad_copies(id, &bad).await;
@@ -327,11 +327,11 @@ impl<'a> Run<'a> {
     }
 
     /// The pieces that the members hold now.
-    async fn find(&self, ids: &[ChunkId]) -> Result<Vec<Found>, Ended> {
+    async fn find(&self, ids: &[ChunkId]) -> Result<Vec<FoundPieces>, Ended> {
         let (storing, chunks) = (self.storing(), &self.parts.chunks);
         let mut found = find(chunks, ids, HOLDERS_WITHIN).await.map_err(Ended::when("look up chunks"))?;
         // Nodes answer at different times, so a chunk that is being converted can look unreadable once.
-        let doubted: Vec<&mut Found> =
+        let doubted: Vec<&mut FoundPieces> =
             found.iter_mut().filter(|it| storing.was_coded && it.margin() < 0).collect();
         if !doubted.is_empty() {
             let ids: Vec<ChunkId> = doubted.iter().map(|it| it.chunk).collect();

@@ -9,7 +9,7 @@ use kepler_records::sharing::SharedFolder;
 use kepler_store::Select;
 use kepler_types::name::Name;
 use kepler_types::quota::QuotaLimit;
-use kepler_types::record::Encoded;
+use kepler_types::record::EncodedRecord;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
 use tracing::info;
@@ -238,8 +238,12 @@ impl Keys {
             Err(ReadError::NotFound(_)) => {}
             head => return Ok(head?.file()),
         }
-        let write =
-            self.records.write(name.clone(), Encoded::default(), Precondition::Absent, Durability::Quorum);
+        let write = self.records.write(
+            name.clone(),
+            EncodedRecord::default(),
+            Precondition::Absent,
+            Durability::Quorum,
+        );
         match Box::pin(write).await {
             Err(WriteError::PreconditionFailed { .. }) => Ok(self.names.head(name).await?.file()),
             written => written,

@@ -17,7 +17,7 @@ use kepler_types::access::{Caller, Key, KeyId, KeyKind, Right};
 use kepler_types::key_records::FileTracking;
 use kepler_types::level;
 use kepler_types::name::Name;
-use kepler_types::record::{Encoded, Singleton};
+use kepler_types::record::{EncodedRecord, Singleton};
 use kepler_types::version::Version;
 use tracing::{debug, info};
 
@@ -202,7 +202,7 @@ impl Keys {
         }
         match self
             .records
-            .write(name.clone(), Encoded::default(), Precondition::Absent, Durability::Quorum)
+            .write(name.clone(), EncodedRecord::default(), Precondition::Absent, Durability::Quorum)
             .await
         {
             Err(WriteError::PreconditionFailed { .. }) => {

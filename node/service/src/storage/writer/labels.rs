@@ -2,7 +2,7 @@
 
 use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
-use kepler_records::history::Refused;
+use kepler_records::history::HistoryRefusal;
 use kepler_records::history::object_version::{Label, Protection};
 use kepler_types::name::Name;
 
@@ -44,7 +44,7 @@ impl Role {
         }
         let asked = asked.unwrap_or_default();
         if bucket.lock.is_none() && asked != Protection::default() {
-            return Err(Refused::NoObjectLock(name.clone()).into());
+            return Err(HistoryRefusal::NoObjectLock(name.clone()).into());
         }
         if let (Some(lock), Some(retention)) = (bucket.lock, asked.retention) {
             lock.check(retention, wall_clock())?;

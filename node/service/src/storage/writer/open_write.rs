@@ -14,7 +14,7 @@ use kepler_catalog::command::{Command, Outcome, Precondition};
 use kepler_chunks::upload::{Progress, Rest};
 use kepler_replication::Handles;
 use kepler_replication::catalog::{CatalogHandle, CommandError};
-use kepler_replication::chunks::{Chunks, PLACEMENT_DEADLINE, Placed, Source};
+use kepler_replication::chunks::{Chunks, PLACEMENT_DEADLINE, PlacedChunk, Source};
 use kepler_types::access::CallerId;
 use kepler_types::chunk::{Chunk, ChunkId, SMALL_BYTES};
 use kepler_types::chunker::Leaf;
@@ -60,7 +60,7 @@ const PUBLISH_WITHIN: Duration = Duration::from_millis(1_000);
 const OWED_BATCH: usize = 1_024;
 
 /// A task that places leaves; it returns them with their sizes.
-type Storing = AbortOnDropHandle<Result<Vec<(Placed, usize)>, WriteError>>;
+type Storing = AbortOnDropHandle<Result<Vec<(PlacedChunk, usize)>, WriteError>>;
 
 /// What all writes share.
 pub(super) struct Backend {
@@ -216,7 +216,7 @@ impl OpenWrite {
                     }
                 }
                 Some(finished) = in_flight.next(), if !in_flight.is_empty() => {
-                    let placed: Result<Vec<(Placed, usize)>, WriteError> = finished?;
+                    let placed: Result<Vec<(PlacedChunk, usize)>, WriteError> = finished?;
                     for (placed, size) in placed? {
                         self.note_placed(&placed).await?;
                         let full = builder.push(placed.id, size).map_err(|e| WriteError::Store(e.into()))?;
@@ -279,7 +279,7 @@ impl OpenWrite {
     }
 
     /// Counts a placed chunk, and queues the owed copies once there is a batch of them.
-    async fn note_placed(&mut self, placed: &Placed) -> Result<(), WriteError> {
+    async fn note_placed(&mut self, placed: &PlacedChunk) -> Result<(), WriteError> {
         self.due = self.due.map(|due| placed.progressed.map_or(due, |at| due.max(at + ANSWER_WITHIN)));
         match placed.scheme {
             Some(scheme) => self.progress.coded(scheme, &placed.acked),

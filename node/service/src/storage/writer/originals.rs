@@ -9,7 +9,7 @@ use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_api::Durability;
 use kepler_catalog::command::Consistency;
 use kepler_replication::Budget;
-use kepler_replication::chunks::{Chunks, PlaceError, Placed, Source as ChunkSource, Unavailable};
+use kepler_replication::chunks::{Chunks, PlaceError, PlacedChunk, Source as ChunkSource, Unavailable};
 use kepler_store::Store;
 use kepler_types::chunk::{Chunk, ChunkId, Codec};
 use kepler_types::manifest::Node;
@@ -107,7 +107,7 @@ impl Originals {
         dot: Dot,
         durability: Durability,
         within: Duration,
-    ) -> Result<Vec<(Placed, usize)>, WriteError> {
+    ) -> Result<Vec<(PlacedChunk, usize)>, WriteError> {
         let sized: Vec<(ChunkId, usize)> = leaves.iter().map(|leaf| (leaf.id, leaf.size)).collect();
         let referred = self.chunks.refer(&sized, dot, durability).await;
         let placing =
@@ -137,7 +137,7 @@ impl Originals {
         dot: Dot,
         durability: Durability,
         within: Duration,
-    ) -> Result<Placed, PlaceError> {
+    ) -> Result<PlacedChunk, PlaceError> {
         let mut resumed = None;
         let _share = match self.copying.try_take(size) {
             Some(share) => share,
@@ -148,7 +148,7 @@ impl Originals {
             }
         };
         let placed = self.chunks.place_leaf(ChunkSource::Id(id), size, dot, durability, within).await?;
-        Ok(Placed { progressed: placed.progressed.max(resumed), ..placed })
+        Ok(PlacedChunk { progressed: placed.progressed.max(resumed), ..placed })
     }
 
     /// [`WriteError::Collected`] if no member has the chunk, or else the `error` that copying it failed with.

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::path::PathBuf;
 
 use kepler_api::DiskId;
-use kepler_chunks::replicator::Rechecked;
+use kepler_chunks::replicator::RecheckReport;
 use kepler_types::chunk::ChunkId;
 use rusqlite::params;
 use tracing::{info, warn};
@@ -41,11 +41,11 @@ impl Scrubber {
     ///
     /// # Errors
     /// The database failed.
-    pub async fn recheck(&self, after: Option<ChunkId>) -> Result<Rechecked, WriteError> {
+    pub async fn recheck(&self, after: Option<ChunkId>) -> Result<RecheckReport, WriteError> {
         let (this, after) = (self.clone(), after.map_or_else(String::new, |id| id.to_string()));
         let failed = self.blobs.run(move || this.failed_after(&after)).await?;
         let next = failed.values().nth(STEP - 1).map(|piece| piece.id);
-        let mut step = Rechecked { next, ..Rechecked::default() };
+        let mut step = RecheckReport { next, ..RecheckReport::default() };
         for Piece { id, quarantined } in failed.into_values() {
             let mut tried = self.try_in_place(id).await?;
             for (disk, path) in quarantined {

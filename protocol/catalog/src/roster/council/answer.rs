@@ -7,14 +7,14 @@ use kepler_types::level;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
 
-use super::held::{ACCEPTOR, Held};
+use super::held::{ACCEPTOR, CurrentRoster};
 use super::propose::JOIN_TRIES;
 use super::requests::{Kind, PendingRequest};
 use super::{Council, Event, Peer};
 use crate::identity::tracks_files;
 use crate::roster::message::{Answer, Mark, Question, RING_VERSION, Request, Response};
 use crate::roster::paxos::{Acceptor, Ballot};
-use crate::roster::{Change, Decided, Entry, Phase, Reason, Roster};
+use crate::roster::{Change, DecidedRoster, Entry, Phase, Reason, Roster};
 use crate::seen::Seen;
 use crate::storage::{Result, Storage};
 
@@ -157,7 +157,7 @@ impl Council {
         &mut self,
         storage: &mut dyn Storage,
         from: Peer,
-        decided: Decided,
+        decided: DecidedRoster,
         floor: Option<Seen>,
     ) -> Result<Answer> {
         let previous = decided.previous();
@@ -189,7 +189,7 @@ impl Council {
     pub(super) fn adopt_if_newer(
         &mut self,
         storage: &mut dyn Storage,
-        decided: Decided,
+        decided: DecidedRoster,
         floor: Option<Seen>,
     ) -> Result<()> {
         let Some(held) = &mut self.held else {
@@ -399,6 +399,6 @@ impl Council {
 }
 
 /// The current roster, with its floor if known.
-fn learned(held: &Held) -> Answer {
+fn learned(held: &CurrentRoster) -> Answer {
     Answer::Learned { decided: held.decided.clone(), floor: held.floor.known.clone() }
 }

@@ -5,12 +5,13 @@ use std::time::Duration;
 use kepler_types::identity::DatabaseId;
 
 use super::held::{
-    ACCEPTOR, CAUGHT_UP, CONFIRMATION, CaughtUp, Confirmation, DATABASE, DECIDED, FLOOR, Held, KnownFloor,
+    ACCEPTOR, CAUGHT_UP, CONFIRMATION, CaughtUp, Confirmation, CurrentRoster, DATABASE, DECIDED, FLOOR,
+    KnownFloor,
 };
 use super::propose::MAX_WANTED;
-use super::{Council, Event, Founding};
+use super::{Bootstrap, Council, Event};
 use crate::roster::paxos::Acceptor;
-use crate::roster::{Change, Constants, Decided, Reason};
+use crate::roster::{Change, Constants, DecidedRoster, Reason};
 use crate::seen::Seen;
 use crate::storage::{Result, Storage};
 
@@ -66,12 +67,12 @@ impl Council {
     pub(super) fn adopt(
         &mut self,
         storage: &mut dyn Storage,
-        decided: Decided,
+        decided: DecidedRoster,
         floor: Option<Seen>,
     ) -> Result<()> {
         let before = self.held.take();
         debug_assert!(before.iter().all(|old| old.number() <= decided.roster.number), "no roster is undone");
-        let held = Held::new(decided, before);
+        let held = CurrentRoster::new(decided, before);
         self.confirmation = None;
         self.erase(storage, &[ACCEPTOR, FLOOR, CONFIRMATION])?;
         self.put(storage, DECIDED, &held.decided)?;
@@ -183,7 +184,7 @@ impl Council {
         let own = held.roster().members.get(&self.config.node).filter(|_| held.roster().members.len() == 1);
         if own.is_some_and(|own| own.database == self.database && own.key != self.config.key) {
             let change = Change::member(self.config.node, Some(self.entry()), Reason::Admitted);
-            return self.adopt(storage, Decided::after(held.roster(), &change), None);
+            return self.adopt(storage, DecidedRoster::after(held.roster(), &change), None);
         }
         let removed = !held.roster().members.contains_key(&self.config.node);
         // A node that missed the roster that removed it has no confirmation.
@@ -206,7 +207,7 @@ impl Council {
         theirs: Constants,
         members: u32,
     ) -> Result<()> {
-        let Some(own) = self.held.as_ref().map(Held::roster) else { return Ok(()) };
+        let Some(own) = self.held.as_ref().map(CurrentRoster::roster) else { return Ok(()) };
         let alone = own.members.len() == 1 && own.members.contains_key(&self.config.node);
         let joins = members > 1 || members == 1 && own.constants.cluster > theirs.cluster;
         let is_coded = own.redundancy().scheme().is_some();
@@ -216,7 +217,7 @@ impl Council {
         self.held = None;
         self.proposing.wanted.clear();
         self.news.ahead.clear();
-        self.config.founding = Founding::Join;
+        self.config.founding = Bootstrap::Join;
         self.erase(storage, &[DECIDED, FLOOR])?;
         self.replace_database(storage)
     }

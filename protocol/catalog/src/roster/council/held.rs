@@ -17,7 +17,7 @@ use minicbor::{Decode, Encode};
 use super::Council;
 use crate::command::Ends;
 use crate::roster::floor::Floor;
-use crate::roster::{Decided, Phase, Roster};
+use crate::roster::{DecidedRoster, Phase, Roster};
 use crate::seen::Seen;
 use crate::storage::{Result, Storage, StorageError, Table, to_record};
 
@@ -27,8 +27,8 @@ const MARK_STEP: u64 = 1 << 16;
 
 /// The current roster, and the state derived from it.
 #[derive(Debug)]
-pub(super) struct Held {
-    pub(super) decided: Decided,
+pub(super) struct CurrentRoster {
+    pub(super) decided: DecidedRoster,
     pub(super) floor: Floor,
     /// The members with the databases they are bound to.
     pub(super) members: Arc<BTreeMap<NodeId, DatabaseId>>,
@@ -41,8 +41,8 @@ pub(super) struct Held {
     pub(super) floor_kept: bool,
 }
 
-impl Held {
-    pub(super) fn new(decided: Decided, before: Option<Self>) -> Self {
+impl CurrentRoster {
+    pub(super) fn new(decided: DecidedRoster, before: Option<Self>) -> Self {
         let members = decided.roster.members.iter().map(|(id, entry)| (*id, entry.database));
         Self {
             floor: Floor::new(&decided),
@@ -205,11 +205,11 @@ impl Council {
     }
 
     /// Whether a majority does not answer.
-    pub(super) fn is_silent(&self, held: &Held) -> bool {
+    pub(super) fn is_silent(&self, held: &CurrentRoster) -> bool {
         self.heard_until(held).is_none_or(|until| until <= self.now)
     }
 
-    pub(super) fn heard_until(&self, held: &Held) -> Option<Instant> {
+    pub(super) fn heard_until(&self, held: &CurrentRoster) -> Option<Instant> {
         if Bug::ReadyWithoutNonces.is_planted() {
             return Some(Instant::from_micros(u64::MAX));
         }

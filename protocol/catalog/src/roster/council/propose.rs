@@ -22,7 +22,7 @@ use super::requests::Kind;
 use crate::roster::message::{Answer, Question};
 use crate::roster::paxos::{Ballot, Progress, Proposer};
 use crate::roster::recoding::{self, Goal};
-use crate::roster::{Arrangement, Change, Decided, Reason, Roster};
+use crate::roster::{Arrangement, Change, DecidedRoster, Reason, Roster};
 use crate::storage::{Result, Storage};
 
 /// The most changes waiting to be proposed.
@@ -51,7 +51,7 @@ pub(super) struct Want {
 
 /// The pending changes, and the running Paxos attempt.
 #[derive(Debug)]
-pub(super) struct Proposing {
+pub(super) struct ProposalState {
     pub(super) wanted: BTreeMap<NodeId, Want>,
     pub(super) attempt: Option<Proposer>,
     /// The highest ballot counter that an acceptor has reported in a rejection.
@@ -59,18 +59,18 @@ pub(super) struct Proposing {
     /// The failed attempts since the last roster; at most 8.
     pub(super) lost: u32,
     pub(super) rests_until: Instant,
-    fitted: Option<Fitted>,
+    fitted: Option<CachedArrangement>,
 }
 
 /// The arrangement that was last computed. A lost attempt is repeated without fitting again.
 #[derive(Debug)]
-struct Fitted {
+struct CachedArrangement {
     base: u64,
     change: Change,
     arrangement: Arrangement,
 }
 
-impl Proposing {
+impl ProposalState {
     pub(super) const fn new(now: Instant) -> Self {
         Self { wanted: BTreeMap::new(), attempt: None, highest: 0, lost: 0, rests_until: now, fitted: None }
     }
@@ -102,7 +102,7 @@ impl Proposing {
     /// The arrangement of the roster that follows from `change`.
     fn arrangement(&mut self, roster: &Roster, change: &Change) -> Arrangement {
         self.fitted.take_if(|fitted| fitted.base != roster.number || fitted.change != *change);
-        let fit = || Fitted {
+        let fit = || CachedArrangement {
             base: roster.number,
             change: change.clone(),
             arrangement: recoding::apply(roster, change).arrangement,
@@ -263,7 +263,7 @@ impl Council {
             && held.number() == self.acceptor.base
         {
             debug_assert_eq!(attempt.base, held.number(), "a change applies to the roster that decided it");
-            let decided = Decided::after(held.roster(), &attempt.change);
+            let decided = DecidedRoster::after(held.roster(), &attempt.change);
             self.adopt(storage, decided, None)?;
             self.news.decider = true;
         }
@@ -418,7 +418,7 @@ impl Council {
     }
 
     /// The roster without the members in `lost`, if they may be forced out.
-    fn without(&self, lost: &BTreeSet<NodeId>) -> Result<Decided, OperatorRefused> {
+    fn without(&self, lost: &BTreeSet<NodeId>) -> Result<DecidedRoster, OperatorRefused> {
         let not_ready = |why: &str| Err(OperatorRefused::NotReady(why.into()));
         let Some(roster) = self.roster() else { return not_ready("it is not a member of any roster") };
         if !self.is_bound(roster) {
@@ -432,7 +432,7 @@ impl Council {
         if survivors >= majority && survivors - down.len() < majority {
             return Err(OperatorRefused::OthersDown(down.join(", ")));
         }
-        Decided::without(roster, lost)
+        DecidedRoster::without(roster, lost)
             .filter(|_| survivors < majority)
             .ok_or(OperatorRefused::MajorityLeft { survivors, members })
     }

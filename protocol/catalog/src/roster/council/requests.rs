@@ -9,7 +9,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 
 use super::Council;
-use super::held::Held;
+use super::held::CurrentRoster;
 use crate::roster::Phase;
 use crate::roster::message::{Question, RING_VERSION, Request};
 use crate::roster::paxos::Ballot;
@@ -184,7 +184,7 @@ impl Council {
 
     fn ask_for_admission(&mut self) {
         // A removed member waits until the floor is known, because its confirmation may be needed.
-        let waits = |held: &Held| self.is_bound(held.roster()) || !held.phase().floor;
+        let waits = |held: &CurrentRoster| self.is_bound(held.roster()) || !held.phase().floor;
         let waits = self.held.as_ref().is_some_and(waits);
         if waits || self.next_join > self.now || self.presence.leaving() || self.pending.any(None, Kind::Join)
         {

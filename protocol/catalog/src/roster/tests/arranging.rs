@@ -4,9 +4,9 @@ use kepler_types::level;
 
 use super::world::{World, id};
 use super::{MINUTE, all, cluster};
-use crate::roster::council::{Founding, OperatorRefused};
+use crate::roster::council::{Bootstrap, OperatorRefused};
 use crate::roster::recoding::Goal;
-use crate::roster::{Arrangement, Change, Decided, MAX_MEMBERS, Roster};
+use crate::roster::{Arrangement, Change, DecidedRoster, MAX_MEMBERS, Roster};
 
 fn ask(world: &mut World, goal: Goal) -> Result<(), OperatorRefused> {
     world.step(0, |council, disk, now| council.recode(disk, now, goal).unwrap()).unwrap()?;
@@ -19,7 +19,7 @@ fn roster(world: &World) -> &Roster {
 }
 
 fn join(world: &mut World, level: level::Level, capacity: u64) -> usize {
-    let newcomer = world.add(Founding::Join);
+    let newcomer = world.add(Bootstrap::Join);
     world.nodes[newcomer].level = level;
     world.nodes[newcomer].capacity = capacity;
     world.start(newcomer);
@@ -50,7 +50,7 @@ fn voters_follow_the_redundancy_and_never_become_fewer() {
     }
     let stale = Arrangement { voters: Some(3), ..Arrangement::default() };
     let change = Change { arrangement: Some(stale), ..Change::recode(id(0), Default::default()) };
-    assert_eq!(Decided::after(roster(&world), &change).roster.replicas(), 5);
+    assert_eq!(DecidedRoster::after(roster(&world), &change).roster.replicas(), 5);
     assert!(ask(&mut world, Goal::copies(4)).unwrap_err().to_string().contains("must be 1 to 3"));
     world.check();
 }

@@ -2,7 +2,7 @@
 
 use super::world::{World, id};
 use super::{MINUTE, all, cluster};
-use crate::roster::council::Founding;
+use crate::roster::council::Bootstrap;
 
 fn members(world: &World, at: usize) -> usize {
     world.council(at).roster().unwrap().members.len()
@@ -58,7 +58,7 @@ fn a_long_silent_member_is_removed_before_a_newcomer_is_admitted() {
         let mut world = cluster(seed, 3);
         world.crash(2);
         world.run(world.forget_after * 2);
-        let newcomer = world.add(Founding::Join);
+        let newcomer = world.add(Bootstrap::Join);
         world.start(newcomer);
         world.run_until("the newcomer has taken its place", MINUTE, |w| {
             assert!(members(w, 0) <= 3 && members(w, 1) <= 3, "seed {seed}");

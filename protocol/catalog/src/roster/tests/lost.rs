@@ -6,7 +6,7 @@ use std::time::Duration;
 use super::world::{Disk, World, id};
 use super::{MINUTE, all, cluster};
 use crate::roster::LOST_STEP;
-use crate::roster::council::{Founding, OperatorRefused};
+use crate::roster::council::{Bootstrap, OperatorRefused};
 
 fn set(members: &[usize]) -> BTreeSet<kepler_types::node_id::NodeId> {
     members.iter().map(|index| id(*index)).collect()
@@ -26,7 +26,7 @@ fn replace(world: &mut World, index: usize) {
     world.crash(index);
     world.nodes[index].disk = Disk::default();
     world.nodes[index].key = [100 + index as u8; 32];
-    world.nodes[index].founding = Founding::Join;
+    world.nodes[index].founding = Bootstrap::Join;
     world.start(index);
 }
 

@@ -12,7 +12,7 @@ use kepler_types::identity::{ClusterId, DatabaseId};
 
 use super::world::id;
 use crate::roster::floor::Floor;
-use crate::roster::{Arrangement, Change, Constants, Decided, Entry, Reason, Roster};
+use crate::roster::{Arrangement, Change, Constants, DecidedRoster, Entry, Reason, Roster};
 
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Stage {
@@ -155,7 +155,7 @@ fn cases(members: usize, replication_factor: u8, kind: usize, slack: usize) -> V
     } else {
         Change::member(node, bound, reason)
     };
-    let decided = Decided::after(&roster, &change);
+    let decided = DecidedRoster::after(&roster, &change);
     let floor = Floor::new(&decided);
     let enough = (0..1u8 << count).map(|set| {
         let confirmed: BTreeSet<_> = (0..members).filter(|i| set >> i & 1 == 1).map(id).collect();

@@ -8,8 +8,8 @@ use kepler_types::shard::{Redundancy, Scheme};
 
 use super::world::{World, id};
 use super::{MINUTE, all, cluster};
-use crate::roster::council::{Founding, OperatorRefused, RECODE_TRIES};
-use crate::roster::{Change, Decided, Reason};
+use crate::roster::council::{Bootstrap, OperatorRefused, RECODE_TRIES};
+use crate::roster::{Change, DecidedRoster, Reason};
 
 const CODED: Redundancy = Redundancy::Coded(Scheme::TwoPlusOne);
 
@@ -40,7 +40,7 @@ fn the_redundancy_outlasts_restarts_joins_and_removals() {
     world.writing = true;
     (0..3).for_each(|at| world.crash(at));
     world.start_all();
-    let newcomer = world.add(Founding::Join);
+    let newcomer = world.add(Bootstrap::Join);
     world.start(newcomer);
     await_redundancy(&mut world, &all(4), CODED);
     world.crash(newcomer);
@@ -75,7 +75,7 @@ fn a_cluster_that_was_ever_coded_admits_no_older_program() {
     let mut world = coded_cluster(3, 3);
     assert_eq!(recode(&mut world, 0, Redundancy::Copies), Ok(()));
     await_redundancy(&mut world, &all(3), Redundancy::Copies);
-    let older = world.add(Founding::Join);
+    let older = world.add(Bootstrap::Join);
     world.nodes[older].level = level::CODING - 1;
     world.start(older);
     world.run_until("it is told why", MINUTE, |w| {
@@ -88,7 +88,7 @@ fn a_cluster_that_was_ever_coded_admits_no_older_program() {
 fn an_older_newcomer_and_a_scheme_never_meet_in_one_roster() {
     for seed in 0..20 {
         let mut world = cluster(seed, 3);
-        let older = world.add(Founding::Join);
+        let older = world.add(Bootstrap::Join);
         world.nodes[older].level = level::CODING - 1;
         world.start(older);
         (0..seed * 2).for_each(|_| world.turn());
@@ -103,7 +103,7 @@ fn an_older_newcomer_and_a_scheme_never_meet_in_one_roster() {
 fn a_change_of_the_redundancy_changes_no_member() {
     let roster = cluster(4, 3).council(0).roster().unwrap().clone();
     let change = Change::recode(id(1), CODED);
-    let decided = Decided::after(&roster, &change);
+    let decided = DecidedRoster::after(&roster, &change);
     assert_eq!((&decided.roster.members, &decided.previous().members), (&roster.members, &roster.members));
     assert_eq!(decided.gone().count(), 0);
     assert!(change.check().is_ok());
@@ -124,7 +124,7 @@ fn the_last_member_of_a_coded_cluster_joins_another_only_once_it_keeps_copies() 
     let cluster_of = |world: &World| world.council(0).constants().map(|constants| constants.cluster);
     let (own, other) = (cluster_of(&world), ClusterId([1; 16]));
 
-    let others = [world.add(Founding::Found { cluster: other, history: None }), world.add(Founding::Join)];
+    let others = [world.add(Bootstrap::Found { cluster: other, history: None }), world.add(Bootstrap::Join)];
     for at in others {
         world.network.sides[at] = 1;
         world.start(at);

@@ -15,7 +15,7 @@ use super::world::id;
 use crate::roster::council::Peer;
 use crate::roster::message::{Answer, MAX_REASON_BYTES, Mark, Question, RING_VERSION, Request, Response};
 use crate::roster::paxos::{Ballot, Vote};
-use crate::roster::{Change, Constants, Decided, Entry, Reason, Roster};
+use crate::roster::{Change, Constants, DecidedRoster, Entry, Reason, Roster};
 use crate::seen::Seen;
 
 fn entry() -> Entry {
@@ -35,7 +35,7 @@ fn examples(roster: Roster) -> (Vec<Request>, Vec<Response>) {
     }
     let constants = Some(roster.constants);
     let lost = BTreeMap::from([(id(5), entry())]);
-    let decided = Decided {
+    let decided = DecidedRoster {
         roster,
         changed: id(2),
         before: Some(entry()),
@@ -79,7 +79,7 @@ fn small() -> (Vec<Request>, Vec<Response>) {
 fn recoding() -> [Request; 3] {
     let (base, ballot) = (3, Ballot { counter: 6, node: id(1) });
     let change = Change::recode(id(0), Redundancy::Coded(Scheme::FourPlusTwo));
-    let decided = Decided::after(&founded(), &change);
+    let decided = DecidedRoster::after(&founded(), &change);
     [
         asked(Question::Prepare { base, ballot, change: change.clone() }),
         asked(Question::Accept { base, ballot, change, fresh: true }),

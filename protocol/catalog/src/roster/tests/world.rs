@@ -23,7 +23,7 @@ use kepler_types::wire::Unreachable;
 use super::wire;
 use crate::history::PastVersion;
 use crate::roster::Roster;
-use crate::roster::council::{Config, Council, Event, Founding, Peer};
+use crate::roster::council::{Bootstrap, Config, Council, Event, Peer};
 use crate::seen::{Seen, SeenSet};
 use crate::storage::{NamedDot, Result, Storage, Stub, Survivor, Table};
 
@@ -153,7 +153,7 @@ pub fn id(index: usize) -> NodeId {
 pub struct Node {
     pub disk: Disk,
     pub council: Option<Council>,
-    pub founding: Founding,
+    pub founding: Bootstrap,
     pub key: [u8; 32],
     pub replication_factor: u8,
     pub capacity: u64,
@@ -261,15 +261,15 @@ impl World {
         let mut world = Self::new(seed);
         for index in 0..count {
             let founding = match index {
-                0 => Founding::Found { cluster: ClusterId([7; 16]), history: None },
-                _ => Founding::Join,
+                0 => Bootstrap::Found { cluster: ClusterId([7; 16]), history: None },
+                _ => Bootstrap::Join,
             };
             world.add(founding);
         }
         world
     }
 
-    pub fn add(&mut self, founding: Founding) -> usize {
+    pub fn add(&mut self, founding: Bootstrap) -> usize {
         let index = self.nodes.len();
         self.nodes.push(Node {
             disk: Disk::default(),

@@ -14,9 +14,9 @@ fn chunk() -> ChunkId {
 }
 
 /// What each node holds.
-type Held = Vec<Vec<Option<Shard>>>;
+type PiecesByNode = Vec<Vec<Option<Shard>>>;
 
-fn stripe_of(held: &Held) -> Stripe {
+fn stripe_of(held: &PiecesByNode) -> Stripe {
     let mut stripe = Stripe::new(chunk());
     for (at, pieces) in held.iter().enumerate() {
         stripe.answer(
@@ -56,7 +56,7 @@ fn words(pieces: &[(NodeId, ChunkId)]) -> String {
 }
 
 /// Up to `most` random pieces on each of some nodes, from one or two schemes.
-fn random_pieces(random: &mut fastrand::Rng, most: usize, schemes: &[Scheme]) -> Held {
+fn random_pieces(random: &mut fastrand::Rng, most: usize, schemes: &[Scheme]) -> PiecesByNode {
     let all: Vec<Option<Shard>> =
         schemes.iter().flat_map(|scheme| scheme.shards()).map(Some).chain([None]).collect();
     let nodes = random.usize(1..=8);
@@ -68,7 +68,7 @@ fn random_pieces(random: &mut fastrand::Rng, most: usize, schemes: &[Scheme]) ->
 }
 
 /// The margin, by trying every set of lost nodes.
-fn true_margin(held: &Held) -> i8 {
+fn true_margin(held: &PiecesByNode) -> i8 {
     let is_readable = |lost: &u32| {
         let left = held.iter().enumerate().filter(|(at, _)| lost >> at & 1 == 0);
         let pieces: BTreeSet<Option<Shard>> = left.flat_map(|(_, pieces)| pieces).copied().collect();
@@ -124,7 +124,7 @@ fn owners_are_assigned_distinct_indexes_that_stay_the_same_while_they_are_made()
         assert_eq!(distinct.len(), 6, "{held:?}");
         assert_eq!(slots.iter().filter(|slot| slot.held.is_some()).count(), usable.len(), "{held:?}");
         for (at, slot) in slots.iter().enumerate().filter(|(_, slot)| slot.held.is_none()) {
-            let lacking = |held: &Held| -> BTreeSet<ChunkId> {
+            let lacking = |held: &PiecesByNode| -> BTreeSet<ChunkId> {
                 let slots = stripe_of(held).assign(&layout).into_iter();
                 slots.filter(|slot| slot.held.is_none()).map(|slot| slot.piece).collect()
             };

@@ -9,7 +9,7 @@ use super::world::{LIMITS, chunk};
 use super::{SECOND, filled};
 use crate::replicator::Input;
 use crate::replicator::fetches::Fetches;
-use crate::replicator::rules::{self, Bound, Databases, Dropped};
+use crate::replicator::rules::{self, DatabaseBindings, Databases, DroppedDatabases};
 
 /// A member keeps its database, loses it, is removed, joins.
 #[test]
@@ -18,12 +18,12 @@ fn the_logs_of_a_database_that_the_roster_dropped_are_told_from_those_of_its_suc
     let [a, b, c, d] = ["a", "b", "c", "d"].map(|node| node.parse().unwrap());
     let before = Databases::from([(a, old), (b, old), (c, old)]);
     let after = Databases::from([(a, old), (b, new), (d, new)]);
-    let dropped = rules::dropped(&Dropped::new(), &before, &after);
-    assert_eq!(dropped, Dropped::from([(b, Some(new)), (c, None), (d, Some(new))]));
+    let dropped = rules::dropped(&DroppedDatabases::new(), &before, &after);
+    assert_eq!(dropped, DroppedDatabases::from([(b, Some(new)), (c, None), (d, Some(new))]));
     // A member rejoins, and its dropped database stays dropped.
     let later = Databases::from([(a, old), (b, new), (c, new)]);
     let returned = rules::dropped(&dropped, &after, &later);
-    assert_eq!(returned, Dropped::from([(b, Some(new)), (c, Some(new)), (d, None)]));
+    assert_eq!(returned, DroppedDatabases::from([(b, Some(new)), (c, Some(new)), (d, None)]));
 
     for random in [0, 7, u64::MAX] {
         let origin = |node, database: DatabaseId| Origin { node, generation: database.generation(random) };
@@ -92,10 +92,10 @@ fn a_roster_is_noted_once_this_node_has_seen_what_ends_with_it() {
     };
     let [one, two, three] = [1, 2, 3].map(|id| DatabaseId([id; 16]));
     let log = |node, database: DatabaseId| Origin { node, generation: database.generation(5) };
-    let fresh = Bound::default();
+    let fresh = DatabaseBindings::default();
     assert_eq!(fresh.follow(&roster(1, [one, two]), false), None, "it has not seen the floor");
     let noted = fresh.follow(&roster(1, [one, two]), true).unwrap();
-    let ended = |bound: &Bound, origin| bound.is_ended(&origin);
+    let ended = |bound: &DatabaseBindings, origin| bound.is_ended(&origin);
     assert!(!ended(&noted, log(a, one)) && !ended(&noted, log(b, two)));
     assert!(ended(&noted, log(b, three)), "whatever came before the first roster noted is over");
     assert!(!ended(&fresh, log(b, three)), "and nothing is before that");

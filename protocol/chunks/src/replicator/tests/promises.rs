@@ -10,7 +10,7 @@ use kepler_types::version::Dot;
 
 use super::world::chunk;
 use crate::replicator::memory::{ChunkRows, Judge};
-use crate::replicator::rules::{self, Claim, Facts, GcGrace, Kept, PROMISE, Reference};
+use crate::replicator::rules::{self, Claim, Facts, GcGrace, KeepReason, PROMISE, Reference};
 
 /// Nodes with arbitrary views of the owners request promises, promise, release, restart and receive copies, in any order and
 /// with pauses. Every release must leave N copies on other nodes.
@@ -151,7 +151,11 @@ fn a_release_against_shards_needs_every_index_of_one_scheme_from_a_node_of_its_o
         (3, 3, [(two, 0), (two, 1), (four, 2)]),
         (3, 3, [(four, 0), (four, 1), (four, 2)]),
     ] {
-        assert_eq!(release(owners, promises, shards), Err(Kept::NoPromise), "{owners} {promises} {shards:?}");
+        assert_eq!(
+            release(owners, promises, shards),
+            Err(KeepReason::NoPromise),
+            "{owners} {promises} {shards:?}"
+        );
     }
 }
 
@@ -179,8 +183,8 @@ fn one_promise_releases_only_the_very_same_shard() {
         rules::release(&claim, &facts, Instant::ZERO, false)
     };
     assert_eq!(release(promised, &heir), Ok(()));
-    assert_eq!(release(promised, &BTreeSet::new()), Err(Kept::NoPromise));
+    assert_eq!(release(promised, &BTreeSet::new()), Err(KeepReason::NoPromise));
     for other in [None, Scheme::TwoPlusOne.shard(0), Scheme::FourPlusTwo.shard(1)] {
-        assert_eq!(release(other, &heir), Err(Kept::NoPromise), "{other:?}");
+        assert_eq!(release(other, &heir), Err(KeepReason::NoPromise), "{other:?}");
     }
 }

@@ -9,7 +9,9 @@ use kepler_types::wire::Message;
 
 use crate::coding::stripe::Piece;
 use crate::replicator::holding::{Fingerprint, MAX_DEPTH, Prefix};
-use crate::replicator::message::{Answer, Compare, Held, Holds, Inspected, Item, Question, Range, Vouch};
+use crate::replicator::message::{
+    Answer, Compare, HeldQuestion, Holds, Item, Question, Range, StripeReport, Vouch,
+};
 use crate::replicator::rules::PROMISE;
 
 #[test]
@@ -20,7 +22,7 @@ fn questions_and_answers_are_written_and_read_as_recorded() {
     let shard = Scheme::FourPlusTwo.shard(5);
     let questions = [
         Question::Compare(Compare { ranges: vec![Range { prefix, fingerprint: Fingerprint::default() }] }),
-        Question::Held(Held { chunks: vec![Item { chunk, references: u64::MAX }] }),
+        Question::Held(HeldQuestion { chunks: vec![Item { chunk, references: u64::MAX }] }),
         Question::Vouch(Vouch::new(chunk, vec![dot], PROMISE)),
         Question::VouchAll(vec![Vouch::new(chunk, vec![dot], PROMISE), Vouch::new(chunk, vec![], PROMISE)]),
         Question::Pieces(vec![chunk]),
@@ -37,7 +39,7 @@ fn questions_and_answers_are_written_and_read_as_recorded() {
         Answer::Holds(vec![Holds::Same, Holds::Other, Holds::Lacks, Holds::NotMine]),
         Answer::Vouched(true),
         Answer::VouchedAll(vec![true, false]),
-        Answer::Pieces(Inspected {
+        Answer::Pieces(StripeReport {
             pieces: vec![
                 vec![
                     Piece { shard: None, references: 0, kept: false },

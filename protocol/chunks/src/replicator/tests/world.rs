@@ -12,7 +12,7 @@ use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::identity::{ClusterId, DatabaseId};
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
-use kepler_types::ring::{Ring, Weighted};
+use kepler_types::ring::{Ring, WeightedNode};
 use kepler_types::time::Instant;
 use kepler_types::version::{Dot, Origin};
 use kepler_types::view::{Member, State, View};
@@ -21,7 +21,7 @@ use kepler_types::wire::Message;
 use crate::coding::stripe::{Piece, Stripe};
 use crate::replicator::health::Health;
 use crate::replicator::memory::{ChunkRows, Judge};
-use crate::replicator::message::{Answer, Inspected, Question, Vouch};
+use crate::replicator::message::{Answer, Question, StripeReport, Vouch};
 use crate::replicator::rules::{GcGrace, Reference};
 use crate::replicator::*;
 
@@ -50,7 +50,7 @@ enum Event {
     Ask { from: usize, run: u64, id: ActionId, to: usize, question: Question },
     Arrive { from: usize, run: u64, id: ActionId, to: usize, chunk: ChunkId, dots: Vec<Dot>, recovered: bool },
     Mend { at: usize, run: u64, id: ActionId, chunk: ChunkId, targets: Vec<(NodeId, ChunkId)> },
-    Unlink { at: usize, run: u64, chunk: ChunkId, done: Option<(ActionId, Done)> },
+    Unlink { at: usize, run: u64, chunk: ChunkId, done: Option<(ActionId, ActionOutcome)> },
     Wake { at: usize, run: u64 },
     Believe { at: usize, about: usize, state: State },
 }
@@ -140,8 +140,8 @@ pub fn quick(node: NodeId) -> Config {
     }
 }
 
-fn weighted(id: NodeId) -> Weighted<'static> {
-    Weighted { id, zone: None, capacity: 1 << 30 }
+fn weighted(id: NodeId) -> WeightedNode<'static> {
+    WeightedNode { id, zone: None, capacity: 1 << 30 }
 }
 
 /// How long a node's catalog lags behind the truth.
@@ -472,7 +472,7 @@ impl World {
         }
     }
 
-    fn done(&mut self, at: usize, time: Duration, id: ActionId, done: Done) {
+    fn done(&mut self, at: usize, time: Duration, id: ActionId, done: ActionOutcome) {
         let run = self.nodes[at].run;
         self.events.after(time, Event::Input { to: at, run, input: Input::Done { id, done } });
     }
@@ -488,18 +488,18 @@ impl World {
         let (id, done, time) = match action {
             Action::Page { id, .. } if self.unreadable == Some(at) => {
                 self.refused += 1;
-                (id, Done::Page(None), 5)
+                (id, ActionOutcome::Page(None), 5)
             }
-            Action::Sum { id, .. } if self.without_sums == Some(at) => (id, Done::Summed(None), 1),
+            Action::Sum { id, .. } if self.without_sums == Some(at) => (id, ActionOutcome::Summed(None), 1),
             Action::Sum { id, cuts, may_prune } => {
                 let sums = node.rows.sums(&judge, &cuts, may_prune, |chunk| node.files.contains(chunk));
-                (id, Done::Summed(Some(sums)), 1)
+                (id, ActionOutcome::Summed(Some(sums)), 1)
             }
             Action::Page { id, scope, after } => {
                 let files = &node.files;
                 let page = node.rows.page_up_to(PAGE, &judge, &scope, after, |chunk| files.contains(chunk));
                 self.shown += page.holdings.len();
-                (id, Done::Page(Some(page)), 5)
+                (id, ActionOutcome::Page(Some(page)), 5)
             }
             Action::Note(note) => return node.rows.note(clock, note),
             Action::Ask { id, to, question, deadline } => {
@@ -535,7 +535,7 @@ impl World {
                 self.looked += items.len();
                 let files = &node.files;
                 let holds = node.rows.look(&worth, &items, |chunk| files.contains(chunk));
-                (id, Done::Looked(holds), 2)
+                (id, ActionOutcome::Looked(holds), 2)
             }
             Action::Promise { id, vouches } => {
                 let promise = |vouch: &Vouch| {
@@ -543,11 +543,11 @@ impl World {
                     let whole = node.files.contains(chunk) && !node.rotten.contains(chunk);
                     whole && node.rows.promise(clock, *chunk, dots, vouch.period())
                 };
-                (id, Done::Promised(vouches.iter().map(promise).collect()), 10)
+                (id, ActionOutcome::Promised(vouches.iter().map(promise).collect()), 10)
             }
             Action::References { id, chunks } => {
                 let references = chunks.iter().map(|chunk| node.rows.references(&worth, chunk));
-                (id, Done::References(references.collect()), 2)
+                (id, ActionOutcome::References(references.collect()), 2)
             }
             Action::Send { .. } if self.stalled == Some(at) => return,
             Action::Send { chunks, to, pace } => {
@@ -565,7 +565,11 @@ impl World {
                     node.rotten.remove(&chunk);
                 }
                 let need = node.rows.need(&worth, &chunk);
-                (id, if found { Done::Fetched(Some(SIZE)) } else { Done::not_fetched(need) }, 100)
+                (
+                    id,
+                    if found { ActionOutcome::Fetched(Some(SIZE)) } else { ActionOutcome::not_fetched(need) },
+                    100,
+                )
             }
             Action::Release { id, claim } => match node.rows.release(&judge, &claim) {
                 Ok(bytes) => {
@@ -575,12 +579,12 @@ impl World {
                     } else {
                         self.released_copy(at, &chunk);
                     }
-                    let done = Some((id, Done::Released(Ok(bytes))));
+                    let done = Some((id, ActionOutcome::Released(Ok(bytes))));
                     let time = self.some(0, if self.slow { 2000 } else { 60 });
                     self.events.after(time, Event::Unlink { at, run, chunk, done });
                     return;
                 }
-                Err(kept) => (id, Done::Released(Err(kept)), 5),
+                Err(kept) => (id, ActionOutcome::Released(Err(kept)), 5),
             },
             Action::Collect { id, chunks } => {
                 let marked = node.rows.collect(&judge, &chunks);
@@ -592,31 +596,33 @@ impl World {
                     self.events.after(time, Event::Unlink { at, run, chunk: *chunk, done: None });
                 }
                 let (count, bytes) = (marked.len() as u64, marked.iter().map(|(_, size)| size).sum());
-                (id, Done::Collected { chunks: count, bytes }, 80)
+                (id, ActionOutcome::Collected { chunks: count, bytes }, 80)
             }
             Action::Refer { id } => {
                 let mut rows = self.nodes[at].rows.clone();
                 rows.refer(|chunk| self.needs(chunk));
                 self.nodes[at].rows = rows;
-                (id, Done::Referred(true), 50)
+                (id, ActionOutcome::Referred(true), 50)
             }
             Action::Recount { id } => {
                 let mut rows = self.nodes[at].rows.clone();
                 rows.recount(|chunk| self.needs(chunk));
                 self.nodes[at].rows = rows;
-                (id, Done::Recounted, 50)
+                (id, ActionOutcome::Recounted, 50)
             }
             // No chunk loses all its disks here.
-            Action::Search { id, .. } => (id, Done::Searched(true), 50),
+            Action::Search { id, .. } => (id, ActionOutcome::Searched(true), 50),
             // Nothing is unreadable here.
             Action::SetAside { .. } | Action::Rebuild { .. } => return,
-            Action::Recheck { id, .. } => (id, Done::Rechecked(crate::replicator::Rechecked::default()), 2),
+            Action::Recheck { id, .. } => {
+                (id, ActionOutcome::Rechecked(crate::replicator::RecheckReport::default()), 2)
+            }
             Action::Inspect { id, chunks } => {
                 self.inspected += chunks.len();
                 let of = |chunk| node.rows.pieces(&worth, chunk, |piece| node.files.contains(piece));
                 let (pieces, is_full) = (chunks.iter().map(of).collect(), self.full == Some(at));
                 let awaits_disk = (self.awaits_disk == Some(at)).then_some(true);
-                (id, Done::Inspected(Some(Inspected { pieces, is_full, awaits_disk })), 2)
+                (id, ActionOutcome::Inspected(Some(StripeReport { pieces, is_full, awaits_disk })), 2)
             }
             Action::Mend { .. } if self.stalled == Some(at) => return,
             Action::Mend { id, chunk, targets, .. } => {
@@ -631,7 +637,7 @@ impl World {
                     node.files.remove(chunk);
                     node.rotten.remove(chunk);
                 }
-                (id, Done::Scrubbed(scrubbed), 5)
+                (id, ActionOutcome::Scrubbed(scrubbed), 5)
             }
         };
         self.done(at, Duration::from_millis(time), id, done);
@@ -650,12 +656,12 @@ impl World {
                 let time = self.some(50, 400) * self.lag;
                 self.events.after(time, Event::Arrive { from: at, run, id, to, chunk, dots, recovered });
             }
-            None => self.done(at, Duration::from_millis(1), id, Done::Sent(Sent::NotHere)),
+            None => self.done(at, Duration::from_millis(1), id, ActionOutcome::Sent(SendOutcome::NotHere)),
         }
     }
 
     /// Brings pieces to their owners, with the references of all pieces on `at`.
-    fn mend(&mut self, at: usize, chunk: ChunkId, targets: &[(NodeId, ChunkId)]) -> Vec<Sent> {
+    fn mend(&mut self, at: usize, chunk: ChunkId, targets: &[(NodeId, ChunkId)]) -> Vec<SendOutcome> {
         let is_readable = self.stripe(&chunk, |other| self.is_up(other)).margin() >= 0;
         let own: Vec<ChunkId> =
             self.pieces(at, &chunk).iter().map(|piece| chunk.piece(piece.shard)).collect();
@@ -668,11 +674,11 @@ impl World {
             let can_store = self.full != Some(to) && (is_readable || own.contains(piece));
             let is_taken = !own.is_empty() && self.is_up(to) && (is_held || can_store);
             if !is_taken || !self.nodes[to].rows.enter(*piece, self.size, &dots, recovered) {
-                return Sent::Failed;
+                return SendOutcome::Failed;
             }
             self.nodes[to].files.insert(*piece);
             self.sent += u64::from(!is_held);
-            Sent::Stored(if is_held { 0 } else { self.size })
+            SendOutcome::Stored(if is_held { 0 } else { self.size })
         };
         targets.iter().map(bring).collect()
     }
@@ -724,14 +730,18 @@ impl World {
                     bytes = SIZE;
                     self.sent += 1;
                 }
-                let done = Done::Sent(if stored { Sent::Stored(bytes) } else { Sent::Failed });
+                let done = ActionOutcome::Sent(if stored {
+                    SendOutcome::Stored(bytes)
+                } else {
+                    SendOutcome::Failed
+                });
                 let input = Input::Done { id, done };
                 let time = self.some(1, 40);
                 self.events.after(time, Event::Input { to: from, run, input });
             }
             Event::Mend { at, run, id, chunk, targets } if run == self.nodes[at].run && self.is_up(at) => {
                 let sent = self.mend(at, chunk, &targets);
-                self.done(at, Duration::from_millis(5), id, Done::Mended(sent));
+                self.done(at, Duration::from_millis(5), id, ActionOutcome::Mended(sent));
             }
             Event::Unlink { at, run, chunk, done } if run == self.nodes[at].run && self.is_up(at) => {
                 self.nodes[at].files.remove(&chunk);

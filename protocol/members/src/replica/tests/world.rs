@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use kepler_catalog::command::{Command, CommandId, Consistency, Outcome, Precondition};
 use kepler_catalog::roster::council;
-use kepler_catalog::roster::council::{Founding, Peer};
+use kepler_catalog::roster::council::{Bootstrap, Peer};
 use kepler_catalog::{message, storage};
 use kepler_testkit::clock_heap::{ClockHeap, Turn};
 use kepler_testkit::memory::MemoryStorage;
@@ -121,9 +121,9 @@ impl World {
         this.starts += 1;
         let is_first = node == 0 && this.starts == 1;
         let founding = if is_first {
-            Founding::Found { cluster: ClusterId([7; 16]), history: None }
+            Bootstrap::Found { cluster: ClusterId([7; 16]), history: None }
         } else {
-            Founding::Join
+            Bootstrap::Join
         };
         let config = Config {
             council: council::Config {

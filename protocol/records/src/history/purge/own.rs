@@ -10,7 +10,7 @@ use kepler_types::access::{CallerId, KeyId};
 use kepler_types::name::Name;
 use kepler_types::version::Dot;
 
-use crate::history::Refused;
+use crate::history::HistoryRefusal;
 use crate::history::walk::Walk;
 use crate::keys::is_of_user;
 use crate::procedure::{Calls, Stop};
@@ -44,7 +44,7 @@ impl OwnHistory {
         calls: &Calls,
         name: &Name,
         victims: &mut BTreeMap<Name, BTreeSet<Dot>>,
-    ) -> Result<Result<(), Refused>, Stop> {
+    ) -> Result<Result<(), HistoryRefusal>, Stop> {
         for (under, dots) in victims {
             let planned = std::mem::take(dots);
             let is_at_home = self.is_at_home(under);
@@ -55,7 +55,7 @@ impl OwnHistory {
                         continue;
                     }
                     if !is_at_home && !self.is_theirs(calls, past.version.by.as_ref()).await? {
-                        return Ok(Err(Refused::WrittenByOthers(name.clone())));
+                        return Ok(Err(HistoryRefusal::WrittenByOthers(name.clone())));
                     }
                     dots.insert(past.dot());
                 }

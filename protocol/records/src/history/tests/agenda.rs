@@ -3,7 +3,7 @@
 use super::*;
 use crate::history::agenda::Agenda;
 use crate::history::ledger::CHECKS_A_ROUND;
-use crate::history::space::{Counted, count};
+use crate::history::space::{HistoryUsage, count};
 use crate::history::sweep::{Conditions, sweep_by};
 use crate::history::timeline::PastQuery;
 
@@ -12,7 +12,7 @@ use crate::history::timeline::PastQuery;
 struct Follower {
     now: Instant,
     swept: Agenda,
-    counted: Counted,
+    counted: HistoryUsage,
     differences: usize,
 }
 

@@ -30,7 +30,7 @@ fn a_retention_ends_at_a_hundred_years_or_at_the_limit_of_its_bucket() {
         world.edit("b/f", dot, Edit::Retention { to, bypass: false })
     };
     retain(&mut world, DAY * 36_525).unwrap();
-    assert_eq!(refusal(retain(&mut world, DAY * 36_527)), Refused::RetentionTooLong(36_525));
+    assert_eq!(refusal(retain(&mut world, DAY * 36_527)), HistoryRefusal::RetentionTooLong(36_525));
 
     let configure = |default_days, max_days| {
         let default = Some(bucket::DefaultRetention {
@@ -41,10 +41,10 @@ fn a_retention_ends_at_a_hundred_years_or_at_the_limit_of_its_bucket() {
             bucket.lock = Some(LockSettings { default, max_days: Some(max_days) })
         })
     };
-    assert_eq!(refusal(world.run(configure(31, 30))), Refused::RetentionTooLong(30));
+    assert_eq!(refusal(world.run(configure(31, 30))), HistoryRefusal::RetentionTooLong(30));
     world.run(configure(30, 30)).unwrap();
     retain(&mut world, DAY * 30 + HOUR).unwrap();
-    assert_eq!(refusal(retain(&mut world, DAY * 32)), Refused::RetentionTooLong(30));
+    assert_eq!(refusal(retain(&mut world, DAY * 32)), HistoryRefusal::RetentionTooLong(30));
 }
 
 #[test]
@@ -53,7 +53,7 @@ fn one_key_cannot_use_up_the_snapshots_of_the_cluster() {
     let mut take =
         |id: &str, by| world.run(snapshot::create_up_to(9, Some(2), id.parse().unwrap(), Some(by)));
     assert!(take("a", CallerId::Anyone).is_ok() && take("b", CallerId::Anyone).is_ok());
-    assert_eq!(refusal(take("c", CallerId::Anyone)), Refused::TooManyOwnSnapshots(2));
+    assert_eq!(refusal(take("c", CallerId::Anyone)), HistoryRefusal::TooManyOwnSnapshots(2));
     take("d", CallerId::Root).unwrap();
     assert_eq!(world.records("history/snapshots/"), 3, "the refused one has left its announcement");
 }

@@ -79,10 +79,10 @@ fn an_old_version_can_be_locked_and_then_stops_a_purge_and_a_move() {
     let dots = saves(&mut world, "b/f", 3 * MAX_PAST_VERSIONS, MINUTE);
     world.edit("b/f", dots[0], Edit::LegalHold(true)).unwrap();
     world.sweep_after(DAY);
-    assert!(matches!(world.purge("b/f"), Err(Failure::History(Refused::Locked { .. }))));
+    assert!(matches!(world.purge("b/f"), Err(Failure::History(HistoryRefusal::Locked { .. }))));
     assert!(matches!(
         refusal(world.run(prepare_move(folder("b/"), folder("c/"), true))),
-        Refused::Locked { .. }
+        HistoryRefusal::Locked { .. }
     ));
     assert_eq!(kept(&world, &dots), dots.len());
 
@@ -123,6 +123,9 @@ fn a_purged_version_cannot_be_locked_at_the_second_attempt_either() {
     world.sweep_after(HOUR);
     assert_eq!(world.records("history/versions/"), 0);
     for _ in 0..2 {
-        assert_eq!(refusal(world.edit("b/f", dot, Edit::LegalHold(true))), Refused::Removed(name("b/f")));
+        assert_eq!(
+            refusal(world.edit("b/f", dot, Edit::LegalHold(true))),
+            HistoryRefusal::Removed(name("b/f"))
+        );
     }
 }

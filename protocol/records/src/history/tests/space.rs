@@ -6,7 +6,7 @@ use kepler_types::version::Content;
 
 use super::*;
 use crate::history::space::{Growth, count};
-use crate::history::steady_clock::Believed;
+use crate::history::steady_clock::ClockReading;
 use crate::history::sweep::{Conditions, sweep_under};
 
 impl World {
@@ -76,7 +76,7 @@ fn a_running_backup_keeps_versions_at_no_cost_to_a_quota() {
     world.run(snapshot::create_for_backup("run".parse().unwrap())).unwrap();
     let other = world.content_of("q/b");
     assert_eq!(world.growth(&[("q/a", Some(&other))]), 0);
-    assert!(matches!(world.purge("q/a"), Err(Failure::History(Refused::InBackup(_)))));
+    assert!(matches!(world.purge("q/a"), Err(Failure::History(HistoryRefusal::InBackup(_)))));
 
     for file in ["q/a", "q/b", "snapped/f"] {
         world.delete(file);
@@ -85,7 +85,7 @@ fn a_running_backup_keeps_versions_at_no_cost_to_a_quota() {
     assert_eq!(world.left(&held), [true; 3]);
     assert_eq!(world.counted("q/"), (None, 0, 0));
     assert_eq!(world.counted("snapped/"), (Some(1), 0, 0));
-    assert!(matches!(world.purge("q/a"), Err(Failure::History(Refused::InBackup(_)))));
+    assert!(matches!(world.purge("q/a"), Err(Failure::History(HistoryRefusal::InBackup(_)))));
 
     world.drop_snapshot("run");
     world.sweep();
@@ -253,8 +253,10 @@ fn nothing_ends_while_all_clocks_are_ahead_of_the_believed_time() {
     let mut world = World::new(7);
     let (dot, right) = (world.trash("q/f"), world.now);
     world.quota("q/", 0);
-    let believing =
-        |time| Conditions { believed: Some(Believed { time, at: Instant::ZERO }), ..Conditions::default() };
+    let believing = |time| Conditions {
+        believed: Some(ClockReading { time, at: Instant::ZERO }),
+        ..Conditions::default()
+    };
     world.own_clock = Some(later(right, DAY * 365));
     assert_eq!(
         world.run(sweep_under(believing(right), Pass::Full)).unwrap().ended,

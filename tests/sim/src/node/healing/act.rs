@@ -1,9 +1,9 @@
 //! What the replicator wants done, carried out on the simulated disk and network.
 
 use kepler_chunks::replicator::memory::{Judge, Row};
-use kepler_chunks::replicator::message::{Inspected, Vouch};
+use kepler_chunks::replicator::message::{StripeReport, Vouch};
 use kepler_chunks::replicator::rules::Reference;
-use kepler_chunks::replicator::{Action, ActionId, Done, Input as Told};
+use kepler_chunks::replicator::{Action, ActionId, ActionOutcome, Input as Told};
 use kepler_types::chunk::ChunkId;
 use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
@@ -42,7 +42,7 @@ impl Node {
         while self.healing.machine.poll_event().is_some() {}
     }
 
-    fn act(&mut self, room: &mut Room, now: Instant, action: Action) -> Option<(ActionId, Done)> {
+    fn act(&mut self, room: &mut Room, now: Instant, action: Action) -> Option<(ActionId, ActionOutcome)> {
         Some(match action {
             Action::Sum { id, cuts, may_prune } => {
                 let mut rows = std::mem::take(&mut room.rows);
@@ -50,14 +50,14 @@ impl Node {
                 let sums =
                     rows.sums(&self.judge(now, &worth), &cuts, may_prune, |chunk| room.is_named(chunk));
                 room.rows = rows;
-                (id, Done::Summed(Some(sums)))
+                (id, ActionOutcome::Summed(Some(sums)))
             }
             Action::Page { id, scope, after } => {
                 let mut rows = std::mem::take(&mut room.rows);
                 let worth = |dot: &Dot| room.worth(self.replica.catalog().seen(), dot);
                 let page = rows.page(&self.judge(now, &worth), &scope, after, |chunk| room.is_named(chunk));
                 room.rows = rows;
-                (id, Done::Page(Some(page)))
+                (id, ActionOutcome::Page(Some(page)))
             }
             Action::Note(note) => {
                 room.witness.noted(self.seat.id, &note);
@@ -76,16 +76,17 @@ impl Node {
             }
             Action::Look { id, items } => {
                 let worth = |dot: &Dot| room.worth(self.replica.catalog().seen(), dot);
-                (id, Done::Looked(room.rows.look(&worth, &items, |chunk| room.is_named(chunk))))
+                (id, ActionOutcome::Looked(room.rows.look(&worth, &items, |chunk| room.is_named(chunk))))
             }
-            Action::Promise { id, vouches } => {
-                (id, Done::Promised(vouches.iter().map(|vouch| self.promise(room, now, vouch)).collect()))
-            }
+            Action::Promise { id, vouches } => (
+                id,
+                ActionOutcome::Promised(vouches.iter().map(|vouch| self.promise(room, now, vouch)).collect()),
+            ),
             Action::References { id, chunks } => {
                 let worth = |dot: &Dot| room.worth(self.replica.catalog().seen(), dot);
                 (
                     id,
-                    Done::References(
+                    ActionOutcome::References(
                         chunks.iter().map(|chunk| room.rows.references(&worth, chunk)).collect(),
                     ),
                 )
@@ -99,7 +100,7 @@ impl Node {
             }
             Action::Fetch { id, chunk, from } => {
                 if Bug::QuarantinedIsHeld.is_planted() && room.rows.has(&chunk) || room.adopt(chunk, &[]) {
-                    return Some((id, Done::Fetched(Some(CHUNK_BYTES))));
+                    return Some((id, ActionOutcome::Fetched(Some(CHUNK_BYTES))));
                 }
                 let known = from.into_iter().filter(|node| *node != self.seat.id).map(|node| (node, None));
                 self.retrieve(room, now, chunk, known.collect(), Need::Fetch(id));
@@ -116,7 +117,7 @@ impl Node {
                         self.healing.unlinks.push_back((now + UNLINK_AFTER, claim.chunk, Some((id, bytes))));
                         return None;
                     }
-                    Err(kept) => (id, Done::Released(Err(kept))),
+                    Err(kept) => (id, ActionOutcome::Released(Err(kept))),
                 }
             }
             Action::Collect { id, chunks } => {
@@ -129,12 +130,12 @@ impl Node {
                     self.witness_collect(room, &chunk);
                     self.healing.unlinks.push_back((now + UNLINK_AFTER, chunk, None));
                 }
-                (id, Done::Collected { chunks: count, bytes: count * CHUNK_BYTES })
+                (id, ActionOutcome::Collected { chunks: count, bytes: count * CHUNK_BYTES })
             }
             Action::Refer { id } => {
                 let roots = roots(room);
                 room.rows.refer(|chunk| needing(&roots, chunk));
-                (id, Done::Referred(true))
+                (id, ActionOutcome::Referred(true))
             }
             Action::Recount { id } => {
                 let roots = roots(room);
@@ -150,15 +151,22 @@ impl Node {
                         room.witness.break_if(true, "I7", why);
                     }
                 }
-                (id, Done::Recounted)
+                (id, ActionOutcome::Recounted)
             }
             // No chunk loses all its disks here.
-            Action::Search { id, .. } => (id, Done::Searched(true)),
+            Action::Search { id, .. } => (id, ActionOutcome::Searched(true)),
             Action::Inspect { id, chunks } => {
                 let worth = |dot: &Dot| room.worth(self.replica.catalog().seen(), dot);
                 let of = |chunk| room.rows.pieces(&worth, chunk, |piece| room.is_named(piece));
                 let pieces = chunks.iter().map(of).collect();
-                (id, Done::Inspected(Some(Inspected { pieces, is_full: room.disk.full, awaits_disk: None })))
+                (
+                    id,
+                    ActionOutcome::Inspected(Some(StripeReport {
+                        pieces,
+                        is_full: room.disk.full,
+                        awaits_disk: None,
+                    })),
+                )
             }
             Action::Mend { id, chunk, holders, targets, pace } => {
                 self.mend(room, now, id, Mend::new(chunk, holders, targets, pace));
@@ -176,7 +184,7 @@ impl Node {
                 let is_needed = |room: &Room, row: &Row| {
                     row.recovered || row.dots.iter().any(|dot| !room.worth(seen, dot).has_ended())
                 };
-                (id, Done::Rechecked(room.recheck(is_needed)))
+                (id, ActionOutcome::Rechecked(room.recheck(is_needed)))
             }
             // Simulated shards have no content that could be wrong.
             Action::Rebuild { .. } => return None,
@@ -193,7 +201,7 @@ impl Node {
                 for chunk in &unreadable {
                     self.hash(room, now, chunk);
                 }
-                (id, Done::Scrubbed(scrubbed))
+                (id, ActionOutcome::Scrubbed(scrubbed))
             }
         })
     }

@@ -8,7 +8,7 @@ use kepler_chunks::replicator::rules::{Claim, PROMISE, PROMISE_VALID, Reference}
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bugs;
-use kepler_types::ring::Weighted;
+use kepler_types::ring::WeightedNode;
 use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 use kepler_types::view::State;
@@ -35,7 +35,7 @@ impl Node {
             let nodes = roster.members.iter().filter(|(id, _)| on(id));
             // A member that is on the ring stands in the zone that it announces, which the roster learns later.
             let nodes = nodes.map(|(id, entry)| match view.member(id).filter(|_| view.ring().contains(id)) {
-                Some(member) => Weighted { zone: member.metadata.zone.as_deref(), ..entry.weighted(*id) },
+                Some(member) => WeightedNode { zone: member.metadata.zone.as_deref(), ..entry.weighted(*id) },
                 None => entry.weighted(*id),
             });
             let ring = roster.ring_of(nodes, view.ring());

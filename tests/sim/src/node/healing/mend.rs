@@ -1,7 +1,7 @@
 //! Carries out the replicator's `Mend`: assembles the chunk if a piece has to be made, then brings each target its piece
 //! through the throttle, so that a fault can fall between any two.
 
-use kepler_chunks::replicator::{ActionId, Done, Input as Told, Sent as Came};
+use kepler_chunks::replicator::{ActionId, ActionOutcome, Input as Told, SendOutcome};
 use kepler_chunks::throttle::Pace;
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
@@ -26,7 +26,7 @@ pub(super) struct Mend {
     dots: Vec<Dot>,
     recovered: bool,
     /// By target.
-    sent: Vec<Option<Came>>,
+    sent: Vec<Option<SendOutcome>>,
 }
 
 impl Mend {
@@ -113,13 +113,13 @@ impl Node {
         mend.sent[target].get_or_insert_with(|| match reply {
             Some(Reply::Pushed { stored: true, held }) => {
                 room.witness.pushed += u64::from(!held);
-                Came::Stored(if held { 0 } else { CHUNK_BYTES })
+                SendOutcome::Stored(if held { 0 } else { CHUNK_BYTES })
             }
-            _ => Came::Failed,
+            _ => SendOutcome::Failed,
         });
         if let Some(sent) = mend.sent.iter().copied().collect() {
             self.healing.mends.remove(&id);
-            self.healing.machine.handle(now, Told::Done { id, done: Done::Mended(sent) });
+            self.healing.machine.handle(now, Told::Done { id, done: ActionOutcome::Mended(sent) });
         }
     }
 }

@@ -11,7 +11,7 @@ use kepler_records::procedure::{Call, CallError, Composition, ErrorKind, Failure
 use kepler_types::attributes::Attributes;
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::name::Name;
-use kepler_types::record::Encoded;
+use kepler_types::record::EncodedRecord;
 use kepler_types::version::{Moved, Version, head};
 
 use super::Host;
@@ -124,7 +124,7 @@ impl<P: Process> Run<P> {
             Call::Reinstate(name, entry, precondition) => {
                 let mut attributes = Attributes::default();
                 Label::write(Some(&entry.label()), &mut attributes).expect("a label is small");
-                self.write(name, Encoded { attributes, ..Encoded::default() }, precondition, None)
+                self.write(name, EncodedRecord { attributes, ..EncodedRecord::default() }, precondition, None)
             }
             Call::Sync | Call::Chain(..) => Ask::List { name: name_of(0) },
             Call::Read(name) | Call::Get(name) => Ask::Get { name, copied: true },
@@ -136,7 +136,12 @@ impl<P: Process> Run<P> {
             }
             Call::Compose(composition) => {
                 let Composition { name, attributes, precondition, moved, .. } = *composition;
-                self.write(name, Encoded { attributes, ..Encoded::default() }, precondition, moved)
+                self.write(
+                    name,
+                    EncodedRecord { attributes, ..EncodedRecord::default() },
+                    precondition,
+                    moved,
+                )
             }
         };
         self.procedures.last += 1;
@@ -218,7 +223,7 @@ impl<P: Process> Run<P> {
     fn write(
         &mut self,
         name: Name,
-        encoded: Encoded,
+        encoded: EncodedRecord,
         precondition: Precondition,
         moved: Option<Moved>,
     ) -> Ask {

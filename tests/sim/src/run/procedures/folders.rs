@@ -12,15 +12,15 @@ use std::rc::Rc;
 use std::time::Duration;
 
 use kepler_catalog::command::{Consistency, Precondition};
-use kepler_records::folder::begin::{Begin, Begun};
+use kepler_records::folder::begin::{Begin, BeginOutcome};
 use kepler_records::folder::job::{Event, Job};
-use kepler_records::folder::takeover::{Abandoned, Surroundings, Takeover};
-use kepler_records::folder::{Existing, FolderWork, JobRecord};
+use kepler_records::folder::takeover::{Surroundings, Takeover, TakeoverAction};
+use kepler_records::folder::{FolderWork, JobRecord, OverwritePolicy};
 use kepler_records::procedure::{Call, Reply};
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::record;
-use kepler_types::record::{Encoded, Stored};
+use kepler_types::record::{EncodedRecord, StoredRecord};
 use kepler_types::time::Instant;
 use kepler_types::version::{Dot, Version};
 
@@ -127,8 +127,11 @@ impl<P: Process> Run<P> {
 
     /// Deletes a file, writes it, or does one after the other.
     fn change_file(&mut self, within: Duration, name: Name, deletes: bool, writes: bool) {
-        let put =
-            Call::Put { name: name.clone(), encoded: Encoded::default(), precondition: Precondition::None };
+        let put = Call::Put {
+            name: name.clone(),
+            encoded: EncodedRecord::default(),
+            precondition: Precondition::None,
+        };
         self.on_any_node(within, move |run, host| {
             let first = if deletes { Call::delete(name) } else { Call::Backoff(Duration::ZERO) };
             run.perform(host, first, move |run, _| {
@@ -145,7 +148,8 @@ impl<P: Process> Run<P> {
             let random = &mut self.procedures.random;
             let source = usize::from(random.u8(..4) == 0);
             let (from, to) = (folders[source].clone(), folders[1 - source].clone());
-            let existing = [Existing::Keep, Existing::Overwrite, Existing::Clear][random.usize(..3)];
+            let existing = [OverwritePolicy::Keep, OverwritePolicy::Overwrite, OverwritePolicy::Clear]
+                [random.usize(..3)];
             let work = match random.u8(..8) {
                 0 => FolderWork::Delete(from),
                 1 => FolderWork::Copy { from, to, existing },
@@ -172,7 +176,7 @@ impl<P: Process> Run<P> {
         self.procedures.folders.jobs.insert(name.clone(), request);
         self.procedures.folders.running.insert((host, name.clone()));
         self.drive(host, begin.attempt(), move |run, begun| {
-            let Ok(Begun::Owned(job)) = begun else {
+            let Ok(BeginOutcome::Owned(job)) = begun else {
                 run.procedures.folders.running.remove(&(host, name));
                 return;
             };
@@ -263,15 +267,17 @@ impl<P: Process> Run<P> {
             else {
                 continue;
             };
-            let jobs =
-                heads.iter().map(|head| Stored::decode(head, self.body(head)).expect("a job")).collect();
+            let jobs = heads
+                .iter()
+                .map(|head| StoredRecord::decode(head, self.body(head)).expect("a job"))
+                .collect();
             let mut takeover = self.procedures.folders.takeovers.remove(&host).unwrap_or(Takeover::new(id));
             let abandoned = takeover.abandoned(self.now(), jobs, &Around(self, host));
             self.procedures.folders.takeovers.insert(host, takeover);
             for abandoned in abandoned {
                 match abandoned {
-                    Abandoned::Discard(call) => self.perform(host, call, |_, _| {}),
-                    Abandoned::Resume(stored) => {
+                    TakeoverAction::Discard(call) => self.perform(host, call, |_, _| {}),
+                    TakeoverAction::Resume(stored) => {
                         let job = Job::take_over(*stored, id, self.now()).expect("it was stored before");
                         self.procedures.folders.running.insert((host, job.name().clone()));
                         self.pump_job(host, job.name().clone(), &Rc::new(RefCell::new(Some(job))));

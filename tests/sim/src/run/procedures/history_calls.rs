@@ -9,7 +9,7 @@ use kepler_records::history::object_version::{Chain, Versioning, Write};
 use kepler_records::history::timeline::{PastQuery, Query, Timeline};
 use kepler_records::procedure::Reply;
 use kepler_types::name::Name;
-use kepler_types::record::{self, Stored};
+use kepler_types::record::{self, StoredRecord};
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
 
@@ -57,7 +57,7 @@ impl<P: Process> Run<P> {
             unreachable!("a listing gives a page")
         };
         let states =
-            heads.iter().map(|head| Stored::<VersionState>::decode(head, Vec::new()).expect("a state"));
+            heads.iter().map(|head| StoredRecord::<VersionState>::decode(head, Vec::new()).expect("a state"));
         let removed: Vec<Dot> =
             states.filter(|state| state.value.removed.is_some()).map(|state| state.key.identity).collect();
         let mut writes = Vec::new();

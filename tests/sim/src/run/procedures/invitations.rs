@@ -19,7 +19,7 @@ use kepler_types::invitation::Secret;
 use kepler_types::invitation::ledger::{Entry, NameUse};
 use kepler_types::invitation::message::Request;
 use kepler_types::key_records::SignIn;
-use kepler_types::record::{self, Stored};
+use kepler_types::record::{self, StoredRecord};
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Version, head};
 
@@ -127,8 +127,8 @@ impl<P: Process> Run<P> {
     }
 
     fn note_binding(&mut self, link: &Version) {
-        let Stored { key, value, .. } =
-            Stored::<Key>::decode(&self.described(link), Vec::new()).expect("a link");
+        let StoredRecord { key, value, .. } =
+            StoredRecord::<Key>::decode(&self.described(link), Vec::new()).expect("a link");
         let file = value.targets.and_then(|targets| targets.values().next()?.parse().ok());
         self.used_up("J3", key.to_string(), file);
     }
@@ -152,7 +152,7 @@ impl<P: Process> Run<P> {
         self.on_any_node(Duration::ZERO, move |run, host| {
             run.perform(host, create, move |run, created| {
                 let Ok(Reply::Stored(version)) = created else { return };
-                let code = Stored { key: id, value, version, written_at: UnixMillis(0) };
+                let code = StoredRecord { key: id, value, version, written_at: UnixMillis(0) };
                 for (device, secs) in (0..).zip(WITHIN_SECS) {
                     let code = code.clone();
                     run.on_any_node(Duration::from_secs(secs), move |run, host| {
@@ -163,7 +163,7 @@ impl<P: Process> Run<P> {
         });
     }
 
-    fn sign_in(&mut self, host: Host, code: Stored<SignIn>, device: u8) {
+    fn sign_in(&mut self, host: Host, code: StoredRecord<SignIn>, device: u8) {
         let id = code.key.to_string();
         self.drive(host, spend_sign_in(code), move |run, has_key| {
             if let Ok(true) = has_key {

@@ -9,7 +9,7 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kepler_records::lock::update::{Edit, Edited, edit};
+use kepler_records::lock::update::{Edit, EditResult, edit};
 use kepler_records::lock::{Lock, top_of};
 use kepler_types::time::UnixMillis;
 
@@ -55,7 +55,7 @@ impl<P: Process> Run<P> {
         host: Host,
         top: &str,
         edits: Vec<Edit>,
-        then: impl Fn(&mut Self, Edited) + 'static,
+        then: impl Fn(&mut Self, EditResult) + 'static,
     ) {
         let update = edit(top.to_owned(), edits, self.world.wall(host.place));
         self.drive(host, update, move |run, results| {
@@ -63,7 +63,7 @@ impl<P: Process> Run<P> {
         });
     }
 
-    fn granted(&mut self, result: Edited) {
+    fn granted(&mut self, result: EditResult) {
         let Ok(Some(lock)) = result else { return };
         self.procedures.succeeded += 1;
         let is_rival =

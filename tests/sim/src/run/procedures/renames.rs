@@ -20,7 +20,7 @@ use kepler_records::history::timeline::Query;
 use kepler_records::procedure::{Call, Reply};
 use kepler_records::rename::{Rename, rename};
 use kepler_types::name::Name;
-use kepler_types::record::Encoded;
+use kepler_types::record::EncodedRecord;
 use kepler_types::version::Version;
 
 use super::Host;
@@ -45,7 +45,7 @@ impl<P: Process> Run<P> {
         let folder: Folder = self.procedures.last.to_string().parse().expect("digits make a name");
         let write = Call::Put {
             name: name_in(&folder, 0),
-            encoded: Encoded::default(),
+            encoded: EncodedRecord::default(),
             precondition: Precondition::None,
         };
         self.on_any_node(Duration::ZERO, move |run, host| {

@@ -28,7 +28,7 @@ use kepler_records::procedure::{Call, Reply};
 use kepler_types::access::Caller;
 use kepler_types::name::Name;
 use kepler_types::record;
-use kepler_types::record::Encoded;
+use kepler_types::record::EncodedRecord;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Version};
 
@@ -236,5 +236,5 @@ impl<P: Process> Run<P> {
 }
 
 fn write(name: &Name) -> Call {
-    Call::Put { name: name.clone(), encoded: Encoded::default(), precondition: Precondition::None }
+    Call::Put { name: name.clone(), encoded: EncodedRecord::default(), precondition: Precondition::None }
 }

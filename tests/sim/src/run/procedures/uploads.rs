@@ -12,13 +12,13 @@ use std::time::Duration;
 use kepler_api::Durability;
 use kepler_catalog::command::Precondition;
 use kepler_records::multipart::{
-    CompleteRequest, Completed, OpenUpload, UPLOAD_ATTRIBUTE, UploadId, UploadRecord, abort, clean_up,
+    CompleteRequest, CompletedUpload, OpenUpload, UPLOAD_ATTRIBUTE, UploadId, UploadRecord, abort, clean_up,
     complete,
 };
 use kepler_records::procedure::Call;
 use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
-use kepler_types::record::Encoded;
+use kepler_types::record::EncodedRecord;
 use kepler_types::version::Version;
 
 use super::Host;
@@ -52,7 +52,7 @@ impl<P: Process> Run<P> {
         let upload = UploadRecord { name, content_type: None, attributes, chunk_size: 1, receipt: None };
         let record = Call::put(&id, &upload, Precondition::None).expect("it is small");
         let marker = Call::put(&id, &OpenUpload, Precondition::None).expect("it is small");
-        let (encoded, precondition) = (Encoded::default(), Precondition::None);
+        let (encoded, precondition) = (EncodedRecord::default(), Precondition::None);
         let replaced = Call::Put { name: file_of(id), encoded, precondition };
         self.on_any_node(Duration::ZERO, move |run, host| {
             run.perform(host, replaced, move |run, replaced| {
@@ -78,8 +78,11 @@ impl<P: Process> Run<P> {
 
     /// Stores a part, and has some node clean up later.
     fn add_part(&mut self, host: Host, id: UploadId) {
-        let part =
-            Call::Put { name: id.part(1), encoded: Encoded::default(), precondition: Precondition::None };
+        let part = Call::Put {
+            name: id.part(1),
+            encoded: EncodedRecord::default(),
+            precondition: Precondition::None,
+        };
         self.answers(id);
         self.perform(host, part, |_, _| {});
         self.on_any_node(Duration::from_secs(10), move |run, host| run.clean_up_upload(host, id));
@@ -125,7 +128,7 @@ impl<P: Process> Run<P> {
             if result.is_ok() && before.aborted > 0 {
                 run.violated("U1", format!("upload {id} was completed after {before:?}"));
             }
-            let wrote = matches!(result, Ok(Completed { is_repeated: false, .. }));
+            let wrote = matches!(result, Ok(CompletedUpload { is_repeated: false, .. }));
             run.answers(id).completed += u32::from(result.is_ok());
             run.answers(id).unanswered_completions -= u32::from(!matches!(result, Err(Error::Call(_))));
             run.answers(id).written += u32::from(wrote);

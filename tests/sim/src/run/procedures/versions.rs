@@ -11,7 +11,7 @@ use kepler_catalog::command::Precondition;
 use kepler_records::history::object_version::{VersionId, Versioning, identity, removal};
 use kepler_records::procedure::{Call, Reply};
 use kepler_types::name::Name;
-use kepler_types::record::Encoded;
+use kepler_types::record::EncodedRecord;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Version, head};
 
@@ -44,8 +44,11 @@ impl<P: Process> Run<P> {
     }
 
     fn add_version(&mut self, host: Host, name: Name, mut versions: Vec<Dot>) {
-        let write =
-            Call::Put { name: name.clone(), encoded: Encoded::default(), precondition: Precondition::None };
+        let write = Call::Put {
+            name: name.clone(),
+            encoded: EncodedRecord::default(),
+            precondition: Precondition::None,
+        };
         self.perform(host, write, move |run, written| {
             let Ok(Reply::Stored(dot)) = written else { return };
             versions.push(dot);

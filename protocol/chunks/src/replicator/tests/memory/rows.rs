@@ -16,14 +16,14 @@ use kepler_types::version::Dot;
 
 use super::holding::{Holding, Need, Note, PAGE, Page, Surplus, digest_of};
 use super::message::{Holds, Item};
-use super::rules::{self, Claim, Facts, GcGrace, Kept, PROMISE, Reference};
+use super::rules::{self, Claim, Facts, GcGrace, KeepReason, PROMISE, Reference};
 use super::sums::PassScope;
-use super::{LastScrub, Scrubbed};
+use super::{LastScrub, ScrubReport};
 use crate::coding::stripe::Piece;
 
 /// Why passes need not read a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Settled {
+pub enum SettledState {
     /// It is in the sums, with this digest of its references.
     Counted(u64),
     /// It is in the queue of garbage.
@@ -57,7 +57,7 @@ pub struct Row {
     /// Whether it has a promise that is not known to have expired.
     pub promised: bool,
     /// `None` while it is pending.
-    pub settled: Option<Settled>,
+    pub settled: Option<SettledState>,
 }
 
 impl Row {
@@ -297,10 +297,10 @@ impl ChunkRows {
             }
         }
         for item in note.settled {
-            self.set_settled(&item.chunk, Some(Settled::Counted(item.references)));
+            self.set_settled(&item.chunk, Some(SettledState::Counted(item.references)));
         }
         for chunk in note.queued {
-            self.set_settled(&chunk, Some(Settled::Queued));
+            self.set_settled(&chunk, Some(SettledState::Queued));
         }
         for chunk in note.pending {
             self.set_settled(&chunk, None);
@@ -394,7 +394,7 @@ impl ChunkRows {
     ///
     /// # Errors
     /// Why the copy stays.
-    pub fn release(&mut self, judge: &Judge<'_>, claim: &Claim) -> Result<u64, Kept> {
+    pub fn release(&mut self, judge: &Judge<'_>, claim: &Claim) -> Result<u64, KeepReason> {
         let facts = self.facts(judge, &claim.chunk);
         rules::release(claim, &facts, judge.now, judge.breaker)?;
         Ok(self.mark(&claim.chunk))
@@ -453,7 +453,7 @@ impl ChunkRows {
 
     /// Carries out [`Action::Scrub`](super::Action::Scrub). `whole` verifies a file. The caller quarantines corrupt chunks
     /// with [`ChunkRows::set_aside`].
-    pub fn scrub(&mut self, restart: bool, limit: usize, whole: impl Fn(&ChunkId) -> bool) -> Scrubbed {
+    pub fn scrub(&mut self, restart: bool, limit: usize, whole: impl Fn(&ChunkId) -> bool) -> ScrubReport {
         let after = if restart { None } else { self.cursor };
         let rows = self.rows.range(after.unwrap_or(ChunkId::LEAST)..);
         let some: Vec<ChunkId> = rows
@@ -468,6 +468,6 @@ impl ChunkRows {
         self.scrub_ended = finished.then_some(self.before);
         self.cursor = if finished { None } else { some.last().copied() };
         let bad = some.iter().filter(|chunk| !whole(chunk)).copied().collect();
-        Scrubbed { checked: some.len() as u64, bad, untried: 0, finished }
+        ScrubReport { checked: some.len() as u64, bad, untried: 0, finished }
     }
 }

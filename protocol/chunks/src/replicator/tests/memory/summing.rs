@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kepler_types::chunk::ChunkId;
 use kepler_types::version::Dot;
 
-use super::{ChunkRows, Judge, Row, Settled};
+use super::{ChunkRows, Judge, Row, SettledState};
 use crate::replicator::holding::{Item, digest_of};
 use crate::replicator::rules::{self, Reference};
 use crate::replicator::sums::{Cuts, LeafSums, SAMPLED_FILES, Sums, leaf_of};
@@ -30,7 +30,7 @@ impl ChunkRows {
         let mut leaves: BTreeMap<u16, LeafSums> = BTreeMap::new();
         let mut counted = Vec::new();
         for (chunk, row) in &self.rows {
-            if let Some(Settled::Counted(references)) = row.settled {
+            if let Some(SettledState::Counted(references)) = row.settled {
                 leaves.entry(leaf_of(chunk.key())).or_default().add(
                     cuts,
                     &Item { chunk: *chunk, references },
@@ -41,7 +41,7 @@ impl ChunkRows {
         }
         counted.retain(|chunk| Some(*chunk) > self.sampled);
         self.sampled = counted.get(SAMPLED_FILES - 1).copied();
-        let queued = self.rows.values().filter(|row| row.settled == Some(Settled::Queued));
+        let queued = self.rows.values().filter(|row| row.settled == Some(SettledState::Queued));
         let first_queued = queued.filter_map(|row| row.unreferenced).min();
         Sums {
             ranges: leaves.values().flat_map(LeafSums::ranges).copied().collect(),
@@ -52,7 +52,7 @@ impl ChunkRows {
         }
     }
 
-    pub(super) fn set_settled(&mut self, chunk: &ChunkId, settled: Option<Settled>) {
+    pub(super) fn set_settled(&mut self, chunk: &ChunkId, settled: Option<SettledState>) {
         if let Some(row) = self.rows.get_mut(chunk) {
             row.settled = settled;
         }
@@ -67,8 +67,10 @@ impl ChunkRows {
         }
         let alive = row.alive(judge.worth);
         match (settled, row.unreferenced) {
-            (Settled::Counted(references), None) => digest_of(alive) == references,
-            (Settled::Queued, Some(since)) => alive.is_empty() && self.before < since + judge.gc_grace.ended,
+            (SettledState::Counted(references), None) => digest_of(alive) == references,
+            (SettledState::Queued, Some(since)) => {
+                alive.is_empty() && self.before < since + judge.gc_grace.ended
+            }
             _ => false,
         }
     }
