@@ -24,9 +24,9 @@ use kepler_http::body::Upload;
 use kepler_http::error::Failure;
 use kepler_http::guard::{self, Endpoints};
 use kepler_http::routes::{self, Resource};
-use kepler_http::{Asked, Config, Shared, access, set};
+use kepler_http::{AuthenticatedRequest, Config, ListenerState, access, set};
 use kepler_s3 as s3;
-use kepler_service::{Guarded, Services};
+use kepler_service::{GuardedServices, Services};
 use kepler_types::access::{CallerId, Right};
 use tokio::net::TcpListener;
 use tokio_util::sync::CancellationToken;
@@ -37,7 +37,7 @@ use warp::http::request::Parts;
 use warp::http::{Method, Request, StatusCode};
 use warp::reply::Response;
 
-use self::requests::{Connection, Measured};
+use self::requests::{Connection, MeasuredRequest};
 
 /// Serves `services` on `listener` until `stop`, then finishes what runs, within [`Limits::drain`](kepler_http::Limits::drain).
 ///
@@ -55,7 +55,7 @@ pub async fn serve(
     let config = Config { bound: Some(addr), https: services.https.served.clone(), ..config };
     let hosts = s3::Hosts::new(&config.s3_domains, &config.public_urls, &config.hosts, config.https.clone());
     let s3 = s3::Door::new(Arc::clone(&services), config.access.clone(), hosts);
-    let shared = Arc::new(Shared::new(config, services, metrics, stop));
+    let shared = Arc::new(ListenerState::new(config, services, metrics, stop));
     accept::run(listener, &Arc::new(Gateway { shared: Arc::clone(&shared), s3 })).await;
     if tokio::time::timeout(shared.config.limits.drain, shared.services.finish_writes()).await.is_err() {
         tracing::warn!("abandoning writes that did not finish before shutdown");
@@ -66,7 +66,7 @@ pub async fn serve(
 
 /// One listener's interfaces.
 struct Gateway {
-    shared: Arc<Shared>,
+    shared: Arc<ListenerState>,
     s3: s3::Door,
 }
 
@@ -80,7 +80,7 @@ async fn respond(
     let (mut head, body) = request.into_parts();
     applications::translate_probe(&mut head);
     let Some(measured) =
-        Measured::start(&gateway.shared.metrics.http, &connection, &head.method, head.uri.path())
+        MeasuredRequest::start(&gateway.shared.metrics.http, &connection, &head.method, head.uri.path())
     else {
         // The connection is being closed, and this dropped with it.
         return std::future::pending().await;
@@ -133,12 +133,19 @@ async fn answer(gateway: &Gateway, ends: Endpoints, mut head: Parts, body: Incom
         Ok(Some(_)) if dav::is_discovery(&head) => dav::discovery(),
         Ok(Some(caller)) => {
             Span::current().record("caller", field::display(&caller.id));
-            let services = Arc::new(Guarded::new(Arc::clone(&shared.services), caller.clone(), granted));
+            let services =
+                Arc::new(GuardedServices::new(Arc::clone(&shared.services), caller.clone(), granted));
             let is_stranger = !resource.is_some_and(Resource::is_public)
                 && caller.id == CallerId::Anyone
                 && !caller.may_all(Right::Read, "");
             let gone = CancellationToken::new();
-            let asked = Asked { shared: Arc::clone(shared), caller, services, resource, gone: gone.clone() };
+            let asked = AuthenticatedRequest {
+                shared: Arc::clone(shared),
+                caller,
+                services,
+                resource,
+                gone: gone.clone(),
+            };
             // Dropped with this future, which is when the answer is there or the connection is not.
             let _guard = gone.drop_guard();
             let response = if is_drive {

@@ -39,7 +39,7 @@ use kepler_replication::{Handles, catalog, replicator};
 use kepler_service as service;
 use kepler_service::Services;
 use kepler_store as store;
-use kepler_store::{Opened, Store};
+use kepler_store::{StartupInfo, Store};
 use kepler_types::identity::DatabaseId;
 use tokio::net::TcpListener;
 use tokio::signal::unix::Signal;
@@ -49,9 +49,9 @@ use tokio_util::sync::CancellationToken;
 use tracing::{info, warn};
 
 use self::accepted_keys::AcceptedKeys;
-use self::connect::{Connected, connect};
+use self::connect::{ConnectedNode, connect};
 use self::founding::ForeignClusters;
-use self::listening::Listening;
+use self::listening::BoundPorts;
 use self::secrets::Secrets;
 use self::seeds::Seeds;
 use crate::gateway;
@@ -100,7 +100,7 @@ impl Node {
         let id = config.node.id;
         kepler_base::machine::raise_open_files_limit();
         let seeds = Seeds::resolve(&config.network.seeds).await;
-        let before = Listening::load(&config.node.data_dir).await;
+        let before = BoundPorts::load(&config.node.data_dir).await;
         let advertised = connect::advertised(&config.network, &seeds.addresses(), before.as_ref()).await?;
         let listen = |what: &str, port: u16| {
             let bound = kepler_base::listen::tcp((config.network.http_bind, port).into())
@@ -122,7 +122,7 @@ impl Node {
         let tasks = Tasks::new(limits.patience);
         let connected =
             connect(&config, disk, seeds.addresses(), advertised, http_port, replicator.clone(), tasks)?;
-        let Connected { handles, gossip_events, inbound, transfer_port, .. } = connected;
+        let ConnectedNode { handles, gossip_events, inbound, transfer_port, .. } = connected;
         let tasks = &handles.tasks;
 
         let (driver, catalog) = catalog::Driver::open(replica, &handles, connected.roster_status)
@@ -194,7 +194,7 @@ impl Node {
 
         let gossip_port = handles.gossip.local_addr().port();
         let listening =
-            Listening { http_port, s3_port, gossip_port, transfer_port, address: Some(advertised) };
+            BoundPorts { http_port, s3_port, gossip_port, transfer_port, address: Some(advertised) };
         listening.save(&config.node.data_dir).await?;
         info!(node = %id, founds, http_port, gossip_port, transfer_port, "started");
         if !config.network.http_bind.is_loopback()
@@ -297,7 +297,7 @@ async fn in_time(stopping: impl Future, late: &str) {
 /// An open data directory.
 struct Disk {
     store: Store,
-    opened: Opened,
+    opened: StartupInfo,
     /// Members of the last time.
     remembered: Vec<Arc<Record>>,
     /// Bytes that this node offers.

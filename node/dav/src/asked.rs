@@ -11,7 +11,7 @@ use warp::http::uri::Authority;
 use warp::http::{Method, StatusCode, Uri};
 
 use crate::conditions;
-use crate::tree::{Found, Tree};
+use crate::tree::{StoreItem, Tree};
 
 /// How long a body must be that comes without `Content-Length`, where the client says so in a way of its own. The library would look
 /// only once the file is stored, so it does not get to see that.
@@ -45,7 +45,7 @@ pub(crate) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
     let from = place(head.uri.path()).ok_or(StatusCode::BAD_REQUEST)?;
     conditions::check(&mut head.headers)?;
     if conditions::has_date(&head.headers)
-        && let Some(Found::File(version)) = look(tree, &from, head.uri.path()).await?
+        && let Some(StoreItem::File(version)) = look(tree, &from, head.uri.path()).await?
         && tree.caller.may(Right::Read, &version.name)
     {
         conditions::evaluate(&mut head.headers, &version)?;
@@ -72,7 +72,7 @@ pub(crate) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
         }
         let source = look(tree, &from, head.uri.path()).await?;
         let there = look(tree, &to, path.as_str()).await?;
-        let replaces_folder = source.is_some() && matches!(there, Some(Found::Folder(_))) && !tree.keeps;
+        let replaces_folder = source.is_some() && matches!(there, Some(StoreItem::Folder(_))) && !tree.keeps;
         look_before(tree, (&from, source), (&to, there), moves)?;
         if replaces_folder {
             check_deletable(tree, &to).await?;
@@ -83,7 +83,7 @@ pub(crate) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
     }
     // The library would delete what the caller may, and then say that it may not.
     if head.method == Method::DELETE
-        && let Some(Found::Folder(_)) = look(tree, &from, head.uri.path()).await?
+        && let Some(StoreItem::Folder(_)) = look(tree, &from, head.uri.path()).await?
     {
         check_deletable(tree, &from).await?;
     }
@@ -107,7 +107,7 @@ async fn check_deletable(tree: &Tree, path: &str) -> Result<(), StatusCode> {
 }
 
 /// What is at a place, as the library finds it by this address.
-async fn look(tree: &Tree, place: &str, address: &str) -> Result<Option<Found>, StatusCode> {
+async fn look(tree: &Tree, place: &str, address: &str) -> Result<Option<StoreItem>, StatusCode> {
     match tree.find(place, address.ends_with('/')).await {
         Ok(found) => Ok(Some(found)),
         Err(FsError::NotFound) => Ok(None),
@@ -120,20 +120,20 @@ async fn look(tree: &Tree, place: &str, address: &str) -> Result<Option<Found>, 
 /// another is left to a folder job, which recognizes retries.
 fn look_before(
     tree: &mut Tree,
-    (from, source): (&str, Option<Found>),
-    (to, there): (&str, Option<Found>),
+    (from, source): (&str, Option<StoreItem>),
+    (to, there): (&str, Option<StoreItem>),
     moves: bool,
 ) -> Result<(), StatusCode> {
-    if matches!((&source, &there), (Some(Found::File(_)), Some(Found::File(_)))) {
+    if matches!((&source, &there), (Some(StoreItem::File(_)), Some(StoreItem::File(_)))) {
         tree.replaced = Some(to.to_owned());
         return Ok(());
     }
-    let may = |right, path: &str, found: &Option<Found>| match found {
-        Some(Found::Folder(_)) => tree.caller.may_all(right, &format!("{path}/")),
+    let may = |right, path: &str, found: &Option<StoreItem>| match found {
+        Some(StoreItem::Folder(_)) => tree.caller.may_all(right, &format!("{path}/")),
         _ => path.parse().is_ok_and(|name| tree.caller.may(right, &name)),
     };
     // What comes in place of a folder, or as one, goes where all of that is.
-    let place = if matches!(source, Some(Found::Folder(_))) { &source } else { &there };
+    let place = if matches!(source, Some(StoreItem::Folder(_))) { &source } else { &there };
     let may_all = may(Right::Read, from, &source)
         && may(Right::Write, to, place)
         && (!moves || may(Right::Write, from, &source));
@@ -141,7 +141,8 @@ fn look_before(
     if source.is_some() && !may_all {
         return Err(StatusCode::FORBIDDEN);
     }
-    tree.clears = moves && matches!((&source, &there), (Some(Found::Folder(_)), Some(Found::Folder(_))));
+    tree.clears =
+        moves && matches!((&source, &there), (Some(StoreItem::Folder(_)), Some(StoreItem::Folder(_))));
     let deletes_first = source.is_some() && there.is_some() && !tree.clears;
     tree.replaced = (!deletes_first).then(|| to.to_owned());
     Ok(())

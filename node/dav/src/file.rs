@@ -30,7 +30,7 @@ const WINDOW: u64 = 8 << 20;
 const WAITING: usize = 4;
 
 /// A file that is read.
-pub(crate) struct Reading {
+pub(crate) struct FileReader {
     file: OpenFile,
     at: u64,
     coming: Option<ByteStream>,
@@ -38,7 +38,7 @@ pub(crate) struct Reading {
     rest: Bytes,
 }
 
-impl Reading {
+impl FileReader {
     pub fn new(file: OpenFile) -> Self {
         Self { file, at: 0, coming: None, rest: Bytes::new() }
     }
@@ -48,13 +48,13 @@ impl Reading {
     }
 }
 
-impl fmt::Debug for Reading {
+impl fmt::Debug for FileReader {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{} at {}", self.file.version.name, self.at)
     }
 }
 
-impl DavFile for Reading {
+impl DavFile for FileReader {
     fn metadata(&mut self) -> FsFuture<'_, Box<dyn DavMetaData>> {
         let metadata = Metadata::of(&self.file.version);
         std::future::ready(Ok(Box::new(metadata) as Box<dyn DavMetaData>)).boxed()
@@ -103,10 +103,10 @@ impl DavFile for Reading {
 }
 
 /// Bytes on their way into the store, and what becomes of them. Without the word that they were all, nothing is stored.
-type Going = (mpsc::Sender<Option<Bytes>>, JoinHandle<Result<Receipt, WriteError>>);
+type BodyUpload = (mpsc::Sender<Option<Bytes>>, JoinHandle<Result<Receipt, WriteError>>);
 
 /// A file that is written: it is there once all of it has come.
-pub(crate) struct Writing {
+pub(crate) struct FileWriter {
     tree: Tree,
     name: Name,
     base: Option<Version>,
@@ -116,11 +116,11 @@ pub(crate) struct Writing {
     into: Option<u64>,
     /// It must not be there.
     is_new: bool,
-    going: Option<Going>,
+    going: Option<BodyUpload>,
     done: Option<Metadata>,
 }
 
-impl Writing {
+impl FileWriter {
     pub fn new(tree: Tree, name: Name, base: Option<Version>, options: &OpenOptions) -> Self {
         let size = base.as_ref().and_then(|base| base.content.as_ref()).map(|content| content.size);
         let into = size.map(|size| if options.append { size } else { 0 }).filter(|_| !options.truncate);
@@ -161,7 +161,7 @@ impl Writing {
     }
 
     /// Begins to write, unless that has begun.
-    fn begin(&mut self) -> FsResult<&mut Going> {
+    fn begin(&mut self) -> FsResult<&mut BodyUpload> {
         if self.going.is_none() {
             let (sender, receiver) = mpsc::channel(WAITING);
             let body = stream::try_unfold(receiver, |mut receiver| async move {
@@ -210,13 +210,13 @@ impl Writing {
     }
 }
 
-impl fmt::Debug for Writing {
+impl fmt::Debug for FileWriter {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}", self.name)
     }
 }
 
-impl DavFile for Writing {
+impl DavFile for FileWriter {
     fn metadata(&mut self) -> FsFuture<'_, Box<dyn DavMetaData>> {
         let done = self.done.clone().ok_or(FsError::NotImplemented);
         std::future::ready(done.map(|done| Box::new(done) as Box<dyn DavMetaData>)).boxed()

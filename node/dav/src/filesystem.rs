@@ -17,10 +17,10 @@ use kepler_types::name::Name;
 use warp::http::StatusCode;
 
 use crate::entry::Property;
-use crate::file::{Reading, Writing};
+use crate::file::{FileReader, FileWriter};
 use crate::mtime;
 use crate::tree::space::DriveSpace;
-use crate::tree::{Found, Tree, folder, parsed, text};
+use crate::tree::{StoreItem, Tree, folder, parsed, text};
 
 impl DavFileSystem for Tree {
     fn open<'a>(&'a self, path: &'a DavPath, options: OpenOptions) -> FsFuture<'a, Box<dyn DavFile>> {
@@ -31,14 +31,14 @@ impl DavFileSystem for Tree {
                 let file =
                     self.services.open(&name, None).await.map_err(|error| self.trouble.unread(error))?;
                 self.note_read(file.consistency);
-                return Ok(Box::new(Reading::new(file)) as Box<dyn DavFile>);
+                return Ok(Box::new(FileReader::new(file)) as Box<dyn DavFile>);
             }
             if path.is_collection() {
                 return Err(FsError::Forbidden);
             }
             let base = match self.find(&text, false).await {
-                Ok(Found::File(version)) => Some(version),
-                Ok(Found::Folder(_)) => return Err(FsError::Forbidden),
+                Ok(StoreItem::File(version)) => Some(version),
+                Ok(StoreItem::Folder(_)) => return Err(FsError::Forbidden),
                 Err(FsError::NotFound) => None,
                 Err(error) => return Err(error),
             };
@@ -49,7 +49,7 @@ impl DavFileSystem for Tree {
                 Some(_) => {}
             }
             let is_new = base.is_none();
-            let mut file = Writing::new(self.clone(), name, base, &options);
+            let mut file = FileWriter::new(self.clone(), name, base, &options);
             if is_new && !options.truncate && options.size.is_none() {
                 // Whoever locks what is not there gets an empty file, and writes nothing to it.
                 match file.flush().await {
@@ -136,7 +136,7 @@ impl DavFileSystem for Tree {
         async move {
             let wants_folder = from.is_collection();
             let (from, to) = (text(from)?, text(to)?);
-            let Found::File(version) = self.find(&from, wants_folder).await? else {
+            let StoreItem::File(version) = self.find(&from, wants_folder).await? else {
                 return self.move_folder(&from, &to).await;
             };
             let (from, to) = (parsed(&from)?, parsed(&to)?);

@@ -35,12 +35,12 @@ use futures::future::BoxFuture;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use http_body_util::StreamBody;
 use hyper::body::{Frame, Incoming};
-use kepler_http::Asked;
+use kepler_http::AuthenticatedRequest;
 use kepler_http::body::{PIECE, Upload};
 use kepler_http::error::Failure;
 use kepler_http::files::KEPLER_CONSISTENCY;
 use kepler_http::routes::DRIVE;
-use kepler_service::{Body, Freshness, Guarded, ReadError, WriteError};
+use kepler_service::{Body, Freshness, GuardedServices, ReadError, WriteError};
 use kepler_types::access::Caller;
 use parking_lot::Mutex;
 use sync_wrapper::SyncWrapper;
@@ -71,13 +71,13 @@ pub fn discovery() -> Response {
 }
 
 /// Answers a request.
-pub fn respond(asked: Asked, head: Parts, body: Incoming) -> BoxFuture<'static, Response> {
+pub fn respond(asked: AuthenticatedRequest, head: Parts, body: Incoming) -> BoxFuture<'static, Response> {
     Box::pin(receive(asked, head, body))
 }
 
 /// Takes a request's body, which is a file or a small XML document.
-async fn receive(asked: Asked, mut head: Parts, body: Incoming) -> Response {
-    let Asked { shared, caller, services, gone, .. } = asked;
+async fn receive(asked: AuthenticatedRequest, mut head: Parts, body: Incoming) -> Response {
+    let AuthenticatedRequest { shared, caller, services, gone, .. } = asked;
     let writes = matches!(head.method, Method::PUT | Method::PATCH);
     let slot = match writes.then(|| shared.upload_slot()).transpose() {
         Ok(slot) => slot,
@@ -105,7 +105,7 @@ async fn receive(asked: Asked, mut head: Parts, body: Incoming) -> Response {
 
 /// Answers a `PUT` or `PATCH`.
 async fn store(
-    services: Arc<Guarded>,
+    services: Arc<GuardedServices>,
     caller: &Caller,
     head: Parts,
     body: Body,
@@ -118,7 +118,7 @@ async fn store(
 
 /// Hands a request to the library.
 async fn answer(
-    services: Arc<Guarded>,
+    services: Arc<GuardedServices>,
     caller: &Caller,
     head: Parts,
     body: Body,

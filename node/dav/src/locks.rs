@@ -18,7 +18,7 @@ use parking_lot::Mutex;
 use warp::http::StatusCode;
 use xmltree::{Element, Namespace};
 
-use crate::tree::{Found, Tree, text};
+use crate::tree::{StoreItem, Tree, text};
 
 /// The longest that a lock stands before it is asked for again.
 const LONGEST: Duration = Duration::from_secs(3600);
@@ -99,8 +99,8 @@ impl LockedPaths {
         }
         Ok(blocking(match (self.tree.find(&text, path.is_collection()).await, removes) {
             (Ok(_), false) => Scope::Content,
-            (Ok(Found::File(_)), true) | (Err(FsError::NotFound), false) => Scope::Entry,
-            (Ok(Found::Folder(_)) | Err(FsError::NotFound), true) => Scope::Tree,
+            (Ok(StoreItem::File(_)), true) | (Err(FsError::NotFound), false) => Scope::Entry,
+            (Ok(StoreItem::Folder(_)) | Err(FsError::NotFound), true) => Scope::Tree,
             (Err(error), _) => return Err(error),
         }))
     }

@@ -16,8 +16,8 @@ use kepler_records::history::object_version::is_copy;
 use kepler_records::lock;
 use kepler_records::lock::Scope;
 use kepler_service::{
-    Description, Freshness, Guarded, ListQuery, Listed, Page, Piece, ReadError, Source, Submitted,
-    WriteError, WriteRequest,
+    Description, Freshness, GuardedServices, ListQuery, LiveName, Page, Piece, ReadError, Source,
+    SubmittedLocks, WriteError, WriteRequest,
 };
 use kepler_types::access::{Caller, Right};
 use kepler_types::attributes::Attributes;
@@ -41,13 +41,13 @@ const LIST_ATTEMPTS: usize = 3;
 const AT_ONCE: usize = 16;
 
 /// What is at a path.
-pub(crate) enum Found {
+pub(crate) enum StoreItem {
     File(Version),
     /// With its marker, unless there is only something in it.
     Folder(Option<Version>),
 }
 
-impl Found {
+impl StoreItem {
     /// What is written down of it, if anything is.
     pub const fn version(&self) -> Option<&Version> {
         match self {
@@ -71,7 +71,7 @@ impl Found {
 /// The files as one caller may use them, for one request.
 #[derive(Clone)]
 pub(crate) struct Tree {
-    pub services: Arc<Guarded>,
+    pub services: Arc<GuardedServices>,
     pub caller: Caller,
     pub trouble: Trouble,
     /// What the request is about.
@@ -87,7 +87,7 @@ pub(crate) struct Tree {
     /// The request moves a folder onto another, which it replaces.
     pub clears: bool,
     /// The locks that the request may use.
-    pub submitted: Submitted,
+    pub submitted: SubmittedLocks,
     /// The request uploads a file, so locks are checked again once its bytes have arrived.
     pub uploads: bool,
     /// The modification time that the request sets.
@@ -119,8 +119,8 @@ pub(crate) fn folder(text: &str) -> FsResult<Name> {
 }
 
 impl Tree {
-    pub fn new(services: Arc<Guarded>, caller: Caller, trouble: Trouble) -> Self {
-        let submitted = Submitted { holder: caller.id.to_string(), tokens: String::new() };
+    pub fn new(services: Arc<GuardedServices>, caller: Caller, trouble: Trouble) -> Self {
+        let submitted = SubmittedLocks { holder: caller.id.to_string(), tokens: String::new() };
         let (first, replaced, noted) = (Arc::default(), None, Arc::default());
         Self {
             services,
@@ -147,7 +147,7 @@ impl Tree {
     ///
     /// The folders that a key was given are there before their first use. So is every folder below one that it may only add to:
     /// it cannot make them, and photo apps sort by month.
-    pub async fn find(&self, path: &str, wants_folder: bool) -> FsResult<Found> {
+    pub async fn find(&self, path: &str, wants_folder: bool) -> FsResult<StoreItem> {
         match self.find_stored(path, wants_folder).await {
             Err(FsError::NotFound) => {}
             found => return found,
@@ -155,29 +155,29 @@ impl Tree {
         let folder = format!("{path}/");
         let is_given = wants_folder && self.caller.adds_blindly(&folder)
             || self.services.implies_folder(&folder).await.map_err(|error| self.trouble.unread(error))?;
-        is_given.then_some(Found::Folder(None)).ok_or(FsError::NotFound)
+        is_given.then_some(StoreItem::Folder(None)).ok_or(FsError::NotFound)
     }
 
     /// The same without the folders that only a key's permissions imply.
-    pub async fn find_stored(&self, path: &str, wants_folder: bool) -> FsResult<Found> {
+    pub async fn find_stored(&self, path: &str, wants_folder: bool) -> FsResult<StoreItem> {
         if path.is_empty() {
-            return Ok(Found::Folder(None));
+            return Ok(StoreItem::Folder(None));
         }
         let file = parsed(path)?;
         if !wants_folder && let Some(file) = self.head(&file).await? {
-            return Ok(Found::File(file));
+            return Ok(StoreItem::File(file));
         }
         let folder = folder(path)?;
         if let Some(marker) = self.head(&folder).await? {
-            return Ok(Found::Folder(Some(marker)));
+            return Ok(StoreItem::Folder(Some(marker)));
         }
         let query = ListQuery { prefix: folder.to_string(), delimiter: None, after: None, limit: 1 };
         let (page, _) = self.services.list(query).await.map_err(|error| self.trouble.unread(error))?;
         if !page.files.is_empty() {
-            return Ok(Found::Folder(None));
+            return Ok(StoreItem::Folder(None));
         }
         let file = if wants_folder { self.head(&file).await? } else { None };
-        file.map(Found::File).ok_or(FsError::NotFound)
+        file.map(StoreItem::File).ok_or(FsError::NotFound)
     }
 
     async fn head(&self, name: &Name) -> FsResult<Option<Version>> {
@@ -206,12 +206,14 @@ impl Tree {
                 Ok(name) => self.head(&name).await?,
                 Err(_) => None,
             };
-            Ok((path, Found::Folder(marker)))
+            Ok((path, StoreItem::Folder(marker)))
         });
         let folders: Vec<_> = folders.buffered(AT_ONCE).try_collect().await?;
         // The folder's own marker is no entry of it.
-        let files =
-            page.files.into_iter().map(|Listed { head, .. }| (head.name.to_string(), Found::File(head)));
+        let files = page
+            .files
+            .into_iter()
+            .map(|LiveName { head, .. }| (head.name.to_string(), StoreItem::File(head)));
         let (mut entries, mut noted) = (Vec::new(), BTreeMap::new());
         for (path, found) in files.filter(|(path, _)| path != prefix).chain(folders) {
             let name = path[prefix.len()..].trim_end_matches('/').to_owned();
@@ -242,7 +244,7 @@ impl Tree {
         loop {
             let query = ListQuery { prefix: prefix.clone(), delimiter: None, after, limit: PAGE };
             let (page, _) = self.services.list(query).await?;
-            for Listed { head, conflicts } in
+            for LiveName { head, conflicts } in
                 page.files.iter().filter(|listed| listed.head.name.as_str() != prefix)
             {
                 let Ok(name) = format!("{ours}{}", &head.name.as_str()[other.len()..]).parse() else {
@@ -275,8 +277,8 @@ impl Tree {
     pub async fn demand_parent(&self, path: &str) -> FsResult<()> {
         let parent = path.rsplit_once('/').map_or("", |(parent, _)| parent);
         match self.find(parent, true).await? {
-            Found::Folder(_) => Ok(()),
-            Found::File(_) => Err(FsError::NotFound),
+            StoreItem::Folder(_) => Ok(()),
+            StoreItem::File(_) => Err(FsError::NotFound),
         }
     }
 
@@ -329,14 +331,14 @@ impl Tree {
     }
 
     /// What is at a path, for who may read it: to write a name is not to see it.
-    pub async fn see(&self, path: &DavPath) -> FsResult<Found> {
+    pub async fn see(&self, path: &DavPath) -> FsResult<StoreItem> {
         let text = text(path)?;
         let found = self.find(&text, path.is_collection()).await?;
-        let is_hidden = matches!(found, Found::File(_)) && !self.caller.may(Right::Read, &parsed(&text)?);
+        let is_hidden = matches!(found, StoreItem::File(_)) && !self.caller.may(Right::Read, &parsed(&text)?);
         if is_hidden {
             return Err(FsError::NotFound);
         }
-        if let Found::File(version) = &found {
+        if let StoreItem::File(version) = &found {
             self.first.lock().get_or_insert_with(|| (text, version.dot));
         }
         Ok(found)
@@ -354,7 +356,7 @@ impl Tree {
     }
 
     /// Stores the clients' own properties of what is at a path, and the modification time if the request sets one.
-    pub async fn keep(&self, found: Found, path: &str, kept: &[Property]) -> FsResult<()> {
+    pub async fn keep(&self, found: StoreItem, path: &str, kept: &[Property]) -> FsResult<()> {
         let mut description = found.version().map(unchanged).transpose()?.unwrap_or_default();
         let before = description.attributes.clone();
         let attributes = &mut description.attributes;
@@ -366,11 +368,13 @@ impl Tree {
             set_mtime(attributes, mtime)?;
         }
         match found {
-            Found::File(version) if *attributes == before && self.caller.may(Right::Write, &version.name) => {
+            StoreItem::File(version)
+                if *attributes == before && self.caller.may(Right::Write, &version.name) =>
+            {
                 Ok(())
             }
-            Found::File(version) => self.describe(version, description).await,
-            Found::Folder(marker) => {
+            StoreItem::File(version) => self.describe(version, description).await,
+            StoreItem::Folder(marker) => {
                 let precondition =
                     marker.map_or(Precondition::Absent, |marker| Precondition::Head(marker.dot));
                 let made =

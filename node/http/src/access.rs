@@ -23,7 +23,7 @@ use crate::error::Failure;
 use crate::guard::Arrival;
 use crate::routes::{Resource, is_drive};
 use crate::ticket::{Subject, Tickets};
-use crate::{Shared, url};
+use crate::{ListenerState, url};
 
 /// The access settings. All other permissions come from keys.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
@@ -113,7 +113,7 @@ impl Default for AccessControl {
 }
 
 /// What a request presents to identify its sender.
-enum Presented {
+enum PresentedCredentials {
     /// A valid API token.
     Token,
     /// No credentials, or a valid ticket of `root`; the caller needs no further check.
@@ -135,22 +135,22 @@ pub async fn identify(
     head: &Parts,
     resource: Option<Resource>,
     arrival: Arrival,
-    shared: &Shared,
+    shared: &ListenerState,
 ) -> Result<Caller, Failure> {
     if resource.is_some_and(Resource::is_public) {
         return Ok(nobody());
     }
     let keys = &*shared.services.keys;
     let presented = classify(head, arrival, &shared.config.access.0.read())?;
-    let proved = matches!(presented, Presented::Token | Presented::Key(..));
+    let proved = matches!(presented, PresentedCredentials::Token | PresentedCredentials::Key(..));
     let caller = match presented {
-        Presented::Token => Caller::root(),
-        Presented::Open(caller) => caller,
-        Presented::Key(id, secret) => by_key(keys, &id, &secret).await?,
-        Presented::Ticket(id, subject) => {
+        PresentedCredentials::Token => Caller::root(),
+        PresentedCredentials::Open(caller) => caller,
+        PresentedCredentials::Key(id, secret) => by_key(keys, &id, &secret).await?,
+        PresentedCredentials::Ticket(id, subject) => {
             keys.caller(&id).await?.and_then(|holder| narrowed(holder, &subject)).ok_or_else(expired)?
         }
-        Presented::Nothing => {
+        PresentedCredentials::Nothing => {
             let grants = keys.public().await?;
             if grants.is_empty() {
                 return Err(unauthorized("this call needs the header Authorization: Bearer TOKEN"));
@@ -197,7 +197,7 @@ async fn by_key(keys: &Keys, id: &KeyId, secret: &str) -> Result<Caller, Failure
     })
 }
 
-fn classify(head: &Parts, arrival: Arrival, state: &State) -> Result<Presented, Failure> {
+fn classify(head: &Parts, arrival: Arrival, state: &State) -> Result<PresentedCredentials, Failure> {
     let access = &state.access;
     let mut authorizations = head.headers.get_all(header::AUTHORIZATION).iter();
     if let Some(first) = authorizations.next() {
@@ -206,7 +206,7 @@ fn classify(head: &Parts, arrival: Arrival, state: &State) -> Result<Presented, 
             if authorizations.next().is_none() { presented(head, first.as_bytes()) } else { None };
         let presented = presented.as_deref();
         if let Some((id, secret)) = presented.and_then(key) {
-            return Ok(Presented::Key(id, secret));
+            return Ok(PresentedCredentials::Key(id, secret));
         }
         let of_root = |token: &[u8]| {
             let secret = token.strip_prefix(ROOT.as_bytes()).and_then(|rest| rest.strip_prefix(b"."));
@@ -218,12 +218,12 @@ fn classify(head: &Parts, arrival: Arrival, state: &State) -> Result<Presented, 
                 true => "the token is wrong: WebDAV takes a key's id and secret, not a user's password",
                 false => "the token is wrong",
             };
-            return if accepted { Ok(Presented::Token) } else { Err(invalid(why)) };
+            return if accepted { Ok(PresentedCredentials::Token) } else { Err(invalid(why)) };
         }
     }
     let reads = is_read(head);
     if arrival.is_known_host && access.is_open() {
-        return Ok(Presented::Open(Caller::root()));
+        return Ok(PresentedCredentials::Open(Caller::root()));
     }
     let ticket = presented_ticket(head).filter(|_| reads);
     // Anonymous clients may not read history, so a ticket for a version counts even where every file is public.
@@ -232,15 +232,17 @@ fn classify(head: &Parts, arrival: Arrival, state: &State) -> Result<Presented, 
             && state.tickets.accept(wall_clock(), ticket, subject).is_some_and(|id| id != CallerId::Anyone)
     });
     if arrival.is_known_host && access.anonymous == Anonymous::Read && reads && !has_version_ticket {
-        return Ok(Presented::Open(Caller::new(CallerId::Anyone, Right::Read, "")));
+        return Ok(PresentedCredentials::Open(Caller::new(CallerId::Anyone, Right::Read, "")));
     }
     if let Some((ticket, subject)) = ticket {
         let resumes = resumed_etag(&head.headers).is_some();
         let accept = if resumes { Tickets::accept_resumed } else { Tickets::accept };
         match accept(&state.tickets, wall_clock(), &ticket, &subject).ok_or_else(expired)? {
-            CallerId::Key(id) => return Ok(Presented::Ticket(id, subject)),
+            CallerId::Key(id) => return Ok(PresentedCredentials::Ticket(id, subject)),
             CallerId::Root => {
-                return narrowed(Caller::root(), &subject).map(Presented::Open).ok_or_else(expired);
+                return narrowed(Caller::root(), &subject)
+                    .map(PresentedCredentials::Open)
+                    .ok_or_else(expired);
             }
             // An anonymous client's ticket opens only what is public anyway.
             CallerId::Anyone => {}
@@ -254,7 +256,7 @@ fn classify(head: &Parts, arrival: Arrival, state: &State) -> Result<Presented, 
             "this node is read-only: it was started with ANONYMOUS=read and without API_TOKEN",
         ));
     }
-    Ok(Presented::Nothing)
+    Ok(PresentedCredentials::Nothing)
 }
 
 /// The refusal of an anonymous request for an unknown host. It is 401 if a token would help, so that clients ask for one.

@@ -75,13 +75,13 @@ impl<T: Serialize + 'static> Answer<Lines<T>> for LineStream<T> {
 }
 
 /// A kind of response that the handler builds itself.
-trait Untyped {}
+trait UntypedResponse {}
 
-impl Untyped for Raw {}
-impl Untyped for Text {}
-impl Untyped for Events {}
+impl UntypedResponse for Raw {}
+impl UntypedResponse for Text {}
+impl UntypedResponse for Events {}
 
-impl<Declared: Untyped> Answer<Declared> for Response {
+impl<Declared: UntypedResponse> Answer<Declared> for Response {
     fn encode(self) -> Result<Response, Failure> {
         Ok(self)
     }

@@ -18,14 +18,14 @@ use tokio_util::sync::CancellationToken;
 use warp::http::header::{self, HeaderMap};
 
 use crate::error::Failure;
-use crate::{Limits, Shared};
+use crate::{Limits, ListenerState};
 
 /// The largest piece of a body that is handed on at once, in bytes.
 pub const PIECE: usize = 256 << 10;
 
 /// An upload with its limits.
 pub struct Upload {
-    shared: Arc<Shared>,
+    shared: Arc<ListenerState>,
     raw: BoxStream<'static, Result<Bytes, String>>,
     received: u64,
     /// The `Content-Length`, if there is one.
@@ -40,7 +40,7 @@ pub struct Upload {
 impl Upload {
     /// The body of a request with these headers, whose handler is there until `gone`.
     pub fn new(
-        shared: Arc<Shared>,
+        shared: Arc<ListenerState>,
         body: impl Stream<Item = Result<impl Buf, impl std::fmt::Display>> + Send + 'static,
         headers: &HeaderMap,
         gone: CancellationToken,

@@ -5,7 +5,7 @@ use std::time::Duration;
 use kepler_api as api;
 use kepler_api::endpoint::GetChanges;
 use kepler_api::wire::FeedChange;
-use kepler_service::{ChangeQuery, FeedError, FeedPage, Guarded, Listed};
+use kepler_service::{ChangeQuery, FeedError, FeedPage, GuardedServices, LiveName};
 use kepler_types::access::Caller;
 use tokio::sync::OwnedSemaphorePermit;
 use warp::http::{StatusCode, header};
@@ -13,7 +13,7 @@ use warp::http::{StatusCode, header};
 use crate::answer::WithHeaders;
 use crate::error::Failure;
 use crate::files::{KEPLER_SCOPE, MAX_PAGE, file_entry, page_limit, with_consistency};
-use crate::{Call, Shared, pollers, slot, url};
+use crate::{Call, ListenerState, pollers, slot, url};
 
 /// The longest wait. Reverse proxies commonly give up after a minute.
 const MAX_WAIT_SECS: u64 = 55;
@@ -65,8 +65,8 @@ pub(crate) async fn get(call: Call, params: GetChanges) -> Result<WithHeaders<ap
 }
 
 async fn take_slot(
-    shared: &Shared,
-    services: &Guarded,
+    shared: &ListenerState,
+    services: &GuardedServices,
     caller: &Caller,
 ) -> Result<Vec<OwnedSemaphorePermit>, Failure> {
     // A node without tokens cannot tell its clients apart.
@@ -89,7 +89,7 @@ fn describe(
         version: version.map(|version| version.dot.to_string()),
         created_at: version.map(|version| version.created_at),
         by: version.and_then(|version| version.by.clone()).filter(|_| shows_writers),
-        file: head.and_then(|head| file_entry(Listed { head, conflicts })),
+        file: head.and_then(|head| file_entry(LiveName { head, conflicts })),
     }
 }
 

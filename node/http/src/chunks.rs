@@ -41,15 +41,15 @@ pub(crate) async fn get(call: Call, params: GetChunk) -> Result<Response, Failur
 pub(crate) async fn ipfs(call: Call, params: GetIpfsBlock) -> Result<Response, Failure> {
     let accept = call.headers.get_all(header::ACCEPT).iter().filter_map(|v| v.to_str().ok());
     match (params.format.as_deref(), accepted(accept)) {
-        (Some("raw"), _) | (None, Accepted::Raw) => {}
-        (Some(_), _) | (None, Accepted::Other) => {
+        (Some("raw"), _) | (None, AcceptedFormat::Raw) => {}
+        (Some(_), _) | (None, AcceptedFormat::Other) => {
             return Err(Failure::new(
                 StatusCode::NOT_ACCEPTABLE,
                 "not-acceptable",
                 format!("this gateway serves only raw blocks: add ?format=raw or Accept: {RAW}"),
             ));
         }
-        (None, Accepted::Anything) => {
+        (None, AcceptedFormat::Anything) => {
             return Err(Failure::bad_parameter(format!(
                 "this trustless gateway serves only raw blocks: add ?format=raw or Accept: {RAW}"
             )));
@@ -80,7 +80,7 @@ fn parse(text: &str) -> Result<ChunkId, Failure> {
 
 /// What an `Accept` header asks for, of what this gateway knows.
 #[derive(Debug, PartialEq, Eq)]
-enum Accepted {
+enum AcceptedFormat {
     Raw,
     /// Nothing in particular.
     Anything,
@@ -88,7 +88,7 @@ enum Accepted {
     Other,
 }
 
-fn accepted<'a>(values: impl Iterator<Item = &'a str>) -> Accepted {
+fn accepted<'a>(values: impl Iterator<Item = &'a str>) -> AcceptedFormat {
     let mut other = false;
     for value in values.flat_map(|v| v.split(',')) {
         let mut parts = value.split(';').map(str::trim);
@@ -97,11 +97,11 @@ fn accepted<'a>(values: impl Iterator<Item = &'a str>) -> Accepted {
             continue;
         }
         if kind.eq_ignore_ascii_case(RAW) {
-            return Accepted::Raw;
+            return AcceptedFormat::Raw;
         }
         other |= kind.to_ascii_lowercase().starts_with("application/vnd.ip");
     }
-    if other { Accepted::Other } else { Accepted::Anything }
+    if other { AcceptedFormat::Other } else { AcceptedFormat::Anything }
 }
 
 /// An immutable answer with one block, or the part of it that is asked for.
@@ -144,14 +144,14 @@ mod tests {
     #[test]
     fn accept_headers_are_read_for_what_this_gateway_serves() {
         let cases = [
-            ("", Accepted::Anything),
-            ("*/*", Accepted::Anything),
-            ("text/html,*/*;q=0.8", Accepted::Anything),
-            (RAW, Accepted::Raw),
-            ("text/html, application/vnd.IPLD.raw;q=0.5", Accepted::Raw),
-            ("application/vnd.ipld.raw;q=0", Accepted::Anything),
-            ("application/vnd.ipld.car; version=1", Accepted::Other),
-            ("application/vnd.ipld.car, application/vnd.ipld.raw", Accepted::Raw),
+            ("", AcceptedFormat::Anything),
+            ("*/*", AcceptedFormat::Anything),
+            ("text/html,*/*;q=0.8", AcceptedFormat::Anything),
+            (RAW, AcceptedFormat::Raw),
+            ("text/html, application/vnd.IPLD.raw;q=0.5", AcceptedFormat::Raw),
+            ("application/vnd.ipld.raw;q=0", AcceptedFormat::Anything),
+            ("application/vnd.ipld.car; version=1", AcceptedFormat::Other),
+            ("application/vnd.ipld.car, application/vnd.ipld.raw", AcceptedFormat::Raw),
         ];
         for (text, expected) in cases {
             assert_eq!(accepted([text].into_iter()), expected, "{text}");

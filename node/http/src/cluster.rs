@@ -24,7 +24,7 @@ use warp::reply::{Reply, Response};
 
 use crate::answer::LineStream;
 use crate::error::Failure;
-use crate::{Call, Shared, fresh, slot, text};
+use crate::{Call, ListenerState, fresh, slot, text};
 
 /// How far back the past is told, in seconds.
 const LONGEST_PAST: u64 = 3_600;
@@ -192,7 +192,7 @@ pub(crate) async fn events(call: Call, _: FollowEvents) -> Result<Response, Fail
 
 /// Passes events on until the follower or the node goes away.
 async fn relay(
-    shared: Arc<Shared>,
+    shared: Arc<ListenerState>,
     caller: Caller,
     mut events: EventStream,
     sender: mpsc::Sender<Bytes>,

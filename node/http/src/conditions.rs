@@ -9,7 +9,7 @@ use std::time::SystemTime;
 
 use headers::{ETag, Header, HeaderMapExt as _, IfModifiedSince, IfRange, IfUnmodifiedSince, LastModified};
 use kepler_catalog::command::Precondition;
-use kepler_service::{Guarded, ReadError};
+use kepler_service::{GuardedServices, ReadError};
 use kepler_types::name::Name;
 use kepler_types::preconditions::{self, Conditions, Tags, Validators};
 use kepler_types::time::UnixMillis;
@@ -78,7 +78,11 @@ pub fn of_read(
 ///
 /// The services can require one version or none. If the headers allow several (`If-Match: *`, a list or a date), they are
 /// evaluated against the head, and the write requires that head.
-pub async fn of_write(services: &Guarded, headers: &HeaderMap, name: &Name) -> Result<Precondition, Failure> {
+pub async fn of_write(
+    services: &GuardedServices,
+    headers: &HeaderMap,
+    name: &Name,
+) -> Result<Precondition, Failure> {
     let conditions = Conditions { if_modified_since: None, ..read(headers)? };
     let needs_file = conditions.if_match.is_some() || conditions.if_unmodified_since.is_some();
     match &conditions.if_none_match {

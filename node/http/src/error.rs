@@ -9,7 +9,7 @@ use kepler_api::endpoint::InvalidTarget;
 use kepler_api::{Problem, Quota};
 use kepler_records::history::HistoryRefusal;
 use kepler_service::{
-    AdminError, BodyError, HistoryError, InviteError, Missing, OperatorError, ReadError, WriteError,
+    AdminError, BodyError, HistoryError, InviteError, MissingResource, OperatorError, ReadError, WriteError,
 };
 use kepler_types::version::Dot;
 use tracing::{error, warn};
@@ -371,7 +371,7 @@ const fn reason_of(error: &WriteError) -> Option<&'static str> {
         WriteError::MemberTooOld(_) => "member-too-old",
         WriteError::IntoItself { .. } => "into-itself",
         WriteError::InvalidName(_) => "invalid-name",
-        WriteError::NotFound(Missing::LinkTarget) => "link-ended",
+        WriteError::NotFound(MissingResource::LinkTarget) => "link-ended",
         _ => return None,
     })
 }
@@ -381,7 +381,7 @@ impl From<ReadError> for Failure {
     fn from(error: ReadError) -> Self {
         match error {
             ReadError::NotReady(why) => Self::not_ready(&why),
-            ReadError::NotFound(Missing::LinkTarget) => {
+            ReadError::NotFound(MissingResource::LinkTarget) => {
                 Self::not_found(error.to_string()).because("link-ended")
             }
             ReadError::NotFound(_) => Self::not_found(error.to_string()),

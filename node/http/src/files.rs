@@ -10,8 +10,8 @@ use kepler_base::clock::wall_clock;
 use kepler_catalog::command::{Consistency, Precondition};
 use kepler_records::history::object_version::without_label;
 use kepler_service::{
-    Body, BodyError, Description, ListQuery, Listed, Missing, OpenFile, Page, Piece, ReadError, Receipt,
-    Source, WriteRequest,
+    Body, BodyError, Description, ListQuery, LiveName, MissingResource, OpenFile, Page, Piece, ReadError,
+    Receipt, Source, WriteRequest,
 };
 use warp::http::StatusCode;
 use warp::http::header::{self, HeaderMap, HeaderName};
@@ -24,7 +24,7 @@ use crate::error::Failure;
 use crate::places::{pieces, places};
 use crate::ticket::{Subject, TICKET_LIFETIME};
 use crate::url::{version_of, version_parameter};
-use crate::{Call, Shared, body, conditions, headers, set, url};
+use crate::{Call, ListenerState, body, conditions, headers, set, url};
 
 const KEPLER_CID: HeaderName = HeaderName::from_static("kepler-cid");
 /// The response header that says whether a majority was asked.
@@ -63,7 +63,7 @@ pub(crate) async fn patch(call: Call, params: PatchFile) -> Result<WithHeaders<a
     refuse_partial(&call.headers)?;
     let places = places(at.as_deref(), size, call.body.announced)?;
     let head = call.services.head(&name).await?;
-    let kept = head.content.as_ref().ok_or_else(|| ReadError::NotFound(Missing::from(&name)))?;
+    let kept = head.content.as_ref().ok_or_else(|| ReadError::NotFound(MissingResource::from(&name)))?;
     let attributes = match call.headers.contains_key(headers::KEPLER_ATTRIBUTES) {
         true => headers::attributes(&call.headers)?,
         false => kept.attributes.clone(),
@@ -94,7 +94,7 @@ pub(crate) async fn patch(call: Call, params: PatchFile) -> Result<WithHeaders<a
 }
 
 /// A body that is not announced to be too large, with a slot of its own.
-fn body_of(shared: &Shared, body: Upload) -> Result<Body, Failure> {
+fn body_of(shared: &ListenerState, body: Upload) -> Result<Body, Failure> {
     let max = shared.config.limits.max_file_bytes;
     if body.announced.is_some_and(|announced| announced > max) {
         return Err(BodyError::TooLarge(max).into());
@@ -111,7 +111,7 @@ pub(crate) async fn get(call: Call, params: GetFile) -> Result<Response, Failure
         (Some(_), Some(_)) => return Err(Failure::bad_parameter("give either version or as_of, not both")),
     };
     let Some(content) = file.version.content.clone() else {
-        return Err(ReadError::NotFound(Missing::Name(name)).into());
+        return Err(ReadError::NotFound(MissingResource::Name(name)).into());
     };
     let dot = file.version.dot;
     let unchanged_until = file.is_only_version.then(wall_clock);
@@ -221,7 +221,7 @@ pub(crate) fn with_consistency<T>(value: T, consistency: Consistency) -> WithHea
 }
 
 /// A live name as a listing shows it.
-pub(crate) fn file_entry(Listed { head, conflicts }: Listed) -> Option<api::FileEntry> {
+pub(crate) fn file_entry(LiveName { head, conflicts }: LiveName) -> Option<api::FileEntry> {
     let content = head.content?;
     Some(api::FileEntry {
         name: head.name,

@@ -21,7 +21,7 @@ use crate::answer::Answer;
 use crate::body::Upload;
 use crate::error::Failure;
 use crate::guard::Arrival;
-use crate::{Asked, Call, json_body};
+use crate::{AuthenticatedRequest, Call, json_body};
 
 /// An operation with the code that serves it.
 pub(crate) struct Handler {
@@ -44,11 +44,11 @@ type Check = fn(&Call) -> Result<(), Failure>;
 type Run = Arc<dyn Fn(Call, Arguments) -> BoxFuture<'static, Result<Response, Failure>> + Send + Sync>;
 
 /// A request body that the filter does not read: the handler streams it from [`Call::body`], or there is none.
-pub(crate) trait Unparsed {}
+pub(crate) trait UnparsedBody {}
 
-impl Unparsed for Nothing {}
-impl Unparsed for Raw {}
-impl Unparsed for Form {}
+impl UnparsedBody for Nothing {}
+impl UnparsedBody for Raw {}
+impl UnparsedBody for Form {}
 
 /// A type into which a JSON body that is declared as `T` is parsed: `T` itself, or a form of it that a handler validates.
 pub(crate) trait BodyOf<T>: DeserializeOwned + Send {}
@@ -58,7 +58,7 @@ impl<T: DeserializeOwned + Send> BodyOf<T> for T {}
 /// The handler of an operation without a JSON body.
 pub(crate) fn handle<E, A, F>(handler: impl Fn(Call, E) -> F + Copy + Send + Sync + 'static) -> Handler
 where
-    E: Endpoint<Body: Unparsed>,
+    E: Endpoint<Body: UnparsedBody>,
     A: Answer<E::Response>,
     F: Future<Output = Result<A, Failure>> + Send,
 {
@@ -139,9 +139,9 @@ fn call() -> BoxedFilter<(Call,)> {
     let query = warp::query::raw().or(warp::any().map(String::new)).unify();
     let target = warp::method().and(warp::path::full()).and(query);
     let request = target.and(warp::header::headers_cloned()).and(warp::body::stream());
-    let request = request.and(warp::ext::get::<Asked>()).and(warp::ext::get::<Arrival>());
+    let request = request.and(warp::ext::get::<AuthenticatedRequest>()).and(warp::ext::get::<Arrival>());
     let call = request.map(|method: Method, path, query, headers, body, asked, arrival| {
-        let Asked { shared, caller, services, gone, .. } = asked;
+        let AuthenticatedRequest { shared, caller, services, gone, .. } = asked;
         let body = Upload::new(Arc::clone(&shared), body, &headers, gone);
         let is_head = method == Method::HEAD;
         Call { shared, caller, arrival, services, is_head, path, query, headers, body }

@@ -10,7 +10,7 @@ use warp::http::HeaderMap;
 
 /// The request as the proxy received it.
 #[derive(Debug, PartialEq, Eq)]
-pub struct Forwarded<'a> {
+pub struct ForwardedRequest<'a> {
     /// The client's address; the peer's if there is no trusted proxy.
     pub client: IpAddr,
     /// The `Host` header that the client sent.
@@ -19,7 +19,7 @@ pub struct Forwarded<'a> {
     pub is_https: Option<bool>,
 }
 
-impl<'a> Forwarded<'a> {
+impl<'a> ForwardedRequest<'a> {
     /// Reads the headers of a request that came from `peer`.
     pub fn read(headers: &'a HeaderMap, peer: IpAddr, proxies: &TrustedProxies) -> Self {
         let mut client = peer.to_canonical();
@@ -72,12 +72,16 @@ mod tests {
         let proxies = TrustedProxies::parse("10.0.0.0/30").unwrap();
         let ip = |text: &str| text.parse::<IpAddr>().unwrap();
         assert_eq!(
-            Forwarded::read(&headers, ip("10.0.0.1"), &proxies),
-            Forwarded { client: ip("198.51.100.7"), host: Some("files.example"), is_https: Some(true) }
+            ForwardedRequest::read(&headers, ip("10.0.0.1"), &proxies),
+            ForwardedRequest {
+                client: ip("198.51.100.7"),
+                host: Some("files.example"),
+                is_https: Some(true)
+            }
         );
         assert_eq!(
-            Forwarded::read(&headers, ip("10.0.0.4"), &proxies),
-            Forwarded { client: ip("10.0.0.4"), host: None, is_https: None }
+            ForwardedRequest::read(&headers, ip("10.0.0.4"), &proxies),
+            ForwardedRequest { client: ip("10.0.0.4"), host: None, is_https: None }
         );
     }
 }

@@ -19,7 +19,7 @@ use warp::http::{Method, StatusCode, Version};
 
 use crate::Config;
 use crate::error::Failure;
-use crate::forwarded::Forwarded;
+use crate::forwarded::ForwardedRequest;
 use crate::routes::Resource;
 
 /// The two ends of a connection.
@@ -72,7 +72,7 @@ pub fn check(
 ) -> Result<Arrival, Failure> {
     framing(head, config)?;
     let sent = host(head)?;
-    let forwarded = Forwarded::read(&head.headers, ends.peer, &config.trusted_proxies);
+    let forwarded = ForwardedRequest::read(&head.headers, ends.peer, &config.trusted_proxies);
     let original = forwarded.host.map(forwarded_host).transpose()?;
     // Both must be known: a rebinding page can add X-Forwarded-Host to a request that a proxy passes on unchanged.
     let mut hosts = sent.iter().chain(original.iter().map(|(authority, _)| authority));

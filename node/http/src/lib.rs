@@ -1,6 +1,6 @@
 //! The HTTP API and the web UI, and what S3 and WebDAV share with them: authentication, bodies and errors.
 //!
-//! It turns requests into validated types and outcomes into responses. It calls the services through [`Guarded`], and
+//! It turns requests into validated types and outcomes into responses. It calls the services through [`GuardedServices`], and
 //! nothing below them. `kepler-node` accepts the connections and passes each request to [`respond`].
 //! The operations are declared in [`kepler_api::endpoint`].
 //!
@@ -71,7 +71,7 @@ mod users;
 use std::sync::Arc;
 
 use kepler_base::telemetry::Metrics;
-use kepler_service::{Guarded, Services};
+use kepler_service::{GuardedServices, Services};
 use kepler_types::access::Caller;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio_util::sync::CancellationToken;
@@ -91,7 +91,7 @@ pub use self::settings::{Config, Limits};
 pub use self::tls::Tls;
 
 /// What all requests to one listener share.
-pub struct Shared {
+pub struct ListenerState {
     /// The listener's settings.
     pub config: Config,
     /// The services, without a caller's permissions.
@@ -108,7 +108,7 @@ pub struct Shared {
     anonymous_followers: Arc<Semaphore>,
 }
 
-impl Shared {
+impl ListenerState {
     /// The state of a listener that has served nothing yet.
     pub fn new(
         config: Config,
@@ -140,13 +140,13 @@ impl Shared {
 
 /// An authenticated request, before its query and body are parsed.
 #[derive(Clone)]
-pub struct Asked {
+pub struct AuthenticatedRequest {
     /// The listener that it came to.
-    pub shared: Arc<Shared>,
+    pub shared: Arc<ListenerState>,
     /// The client that sent it.
     pub caller: Caller,
     /// The services behind the caller's permissions.
-    pub services: Arc<Guarded>,
+    pub services: Arc<GuardedServices>,
     /// What its path refers to, if anything.
     pub resource: Option<Resource>,
     /// Cancelled when the request's handler is gone.
@@ -155,11 +155,11 @@ pub struct Asked {
 
 /// A request on its way to its handler.
 struct Call {
-    shared: Arc<Shared>,
+    shared: Arc<ListenerState>,
     caller: Caller,
     arrival: Arrival,
     /// The services behind the caller's permissions.
-    services: Arc<Guarded>,
+    services: Arc<GuardedServices>,
     /// Whether the method is `HEAD`, so that no content needs to be read.
     is_head: bool,
     /// The path, raw.

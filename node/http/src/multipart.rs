@@ -12,7 +12,7 @@ use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use kepler_api::endpoint::UploadForm;
 use kepler_api::{Durability, Receipt, Uploaded};
 use kepler_catalog::command::Precondition;
-use kepler_service::{Body, BodyError, Description, Guarded, Piece, WriteRequest};
+use kepler_service::{Body, BodyError, Description, GuardedServices, Piece, WriteRequest};
 use multer::{Field, Multipart};
 use warp::http::{StatusCode, header};
 
@@ -62,7 +62,7 @@ pub(crate) async fn post(call: Call, params: UploadForm) -> Result<Uploaded, Fai
 }
 
 async fn store(
-    services: &Guarded,
+    services: &GuardedServices,
     part: Field<'static>,
     prefix: &str,
     durability: Durability,

@@ -12,7 +12,7 @@ use futures::stream;
 use kepler_api::endpoint::PutPage;
 use kepler_api::{Durability, FileOutcome, MAX_PAGE_BYTES, MAX_PAGE_FILES, PageOutcomes, PagedFile};
 use kepler_catalog::command::Precondition;
-use kepler_service::{Description, Guarded, Piece, WriteRequest};
+use kepler_service::{Description, GuardedServices, Piece, WriteRequest};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 use tracing::Instrument as _;
@@ -77,7 +77,7 @@ pub(crate) async fn put(mut call: Call, params: PutPage) -> Result<PageOutcomes,
     Ok(PageOutcomes { files })
 }
 
-async fn write(services: &Guarded, request: WriteRequest) -> FileOutcome {
+async fn write(services: &GuardedServices, request: WriteRequest) -> FileOutcome {
     match services.write(request).await {
         Ok(receipt) => FileOutcome::Stored(Box::new(receipt.into())),
         Err(error) => FileOutcome::Failed(Failure::from(error).into_problem()),

@@ -19,9 +19,9 @@ use crate::error::Failure;
 use crate::filter::{Handler, handle, handle_json, page};
 use crate::routes::Resource;
 use crate::{
-    Asked, Call, answer, archives, assets, changes, chunks, cluster, files, folders, handover, history,
-    https, invitations, keys, multipart, offsite, openapi, pages, quotas, recipes, records, search, shares,
-    sharing, signins, sizes, sync, thumbnails, uploads, users,
+    AuthenticatedRequest, Call, answer, archives, assets, changes, chunks, cluster, files, folders, handover,
+    history, https, invitations, keys, multipart, offsite, openapi, pages, quotas, recipes, records, search,
+    shares, sharing, signins, sizes, sync, thumbnails, uploads, users,
 };
 
 /// The handler of each operation. The type of a handler's second argument says which operation it serves.
@@ -161,7 +161,7 @@ static PAGE: LazyLock<Filter> = LazyLock::new(|| page(assets::index));
 static ASSET: LazyLock<Filter> = LazyLock::new(|| page(assets::asset));
 
 /// Answers a request to the HTTP API or the web UI.
-pub fn respond(asked: Asked, mut head: Parts, body: Incoming) -> BoxFuture<'static, Response> {
+pub fn respond(asked: AuthenticatedRequest, mut head: Parts, body: Incoming) -> BoxFuture<'static, Response> {
     let filter = match select(asked.resource, &head) {
         Ok(filter) => filter.clone(),
         Err(failure) => return std::future::ready(failure.into_response()).boxed(),

@@ -4,7 +4,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::time::Duration;
 
 use kepler_base::config::{Host, PublicUrl, TrustedProxies};
-use kepler_service::Served;
+use kepler_service::ServedCertificate;
 
 use crate::access::{Access, AccessControl};
 use crate::tls::Tls;
@@ -25,7 +25,7 @@ pub struct Config {
     /// The certificate of `TLS_CERT_FILE`. With it, the node serves only https.
     pub tls: Option<Tls>,
     /// The certificate of automatic https.
-    pub https: Served,
+    pub https: ServedCertificate,
     /// The address of the listener.
     pub bound: Option<SocketAddr>,
     /// Whether everything is S3 here, signed or not.

@@ -15,7 +15,7 @@ use tokio::net::TcpStream;
 use tokio_rustls::LazyConfigAcceptor;
 use tokio_rustls::server::TlsStream;
 
-use crate::Shared;
+use crate::ListenerState;
 
 /// The first byte of a TLS handshake.
 const HANDSHAKE: u8 = 0x16;
@@ -44,7 +44,10 @@ impl Tls {
 ///
 /// # Errors
 /// The handshake failed, or there is no certificate yet.
-pub async fn open(stream: TcpStream, Shared { config, services, .. }: &Shared) -> Result<Option<Socket>> {
+pub async fn open(
+    stream: TcpStream,
+    ListenerState { config, services, .. }: &ListenerState,
+) -> Result<Option<Socket>> {
     let mut first = [0];
     if config.tls.is_some() || config.https.is_enabled() {
         stream.peek(&mut first).await?;

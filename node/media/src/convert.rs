@@ -8,7 +8,7 @@ use tracing::{debug, warn};
 
 use crate::confine::{BUILT_IN, INPUT, UNCONFINED};
 use crate::render::render_upright;
-use crate::{Excerpt, Format, NoThumbnail, Rendered, Sandbox, ThumbnailSize, heif};
+use crate::{Excerpt, Format, NoThumbnail, RenderResult, Sandbox, ThumbnailSize, heif};
 
 /// If a video's first frame is black, its thumbnail shows the frame at this second.
 const LATER_SECOND: u32 = 2;
@@ -46,8 +46,8 @@ impl Converter {
         input: &Excerpt,
         size: ThumbnailSize,
         reserve: impl Fn(usize) -> T,
-    ) -> io::Result<Rendered> {
-        let run = |arguments: Vec<OsString>| -> io::Result<Rendered> {
+    ) -> io::Result<RenderResult> {
+        let run = |arguments: Vec<OsString>| -> io::Result<RenderResult> {
             let image = self.run(arguments, input)?;
             Ok(image
                 .and_then(|image| render_upright(&image, size, &reserve).or(Err(NoThumbnail::DecoderFailed))))
@@ -79,7 +79,7 @@ impl Converter {
     }
 
     /// The image that the program writes.
-    fn run(&self, mut command: Vec<OsString>, input: &Excerpt) -> io::Result<Rendered> {
+    fn run(&self, mut command: Vec<OsString>, input: &Excerpt) -> io::Result<RenderResult> {
         command.insert(0, self.program.clone().into());
         let finished = self.sandbox.run(&command, &input.file)?;
         let (program, error) = (self.program.display(), finished.message.trim());

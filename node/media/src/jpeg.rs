@@ -10,7 +10,7 @@ use zune_jpeg::zune_core::colorspace::ColorSpace;
 use zune_jpeg::zune_core::options::DecoderOptions;
 use zune_jpeg::{JpegDecoder, JpegScale};
 
-use crate::{Decoded, NoThumbnail, ThumbnailSize, colour};
+use crate::{DecodedImage, NoThumbnail, ThumbnailSize, colour};
 
 /// The most scans of a progressive JPEG. Each is a pass over the whole image, and encoders write about ten.
 const MAX_SCANS: usize = 100;
@@ -34,7 +34,7 @@ pub(crate) fn decode(
     source: &[u8],
     size: ThumbnailSize,
     admit: impl FnOnce(u64, u64) -> Result<(), NoThumbnail>,
-) -> Result<Decoded, NoThumbnail> {
+) -> Result<DecodedImage, NoThumbnail> {
     let options = DecoderOptions::default()
         .set_strict_mode(false)
         .set_max_width(usize::MAX)
@@ -86,5 +86,5 @@ pub(crate) fn decode(
     }
     let image =
         RgbImage::from_raw(width as u32, height as u32, samples).expect("three samples for each pixel");
-    Ok(Decoded { image: image.into(), orientation: header::orientation(source), profile })
+    Ok(DecodedImage { image: image.into(), orientation: header::orientation(source), profile })
 }

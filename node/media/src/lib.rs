@@ -25,14 +25,14 @@ pub use self::convert::Converter;
 pub use self::excerpt::Excerpt;
 pub use self::format::Format;
 pub use self::render::{DECODING_BYTES, render};
-pub use self::sandbox::{Finished, Sandbox};
-pub use self::support::Unrendered;
+pub use self::sandbox::{ProcessOutput, Sandbox};
+pub use self::support::UnsupportedKinds;
 
 /// A JPEG, or why there is none.
-pub type Rendered = Result<Vec<u8>, NoThumbnail>;
+pub type RenderResult = Result<Vec<u8>, NoThumbnail>;
 
 /// An image as a decoder returns it.
-struct Decoded {
+struct DecodedImage {
     image: image::DynamicImage,
     orientation: Option<image::metadata::Orientation>,
     /// Its ICC profile.

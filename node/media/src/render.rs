@@ -11,7 +11,7 @@ use image::{
     ImageReader, Limits,
 };
 
-use crate::{Decoded, Format, NoThumbnail, Rendered, ThumbnailSize, colour, jpeg};
+use crate::{DecodedImage, Format, NoThumbnail, RenderResult, ThumbnailSize, colour, jpeg};
 
 /// The most pixels of an image.
 const MAX_PIXELS: u64 = 128_000_000;
@@ -22,22 +22,26 @@ pub const DECODING_BYTES: usize = 64 << 20;
 const QUALITY: u8 = 78;
 
 /// The thumbnail of an image. `reserve` is given the memory that this needs, and its result is held meanwhile.
-pub fn render<T>(source: &[u8], size: ThumbnailSize, reserve: impl FnOnce(usize) -> T) -> Rendered {
+pub fn render<T>(source: &[u8], size: ThumbnailSize, reserve: impl FnOnce(usize) -> T) -> RenderResult {
     let (decoded, _reserved) = decode(source, size, reserve)?;
     Ok(encode(decoded, size)?)
 }
 
 /// The same for an image that a program has already turned, and whose EXIF data it may have copied.
-pub fn render_upright<T>(source: &[u8], size: ThumbnailSize, reserve: impl FnOnce(usize) -> T) -> Rendered {
+pub fn render_upright<T>(
+    source: &[u8],
+    size: ThumbnailSize,
+    reserve: impl FnOnce(usize) -> T,
+) -> RenderResult {
     let (decoded, _reserved) = decode(source, size, reserve)?;
-    Ok(encode(Decoded { orientation: None, ..decoded }, size)?)
+    Ok(encode(DecodedImage { orientation: None, ..decoded }, size)?)
 }
 
 fn decode<T>(
     source: &[u8],
     size: ThumbnailSize,
     reserve: impl FnOnce(usize) -> T,
-) -> Result<(Decoded, Option<T>), NoThumbnail> {
+) -> Result<(DecodedImage, Option<T>), NoThumbnail> {
     let mut reserved = None;
     let admit = |pixels: u64, bytes: u64| {
         if pixels > MAX_PIXELS || bytes > DECODING_BYTES as u64 {
@@ -59,7 +63,7 @@ fn decode_whole(
     format: ImageFormat,
     size: ThumbnailSize,
     admit: impl FnOnce(u64, u64) -> Result<(), NoThumbnail>,
-) -> Result<Decoded, NoThumbnail> {
+) -> Result<DecodedImage, NoThumbnail> {
     let (mut reader, mut limits) = (ImageReader::with_format(Cursor::new(source), format), Limits::default());
     // This bounds compressed metadata, which is unpacked with the header.
     limits.max_alloc = Some(if format == ImageFormat::Png { 8 << 20 } else { DECODING_BYTES as u64 / 2 });
@@ -75,11 +79,11 @@ fn decode_whole(
     let channels = if decoder.color_type().has_color() { 3 } else { 1 };
     let profile = decoder.icc_profile().ok().flatten().filter(|profile| colour::fits(profile, channels));
     let orientation = decoder.orientation().ok();
-    Ok(Decoded { image: DynamicImage::from_decoder(decoder)?, orientation, profile })
+    Ok(DecodedImage { image: DynamicImage::from_decoder(decoder)?, orientation, profile })
 }
 
 pub(crate) fn encode(
-    Decoded { mut image, orientation, profile }: Decoded,
+    DecodedImage { mut image, orientation, profile }: DecodedImage,
     size: ThumbnailSize,
 ) -> Result<Vec<u8>, ImageError> {
     colour::put_on_white(&mut image);

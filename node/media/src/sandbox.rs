@@ -36,7 +36,7 @@ pub struct Sandbox {
 
 /// What a child process left.
 #[derive(Debug)]
-pub struct Finished {
+pub struct ProcessOutput {
     /// How it ended.
     pub status: ExitStatus,
     /// Its standard output.
@@ -66,7 +66,7 @@ impl Sandbox {
     }
 
     /// Runs a program's path and arguments with `input` as its standard input, and blocks until it has ended.
-    pub fn run(&self, command: &[OsString], input: &File) -> io::Result<Finished> {
+    pub fn run(&self, command: &[OsString], input: &File) -> io::Result<ProcessOutput> {
         let (output, message) = (memory_file()?, memory_file()?);
         let mut child = Command::new(&self.launcher)
             .arg(confine::FLAG)
@@ -89,7 +89,7 @@ impl Sandbox {
             }
             std::thread::sleep(POLL_INTERVAL);
         }
-        Ok(Finished {
+        Ok(ProcessOutput {
             status: child.wait()?,
             output: read_start(output, confine::OUTPUT_BYTES)?,
             message: String::from_utf8_lossy(&read_start(message, MESSAGE_BYTES)?).into_owned(),

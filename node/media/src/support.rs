@@ -11,7 +11,7 @@ static CONFINEMENT_FAULT: OnceLock<String> = OnceLock::new();
 
 /// Kinds of files that get no thumbnails.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Unrendered {
+pub struct UnsupportedKinds {
     /// The kinds, in words.
     pub kinds: &'static str,
     /// What this machine lacks.
@@ -30,8 +30,8 @@ impl Sandbox {
     }
 
     /// What cannot be rendered with the programs that are installed now.
-    pub fn unrendered(&self) -> Vec<Unrendered> {
-        let mut found = Vec::from_iter(CONFINEMENT_FAULT.get().map(|fault| Unrendered {
+    pub fn unrendered(&self) -> Vec<UnsupportedKinds> {
+        let mut found = Vec::from_iter(CONFINEMENT_FAULT.get().map(|fault| UnsupportedKinds {
             kinds: "HEIC photos, videos and PDFs",
             cause: format!("their decoders cannot be confined ({fault})"),
             fix: "use Linux 5.13 or later with seccomp, and with `landlock` listed in /sys/kernel/security/lsm".to_owned(),
@@ -40,7 +40,7 @@ impl Sandbox {
         {
             if let Err(NoThumbnail::NeedsProgram { program, package }) = Converter::new(self, format) {
                 let cause = format!("{program} is not installed");
-                found.push(Unrendered {
+                found.push(UnsupportedKinds {
                     kinds,
                     cause,
                     fix: format!("install it (Debian package {package})"),

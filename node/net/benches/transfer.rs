@@ -14,7 +14,7 @@ use async_trait::async_trait;
 use bytes::Bytes;
 use futures::StreamExt;
 use kepler_net::swarm;
-use kepler_net::swarm::{ChunkStore, Config, Incoming, Limits, Refusal, Service};
+use kepler_net::swarm::{ChunkSink, ChunkStore, Config, Limits, Refusal, Service};
 use kepler_types::chunk::{Chunk, ChunkId, Codec};
 use kepler_types::node_id::NodeId;
 use kepler_types::version::Dot;
@@ -33,7 +33,7 @@ const MALLOC: [(&str, &str); 3] = [
 ];
 
 /// Hashes what comes, and gives back one chunk.
-struct Hashing {
+struct HashingStore {
     sample: Chunk,
 }
 
@@ -44,8 +44,8 @@ struct HashingIncoming {
 }
 
 #[async_trait]
-impl ChunkStore for Hashing {
-    async fn receive(&self, id: ChunkId, _: u64) -> Result<Box<dyn Incoming>, Refusal> {
+impl ChunkStore for HashingStore {
+    async fn receive(&self, id: ChunkId, _: u64) -> Result<Box<dyn ChunkSink>, Refusal> {
         let (pieces, mut receiver) = mpsc::channel::<Bytes>(4);
         let (sender, digest) = oneshot::channel();
         tokio::task::spawn_blocking(move || {
@@ -73,7 +73,7 @@ impl ChunkStore for Hashing {
 }
 
 #[async_trait]
-impl Incoming for HashingIncoming {
+impl ChunkSink for HashingIncoming {
     async fn write(&mut self, piece: Bytes) -> Result<(), Refusal> {
         self.pieces.send(piece).await.map_err(|_| Refusal::Failed)
     }
@@ -130,8 +130,8 @@ fn member(name: &str, port: u16) -> Member {
     Member { id: name.parse().unwrap(), state: State::Alive, incarnation: 0, metadata }
 }
 
-fn store() -> Arc<Hashing> {
-    Arc::new(Hashing { sample: sample(4 * MIB, 0) })
+fn store() -> Arc<HashingStore> {
+    Arc::new(HashingStore { sample: sample(4 * MIB, 0) })
 }
 
 /// The receiver: prints its port, echoes calls, and ends with its standard input.

@@ -64,7 +64,7 @@ pub type Inbox = mpsc::Receiver<Event>;
 /// The gossip thread has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("gossip has stopped")]
-pub struct Stopped;
+pub struct GossipStoppedError;
 
 /// Buckets of round trips: from 20 microseconds to some seconds, each a quarter above the one before.
 const ROUND_TRIP_FIRST: f64 = 20e-6;
@@ -95,21 +95,24 @@ impl Handle {
         self.local_addr
     }
 
-    async fn tell(&self, command: impl FnOnce(&mut Driver) + Send + 'static) -> Result<(), Stopped> {
-        self.commands.send(Box::new(command)).await.map_err(|_| Stopped)
+    async fn tell(
+        &self,
+        command: impl FnOnce(&mut Driver) + Send + 'static,
+    ) -> Result<(), GossipStoppedError> {
+        self.commands.send(Box::new(command)).await.map_err(|_| GossipStoppedError)
     }
 
     async fn ask<T: Send + 'static>(
         &self,
         question: impl FnOnce(&mut Driver) -> T + Send + 'static,
-    ) -> Result<T, Stopped> {
+    ) -> Result<T, GossipStoppedError> {
         let (answer, answered) = oneshot::channel();
         self.tell(|driver| drop(answer.send(question(driver)))).await?;
-        answered.await.map_err(|_| Stopped)
+        answered.await.map_err(|_| GossipStoppedError)
     }
 
     /// Returns once the view shows the change. A client that still saw `alive` would take its leave for cancelled.
-    async fn change_state(&self, change: fn(&mut Swim)) -> Result<(), Stopped> {
+    async fn change_state(&self, change: fn(&mut Swim)) -> Result<(), GossipStoppedError> {
         self.ask(move |driver| {
             change(&mut driver.swim);
             driver.publish_view();
@@ -117,26 +120,26 @@ impl Handle {
         .await
     }
 
-    async fn say_goodbye(&self, goodbye: fn(&mut Swim)) -> Result<(), Stopped> {
+    async fn say_goodbye(&self, goodbye: fn(&mut Swim)) -> Result<(), GossipStoppedError> {
         let (said, heard) = oneshot::channel();
         self.tell(move |driver| {
             goodbye(&mut driver.swim);
             driver.ends = Some(said);
         })
         .await?;
-        heard.await.map_err(|_| Stopped)
+        heard.await.map_err(|_| GossipStoppedError)
     }
 
     /// Admitted and caught up, or not.
     ///
     /// # Errors
     /// Like all of these: when the gossip thread has ended.
-    pub async fn set_ready(&self, ready: bool) -> Result<(), Stopped> {
+    pub async fn set_ready(&self, ready: bool) -> Result<(), GossipStoppedError> {
         self.tell(move |driver| driver.swim.set_ready(ready)).await
     }
 
     /// The roster that was adopted. Only its members own chunks; before there is one, nobody does.
-    pub async fn set_roster(&self, roster: Roster) -> Result<(), Stopped> {
+    pub async fn set_roster(&self, roster: Roster) -> Result<(), GossipStoppedError> {
         self.tell(move |driver| {
             driver.swim.set_roster(&roster);
             driver.publish_view();
@@ -150,17 +153,17 @@ impl Handle {
     }
 
     /// Announces another address, and the machine's own if that is a router's.
-    pub async fn set_addr(&self, addr: IpAddr, local: Option<Ipv4Addr>) -> Result<(), Stopped> {
+    pub async fn set_addr(&self, addr: IpAddr, local: Option<Ipv4Addr>) -> Result<(), GossipStoppedError> {
         self.tell(move |driver| driver.swim.set_addr(addr, local)).await
     }
 
     /// Announces the members that relay for this node.
-    pub async fn set_relays(&self, relays: Vec<u64>) -> Result<(), Stopped> {
+    pub async fn set_relays(&self, relays: Vec<u64>) -> Result<(), GossipStoppedError> {
         self.tell(|driver| driver.swim.set_relays(relays)).await
     }
 
     /// Replaces the further addresses at which members are probed when they do not answer.
-    pub async fn set_resolved(&self, resolved: BTreeMap<NodeId, IpAddr>) -> Result<(), Stopped> {
+    pub async fn set_resolved(&self, resolved: BTreeMap<NodeId, IpAddr>) -> Result<(), GossipStoppedError> {
         self.tell(|driver| driver.swim.set_resolved(resolved)).await
     }
 
@@ -170,12 +173,12 @@ impl Handle {
     }
 
     /// Replaces the cluster's keys: the first seals, all open.
-    pub async fn set_keys(&self, keys: KeyRing) -> Result<(), Stopped> {
+    pub async fn set_keys(&self, keys: KeyRing) -> Result<(), GossipStoppedError> {
         self.tell(|driver| driver.swim.set_keys(keys)).await
     }
 
     /// Stops announcing that this node's clock is not set.
-    pub async fn clock_is_set(&self) -> Result<(), Stopped> {
+    pub async fn clock_is_set(&self) -> Result<(), GossipStoppedError> {
         self.tell(|driver| {
             let mut metadata = driver.swim.own_record().statement().metadata.clone();
             metadata.clock_unset = None;
@@ -185,32 +188,32 @@ impl Handle {
     }
 
     /// Replaces the seed addresses.
-    pub async fn set_seeds(&self, seeds: Vec<SocketAddr>) -> Result<(), Stopped> {
+    pub async fn set_seeds(&self, seeds: Vec<SocketAddr>) -> Result<(), GossipStoppedError> {
         self.tell(|driver| driver.swim.set_seeds(seeds)).await
     }
 
     /// Begins to leave: this node is `leaving` and owns nothing.
-    pub async fn leave(&self) -> Result<(), Stopped> {
+    pub async fn leave(&self) -> Result<(), GossipStoppedError> {
         self.change_state(Swim::leave).await
     }
 
     /// Calls that off: this node owns its share again.
-    pub async fn stay(&self) -> Result<(), Stopped> {
+    pub async fn stay(&self) -> Result<(), GossipStoppedError> {
         self.change_state(Swim::stay).await
     }
 
     /// Ends a leave: says `left`, waits until it is sent; the thread ends.
-    pub async fn left(&self) -> Result<(), Stopped> {
+    pub async fn left(&self) -> Result<(), GossipStoppedError> {
         self.say_goodbye(Swim::left).await
     }
 
     /// Says that this process ends, waits until it is sent; the thread ends.
-    pub async fn announce_dead(&self) -> Result<(), Stopped> {
+    pub async fn announce_dead(&self) -> Result<(), GossipStoppedError> {
         self.say_goodbye(Swim::announce_dead).await
     }
 
     /// Forgets a dead or gone member; false if it is here or not known.
-    pub async fn forget(&self, node: NodeId) -> Result<bool, Stopped> {
+    pub async fn forget(&self, node: NodeId) -> Result<bool, GossipStoppedError> {
         self.ask(move |driver| {
             driver.unsaved = true;
             driver.swim.forget(&node)
@@ -219,18 +222,18 @@ impl Handle {
     }
 
     /// A member's payload, received over the swarm; its answer, or none if the payload is no valid one.
-    pub async fn push_pull(&self, payload: &[u8]) -> Result<Option<Vec<u8>>, Stopped> {
+    pub async fn push_pull(&self, payload: &[u8]) -> Result<Option<Vec<u8>>, GossipStoppedError> {
         let Ok(told) = Exchange::request(payload) else { return Ok(None) };
         if self.merge(told).await?.is_err() { Ok(None) } else { self.payload().await.map(Some) }
     }
 
     /// All that this node knows of members, for [`swim::Event::PushPull`].
-    pub async fn payload(&self) -> Result<Vec<u8>, Stopped> {
+    pub async fn payload(&self) -> Result<Vec<u8>, GossipStoppedError> {
         self.ask(|driver| driver.swim.exchange_payload()).await
     }
 
     /// What a member answered to it.
-    pub async fn push_pull_answer(&self, payload: &[u8]) -> Result<(), Stopped> {
+    pub async fn push_pull_answer(&self, payload: &[u8]) -> Result<(), GossipStoppedError> {
         let merged = match Exchange::answer(payload) {
             Ok(told) => self.merge(told).await?,
             Err(error) => Err(error),
@@ -242,7 +245,7 @@ impl Handle {
     }
 
     /// Takes it over part by part: datagrams are answered in between.
-    async fn merge(&self, told: Exchange) -> Result<Result<(), InvalidMessage>, Stopped> {
+    async fn merge(&self, told: Exchange) -> Result<Result<(), InvalidMessage>, GossipStoppedError> {
         let mut next = Some(told);
         while let Some(told) = next {
             match self.ask(|driver| driver.swim.merge(driver.clock.now(), told)).await? {
@@ -254,12 +257,12 @@ impl Handle {
     }
 
     /// Whether the member of an [`swim::Event::StreamProbe`] answered over the swarm.
-    pub async fn stream_probed(&self, token: u64, ok: bool) -> Result<(), Stopped> {
+    pub async fn stream_probed(&self, token: u64, ok: bool) -> Result<(), GossipStoppedError> {
         self.tell(move |driver| driver.swim.handle_stream_probe(driver.clock.now(), token, ok)).await
     }
 
     /// How long ago each member's last datagram came, whatever it said; who was never heard is absent.
-    pub async fn heard(&self) -> Result<BTreeMap<NodeId, Duration>, Stopped> {
+    pub async fn heard(&self) -> Result<BTreeMap<NodeId, Duration>, GossipStoppedError> {
         self.ask(|driver| {
             let now = driver.clock.now();
             driver.swim.heard().map(|(node, at)| (node, now.since(at))).collect()
@@ -268,7 +271,7 @@ impl Handle {
     }
 
     /// Counts for metrics.
-    pub async fn counters(&self) -> Result<Counters, Stopped> {
+    pub async fn counters(&self) -> Result<Counters, GossipStoppedError> {
         self.ask(|driver| driver.swim.counters()).await
     }
 }

@@ -159,13 +159,13 @@ pub trait ChunkStore: Send + Sync + 'static {
     ///
     /// # Errors
     /// Whatever speaks against it before a byte was sent; the peer is told.
-    async fn receive(&self, id: ChunkId, size: u64) -> Result<Box<dyn Incoming>, Refusal>;
+    async fn receive(&self, id: ChunkId, size: u64) -> Result<Box<dyn ChunkSink>, Refusal>;
 
     /// Like [`ChunkStore::receive`], for background traffic.
     ///
     /// # Errors
     /// The same.
-    async fn receive_in_background(&self, id: ChunkId, size: u64) -> Result<Box<dyn Incoming>, Refusal> {
+    async fn receive_in_background(&self, id: ChunkId, size: u64) -> Result<Box<dyn ChunkSink>, Refusal> {
         self.receive(id, size).await
     }
 
@@ -264,9 +264,9 @@ pub trait ChunkStore: Send + Sync + 'static {
     async fn held(&self, ids: Vec<ChunkId>) -> Result<Vec<bool>, Refusal>;
 }
 
-/// A chunk on its way in. Dropping it before [`Incoming::finish`] throws away what was written.
+/// A chunk on its way in. Dropping it before [`ChunkSink::finish`] throws away what was written.
 #[async_trait]
-pub trait Incoming: Send {
+pub trait ChunkSink: Send {
     /// Gives the sender's [checksum](kepler_types::chunk::Chunk::checksum), before the first piece. The store may check
     /// that instead of the hash.
     fn expect_checksum(&mut self, _checksum: u64) {}

@@ -15,8 +15,8 @@ use kepler_base::entry::Entry;
 use kepler_chunks::throttle::Pace;
 use kepler_net::swarm;
 use kepler_net::swarm::{
-    ChunkStore, Config, Handle, Inbound, Incoming, Limits, MAX_BODY_BYTES, MAX_DOTS, MAX_IDS, MAX_PACK_BYTES,
-    MAX_PACKED, PeerError, Refusal, Service, StartError,
+    ChunkSink, ChunkStore, Config, Handle, Inbound, Limits, MAX_BODY_BYTES, MAX_DOTS, MAX_IDS,
+    MAX_PACK_BYTES, MAX_PACKED, PeerError, Refusal, Service, StartError,
 };
 use kepler_types::chunk::{Chunk, ChunkId, Codec};
 use kepler_types::node_id::NodeId;
@@ -65,11 +65,11 @@ impl Drop for MemoryIncoming {
     }
 }
 
-struct Shared(Arc<Memory>);
+struct SharedStore(Arc<Memory>);
 
 #[async_trait]
-impl ChunkStore for Shared {
-    async fn receive(&self, id: ChunkId, _: u64) -> Result<Box<dyn Incoming>, Refusal> {
+impl ChunkStore for SharedStore {
+    async fn receive(&self, id: ChunkId, _: u64) -> Result<Box<dyn ChunkSink>, Refusal> {
         let store = self.0.clone();
         if store.full.load(Ordering::SeqCst) {
             return Err(Refusal::DiskFull);
@@ -111,7 +111,7 @@ impl ChunkStore for Shared {
 }
 
 #[async_trait]
-impl Incoming for MemoryIncoming {
+impl ChunkSink for MemoryIncoming {
     async fn write(&mut self, piece: Bytes) -> Result<(), Refusal> {
         let nth = self.store.pieces.fetch_add(1, Ordering::SeqCst) + 1;
         if self.store.hangs.load(Ordering::SeqCst) {
@@ -175,7 +175,7 @@ impl Node {
         let (view, receiver) = watch::channel(Arc::new(View::new(1, [])));
         let id = config.node;
         let (handle, inbound, addr) =
-            swarm::start(config, receiver, Arc::new(Shared(store.clone()))).unwrap();
+            swarm::start(config, receiver, Arc::new(SharedStore(store.clone()))).unwrap();
         Self { id, key, addr, handle, inbound, store, view }
     }
 
@@ -640,7 +640,7 @@ async fn a_port_in_use_is_an_error_and_the_first_node_keeps_it() {
     let [a, b] = cluster([config("a"), config("b")]);
     let second = Config { listen: a.addr, ..config("c") };
     let (_view, receiver) = watch::channel(Arc::new(View::new(1, [])));
-    let store = Arc::new(Shared(Arc::default()));
+    let store = Arc::new(SharedStore(Arc::default()));
     let started = swarm::start(second, receiver, store);
     assert!(matches!(started, Err(StartError::Listen { addr, .. }) if addr == a.addr));
     assert!(b.handle.ping(a.id, SOON).await);

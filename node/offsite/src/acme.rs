@@ -18,7 +18,7 @@ use kepler_records::https::{ORDER_WITHIN, Site};
 use kepler_types::time::UnixMillis;
 
 pub use self::authority::Authority;
-use self::authority::Failed;
+use self::authority::FailedRequest;
 pub use self::renewal_info::{NoRenewalInfo, RenewalInfo};
 
 /// The directory of Let's Encrypt.
@@ -65,7 +65,7 @@ pub enum Step {
 }
 
 /// A new certificate.
-pub struct Obtained {
+pub struct NewCertificate {
     /// The private key and the chain.
     pub pem: String,
     /// The start of its validity.
@@ -86,7 +86,7 @@ impl Authority {
         site: &Site,
         previous: Previous,
         store: impl Fn(Step) -> F,
-    ) -> Result<Obtained>
+    ) -> Result<NewCertificate>
     where
         F: Future<Output = Result<()>>,
     {
@@ -98,7 +98,7 @@ impl Authority {
         }
         let order = new_order(&account, &site.name, previous.certificate.as_deref()).await;
         if let Err(error) = &order
-            && Failed::behind(error)
+            && FailedRequest::behind(error)
                 .is_some_and(|failed| matches!(&*failed.kind, "accountDoesNotExist" | "unauthorized"))
         {
             store(Step::Account(None)).await?;
@@ -147,7 +147,9 @@ impl Authority {
                     matches!(order.state().status, OrderStatus::Processing | OrderStatus::Valid);
                 Ok(is_accepted.then_some(order))
             }
-            Err(error) if Failed::behind(&error).is_some_and(|failed| !failed.is_temporary()) => Ok(None),
+            Err(error) if FailedRequest::behind(&error).is_some_and(|failed| !failed.is_temporary()) => {
+                Ok(None)
+            }
             Err(error) => Err(self.explain(error)),
         }
     }
@@ -190,11 +192,14 @@ impl Authority {
     }
 
     /// Waits until the certificate of a finalized order is issued, and fetches it.
-    async fn download(&self, mut order: Order, key: String) -> Result<Obtained> {
+    async fn download(&self, mut order: Order, key: String) -> Result<NewCertificate> {
         let mut polled = order.poll_certificate(&POLLING).await;
         for pause in DOWNLOAD_PAUSES {
-            let is_temporary =
-                polled.as_ref().err().and_then(Failed::behind).is_some_and(Failed::is_temporary);
+            let is_temporary = polled
+                .as_ref()
+                .err()
+                .and_then(FailedRequest::behind)
+                .is_some_and(FailedRequest::is_temporary);
             if !is_temporary || self.retry_at().is_some() {
                 break;
             }
@@ -208,7 +213,7 @@ impl Authority {
         let validity = leaf.parse_x509().context("the CA sent a malformed certificate")?.validity().clone();
         let [from, until] =
             [validity.not_before, validity.not_after].map(|time| SystemTime::from(time.to_datetime()).into());
-        Ok(Obtained { pem: key + &chain, from, until, order_url: order.url().to_owned() })
+        Ok(NewCertificate { pem: key + &chain, from, until, order_url: order.url().to_owned() })
     }
 }
 
@@ -230,7 +235,9 @@ async fn new_order(account: &Account, name: &str, replaced: Option<&[u8]>) -> Re
     if let Some(id) = replaced.and_then(renewal_info::identifier) {
         match account.new_order(&NewOrder::new(&names).replaces(id)).await {
             Ok(order) => return Ok(order),
-            Err(error) if Failed::behind(&error).is_some_and(Failed::is_temporary) => return Err(error),
+            Err(error) if FailedRequest::behind(&error).is_some_and(FailedRequest::is_temporary) => {
+                return Err(error);
+            }
             Err(_) => {}
         }
     }

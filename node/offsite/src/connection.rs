@@ -23,7 +23,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::blob_map::FileBlobMap;
 use crate::disk::Disk;
 use crate::s3::{Address, S3};
-use crate::storage::{Archived, Meter, Progress, Storage};
+use crate::storage::{ColdStorageError, Meter, Progress, Storage};
 
 /// How a target is used.
 pub struct Options {
@@ -87,7 +87,9 @@ impl Io for Connection {
         // In a task, so that the download goes on while the procedure's thread decrypts another.
         let task = AbortOnDropHandle::new(tokio::spawn(async move { storage.get(&owned_path, range).await }));
         match unless(&self.cancel, task.err_into()).await? {
-            Err(error) if error.is::<Archived>() => Err(Error::Archived(format!("{path} is {error}"))),
+            Err(error) if error.is::<ColdStorageError>() => {
+                Err(Error::Archived(format!("{path} is {error}")))
+            }
             read => read.map_err(failed),
         }
     }

@@ -29,7 +29,7 @@ use rusty_s3::{Bucket, Credentials, S3Action as _};
 pub use self::address::Address;
 use self::answer::Answer;
 use crate::http;
-use crate::storage::{Archived, Meter, STALL, Storage};
+use crate::storage::{ColdStorageError, Meter, STALL, Storage};
 
 /// How long a signed request is valid.
 const VALID_FOR: Duration = Duration::from_secs(3_600);
@@ -242,7 +242,7 @@ impl Storage for S3 {
             StatusCode::OK if range.is_some_and(|range| range.start > 0) => {
                 bail!("the S3 server ignores ranges")
             }
-            _ if answer.code() == "InvalidObjectState" => Err(anyhow::Error::msg(Archived)),
+            _ if answer.code() == "InvalidObjectState" => Err(anyhow::Error::msg(ColdStorageError)),
             _ => answer.into_body(&self.credentials).map(Some),
         }
     }

@@ -27,9 +27,9 @@ pub trait Storage: Send + Sync {
 
 /// The error of a read from cold storage.
 #[derive(Debug)]
-pub struct Archived;
+pub struct ColdStorageError;
 
-impl fmt::Display for Archived {
+impl fmt::Display for ColdStorageError {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("archived in cold storage: have the provider restore it, and try again")
     }

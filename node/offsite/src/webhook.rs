@@ -66,26 +66,26 @@ impl Occasion {
 
 /// Why a message did not arrive.
 #[derive(Debug)]
-pub struct Undelivered {
+pub struct DeliveryFailure {
     /// What the receiver answered, or why it could not be reached: one bounded line without the secrets of the URL.
     pub reason: String,
     /// How long the receiver asked to wait before the next attempt; at most a day.
     pub retry_after: Option<Duration>,
 }
 
-impl Undelivered {
+impl DeliveryFailure {
     const fn new(reason: String) -> Self {
         Self { reason, retry_after: None }
     }
 }
 
-impl fmt::Display for Undelivered {
+impl fmt::Display for DeliveryFailure {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.reason)
     }
 }
 
-impl std::error::Error for Undelivered {}
+impl std::error::Error for DeliveryFailure {}
 
 /// A URL without the blanks, quotes and angle brackets that copying from a mail or a chat leaves around it.
 pub fn as_pasted(text: &str) -> &str {
@@ -104,9 +104,10 @@ pub fn server(url: &str) -> Option<String> {
 ///
 /// # Errors
 /// The server cannot be reached, refuses the message, or says that it has dropped it.
-pub async fn post(url: &str, message: Message<'_>) -> Result<(), Undelivered> {
-    let url = parse(url).ok_or_else(|| Undelivered::new("the URL is not an http or https URL".to_owned()))?;
-    let client = http::client().map_err(|error| Undelivered::new(format!("{error:#}")))?;
+pub async fn post(url: &str, message: Message<'_>) -> Result<(), DeliveryFailure> {
+    let url =
+        parse(url).ok_or_else(|| DeliveryFailure::new("the URL is not an http or https URL".to_owned()))?;
+    let client = http::client().map_err(|error| DeliveryFailure::new(format!("{error:#}")))?;
     let message = Message { text: cut(message.text, MAX_TEXT_BYTES), ..message };
     let delivery = Delivery { client, url, message };
     let reply = if monitor::is_kuma(&delivery.url) {
@@ -128,7 +129,7 @@ struct Delivery<'a> {
 
 impl Delivery<'_> {
     /// Posts plain text, and then the JSON bodies in turn for as long as the server rejects the format.
-    async fn post(&self, url: &Url) -> Result<Reply, Undelivered> {
+    async fn post(&self, url: &Url) -> Result<Reply, DeliveryFailure> {
         let mut reply = self.post_text(url).await?;
         for (url, body) in chat::json_requests(url, self.message) {
             if !reply.rejects_format() {
@@ -139,13 +140,13 @@ impl Delivery<'_> {
         Ok(reply)
     }
 
-    async fn post_text(&self, url: &Url) -> Result<Reply, Undelivered> {
+    async fn post_text(&self, url: &Url) -> Result<Reply, DeliveryFailure> {
         let request = self.client.post(url.clone()).headers(chat::text_headers(url, self.message.occasion));
         send(request.body(self.message.text.to_owned())).await
     }
 
     /// Uptime Kuma 2 takes any method, and version 1 only GET.
-    async fn push_to_kuma(&self) -> Result<Reply, Undelivered> {
+    async fn push_to_kuma(&self) -> Result<Reply, DeliveryFailure> {
         let url = monitor::kuma_url(&self.url, self.message);
         let posted = self.post(&url).await?;
         if !posted.lacks_route() {
@@ -157,7 +158,7 @@ impl Delivery<'_> {
     }
 
     /// Pings a URL that has the form of a check of healthchecks, so that a problem counts as a failure.
-    async fn ping(&self, check: &Check) -> Result<Reply, Undelivered> {
+    async fn ping(&self, check: &Check) -> Result<Reply, DeliveryFailure> {
         let Some(signal) = check.signal(self.message.occasion) else { return self.post(&self.url).await };
         if check.is_at_usual_address() {
             let reply = self.post(&signal).await?;
@@ -177,10 +178,10 @@ impl Delivery<'_> {
     }
 }
 
-async fn send(request: RequestBuilder) -> Result<Reply, Undelivered> {
+async fn send(request: RequestBuilder) -> Result<Reply, DeliveryFailure> {
     match request.timeout(ANSWER_WITHIN).send().await {
         Ok(response) => Ok(Reply::read(response).await),
-        Err(error) => Err(Undelivered::new(format!("cannot reach the server: {}", http::cause(error)))),
+        Err(error) => Err(DeliveryFailure::new(format!("cannot reach the server: {}", http::cause(error)))),
     }
 }
 

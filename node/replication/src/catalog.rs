@@ -70,11 +70,11 @@ pub enum CommandError {
 #[derive(Clone)]
 pub struct CatalogHandle {
     store: Store,
-    waiting: Arc<Waiting>,
+    waiting: Arc<PendingWork>,
 }
 
 #[derive(Default)]
-struct Waiting {
+struct PendingWork {
     next: AtomicU64,
     commands: Mutex<BTreeMap<CommandId, oneshot::Sender<Outcome>>>,
     /// Who waits for an answer, since when, by token; tokens rise, so the first is the oldest.
@@ -242,7 +242,7 @@ impl CatalogHandle {
 
 /// Removes a command that was never handed over.
 struct Entry<'a> {
-    waiting: &'a Waiting,
+    waiting: &'a PendingWork,
     id: Option<CommandId>,
 }
 
@@ -273,7 +273,7 @@ impl Driver {
         roster_status: watch::Sender<RosterStatus>,
     ) -> Result<(Self, CatalogHandle), DatabaseError> {
         let (sender, outputs) = mpsc::unbounded_channel();
-        let waiting = Arc::<Waiting>::default();
+        let waiting = Arc::<PendingWork>::default();
         let catalog = CatalogHandle { store: handles.store.clone(), waiting: waiting.clone() };
         let say = move |said: Vec<Output>| {
             waiting.backlog.fetch_add(said.len(), Ordering::Relaxed);

@@ -51,7 +51,7 @@ use parking_lot::Mutex;
 use tokio::sync::{Semaphore, broadcast};
 use tracing::debug;
 
-use self::locate::Located;
+use self::locate::HolderCache;
 pub use self::wrong_shards::ReportedFold;
 use crate::{Budget, Handles, Share};
 
@@ -145,7 +145,7 @@ pub struct Unavailable {
 
 /// Checked bytes of a leaf.
 #[derive(Debug)]
-pub enum Fetched {
+pub enum LeafBytes {
     /// Read from the local disk, in buffers that can go to the client as they are.
     Pieces(Vec<Vec<u8>>),
     /// A slice of a chunk or shard, all of which it keeps in memory.
@@ -154,14 +154,14 @@ pub enum Fetched {
 
 /// What a read of a leaf gives.
 #[derive(Debug)]
-pub enum Retrieved {
+pub enum RetrievedLeaf {
     /// The wanted bytes, in order.
-    Parts(Vec<Fetched>),
+    Parts(Vec<LeafBytes>),
     /// The whole chunk.
     Whole(Chunk),
 }
 
-impl Retrieved {
+impl RetrievedLeaf {
     /// The result of a read that asked for no part.
     fn into_whole(self) -> Chunk {
         match self {
@@ -202,10 +202,10 @@ pub enum Report {
 #[derive(Clone)]
 pub struct Chunks {
     handles: Handles,
-    shared: Arc<Shared>,
+    shared: Arc<SharedState>,
 }
 
-struct Shared {
+struct SharedState {
     ack_grace: Duration,
     /// What a chunk counts for in a budget that is not here.
     unknown_bytes: usize,
@@ -223,14 +223,14 @@ struct Shared {
     /// Repairs that readers are queueing.
     repairs: Arc<Semaphore>,
     reports: broadcast::Sender<Report>,
-    located: Located,
+    located: HolderCache,
     full_nodes: Mutex<FullNodes>,
 }
 
 impl Chunks {
     /// The way to chunks of one node. `ack_grace` is `ACK_GRACE_MS`; `chunk_bytes` what a chunk that is not here may have.
     pub fn new(handles: &Handles, ack_grace: Duration, chunk_bytes: usize) -> Self {
-        let shared = Shared {
+        let shared = SharedState {
             ack_grace,
             unknown_bytes: chunk_bytes.max(UNKNOWN_BYTES),
             choosing: Mutex::default(),
@@ -244,7 +244,7 @@ impl Chunks {
             coding: Budget::new(CODING_BYTES),
             repairs: Arc::new(Semaphore::new(REPAIRS_AT_ONCE)),
             reports: broadcast::Sender::new(REPORTS),
-            located: Located::default(),
+            located: HolderCache::default(),
             full_nodes: Mutex::new(FullNodes::default()),
         };
         Self { handles: handles.clone(), shared: Arc::new(shared) }

@@ -188,9 +188,9 @@ pub struct Budget {
 }
 
 /// Counted as waiting until it is dropped.
-struct Waiting<'a>(&'a watch::Sender<usize>);
+struct WaiterGuard<'a>(&'a watch::Sender<usize>);
 
-impl Drop for Waiting<'_> {
+impl Drop for WaiterGuard<'_> {
     fn drop(&mut self) {
         self.0.send_modify(|waiting| *waiting -= 1);
     }
@@ -218,7 +218,7 @@ impl Budget {
             return share;
         }
         self.waiting.send_modify(|waiting| *waiting += 1);
-        let _waiting = Waiting(&self.waiting);
+        let _waiting = WaiterGuard(&self.waiting);
         let share = self.units.clone().acquire_many_owned(self.share_of(bytes)).await;
         self.served.fetch_add(1, Ordering::Relaxed);
         share.expect("a budget is never closed")

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use kepler_http::access::AccessControl;
 use kepler_http::guard::{Arrival, Initiator};
-use kepler_service::{Body, ChosenKey, Freshness, Guarded, ListQuery, Services, is_same};
+use kepler_service::{Body, ChosenKey, Freshness, GuardedServices, ListQuery, Services, is_same};
 use kepler_types::access::{Caller, CallerId, KeyId, ROOT};
 use parking_lot::Mutex;
 use s3s::auth::Credentials;
@@ -18,7 +18,7 @@ use crate::chunked::PendingTrailers;
 use crate::error::read_error;
 use crate::hosts::Target;
 use crate::query::Query;
-use crate::seen::Seen;
+use crate::seen::KnownBuckets;
 
 /// The secrets of `root` on a cluster without a token. The MinIO client needs at least eight characters.
 pub const OPEN_SECRETS: [&str; 2] = ["kepler", "keplerfs"];
@@ -28,8 +28,8 @@ pub struct Doorkeeper {
     pub control: AccessControl,
     pub services: Arc<Services>,
     /// The services without permission checks.
-    pub unchecked: Guarded,
-    pub seen: Seen,
+    pub unchecked: GuardedServices,
+    pub seen: KnownBuckets,
 }
 
 /// A request body that has not been read.
@@ -45,7 +45,7 @@ pub struct Payload {
 pub struct Asker {
     pub caller: Caller,
     /// The services as the caller may use them.
-    pub services: Arc<Guarded>,
+    pub services: Arc<GuardedServices>,
     pub shared: Arc<Doorkeeper>,
     /// The request's headers, with those that a presigned URL carries in its query.
     pub headers: HeaderMap,
@@ -59,7 +59,7 @@ pub struct Asker {
 
 impl Asker {
     /// The services without permission checks.
-    pub fn unchecked(&self) -> &Guarded {
+    pub fn unchecked(&self) -> &GuardedServices {
         &self.shared.unchecked
     }
 
@@ -160,7 +160,7 @@ impl Doorkeeper {
         }
         let granted = head.extensions.get::<CancellationToken>().cloned().unwrap_or_default();
         Ok(Asker {
-            services: Arc::new(Guarded::new(Arc::clone(&self.services), caller.clone(), granted)),
+            services: Arc::new(GuardedServices::new(Arc::clone(&self.services), caller.clone(), granted)),
             caller,
             shared: Arc::clone(self),
             headers: head.headers,

@@ -9,7 +9,7 @@ use kepler_http::files::KEPLER_CONSISTENCY;
 use kepler_records::history::bucket::Bucket as Settings;
 use kepler_records::history::object_version::Versioning;
 use kepler_records::procedure::CallError as _;
-use kepler_service::{Freshness, Guarded, ListQuery, Listed, Page, ReadError, WriteError};
+use kepler_service::{Freshness, GuardedServices, ListQuery, LiveName, Page, ReadError, WriteError};
 use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
 use s3s::dto::{Bucket, CreateBucketOutput, ListBucketsInput, ListBucketsOutput};
@@ -31,7 +31,7 @@ const ATTEMPTS: usize = 5;
 const MOST: usize = 1000;
 
 /// The first names in a folder. Its marker, if it has one, comes first.
-pub async fn begin(services: &Guarded, folder: &Name, limit: usize) -> S3Result<Vec<Listed>> {
+pub async fn begin(services: &GuardedServices, folder: &Name, limit: usize) -> S3Result<Vec<LiveName>> {
     let query = ListQuery { prefix: folder.to_string(), delimiter: None, after: None, limit };
     Ok(page(services, query).await?.files)
 }
@@ -41,7 +41,7 @@ const SURE_WITHIN: Duration = Duration::from_secs(2);
 
 /// A page with everything that any node has acknowledged. S3 cannot mark a listing as incomplete, and clients delete what
 /// seems to be gone, so a page that may lack something is refused.
-pub async fn page(services: &Guarded, query: ListQuery) -> S3Result<Page> {
+pub async fn page(services: &GuardedServices, query: ListQuery) -> S3Result<Page> {
     let began = Instant::now();
     loop {
         let (page, consistency) = services.list(query.clone()).await.map_err(read_error)?;

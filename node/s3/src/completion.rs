@@ -18,11 +18,11 @@ use s3s::dto::{CompleteMultipartUploadInput, CompleteMultipartUploadOutput, Comp
 use s3s::{S3Error, S3Result, s3_error};
 
 use crate::access::Asker;
-use crate::multipart::{Chosen, find, no_upload, number, tag};
+use crate::multipart::{ChecksumChoice, find, no_upload, number, tag};
 use crate::names::etag;
 use crate::sums::{ALGORITHMS, base64, checksum_type, with_sums};
 use crate::tags::TagSet;
-use crate::writing::Written;
+use crate::writing::WrittenObject;
 use crate::{conditions, late_write, lifecycle, names, settings, sums};
 
 /// The least bytes of every part but the last.
@@ -51,9 +51,12 @@ pub async fn complete(
     }
     let announced = sums::in_headers(&asker.headers)?.map(|(algorithm, sum)| (algorithm, sum.to_owned()));
     let asked = announced.as_ref().map(|(algorithm, _)| *algorithm);
-    let (first, now) = (Chosen::of(&upload), Chosen::parse(asked, asker.header("x-amz-checksum-type"))?);
-    let chosen =
-        Chosen { algorithm: now.algorithm.or(first.algorithm), is_full: now.is_full.or(first.is_full) };
+    let (first, now) =
+        (ChecksumChoice::of(&upload), ChecksumChoice::parse(asked, asker.header("x-amz-checksum-type"))?);
+    let chosen = ChecksumChoice {
+        algorithm: now.algorithm.or(first.algorithm),
+        is_full: now.is_full.or(first.is_full),
+    };
     let (settings, asker_after) = (settings::recent(asker, &input.bucket).await?, Arc::clone(asker));
     let completion = Completion {
         asker: Arc::clone(asker),
@@ -66,7 +69,7 @@ pub async fn complete(
     };
     let (location, bucket, key) = (names::url(&asker.bucket_url, &input.key), input.bucket, input.key);
     let mut completing = async move {
-        let Written { sums, version_id, expiration } =
+        let WrittenObject { sums, version_id, expiration } =
             completion.run(&bucket, &key, settings.versioning).await?;
         late_write::keep_settings(&asker_after, &bucket, settings).await?;
         let output = CompleteMultipartUploadOutput {
@@ -93,7 +96,7 @@ struct Completion {
     id: UploadId,
     upload: Upload,
     listed: Vec<(u32, CompletedPart)>,
-    chosen: Chosen,
+    chosen: ChecksumChoice,
     /// The client's checksum of the object, by the chosen algorithm.
     announced: Option<String>,
     /// The size that the client expects.
@@ -101,7 +104,7 @@ struct Completion {
 }
 
 impl Completion {
-    async fn run(self, bucket: &str, key: &str, versioning: Option<Versioning>) -> S3Result<Written> {
+    async fn run(self, bucket: &str, key: &str, versioning: Option<Versioning>) -> S3Result<WrittenObject> {
         let (asker, name) = (&self.asker, &self.upload.name);
         let tags = self.listed.iter().map(|(_, part)| part.e_tag.as_ref().map_or("", |tag| tag.value()));
         let mut sums = Sums { etag: whole_tag(tags), ..Sums::default() };
@@ -140,7 +143,7 @@ impl Completion {
             if !knows_etag {
                 sums.etag.clear();
             }
-            return Ok(Written {
+            return Ok(WrittenObject {
                 sums,
                 version_id: receipt.version_id.map(|id| id.to_string()),
                 expiration: None,
@@ -159,7 +162,7 @@ impl Completion {
         let tags = TagSet::read(&content.attributes);
         let expiration = lifecycle::expiry(asker, bucket, key, &content, &tags, written.created_at).await;
         let version_id = versioning.map(|versioning| Entry::new(name, &versioning, written).id.to_string());
-        Ok(Written { sums: kept, version_id, expiration })
+        Ok(WrittenObject { sums: kept, version_id, expiration })
     }
 
     /// The stored parts that the request lists, checked against what it says about them.

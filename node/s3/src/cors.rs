@@ -1,6 +1,6 @@
 //! CORS: which web pages may use a bucket. The rules are an attribute of the bucket's folder marker.
 
-use kepler_service::{Freshness, Guarded, ReadError};
+use kepler_service::{Freshness, GuardedServices, ReadError};
 use kepler_types::attributes::Attributes;
 use s3s::dto::{CORSConfiguration, CORSRule};
 use s3s::{S3Result, s3_error};
@@ -24,7 +24,7 @@ fn read(attributes: &Attributes) -> Option<Vec<CORSRule>> {
 }
 
 /// The rules of a bucket; none if it does not exist.
-async fn rules(services: &Guarded, bucket: &str) -> Result<Vec<CORSRule>, ReadError> {
+async fn rules(services: &GuardedServices, bucket: &str) -> Result<Vec<CORSRule>, ReadError> {
     let Ok(folder) = names::folder(bucket) else { return Ok(Vec::new()) };
     match services.look_up(&folder, Freshness::Acknowledged).await {
         Ok((marker, _)) => {
@@ -104,7 +104,7 @@ fn headers_for(rules: &[CORSRule], origin: &str, method: &str, headers: &str) ->
 
 /// The CORS headers for a request, if its bucket allows it.
 pub async fn allowed(
-    services: &Guarded,
+    services: &GuardedServices,
     hosts: &Hosts,
     head: &Parts,
 ) -> Result<Option<HeaderMap>, ReadError> {

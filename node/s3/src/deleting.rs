@@ -18,7 +18,7 @@ use s3s::{S3Error, S3Result, s3_error};
 
 use crate::access::Asker;
 use crate::error::write_error;
-use crate::versioning::Wanted;
+use crate::versioning::VersionSelector;
 use crate::{buckets, conditions, names, object_lock, settings, versioning};
 
 /// The most keys of one DeleteObjects.
@@ -29,12 +29,12 @@ const DELETED_AT_ONCE: usize = 128;
 
 /// The version or marker that a deletion has written or removed; the default in a bucket without versioning.
 #[derive(Clone, Copy, Default)]
-struct Deleted {
+struct DeleteOutcome {
     id: Option<VersionId>,
     is_marker: bool,
 }
 
-impl Deleted {
+impl DeleteOutcome {
     /// A version that does not exist counts as deleted, as on AWS.
     fn of(id: VersionId, removal: Removal) -> S3Result<Self> {
         let entry = removal.map_err(write_error)?;
@@ -43,22 +43,27 @@ impl Deleted {
 }
 
 /// Without a condition, a missing object is no error.
-async fn delete(asker: &Asker, name: Name, wanted: Wanted, if_match: Option<Tags>) -> S3Result<Deleted> {
+async fn delete(
+    asker: &Asker,
+    name: Name,
+    wanted: VersionSelector,
+    if_match: Option<Tags>,
+) -> S3Result<DeleteOutcome> {
     match wanted {
-        Wanted::Only => {
+        VersionSelector::Only => {
             let precondition = conditions::precondition(asker, &name, if_match, None).await?;
             match asker.services.delete(&name, None, precondition, Durability::Quorum).await {
-                Ok(()) | Err(WriteError::NotFound(_)) => Ok(Deleted::default()),
+                Ok(()) | Err(WriteError::NotFound(_)) => Ok(DeleteOutcome::default()),
                 Err(error) => Err(write_error(error)),
             }
         }
-        Wanted::Current(versioning) => {
+        VersionSelector::Current(versioning) => {
             let precondition = conditions::precondition(asker, &name, if_match, None).await?;
             let id =
                 asker.services.mark_deleted(name, versioning, precondition).await.map_err(write_error)?;
-            Ok(Deleted { id: Some(id), is_marker: true })
+            Ok(DeleteOutcome { id: Some(id), is_marker: true })
         }
-        Wanted::Version(versioning, id) => {
+        VersionSelector::Version(versioning, id) => {
             if let Some(tags) = if_match {
                 let content =
                     versioning::find(asker, &name, &versioning, id, Consistency::Majority).await?.content;
@@ -76,9 +81,11 @@ async fn remove(
     name: Name,
     versioning: Versioning,
     ids: Vec<VersionId>,
-) -> Vec<S3Result<Deleted>> {
+) -> Vec<S3Result<DeleteOutcome>> {
     match asker.services.remove_versions(name, versioning, ids.clone(), object_lock::bypasses(asker)).await {
-        Ok(removals) => ids.into_iter().zip(removals).map(|(id, removal)| Deleted::of(id, removal)).collect(),
+        Ok(removals) => {
+            ids.into_iter().zip(removals).map(|(id, removal)| DeleteOutcome::of(id, removal)).collect()
+        }
         Err(error) => {
             let error = write_error(error);
             let copy = || {
@@ -97,9 +104,9 @@ async fn remove(
 pub async fn one(asker: &Asker, input: DeleteObjectInput) -> S3Result<DeleteObjectOutput> {
     let bucket = &input.bucket;
     let ((), settings) = futures::try_join!(buckets::demand(asker, bucket), settings::recent(asker, bucket))?;
-    let wanted = Wanted::under(settings.versioning, input.version_id.as_deref())?;
+    let wanted = VersionSelector::under(settings.versioning, input.version_id.as_deref())?;
     let if_match = conditions::read_tags(&asker.headers, "if-match");
-    let Deleted { id, is_marker } =
+    let DeleteOutcome { id, is_marker } =
         delete(asker, names::object(bucket, &input.key)?, wanted, if_match).await?;
     let (version_id, delete_marker) = (id.map(|id| id.to_string()), is_marker.then_some(true));
     Ok(DeleteObjectOutput { version_id, delete_marker, ..DeleteObjectOutput::default() })
@@ -116,13 +123,13 @@ async fn delete_key(
     bucket: &str,
     versioning: Option<Versioning>,
     objects: Vec<(usize, ObjectIdentifier)>,
-) -> Vec<(usize, S3Result<Deleted>)> {
+) -> Vec<(usize, S3Result<DeleteOutcome>)> {
     let (mut results, mut together, mut target) = (Vec::new(), Vec::new(), None);
     for (at, object) in objects {
         let found = names::object(bucket, &object.key)
-            .and_then(|name| Ok((name, Wanted::under(versioning, id_of(&object))?)));
+            .and_then(|name| Ok((name, VersionSelector::under(versioning, id_of(&object))?)));
         match (found, object.e_tag.map(|tag| conditions::tags(&[tag.value()]))) {
-            (Ok((name, Wanted::Version(versioning, id))), None) => {
+            (Ok((name, VersionSelector::Version(versioning, id))), None) => {
                 target = Some((name, versioning));
                 together.push((at, id));
             }
@@ -155,7 +162,7 @@ pub async fn many(asker: &Asker, input: DeleteObjectsInput) -> S3Result<DeleteOb
     for (object, (_, result)) in objects.into_iter().zip(results) {
         let version_id = id_of(&object).filter(|_| versioning.is_some()).map(str::to_owned);
         match result {
-            Ok(Deleted { id, is_marker }) => deleted.push(DeletedObject {
+            Ok(DeleteOutcome { id, is_marker }) => deleted.push(DeletedObject {
                 key: Some(object.key),
                 version_id,
                 delete_marker: is_marker.then_some(true),

@@ -13,7 +13,7 @@ use s3s::{S3Error, S3Result, s3_error};
 use crate::access::{Asker, Payload};
 use crate::error::write_error;
 use crate::operations::{BodyKind, Operation};
-use crate::sums::{Announced, summed};
+use crate::sums::{AnnouncedSums, summed};
 
 /// The most bytes of a bucket policy, as on AWS.
 const MAX_POLICY: usize = 20 << 10;
@@ -31,7 +31,7 @@ pub async fn read(operation: &Operation, asker: &Asker, payload: Payload) -> S3R
     if payload.length.is_some_and(|length| length > max as u64) {
         return Err(too_large());
     }
-    let mut announced = Announced::read(&asker.headers, payload.trailers)?;
+    let mut announced = AnnouncedSums::read(&asker.headers, payload.trailers)?;
     if operation.name == "CompleteMultipartUpload" {
         // Its checksum header describes the object.
         announced.ignore_checksum_header();

@@ -61,7 +61,7 @@ pub async fn post(
     let payload =
         Payload { body: sized(file, min, max, Arc::clone(&is_short)), length: None, trailers: None };
     match writing::store(&asker, bucket, key, Some(metadata), &tags, payload).await {
-        Ok(writing::Written { sums, version_id, expiration }) => {
+        Ok(writing::WrittenObject { sums, version_id, expiration }) => {
             let mut answer = answer(&fields, bucket, key, &names::url(&asker.bucket_url, key), &sums.etag)?;
             for (header, value) in [(VERSION_ID, version_id), ("x-amz-expiration", expiration)] {
                 if let Some(value) = value {

@@ -4,7 +4,7 @@
 
 use kepler_base::config::{Authority, Host, PublicUrl};
 use kepler_http::guard::Arrival;
-use kepler_service::Served;
+use kepler_service::ServedCertificate;
 use percent_encoding::percent_decode_str;
 use s3s::{S3Error, S3Result, s3_error};
 use warp::http::header;
@@ -20,7 +20,7 @@ pub struct Hosts {
     /// The bound and the advertised address.
     own: Vec<Host>,
     /// The name of automatic https. Its certificate covers no subdomains.
-    https: Served,
+    https: ServedCertificate,
 }
 
 /// What a request addresses.
@@ -67,7 +67,12 @@ enum Style<'a> {
 
 impl Hosts {
     /// From `S3_DOMAIN`, `PUBLIC_URL` and the node's own addresses.
-    pub fn new(endpoints: &[Host], public_urls: &[PublicUrl], own: &[Host], https: Served) -> Self {
+    pub fn new(
+        endpoints: &[Host],
+        public_urls: &[PublicUrl],
+        own: &[Host],
+        https: ServedCertificate,
+    ) -> Self {
         Self { endpoints: endpoints.to_vec(), public_urls: public_urls.to_vec(), own: own.to_vec(), https }
     }
 
@@ -142,7 +147,7 @@ mod tests {
             &["s3.example.com".parse().unwrap()],
             &public,
             &["n1.example.com".parse().unwrap()],
-            Served::default(),
+            ServedCertificate::default(),
         )
     }
 

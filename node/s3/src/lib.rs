@@ -69,7 +69,7 @@ use std::sync::Arc;
 use futures::future::BoxFuture;
 use kepler_http::access::AccessControl;
 use kepler_http::body::Upload;
-use kepler_service::{Guarded, Services};
+use kepler_service::{GuardedServices, Services};
 use kepler_types::access::Right;
 use s3s::service::{S3Service, S3ServiceBuilder};
 use s3s::{HttpResponse, S3Result, s3_error};
@@ -108,7 +108,7 @@ pub struct Door {
 impl Door {
     /// The S3 interface to `services`, for the buckets under `hosts`.
     pub fn new(services: Arc<Services>, control: AccessControl, hosts: Hosts) -> Self {
-        let unchecked = Guarded::unrestricted(Arc::clone(&services));
+        let unchecked = GuardedServices::unrestricted(Arc::clone(&services));
         let doorkeeper = Arc::new(Doorkeeper { control, services, unchecked, seen: Default::default() });
         let mut translator = S3ServiceBuilder::new(Translator);
         translator.set_validation(AnyFolder);

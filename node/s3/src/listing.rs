@@ -3,7 +3,7 @@
 pub mod versions;
 
 use kepler_records::history::object_version;
-use kepler_service::{ListQuery, Listed};
+use kepler_service::{ListQuery, LiveName};
 use kepler_types::access::{CallerId, Right};
 use kepler_types::sums::Sums;
 use s3s::dto::{
@@ -20,7 +20,7 @@ use crate::{buckets, names};
 const MOST: i32 = 1000;
 
 /// What all listings ask.
-struct Asked {
+struct ListingRequest {
     bucket: String,
     prefix: String,
     delimiter: Option<String>,
@@ -32,12 +32,12 @@ struct Asked {
 
 /// A page of keys.
 struct Page {
-    objects: Vec<(String, Listed)>,
+    objects: Vec<(String, LiveName)>,
     prefixes: Vec<String>,
     next: Option<String>,
 }
 
-impl Asked {
+impl ListingRequest {
     fn new(
         bucket: String,
         prefix: Option<String>,
@@ -107,7 +107,7 @@ impl Asked {
     }
 
     fn objects(&self, page: Page, with_owner: bool) -> Option<Vec<Object>> {
-        let object = |(key, Listed { head, .. }): (String, Listed)| {
+        let object = |(key, LiveName { head, .. }): (String, LiveName)| {
             let (created_at, content) = (object_version::created_at(&head), head.content?);
             Some(Object {
                 key: Some(self.write_key(&key)),
@@ -145,7 +145,7 @@ pub async fn second(asker: &Asker, input: ListObjectsV2Input) -> S3Result<ListOb
         key.ok_or_else(|| s3_error!(InvalidArgument, "The continuation token is invalid."))
     });
     let after = went_on.transpose()?.or_else(|| start_after.clone());
-    let asked = Asked::new(bucket, prefix, delimiter, after, max_keys, encoding_type.as_ref())?;
+    let asked = ListingRequest::new(bucket, prefix, delimiter, after, max_keys, encoding_type.as_ref())?;
     let page = asked.page(asker).await?;
     Ok(ListObjectsV2Output {
         name: Some(asked.bucket.clone()),
@@ -166,7 +166,8 @@ pub async fn second(asker: &Asker, input: ListObjectsV2Input) -> S3Result<ListOb
 
 pub async fn first(asker: &Asker, input: ListObjectsInput) -> S3Result<ListObjectsOutput> {
     let ListObjectsInput { bucket, prefix, delimiter, marker, max_keys, encoding_type, .. } = input;
-    let asked = Asked::new(bucket, prefix, delimiter, marker.clone(), max_keys, encoding_type.as_ref())?;
+    let asked =
+        ListingRequest::new(bucket, prefix, delimiter, marker.clone(), max_keys, encoding_type.as_ref())?;
     let page = asked.page(asker).await?;
     Ok(ListObjectsOutput {
         name: Some(asked.bucket.clone()),

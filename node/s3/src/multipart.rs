@@ -54,13 +54,13 @@ pub fn number(number: i32) -> S3Result<u32> {
 
 /// The checksum that a client has chosen for an upload.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub struct Chosen {
+pub struct ChecksumChoice {
     pub algorithm: Option<&'static str>,
     /// Whether it covers all bytes (`FULL_OBJECT`) or the checksums of the parts (`COMPOSITE`).
     pub is_full: Option<bool>,
 }
 
-impl Chosen {
+impl ChecksumChoice {
     pub fn parse(algorithm: Option<&str>, kind: Option<&str>) -> S3Result<Self> {
         let is_full = kind.map(|kind| match kind {
             ChecksumType::FULL_OBJECT => Ok(true),
@@ -93,7 +93,7 @@ pub async fn create(
     input: CreateMultipartUploadInput,
 ) -> S3Result<CreateMultipartUploadOutput> {
     let kind = asker.header("x-amz-checksum-type");
-    let algorithm = Chosen::parse(asker.header("x-amz-checksum-algorithm"), kind)?.check()?.algorithm;
+    let algorithm = ChecksumChoice::parse(asker.header("x-amz-checksum-algorithm"), kind)?.check()?.algorithm;
     let Destination { name, protection, .. } = writing::destination(asker, &input.bucket, &input.key).await?;
     let description = metadata::describe(&asker.headers, input.metadata)?;
     let mut attributes = description.attributes;
@@ -117,7 +117,7 @@ pub async fn create(
 
 pub async fn put(asker: &Asker, input: UploadPartInput) -> S3Result<UploadPartOutput> {
     let (id, upload) = find(asker, &input.upload_id, &input.bucket, &input.key).await?;
-    let (piece, sums) = writing::piece(asker, asker.take_payload()?, Chosen::of(&upload).algorithm)?;
+    let (piece, sums) = writing::piece(asker, asker.take_payload()?, ChecksumChoice::of(&upload).algorithm)?;
     let stored = asker.services.put_part(&id, number(input.part_number)?, piece, later(sums.clone())).await;
     stored.map_err(no_upload)?;
     let sums = sums.await.unwrap_or_default();

@@ -11,7 +11,7 @@ use s3s::{S3Error, S3Result, s3_error};
 use crate::access::Asker;
 use crate::error::{read_error, write_error};
 use crate::tags::TagSet;
-use crate::versioning::Wanted;
+use crate::versioning::VersionSelector;
 use crate::{buckets, names, versioning};
 
 /// An opened object.
@@ -42,12 +42,12 @@ pub async fn open(asker: &Asker, bucket: &str, key: &str) -> S3Result<Object> {
 /// Opens a version by its id, or the current one. The error tells a missing key from a missing bucket.
 pub async fn open_version(asker: &Asker, bucket: &str, key: &str, id: Option<&str>) -> S3Result<Object> {
     let name = names::object(bucket, key)?;
-    let wanted = Wanted::for_read(asker, bucket, id).await?;
+    let wanted = VersionSelector::for_read(asker, bucket, id).await?;
     let named = match wanted {
-        Wanted::Version(versioning, id) => {
+        VersionSelector::Version(versioning, id) => {
             Some(versioning::find(asker, &name, &versioning, id, Consistency::Local).await?)
         }
-        Wanted::Only | Wanted::Current(_) => None,
+        VersionSelector::Only | VersionSelector::Current(_) => None,
     };
     let mut file = match asker.services.open(&name, named.as_ref().map(|entry| entry.dot)).await {
         Err(ReadError::NotFound(_)) => return Err(missing(asker, bucket, &name, wanted).await?),
@@ -80,13 +80,19 @@ pub async fn open_version(asker: &Asker, bucket: &str, key: &str, id: Option<&st
 }
 
 /// Changes the lock or the tags of the version that `wanted` names, and returns its id.
-pub async fn edit(asker: &Asker, bucket: &str, key: &str, wanted: Wanted, edit: Edit) -> S3Result<VersionId> {
+pub async fn edit(
+    asker: &Asker,
+    bucket: &str,
+    key: &str,
+    wanted: VersionSelector,
+    edit: Edit,
+) -> S3Result<VersionId> {
     let name = names::object(bucket, key)?;
     let entry = match wanted {
-        Wanted::Version(versioning, id) => {
+        VersionSelector::Version(versioning, id) => {
             versioning::find(asker, &name, &versioning, id, Consistency::Majority).await?
         }
-        Wanted::Only | Wanted::Current(_) => match asker.services.head(&name).await {
+        VersionSelector::Only | VersionSelector::Current(_) => match asker.services.head(&name).await {
             Err(ReadError::NotFound(_)) => return Err(missing(asker, bucket, &name, wanted).await?),
             head => entry_of(&head.map_err(read_error)?, wanted).ok_or_else(no_such_key)?,
         },
@@ -96,8 +102,8 @@ pub async fn edit(asker: &Asker, bucket: &str, key: &str, wanted: Wanted, edit: 
     Ok(entry.id)
 }
 
-fn entry_of(head: &Version, wanted: Wanted) -> Option<Entry> {
-    let Wanted::Current(versioning) = wanted else { return None };
+fn entry_of(head: &Version, wanted: VersionSelector) -> Option<Entry> {
+    let VersionSelector::Current(versioning) = wanted else { return None };
     Some(Entry::new(&head.name, &versioning, Write::live(head)?))
 }
 
@@ -106,9 +112,9 @@ fn no_such_key() -> S3Error {
 }
 
 /// The error for an object that is not there.
-async fn missing(asker: &Asker, bucket: &str, name: &Name, wanted: Wanted) -> S3Result<S3Error> {
+async fn missing(asker: &Asker, bucket: &str, name: &Name, wanted: VersionSelector) -> S3Result<S3Error> {
     buckets::demand(asker, bucket).await?;
-    let Wanted::Current(versioning) = wanted else { return Ok(no_such_key()) };
+    let VersionSelector::Current(versioning) = wanted else { return Ok(no_such_key()) };
     let marker = asker.services.current_marker(name, &versioning).await.map_err(read_error)?;
     Ok(marker.map_or_else(no_such_key, |marker| versioning::at_marker(no_such_key(), &marker)))
 }

@@ -14,7 +14,7 @@ use warp::http::{HeaderMap, StatusCode};
 
 use crate::access::Asker;
 use crate::error::{custom, write_error};
-use crate::versioning::Wanted;
+use crate::versioning::VersionSelector;
 use crate::{buckets, names, object, settings};
 
 const MODE: &str = "x-amz-object-lock-mode";
@@ -168,7 +168,7 @@ async fn protection(asker: &Asker, bucket: &str, key: &str) -> S3Result<Protecti
 
 async fn edit(asker: &Asker, bucket: &str, key: &str, edit: Edit) -> S3Result<()> {
     demand_enabled(asker, bucket).await?;
-    let wanted = Wanted::for_change(asker, bucket).await?;
+    let wanted = VersionSelector::for_change(asker, bucket).await?;
     object::edit(asker, bucket, key, wanted, edit).await.map(drop)
 }
 

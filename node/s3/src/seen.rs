@@ -15,12 +15,12 @@ const BUCKET_LIFETIME: Duration = Duration::from_secs(1);
 /// How long the buckets that a host name could mean are remembered. Finding them takes a listing.
 const HOST_LIFETIME: Duration = Duration::from_secs(10);
 
-pub struct Seen {
+pub struct KnownBuckets {
     buckets: Mutex<LruCache<Name, Instant>>,
     hosts: Mutex<LruCache<String, (Instant, Vec<String>)>>,
 }
 
-impl Default for Seen {
+impl Default for KnownBuckets {
     fn default() -> Self {
         Self {
             buckets: Mutex::new(LruCache::new(MAX_ENTRIES)),
@@ -29,7 +29,7 @@ impl Default for Seen {
     }
 }
 
-impl Seen {
+impl KnownBuckets {
     pub fn has(&self, folder: &Name) -> bool {
         self.buckets.lock().get(folder).is_some_and(|at| at.elapsed() < BUCKET_LIFETIME)
     }
@@ -61,7 +61,7 @@ mod tests {
 
     #[test]
     fn a_full_cache_drops_only_its_least_recently_used_entry() {
-        let seen = Seen::default();
+        let seen = KnownBuckets::default();
         let folder = |number: usize| format!("{number}/").parse::<Name>().unwrap();
         for number in 0..=MAX_ENTRIES {
             seen.add(folder(number));

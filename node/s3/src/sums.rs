@@ -68,7 +68,7 @@ pub fn drop_placeholder(headers: &mut HeaderMap) {
 
 /// What a client announced about a body.
 #[derive(Clone, Default)]
-pub struct Announced {
+pub struct AnnouncedSums {
     md5: Option<Vec<u8>>,
     /// The SHA-256 that the signature covers.
     sha256: Option<Vec<u8>>,
@@ -81,7 +81,7 @@ pub struct Announced {
     length: Option<u64>,
 }
 
-impl Announced {
+impl AnnouncedSums {
     /// # Errors
     /// The MD5 is malformed, an algorithm is unknown, or there are several checksums.
     pub fn read(headers: &HeaderMap, trailers: Option<PendingTrailers>) -> S3Result<Self> {
@@ -244,7 +244,7 @@ enum At {
     Away(JoinHandle<Box<Hasher>>),
 }
 
-struct Passing {
+struct HashingBody {
     body: Body,
     at: At,
     /// Serves both the signature and the checksum `sha256`. It runs on this thread, in parallel with the MD5.
@@ -252,11 +252,11 @@ struct Passing {
     waiting: Vec<Bytes>,
     bytes: usize,
     received: u64,
-    announced: Announced,
+    announced: AnnouncedSums,
     done: oneshot::Sender<Sums>,
 }
 
-impl Passing {
+impl HashingBody {
     async fn hasher(at: At) -> Result<Box<Hasher>, BodyError> {
         match at {
             At::Here(hasher) => Ok(hasher),
@@ -299,15 +299,16 @@ impl Passing {
 }
 
 /// Sums that several may wait for.
-pub type Known = Shared<BoxFuture<'static, Option<Sums>>>;
+pub type SharedSums = Shared<BoxFuture<'static, Option<Sums>>>;
 
 /// The same body, and its sums once it has been read. The body ends in an error if it is not as announced.
-pub fn summed(body: Body, announced: Announced) -> (Body, Known) {
+pub fn summed(body: Body, announced: AnnouncedSums) -> (Body, SharedSums) {
     let (done, known) = oneshot::channel();
     let at = At::Here(Box::new(Hasher::new(&announced.algorithms)));
     let needs_sha256 = announced.sha256.is_some() || announced.algorithms.contains(&"sha256");
     let sha256 = needs_sha256.then(|| Context::new(&SHA256));
-    let passing = Passing { body, at, sha256, waiting: Vec::new(), bytes: 0, received: 0, announced, done };
+    let passing =
+        HashingBody { body, at, sha256, waiting: Vec::new(), bytes: 0, received: 0, announced, done };
     let passed = stream::try_unfold(Some(passing), async |passing| {
         let Some(mut passing) = passing else { return Ok(None) };
         match passing.body.next().await.transpose()? {
@@ -322,7 +323,7 @@ pub fn summed(body: Body, announced: Announced) -> (Body, Known) {
 }
 
 /// The sums as a write takes them.
-pub fn later(known: Known) -> Option<SumsLater> {
+pub fn later(known: SharedSums) -> Option<SumsLater> {
     Some(Box::pin(known))
 }
 
@@ -330,7 +331,7 @@ pub fn later(known: Known) -> Option<SumsLater> {
 mod tests {
     use super::*;
 
-    async fn pass(bytes: usize, announced: Announced) -> (Result<usize, BodyError>, Option<Sums>) {
+    async fn pass(bytes: usize, announced: AnnouncedSums) -> (Result<usize, BodyError>, Option<Sums>) {
         let pieces = vec![b'a'; bytes]
             .chunks(100_000)
             .map(|piece| Ok(Bytes::copy_from_slice(piece)))
@@ -346,10 +347,10 @@ mod tests {
 
     #[tokio::test]
     async fn bytes_pass_and_their_sums_are_known_then() {
-        let (passed, sums) = pass(1, Announced::default()).await;
+        let (passed, sums) = pass(1, AnnouncedSums::default()).await;
         assert_eq!((passed.unwrap(), sums.unwrap().etag.as_str()), (1, "0cc175b9c0f1b6a831c399e269772661"));
         // More than is hashed at once.
-        let announced = Announced::read(&headers(&[("x-amz-checksum-crc32", "3CW/vA==")]), None).unwrap();
+        let announced = AnnouncedSums::read(&headers(&[("x-amz-checksum-crc32", "3CW/vA==")]), None).unwrap();
         let (passed, sums) = pass(1_000_000, announced).await;
         let sums = sums.unwrap_or_else(|| panic!("{passed:?}"));
         assert_eq!((passed.unwrap(), sums.etag.as_str()), (1_000_000, "7707d6ae4e027c70eea2a935c2296f21"));
@@ -360,7 +361,7 @@ mod tests {
     async fn tiny_pieces_do_not_pile_up() {
         let buffer: std::sync::Arc<[u8]> = [0].into();
         let pieces = stream::repeat(buffer.clone()).map(|buffer| Ok(Bytes::from_owner(buffer)));
-        let (mut body, _) = summed(Box::pin(pieces), Announced::default());
+        let (mut body, _) = summed(Box::pin(pieces), AnnouncedSums::default());
         for _ in 0..10 * MAX_BATCH_PIECES {
             body.try_next().await.unwrap();
         }
@@ -374,25 +375,26 @@ mod tests {
             ("x-amz-content-sha256", "cdc76e5c9914fb9281a1c7e284d73e67f1809a48a497200e046d39ccc7112cd0");
         let checksum = ("x-amz-checksum-sha256", "zcduXJkU+5KBocfihNc+Z/GAmkiklyAOBG05zMcRLNA=");
         for given in [&[signed, checksum][..], &[checksum], &[signed]] {
-            let (_, sums) = pass(1_000_000, Announced::read(&headers(given), None).unwrap()).await;
+            let (_, sums) = pass(1_000_000, AnnouncedSums::read(&headers(given), None).unwrap()).await;
             let expected = given.contains(&checksum).then_some(checksum.1);
             assert_eq!(sums.unwrap().others.get("sha256").map(String::as_str), expected);
-            assert!(pass(5, Announced::read(&headers(given), None).unwrap()).await.0.is_err());
+            assert!(pass(5, AnnouncedSums::read(&headers(given), None).unwrap()).await.0.is_err());
         }
     }
 
     #[tokio::test]
     async fn what_is_not_as_announced_ends_in_an_error() {
-        let wrong = Announced { md5: Some(vec![0; 16]), ..Announced::default() };
+        let wrong = AnnouncedSums { md5: Some(vec![0; 16]), ..AnnouncedSums::default() };
         assert!(matches!(pass(5, wrong).await, (Err(BodyError::Mismatch("MD5")), None)));
-        let wrong = Announced::read(&headers(&[("x-amz-checksum-sha1", "AAAA")]), None).unwrap();
+        let wrong = AnnouncedSums::read(&headers(&[("x-amz-checksum-sha1", "AAAA")]), None).unwrap();
         assert!(matches!(pass(5, wrong).await, (Err(BodyError::Mismatch("checksum")), None)));
-        let wrong = Announced { sha256: Some(vec![0; 32]), ..Announced::default() };
+        let wrong = AnnouncedSums { sha256: Some(vec![0; 32]), ..AnnouncedSums::default() };
         assert!(matches!(pass(5, wrong).await, (Err(BodyError::Mismatch("SHA-256")), None)));
-        let missing = Announced::read(&headers(&[("x-amz-trailer", "x-amz-checksum-crc32")]), None).unwrap();
+        let missing =
+            AnnouncedSums::read(&headers(&[("x-amz-trailer", "x-amz-checksum-crc32")]), None).unwrap();
         assert!(matches!(pass(5, missing).await, (Err(BodyError::Mismatch("checksum")), None)));
-        assert!(Announced::read(&headers(&[("x-amz-trailer", "x-amz-checksum-sha512")]), None).is_err());
+        assert!(AnnouncedSums::read(&headers(&[("x-amz-trailer", "x-amz-checksum-sha512")]), None).is_err());
         let two = headers(&[("x-amz-checksum-sha1", "AAAA"), ("x-amz-checksum-crc32", "AAAA")]);
-        assert!(Announced::read(&two, None).is_err());
+        assert!(AnnouncedSums::read(&two, None).is_err());
     }
 }

@@ -13,7 +13,7 @@ use crate::access::Asker;
 use crate::error::write_error;
 use crate::object::Object;
 use crate::tags::TagSet;
-use crate::versioning::Wanted;
+use crate::versioning::VersionSelector;
 use crate::{buckets, names, object};
 
 /// How often tagging is tried while other clients change the object.
@@ -26,8 +26,8 @@ pub async fn set_on_object(
     key: &str,
     tags: &TagSet,
 ) -> S3Result<Option<String>> {
-    match Wanted::for_change(asker, bucket).await? {
-        Wanted::Only => rewrite(asker, bucket, key, tags).await.map(|()| None),
+    match VersionSelector::for_change(asker, bucket).await? {
+        VersionSelector::Only => rewrite(asker, bucket, key, tags).await.map(|()| None),
         wanted => {
             // The limit of the tags that a write carries also applies to those in a version's record.
             tags.write(&mut Attributes::default())?;

@@ -17,7 +17,7 @@ pub const VERSION_ID: &str = "x-amz-version-id";
 
 /// Which version a request means.
 #[derive(Clone, Copy, Debug)]
-pub enum Wanted {
+pub enum VersionSelector {
     /// The object of a bucket without versioning.
     Only,
     /// The latest.
@@ -26,7 +26,7 @@ pub enum Wanted {
     Version(Versioning, VersionId),
 }
 
-impl Wanted {
+impl VersionSelector {
     /// Interprets the version id of a read, if it has one.
     pub async fn for_read(asker: &Asker, bucket: &str, id: Option<&str>) -> S3Result<Self> {
         let mut versioning = settings::local(asker, bucket).await?.versioning;

@@ -19,14 +19,18 @@ use crate::acl::Subject;
 use crate::error::write_error;
 use crate::names::{date, etag};
 use crate::object::Object;
-use crate::sums::{Announced, Known, checksum_type, later, summed, with_sums};
+use crate::sums::{AnnouncedSums, SharedSums, checksum_type, later, summed, with_sums};
 use crate::tags::TagSet;
 use crate::{acl, buckets, conditions, late_write, lifecycle, metadata, names, object, object_lock, sums};
 
 /// A body as the services take it, and its sums once it has been read. `algorithm` is computed even if the client sent
 /// no checksum.
-pub fn piece(asker: &Asker, payload: Payload, algorithm: Option<&'static str>) -> S3Result<(Piece, Known)> {
-    let announced = Announced::read(&asker.headers, payload.trailers)?.also_compute(algorithm);
+pub fn piece(
+    asker: &Asker,
+    payload: Payload,
+    algorithm: Option<&'static str>,
+) -> S3Result<(Piece, SharedSums)> {
+    let announced = AnnouncedSums::read(&asker.headers, payload.trailers)?.also_compute(algorithm);
     let (body, sums) = summed(payload.body, announced);
     let piece = match payload.length {
         Some(length) => Piece::Announced(length, body),
@@ -59,7 +63,7 @@ pub async fn destination(asker: &Asker, bucket: &str, key: &str) -> S3Result<Des
 }
 
 /// What the answer to a write says about the new object.
-pub struct Written {
+pub struct WrittenObject {
     pub sums: Sums,
     pub version_id: Option<String>,
     /// The value of `x-amz-expiration`.
@@ -74,7 +78,7 @@ pub async fn store(
     metadata: Option<Metadata>,
     tags: &TagSet,
     payload: Payload,
-) -> S3Result<Written> {
+) -> S3Result<WrittenObject> {
     let Destination { name, protection, settings } = destination(asker, bucket, key).await?;
     let precondition = conditions::of_write(asker, &name).await?;
     let mut description = metadata::describe(&asker.headers, metadata)?;
@@ -98,12 +102,12 @@ pub async fn store(
     let content = Content::new(receipt.cid, receipt.size, receipt.chunks);
     let expiration = lifecycle::expiry(asker, bucket, key, &content, tags, receipt.created_at).await;
     let version_id = receipt.version_id.map(|id| id.to_string());
-    Ok(Written { sums: sums.await.unwrap_or_default(), version_id, expiration })
+    Ok(WrittenObject { sums: sums.await.unwrap_or_default(), version_id, expiration })
 }
 
 pub async fn put(asker: &Asker, input: PutObjectInput) -> S3Result<PutObjectOutput> {
     let tags = TagSet::from_header(asker.header("x-amz-tagging"))?;
-    let Written { sums, version_id, expiration } =
+    let WrittenObject { sums, version_id, expiration } =
         store(asker, &input.bucket, &input.key, input.metadata, &tags, asker.take_payload()?).await?;
     let output = PutObjectOutput {
         checksum_type: checksum_type(&sums),

@@ -81,7 +81,7 @@ const REFUSAL_COUNTS_FOR: Duration = Duration::from_secs(30);
 
 /// The last contact with a member.
 #[derive(Clone, Copy, Debug, Default)]
-struct Heard {
+struct LastContact {
     /// What it last reported about its disk.
     load: Load,
     /// By this node's wall clock; for display.
@@ -126,7 +126,7 @@ pub struct Cluster {
     /// `FORGET_AFTER_SECS`.
     forget_after: Duration,
     started: time::Instant,
-    heard: Mutex<BTreeMap<NodeId, Heard>>,
+    heard: Mutex<BTreeMap<NodeId, LastContact>>,
     /// When a member last said that this node's id is taken.
     id_refused_at: Mutex<Option<Instant>>,
     onsets: Mutex<Onsets>,

@@ -40,8 +40,8 @@ use self::locks::Locks;
 use self::multipart::Multipart;
 use self::quotas::Quotas;
 use crate::people::keys::Keys;
-use crate::storage::inspection::{Storing, find};
-use crate::storage::names::{Found, Names};
+use crate::storage::inspection::{StorageLayout, find};
+use crate::storage::names::{LiveVersions, Names};
 use crate::storage::{Options, Past, Procedures, Reader, Role, Storage, Writer};
 use crate::{ByteStream, ReadError, Receipt, WriteError, WriteRequest};
 
@@ -168,7 +168,7 @@ impl Files {
                 let replaced = self.past.replaced(name).await?.into_iter().find(|one| one.dot == dot);
                 let version = replaced.ok_or(error)?.into_version(name);
                 let survivors = vec![version.clone()];
-                (version, Found { survivors, consistency: Consistency::Local, has_tombstone: false })
+                (version, LiveVersions { survivors, consistency: Consistency::Local, has_tombstone: false })
             }
             (found, _) => found?,
         };
@@ -188,7 +188,7 @@ impl Files {
         let (head, found) = self.names.survivor(name, None, Consistency::Local).await?;
         let dag = self.reader.chunks_of(&head, MAX_STAT_CHUNKS).await?;
         let view = self.chunks.view();
-        let storing = Storing::of(&self.roster_status.borrow());
+        let storing = StorageLayout::of(&self.roster_status.borrow());
         // All batches at once, so that a silent member costs one timeout.
         let looking = dag.chunks(STAT_BATCH).map(async |batch| {
             let ids: Vec<ChunkId> = batch.iter().map(|(id, _)| *id).collect();

@@ -47,16 +47,16 @@ use tokio::sync::OnceCell;
 use tokio_util::sync::CancellationToken;
 use tracing::debug;
 
-use crate::common::error::Revoked;
+use crate::common::error::RevokedKeyError;
 use crate::{
     Body, BodyError, ChosenPart, Description, EventStream, FolderStream, Freshness, InviteError, ListQuery,
-    Missing, OpenChunk, OpenFile, OperatorError, Page, Piece, ReadError, Receipt, Services, Source,
-    Submitted, SumsLater, Upload, UploadId, UploadPart, VerifyStream, WriteError, WriteRequest, random,
+    MissingResource, OpenChunk, OpenFile, OperatorError, Page, Piece, ReadError, Receipt, Services, Source,
+    SubmittedLocks, SumsLater, Upload, UploadId, UploadPart, VerifyStream, WriteError, WriteRequest, random,
 };
 
 /// [`Services`] behind one caller's permissions.
 #[derive(Clone)]
-pub struct Guarded {
+pub struct GuardedServices {
     services: Arc<Services>,
     caller: Caller,
     /// The caller as versions record it; `None` for the node itself.
@@ -66,7 +66,7 @@ pub struct Guarded {
 }
 
 /// The checks.
-impl Guarded {
+impl GuardedServices {
     /// The services for an authenticated caller.
     pub fn new(services: Arc<Services>, caller: Caller, granted: CancellationToken) -> Self {
         Self { services, by: Some(caller.id.clone()), caller, granted }
@@ -79,7 +79,7 @@ impl Guarded {
 
     /// Fails if the caller's key or token has ended since the request began: a body can take a long time to arrive.
     /// A key that cannot be looked up now was valid at the start, and no revocation of it has reached this node.
-    async fn check_not_revoked(&self) -> Result<(), Revoked> {
+    async fn check_not_revoked(&self) -> Result<(), RevokedKeyError> {
         let is_revoked = match self.caller.id.key() {
             Some(id) => match self.services.keys.key(id).await {
                 // A user can also lose a part of their permissions.
@@ -90,7 +90,7 @@ impl Guarded {
             },
             None => self.granted.is_cancelled(),
         };
-        if is_revoked { Err(Revoked) } else { Ok(()) }
+        if is_revoked { Err(RevokedKeyError) } else { Ok(()) }
     }
 
     /// Fails if the caller is a link whose file or folder has ended. Call it after a read, with the `version` if one was
@@ -98,7 +98,7 @@ impl Guarded {
     async fn confirm_link(&self, version: Option<&Version>) -> Result<(), ReadError> {
         match self.caller.id.key().filter(|id| id.kind() == KeyKind::Link) {
             Some(id) if !self.services.keys.confirm_read(id, &self.caller, version).await? => {
-                Err(ReadError::NotFound(Missing::LinkTarget))
+                Err(ReadError::NotFound(MissingResource::LinkTarget))
             }
             _ => Ok(()),
         }
@@ -113,7 +113,7 @@ impl Guarded {
         if self.caller.may_all(Right::Read, "") {
             Ok(())
         } else {
-            Err(ReadError::NotFound(Missing::Chunk(*id)))
+            Err(ReadError::NotFound(MissingResource::Chunk(*id)))
         }
     }
 
@@ -150,7 +150,7 @@ impl Guarded {
         if self.caller.may(Right::Add, &name) {
             Ok(())
         } else {
-            Err(WriteError::NotFound(Missing::Upload(id.to_string())))
+            Err(WriteError::NotFound(MissingResource::Upload(id.to_string())))
         }
     }
 
@@ -250,7 +250,7 @@ impl Guarded {
 }
 
 /// Files.
-impl Guarded {
+impl GuardedServices {
     /// Writes a file.
     pub async fn write(&self, request: WriteRequest) -> Result<Receipt, WriteError> {
         self.write_object(request, None).await
@@ -406,7 +406,7 @@ impl Guarded {
 }
 
 /// Folders.
-impl Guarded {
+impl GuardedServices {
     /// Writes the marker that keeps an empty folder. `name` ends in a slash.
     pub async fn make_folder(
         &self,
@@ -427,7 +427,7 @@ impl Guarded {
     pub async fn change_folder(
         &self,
         work: FolderWork,
-        submitted: Option<Submitted>,
+        submitted: Option<SubmittedLocks>,
     ) -> Result<FolderStream, WriteError> {
         self.check_not_revoked().await?;
         if let Some(to) = work.to() {
@@ -447,13 +447,13 @@ impl Guarded {
 }
 
 /// Multipart uploads.
-impl Guarded {
+impl GuardedServices {
     /// Starts an upload.
     pub async fn begin_upload(&self, new: api::NewUpload) -> Result<Upload, WriteError> {
         self.begin_object_upload(new, None).await
     }
 
-    /// Starts an upload for an S3 client; see [`Guarded::write_object`].
+    /// Starts an upload for an S3 client; see [`GuardedServices::write_object`].
     pub async fn begin_object_upload(
         &self,
         mut new: api::NewUpload,
@@ -532,7 +532,7 @@ impl Guarded {
 }
 
 /// Quotas.
-impl Guarded {
+impl GuardedServices {
     /// The quotas, ordered by folder.
     pub async fn quotas(&self) -> Result<Vec<Quota>, ReadError> {
         let mut quotas = self.services.quotas.quotas().await?;
@@ -557,7 +557,7 @@ impl Guarded {
 }
 
 /// WebDAV locks. Their paths have no slash at either end.
-impl Guarded {
+impl GuardedServices {
     /// The locks on a path, above it and below it.
     pub async fn locks(&self, path: &str) -> Result<Vec<Lock>, ReadError> {
         let mut locks = self.services.locks.locks(path).await?;
@@ -601,7 +601,7 @@ impl Guarded {
 }
 
 /// The cluster.
-impl Guarded {
+impl GuardedServices {
     /// The members as this node sees them.
     pub async fn cluster(&self) -> api::Cluster {
         let mut cluster = self.services.cluster.members().await;
@@ -715,7 +715,7 @@ impl Guarded {
         self.services.cluster.forget(nodes, lost).await
     }
 
-    /// What [`Guarded::release`] would give up.
+    /// What [`GuardedServices::release`] would give up.
     pub async fn plan_release(&self) -> Result<api::Release, OperatorError> {
         self.check_operator().await?;
         Ok(self.services.cluster.plan_release().await)
@@ -792,7 +792,7 @@ impl Guarded {
 }
 
 /// Invitations.
-impl Guarded {
+impl GuardedServices {
     /// Makes an invitation for one new machine.
     pub async fn invite(
         &self,

@@ -16,7 +16,7 @@ use kepler_types::attributes::Attributes;
 use tracing::{info, warn};
 
 use crate::common::steps::step_after;
-use crate::{ChosenKey, Guarded, Services, WriteError, is_same};
+use crate::{ChosenKey, GuardedServices, Services, WriteError, is_same};
 
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
@@ -71,7 +71,7 @@ impl InitialKeyCreator {
             return self.report_difference(&existing).await;
         }
         self.services.names.requires(KeyAlias::LEVEL).await?;
-        let root = Guarded::unrestricted(self.services.clone());
+        let root = GuardedServices::unrestricted(self.services.clone());
         for bucket in buckets {
             match root.make_folder(bucket.clone(), Attributes::default(), Precondition::Absent).await {
                 Ok(_) | Err(WriteError::PreconditionFailed { .. }) => {}

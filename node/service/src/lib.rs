@@ -1,11 +1,11 @@
 //! The operations that all gateways use. They know nothing of HTTP, and take and return validated types.
 //!
-//! Gateways call [`Guarded`], the one place where permissions are checked. Each module below imports only those after it.
+//! Gateways call [`GuardedServices`], the one place where permissions are checked. Each module below imports only those after it.
 //! Each subject, from `cluster` to `people`, wires its own parts and opens with a map of them.
 //!
 //! | module | owns |
 //! | --- | --- |
-//! | `initial_key` | the worker that creates the key of `S3_ACCESS_KEY` and its buckets, as a caller of [`Guarded`] |
+//! | `initial_key` | the worker that creates the key of `S3_ACCESS_KEY` and its buckets, as a caller of [`GuardedServices`] |
 //! | `guarded` | the services behind one caller's permissions |
 //! | `services` | building the subjects, and starting their workers and periodic jobs |
 //! | `cluster` | status, health, membership, repair, alerts and https |
@@ -32,7 +32,7 @@ mod services;
 mod storage;
 
 pub use kepler_records::multipart::{ChosenPart, UploadId};
-pub use kepler_store::{HistoryPage, Listed, NameHistory, Page, PastUsage, Select};
+pub use kepler_store::{HistoryPage, LiveName, NameHistory, Page, PastUsage, Select};
 
 pub use self::backups::{BackupRestoreStream, Backups};
 pub use self::browsing::archives::{Archive, ArchiveError};
@@ -40,10 +40,10 @@ pub use self::browsing::search::{Matcher, SearchQuery};
 pub use self::browsing::thumbnails::{NoThumbnail, ThumbnailError, ThumbnailSize};
 pub use self::cluster::Cluster;
 pub use self::cluster::alerts::Alerts;
-pub use self::cluster::https::{Https, Served};
+pub use self::cluster::https::{Https, ServedCertificate};
 pub use self::cluster::invitations::{Invitations, InviteError};
 pub use self::common::config::{Config, Limits};
-pub use self::common::error::{AdminError, BodyError, Missing, OperatorError, ReadError, WriteError};
+pub use self::common::error::{AdminError, BodyError, MissingResource, OperatorError, ReadError, WriteError};
 use self::common::random;
 pub use self::common::requests::{
     Body, ByteStream, Description, EventStream, FolderStream, ListQuery, OpenChunk, Piece, Receipt, Source,
@@ -51,9 +51,9 @@ pub use self::common::requests::{
 };
 pub use self::files::OpenFile;
 pub use self::files::changes::{ChangeCursor, ChangeQuery, FeedError, FeedPage};
-pub use self::files::locks::Submitted;
+pub use self::files::locks::SubmittedLocks;
 pub use self::files::multipart::{Upload, UploadPart, is_part};
-pub use self::guarded::Guarded;
+pub use self::guarded::GuardedServices;
 pub use self::history::object_versions::Removal;
 pub use self::history::reader::HistoryError;
 pub use self::history::restore::{Restore, RestoreStream, Subject};

@@ -15,7 +15,7 @@ use crate::browsing::thumbnails::Prerenderer;
 use crate::cluster::health_watch::HealthWatch;
 use crate::{Config, Limits, browsing, cluster, files, history, people, storage};
 
-/// The parts of all subjects. The public ones have methods for the node itself. Clients use [`Guarded`](crate::Guarded).
+/// The parts of all subjects. The public ones have methods for the node itself. Clients use [`GuardedServices`](crate::GuardedServices).
 pub struct Services {
     /// Typed records under system names.
     pub records: storage::Records,

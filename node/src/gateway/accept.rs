@@ -23,7 +23,7 @@ use hyper_util::rt::{TokioIo, TokioTimer};
 use kepler_http::error::{Failure, PROBLEM_JSON};
 use kepler_http::guard::Endpoints;
 use kepler_http::tls::{self, Socket};
-use kepler_http::{Config, Shared};
+use kepler_http::{Config, ListenerState};
 use tokio::io::{AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt, ReadBuf};
 use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
@@ -55,7 +55,7 @@ const ACCEPT_PAUSE: Duration = Duration::from_millis(100);
 /// Accepts until the node stops, then waits for what runs, at most `Limits::drain`; the rest is cut off.
 pub(super) async fn run(listener: TcpListener, gateway: &Arc<Gateway>) {
     let shared = &gateway.shared;
-    let Shared { config: Config { limits, .. }, stop, .. } = &**shared;
+    let ListenerState { config: Config { limits, .. }, stop, .. } = &**shared;
     let slots = Arc::new(Semaphore::new(limits.max_connections));
     let waiting = Arc::new(Semaphore::new(MAX_WAITING));
     let idle = Arc::new(Idle::default());
@@ -193,7 +193,7 @@ async fn connection(
 }
 
 /// Completes the TLS handshake, if there is one.
-async fn open(stream: TcpStream, shared: &Shared) -> Option<Socket> {
+async fn open(stream: TcpStream, shared: &ListenerState) -> Option<Socket> {
     let opened = tokio::select! {
         biased;
         opened = timeout(shared.config.limits.head_deadline, Box::pin(tls::open(stream, shared))) => opened.ok()?,
@@ -221,7 +221,7 @@ async fn linger(mut socket: impl AsyncRead + AsyncWrite + Unpin) {
 }
 
 /// Ends a connection that finds no place. Where TLS is spoken it ends without a word: it would have to shake hands first.
-fn turn_away(stream: TcpStream, shared: &Shared) {
+fn turn_away(stream: TcpStream, shared: &ListenerState) {
     shared.metrics.http.connections_refused.inc();
     if shared.config.tls.is_none() {
         refuse(Socket::Plain(stream));

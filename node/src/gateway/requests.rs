@@ -23,10 +23,10 @@ use warp::http::{Method, Response, StatusCode};
 
 /// All connections that idle, in the order in which they began to.
 #[derive(Debug, Default)]
-pub struct Idle(Mutex<Waiting>);
+pub struct Idle(Mutex<IdleConnections>);
 
 #[derive(Debug, Default)]
-struct Waiting {
+struct IdleConnections {
     next: u64,
     since: BTreeMap<u64, CancellationToken>,
 }
@@ -99,7 +99,7 @@ impl Drop for Connection {
 }
 
 /// A request under way.
-pub struct Measured {
+pub struct MeasuredRequest {
     metrics: HttpMetrics,
     method: &'static str,
     route: &'static str,
@@ -109,7 +109,7 @@ pub struct Measured {
     connection: Arc<Connection>,
 }
 
-impl Measured {
+impl MeasuredRequest {
     /// Begins to count. None if its connection had to make room just now: then nothing may be begun.
     pub fn start(
         metrics: &HttpMetrics,
@@ -136,7 +136,7 @@ impl Measured {
     }
 
     /// Counts the answer and goes on counting while its body is sent.
-    pub fn answered<B>(mut self, response: Response<B>) -> Response<Counted<B>> {
+    pub fn answered<B>(mut self, response: Response<B>) -> Response<CountingBody<B>> {
         self.content &= response.status().is_success();
         let status = class(response.status());
         let labels = RequestLabels { method: self.method, route: self.route, status };
@@ -150,11 +150,11 @@ impl Measured {
             elapsed_ms = elapsed.as_millis() as u64,
             "answered"
         );
-        response.map(|body| Counted { body, request: self })
+        response.map(|body| CountingBody { body, request: self })
     }
 }
 
-impl Drop for Measured {
+impl Drop for MeasuredRequest {
     fn drop(&mut self) {
         self.metrics.in_flight.dec();
         self.connection.rest();
@@ -172,12 +172,12 @@ fn class(status: StatusCode) -> &'static str {
 }
 
 /// A response body whose bytes are counted.
-pub struct Counted<B> {
+pub struct CountingBody<B> {
     body: B,
-    request: Measured,
+    request: MeasuredRequest,
 }
 
-impl<B: Body<Data = Bytes> + Unpin> Body for Counted<B> {
+impl<B: Body<Data = Bytes> + Unpin> Body for CountingBody<B> {
     type Data = Bytes;
     type Error = B::Error;
 

@@ -18,7 +18,7 @@ use kepler_types::view::{Member, Metadata, State, View};
 use tokio::sync::watch;
 use tracing::{debug, info, warn};
 
-use super::upnp::Forwarding;
+use super::upnp::PortForwarder;
 
 /// How often addresses are checked.
 const CHECK_EVERY: Duration = Duration::from_secs(5);
@@ -37,7 +37,7 @@ pub(super) fn follow(handles: &Handles, network: &NetworkConfig) {
     }
     let (public, forwarded) = watch::channel(None);
     if network.upnp {
-        handles.tasks.spawn_worker(Forwarding::new(handles, network.bind, public));
+        handles.tasks.spawn_worker(PortForwarder::new(handles, network.bind, public));
     }
     handles.tasks.spawn_worker(OwnAddress { handles: handles.clone(), network: network.clone(), forwarded });
     handles.tasks.spawn_worker(MemberAddresses(handles.clone()));

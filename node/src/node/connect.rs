@@ -18,7 +18,7 @@ use tokio::sync::{broadcast, mpsc, watch};
 use tracing::{info, warn};
 
 use super::inbound::PeerStore;
-use super::listening::Listening;
+use super::listening::BoundPorts;
 use super::{Disk, random_u64, secrets, seeds};
 
 /// Events kept for a follower that is slow.
@@ -28,7 +28,7 @@ const EVENTS: usize = 1024;
 const WAITING_JOINS: usize = 16;
 
 /// A node that others can reach, and what they have to say.
-pub(super) struct Connected {
+pub(super) struct ConnectedNode {
     pub(super) handles: Handles,
     pub(super) gossip_events: gossip::Inbox,
     pub(super) inbound: mpsc::Receiver<Inbound>,
@@ -51,7 +51,7 @@ pub(super) fn connect(
     http_port: u16,
     replicator: replicator::Handle,
     tasks: Tasks,
-) -> Result<Connected> {
+) -> Result<ConnectedNode> {
     let Disk { store, opened, remembered, capacity, .. } = disk;
     let (id, network) = (config.node.id, &config.network);
     let cluster_keys: Vec<[u8; 32]> = config.security.cluster_keys.iter().map(|k| *k.expose()).collect();
@@ -129,7 +129,7 @@ pub(super) fn connect(
     let (events, _) = broadcast::channel(EVENTS);
     metrics.register(|registry| registry.register_collector(Box::new(tasks.clone())));
     let handles = Handles { me: id, store, swarm, gossip, view, roster_status, events, metrics, tasks };
-    Ok(Connected {
+    Ok(ConnectedNode {
         handles,
         gossip_events,
         inbound,
@@ -150,7 +150,7 @@ pub(super) fn connect(
 pub(super) async fn advertised(
     network: &NetworkConfig,
     seeds: &[SocketAddr],
-    before: Option<&Listening>,
+    before: Option<&BoundPorts>,
 ) -> Result<IpAddr> {
     let error = match (look_up_address(network, seeds).await, before) {
         (Err(error), Some(_)) => error,

@@ -119,19 +119,19 @@ impl PeerStore {
 
 #[async_trait::async_trait]
 impl swarm::ChunkStore for PeerStore {
-    async fn receive(&self, id: ChunkId, size: u64) -> Result<Box<dyn swarm::Incoming>, Refusal> {
+    async fn receive(&self, id: ChunkId, size: u64) -> Result<Box<dyn swarm::ChunkSink>, Refusal> {
         self.stays()?;
         let incoming = self.store.chunks().receive(id, size).await.map_err(refuse)?;
-        Ok(Box::new(Arriving { incoming, store: self.clone() }))
+        Ok(Box::new(PeerChunkSink { incoming, store: self.clone() }))
     }
 
     async fn receive_in_background(
         &self,
         id: ChunkId,
         size: u64,
-    ) -> Result<Box<dyn swarm::Incoming>, Refusal> {
+    ) -> Result<Box<dyn swarm::ChunkSink>, Refusal> {
         let incoming = self.for_repair(&id)?.receive(id, size).await.map_err(refuse)?;
-        Ok(Box::new(Arriving { incoming, store: self.clone() }))
+        Ok(Box::new(PeerChunkSink { incoming, store: self.clone() }))
     }
 
     async fn adopt(&self, id: ChunkId, dots: Vec<Dot>) -> Result<bool, Refusal> {
@@ -249,13 +249,13 @@ impl swarm::ChunkStore for PeerStore {
     }
 }
 
-struct Arriving {
-    incoming: store::Incoming,
+struct PeerChunkSink {
+    incoming: store::IncomingChunk,
     store: PeerStore,
 }
 
 #[async_trait::async_trait]
-impl swarm::Incoming for Arriving {
+impl swarm::ChunkSink for PeerChunkSink {
     fn expect_checksum(&mut self, checksum: u64) {
         self.incoming.expect_checksum(checksum);
     }

@@ -12,7 +12,7 @@ const FILE: &str = "addresses.json";
 
 /// The ports in use, also where 0 was asked for.
 #[derive(Clone, Copy, Debug, Default, Serialize, Deserialize)]
-pub(super) struct Listening {
+pub(super) struct BoundPorts {
     pub http_port: u16,
     #[serde(skip_serializing_if = "Option::is_none")]
     pub s3_port: Option<u16>,
@@ -22,7 +22,7 @@ pub(super) struct Listening {
     pub address: Option<IpAddr>,
 }
 
-impl Listening {
+impl BoundPorts {
     /// `None` only if there is no such file. One that cannot be read still shows that the node has run.
     pub async fn load(data_dir: &Path) -> Option<Self> {
         match tokio::fs::read(data_dir.join(FILE)).await {

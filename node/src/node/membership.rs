@@ -117,14 +117,14 @@ pub(super) async fn events(
 }
 
 /// Members with their records, as they are to be remembered.
-type Known = Vec<(State, Arc<Record>)>;
+type KnownMembers = Vec<(State, Arc<Record>)>;
 
 /// Updates for the database of which only the newest matters. The disk may be slow, and whoever brings them does not wait.
 #[derive(Default)]
 pub(super) struct Latest {
     /// Of each member, so that there are never more than members.
     announced: Mutex<BTreeMap<NodeId, Announcement>>,
-    peers: Mutex<Option<Known>>,
+    peers: Mutex<Option<KnownMembers>>,
     has_announcements: Notify,
     has_peers: Notify,
 }

@@ -54,7 +54,7 @@ impl Lease {
 }
 
 /// Keeps this node's ports forwarded, and publishes the router's public address while they are.
-pub(super) struct Forwarding {
+pub(super) struct PortForwarder {
     handles: Handles,
     bind: IpAddr,
     public: watch::Sender<Option<IpAddr>>,
@@ -62,13 +62,13 @@ pub(super) struct Forwarding {
     lease: Lease,
 }
 
-impl Forwarding {
+impl PortForwarder {
     pub(super) fn new(handles: &Handles, bind: IpAddr, public: watch::Sender<Option<IpAddr>>) -> Self {
         Self { handles: handles.clone(), bind, public, router: None, lease: Lease::default() }
     }
 }
 
-impl Worker for Forwarding {
+impl Worker for PortForwarder {
     fn spec(&self) -> Spec {
         Spec::new("upnp", "keeps the router's port forwarding").longest_backoff(RENEW_EVERY)
     }

@@ -25,10 +25,10 @@ use kepler_types::name::Name;
 use kepler_types::quota::folders_of;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Origin, Version};
-pub use queries::{CatalogTables, Listed, Page};
+pub use queries::{CatalogTables, LiveName, Page};
 use rusqlite::types::Value;
 use rusqlite::{Connection, Row, ToSql, params, params_from_iter};
-pub use touched::Touched;
+pub use touched::TouchedNames;
 
 use crate::database::columns::{
     after_params, all, damaged, decode, dot_at, dot_params, encode, generation, name_at, name_if_any, one,

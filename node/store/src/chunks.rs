@@ -37,11 +37,11 @@ use tokio::sync::OwnedMutexGuard;
 use tracing::warn;
 
 use self::blobs::sealed::table::SEALED;
-use self::blobs::{Blobs, Sink, Stored, Written, stored};
-use self::caching::Caching;
-pub use self::incoming::Incoming;
+use self::blobs::{BlobLocation, Blobs, DurableFile, Sink, stored};
+use self::caching::PageCachePolicy;
+pub use self::incoming::IncomingChunk;
 use self::pieces::Pieces;
-use self::references::{Judge, Kept, References, insert_references};
+use self::references::{ChunkReferences, Judge, References, insert_references};
 pub use self::repair::AwaitsDisk;
 use crate::database::Database;
 use crate::database::columns::{all, chunk_at, forget_chunk, one, saturate, time_at, unsigned_at};
@@ -59,7 +59,7 @@ pub(crate) const UNREADABLE: i64 = 0;
 
 /// A chunk that is stored here.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub struct Held {
+pub struct HeldChunk {
     /// Bytes.
     pub size: u64,
     /// When it was last checked, on arrival or by hashing it since, by the wall clock.
@@ -74,10 +74,10 @@ pub struct Held {
     pub(crate) disk: DiskId,
 }
 
-fn held_at_0(row: &Row<'_>) -> Result<Held, DatabaseError> {
+fn held_at_0(row: &Row<'_>) -> Result<HeldChunk, DatabaseError> {
     let (packed, disk): (Option<i64>, _) = (row.get(2)?, DiskId(row.get(3)?));
     let is_unreadable = row.get::<_, Option<i64>>(1)? == Some(UNREADABLE);
-    Ok(Held {
+    Ok(HeldChunk {
         size: unsigned_at(row, 0)?,
         verified_at: time_at(row, 1)?.filter(|_| !is_unreadable),
         is_unreadable,
@@ -88,7 +88,7 @@ fn held_at_0(row: &Row<'_>) -> Result<Held, DatabaseError> {
 }
 
 /// A chunk that is stored here; `None` where it is not, or is being deleted.
-pub(crate) fn find(db: &Connection, id: &ChunkId) -> Result<Option<Held>, DatabaseError> {
+pub(crate) fn find(db: &Connection, id: &ChunkId) -> Result<Option<HeldChunk>, DatabaseError> {
     let sql = "SELECT size, verified_at, packed, disk FROM chunks WHERE id = ?1 AND gone = 0";
     one(db, sql, [id.to_string()], held_at_0)
 }
@@ -157,7 +157,7 @@ pub(crate) fn delete_row(db: &Connection, id: &ChunkId) -> rusqlite::Result<()> 
 }
 
 /// What became of a chunk in the transaction for small ones.
-enum Packed {
+enum PackOutcome {
     Done,
     /// It is large, already has a file that must be checked, or fits only on another disk.
     NeedsFile,
@@ -181,12 +181,12 @@ pub struct StoredChunks {
     blobs: Arc<Blobs>,
     space: Space,
     references: References,
-    caching: Arc<Caching>,
+    caching: Arc<PageCachePolicy>,
 }
 
 impl StoredChunks {
     pub(crate) fn new(db: Database, blobs: Arc<Blobs>, space: Space, references: References) -> Self {
-        Self { db, blobs, space, references, caching: Arc::new(Caching::new()) }
+        Self { db, blobs, space, references, caching: Arc::new(PageCachePolicy::new()) }
     }
 
     #[cfg(test)]
@@ -212,24 +212,24 @@ impl StoredChunks {
         let mut stored = Vec::with_capacity(entries.len());
         for (entry, packed) in entries.into_iter().zip(packed) {
             stored.push(match packed {
-                Packed::Done => Ok(()),
-                Packed::NeedsFile => self.put_file(entry).await,
-                Packed::Refused(error) => Err(error),
-                Packed::NeedsCheck => unreachable!("its sealed copy was checked"),
+                PackOutcome::Done => Ok(()),
+                PackOutcome::NeedsFile => self.put_file(entry).await,
+                PackOutcome::Refused(error) => Err(error),
+                PackOutcome::NeedsCheck => unreachable!("its sealed copy was checked"),
             });
         }
         stored
     }
 
     /// Stores small chunks in one transaction. Those that are in sealed packs take a second one, once they have been read.
-    async fn pack_all(&self, entries: &[Entry]) -> Result<Vec<Packed>, DatabaseError> {
+    async fn pack_all(&self, entries: &[Entry]) -> Result<Vec<PackOutcome>, DatabaseError> {
         if entries.iter().all(|entry| entry.chunk.bytes().len() > SMALL_BYTES) {
-            return Ok(entries.iter().map(|_| Packed::NeedsFile).collect());
+            return Ok(entries.iter().map(|_| PackOutcome::NeedsFile).collect());
         }
         let unread = entries.iter().map(|entry| (entry.clone(), SealedCopy::Unread)).collect();
         let mut packed = self.pack_each(unread).await?;
         let sealed: Vec<usize> =
-            (0..entries.len()).filter(|at| matches!(packed[*at], Packed::NeedsCheck)).collect();
+            (0..entries.len()).filter(|at| matches!(packed[*at], PackOutcome::NeedsCheck)).collect();
         if sealed.is_empty() {
             return Ok(packed);
         }
@@ -245,7 +245,7 @@ impl StoredChunks {
         Ok(packed)
     }
 
-    async fn pack_each(&self, entries: Vec<(Entry, SealedCopy)>) -> Result<Vec<Packed>, DatabaseError> {
+    async fn pack_each(&self, entries: Vec<(Entry, SealedCopy)>) -> Result<Vec<PackOutcome>, DatabaseError> {
         let store = self.clone();
         self.db
             .execute(move |db| entries.iter().map(|(entry, sealed)| store.pack(db, entry, *sealed)).collect())
@@ -253,18 +253,18 @@ impl StoredChunks {
     }
 
     /// Stores a small chunk with its references.
-    fn pack(&self, db: &Connection, entry: &Entry, sealed: SealedCopy) -> Result<Packed, DatabaseError> {
+    fn pack(&self, db: &Connection, entry: &Entry, sealed: SealedCopy) -> Result<PackOutcome, DatabaseError> {
         let (id, bytes) = (entry.chunk.id(), entry.chunk.bytes().as_ref());
         if bytes.len() > SMALL_BYTES {
-            return Ok(Packed::NeedsFile);
+            return Ok(PackOutcome::NeedsFile);
         }
         let sql = "SELECT packed FROM chunks WHERE id = ?1";
         let before = match one(db, sql, [id.to_string()], |row| Ok(row.get::<_, Option<i64>>(0)?))? {
-            Some(None) => return Ok(Packed::NeedsFile),
+            Some(None) => return Ok(PackOutcome::NeedsFile),
             found => found.flatten(),
         };
         let number = match before {
-            Some(SEALED..) if sealed == SealedCopy::Unread => return Ok(Packed::NeedsCheck),
+            Some(SEALED..) if sealed == SealedCopy::Unread => return Ok(PackOutcome::NeedsCheck),
             Some(place @ SEALED..) if sealed == SealedCopy::Intact => place,
             Some(number) if number < SEALED && self.blobs.is_same_small(db, number, bytes)? => number,
             _ => {
@@ -274,17 +274,17 @@ impl StoredChunks {
                 let room = self.space.check_reserve_in(db, size, bytes.len() <= blobs::IN_DATABASE)?;
                 let is_short = room.is_err() || size > 0 && self.space.is_nearly_full();
                 if is_short && before.is_none() && self.space.has_room_elsewhere(size) {
-                    return Ok(Packed::NeedsFile);
+                    return Ok(PackOutcome::NeedsFile);
                 }
                 if let Err(refused) = room.and_then(|()| hold()) {
-                    return Ok(Packed::Refused(refused));
+                    return Ok(PackOutcome::Refused(refused));
                 }
                 if before.is_some() {
                     blobs::forget_bytes(db, &id)?;
                 }
                 match self.blobs.write_small(db, bytes)? {
                     Ok(number) => number,
-                    Err(error) => return Ok(Packed::Refused(error.into())),
+                    Err(error) => return Ok(PackOutcome::Refused(error.into())),
                 }
             }
         };
@@ -295,7 +295,7 @@ impl StoredChunks {
         if entry.recovered {
             self.references.doubt(db, &id)?;
         }
-        Ok(Packed::Done)
+        Ok(PackOutcome::Done)
     }
 
     /// Stores a chunk as a file of its own.
@@ -303,13 +303,13 @@ impl StoredChunks {
         let (id, size) = (chunk.id(), chunk.bytes().len() as u64);
         let is_cached = dots.first().is_none_or(|dot| self.caching.admit(*dot, size));
         let store = self.clone();
-        let write = move || -> Result<Written, WriteError> {
+        let write = move || -> Result<DurableFile, WriteError> {
             // A file without a row may not be durable, so it is written again.
             if (store.blobs.disks().has_others() || store.blobs.exists(&id, None, DiskId::DATA_DIR, size))
                 && let Some(held) = store.db.read_now(|db| find(db, &id))?
                 && store.blobs.is_same_file(&chunk, held.disk)
             {
-                return Ok(Written::earlier(held.disk));
+                return Ok(DurableFile::earlier(held.disk));
             }
             store.space.on_a_disk(&id, size, |claim| {
                 let mut sink = store.sink_on(claim, id, size, true)?;
@@ -329,8 +329,8 @@ impl StoredChunks {
     /// # Errors
     /// [`WriteError::DiskFull`] or [`WriteError::AtCapacity`] (for up to 256 KiB only when it is finished), [`WriteError::Size`]
     /// if it is larger than any chunk, or the disk failed.
-    pub async fn receive(&self, id: ChunkId, size: u64) -> Result<Incoming, WriteError> {
-        Incoming::begin(self.clone(), id, size).await
+    pub async fn receive(&self, id: ChunkId, size: u64) -> Result<IncomingChunk, WriteError> {
+        IncomingChunk::begin(self.clone(), id, size).await
     }
 
     /// Starts a chunk's file if there is room for it. Blocks.
@@ -350,7 +350,7 @@ impl StoredChunks {
         size: u64,
         dots: Vec<Dot>,
         recovered: bool,
-        mut written: Written,
+        mut written: DurableFile,
     ) -> Result<(), WriteError> {
         let (references, sums) = (self.references.clone(), std::mem::take(&mut written.sums));
         let disk = written.disk;
@@ -406,9 +406,9 @@ impl StoredChunks {
         let since = UnixMillis(wall_clock().0.saturating_sub(TRUSTED_FOR.as_millis() as u64));
         let store = self.clone();
         let look = move || -> Result<_, DatabaseError> {
-            let held: Vec<Option<Held>> =
+            let held: Vec<Option<HeldChunk>> =
                 store.db.read_now(|db| in_snapshot(db, |db| ids.iter().map(|id| find(db, id)).collect()))?;
-            let is_known = |(id, held): (&ChunkId, &Option<Held>)| {
+            let is_known = |(id, held): (&ChunkId, &Option<HeldChunk>)| {
                 held.is_some_and(|held| {
                     held.verified_at.is_some_and(|at| at > since) && store.exists(id, &held)
                 })
@@ -432,11 +432,13 @@ impl StoredChunks {
     }
 
     /// Whether a chunk's file or pack is known to exist and to be long enough. Blocks.
-    fn exists(&self, id: &ChunkId, held: &Held) -> bool {
+    fn exists(&self, id: &ChunkId, held: &HeldChunk) -> bool {
         if held.packed < Some(SEALED) {
             return self.blobs.exists(id, held.packed, held.disk, held.size);
         }
-        let Ok(Some(Stored::Sealed(place))) = self.db.read_now(|db| stored(db, id)) else { return false };
+        let Ok(Some(BlobLocation::Sealed(place))) = self.db.read_now(|db| stored(db, id)) else {
+            return false;
+        };
         self.blobs.pack_metadata(&place).is_some_and(|file| file.len() >= place.offset + place.size)
     }
 
@@ -479,7 +481,7 @@ impl StoredChunks {
     ///
     /// # Errors
     /// The database failed.
-    pub async fn held(&self, ids: Vec<ChunkId>) -> Result<Vec<Option<Held>>, DatabaseError> {
+    pub async fn held(&self, ids: Vec<ChunkId>) -> Result<Vec<Option<HeldChunk>>, DatabaseError> {
         self.db.query(move |db| in_snapshot(db, |db| ids.iter().map(|id| find(db, id)).collect())).await
     }
 
@@ -491,7 +493,7 @@ impl StoredChunks {
         &self,
         after: Option<ChunkId>,
         limit: usize,
-    ) -> Result<Vec<(ChunkId, Held)>, DatabaseError> {
+    ) -> Result<Vec<(ChunkId, HeldChunk)>, DatabaseError> {
         self.db
             .query(move |db| {
                 let sql = "SELECT size, verified_at, packed, disk, id FROM chunks WHERE id > ?1 AND gone = 0
@@ -522,16 +524,16 @@ impl StoredChunks {
         self.verify(id, self.db.read_now(|db| stored(db, &id))?)
     }
 
-    fn verify(&self, id: ChunkId, found: Option<Stored>) -> Result<Chunk, ReadError> {
+    fn verify(&self, id: ChunkId, found: Option<BlobLocation>) -> Result<Chunk, ReadError> {
         let mut found = found.ok_or(ReadError::Missing(id))?;
         loop {
             let read = self.blobs.read(id, &found);
             let may_have_moved = match found {
-                Stored::Pack(..) | Stored::Sealed(_) => read.is_err(),
-                Stored::File(..) => {
+                BlobLocation::Pack(..) | BlobLocation::Sealed(_) => read.is_err(),
+                BlobLocation::File(..) => {
                     matches!(read, Err(ReadError::Missing(_))) && self.blobs.disks().has_others()
                 }
-                Stored::Row(_) => false,
+                BlobLocation::Row(_) => false,
             };
             if !may_have_moved {
                 return read;
@@ -571,7 +573,7 @@ impl StoredChunks {
                 });
                 // Those in files are read after the snapshot: a slow disk must not hold it.
                 let verified = ids.iter().zip(read).map(|(id, read)| {
-                    let (stored, Kept { dots, recovered, .. }) = read?;
+                    let (stored, ChunkReferences { dots, recovered, .. }) = read?;
                     Some(Entry { chunk: store.verify(*id, stored).ok()?, dots, recovered })
                 });
                 verified.collect()

@@ -54,7 +54,7 @@ pub enum Room {
 }
 
 /// Why the writer stopped, once it has.
-pub(crate) type Stopped = Option<Arc<str>>;
+pub(crate) type StopReason = Option<Arc<str>>;
 
 /// The reason for an orderly stop.
 pub(crate) const CLOSED: &str = "it was closed";
@@ -81,7 +81,7 @@ pub(crate) enum Message {
 /// The channels to and from the writer's thread.
 pub(crate) struct WriterLink {
     pub sender: Sender<Message>,
-    pub stopped: watch::Receiver<Stopped>,
+    pub stopped: watch::Receiver<StopReason>,
     pub room: watch::Receiver<Room>,
     pub positions: Positions,
 }
@@ -98,7 +98,7 @@ struct Inner {
     sender: Sender<Message>,
     jobs: Arc<Semaphore>,
     inputs: Arc<Semaphore>,
-    stopped: watch::Receiver<Stopped>,
+    stopped: watch::Receiver<StopReason>,
     room: watch::Receiver<Room>,
     positions: Positions,
     /// Idle read-only connections; `None` once the database is closed.
@@ -314,7 +314,7 @@ impl Database {
     }
 
     /// Why the store takes no more writes, if it does not.
-    pub(crate) fn failure(&self) -> Stopped {
+    pub(crate) fn failure(&self) -> StopReason {
         self.inner.stopped.borrow().clone()
     }
 

@@ -129,25 +129,25 @@ impl DiskError {
         move |source| Self { action, path, source }
     }
 
-    /// Whether the error says nothing about the file: see [`is_transient`] and [`Stalled`].
+    /// Whether the error says nothing about the file: see [`is_transient`] and [`StalledDiskError`].
     pub(crate) fn is_transient(&self) -> bool {
-        is_transient(&self.source) || Stalled::is_cause_of(&self.source)
+        is_transient(&self.source) || StalledDiskError::is_cause_of(&self.source)
     }
 }
 
 /// An operation was not started, because earlier ones on its disk do not return.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("the disk does not respond")]
-pub(crate) struct Stalled;
+pub(crate) struct StalledDiskError;
 
-impl Stalled {
+impl StalledDiskError {
     pub(crate) fn is_cause_of(error: &io::Error) -> bool {
         error.get_ref().is_some_and(|cause| cause.is::<Self>())
     }
 }
 
-impl From<Stalled> for io::Error {
-    fn from(stalled: Stalled) -> Self {
+impl From<StalledDiskError> for io::Error {
+    fn from(stalled: StalledDiskError) -> Self {
         Self::other(stalled)
     }
 }

@@ -52,24 +52,26 @@ use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
 
 pub use self::catalog::cluster::ClusterState;
 pub use self::catalog::quotas::{BeforeCount, Quotas};
-pub use self::catalog::{CatalogTables, HistoryPage, Listed, NameHistory, Page, PastUsage, Select, Touched};
+pub use self::catalog::{
+    CatalogTables, HistoryPage, LiveName, NameHistory, Page, PastUsage, Select, TouchedNames,
+};
 pub use self::chunks::holdings::Holdings;
 pub use self::chunks::queue::{DueRow, Queue, QueueState};
-pub use self::chunks::references::{Kept, References};
+pub use self::chunks::references::{ChunkReferences, References};
 pub use self::chunks::release::Release;
-pub use self::chunks::scrub::{Looked, ScrubStep, Scrubber, Unreadable};
-pub use self::chunks::unclaimed::{Orphans, Unclaimed};
-pub use self::chunks::{AwaitsDisk, Held, Incoming, StoredChunks};
+pub use self::chunks::scrub::{RecheckOutcome, ScrubStep, Scrubber, Unreadable};
+pub use self::chunks::unclaimed::{Orphans, UnclaimedChunks};
+pub use self::chunks::{AwaitsDisk, HeldChunk, IncomingChunk, StoredChunks};
 pub use self::database::activity::Activity;
 pub use self::database::{Database, Room, steps};
 pub use self::disks::file_system::FileSystem;
 pub use self::disks::space::{Space, Usage};
 pub use self::error::{DatabaseError, DiskCommandError, DiskError, OpenError, ReadError, WriteError};
 pub use self::layout::replace_file;
-pub use self::open::{Config, Opened};
+pub use self::open::{Config, StartupInfo};
 pub use self::recovery::offline;
 use self::recovery::upkeep::PackWork;
-pub use self::recovery::upkeep::{Disks, Worked};
+pub use self::recovery::upkeep::{Disks, UpkeepOutcome};
 
 /// A data directory in use; cheap to clone. The directory is released by [`Store::close`], or some time after the last
 /// clone is dropped.
@@ -81,7 +83,7 @@ struct Parts {
     chunks: StoredChunks,
     references: References,
     holdings: Arc<Holdings>,
-    unclaimed: Unclaimed,
+    unclaimed: UnclaimedChunks,
     release: Release,
     scrubber: Scrubber,
     queue: Queue,
@@ -100,7 +102,7 @@ impl Store {
     ///
     /// # Errors
     /// See [`OpenError`]. A damaged database is no error.
-    pub fn open(config: Config) -> Result<(Self, Opened), OpenError> {
+    pub fn open(config: Config) -> Result<(Self, StartupInfo), OpenError> {
         let meters = Meters::default();
         let promise = config.promise;
         let open::Directory { layout, database, blobs, watch, space, has_quotas, was_unclean, opened } =
@@ -125,7 +127,7 @@ impl Store {
         }
         let holdings = Arc::new(Holdings::new(database.clone(), blobs.clone(), references.clone(), promise));
         let parts = Parts {
-            unclaimed: Unclaimed::new(
+            unclaimed: UnclaimedChunks::new(
                 database.clone(),
                 layout.clone(),
                 blobs.clone(),
@@ -171,7 +173,7 @@ impl Store {
     }
 
     /// The chunks that no file names.
-    pub fn unclaimed(&self) -> &Unclaimed {
+    pub fn unclaimed(&self) -> &UnclaimedChunks {
         &self.0.unclaimed
     }
 
@@ -259,7 +261,7 @@ pub struct Meters {
     /// When the database last changed.
     activity: Activity,
     /// The names that it has changed lately.
-    pub touched: Touched,
+    pub touched: TouchedNames,
     /// The number of commits that a test makes fail with a full disk.
     #[cfg(any(test, feature = "planted"))]
     planted: Arc<std::sync::atomic::AtomicU64>,
@@ -272,7 +274,7 @@ impl Default for Meters {
             sync_seconds: Histogram::new(exponential_buckets(0.0001, 2.0, 18)),
             commit_times: Arc::default(),
             activity: Activity::default(),
-            touched: Touched::default(),
+            touched: TouchedNames::default(),
             #[cfg(any(test, feature = "planted"))]
             planted: Arc::default(),
         }

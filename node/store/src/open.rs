@@ -23,7 +23,7 @@ use crate::catalog::quotas;
 use crate::chunks::blobs::Blobs;
 use crate::chunks::insert_row;
 use crate::chunks::release::finish_deletions;
-use crate::chunks::restored::{self, Noted};
+use crate::chunks::restored::{self, LockFileNote};
 use crate::database::columns::{meta, saturate, set_meta, unsigned_at};
 use crate::database::{Database, open_readers, schema, system_calls};
 use crate::disks::file_system::FileSystem;
@@ -64,7 +64,7 @@ pub struct Config {
 
 /// What opening a data directory found. Never printed: it holds a secret.
 #[derive(Clone)]
-pub struct Opened {
+pub struct StartupInfo {
     /// The database was created, or rebuilt after damage: it does not know what the node once promised.
     pub fresh: bool,
     /// The node's Ed25519 secret seed.
@@ -83,7 +83,7 @@ pub(crate) struct Directory {
     pub has_quotas: bool,
     /// The last process did not close the store, so there may be chunk files without a row.
     pub was_unclean: bool,
-    pub opened: Opened,
+    pub opened: StartupInfo,
 }
 
 /// Takes a data directory over and starts the writer's thread.
@@ -109,7 +109,7 @@ pub(crate) fn directory(config: Config, meters: &Meters) -> Result<Directory, Op
     system_calls::install();
     let file_system = FileSystem::of(&layout)?;
     let identity = identity(&layout, file_system)?;
-    let noted = Noted { epoch: noted_epoch(&lock), mark: restored::noted_mark(&lock) };
+    let noted = LockFileNote { epoch: noted_epoch(&lock), mark: restored::noted_mark(&lock) };
     if let Some(warning) = file_system.warning() {
         warn!("{warning}");
     }
@@ -144,7 +144,7 @@ pub(crate) fn directory(config: Config, meters: &Meters) -> Result<Directory, Op
     check::afterwards(&database, layout.database(), open);
     let space =
         Space::new(database.clone(), layout.root.clone(), disks, file_system, config.min_free, capacity);
-    let opened = Opened { fresh: taken.fresh, identity, epoch: taken.epoch };
+    let opened = StartupInfo { fresh: taken.fresh, identity, epoch: taken.epoch };
     Ok(Directory { layout, database, blobs, watch, space, has_quotas, was_unclean: taken.unclean, opened })
 }
 
@@ -226,7 +226,7 @@ fn identity(layout: &Layout, file_system: FileSystem) -> Result<[u8; 32], OpenEr
 }
 
 /// A database in the hands of this process.
-struct Taken {
+struct OpenDatabase {
     connection: Connection,
     clock: Clock,
     fresh: bool,
@@ -243,13 +243,13 @@ fn take_over(
     layout: &Layout,
     blobs: &Blobs,
     watch: &DiskWatch,
-    noted: Noted,
+    noted: LockFileNote,
     damage: Option<String>,
-) -> Result<Taken, OpenError> {
+) -> Result<OpenDatabase, OpenError> {
     let (mut connection, found) = database(layout, damage)?;
     let mut transaction = connection.transaction()?;
-    let mut fresh = found != Found::Whole;
-    if found == Found::Damaged {
+    let mut fresh = found != DatabaseCondition::Whole;
+    if found == DatabaseCondition::Damaged {
         fresh = !rescue::take_over(layout, blobs, &mut transaction)?;
     }
     let node: Option<String> = meta(&transaction, "node")?;
@@ -258,18 +258,18 @@ fn take_over(
     {
         return Err(OpenError::OtherNode { path: layout.root.clone(), theirs, ours: config.node });
     }
-    let unclean = found == Found::Whole && meta::<i64>(&transaction, "clean")? != Some(1);
+    let unclean = found == DatabaseCondition::Whole && meta::<i64>(&transaction, "clean")? != Some(1);
     let before: i64 = meta(&transaction, "running_millis")?.unwrap_or(0);
     let clock = Clock::start(Duration::from_millis(u64::try_from(before).unwrap_or(0)));
     let last: i64 = meta(&transaction, "epoch")?.unwrap_or(0);
     let epoch = noted.epoch.max(u64::try_from(last).unwrap_or(0)) + 1;
     // Only now that the directory is known to be this node's may disks be marked with its name.
     watch.open(&config.chunk_dirs)?;
-    if found != Found::Whole {
+    if found != DatabaseCondition::Whole {
         rebuild(blobs, &transaction)?;
     }
     index_unknown_disks(&transaction, blobs)?;
-    if found != Found::Whole {
+    if found != DatabaseCondition::Whole {
         index_packs(&transaction, blobs)?;
     }
     // A disk that is away may bring chunks of the cluster that is on record.
@@ -279,7 +279,7 @@ fn take_over(
     }
     let is_older = restored::examine(&transaction, noted, if unclean { IDLE_TICK } else { Duration::ZERO })?;
     // An old copy lacks the rows of later chunks, even if it was closed cleanly.
-    let unclean = unclean || is_older && found == Found::Whole;
+    let unclean = unclean || is_older && found == DatabaseCondition::Whole;
     let unfinished = finish_deletions(&transaction, blobs)?;
     if unfinished > 0 {
         info!(chunks = unfinished, "finished interrupted deletions");
@@ -289,7 +289,7 @@ fn take_over(
     set_meta(&transaction, "clean", 0)?;
     transaction.commit()?;
     rescue::number(layout)?;
-    Ok(Taken { connection, clock, fresh, anew: found != Found::Whole, epoch, unclean })
+    Ok(OpenDatabase { connection, clock, fresh, anew: found != DatabaseCondition::Whole, epoch, unclean })
 }
 
 /// Inserts a row for each chunk file of the data directory into a new database.
@@ -308,7 +308,7 @@ fn rebuild(blobs: &Blobs, db: &Connection) -> Result<(), OpenError> {
 
 /// In what state the last process left the database.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Found {
+enum DatabaseCondition {
     /// As one can go on with it.
     Whole,
     /// It is gone, or there never was one.
@@ -318,15 +318,15 @@ enum Found {
 }
 
 /// Opens the database, or a new one in place of one that is damaged or gone.
-fn database(layout: &Layout, damage: Option<String>) -> Result<(Connection, Found), OpenError> {
+fn database(layout: &Layout, damage: Option<String>) -> Result<(Connection, DatabaseCondition), OpenError> {
     let path = layout.database();
     let begun = rescue::was_cut_short(layout)?;
     if path.exists() {
         if damage.is_none() {
-            return Ok((existing(path)?, Found::Whole));
+            return Ok((existing(path)?, DatabaseCondition::Whole));
         }
         if let Some(mended) = mended(layout) {
-            return Ok((mended, Found::Whole));
+            return Ok((mended, DatabaseCondition::Whole));
         }
     }
     // A log without its database would be replayed into the new one.
@@ -339,7 +339,10 @@ fn database(layout: &Layout, damage: Option<String>) -> Result<(Connection, Foun
     }
     let mut connection = schema::open_writer(&path)?;
     schema::migrate(&mut connection)?;
-    Ok((connection, if begun || damage.is_some() { Found::Damaged } else { Found::Nothing }))
+    Ok((
+        connection,
+        if begun || damage.is_some() { DatabaseCondition::Damaged } else { DatabaseCondition::Nothing },
+    ))
 }
 
 /// The damaged database without the few versions whose rows cannot be read, if that is all that is wrong with it. One bad

@@ -72,7 +72,7 @@ fn config(dir: &Path) -> Config {
     }
 }
 
-fn open(dir: &Path) -> (Store, Opened) {
+fn open(dir: &Path) -> (Store, StartupInfo) {
     Store::open(config(dir)).unwrap()
 }
 
@@ -243,12 +243,15 @@ async fn a_rotten_chunk_is_set_aside_and_keeps_its_references() {
     let (store, _) = open(dir.path());
     let kept = large("kepler");
     store.chunks().put(kept.clone(), &[dot(1)]).await.unwrap();
-    assert_eq!(store.scrubber().quarantine(kept.id(), Unreadable::Stays).await.unwrap(), Looked::Intact);
+    assert_eq!(
+        store.scrubber().quarantine(kept.id(), Unreadable::Stays).await.unwrap(),
+        RecheckOutcome::Intact
+    );
     for _ in 0..2 {
         std::fs::write(file_of(dir.path(), &kept), "keplEr").unwrap();
         assert_eq!(
             store.scrubber().quarantine(kept.id(), Unreadable::Stays).await.unwrap(),
-            Looked::SetAside
+            RecheckOutcome::SetAside
         );
         assert!(matches!(store.chunks().read(kept.id()).await, Err(ReadError::Missing(_))));
         assert_eq!(store.space().usage().await.unwrap().chunks, 0);

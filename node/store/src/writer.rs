@@ -31,7 +31,7 @@ use crate::chunks::blobs::Packs;
 use crate::chunks::restored;
 use crate::database::columns::set_meta;
 use crate::database::positions::Positions;
-use crate::database::{CLOSED, Job, Message, Outputs, Room, Stopped, WriterLink};
+use crate::database::{CLOSED, Job, Message, Outputs, Room, StopReason, WriterLink};
 use crate::disks::space::ballast::restore_ballast;
 use crate::disks::space::capacity::Capacity;
 use crate::disks::space::measure::held_bytes;
@@ -55,7 +55,7 @@ pub(crate) struct Writer {
     inbox: Inbox,
     /// Council and catalog. An error of their storage stops the writer.
     replica: Option<(Replica, Outputs)>,
-    stopped: watch::Sender<Stopped>,
+    stopped: watch::Sender<StopReason>,
     ticked: Duration,
     /// Since when jobs have changed rows without the mark being raised.
     unmarked_since: Option<Instant>,

@@ -10,7 +10,7 @@ use bytes::Bytes;
 use kepler_members::swim;
 use kepler_members::swim::SigningKey;
 use kepler_members::wire::seal::KeyRing;
-use kepler_net::swarm::{ChunkStore, Inbound, Incoming, Limits, Refusal, Service};
+use kepler_net::swarm::{ChunkSink, ChunkStore, Inbound, Limits, Refusal, Service};
 use kepler_net::{gossip, swarm};
 use kepler_protocol::chunk::{Chunk, ChunkId};
 use kepler_protocol::node_id::NodeId;
@@ -34,7 +34,7 @@ struct Hollow;
 
 #[async_trait]
 impl ChunkStore for Hollow {
-    async fn receive(&self, _: ChunkId, _: u64) -> Result<Box<dyn Incoming>, Refusal> {
+    async fn receive(&self, _: ChunkId, _: u64) -> Result<Box<dyn ChunkSink>, Refusal> {
         Ok(Box::new(Self))
     }
 
@@ -52,7 +52,7 @@ impl ChunkStore for Hollow {
 }
 
 #[async_trait]
-impl Incoming for Hollow {
+impl ChunkSink for Hollow {
     async fn write(&mut self, _: Bytes) -> Result<(), Refusal> {
         Ok(())
     }

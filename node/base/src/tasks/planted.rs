@@ -15,9 +15,9 @@ pub(super) struct Failures {
 }
 
 impl Failures {
-    pub fn wrap<W: Worker>(&self, worker: W) -> Planted<W> {
+    pub fn wrap<W: Worker>(&self, worker: W) -> FaultyWorker<W> {
         self.waits.send_modify(|waits| _ = waits.insert(worker.spec().name, 0));
-        Planted { worker, failing: self.failing.subscribe(), waits: self.waits.clone() }
+        FaultyWorker { worker, failing: self.failing.subscribe(), waits: self.waits.clone() }
     }
 }
 
@@ -38,19 +38,19 @@ impl Tasks {
 }
 
 /// A worker that obeys [`Tasks::plant_failures`].
-pub(super) struct Planted<W> {
+pub(super) struct FaultyWorker<W> {
     worker: W,
     failing: watch::Receiver<Vec<String>>,
     waits: watch::Sender<BTreeMap<&'static str, u64>>,
 }
 
-impl<W: Worker> Planted<W> {
+impl<W: Worker> FaultyWorker<W> {
     fn must_fail(&self) -> bool {
         self.failing.borrow().iter().any(|name| name == self.worker.spec().name)
     }
 }
 
-impl<W: Worker> Worker for Planted<W> {
+impl<W: Worker> Worker for FaultyWorker<W> {
     fn spec(&self) -> Spec {
         self.worker.spec()
     }

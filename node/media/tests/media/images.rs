@@ -7,7 +7,7 @@ use moxcms::ColorProfile;
 
 use super::*;
 
-fn render(source: &[u8]) -> Rendered {
+fn render(source: &[u8]) -> RenderResult {
     kepler_media::render(source, ThumbnailSize::Small, drop)
 }
 

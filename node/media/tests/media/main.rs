@@ -19,7 +19,7 @@ use std::process::Command;
 use std::time::Duration;
 
 use image::{DynamicImage, ImageFormat, Rgb, RgbImage};
-use kepler_media::{Finished, Rendered, Sandbox};
+use kepler_media::{ProcessOutput, RenderResult, Sandbox};
 
 const RED: [u8; 3] = [220, 30, 30];
 const BLUE: [u8; 3] = [30, 30, 220];
@@ -30,7 +30,7 @@ fn sandbox() -> Sandbox {
 }
 
 /// Runs a command in the sandbox.
-fn run(sandbox: &Sandbox, command: &[&str]) -> Finished {
+fn run(sandbox: &Sandbox, command: &[&str]) -> ProcessOutput {
     let mut words: Vec<_> = command.iter().map(Into::into).collect();
     words[0] = sandbox.find(command[0]).expect(command[0]).into_os_string();
     sandbox.run(&words, &tempfile::tempfile().unwrap()).unwrap()
@@ -68,7 +68,7 @@ fn with_orientation(jpeg: &[u8], orientation: u8) -> Vec<u8> {
 
 /// Checks a thumbnail's size, and the colour of its top left corner.
 #[track_caller]
-fn assert_shows(thumbnail: Rendered, size: (u32, u32), colour: [u8; 3], case: &str) {
+fn assert_shows(thumbnail: RenderResult, size: (u32, u32), colour: [u8; 3], case: &str) {
     let image = image::load_from_memory(&thumbnail.expect(case)).unwrap().into_rgb8();
     let found = (image.dimensions(), image[(2, 2)].0);
     assert!(

@@ -11,12 +11,12 @@ use super::*;
 
 const FFMPEG: &str = "ffmpeg -nostdin -loglevel error -loop 1 -t 3 -i in.jpg -pix_fmt yuv420p";
 
-fn convert(source: &[u8]) -> Rendered {
+fn convert(source: &[u8]) -> RenderResult {
     convert_sparse(source, 0, &[]).0
 }
 
 /// The thumbnail of a file with a `gap` of zeros, and the number of bytes that were read.
-fn convert_sparse(start: &[u8], gap: u64, end: &[u8]) -> (Rendered, u64) {
+fn convert_sparse(start: &[u8], gap: u64, end: &[u8]) -> (RenderResult, u64) {
     let (format, read_bytes, end_at) = (Format::of(start).unwrap(), Cell::new(0), start.len() as u64 + gap);
     let read = |range: Range<u64>| {
         read_bytes.set(read_bytes.get() + range.end - range.start);

@@ -187,7 +187,7 @@ pub(super) enum Request {
     #[n(1)]
     Fetch(#[n(0)] Fetch),
     #[n(2)]
-    Held(#[n(0)] Held),
+    Held(#[n(0)] HeldRequest),
     #[n(3)]
     Adopt(#[n(0)] Adopt),
     /// Small chunks, many at a time: since [`PACKS`](kepler_types::level::PACKS).
@@ -323,7 +323,7 @@ impl Part {
 /// Chunks that the opener asks after.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub(super) struct Held {
+pub(super) struct HeldRequest {
     #[n(0)]
     pub ids: Vec<ChunkId>,
 }
@@ -472,7 +472,7 @@ mod tests {
             Request::Fetch(Fetch { id, background: false, part: None }),
             Request::Fetch(Fetch { id, background: false, part: Some(Part { size: 6, skip: 1, take: 2 }) }),
             Request::Pull(Pull { id, size: 6, dots: dots.clone(), source: "b".parse().expect("a node id") }),
-            Request::Held(Held { ids: vec![id] }),
+            Request::Held(HeldRequest { ids: vec![id] }),
             Request::Adopt(Adopt { id, dots }),
             Request::Pack(vec![offer]),
             Request::Refer(Refer { ids: vec![id], dot: Dot { origin, sequence: 1 } }),

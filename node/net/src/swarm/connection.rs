@@ -37,7 +37,7 @@ use super::limits::{CONNECT, Server};
 use super::link::Link;
 use super::paths::Remote;
 use super::punching::leads;
-use super::unreached::Unreached;
+use super::unreached::UnreachedPeers;
 use super::{Lane, Open, OpenError, OpenHere, Peer, Protocol, Service, calls, line, transfer};
 
 /// A connection with fewer streams than this is not worth a second one beside it.
@@ -72,7 +72,7 @@ pub(super) struct Members {
     /// The members whose latest direct connection was at their local address.
     neighbours: HashSet<PeerId>,
     suspects: HashSet<PeerId>,
-    unreached: Unreached,
+    unreached: UnreachedPeers,
     events: VecDeque<ToSwarm<Infallible, OpenHere>>,
 }
 
@@ -86,7 +86,7 @@ impl Members {
             links: HashMap::new(),
             neighbours: HashSet::new(),
             suspects: HashSet::new(),
-            unreached: Unreached::default(),
+            unreached: UnreachedPeers::default(),
             events: VecDeque::new(),
         }
     }
@@ -360,9 +360,9 @@ impl NetworkBehaviour for Members {
 
 /// All protocols, on offer to the peer when it opens a stream.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Offered;
+pub(super) struct OfferedProtocols;
 
-impl UpgradeInfo for Offered {
+impl UpgradeInfo for OfferedProtocols {
     type Info = Protocol;
     type InfoIter = [Protocol; 8];
 
@@ -380,7 +380,7 @@ impl UpgradeInfo for Offered {
     }
 }
 
-impl InboundUpgrade<Stream> for Offered {
+impl InboundUpgrade<Stream> for OfferedProtocols {
     type Output = (Stream, Protocol);
     type Error = Infallible;
     type Future = Ready<Result<Self::Output, Infallible>>;
@@ -400,13 +400,13 @@ pub(super) struct Handler {
 impl ConnectionHandler for Handler {
     type FromBehaviour = OpenHere;
     type ToBehaviour = Infallible;
-    type InboundProtocol = Offered;
+    type InboundProtocol = OfferedProtocols;
     type OutboundProtocol = ReadyUpgrade<Protocol>;
     type InboundOpenInfo = ();
     type OutboundOpenInfo = OpenHere;
 
-    fn listen_protocol(&self) -> SubstreamProtocol<Offered, ()> {
-        SubstreamProtocol::new(Offered, ())
+    fn listen_protocol(&self) -> SubstreamProtocol<OfferedProtocols, ()> {
+        SubstreamProtocol::new(OfferedProtocols, ())
     }
 
     fn on_behaviour_event(&mut self, open: OpenHere) {
@@ -430,7 +430,7 @@ impl ConnectionHandler for Handler {
 
     fn on_connection_event(
         &mut self,
-        event: ConnectionEvent<'_, Offered, ReadyUpgrade<Protocol>, (), OpenHere>,
+        event: ConnectionEvent<'_, OfferedProtocols, ReadyUpgrade<Protocol>, (), OpenHere>,
     ) {
         match event {
             ConnectionEvent::FullyNegotiatedInbound(FullyNegotiatedInbound {

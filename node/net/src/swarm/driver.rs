@@ -33,7 +33,7 @@ use super::limits::{
     CONNECTIONS, Counters, IDLE, INBOUND_QUEUE, Limits, MEMORY_BYTES, PENDING_DIALS, PENDING_INCOMING, Server,
 };
 use super::proof::ClusterKeys;
-use super::punching::{self, Punching};
+use super::punching::{self, HolePuncher};
 use super::relays::{self, Relays};
 use super::tls::Tls;
 use super::{ChunkStore, Inbound, Open, transport};
@@ -108,7 +108,7 @@ struct Behaviour {
     identify: identify::Behaviour,
     relay: relay::Behaviour,
     circuits: relay::client::Behaviour,
-    hole_punching: Punching,
+    hole_punching: HolePuncher,
 }
 
 /// Starts a swarm on the current tokio runtime.
@@ -165,7 +165,7 @@ pub fn start(
         ),
         relay: relay::Behaviour::new(me, relays::server_config()),
         circuits,
-        hole_punching: Punching::new(me),
+        hole_punching: HolePuncher::new(me),
     };
     let swarm_config = libp2p::swarm::Config::with_tokio_executor()
         .with_idle_connection_timeout(IDLE)

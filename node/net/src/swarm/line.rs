@@ -126,7 +126,7 @@ pub(super) async fn ask(line: Line, question: Question) -> Answer {
     answer.await.unwrap_or_else(|_| Err(ended()))
 }
 
-type Waiting = Mutex<HashMap<u64, Asker>>;
+type PendingRequests = Mutex<HashMap<u64, Asker>>;
 
 async fn run(
     opening: impl Future<Output = Result<Lane, OpenError>>,
@@ -144,7 +144,7 @@ async fn run(
         }
     };
     let (mut reader, mut writer) = stream.split();
-    let waiting = Waiting::default();
+    let waiting = PendingRequests::default();
     let reading = read_answers(&mut reader, &waiting);
     let writing = write_questions(&mut writer, &mut asking, &waiting, stall);
     let ended = match select(std::pin::pin!(reading), std::pin::pin!(writing)).await {
@@ -156,7 +156,10 @@ async fn run(
     }
 }
 
-async fn read_answers(io: &mut (impl AsyncRead + Unpin), waiting: &Waiting) -> Result<(), StreamError> {
+async fn read_answers(
+    io: &mut (impl AsyncRead + Unpin),
+    waiting: &PendingRequests,
+) -> Result<(), StreamError> {
     let mut frames = Frames::default();
     while let Some(Frame { id, kind, body }) = frames.next(io).await? {
         let asker = waiting.lock().remove(&id);
@@ -170,7 +173,7 @@ async fn read_answers(io: &mut (impl AsyncRead + Unpin), waiting: &Waiting) -> R
 async fn write_questions(
     io: &mut (impl AsyncWrite + Unpin),
     asking: &mut mpsc::Receiver<(Question, Asker)>,
-    waiting: &Waiting,
+    waiting: &PendingRequests,
     stall: Duration,
 ) -> Result<(), StreamError> {
     let mut next = 0_u64;

@@ -33,19 +33,19 @@ const STABLE: Duration = Duration::from_secs(60);
 
 /// How a connection came about.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Opened {
+enum ConnectionOrigin {
     Accepted,
     Dialed,
     /// Dialled from the listening port, as hole punching does.
     Punched,
 }
 
-pub(super) struct Connected {
+pub(super) struct OpenConnection {
     pub id: ConnectionId,
     /// Cloned into each stream: the number of clones is the number of streams.
     pub load: Arc<()>,
     remote: Remote,
-    opened: Opened,
+    opened: ConnectionOrigin,
     since: Instant,
     /// This node's address as the peer reports it on this connection.
     seen_at: Option<IpAddr>,
@@ -53,7 +53,7 @@ pub(super) struct Connected {
     close_at: Option<Instant>,
 }
 
-impl Connected {
+impl OpenConnection {
     pub fn streams(&self) -> usize {
         Arc::strong_count(&self.load) - 1
     }
@@ -67,11 +67,11 @@ impl Connected {
         match (self.remote, new.remote) {
             // The peer has moved.
             (Remote::Direct(old), Remote::Direct(ip)) => {
-                self.opened == Opened::Accepted && old != ip && old.is_ipv4() == ip.is_ipv4()
+                self.opened == ConnectionOrigin::Accepted && old != ip && old.is_ipv4() == ip.is_ipv4()
             }
             // The peer asks a relay only while it has no direct connection, but may dial both ways at once.
             (Remote::Direct(_), Remote::Relayed) => {
-                self.opened == Opened::Punched || self.since + HANDSHAKE < new.since
+                self.opened == ConnectionOrigin::Punched || self.since + HANDSHAKE < new.since
             }
             (Remote::Relayed, _) => false,
         }
@@ -81,7 +81,7 @@ impl Connected {
 #[derive(Default)]
 pub(super) struct Link {
     /// Oldest first.
-    pub connections: Vec<Connected>,
+    pub connections: Vec<OpenConnection>,
     pub dialing: Option<ConnectionId>,
     /// That dial goes to the member's other address, because the first one failed.
     pub is_second_try: bool,
@@ -93,7 +93,7 @@ pub(super) struct Link {
 
 impl Link {
     /// The direct connection with the fewest streams, or else the oldest relayed one.
-    pub fn best(&self) -> Option<&Connected> {
+    pub fn best(&self) -> Option<&OpenConnection> {
         let direct = self.connections.iter().filter(|c| !c.is_relayed());
         direct.min_by_key(|c| c.streams()).or(self.connections.first())
     }
@@ -115,15 +115,18 @@ impl Link {
     pub fn add(&mut self, now: Instant, id: ConnectionId, endpoint: &ConnectedPoint) -> Vec<ConnectionId> {
         let direct = direct_ip(endpoint.get_remote_address()).filter(|_| !endpoint.is_relayed());
         let opened = match endpoint {
-            ConnectedPoint::Listener { .. } => Opened::Accepted,
-            ConnectedPoint::Dialer { port_use: PortUse::Reuse, .. } if direct.is_some() => Opened::Punched,
-            ConnectedPoint::Dialer { .. } => Opened::Dialed,
+            ConnectedPoint::Listener { .. } => ConnectionOrigin::Accepted,
+            ConnectedPoint::Dialer { port_use: PortUse::Reuse, .. } if direct.is_some() => {
+                ConnectionOrigin::Punched
+            }
+            ConnectedPoint::Dialer { .. } => ConnectionOrigin::Dialed,
         };
-        let spare = direct.is_none() && opened == Opened::Dialed && !self.connections.is_empty();
+        let spare = direct.is_none() && opened == ConnectionOrigin::Dialed && !self.connections.is_empty();
         let (remote, close_at) =
             (direct.map_or(Remote::Relayed, Remote::Direct), spare.then(|| now + PUNCHING));
-        let new = Connected { id, load: Arc::new(()), remote, opened, since: now, seen_at: None, close_at };
-        let dead = self.take(|old| opened == Opened::Accepted && old.is_outdated_by(&new));
+        let new =
+            OpenConnection { id, load: Arc::new(()), remote, opened, since: now, seen_at: None, close_at };
+        let dead = self.take(|old| opened == ConnectionOrigin::Accepted && old.is_outdated_by(&new));
         if self.connections.is_empty() {
             // Either end may be at another address now, so earlier failures say nothing.
             (self.retry_at, self.retries) = (None, 0);
@@ -131,7 +134,7 @@ impl Link {
         self.connections.push(new);
         match (remote, opened) {
             // A connection from the other end starts no hole punching.
-            (Remote::Relayed, Opened::Accepted) => {}
+            (Remote::Relayed, ConnectionOrigin::Accepted) => {}
             // A round begins, and a second one would disturb it.
             (Remote::Relayed, _) => self.retry_at = Some(now + self.backoff().max(PUNCHING)),
             (Remote::Direct(_), _) => self.retry_at = Some(now + self.backoff()),
@@ -148,7 +151,9 @@ impl Link {
 
     /// Takes out the connections through a hole in this node's NAT, except those through its `current` address.
     pub fn take_punched_elsewhere(&mut self, current: IpAddr) -> Vec<ConnectionId> {
-        self.take(|connection| connection.opened == Opened::Punched && connection.seen_at != Some(current))
+        self.take(|connection| {
+            connection.opened == ConnectionOrigin::Punched && connection.seen_at != Some(current)
+        })
     }
 
     /// Takes out the relayed connections that are to be closed now.
@@ -186,7 +191,7 @@ impl Link {
         DIAL_BACKOFF.delay(self.retries)
     }
 
-    fn take(&mut self, is_taken: impl Fn(&Connected) -> bool) -> Vec<ConnectionId> {
+    fn take(&mut self, is_taken: impl Fn(&OpenConnection) -> bool) -> Vec<ConnectionId> {
         self.connections.extract_if(.., |connection| is_taken(connection)).map(|taken| taken.id).collect()
     }
 }
@@ -276,7 +281,7 @@ mod tests {
             link.add(now, id(2), &punched());
             now += lifetime;
             assert!(!link.retries_direct(now));
-            link.connections.retain(Connected::is_relayed);
+            link.connections.retain(OpenConnection::is_relayed);
             let wait = (0..100).find(|second| link.retries_direct(now + SECOND * *second)).expect("a retry");
             now += SECOND * wait;
             wait

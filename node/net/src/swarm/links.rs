@@ -37,17 +37,17 @@ const HOLDER_DELAY: Duration = Duration::from_millis(250);
 pub struct Links {
     peers: Mutex<BTreeMap<NodeId, Link>>,
     forwarding: Mutex<ForwardingState>,
-    shared: Arc<Shared>,
+    shared: Arc<SharedUplink>,
 }
 
-struct Shared {
+struct SharedUplink {
     origin: tokio::time::Instant,
     uplink: Mutex<Uplink>,
     /// Holds background traffic on distant links to its share of the uplink.
     pacer: Throttle,
 }
 
-impl Shared {
+impl SharedUplink {
     fn now(&self) -> Instant {
         Instant::ZERO + self.origin.elapsed()
     }
@@ -59,7 +59,7 @@ impl Default for Links {
         Self {
             peers: Mutex::default(),
             forwarding: Mutex::default(),
-            shared: Arc::new(Shared { origin, uplink: Mutex::default(), pacer }),
+            shared: Arc::new(SharedUplink { origin, uplink: Mutex::default(), pacer }),
         }
     }
 }
@@ -152,7 +152,7 @@ struct Inner {
     /// By direction; held by the first chunk that waits for the window, so that chunks enter in order.
     queues: [tokio::sync::Mutex<()>; 2],
     freed: Notify,
-    shared: Arc<Shared>,
+    shared: Arc<SharedUplink>,
 }
 
 impl Link {

@@ -40,12 +40,12 @@ pub(super) fn release_on_close(socket: &tokio::net::TcpStream, endpoint: &Connec
     }
 }
 
-pub(super) struct Punching {
+pub(super) struct HolePuncher {
     me: PeerId,
     dcutr: dcutr::Behaviour,
 }
 
-impl Punching {
+impl HolePuncher {
     pub fn new(me: PeerId) -> Self {
         Self { me, dcutr: dcutr::Behaviour::new(me) }
     }
@@ -56,7 +56,7 @@ impl Punching {
     }
 }
 
-impl NetworkBehaviour for Punching {
+impl NetworkBehaviour for HolePuncher {
     type ConnectionHandler = THandler<dcutr::Behaviour>;
     type ToSwarm = dcutr::Event;
 

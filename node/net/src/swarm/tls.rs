@@ -115,7 +115,7 @@ impl Tls {
     async fn prove<C: AsyncRead + AsyncWrite + Unpin>(
         self,
         mut stream: TlsStream<C>,
-    ) -> Result<(PeerId, Encrypted<C>), TlsError> {
+    ) -> Result<(PeerId, EncryptedStream<C>), TlsError> {
         let peer = match stream.get_ref().1.peer_certificates() {
             Some([certificate]) => certificate::parse(certificate)?.peer_id(),
             _ => return Err(TlsError::NoCertificate),
@@ -152,10 +152,10 @@ impl UpgradeInfo for Tls {
 }
 
 /// An encrypted stream.
-pub(super) type Encrypted<C> = Gather<TlsStream<C>>;
+pub(super) type EncryptedStream<C> = Gather<TlsStream<C>>;
 
 impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrade<C> for Tls {
-    type Output = (PeerId, Encrypted<C>);
+    type Output = (PeerId, EncryptedStream<C>);
     type Error = TlsError;
     type Future = BoxFuture<'static, Result<Self::Output, TlsError>>;
 
@@ -171,7 +171,7 @@ impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrad
 }
 
 impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgrade<C> for Tls {
-    type Output = (PeerId, Encrypted<C>);
+    type Output = (PeerId, EncryptedStream<C>);
     type Error = TlsError;
     type Future = BoxFuture<'static, Result<Self::Output, TlsError>>;
 

@@ -38,12 +38,12 @@ use tokio::time::Instant;
 use tracing::debug;
 
 use super::codec::{
-    Adopt, Fetch, Held, How, Offer, Part, Refer, Reply, Request, StreamError, converse, read_message,
+    Adopt, Fetch, HeldRequest, How, Offer, Part, Refer, Reply, Request, StreamError, converse, read_message,
     unless_stalled, within, write_message,
 };
 use super::limits::{Counters, Limits, Server};
 use super::links::{Flow, Link};
-use super::{Incoming, PeerError, Refusal};
+use super::{ChunkSink, PeerError, Refusal};
 
 /// The most references that one push carries; more go in further offers.
 pub const MAX_DOTS: usize = 4096;
@@ -122,7 +122,7 @@ pub(super) async fn held(
     ids: &[ChunkId],
     limits: &Limits,
 ) -> Result<Vec<bool>, PeerError> {
-    match ask(&mut io, Request::Held(Held { ids: ids.to_vec() }), limits).await? {
+    match ask(&mut io, Request::Held(HeldRequest { ids: ids.to_vec() }), limits).await? {
         Reply::Present(present) if present.len() == ids.len() => Ok(present),
         other => Err(other.into_error()),
     }
@@ -352,7 +352,7 @@ async fn answer(
     let reply = match within(server.limits.stall, read_message(io, MAX_REQUEST_BYTES)).await? {
         Request::Push(offer) => receive(io, offer, from, server).await?,
         Request::Fetch(fetch) => return give(io, fetch, from, server).await,
-        Request::Held(Held { ids }) => answer_held(ids, server).await?,
+        Request::Held(HeldRequest { ids }) => answer_held(ids, server).await?,
         Request::Adopt(adopt) => answer_adopt(adopt, from, server).await?,
         Request::Refer(Refer { ids, .. }) if ids.len() > MAX_IDS => return Err(Refusal::TooLarge.into()),
         Request::Refer(Refer { ids, dot }) => {
@@ -417,7 +417,7 @@ async fn answer_adopt(Adopt { id, dots }: Adopt, from: NodeId, server: &Server) 
 /// Hands `size` bytes from the stream to the store, piece by piece.
 async fn take(
     io: &mut (impl AsyncRead + AsyncWrite + Unpin),
-    incoming: &mut dyn Incoming,
+    incoming: &mut dyn ChunkSink,
     size: u64,
     mut intake: Intake<'_>,
     server: &Server,

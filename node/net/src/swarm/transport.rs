@@ -44,7 +44,7 @@ pub(super) fn build(
         .map(move |socket, endpoint| {
             backlog::limit(&socket.0);
             punching::release_on_close(&socket.0, &endpoint);
-            BufReader::with_capacity(READ_BUFFER_BYTES, Counted { socket, counters: counters.clone() })
+            BufReader::with_capacity(READ_BUFFER_BYTES, CountingSocket { socket, counters: counters.clone() })
         })
         .or_transport(circuits)
         .upgrade(Version::V1)
@@ -70,12 +70,12 @@ fn check_peer(reached: PeerId, endpoint: &ConnectedPoint) -> io::Result<()> {
 }
 
 /// A socket whose bytes are counted.
-struct Counted<S> {
+struct CountingSocket<S> {
     socket: S,
     counters: Arc<Counters>,
 }
 
-impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
+impl<S: AsyncRead + Unpin> AsyncRead for CountingSocket<S> {
     fn poll_read(
         mut self: Pin<&mut Self>,
         cx: &mut Context<'_>,
@@ -89,7 +89,7 @@ impl<S: AsyncRead + Unpin> AsyncRead for Counted<S> {
     }
 }
 
-impl<S: AsyncWrite + Unpin> AsyncWrite for Counted<S> {
+impl<S: AsyncWrite + Unpin> AsyncWrite for CountingSocket<S> {
     fn poll_write(mut self: Pin<&mut Self>, cx: &mut Context<'_>, bytes: &[u8]) -> Poll<io::Result<usize>> {
         let polled = Pin::new(&mut self.socket).poll_write(cx, bytes);
         if let Poll::Ready(Ok(n)) = polled {

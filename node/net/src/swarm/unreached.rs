@@ -14,9 +14,9 @@ const PATIENCE: Duration = Duration::from_secs(3);
 
 /// When each was dialled first. It holds only members of the view.
 #[derive(Default)]
-pub(super) struct Unreached(HashMap<PeerId, Instant>);
+pub(super) struct UnreachedPeers(HashMap<PeerId, Instant>);
 
-impl Unreached {
+impl UnreachedPeers {
     /// A member without a direct connection is being dialled.
     pub fn dialing(&mut self, now: Instant, peer: PeerId) {
         self.0.entry(peer).or_insert(now);
@@ -51,13 +51,14 @@ mod tests {
 
     #[test]
     fn a_member_counts_once_it_stays_unreached_and_until_it_is_dialled_or_dead() {
-        let (mut unreached, peer, now) = (Unreached::default(), PeerId::random(), Instant::now());
+        let (mut unreached, peer, now) = (UnreachedPeers::default(), PeerId::random(), Instant::now());
         unreached.dialing(now, peer);
         assert!(!unreached.any(now));
         unreached.excused(now, &peer);
         assert!(!unreached.any(now + PATIENCE));
 
-        let ends: [fn(&mut Unreached, &PeerId); 2] = [Unreached::reached, |all, _| all.retain(|_| false)];
+        let ends: [fn(&mut UnreachedPeers, &PeerId); 2] =
+            [UnreachedPeers::reached, |all, _| all.retain(|_| false)];
         for end in ends {
             unreached.dialing(now, peer);
             unreached.excused(now + PATIENCE, &peer);

@@ -30,12 +30,12 @@ const CHECK_URL: &str = "check the URL of the directory";
 pub struct Authority {
     client: reqwest::Client,
     directory: Uri,
-    heard: Arc<Mutex<Heard>>,
+    heard: Arc<Mutex<LastResponse>>,
 }
 
 /// What the ACME library does not pass on.
 #[derive(Default)]
-struct Heard {
+struct LastResponse {
     /// The `Retry-After` of the last refusal.
     retry_at: Option<UnixMillis>,
     /// The last answer, as an error quotes it.
@@ -44,7 +44,7 @@ struct Heard {
 
 /// A request that the CA refused or did not answer.
 #[derive(Debug)]
-pub(super) struct Failed {
+pub(super) struct FailedRequest {
     /// `None` if there was no answer.
     status: Option<StatusCode>,
     /// The last part of the problem's type, such as `badNonce`.
@@ -52,7 +52,7 @@ pub(super) struct Failed {
     message: String,
 }
 
-impl Failed {
+impl FailedRequest {
     /// The failed request behind an error of the ACME library.
     pub fn behind(error: &Error) -> Option<&Self> {
         match error {
@@ -67,13 +67,13 @@ impl Failed {
     }
 }
 
-impl fmt::Display for Failed {
+impl fmt::Display for FailedRequest {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str(&self.message)
     }
 }
 
-impl std::error::Error for Failed {}
+impl std::error::Error for FailedRequest {}
 
 impl Authority {
     /// A client for the CA of `site`. It sends nothing yet.
@@ -108,7 +108,7 @@ impl Authority {
             Error::Api(problem) => anyhow!("the CA refused: {}", describe(&problem)),
             Error::Json(_) => anyhow!("the CA's answer is not ACME ({}): {CHECK_URL}", self.last_answer()),
             Error::Timeout(_) => anyhow!("the CA has not finished the order yet"),
-            error if Failed::behind(&error).is_some() => anyhow!("{error}"),
+            error if FailedRequest::behind(&error).is_some() => anyhow!("{error}"),
             error => anyhow!("{}", quote(&error.to_string())),
         }
     }
@@ -124,7 +124,7 @@ impl Authority {
         let host = quote(request.uri().host().unwrap_or_default());
         let mut response = self.exchange(request).await.map_err(|cause| {
             let message = format!("cannot reach the CA at {host}: {}", quote(&cause.to_string()));
-            Error::Other(Box::new(Failed { status: None, kind: String::new(), message }))
+            Error::Other(Box::new(FailedRequest { status: None, kind: String::new(), message }))
         })?;
         let status = response.status();
         let retry_at = retry_at(&response);
@@ -146,7 +146,7 @@ impl Authority {
         if is_directory && matches!(status.as_u16(), 300..=399 | 404 | 405) {
             message = format!("{message}; {CHECK_URL}");
         }
-        Err(Error::Other(Box::new(Failed { status: Some(status), kind, message })))
+        Err(Error::Other(Box::new(FailedRequest { status: Some(status), kind, message })))
     }
 
     async fn exchange(&self, request: Request<Bytes>) -> Result<Response<Bytes>> {

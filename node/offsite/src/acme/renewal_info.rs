@@ -11,7 +11,7 @@ use serde_json::Value;
 use x509_parser::extensions::ParsedExtension;
 use x509_parser::pem::Pem;
 
-use super::authority::{self, Authority, Failed};
+use super::authority::{self, Authority, FailedRequest};
 use crate::quote::quote;
 
 /// The node serves no newer certificate while it waits for the answer.
@@ -45,7 +45,7 @@ impl Authority {
         match tokio::time::timeout(ANSWER_WITHIN, self.fetch_renewal_info(site, &id)).await {
             Ok(Ok(info)) => Ok(info),
             Ok(Err(error)) => {
-                let is_temporary = Failed::behind(&error).is_some_and(Failed::is_temporary);
+                let is_temporary = FailedRequest::behind(&error).is_some_and(FailedRequest::is_temporary);
                 let error = match error {
                     Error::Json(_) | Error::Str(_) => {
                         anyhow!("the CA sent no valid window ({})", self.last_answer())

@@ -9,13 +9,13 @@ use super::*;
 use crate::{Connection, Options};
 
 /// A request that waits for its answer.
-struct Received {
+struct ReceivedRequest {
     stream: BufReader<TcpStream>,
     /// Its head and its body.
     text: String,
 }
 
-impl Received {
+impl ReceivedRequest {
     async fn at(listener: &TcpListener) -> Self {
         let mut stream = BufReader::new(listener.accept().await.unwrap().0);
         let mut text = String::new();
@@ -45,7 +45,7 @@ async fn scripted(answers: Vec<(u16, Vec<u8>)>) -> (S3, Arc<Mutex<Vec<String>>>)
     let log = requests.clone();
     tokio::spawn(async move {
         for (status, body) in answers.iter().cycle() {
-            let request = Received::at(&listener).await;
+            let request = ReceivedRequest::at(&listener).await;
             log.lock().push(request.text.clone());
             request.answer(*status, body).await;
         }
@@ -168,8 +168,8 @@ async fn reads_run_at_once_and_an_archived_file_has_an_error_of_its_own() {
     assert!(futures::poll!(&mut reads).is_pending());
     // All arrive before the first is answered, and without being polled again.
     let (status, body) = refusal(403, "InvalidObjectState", "");
-    for request in futures::future::join_all((0..READS).map(|_| Received::at(&listener))).await {
+    for request in futures::future::join_all((0..READS).map(|_| ReceivedRequest::at(&listener))).await {
         request.answer(status, &body).await;
     }
-    assert_eq!(reads.await, vec![Err(Error::Archived(format!("pack is {Archived}"))); READS]);
+    assert_eq!(reads.await, vec![Err(Error::Archived(format!("pack is {ColdStorageError}"))); READS]);
 }

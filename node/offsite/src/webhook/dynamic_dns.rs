@@ -6,7 +6,7 @@ use kepler_records::dynamic_dns::UpdateFailure;
 use kepler_types::node_id::NodeId;
 use serde_json::Value;
 
-use super::{Undelivered, parse, send};
+use super::{DeliveryFailure, parse, send};
 use crate::http;
 use crate::quote::without_markup;
 
@@ -47,7 +47,7 @@ const ERRORS: &[&str] = &[
 ];
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-enum Meaning {
+enum ProviderVerdict {
     Updated,
     Failed,
     Refused,
@@ -63,13 +63,13 @@ pub fn url_for(template: &str, node: NodeId) -> String {
 /// # Errors
 /// The provider cannot be reached, or has not accepted the update.
 pub async fn update(url: &str) -> Result<(), UpdateFailure> {
-    let unsent = |reason: String| failure(Undelivered::new(reason), false);
+    let unsent = |reason: String| failure(DeliveryFailure::new(reason), false);
     let url = parse(url).ok_or_else(|| unsent("the URL is not an http or https URL".to_owned()))?;
     let client = http::client().map_err(|error| unsent(format!("{error:#}")))?;
     let reply = send(client.get(url.clone())).await.map_err(|error| failure(error, false))?;
     let meaning = meaning(&reply.body);
-    let is_refusal = meaning == Meaning::Refused || matches!(reply.status.as_u16(), 401 | 403);
-    let verdict = if reply.is_success() && meaning != Meaning::Updated {
+    let is_refusal = meaning == ProviderVerdict::Refused || matches!(reply.status.as_u16(), 401 | 403);
+    let verdict = if reply.is_success() && meaning != ProviderVerdict::Updated {
         Err(reply.failure("the provider did not accept the update".to_owned(), &url))
     } else {
         reply.verdict(&url)
@@ -77,41 +77,43 @@ pub async fn update(url: &str) -> Result<(), UpdateFailure> {
     verdict.map_err(|error| failure(error, is_refusal))
 }
 
-fn failure(Undelivered { reason, retry_after }: Undelivered, is_refusal: bool) -> UpdateFailure {
+fn failure(DeliveryFailure { reason, retry_after }: DeliveryFailure, is_refusal: bool) -> UpdateFailure {
     UpdateFailure { reason, is_refusal, retry_after_secs: retry_after.unwrap_or_default().as_secs() }
 }
 
-fn meaning(body: &str) -> Meaning {
+fn meaning(body: &str) -> ProviderVerdict {
     let body = body.to_lowercase();
     let has_failed = if let Ok(json @ Value::Object(_)) = serde_json::from_str(&body) {
         json["success"] == false
             || json["error"] == true
             || json["error"].is_object()
             || json["error"].as_str().is_some_and(|error| !error.is_empty())
-            || json["status"].as_str().is_some_and(|status| meaning_of_line(status) != Meaning::Updated)
+            || json["status"]
+                .as_str()
+                .is_some_and(|status| meaning_of_line(status) != ProviderVerdict::Updated)
     } else if let Some((_, count)) = body.split_once("<errcount>") {
         // Namecheap.
         !count.starts_with('0')
     } else {
         // There is a line for each name.
-        return without_markup(&body).lines().map(meaning_of_line).max().unwrap_or(Meaning::Updated);
+        return without_markup(&body).lines().map(meaning_of_line).max().unwrap_or(ProviderVerdict::Updated);
     };
-    if has_failed { Meaning::Failed } else { Meaning::Updated }
+    if has_failed { ProviderVerdict::Failed } else { ProviderVerdict::Updated }
 }
 
-fn meaning_of_line(line: &str) -> Meaning {
+fn meaning_of_line(line: &str) -> ProviderVerdict {
     let mut words = line.split(|c: char| !c.is_alphanumeric() && c != '_');
     match words.find(|word| !word.is_empty()) {
-        Some(word) if REFUSALS.contains(&word) => Meaning::Refused,
+        Some(word) if REFUSALS.contains(&word) => ProviderVerdict::Refused,
         // FreeDNS calls an unchanged address an error.
-        Some(word) if ERRORS.contains(&word) && !line.contains("has not changed") => Meaning::Failed,
-        _ => Meaning::Updated,
+        Some(word) if ERRORS.contains(&word) && !line.contains("has not changed") => ProviderVerdict::Failed,
+        _ => ProviderVerdict::Updated,
     }
 }
 
 #[cfg(test)]
 mod tests {
-    use super::Meaning::{Failed, Refused, Updated};
+    use super::ProviderVerdict::{Failed, Refused, Updated};
     use super::*;
 
     #[test]

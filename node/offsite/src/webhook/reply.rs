@@ -5,7 +5,7 @@ use std::time::Duration;
 use reqwest::{Response, StatusCode, Url};
 use serde_json::Value;
 
-use super::{Undelivered, secrets};
+use super::{DeliveryFailure, secrets};
 use crate::http;
 use crate::quote::{quote, without_markup};
 
@@ -73,16 +73,16 @@ impl Reply {
     }
 
     /// Whether the message arrived at `url`.
-    pub(super) fn verdict(&self, url: &Url) -> Result<(), Undelivered> {
+    pub(super) fn verdict(&self, url: &Url) -> Result<(), DeliveryFailure> {
         let status = self.status;
         if status.is_redirection() {
             let reason =
                 format!("the server answered {status}, and redirects are not followed: give the final URL");
-            return Err(Undelivered::new(reason));
+            return Err(DeliveryFailure::new(reason));
         }
         if status.is_success() && self.is_sign_in_page() {
             let reason = "the server answered with a sign-in page: let a proxy in front of it pass this URL";
-            return Err(Undelivered::new(reason.to_owned()));
+            return Err(DeliveryFailure::new(reason.to_owned()));
         }
         let is_dropped = self.says_not_ok() || [UNKNOWN_CHECK, RATE_LIMITED].contains(&&*self.body);
         if status.is_success() && !is_dropped {
@@ -96,13 +96,13 @@ impl Reply {
     }
 
     /// An error that quotes the body after `reason`.
-    pub(super) fn failure(&self, mut reason: String, url: &Url) -> Undelivered {
+    pub(super) fn failure(&self, mut reason: String, url: &Url) -> DeliveryFailure {
         // Secrets are hidden first, because the cut of a long quote could leave a part of one.
         let quoted = quote(&secrets::hide(&without_markup(&self.body), url));
         if !quoted.is_empty() {
             reason = format!("{reason}: {quoted}");
         }
-        Undelivered { reason, retry_after: self.wait() }
+        DeliveryFailure { reason, retry_after: self.wait() }
     }
 
     fn is_sign_in_page(&self) -> bool {

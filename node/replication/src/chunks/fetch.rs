@@ -10,12 +10,12 @@ use kepler_types::link::Link;
 use kepler_types::node_id::NodeId;
 use tracing::{debug, warn};
 
-use super::{Chunks, Fetched, Report};
+use super::{Chunks, LeafBytes, Report};
 
 /// The result of a request for a piece.
 pub(super) enum Reply {
     Whole(Chunk),
-    Part(Fetched),
+    Part(LeafBytes),
     /// This node's piece was corrupt, and has just been set aside.
     Quarantined,
     Nothing(Answer),
@@ -28,7 +28,7 @@ impl Chunks {
         if let Some(Part { size, skip, take }) = part.filter(|_| id.shard().is_some())
             && let Some(pieces) = store.chunks().read_part(id, size, skip..skip + take).await
         {
-            return Reply::Part(Fetched::Pieces(pieces));
+            return Reply::Part(LeafBytes::Pieces(pieces));
         }
         match store.chunks().read(id).await {
             Ok(piece) => return Reply::Whole(piece),
@@ -65,7 +65,7 @@ impl Chunks {
             Some(part) => swarm
                 .fetch_part(peer, id, part)
                 .await
-                .map(|bytes| (bytes.len(), Reply::Part(Fetched::InChunk(bytes)))),
+                .map(|bytes| (bytes.len(), Reply::Part(LeafBytes::InChunk(bytes)))),
             None => swarm.fetch(peer, id, pace).await.map(|piece| (piece.bytes().len(), Reply::Whole(piece))),
         };
         let purpose = if pace.is_some() { Purpose::Background } else { Purpose::Client };

@@ -31,15 +31,15 @@ const MOST_REMEMBERED: usize = 2_048;
 type Listing = Vec<Vec<Option<Shard>>>;
 
 /// The results of recent lookups, each with its time.
-pub(super) struct Located(Mutex<LruCache<ChunkId, (Instant, Vec<Holder>)>>);
+pub(super) struct HolderCache(Mutex<LruCache<ChunkId, (Instant, Vec<Holder>)>>);
 
-impl Default for Located {
+impl Default for HolderCache {
     fn default() -> Self {
         Self(Mutex::new(LruCache::new(MOST_REMEMBERED)))
     }
 }
 
-impl Located {
+impl HolderCache {
     /// Keeps the holders of the readable chunks among `ids`. At the limit, the least recently used results make room.
     fn remember(&self, now: Instant, ids: &[ChunkId], found: Vec<Vec<Holder>>) {
         let mut located = self.0.lock();
@@ -191,7 +191,7 @@ mod tests {
     fn lookups_beyond_the_limit_replace_the_earlier_ones() {
         let ids = ids(3 * MOST_REMEMBERED);
         for batch in [1, 65, MOST_REMEMBERED + 1] {
-            let located = Located::default();
+            let located = HolderCache::default();
             for ids in ids.chunks(batch) {
                 located.remember(NOW, ids, vec![copy(); ids.len()]);
                 assert!(located.0.lock().len() <= MOST_REMEMBERED, "in batches of {batch}");
@@ -204,7 +204,7 @@ mod tests {
 
     #[test]
     fn holders_are_forgotten_after_a_while_or_when_a_lookup_finds_too_few() {
-        let (located, ids) = (Located::default(), ids(1));
+        let (located, ids) = (HolderCache::default(), ids(1));
         located.remember(NOW, &ids, vec![copy()]);
         assert_eq!(located.recall(NOW + REMEMBERED_FOR / 2, ids[0]), Some(copy()));
         assert_eq!(located.recall(NOW + REMEMBERED_FOR, ids[0]), None);

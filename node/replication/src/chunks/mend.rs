@@ -9,7 +9,7 @@ use kepler_chunks::coding::codec;
 use kepler_chunks::replicator::SendOutcome;
 use kepler_chunks::throttle::Pace;
 use kepler_net::swarm::How;
-use kepler_store::{Entry, Kept, ReadError};
+use kepler_store::{ChunkReferences, Entry, ReadError};
 use kepler_types::chunk::{Chunk, ChunkId};
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::Scheme;
@@ -24,7 +24,7 @@ pub(super) const CHUNKS_IN_MEMORY: u64 = 2;
 
 /// The result of [`Chunks::mend`].
 #[derive(Debug)]
-pub struct Mended {
+pub struct MendOutcome {
     /// One for each target.
     pub sent: Vec<SendOutcome>,
     /// Local pieces that could not be read. The caller has them checked and quarantined.
@@ -41,8 +41,8 @@ struct Local {
 }
 
 impl Local {
-    fn of(pieces: &[(ChunkId, Kept)]) -> Option<Self> {
-        let whole_size = |(id, kept): &(ChunkId, Kept)| {
+    fn of(pieces: &[(ChunkId, ChunkReferences)]) -> Option<Self> {
+        let whole_size = |(id, kept): &(ChunkId, ChunkReferences)| {
             kept.size * id.shard().map_or(1, |shard| shard.scheme().data() as u64)
         };
         let dots: BTreeSet<Dot> = pieces.iter().flat_map(|(_, kept)| &kept.dots).copied().collect();
@@ -64,8 +64,8 @@ impl Chunks {
         holders: &[(NodeId, ChunkId)],
         targets: &[(NodeId, ChunkId)],
         pace: Pace,
-    ) -> Mended {
-        let for_all = |sent| Mended { sent: vec![sent; targets.len()], suspects: Vec::new() };
+    ) -> MendOutcome {
+        let for_all = |sent| MendOutcome { sent: vec![sent; targets.len()], suspects: Vec::new() };
         let local = match self.handles.store.references().of_pieces(chunk).await {
             Ok(pieces) => Local::of(&pieces),
             Err(error) => {
@@ -82,7 +82,7 @@ impl Chunks {
         let lacking = targets.iter().zip(&adopted).filter(|(_, sent)| sent.is_none());
         let wanted: BTreeSet<ChunkId> = lacking.map(|((_, piece), _)| *piece).collect();
         if wanted.is_empty() {
-            return Mended { sent: adopted.into_iter().flatten().collect(), suspects: Vec::new() };
+            return MendOutcome { sent: adopted.into_iter().flatten().collect(), suspects: Vec::new() };
         }
 
         let bytes = usize::try_from(CHUNKS_IN_MEMORY * local.size).unwrap_or(usize::MAX);
@@ -95,7 +95,7 @@ impl Chunks {
                 (None, Some(piece)) => self.store_piece(*to, piece, &local.dots, local.recovered, pace).await,
                 (None, None) => SendOutcome::Failed,
             });
-        Mended { sent: join_all(storing).await, suspects }
+        MendOutcome { sent: join_all(storing).await, suspects }
     }
 
     /// Whether this node has no room for a chunk of the largest size, so that another node is to take its shards.

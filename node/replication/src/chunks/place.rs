@@ -36,10 +36,10 @@ use crate::Share;
 const STRAGGLER_STALL: Duration = Duration::from_secs(10);
 
 /// How a request ended.
-type Ended = (NodeId, Request, Result<Answer, PlaceError>);
+type FinishedRequest = (NodeId, Request, Result<Answer, PlaceError>);
 
 /// One write in progress.
-struct Placing<'a> {
+struct ActiveWrite<'a> {
     chunks: &'a Chunks,
     id: ChunkId,
     dot: Dot,
@@ -53,7 +53,7 @@ struct Placing<'a> {
     share: Option<Share>,
     /// The pieces that are on their way.
     pending: BTreeMap<NodeId, Arc<Mutex<Phase>>>,
-    work: FuturesUnordered<BoxFuture<'static, Ended>>,
+    work: FuturesUnordered<BoxFuture<'static, FinishedRequest>>,
     /// Why this node did not store its own copy.
     local_failure: Option<PlaceError>,
 }
@@ -127,7 +127,7 @@ impl Chunks {
         let (machine, started) =
             self.with_cluster(|cluster| (ChunkWrite::new(cluster, id, terms), cluster.now));
         let (shards, share, pending, work, local_failure) = Default::default();
-        let placing = Placing {
+        let placing = ActiveWrite {
             chunks: self,
             id,
             dot,
@@ -145,7 +145,7 @@ impl Chunks {
     }
 }
 
-impl Placing<'_> {
+impl ActiveWrite<'_> {
     async fn run(mut self) -> Result<PlacedChunk, PlaceError> {
         let chunks = self.chunks;
         loop {
@@ -268,7 +268,7 @@ impl Placing<'_> {
         }
     }
 
-    fn handle_end(&mut self, (node, request, result): Ended) {
+    fn handle_end(&mut self, (node, request, result): FinishedRequest) {
         let (links, is_here) = (self.chunks.handles.swarm.links(), node == self.chunks.me());
         self.pending.remove(&node);
         let answer = result.unwrap_or_else(|error| {

@@ -27,7 +27,7 @@ use tracing::warn;
 
 use super::fetch::Reply;
 use super::locate::Lookup;
-use super::{Chunks, Fetched, Retrieved, Unavailable};
+use super::{Chunks, LeafBytes, RetrievedLeaf, Unavailable};
 
 /// How a chunk is read.
 #[derive(Default)]
@@ -49,7 +49,7 @@ enum Event {
 }
 
 /// One read in progress.
-struct Reading<'a> {
+struct ActiveRead<'a> {
     chunks: &'a Chunks,
     id: ChunkId,
     options: Options<'a>,
@@ -88,7 +88,7 @@ impl Chunks {
             return Ok(chunk);
         }
         let options = Options { size, reader, ..Options::default() };
-        self.read(id, self.located(id), options).await.map(Retrieved::into_whole)
+        self.read(id, self.located(id), options).await.map(RetrievedLeaf::into_whole)
     }
 
     /// The wanted bytes of a leaf of the version `reader`, or all of it. `following` are the file's next leaves: if this one
@@ -101,10 +101,10 @@ impl Chunks {
         leaf: &LeafRead,
         reader: Dot,
         following: &[ChunkId],
-    ) -> Result<Retrieved, Unavailable> {
+    ) -> Result<RetrievedLeaf, Unavailable> {
         let LeafRead { id, size, skip, take, .. } = *leaf;
         if let Some(pieces) = self.handles.store.chunks().read_part(id, size, skip..skip + take).await {
-            return Ok(Retrieved::Parts(vec![Fetched::Pieces(pieces)]));
+            return Ok(RetrievedLeaf::Parts(vec![LeafBytes::Pieces(pieces)]));
         }
         let part = Some(skip..skip + take);
         let options = Options { size: Some(size), part, reader: Some(reader), following, pace: None };
@@ -126,7 +126,7 @@ impl Chunks {
     /// As [`Chunks::fetch`].
     pub async fn gather(&self, id: ChunkId, known: Vec<Holder>, pace: Pace) -> Result<Chunk, Unavailable> {
         let options = Options { pace: Some(pace), ..Options::default() };
-        self.read(id.whole(), known, options).await.map(Retrieved::into_whole)
+        self.read(id.whole(), known, options).await.map(RetrievedLeaf::into_whole)
     }
 
     /// The future is boxed, or every read of a local copy would carry its kilobytes along.
@@ -135,7 +135,7 @@ impl Chunks {
         id: ChunkId,
         known: Vec<Holder>,
         options: Options<'a>,
-    ) -> BoxFuture<'a, Result<Retrieved, Unavailable>> {
+    ) -> BoxFuture<'a, Result<RetrievedLeaf, Unavailable>> {
         let size = options.size.unwrap_or(match id.codec() {
             Codec::Raw => self.shared.unknown_bytes as u64,
             Codec::DagPb => SMALL_BYTES as u64,
@@ -144,7 +144,9 @@ impl Chunks {
             ReadTarget { chunk: id, size, part: options.part.clone(), is_background: options.pace.is_some() };
         let machine = self.with_cluster(|cluster| Retrieval::new(cluster, wanted, known));
         let (work, replies, suspects, replaces_copy) = Default::default();
-        Reading { chunks: self, id, options, machine, work, replies, suspects, replaces_copy }.run().boxed()
+        ActiveRead { chunks: self, id, options, machine, work, replies, suspects, replaces_copy }
+            .run()
+            .boxed()
     }
 
     /// Runs `decode` on a blocking thread, within the memory for coding. A failure is logged.
@@ -160,8 +162,8 @@ impl Chunks {
     }
 }
 
-impl Reading<'_> {
-    async fn run(mut self) -> Result<Retrieved, Unavailable> {
+impl ActiveRead<'_> {
+    async fn run(mut self) -> Result<RetrievedLeaf, Unavailable> {
         let Self { chunks, id, .. } = self;
         let retrieved = loop {
             match self.poll() {
@@ -171,9 +173,9 @@ impl Reading<'_> {
                 }
                 Step::Join(ranges) => {
                     let parts = ranges.into_iter().map(|(number, range)| self.part(number, range));
-                    break parts.collect::<Option<_>>().map(Retrieved::Parts);
+                    break parts.collect::<Option<_>>().map(RetrievedLeaf::Parts);
                 }
-                Step::Take(number) => break self.whole(number).map(Retrieved::Whole),
+                Step::Take(number) => break self.whole(number).map(RetrievedLeaf::Whole),
                 Step::Decode(numbers) => {
                     if let Some(decoded) = self.decode(numbers).await {
                         break Some(decoded);
@@ -263,13 +265,13 @@ impl Reading<'_> {
     }
 
     /// `None` if one of the shards is wrong. The machine then chooses others.
-    async fn decode(&mut self, numbers: Vec<usize>) -> Option<Retrieved> {
+    async fn decode(&mut self, numbers: Vec<usize>) -> Option<RetrievedLeaf> {
         let shards: Vec<Chunk> = numbers.iter().filter_map(|number| self.whole(*number)).collect();
         let part = self.machine.wanted().part.clone();
         let decoding = self.chunks.decode(shards.clone(), |shards| {
-            let Some(part) = part else { return codec::decode(shards).map(Retrieved::Whole) };
-            Ok(Retrieved::Parts(
-                codec::decode_part(shards, part)?.into_iter().map(Fetched::InChunk).collect(),
+            let Some(part) = part else { return codec::decode(shards).map(RetrievedLeaf::Whole) };
+            Ok(RetrievedLeaf::Parts(
+                codec::decode_part(shards, part)?.into_iter().map(LeafBytes::InChunk).collect(),
             ))
         });
         let decoded = decoding.await;
@@ -283,12 +285,12 @@ impl Reading<'_> {
         decoded
     }
 
-    fn part(&mut self, number: usize, range: Range<u64>) -> Option<Fetched> {
+    fn part(&mut self, number: usize, range: Range<u64>) -> Option<LeafBytes> {
         match self.replies.remove(&number)? {
             Reply::Part(part) => Some(part),
             // The range lies within the piece, which fits the expected size.
             Reply::Whole(piece) => {
-                Some(Fetched::InChunk(piece.bytes().slice(range.start as usize..range.end as usize)))
+                Some(LeafBytes::InChunk(piece.bytes().slice(range.start as usize..range.end as usize)))
             }
             Reply::Quarantined | Reply::Nothing(_) => None,
         }
@@ -299,10 +301,10 @@ impl Reading<'_> {
     }
 
     /// Replaces bad pieces, and queues missing copies. If many are being queued already, the next reader finds them again.
-    async fn repair(self, retrieved: &Retrieved) {
+    async fn repair(self, retrieved: &RetrievedLeaf) {
         let Self { chunks, id, machine, replaces_copy, .. } = self;
         let (store, mut size) = (&chunks.handles.store, machine.wanted().size);
-        if let Retrieved::Whole(chunk) = retrieved {
+        if let RetrievedLeaf::Whole(chunk) = retrieved {
             size = chunk.bytes().len() as u64;
             chunks.replace_wrong(chunk, self.suspects.into_values().collect()).await;
             // The references survived the quarantine; the bytes come back under them.

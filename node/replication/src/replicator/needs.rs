@@ -107,7 +107,7 @@ impl<'a> Needs<'a> {
 
 /// Why nothing can be said of references that were lost.
 #[derive(Debug, thiserror::Error)]
-enum Stopped {
+enum RecountError {
     #[error(
         "cannot list chunks of {name}: manifest {node} is unavailable. If it is lost, delete the file and purge its history"
     )]
@@ -205,7 +205,8 @@ impl Worker {
     /// Counts the references of all chunks here that are in doubt. What it does not come to the next pass finds again.
     pub(super) async fn recount(&self) {
         let counted = self.recount_all().await;
-        self.is_recount_blocked.store(matches!(counted, Err(Stopped::Unreadable { .. })), Ordering::Relaxed);
+        self.is_recount_blocked
+            .store(matches!(counted, Err(RecountError::Unreadable { .. })), Ordering::Relaxed);
         match counted {
             Ok(true) => info!("chunk references are rebuilt"),
             Ok(false) => debug!("more references became uncertain during the recount"),
@@ -213,17 +214,17 @@ impl Worker {
         }
     }
 
-    async fn recount_all(&self) -> Result<bool, Stopped> {
+    async fn recount_all(&self) -> Result<bool, RecountError> {
         let status = self.handles.roster_status.borrow().clone();
         let Some(roster) = status.roster().filter(|_| status.standing().is_ok()) else { return Ok(false) };
         let is_home = self.handles.store.cluster().is_home(roster.constants.cluster).await?;
-        unclaimed::act_on_evidence(&self.handles, &status).await.map_err(Stopped::Hold)?;
+        unclaimed::act_on_evidence(&self.handles, &status).await.map_err(RecountError::Hold)?;
         let doubts = self.handles.store.references().doubts();
         let mut needs = Needs::new(self);
         loop {
             let some = needs.next().await?;
             if let Some((name, node)) = needs.unreadable {
-                return Err(Stopped::Unreadable { name, node });
+                return Err(RecountError::Unreadable { name, node });
             }
             if some.is_empty() {
                 break;
@@ -234,7 +235,7 @@ impl Worker {
         if !self.ready() {
             return Ok(false);
         }
-        unclaimed::hold_orphans(&self.handles, is_home).await.map_err(Stopped::Hold)?;
+        unclaimed::hold_orphans(&self.handles, is_home).await.map_err(RecountError::Hold)?;
         Ok(self.ready() && self.handles.store.references().trust(doubts).await?)
     }
 

@@ -16,7 +16,7 @@ use kepler_chunks::replicator::{
     Action, ActionId, ActionOutcome, Input, RecheckReport, ScrubReport, SendOutcome, Unreachable, rules,
 };
 use kepler_net::swarm;
-use kepler_store::{Looked, ReadError, Unreadable};
+use kepler_store::{ReadError, RecheckOutcome, Unreadable};
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::wire::Message;
@@ -236,13 +236,13 @@ impl Worker {
         let held = self.handles.store.chunks().held(vec![id]).await;
         let Some(held) = held.ok().and_then(|mut held| held.pop()?) else { return };
         match self.handles.store.scrubber().quarantine(id, unreadable).await {
-            Ok(Looked::SetAside) => {
+            Ok(RecheckOutcome::SetAside) => {
                 self.chunks.note_quarantined(id);
                 self.tell(Input::Lost(id));
             }
-            Ok(Looked::Unreadable) if !held.is_unreadable => self.report_unreadable(id),
-            Ok(Looked::Intact) if held.is_unreadable => self.tell(Input::Readable),
-            Ok(Looked::Intact | Looked::Unreadable | Looked::Untried) => {}
+            Ok(RecheckOutcome::Unreadable) if !held.is_unreadable => self.report_unreadable(id),
+            Ok(RecheckOutcome::Intact) if held.is_unreadable => self.tell(Input::Readable),
+            Ok(RecheckOutcome::Intact | RecheckOutcome::Unreadable | RecheckOutcome::Untried) => {}
             Err(error) => warn!(chunk = %id, %error, "could not quarantine"),
         }
     }

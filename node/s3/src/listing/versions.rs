@@ -12,7 +12,7 @@ use s3s::dto::{
 use s3s::xml::{SerializeContent as _, Serializer};
 use s3s::{S3Error, S3Response, S3Result, s3_error};
 
-use super::Asked;
+use super::ListingRequest;
 use crate::access::Asker;
 use crate::answer::Document;
 use crate::error::read_error;
@@ -35,7 +35,8 @@ pub async fn list(
         encoding_type,
         ..
     } = input;
-    let asked = Asked::new(bucket, prefix, delimiter, key_marker.clone(), max_keys, encoding_type.as_ref())?;
+    let asked =
+        ListingRequest::new(bucket, prefix, delimiter, key_marker.clone(), max_keys, encoding_type.as_ref())?;
     let folder = names::folder(&asked.bucket)?;
     let versioning = settings::recent(asker, &asked.bucket).await?.versioning;
     let page = match versioning {
@@ -72,7 +73,7 @@ pub async fn list(
 
 async fn all_versions(
     asker: &Asker,
-    asked: &Asked,
+    asked: &ListingRequest,
     folder: &Name,
     versioning: &Versioning,
     id_marker: Option<&str>,
@@ -92,7 +93,7 @@ async fn all_versions(
 /// The heads alone: all that a bucket without versioning has, and all that the public may see.
 async fn current_versions(
     asker: &Asker,
-    asked: &Asked,
+    asked: &ListingRequest,
     folder: &Name,
     versioning: Option<Versioning>,
 ) -> S3Result<VersionPage> {

@@ -30,7 +30,7 @@ use kepler_types::record::{self, StoredRecord};
 use self::losses::{LossWatch, Losses};
 use self::search::Search;
 use super::registry::{disk_node, local};
-use super::sharers::Returned;
+use super::sharers::RestoredChunks;
 use super::{Backups, failed, on_own_thread};
 use crate::common::steps::step_after;
 use crate::storage::{Members, Records};
@@ -92,7 +92,7 @@ impl LastReplica {
             match value.unfinished_on {
                 Some(node) if node == handles.me || looks_after && !names.is_reachable(&node) => {
                     self.backups.past.sync_with_majority().await?;
-                    let mut returned = Returned::for_all_versions();
+                    let mut returned = RestoredChunks::for_all_versions();
                     returned.insert_unknown();
                     self.backups.visit_versions(&returned).await.map_err(WriteError::Store)?;
                     let finished = Repairs { unfinished_on: None, at: wall_clock(), ..value };

@@ -18,7 +18,7 @@ use kepler_types::file_meta::FileMeta;
 use kepler_types::manifest::Builder;
 use kepler_types::version::{Content, Version};
 
-use super::sharers::Returned;
+use super::sharers::RestoredChunks;
 use super::{Backups, failed};
 use crate::{ReadError, WriteError};
 
@@ -55,7 +55,7 @@ pub(super) struct Repairer<'a> {
 /// One stored file beside its backup.
 struct Repair<'a, 'r> {
     repairer: Repairer<'a>,
-    returned: &'a mut Returned,
+    returned: &'a mut RestoredChunks,
     version: &'a Version,
     content: &'a Content,
     reading: &'a mut SnapshotReader<'r>,
@@ -73,7 +73,7 @@ impl Repairer<'_> {
         version: &Version,
         file: &File,
         only_blob: Option<Bytes>,
-        returned: &mut Returned,
+        returned: &mut RestoredChunks,
     ) -> Result<Outcome> {
         let Some(content) = &version.content else { return Ok(Outcome::Different) };
         if content.size != file.size

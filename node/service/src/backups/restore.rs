@@ -26,14 +26,14 @@ use self::files::{Files, Rules};
 use self::origin::NamedRepository;
 use self::report::Report;
 use super::settings::Settings;
-use super::sharers::Returned;
+use super::sharers::RestoredChunks;
 use super::{Backups, failed, on_own_thread};
 use crate::AdminError;
 
 /// The lines of a restore. Dropping the stream ends the restore.
 pub type BackupRestoreStream = Pin<Box<dyn Stream<Item = BackupRestoreEvent> + Send + Sync>>;
 
-struct Restoring {
+struct RestoreRun {
     backups: Arc<Backups>,
     request: BackupSnapshotRestore,
     selection: Selection,
@@ -62,7 +62,7 @@ impl Backups {
         let stop = self.handles.tasks.stop().clone();
         let (report, lines) = Report::new(request.dry_run);
         let disconnected = report.disconnected();
-        let mut restoring = Restoring { backups: self, request, selection, by, report };
+        let mut restoring = RestoreRun { backups: self, request, selection, by, report };
         on_own_thread(async move || {
             let work = async {
                 let result = restoring.run(&origin).await;
@@ -78,7 +78,7 @@ impl Backups {
     }
 }
 
-impl Restoring {
+impl RestoreRun {
     async fn run(&mut self, origin: &NamedRepository) -> Result<()> {
         let backups = self.backups.clone();
         backups.past.sync_with_majority().await.map_err(failed)?;
@@ -96,7 +96,8 @@ impl Restoring {
         );
         let plan = Box::pin(planning).await?;
         if self.request.dry_run {
-            return Box::pin(self.restore_files(&mut reading, &settings, &mut Returned::default())).await;
+            return Box::pin(self.restore_files(&mut reading, &settings, &mut RestoredChunks::default()))
+                .await;
         }
         self.report.total.settings +=
             Box::pin(backups.import_before_files(&settings)).await.map_err(failed)?;
@@ -193,7 +194,7 @@ impl Restoring {
         &mut self,
         reading: &mut SnapshotReader<'_>,
         settings: &Settings,
-        returned: &mut Returned,
+        returned: &mut RestoredChunks,
     ) -> Result<()> {
         let rules = Rules {
             by: self.by.clone(),

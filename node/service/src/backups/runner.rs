@@ -58,12 +58,12 @@ impl Backups {
 struct Runner {
     backups: Arc<Backups>,
     /// The running job of each backup.
-    jobs: BTreeMap<String, Running>,
+    jobs: BTreeMap<String, RunningJob>,
     /// The backups whose last job could not record its outcome, and is therefore repeated.
     unrecorded: BTreeSet<String>,
 }
 
-struct Running {
+struct RunningJob {
     job: Arc<Job>,
     task: JoinHandle<Result<(), WriteError>>,
 }
@@ -145,7 +145,7 @@ impl Runner {
             match job.claim().await {
                 Ok(true) => {
                     let task = handles.tasks.spawn(job.clone().under_lease().boxed());
-                    self.jobs.insert(name, Running { job, task });
+                    self.jobs.insert(name, RunningJob { job, task });
                 }
                 Ok(false) => {}
                 Err(error) => result = Err(error),

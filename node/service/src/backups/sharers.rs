@@ -35,14 +35,14 @@ marker_encoding!(UnfinishedRestore);
 
 /// The chunks that a restore has stored. It may contain others too, which only costs time.
 #[derive(Default)]
-pub(super) struct Returned {
+pub(super) struct RestoredChunks {
     began: UnixMillis,
     /// Empty until the first chunk.
     bits: Vec<u64>,
     has_unknown: bool,
 }
 
-impl Returned {
+impl RestoredChunks {
     /// For a repair that writes no versions, so that none is left out.
     pub fn for_all_versions() -> Self {
         Self { began: UnixMillis(u64::MAX), ..Self::default() }
@@ -71,16 +71,16 @@ fn bit_of(digest: &[u8; 32]) -> usize {
 
 impl Backups {
     /// Call this before a restore stores its first chunk.
-    pub(super) async fn begin_returning(&self) -> Result<Returned> {
+    pub(super) async fn begin_returning(&self) -> Result<RestoredChunks> {
         let has_unknown = self.records.get::<UnfinishedRestore>(&Singleton).await?.is_some();
         if !has_unknown {
             self.records.put(&Singleton, &UnfinishedRestore, Durability::Quorum).await?;
         }
-        Ok(Returned { began: wall_clock(), bits: Vec::new(), has_unknown })
+        Ok(RestoredChunks { began: wall_clock(), bits: Vec::new(), has_unknown })
     }
 
     /// Gives the returned chunks the references of all versions that have them.
-    pub(super) async fn renew_references(&self, returned: &Returned) -> Result<()> {
+    pub(super) async fn renew_references(&self, returned: &RestoredChunks) -> Result<()> {
         if returned.has_unknown || !returned.bits.is_empty() {
             self.visit_versions(returned).await?;
         }
@@ -88,7 +88,7 @@ impl Backups {
     }
 
     /// Leaves out the versions that this node has written since the restore began.
-    pub(super) async fn visit_versions(&self, returned: &Returned) -> Result<()> {
+    pub(super) async fn visit_versions(&self, returned: &RestoredChunks) -> Result<()> {
         let catalog = self.handles.store.catalog();
         // Current versions come first, so that one that is superseded meanwhile is met among the past ones.
         for is_past in [false, true] {
@@ -113,7 +113,7 @@ impl Backups {
     }
 
     /// A manifest or chunk that is still lost is left out. Health and `kepler verify` report it.
-    async fn refer_to_chunks(&self, version: &Version, returned: &Returned) {
+    async fn refer_to_chunks(&self, version: &Version, returned: &RestoredChunks) {
         let Ok(chunks) = self.reader.chunks_of(version, u64::MAX).await else { return };
         if !chunks.iter().any(|(id, _)| returned.may_contain(id)) {
             return;

@@ -25,7 +25,7 @@ use self::checksums::Checksums;
 use self::zip::Member;
 use crate::browsing::scope::Scope;
 use crate::storage::{Names, Reader, Storage};
-use crate::{ListQuery, Missing, ReadError};
+use crate::{ListQuery, MissingResource, ReadError};
 
 /// The most files and folders of an archive.
 const MAX_ENTRIES: usize = 100_000;
@@ -116,7 +116,7 @@ impl Archives {
                 found += self.add_scope(&mut plan, scope, consistency).await?;
             }
             if found == 0 {
-                return Err(ReadError::NotFound(Missing::Prefix((*selected).to_owned())).into());
+                return Err(ReadError::NotFound(MissingResource::Prefix((*selected).to_owned())).into());
             }
         }
         let Plan { mut entries, share, .. } = plan;

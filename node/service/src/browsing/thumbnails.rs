@@ -14,7 +14,7 @@ use std::time::SystemTime;
 
 use futures::TryStreamExt as _;
 use kepler_base::clock::wall_clock;
-use kepler_media::{Converter, DECODING_BYTES, Excerpt, Format, Rendered, Sandbox};
+use kepler_media::{Converter, DECODING_BYTES, Excerpt, Format, RenderResult, Sandbox};
 pub use kepler_media::{NoThumbnail, ThumbnailSize};
 use kepler_replication::{Budget, Handles, Share};
 use kepler_store::Store;
@@ -73,7 +73,7 @@ impl From<io::Error> for ThumbnailError {
 }
 
 /// A thumbnail and its outcome for the metrics.
-type Found = Result<(Vec<u8>, &'static str), ThumbnailError>;
+type ThumbnailResult = Result<(Vec<u8>, &'static str), ThumbnailError>;
 
 /// Makes and caches thumbnails.
 pub struct Thumbnails {
@@ -149,7 +149,7 @@ impl Thumbnails {
         sweeping.await.map_err(|error| ReadError::Store(error.into()))
     }
 
-    async fn find_or_render(&self, file: &OpenFile, size: ThumbnailSize, nice: i32) -> Found {
+    async fn find_or_render(&self, file: &OpenFile, size: ThumbnailSize, nice: i32) -> ThumbnailResult {
         let content = file.version.content.as_ref().filter(|content| content.size > 0);
         let content = content.ok_or(NoThumbnail::Unsupported)?;
         let (key, bytes) = (entry::key(content, size), content.size);
@@ -180,7 +180,7 @@ impl Thumbnails {
     }
 
     /// Decodes an image in this process.
-    async fn render_here(&self, file: &OpenFile, order: RenderOrder, key: &str) -> Found {
+    async fn render_here(&self, file: &OpenFile, order: RenderOrder, key: &str) -> ThumbnailResult {
         let bytes = order.content.size;
         if bytes > SOURCE_BYTES as u64 {
             return Err(NoThumbnail::TooManyBytes.into());
@@ -195,7 +195,7 @@ impl Thumbnails {
         self.run(order, permits, move |size, reserve| Ok(kepler_media::render(&source, size, reserve))).await
     }
 
-    async fn cached(&self, key: &str) -> Option<Rendered> {
+    async fn cached(&self, key: &str) -> Option<RenderResult> {
         let (cache, key) = (self.cache.clone(), key.to_owned());
         entry::decode(tokio::task::spawn_blocking(move || cache.get(&key)).await.ok()??, wall_clock())
     }
@@ -206,8 +206,8 @@ impl Thumbnails {
         &self,
         order: RenderOrder,
         permits: impl Send + 'static,
-        render: impl FnOnce(ThumbnailSize, &dyn Fn(usize) -> Share) -> io::Result<Rendered> + Send + 'static,
-    ) -> Found {
+        render: impl FnOnce(ThumbnailSize, &dyn Fn(usize) -> Share) -> io::Result<RenderResult> + Send + 'static,
+    ) -> ThumbnailResult {
         let cache = (!self.is_nearly_full().await).then(|| self.cache.clone());
         let decoding = self.decoding.clone();
         let (sender, receiver) = oneshot::channel();
@@ -254,11 +254,11 @@ impl RenderOrder {
     /// Caches what was rendered, and returns the size that was asked for.
     fn finish(
         &self,
-        rendered: Rendered,
+        rendered: RenderResult,
         cache: Option<&Cache>,
         reserve: &dyn Fn(usize) -> Share,
-    ) -> Rendered {
-        let keep = |size, rendered: &Rendered| {
+    ) -> RenderResult {
+        let keep = |size, rendered: &RenderResult| {
             if let Some((cache, value)) = cache.zip(entry::encode(rendered, wall_clock()))
                 && let Err(error) = cache.put(&entry::key(&self.content, size), &value)
             {
@@ -280,7 +280,7 @@ impl RenderOrder {
 }
 
 /// Whether a cached result is the answer. A child process may still decode a JPEG that is too large for this one.
-fn is_final(cached: &Rendered) -> bool {
+fn is_final(cached: &RenderResult) -> bool {
     *cached != Err(NoThumbnail::TooManyPixels)
 }
 

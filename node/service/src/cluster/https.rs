@@ -33,7 +33,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 
 /// What the gateway serves; cheap to clone, and all clones are one.
 #[derive(Clone, Debug, Default)]
-pub struct Served(Arc<RwLock<State>>);
+pub struct ServedCertificate(Arc<RwLock<State>>);
 
 #[derive(Debug, Default)]
 struct State {
@@ -42,7 +42,7 @@ struct State {
     certificate: Option<(IssuedCertificate, Certificate)>,
 }
 
-impl Served {
+impl ServedCertificate {
     /// Whether automatic https is on, with or without a certificate.
     pub fn is_enabled(&self) -> bool {
         self.0.read().name.is_some()
@@ -63,7 +63,7 @@ impl Served {
 /// Automatic https.
 pub struct Https {
     /// What the gateway serves.
-    pub served: Served,
+    pub served: ServedCertificate,
     handles: Handles,
     names: Arc<Names>,
     records: Records,
@@ -80,7 +80,7 @@ impl Https {
     pub(super) fn new(storage: &Storage, keys: Arc<Keys>) -> Self {
         let Storage { handles, names, records, procedures, .. } = storage.clone();
         let challenges = Mutex::default();
-        Self { served: Served::default(), handles, names, records, procedures, keys, challenges }
+        Self { served: ServedCertificate::default(), handles, names, records, procedures, keys, challenges }
     }
 
     pub(crate) async fn enable(&self, request: EnableHttps) -> Result<HttpsStatus, AdminError> {

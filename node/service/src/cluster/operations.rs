@@ -21,7 +21,7 @@ use kepler_types::shard::Shard;
 use tokio::sync::Semaphore;
 
 use self::verify::Verifier;
-use crate::storage::inspection::{Storing, find};
+use crate::storage::inspection::{StorageLayout, find};
 use crate::storage::{Members, Names, Reader, Storage};
 use crate::{Limits, OperatorError, ReadError, VerifyStream};
 
@@ -56,7 +56,11 @@ impl Operations {
         let (reference_capacity, wanted, storing) = {
             let roster_status = self.handles.roster_status.borrow();
             let roster = roster_status.roster().ok_or_else(|| ReadError::NotReady(roster_status.reason()))?;
-            (roster.constants.reference_capacity, roster.replication_factor(), Storing::of(&roster_status))
+            (
+                roster.constants.reference_capacity,
+                roster.replication_factor(),
+                StorageLayout::of(&roster_status),
+            )
         };
         let (head, _) = self.names.survivor(name, None, Consistency::Local).await?;
         let list = self.reader.chunks_of(&head, MAX_LOCATED).await?;
@@ -105,7 +109,7 @@ impl Operations {
     async fn held_pieces(
         &self,
         ids: Vec<ChunkId>,
-        storing: Storing,
+        storing: StorageLayout,
     ) -> Result<BTreeMap<ChunkId, Vec<(api::Holder, Option<Shard>)>>, ReadError> {
         let mut pieces: BTreeSet<ChunkId> = ids.iter().copied().collect();
         if storing.was_coded {

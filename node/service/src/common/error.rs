@@ -23,7 +23,7 @@ use tokio::task::JoinError;
 
 /// What a request needs and does not exist, or is hidden from its caller.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
-pub enum Missing {
+pub enum MissingResource {
     /// A file, or the marker of a folder.
     #[error("there is no {kind} {0}", kind = if .0.is_folder() { "folder" } else { "file" })]
     Name(Name),
@@ -50,7 +50,7 @@ pub enum Missing {
     LinkTarget,
 }
 
-impl From<&Name> for Missing {
+impl From<&Name> for MissingResource {
     fn from(name: &Name) -> Self {
         Self::Name(name.clone())
     }
@@ -174,7 +174,7 @@ pub enum WriteError {
     },
     /// What is to be changed does not exist.
     #[error(transparent)]
-    NotFound(Missing),
+    NotFound(MissingResource),
     /// A name that the write would create is not valid; usually it is too long.
     #[error(transparent)]
     InvalidName(#[from] InvalidName),
@@ -303,7 +303,7 @@ pub enum ReadError {
     NotReady(String),
     /// What is to be read does not exist.
     #[error(transparent)]
-    NotFound(Missing),
+    NotFound(MissingResource),
     /// Too few home replicas answered to say whether the name exists.
     #[error("{answered} of the {needed} needed replicas answered")]
     NoQuorum {
@@ -411,16 +411,16 @@ fn describe_full_history(quota: Option<&Quota>) -> String {
 /// The caller's key was revoked, or its token replaced.
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("the key was revoked or replaced during the operation; nothing was changed")]
-pub(crate) struct Revoked;
+pub(crate) struct RevokedKeyError;
 
-impl From<Revoked> for WriteError {
-    fn from(revoked: Revoked) -> Self {
+impl From<RevokedKeyError> for WriteError {
+    fn from(revoked: RevokedKeyError) -> Self {
         Self::Denied(revoked.to_string())
     }
 }
 
-impl From<Revoked> for OperatorError {
-    fn from(revoked: Revoked) -> Self {
+impl From<RevokedKeyError> for OperatorError {
+    fn from(revoked: RevokedKeyError) -> Self {
         Self::Denied(revoked.to_string())
     }
 }

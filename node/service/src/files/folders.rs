@@ -29,7 +29,7 @@ use tokio::sync::mpsc;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
-use crate::files::locks::{Locks, Submitted};
+use crate::files::locks::{Locks, SubmittedLocks};
 use crate::people::keys::Keys;
 use crate::storage::{Admission, Names, Procedures, Records, Storage};
 use crate::{FolderStream, WriteError, random};
@@ -70,7 +70,7 @@ pub struct Folders {
 struct Client {
     by: Option<CallerId>,
     /// A WebDAV client's locks. Its job leaves alone what others have locked.
-    submitted: Option<Submitted>,
+    submitted: Option<SubmittedLocks>,
     lines: Option<mpsc::Sender<FolderLine>>,
 }
 
@@ -85,12 +85,12 @@ impl Client {
 }
 
 /// Keeps a job in [`Folders::running`] until it is dropped.
-struct Running {
+struct RunningJobGuard {
     folders: Arc<Folders>,
     job: Name,
 }
 
-impl Drop for Running {
+impl Drop for RunningJobGuard {
     fn drop(&mut self) {
         self.folders.running.lock().remove(&self.job);
     }
@@ -108,7 +108,7 @@ impl Folders {
     pub async fn change_folder(
         self: &Arc<Self>,
         work: FolderWork,
-        submitted: Option<Submitted>,
+        submitted: Option<SubmittedLocks>,
         by: Option<CallerId>,
         is_admin_of_target: bool,
     ) -> Result<FolderStream, WriteError> {
@@ -221,9 +221,9 @@ impl Folders {
         }
     }
 
-    fn mark_running(self: &Arc<Self>, job: &Name) -> Running {
+    fn mark_running(self: &Arc<Self>, job: &Name) -> RunningJobGuard {
         self.running.lock().insert(job.clone());
-        Running { folders: self.clone(), job: job.clone() }
+        RunningJobGuard { folders: self.clone(), job: job.clone() }
     }
 
     fn resume(self: &Arc<Self>, job: Job) {
@@ -291,7 +291,7 @@ impl Folders {
     async fn perform(
         &self,
         call: Call,
-        submitted: Option<&Submitted>,
+        submitted: Option<&SubmittedLocks>,
         by: Option<CallerId>,
     ) -> Result<Reply, WriteError> {
         if let Some(submitted) = submitted {

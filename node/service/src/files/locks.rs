@@ -23,14 +23,14 @@ use crate::{ReadError, WriteError};
 
 /// The locks that a request may use: those of its caller whose tokens it submits.
 #[derive(Clone, Debug, Default)]
-pub struct Submitted {
+pub struct SubmittedLocks {
     /// The caller's id.
     pub holder: String,
     /// The request's `If` header.
     pub tokens: String,
 }
 
-impl Submitted {
+impl SubmittedLocks {
     /// Whether a lock is one of them.
     pub fn has(&self, lock: &Lock) -> bool {
         let mut words = self.tokens.split(['<', '>', '(', ')', '[', ']', ' ', '\t']);
@@ -72,7 +72,7 @@ impl Locks {
     }
 
     /// Fails if a lock forbids creating or removing a name.
-    pub async fn check_entry(&self, name: &Name, submitted: &Submitted) -> Result<(), WriteError> {
+    pub async fn check_entry(&self, name: &Name, submitted: &SubmittedLocks) -> Result<(), WriteError> {
         let path = name.as_str().trim_end_matches('/');
         let locks = self.locks(path).await?;
         lock::check(&locks, path, Scope::Entry, |lock| submitted.has(lock))

@@ -28,7 +28,8 @@ use tracing::warn;
 
 use crate::storage::{Admission, Names, Options, Procedures, Records, Storage, Writer};
 use crate::{
-    Description, Limits, Missing, Piece, ReadError, Receipt, SumsLater, WriteError, WriteRequest, random,
+    Description, Limits, MissingResource, Piece, ReadError, Receipt, SumsLater, WriteError, WriteRequest,
+    random,
 };
 
 /// Parts that are deleted concurrently.
@@ -319,7 +320,9 @@ fn unknown(id: UploadId) -> WriteError {
 
 /// The only files that a completion reads are its parts.
 fn name_missing_part(error: WriteError) -> WriteError {
-    let WriteError::Read(ReadError::NotFound(Missing::Name(name) | Missing::Version(name, _))) = &error
+    let WriteError::Read(ReadError::NotFound(
+        MissingResource::Name(name) | MissingResource::Version(name, _),
+    )) = &error
     else {
         return error;
     };

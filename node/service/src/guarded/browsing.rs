@@ -4,11 +4,11 @@ use kepler_api::FolderSizes;
 use kepler_catalog::command::Consistency;
 use kepler_types::name::Name;
 
-use super::Guarded;
+use super::GuardedServices;
 use crate::browsing::scope::Scope;
 use crate::{Archive, ArchiveError, OpenFile, Page, ReadError, SearchQuery, ThumbnailError, ThumbnailSize};
 
-impl Guarded {
+impl GuardedServices {
     /// A page of the files and folders that match a search.
     pub async fn search(&self, query: SearchQuery) -> Result<(Page, Consistency), ReadError> {
         let scopes = Scope::readable(&self.caller, &query.folder);
@@ -25,7 +25,7 @@ impl Guarded {
         Ok(page)
     }
 
-    /// The thumbnail of a file that [`Guarded::open`] has returned.
+    /// The thumbnail of a file that [`GuardedServices::open`] has returned.
     pub async fn thumbnail(&self, file: &OpenFile, size: ThumbnailSize) -> Result<Vec<u8>, ThumbnailError> {
         self.services.thumbnails.of(file, size).await
     }

@@ -2,10 +2,10 @@
 
 use kepler_catalog::history::PastVersion;
 
-use super::Guarded;
+use super::GuardedServices;
 use crate::{ChangeQuery, FeedError, FeedPage, ReadError, Select};
 
-impl Guarded {
+impl GuardedServices {
     /// The names that changed after a cursor. While there are none, it waits until `timeout` ends.
     pub async fn changes(
         &self,

@@ -16,15 +16,15 @@ use kepler_types::name::Name;
 use kepler_types::version::Dot;
 use parking_lot::Mutex;
 
-use super::{Guarded, listing};
+use super::{GuardedServices, listing};
 use crate::history::reader::Moment;
 use crate::storage::Freshness;
 use crate::{
-    HistoryError, ListQuery, Missing, OpenFile, Page, Piece, ReadError, Restore, RestoreStream, Services,
-    Source, Subject, WriteError,
+    HistoryError, ListQuery, MissingResource, OpenFile, Page, Piece, ReadError, Restore, RestoreStream,
+    Services, Source, Subject, WriteError,
 };
 
-impl Guarded {
+impl GuardedServices {
     fn check_history(&self) -> Result<(), WriteError> {
         if self.caller.sees_history() {
             return Ok(());
@@ -39,7 +39,7 @@ impl Guarded {
             && let Some(owner) = self.key_owner().boxed().await?
         {
             let person = self.services.keys.person(&owner).boxed().await?;
-            let person = person.ok_or(ReadError::NotFound(Missing::Key(owner.id)))?;
+            let person = person.ok_or(ReadError::NotFound(MissingResource::Key(owner.id)))?;
             return Ok(Arc::new(HistoryAccess::of(&person, self.caller.clone(), owner.is_device)));
         }
         Ok(Arc::new(by_name))
@@ -93,7 +93,7 @@ impl Guarded {
         if self.caller.sees_history() || self.services.past.is_chunk_within_grace(id).await? {
             return Ok(());
         }
-        Err(ReadError::NotFound(Missing::Chunk(id)))
+        Err(ReadError::NotFound(MissingResource::Chunk(id)))
     }
 
     /// Fails if a write would copy from history that the caller does not see.
@@ -114,7 +114,7 @@ impl Guarded {
         Ok(())
     }
 
-    /// The latest replaced and deleted versions of a name, as far as [`Guarded::check_version`] admits them.
+    /// The latest replaced and deleted versions of a name, as far as [`GuardedServices::check_version`] admits them.
     pub async fn earlier(&self, name: &Name) -> Result<api::Earlier, ReadError> {
         self.check_read(name)?;
         if !self.caller.knows_cluster {
@@ -136,7 +136,7 @@ impl Guarded {
     async fn enter_history(&self, prefix: &str) -> Result<Consistency, HistoryError> {
         self.check_history()?;
         if !self.caller.touches(prefix) {
-            return Err(ReadError::NotFound(Missing::Prefix(prefix.to_owned())).into());
+            return Err(ReadError::NotFound(MissingResource::Prefix(prefix.to_owned())).into());
         }
         Ok(self.services.history_reader.sync().await?)
     }
@@ -370,7 +370,9 @@ impl Guarded {
                     let denied = format!("{} may not read all of {folder}", self.caller.id);
                     return Err(match self.caller.touches(folder.as_str()) {
                         true => WriteError::Denied(denied).into(),
-                        false => ReadError::NotFound(Missing::Prefix(folder.as_str().to_owned())).into(),
+                        false => {
+                            ReadError::NotFound(MissingResource::Prefix(folder.as_str().to_owned())).into()
+                        }
                     });
                 }
                 match &restore.to {

@@ -4,12 +4,12 @@ use futures::FutureExt as _;
 use kepler_api as api;
 use kepler_types::access::{CallerId, Grant, InvalidKey, Key, KeyId, KeyKind, Owner, Right};
 
-use super::Guarded;
-use crate::common::error::Revoked;
+use super::GuardedServices;
+use crate::common::error::RevokedKeyError;
 use crate::people::keys::Maker;
-use crate::{AdminError, Missing, ReadError, SignInError, WriteError};
+use crate::{AdminError, MissingResource, ReadError, SignInError, WriteError};
 
-impl Guarded {
+impl GuardedServices {
     /// Creates a key or a share link.
     pub async fn create_key(&self, new: api::NewKey) -> Result<api::CreatedKey, WriteError> {
         let maker = self.check_new_key(new.kind, &new.grants).await?;
@@ -68,7 +68,7 @@ impl Guarded {
             let manages = self.manages().await?;
             let stored = self.services.records.get_local_first::<Key>(id).await?;
             if !stored.is_some_and(|stored| manages(&stored.value)) {
-                return Err(WriteError::NotFound(Missing::Key(id.clone())));
+                return Err(WriteError::NotFound(MissingResource::Key(id.clone())));
             }
         }
         self.services.keys.revoke_key(id, self.by.clone()).await
@@ -129,9 +129,13 @@ impl Guarded {
     pub(super) async fn maker(&self, grants: &[Grant]) -> Result<(Maker, bool), WriteError> {
         self.check_not_revoked().await?;
         let (owner, expires) = match self.caller.id.key() {
-            Some(id) => {
-                self.services.keys.key(id).await?.map(|key| (key.owner, key.expires)).ok_or(Revoked)?
-            }
+            Some(id) => self
+                .services
+                .keys
+                .key(id)
+                .await?
+                .map(|key| (key.owner, key.expires))
+                .ok_or(RevokedKeyError)?,
             None => (None, None),
         };
         let user =

@@ -11,10 +11,10 @@ use kepler_records::sharing::history_access::HistoryAccess;
 use kepler_types::access::Right;
 use kepler_types::name::Name;
 
-use super::Guarded;
+use super::GuardedServices;
 use crate::{ReadError, Removal, VersionPage, VersionQuery, WriteError};
 
-impl Guarded {
+impl GuardedServices {
     /// The settings of the bucket that `name` is in, without asking other members.
     pub async fn local_bucket_settings(&self, name: &Name) -> Result<Bucket, ReadError> {
         self.services.writer.buckets().local(name).await

@@ -3,10 +3,10 @@
 use futures::FutureExt as _;
 use kepler_api as api;
 
-use super::Guarded;
+use super::GuardedServices;
 use crate::{AdminError, BackupRestoreStream};
 
-impl Guarded {
+impl GuardedServices {
     /// The backups and their states.
     pub async fn backups(&self) -> Result<api::Backups, AdminError> {
         self.check_operator().await?;

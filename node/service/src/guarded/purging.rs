@@ -6,12 +6,12 @@ use kepler_records::history::purge::{OwnHistory, Request, Scope, Target};
 use kepler_records::history::snapshot::SnapshotId;
 use kepler_types::access::{KeyId, Right};
 
-use super::Guarded;
-use crate::common::error::Revoked;
+use super::GuardedServices;
+use crate::common::error::RevokedKeyError;
 use crate::history::purges::writable_parts;
 use crate::{FolderStream, PasswordError, WriteError};
 
-impl Guarded {
+impl GuardedServices {
     /// Checks the password of the caller's user, after which this device may destroy their own history for a while.
     pub async fn confirm_password(&self, password: &str) -> Result<(), PasswordError> {
         let denied = || WriteError::Denied("only a user's signed-in device has a password".to_owned());
@@ -77,7 +77,7 @@ impl Guarded {
             (_, scope) => scope,
         };
         self.check_password_typed().await?;
-        let person = self.person().await?.ok_or(Revoked)?;
+        let person = self.person().await?.ok_or(RevokedKeyError)?;
         let own = OwnHistory::new(person, self.history_access().await?);
         let request = Request { target, scope, bypass: false };
         self.services.history.purges.start(request, self.caller.clone(), Some(own)).await
@@ -86,7 +86,7 @@ impl Guarded {
     /// If `folder` is in the caller's home, the users who neither own it nor are its admins. Their snapshots of it count
     /// against the caller's quota.
     async fn guests_in(&self, folder: &str) -> Result<Vec<KeyId>, WriteError> {
-        let me = self.person().await?.ok_or(Revoked)?;
+        let me = self.person().await?.ok_or(RevokedKeyError)?;
         let is_at_home = me.home().is_some_and(|home| folder.starts_with(home.as_str()));
         if !is_at_home {
             return Ok(Vec::new());

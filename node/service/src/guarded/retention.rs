@@ -11,10 +11,10 @@ use kepler_records::history::snapshot::{Label, Snapshot, SnapshotId};
 use kepler_types::access::Right;
 use kepler_types::name::Name;
 
-use super::Guarded;
-use crate::{ListQuery, Missing, ReadError, WriteError};
+use super::GuardedServices;
+use crate::{ListQuery, MissingResource, ReadError, WriteError};
 
-impl Guarded {
+impl GuardedServices {
     /// The policy that applies to a folder.
     pub async fn history_policy(&self, folder: &Folder) -> Result<Effective, ReadError> {
         self.check_touches(folder.as_str())?;
@@ -54,7 +54,7 @@ impl Guarded {
         let (page, consistency) = names.list(first).await?;
         if page.files.is_empty() && folder != Folder::ROOT {
             return Err(match consistency {
-                Consistency::Majority => WriteError::NotFound(Missing::Prefix(prefix)),
+                Consistency::Majority => WriteError::NotFound(MissingResource::Prefix(prefix)),
                 Consistency::Local => names.no_quorum().into(),
             });
         }
@@ -164,7 +164,7 @@ impl Guarded {
         if self.caller.touches(folder) {
             Ok(())
         } else {
-            Err(ReadError::NotFound(Missing::Prefix(folder.to_owned())))
+            Err(ReadError::NotFound(MissingResource::Prefix(folder.to_owned())))
         }
     }
 

@@ -8,10 +8,10 @@ use kepler_records::keys::LinkSelection;
 use kepler_types::access::{Grant, KeyId, KeyKind, Right};
 use kepler_types::name::Name;
 
-use super::Guarded;
+use super::GuardedServices;
 use crate::WriteError;
 
-impl Guarded {
+impl GuardedServices {
     /// Creates one link that reads a selection. `new.folder` is empty or ends in a slash.
     pub async fn share_selection(&self, new: api::NewShare) -> Result<api::CreatedKey, WriteError> {
         let api::NewShare { folder, names, name, expires_in_secs, password } = new;

@@ -14,9 +14,9 @@ use kepler_types::access::{Key, KeyKind, Owner, Right, User};
 use kepler_types::name::Name;
 use tracing::warn;
 
-use super::Guarded;
+use super::GuardedServices;
 use crate::people::keys::moved_name;
-use crate::{AdminError, ListQuery, Missing, ReadError, Source, WriteError};
+use crate::{AdminError, ListQuery, MissingResource, ReadError, Source, WriteError};
 
 /// All users and the folders in use, for a caller that may see them.
 struct Overview {
@@ -27,7 +27,7 @@ struct Overview {
 }
 
 /// Members.
-impl Guarded {
+impl GuardedServices {
     /// The homes and shared folders that the caller may read.
     pub async fn shared_folders(&self) -> Result<api::SharedFolders, AdminError> {
         let overview = self.overview().boxed().await?;
@@ -90,7 +90,7 @@ impl Guarded {
         let Some(id) = self.caller.id.key().filter(|id| id.kind() == KeyKind::Key) else { return Ok(None) };
         let key = self.services.records.get_local_first::<Key>(id).await?;
         // A key that was just deleted must not pass for one without a user.
-        Ok(key.ok_or_else(|| ReadError::NotFound(Missing::Key(id.clone())))?.value.owner)
+        Ok(key.ok_or_else(|| ReadError::NotFound(MissingResource::Key(id.clone())))?.value.owner)
     }
 
     fn is_admin(&self) -> bool {
@@ -208,7 +208,7 @@ impl Guarded {
 }
 
 /// Moving and deleting.
-impl Guarded {
+impl GuardedServices {
     /// Fails if `folder` is or contains a home or shared folder that the caller may not delete.
     pub fn check_delete_folder<'a>(&'a self, folder: &'a Name) -> BoxFuture<'a, Result<(), WriteError>> {
         Box::pin(async move {

@@ -7,10 +7,10 @@ use kepler_types::access::{CallerId, Right};
 use kepler_types::name::Name;
 use kepler_types::version::Dot;
 
-use super::Guarded;
+use super::GuardedServices;
 use crate::{ReadError, WriteError};
 
-impl Guarded {
+impl GuardedServices {
     /// What the caller's caps are counted under: the user whom its key belongs to, or else the caller itself.
     pub async fn account(&self) -> Result<CallerId, ReadError> {
         let Some(id) = self.caller.id.key() else { return Ok(self.caller.id.clone()) };

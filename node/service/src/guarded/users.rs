@@ -10,11 +10,11 @@ use kepler_types::access::{Grant, Right, User, UserName};
 use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
 
-use super::Guarded;
+use super::GuardedServices;
 use super::sharing::{has_grant_in, still_inherits};
 use crate::{AdminError, ListQuery, PasswordError, ReadError, WriteError};
 
-impl Guarded {
+impl GuardedServices {
     /// The users, by name.
     pub async fn users(&self) -> Result<api::Users, AdminError> {
         self.check_operator().await?;

@@ -19,7 +19,7 @@ use tracing::{info, warn};
 
 use super::reader::trash_of;
 use crate::storage::{Runner, Storage};
-use crate::{FolderStream, ListQuery, Missing, Select, WriteError};
+use crate::{FolderStream, ListQuery, MissingResource, Select, WriteError};
 
 /// The names of a folder that are purged between two progress lines, and by one procedure.
 const PAGE: usize = 512;
@@ -43,9 +43,9 @@ impl Purges {
         info!(?request, caller = %caller.id, "a purge was requested");
         let purge = Purge { base: self.0.clone(), request, caller, own };
         let (name, missing) = match &purge.request.target {
-            Target::Name(name) => (name.clone(), Missing::from(name)),
+            Target::Name(name) => (name.clone(), MissingResource::from(name)),
             Target::Version(name, version) => {
-                (name.clone(), Missing::Version(name.clone(), Box::new(*version)))
+                (name.clone(), MissingResource::Version(name.clone(), Box::new(*version)))
             }
             Target::Folder(folder) => {
                 let folder = folder.clone();
@@ -88,7 +88,7 @@ impl Purge {
     }
 
     /// Purges one name. A refusal is an error, unless it comes after many versions were marked and reported.
-    async fn file(self, name: Name, missing: Missing) -> Result<FolderStream, WriteError> {
+    async fn file(self, name: Name, missing: MissingResource) -> Result<FolderStream, WriteError> {
         let (base, (sender, mut progress)) = (self.base.clone(), watch::channel((0, 0)));
         let procedure = purge::purge_within(self.request, vec![name.clone()], self.caller.clone(), self.own);
         let purging = async move {

@@ -29,7 +29,7 @@ use tokio::sync::Semaphore;
 
 use super::History;
 use crate::storage::Past;
-use crate::{Limits, ListQuery, Listed, Page, ReadError, WriteError};
+use crate::{Limits, ListQuery, LiveName, Page, ReadError, WriteError};
 
 /// How far a client's clock may be ahead when it means the present.
 const CLOCK_SKEW: Duration = Duration::from_secs(60);
@@ -135,7 +135,7 @@ impl Entry {
 }
 
 /// Whether a folder had names at some moment.
-enum Probed {
+enum FolderProbe {
     Found,
     Nothing,
     /// None up to this name, at which the budget was used up.
@@ -445,14 +445,14 @@ impl HistoryReader {
                 Entry::Name(history) => {
                     let State { version, doubt } = self.select(history, moment).await?;
                     budget -= usize::from(version.is_none());
-                    page.files.extend(version.map(|head| Listed { head, conflicts: 0 }));
+                    page.files.extend(version.map(|head| LiveName { head, conflicts: 0 }));
                     doubts.extend(doubt.map(|doubt| (history.name.clone(), doubt)));
                 }
                 Entry::Folded(prefix) => {
                     match self.probe(prefix, after.clone(), moment, &mut budget).await? {
-                        Probed::Found => page.prefixes.push(prefix.clone()),
-                        Probed::Nothing => {}
-                        Probed::Stopped(name) => {
+                        FolderProbe::Found => page.prefixes.push(prefix.clone()),
+                        FolderProbe::Nothing => {}
+                        FolderProbe::Stopped(name) => {
                             page.next = Some(format!("{name}{UNFINISHED}"));
                             break;
                         }
@@ -471,7 +471,7 @@ impl HistoryReader {
     /// Whether a name with this prefix existed at `moment`, or may have.
     pub async fn had_names(&self, prefix: &str, moment: &Moment) -> Result<bool, ReadError> {
         let mut budget = usize::MAX;
-        Ok(matches!(self.probe(prefix, None, moment, &mut budget).await?, Probed::Found))
+        Ok(matches!(self.probe(prefix, None, moment, &mut budget).await?, FolderProbe::Found))
     }
 
     /// The same for the names after `after`. Each that did not exist is taken from the `budget`, which is not 0.
@@ -481,18 +481,18 @@ impl HistoryReader {
         after: Option<String>,
         moment: &Moment,
         budget: &mut usize,
-    ) -> Result<Probed, ReadError> {
+    ) -> Result<FolderProbe, ReadError> {
         let mut names = pin!(self.names(prefix, after, Select::All));
         while let Some(history) = names.try_next().await? {
             if !self.select(&history, moment).await?.is_absent() {
-                return Ok(Probed::Found);
+                return Ok(FolderProbe::Found);
             }
             *budget -= 1;
             if *budget == 0 {
-                return Ok(Probed::Stopped(history.name));
+                return Ok(FolderProbe::Stopped(history.name));
             }
         }
-        Ok(Probed::Nothing)
+        Ok(FolderProbe::Nothing)
     }
 
     /// Whether history reaches back to `since`, and has no name in this folder.

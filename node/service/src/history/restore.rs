@@ -99,7 +99,7 @@ struct FolderRestore {
 }
 
 /// A change that was made or would be.
-struct Changed {
+struct RestoreChange {
     action: RestoreAction,
     name: Name,
     version: Dot,
@@ -108,7 +108,7 @@ struct Changed {
     content: Option<Content>,
 }
 
-impl Changed {
+impl RestoreChange {
     fn of(change: &Change) -> Self {
         let Version { dot, content, .. } = change.version();
         let size = content.as_ref().map_or(0, |content| content.size);
@@ -124,7 +124,7 @@ impl Changed {
 
 /// The result for one name.
 enum Outcome {
-    Changed(Box<Changed>),
+    Changed(Box<RestoreChange>),
     /// It is as wanted.
     Unchanged,
     /// It is neither wanted nor there, or history cannot tell what is wanted.
@@ -323,7 +323,7 @@ impl Restorer {
         let Some(change) = change else {
             return Ok(vec![RestoreLine::Total { counts: RestoreCounts { unchanged: 1, ..counts } }]);
         };
-        let changed = Changed::of(&change);
+        let changed = RestoreChange::of(&change);
         if !dry_run {
             if changed.action == RestoreAction::Replace {
                 self.history.policies.mark_restore_point(changed.name.as_str(), at).await?;
@@ -497,7 +497,7 @@ impl Restorer {
             return Ok((Outcome::Unchanged, None));
         }
         change.check_seen(&restore.seen).map_err(WriteError::from)?;
-        let changed = Changed::of(&change);
+        let changed = RestoreChange::of(&change);
         if let Some(room) = restore.room.get() {
             self.apply(change, restore.by.clone(), room).await?;
             if changed.name.is_folder() && changed.action == RestoreAction::Create && restore.to.is_none() {

@@ -11,7 +11,7 @@ use kepler_types::version::Content;
 
 use crate::WriteError;
 use crate::storage::Storage;
-use crate::storage::admission::Admitted;
+use crate::storage::admission::QuotaReservation;
 
 /// Changes that are weighed by one procedure.
 const CHANGES_AT_ONCE: usize = 512;
@@ -22,7 +22,7 @@ pub struct RestoreRooms(pub(super) Storage);
 /// The reservations of one restore, which last until it is dropped.
 #[derive(Default)]
 pub struct RestoreRoom {
-    reserved: Vec<Admitted>,
+    reserved: Vec<QuotaReservation>,
     /// The folders in whose quotas the restore does not fit.
     too_small: Vec<Name>,
 }

@@ -10,7 +10,7 @@ use kepler_types::record::{self, StoredRecord};
 use tracing::info;
 
 use crate::storage::Storage;
-use crate::{Missing, ReadError, WriteError};
+use crate::{MissingResource, ReadError, WriteError};
 
 /// The snapshots.
 pub struct Snapshots(pub(super) Storage);
@@ -52,7 +52,7 @@ impl Snapshots {
     pub async fn delete(&self, id: &SnapshotId) -> Result<(), WriteError> {
         let name = record::name_of::<Snapshot>(id)?;
         match self.0.procedures.perform(Call::delete(name), None).await {
-            Err(WriteError::NotFound(_)) => Err(WriteError::NotFound(Missing::Snapshot(id.clone()))),
+            Err(WriteError::NotFound(_)) => Err(WriteError::NotFound(MissingResource::Snapshot(id.clone()))),
             Err(error) => Err(error),
             Ok(_) => {
                 self.note_deleted(id).await;
@@ -68,7 +68,7 @@ impl Snapshots {
         user: KeyId,
     ) -> Result<Option<StoredRecord<Snapshot>>, WriteError> {
         let stored = self.0.records.get::<Snapshot>(id).await?;
-        let stored = stored.ok_or_else(|| WriteError::NotFound(Missing::Snapshot(id.clone())))?;
+        let stored = stored.ok_or_else(|| WriteError::NotFound(MissingResource::Snapshot(id.clone())))?;
         let author = stored.value.by.clone();
         let is_theirs = Procedure::new(async move |calls| is_of_user(&calls, author.as_ref(), &user).await);
         Ok(self.0.procedures.run(is_theirs, None).await?.then_some(stored))

@@ -49,7 +49,7 @@ pub use self::secret::is_same;
 use self::secret::{Purpose, Secret};
 pub use self::signins::SignInError;
 use crate::storage::{Names, Procedures, Records, Storage};
-use crate::{Limits, Missing, ReadError, WriteError, random};
+use crate::{Limits, MissingResource, ReadError, WriteError, random};
 
 /// How long a key is cached.
 const FRESH: Duration = Duration::from_secs(1);
@@ -265,7 +265,7 @@ impl Keys {
         if let Ok(None) = self.records.get_local_first::<Key>(id).await
             && let Ok(None) = self.records.get_local_first::<Revocation>(id).await
         {
-            return Err(WriteError::NotFound(Missing::Key(id.clone())));
+            return Err(WriteError::NotFound(MissingResource::Key(id.clone())));
         }
         match self.records.put(id, &Revocation, Durability::Quorum).await {
             Err(WriteError::NoQuorum { .. } | WriteError::Unknown { .. }) => {

@@ -28,12 +28,12 @@ pub struct Syncs {
     keys: Arc<Keys>,
     limits: Limits,
     /// The latest report of each sync that is not stored yet, by its key as text.
-    pending: Mutex<BTreeMap<String, Pending>>,
+    pending: Mutex<BTreeMap<String, PendingReport>>,
     /// Held while reports are stored, so that those taken earlier are stored first.
     storing: tokio::sync::Mutex<()>,
 }
 
-struct Pending {
+struct PendingReport {
     key: SyncKey,
     report: SyncReport,
     at: UnixMillis,
@@ -66,7 +66,7 @@ impl Syncs {
         let of_account = pending.range(prefix.clone()..).take_while(|(other, _)| other.starts_with(&prefix));
         let has_room = of_account.count() < self.limits.syncs_of_a_user && pending.len() < self.limits.syncs;
         if has_room || pending.contains_key(&text) {
-            pending.insert(text, Pending { key, report, at: wall_clock() });
+            pending.insert(text, PendingReport { key, report, at: wall_clock() });
         } else {
             debug!(account = %key.account, "too many reports of syncs are waiting");
         }
@@ -140,7 +140,7 @@ impl Syncs {
         Ok(())
     }
 
-    async fn store(&self, Pending { key, report, at }: Pending) -> Result<(), WriteError> {
+    async fn store(&self, PendingReport { key, report, at }: PendingReport) -> Result<(), WriteError> {
         let stored = self.records.get_local::<SyncRecord>(&key).await?.map(|stored| stored.value);
         let Some(new) = SyncRecord::after(stored.as_ref(), &report, at) else { return Ok(()) };
         if stored.is_none() {

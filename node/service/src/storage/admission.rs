@@ -80,7 +80,7 @@ impl Admission {
         self: &Arc<Self>,
         folder: &Name,
         bytes: u64,
-    ) -> Result<Option<Admitted>, WriteError> {
+    ) -> Result<Option<QuotaReservation>, WriteError> {
         let mut admitted = self.exempt(folder);
         let number = self.under_way.lock().announce(folder.clone(), bytes, None);
         admitted.number = Some(number);
@@ -100,7 +100,7 @@ impl Admission {
         name: &Name,
         moved: Option<&Name>,
         bytes: u64,
-    ) -> Result<Admitted, WriteError> {
+    ) -> Result<QuotaReservation, WriteError> {
         let mut admitted = self.exempt(name);
         admitted.moved = moved.cloned();
         if self.store.quotas().any() && !admitted.name.is_system() {
@@ -122,9 +122,9 @@ impl Admission {
     }
 
     /// Admits a write whose bytes the quotas already count.
-    pub fn exempt(self: &Arc<Self>, name: &Name) -> Admitted {
+    pub fn exempt(self: &Arc<Self>, name: &Name) -> QuotaReservation {
         let (admission, name) = (self.clone(), name.clone());
-        Admitted { admission, name, moved: None, bytes: 0, room: u64::MAX, freed: None, number: None }
+        QuotaReservation { admission, name, moved: None, bytes: 0, room: u64::MAX, freed: None, number: None }
     }
 
     /// Refuses to copy or move a folder that does not fit. Each of its files is still admitted on its own.
@@ -151,7 +151,7 @@ impl Admission {
 }
 
 /// A write's reservation in the quotas of its folders. It is dropped once the file is counted or the write has failed.
-pub struct Admitted {
+pub struct QuotaReservation {
     admission: Arc<Admission>,
     name: Name,
     /// The name that ends with the write.
@@ -166,7 +166,7 @@ pub struct Admitted {
     number: Option<u64>,
 }
 
-impl Admitted {
+impl QuotaReservation {
     /// Counts further bytes of the file, and extends the reservation if necessary.
     ///
     /// # Errors
@@ -239,7 +239,7 @@ impl Admitted {
     }
 }
 
-impl Drop for Admitted {
+impl Drop for QuotaReservation {
     fn drop(&mut self) {
         if let Some(number) = self.number {
             if self.room != u64::MAX {

@@ -11,7 +11,7 @@ use kepler_types::shard::Redundancy;
 
 /// How the roster has chunks stored.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Storing {
+pub(crate) struct StorageLayout {
     /// Of large chunks.
     pub redundancy: Redundancy,
     /// The copies of a chunk that is not coded.
@@ -20,7 +20,7 @@ pub(crate) struct Storing {
     pub was_coded: bool,
 }
 
-impl Storing {
+impl StorageLayout {
     pub(crate) fn of(status: &RosterStatus) -> Self {
         let redundancy = status.roster().and_then(|roster| roster.redundancy);
         let copies = status.roster().map_or(1, |roster| roster.copies());

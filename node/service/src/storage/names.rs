@@ -19,7 +19,7 @@ use kepler_types::view::View;
 use kepler_types::{level, name};
 use tokio::sync::{OnceCell, watch};
 
-use crate::{ListQuery, Listed, Missing, Page, ReadError, WriteError};
+use crate::{ListQuery, LiveName, MissingResource, Page, ReadError, WriteError};
 
 /// The catalog's read side.
 pub struct Names {
@@ -44,7 +44,7 @@ pub enum Freshness {
 }
 
 /// What a read of a name found.
-pub struct Found {
+pub struct LiveVersions {
     /// The surviving versions that are not tombstones; at least one.
     pub survivors: Vec<Version>,
     /// Whether a majority answered.
@@ -60,7 +60,7 @@ impl Names {
     }
 
     /// The surviving versions of a name. A read that a write builds on needs [`Consistency::Majority`].
-    pub async fn find(&self, name: &Name, least: Consistency) -> Result<Found, ReadError> {
+    pub async fn find(&self, name: &Name, least: Consistency) -> Result<LiveVersions, ReadError> {
         let freshness = match least {
             Consistency::Majority => Freshness::Majority,
             Consistency::Local => Freshness::Local,
@@ -71,7 +71,7 @@ impl Names {
         if survivors.is_empty() {
             return Err(ReadError::NotFound(name.into()));
         }
-        Ok(Found { survivors, consistency, has_tombstone })
+        Ok(LiveVersions { survivors, consistency, has_tombstone })
     }
 
     /// All survivors of a name, tombstones included, read from a majority.
@@ -148,7 +148,7 @@ impl Names {
         name: &Name,
         version: Option<Dot>,
         least: Consistency,
-    ) -> Result<(Version, Found), ReadError> {
+    ) -> Result<(Version, LiveVersions), ReadError> {
         let found = self.find(name, least).await?;
         let wanted = match version {
             None => head(&found.survivors),
@@ -160,7 +160,7 @@ impl Names {
             None if found.consistency == Consistency::Local => Err(self.no_quorum()),
             None => Err(ReadError::NotFound(match version {
                 None => name.into(),
-                Some(dot) => Missing::Version(name.clone(), Box::new(dot)),
+                Some(dot) => MissingResource::Version(name.clone(), Box::new(dot)),
             })),
         }
     }
@@ -174,7 +174,7 @@ impl Names {
         name: &Name,
         dot: Dot,
         least: Consistency,
-    ) -> Result<(Version, Found), ReadError> {
+    ) -> Result<(Version, LiveVersions), ReadError> {
         let error = match self.survivor(name, Some(dot), least).await {
             Err(error @ (ReadError::NotFound(_) | ReadError::NoQuorum { .. })) => error,
             found => return found,
@@ -190,9 +190,10 @@ impl Names {
         let is_sure = consistency == Consistency::Majority;
         let past = self.store.catalog().past(dot).await?.map(|past| past.version);
         match past.filter(|version| version.name == *name && !version.is_tombstone()) {
-            Some(version) if is_sure || least == Consistency::Local => {
-                Ok((version.clone(), Found { survivors: vec![version], consistency, has_tombstone: true }))
-            }
+            Some(version) if is_sure || least == Consistency::Local => Ok((
+                version.clone(),
+                LiveVersions { survivors: vec![version], consistency, has_tombstone: true },
+            )),
             _ if !is_sure && matches!(error, ReadError::NotFound(_)) => Err(self.no_quorum()),
             _ => Err(error),
         }
@@ -314,7 +315,7 @@ impl Names {
     }
 
     /// The entry that a listing has for one name.
-    pub async fn listed(&self, name: &str, consistency: Consistency) -> Result<Option<Listed>, ReadError> {
+    pub async fn listed(&self, name: &str, consistency: Consistency) -> Result<Option<LiveName>, ReadError> {
         let first = ListQuery { prefix: name.to_owned(), delimiter: None, after: None, limit: 1 };
         let mut page = self.read_page(first, consistency).await?;
         Ok(page.files.pop().filter(|listed| listed.head.name.as_str() == name))

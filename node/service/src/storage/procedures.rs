@@ -22,7 +22,7 @@ use crate::storage::past_versions::Past;
 use crate::storage::records::Records;
 use crate::storage::timeline;
 use crate::storage::writer::{Options, Role, Writer};
-use crate::{Description, Missing, Piece, ReadError, Source, SumsLater, WriteError, WriteRequest};
+use crate::{Description, MissingResource, Piece, ReadError, Source, SumsLater, WriteError, WriteRequest};
 
 /// Runs procedures on this node.
 pub struct Procedures {
@@ -269,8 +269,10 @@ impl From<Failure> for WriteError {
             Failure::InvalidName(error) => error.into(),
             Failure::DeletedOnly(name, cause) => Self::from(*cause)
                 .unfinished(format!("{name} was deleted, but its versions were not destroyed")),
-            Failure::NoSuchFile(name, None) => ReadError::NotFound(Missing::Name(name)).into(),
-            Failure::NoSuchFile(name, Some(dot)) => ReadError::NotFound(Missing::Version(name, dot)).into(),
+            Failure::NoSuchFile(name, None) => ReadError::NotFound(MissingResource::Name(name)).into(),
+            Failure::NoSuchFile(name, Some(dot)) => {
+                ReadError::NotFound(MissingResource::Version(name, dot)).into()
+            }
             Failure::KeepsChanging(name) => Self::KeepsChanging(name),
             Failure::Busy(folder) => Self::Busy(folder),
             Failure::History(refused) => refused.into(),
@@ -280,7 +282,7 @@ impl From<Failure> for WriteError {
             Failure::Exists(name) => Self::Taken(name),
             Failure::Changed(_) => Self::PreconditionFailed { head: None },
             Failure::Conflicted(name) => Self::Conflicted(name.to_string()),
-            Failure::NoSuchUpload(id) => Self::NotFound(Missing::Upload(id)),
+            Failure::NoSuchUpload(id) => Self::NotFound(MissingResource::Upload(id)),
         }
     }
 }

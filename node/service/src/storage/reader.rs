@@ -17,7 +17,7 @@ use futures::stream::FuturesOrdered;
 use futures::{FutureExt as _, StreamExt as _};
 use kepler_base::tasks::Tasks;
 use kepler_net::swarm;
-use kepler_replication::chunks::{Chunks, Fetched, Retrieved, Unavailable};
+use kepler_replication::chunks::{Chunks, LeafBytes, RetrievedLeaf, Unavailable};
 use kepler_replication::{Budget, Handles, Share};
 use kepler_types::chunk::{Chunk, ChunkId, Codec, SMALL_BYTES};
 use kepler_types::manifest::{Node, Walk};
@@ -27,7 +27,7 @@ use tokio::sync::mpsc;
 use tokio_util::task::AbortOnDropHandle;
 
 use self::manifests::Manifests;
-use crate::{ByteStream, Missing, OpenChunk, ReadError};
+use crate::{ByteStream, MissingResource, OpenChunk, ReadError};
 
 /// Chunks that one reader fetches at once, within the read-ahead budget of all readers. Fast links get more.
 const READ_AHEAD: usize = 4;
@@ -88,7 +88,7 @@ impl Reader {
         id: ChunkId,
         offset: u64,
     ) -> Result<OpenChunk, ReadError> {
-        let not_found = || ReadError::NotFound(Missing::Chunk(id));
+        let not_found = || ReadError::NotFound(MissingResource::Chunk(id));
         let content =
             version.content.as_ref().filter(|content| offset < content.size).ok_or_else(not_found)?;
         let mut walk = Walk::new(content.root, content.size, offset..offset + 1)?;
@@ -202,8 +202,8 @@ impl Reader {
                 let (reader, batch, following) = (self.clone(), batch.clone(), batch.len() - leaves.len());
                 ahead.push_back(AbortOnDropHandle::new(self.tasks.spawn(async move {
                     let parts = match reader.chunks.fetch_leaf(&leaf, dot, &batch[following..]).await? {
-                        Retrieved::Parts(parts) => parts,
-                        Retrieved::Whole(chunk) => vec![Fetched::InChunk(leaf.slice(&chunk)?)],
+                        RetrievedLeaf::Parts(parts) => parts,
+                        RetrievedLeaf::Whole(chunk) => vec![LeafBytes::InChunk(leaf.slice(&chunk)?)],
                     };
                     Ok::<_, ReadError>((parts, leaf.take == leaf.size, share))
                 })));
@@ -226,18 +226,18 @@ impl Reader {
             let (parts, is_whole, _share) = next.map_err(|e| ReadError::Store(e.into()))??;
             for part in parts {
                 let (length, passed) = match part {
-                    Fetched::Pieces(pieces) => {
+                    LeafBytes::Pieces(pieces) => {
                         let length: usize = pieces.iter().map(Vec::len).sum();
                         (length, client.pass_pieces(pieces.into_iter().map(Cow::Owned)).await)
                     }
                     // A part of a leaf may keep a much larger buffer alive.
-                    Fetched::InChunk(bytes) if is_whole => (bytes.len(), client.lend(bytes).await),
-                    Fetched::InChunk(bytes) => (bytes.len(), client.pass(&bytes).await),
+                    LeafBytes::InChunk(bytes) if is_whole => (bytes.len(), client.lend(bytes).await),
+                    LeafBytes::InChunk(bytes) => (bytes.len(), client.pass(&bytes).await),
                 };
                 match passed {
-                    Passed::All => at += length as u64,
-                    Passed::Some(passed) => return Ok(Some(at + passed as u64)),
-                    Passed::Gone => return Ok(None),
+                    DeliveryOutcome::All => at += length as u64,
+                    DeliveryOutcome::Some(passed) => return Ok(Some(at + passed as u64)),
+                    DeliveryOutcome::Gone => return Ok(None),
                 }
             }
         }
@@ -267,7 +267,7 @@ impl Reader {
         let share = self.turn(size).await?;
         let chunk = self.chunks.fetch(id, None).await.map_err(|unavailable| match unavailable {
             // Only if every member that could have it has answered that it does not.
-            Unavailable { id, nowhere: true } => ReadError::NotFound(Missing::Chunk(id)),
+            Unavailable { id, nowhere: true } => ReadError::NotFound(MissingResource::Chunk(id)),
             unavailable => unavailable.into(),
         })?;
         Ok((chunk, share))
@@ -280,7 +280,7 @@ impl Reader {
             let id = chunk.id();
             let mut held = (chunk, share);
             // The range lies within the chunk, whose length is a usize.
-            while let Passed::Some(passed) =
+            while let DeliveryOutcome::Some(passed) =
                 client.pass(&held.0.bytes()[range.start as usize..range.end as usize]).await
             {
                 range.start += passed as u64;
@@ -297,8 +297,10 @@ impl Reader {
 
     /// The chunks of a version: leaves in file order, then manifest nodes, with their sizes.
     pub async fn chunks_of(&self, version: &Version, most: u64) -> Result<Vec<(ChunkId, u64)>, ReadError> {
-        let content =
-            version.content.as_ref().ok_or_else(|| ReadError::NotFound(Missing::from(&version.name)))?;
+        let content = version
+            .content
+            .as_ref()
+            .ok_or_else(|| ReadError::NotFound(MissingResource::from(&version.name)))?;
         if content.chunks > most {
             return Err(ReadError::TooManyChunks { chunks: content.chunks, most });
         }
@@ -370,7 +372,7 @@ struct PieceSender {
 
 /// How much the client took.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-enum Passed {
+enum DeliveryOutcome {
     /// The client has taken all, or will.
     All,
     /// This many bytes; then it stalled while other readers were waiting.
@@ -397,12 +399,12 @@ impl AsRef<[u8]> for Piece {
 
 impl PieceSender {
     /// Sends `bytes`, unless the client stalls while another reader waits for memory.
-    async fn pass(&self, bytes: &[u8]) -> Passed {
+    async fn pass(&self, bytes: &[u8]) -> DeliveryOutcome {
         self.pass_pieces(bytes.chunks(PIECE).map(Cow::Borrowed)).await
     }
 
     /// Like [`PieceSender::pass`], for bytes that are already in pieces. Owned pieces are not copied.
-    async fn pass_pieces(&self, pieces: impl Iterator<Item = Cow<'_, [u8]>>) -> Passed {
+    async fn pass_pieces(&self, pieces: impl Iterator<Item = Cow<'_, [u8]>>) -> DeliveryOutcome {
         let mut passed = 0;
         for mut piece in pieces {
             let mut given = 0;
@@ -423,11 +425,11 @@ impl PieceSender {
                 permit.send(Ok(next));
             }
         }
-        Passed::All
+        DeliveryOutcome::All
     }
 
     /// Like [`PieceSender::pass`] for a whole buffer, which is not copied if the budgets have room for it.
-    async fn lend(&self, buffer: Bytes) -> Passed {
+    async fn lend(&self, buffer: Bytes) -> DeliveryOutcome {
         let size = buffer.len();
         let lent = self.lent.try_take(size).filter(|_| size <= LENT_BYTES);
         let Some((lent, share)) = lent.zip(self.pieces.try_take(size)) else {
@@ -440,19 +442,22 @@ impl PieceSender {
                 Err(stopped) => return stopped,
             }
         }
-        Passed::All
+        DeliveryOutcome::All
     }
 
     /// Waits until the client takes another piece, after `passed` bytes.
-    async fn reserve(&self, passed: usize) -> Result<mpsc::Permit<'_, Result<Bytes, ReadError>>, Passed> {
+    async fn reserve(
+        &self,
+        passed: usize,
+    ) -> Result<mpsc::Permit<'_, Result<Bytes, ReadError>>, DeliveryOutcome> {
         let slow = async {
             tokio::time::sleep(PATIENCE).await;
             self.reading.wanted().await;
         };
         tokio::select! {
             biased;
-            permit = self.sender.reserve() => permit.map_err(|_| Passed::Gone),
-            () = slow => Err(Passed::Some(passed)),
+            permit = self.sender.reserve() => permit.map_err(|_| DeliveryOutcome::Gone),
+            () = slow => Err(DeliveryOutcome::Some(passed)),
         }
     }
 
@@ -485,7 +490,7 @@ mod tests {
                 assert!(piece.len() <= PIECE);
                 got.extend_from_slice(&piece);
             }
-            assert_eq!(passing.await.expect("it ends"), Passed::All);
+            assert_eq!(passing.await.expect("it ends"), DeliveryOutcome::All);
             assert!(got == expected, "with {pieces} bytes of pieces");
         }
     }
@@ -505,12 +510,12 @@ mod tests {
         // Only ends if the other lets go.
         drop(reading.take(1).await);
         let (passed, sender) = passing.await.expect("it ends");
-        assert_eq!(passed, Passed::Some(WAITING * PIECE));
+        assert_eq!(passed, DeliveryOutcome::Some(WAITING * PIECE));
         assert!(receiver.recv().await.is_some());
         assert!(sender.goes_on().await);
         drop(receiver);
         assert!(!sender.goes_on().await);
-        assert_eq!(sender.pass(&[7; 9]).await, Passed::Gone);
+        assert_eq!(sender.pass(&[7; 9]).await, DeliveryOutcome::Gone);
     }
 
     #[tokio::test]
@@ -529,7 +534,7 @@ mod tests {
             let (pieces, lent) = (first.pieces.clone(), first.lent.clone());
             let sender = PieceSender { sender, reading: waits.clone(), pieces, lent };
             match sender.pass(&[7; 4 << 20]).await {
-                Passed::Some(bytes) => passed += bytes,
+                DeliveryOutcome::Some(bytes) => passed += bytes,
                 other => panic!("{other:?}"),
             }
             others.push((sender, receiver));
@@ -543,7 +548,7 @@ mod tests {
         let (sender, mut receiver) = client(1 << 20, 1 << 20);
         let buffer = Bytes::from(vec![7; PIECE]);
         let mut next = async || {
-            assert_eq!(sender.lend(buffer.clone()).await, Passed::All);
+            assert_eq!(sender.lend(buffer.clone()).await, DeliveryOutcome::All);
             receiver.recv().await.expect("a piece").expect("no error")
         };
         let (lent, copied) = (next().await, next().await);

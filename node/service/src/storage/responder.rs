@@ -14,7 +14,7 @@ use kepler_base::config::ApiTokens;
 use kepler_base::machine;
 use kepler_base::tasks::Tasks;
 use kepler_chunks::coding::codec::fold;
-use kepler_media::{Sandbox, Unrendered};
+use kepler_media::{Sandbox, UnsupportedKinds};
 use kepler_net::swarm;
 use kepler_replication::{Handles, RosterStatus, replicator};
 use kepler_store::{DatabaseError, ReadError, Store};
@@ -271,7 +271,8 @@ impl Responder {
 
 /// The kinds of files that this node makes no thumbnails of.
 fn missing_decoders() -> Vec<MissingDecoder> {
-    let describe = |Unrendered { kinds, cause, fix }| MissingDecoder { kinds: kinds.to_owned(), cause, fix };
+    let describe =
+        |UnsupportedKinds { kinds, cause, fix }| MissingDecoder { kinds: kinds.to_owned(), cause, fix };
     Sandbox::default().unrendered().into_iter().map(describe).collect()
 }
 

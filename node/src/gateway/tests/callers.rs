@@ -49,7 +49,7 @@ async fn node_with(files: &[&str]) -> TestNode {
 /// What goes through, of one call each, in the order of [`CALLS`].
 async fn allowed(caller: Caller, granted: CancellationToken) -> String {
     let node = node_with(&["photos/a", "inbox/a", "b"]).await;
-    let services = Guarded::new(node.services.clone(), caller, granted);
+    let services = GuardedServices::new(node.services.clone(), caller, granted);
     let stored = |from: &str| Piece::Whole(Source::Name(name(from), None));
     let listed = |prefix: &str| ListQuery { prefix: prefix.into(), delimiter: None, after: None, limit: 10 };
     let (photo, letter, other) = (name("photos/a"), name("inbox/a"), name("b"));
@@ -128,7 +128,7 @@ async fn listed(
 ) -> Vec<String> {
     let mut caller = Caller::new(CallerId::Anyone, Right::Write, "");
     caller.grants.extend(grants.iter().map(|on| Grant { right: Right::Read, on: (*on).to_owned() }));
-    let services = Guarded::new(node.services.clone(), caller, CancellationToken::new());
+    let services = GuardedServices::new(node.services.clone(), caller, CancellationToken::new());
     let (mut seen, mut after) = (Vec::new(), None);
     loop {
         let delimiter = delimiter.map(str::to_owned);
@@ -166,7 +166,7 @@ async fn a_listing_tells_of_nothing_that_its_reader_may_not_see() {
 async fn a_quota_is_set_by_who_may_do_everything_with_a_folder_and_seen_by_who_reads_it() {
     let node = node_with(&["photos/a"]).await;
     let as_caller = |right, on: &str| {
-        Guarded::new(
+        GuardedServices::new(
             node.services.clone(),
             Caller::new(CallerId::Anyone, right, on),
             CancellationToken::new(),
@@ -201,7 +201,7 @@ async fn only_an_admin_changes_the_redundancy_or_releases_chunks() {
     let node = node_with(&[]).await;
     let grants = [Right::Read, Right::Write].map(|right| Grant { right, on: String::new() }).to_vec();
     let caller = Caller { id: CallerId::Anyone, grants, knows_cluster: true };
-    let user = Guarded::new(node.services.clone(), caller, CancellationToken::new());
+    let user = GuardedServices::new(node.services.clone(), caller, CancellationToken::new());
     let copies = kepler_types::shard::Redundancy::Copies;
     assert!(user.redundancy(&Default::default()).await.is_ok());
     let plan = kepler_api::endpoint::GetRedundancy { copies: Some(2), ..Default::default() };

@@ -8,7 +8,7 @@ use futures::TryStreamExt as _;
 use kepler_base::config::Config;
 use kepler_base::tasks::Patience;
 use kepler_replication::Handles;
-use kepler_service::{Guarded, Limits, ListQuery, Services};
+use kepler_service::{GuardedServices, Limits, ListQuery, Services};
 use kepler_types::chunk::ChunkId;
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
@@ -43,7 +43,7 @@ const LIMITS: Limits = Limits {
 pub struct TestNode {
     pub services: Arc<Services>,
     /// The services with every permission.
-    pub root: Guarded,
+    pub root: GuardedServices,
     pub handles: Handles,
     data: TempDir,
 }
@@ -84,7 +84,7 @@ impl TestNode {
         let config = Config::parse_from(["kepler-node"], usual.iter().chain(settings).copied()).unwrap();
         let node = Node::start(config, limits, CancellationToken::new()).await.unwrap();
         let (services, handles) = node.into_parts();
-        Self { root: Guarded::unrestricted(services.clone()), services, handles, data }
+        Self { root: GuardedServices::unrestricted(services.clone()), services, handles, data }
     }
 
     /// The names of all files and folder markers.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kepler_api::endpoint::OPERATIONS;
 use kepler_http::Config;
-use kepler_service::{BodyError, Missing, ReadError, WriteError};
+use kepler_service::{BodyError, MissingResource, ReadError, WriteError};
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::quota::Quota;
 
@@ -24,7 +24,7 @@ fn each_failed_write_has_its_status_and_type() {
         (WriteError::PreconditionFailed { head: None }, p(412, "precondition-failed")),
         (WriteError::NoSuchPart(2), p(400, "bad-parameter")),
         (WriteError::TooManyLocks, p(507, "disk-full")),
-        (WriteError::NotFound(Missing::LinkTarget), p(404, "not-found")),
+        (WriteError::NotFound(MissingResource::LinkTarget), p(404, "not-found")),
         (WriteError::TooManyConflicts("f".parse().unwrap()), p(409, "too-many-conflicts")),
         (WriteError::DiskFull { free: 1, reserve: 2 }, p(507, "disk-full")),
         (WriteError::AtCapacity { held: 2, capacity: 2 }, p(507, "disk-full")),
@@ -112,7 +112,7 @@ fn a_refusal_after_the_first_step_keeps_its_status_and_says_what_is_left() {
 fn each_failed_read_has_its_status_and_type() {
     let cases = [
         (ReadError::NotReady("waiting".into()), p(503, "not-ready")),
-        (ReadError::NotFound(Missing::LinkTarget), p(404, "not-found")),
+        (ReadError::NotFound(MissingResource::LinkTarget), p(404, "not-found")),
         (ReadError::NoQuorum { answered: 1, needed: 2 }, p(503, "no-quorum")),
         (ReadError::ChunkUnavailable(ChunkId::of(Codec::Raw, b"")), p(503, "chunk-unavailable")),
         (

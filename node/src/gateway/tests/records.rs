@@ -10,13 +10,13 @@ use super::client::{Answer, Gateway};
 
 /// Stands for any record of a later release. Its key is the whole system name.
 #[derive(Encode, Decode)]
-struct Unknown;
+struct UnknownRecord;
 
-impl Cbor for Unknown {
+impl Cbor for UnknownRecord {
     const FORMAT: u32 = 9;
 }
 
-impl Record for Unknown {
+impl Record for UnknownRecord {
     const PREFIX: &'static str = "";
     type Key = String;
 }
@@ -27,7 +27,7 @@ async fn damage(gateway: &Gateway, name: &str) -> String {
         .node
         .services
         .records
-        .put(&name.to_owned(), &Unknown, Durability::Quorum)
+        .put(&name.to_owned(), &UnknownRecord, Durability::Quorum)
         .await
         .unwrap()
         .to_string()

@@ -13,7 +13,7 @@ use kepler_records::history::object_version::{Mode, Protection, Retention, Versi
 use kepler_records::history::policy::Keep;
 use kepler_records::history::purge::{Request, Scope, Target};
 use kepler_records::history::{DAY, Folder, HistoryRefusal};
-use kepler_service::{Guarded, WriteError};
+use kepler_service::{GuardedServices, WriteError};
 use kepler_types::access::{Caller, CallerId, Right};
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
@@ -97,10 +97,10 @@ async fn a_write_key_can_neither_destroy_history_nor_lift_its_protection() {
     let identity = put(&gateway, "b/a", "1").await;
     let with = |right, on| {
         let caller = Caller::new(CallerId::Anyone, right, on);
-        Guarded::new(gateway.node.services.clone(), caller, CancellationToken::new())
+        GuardedServices::new(gateway.node.services.clone(), caller, CancellationToken::new())
     };
     let (snapshot, _) = with(Right::Write, "b/").create_snapshot(folder("b/"), None).await.unwrap();
-    let edit = async |caller: &Guarded, edit| {
+    let edit = async |caller: &GuardedServices, edit| {
         caller.edit_version(VersionKey { name: name("b/a"), identity }, Protection::default(), edit).await
     };
     for caller in [with(Right::Write, ""), with(Right::Admin, "b/other/")] {

@@ -6,7 +6,7 @@ use kepler_base::clock::wall_clock;
 use kepler_http::Config;
 use kepler_records::history::Folder;
 use kepler_records::history::policy::Keep;
-use kepler_service::{Guarded, WriteError};
+use kepler_service::{GuardedServices, WriteError};
 use kepler_types::access::{Caller, CallerId, KeyKind, Right};
 use kepler_types::time::UnixMillis;
 use serde_json::json;
@@ -275,7 +275,7 @@ async fn a_link_sets_no_lock_and_takes_no_snapshot() {
     link.put("/b/new", "plain").await;
 
     let caller = Caller { knows_cluster: false, ..Caller::new(CallerId::Anyone, Right::Write, "b/") };
-    let link = Guarded::new(gateway.node.services.clone(), caller, CancellationToken::new());
+    let link = GuardedServices::new(gateway.node.services.clone(), caller, CancellationToken::new());
     assert!(matches!(link.create_snapshot("b/".parse().unwrap(), None).await, Err(WriteError::Denied(_))));
     assert!(root.snapshots(&Folder::ROOT).await.unwrap().is_empty());
 }

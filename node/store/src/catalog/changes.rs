@@ -152,7 +152,7 @@ mod tests {
             while cursor.is_some() {
                 let page = read(&db, cursor).unwrap();
                 for FeedChange { name, head, conflicts, .. } in page.changes {
-                    names.insert(name, head.map(|head| queries::Listed { head, conflicts }));
+                    names.insert(name, head.map(|head| queries::LiveName { head, conflicts }));
                 }
                 cursor = page.more.then_some(page.cursor);
             }

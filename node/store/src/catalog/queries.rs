@@ -24,7 +24,7 @@ const LINES_BYTES: usize = 512 << 10;
 
 /// A live name.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Listed {
+pub struct LiveName {
     /// What a read of the name returns.
     pub head: Version,
     /// Surviving versions beside the head that are not tombstones.
@@ -33,7 +33,7 @@ pub struct Listed {
 
 /// A page of names, by default of live ones.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Page<T = Listed> {
+pub struct Page<T = LiveName> {
     /// Names, in order.
     pub files: Vec<T>,
     /// What names were folded into, in order.
@@ -339,9 +339,9 @@ pub(super) fn successor(prefix: &str) -> Option<String> {
     None
 }
 
-pub(super) fn listed(versions: &mut Vec<Version>) -> Option<Listed> {
+pub(super) fn listed(versions: &mut Vec<Version>) -> Option<LiveName> {
     let head = head(versions.iter())?.clone();
     let conflicts = versions.len() - 1;
     versions.clear();
-    Some(Listed { head, conflicts })
+    Some(LiveName { head, conflicts })
 }

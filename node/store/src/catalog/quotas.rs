@@ -166,7 +166,7 @@ impl Quotas {
         let (name, moved) = (name.clone(), moved.cloned());
         let found =
             self.db.query(move |db| in_snapshot(db, |db| quotas_of(db, &name, moved.as_ref()))).await?;
-        let with_freed = found.into_iter().map(|Freed { quota, replaced, moved }| {
+        let with_freed = found.into_iter().map(|FreedBytes { quota, replaced, moved }| {
             let quota = self.with_history(quota);
             let replaced = if self.can_pin(&quota.folder) { 0 } else { replaced };
             (quota, replaced.saturating_add(moved))
@@ -218,13 +218,13 @@ impl Quotas {
 }
 
 /// The bytes that a write takes out of a quota's folder.
-struct Freed {
+struct FreedBytes {
     quota: (Quota, u64),
     replaced: u64,
     moved: u64,
 }
 
-fn quotas_of(db: &Connection, name: &Name, moved: Option<&Name>) -> Result<Vec<Freed>, DatabaseError> {
+fn quotas_of(db: &Connection, name: &Name, moved: Option<&Name>) -> Result<Vec<FreedBytes>, DatabaseError> {
     let mut found = Vec::new();
     for folder in folders_of(name.as_str()) {
         let sql = "SELECT folder, bytes, used, retired FROM quotas WHERE folder = ?1";
@@ -237,7 +237,7 @@ fn quotas_of(db: &Connection, name: &Name, moved: Option<&Name>) -> Result<Vec<F
     let (replaced, moved_bytes) = (size_of(name)?, moved.map_or(Ok(0), size_of)?);
     let freed = found.into_iter().map(|quota| {
         let is_inside = moved.is_some_and(|moved| moved.as_str().starts_with(quota.0.folder.as_str()));
-        Freed { quota, replaced, moved: if is_inside { moved_bytes } else { 0 } }
+        FreedBytes { quota, replaced, moved: if is_inside { moved_bytes } else { 0 } }
     });
     Ok(freed.collect())
 }

@@ -12,7 +12,7 @@ const MAX_NAMES: usize = 16_384;
 
 /// The names of committed changes; clones share them.
 #[derive(Clone, Debug, Default)]
-pub struct Touched(Arc<Mutex<Latest>>);
+pub struct TouchedNames(Arc<Mutex<Latest>>);
 
 #[derive(Debug, Default)]
 struct Latest {
@@ -21,7 +21,7 @@ struct Latest {
     dropped: u64,
 }
 
-impl Touched {
+impl TouchedNames {
     /// The names from `position` on, which starts at 0 and is advanced. `None` if some of them were dropped already.
     pub fn since(&self, position: &mut u64) -> Option<Vec<Name>> {
         let latest = self.0.lock();
@@ -49,7 +49,7 @@ mod tests {
 
     #[test]
     fn a_reader_that_falls_behind_is_told_so_once() {
-        let touched = Touched::default();
+        let touched = TouchedNames::default();
         let mut position = 0;
         for count in [2, MAX_NAMES, MAX_NAMES + 1, 1, 0] {
             let names: Vec<Name> = (0..count).map(|number| number.to_string().parse().unwrap()).collect();

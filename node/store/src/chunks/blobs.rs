@@ -40,8 +40,8 @@ use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
 use tracing::warn;
 
 pub(crate) use self::blocks::{block_sums, has_block_sums, note_block_sums};
-pub(crate) use self::files::{Sink, Written};
-use self::hashed::{FileState, Hashed};
+pub(crate) use self::files::{DurableFile, Sink};
+use self::hashed::{FileState, VerifiedFiles};
 use self::open_files::{OpenChunk, OpenFiles};
 pub(crate) use self::packs::{FIRST, IN_DATABASE, Packs, forget_bytes, read_packed};
 use self::sealed::SealedPlace;
@@ -50,8 +50,8 @@ use crate::database::Database;
 use crate::database::columns::{one, unsigned_at};
 use crate::disks::inherited::keep_inherited;
 use crate::disks::set::{Claim, Disk, DiskSet};
-use crate::disks::space::capacity::Arriving;
-use crate::error::{DatabaseError, DiskError, OpenError, ReadError, Stalled, WriteError};
+use crate::disks::space::capacity::SpaceReservation;
+use crate::error::{DatabaseError, DiskError, OpenError, ReadError, StalledDiskError, WriteError};
 use crate::layout::{Layout, sync_folder};
 use crate::threads::Slots;
 
@@ -69,7 +69,7 @@ const STRIPES: usize = 1_024;
 
 /// Where a chunk's bytes are.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub(crate) enum Stored {
+pub(crate) enum BlobLocation {
     /// In a file on this disk, with this size.
     File(DiskId, u64),
     /// At this place in the open packs, with this size.
@@ -81,24 +81,24 @@ pub(crate) enum Stored {
 }
 
 /// Looks a chunk's bytes up; `None` if the chunk is not stored here.
-pub(crate) fn stored(db: &Connection, id: &ChunkId) -> Result<Option<Stored>, DatabaseError> {
+pub(crate) fn stored(db: &Connection, id: &ChunkId) -> Result<Option<BlobLocation>, DatabaseError> {
     let sql = "SELECT size, packed, bytes, disk FROM chunks LEFT JOIN packed_chunks ON number = packed
          WHERE id = ?1 AND gone = 0";
     one(db, sql, [id.to_string()], |row| {
         let size = unsigned_at(row, 0)?;
         Ok(match row.get::<_, Option<i64>>(1)? {
-            None => Stored::File(DiskId(row.get(3)?), size),
+            None => BlobLocation::File(DiskId(row.get(3)?), size),
             Some(place) if place >= SEALED => match SealedPack::at(db, place)? {
-                Some(pack) => Stored::Sealed(SealedPlace {
+                Some(pack) => BlobLocation::Sealed(SealedPlace {
                     disk: pack.disk,
                     pack: pack.name,
                     offset: offset_of(place),
                     size,
                 }),
-                None => Stored::Row(None),
+                None => BlobLocation::Row(None),
             },
-            Some(place) if place >= packs::FIRST => Stored::Pack(place, size),
-            Some(_) => Stored::Row(row.get::<_, Option<Vec<u8>>>(2)?.map(Bytes::from)),
+            Some(place) if place >= packs::FIRST => BlobLocation::Pack(place, size),
+            Some(_) => BlobLocation::Row(row.get::<_, Option<Vec<u8>>>(2)?.map(Bytes::from)),
         })
     })
 }
@@ -134,7 +134,7 @@ pub(crate) struct Blobs {
     /// Sealed packs that failed a read which a mirror then served.
     rotten_packs: parking_lot::Mutex<BTreeSet<(DiskId, ChunkId)>>,
     open_files: OpenFiles,
-    hashed: Hashed,
+    hashed: VerifiedFiles,
     #[cfg(test)]
     pub files_hashed: std::sync::atomic::AtomicU64,
     slots: Slots,
@@ -152,7 +152,7 @@ impl Blobs {
             layout,
             disks,
             open_files: OpenFiles::default(),
-            hashed: Hashed::new(),
+            hashed: VerifiedFiles::new(),
             #[cfg(test)]
             files_hashed: 0.into(),
             slots: Slots::new(DISK_SLOTS),
@@ -167,7 +167,7 @@ impl Blobs {
     }
 
     /// The files that were just hashed for a promise.
-    pub const fn hashed(&self) -> &Hashed {
+    pub const fn hashed(&self) -> &VerifiedFiles {
         &self.hashed
     }
 
@@ -228,13 +228,13 @@ impl Blobs {
         id: ChunkId,
         size: u64,
         verified: bool,
-        room: Arriving,
+        room: SpaceReservation,
     ) -> Result<Sink, WriteError> {
         Sink::create(claim, id, size, verified, room)
     }
 
     /// Checks a file's size and hash, and makes it durable under the chunk's name.
-    pub fn finish(&self, sink: Sink) -> Result<Written, WriteError> {
+    pub fn finish(&self, sink: Sink) -> Result<DurableFile, WriteError> {
         let (begun, id) = (Instant::now(), sink.id());
         let written = sink.keep()?;
         // It may have replaced a file.
@@ -247,11 +247,12 @@ impl Blobs {
 /// Reading.
 impl Blobs {
     /// Reads a chunk and verifies it against its CID.
-    pub fn read(&self, id: ChunkId, stored: &Stored) -> Result<Chunk, ReadError> {
+    pub fn read(&self, id: ChunkId, stored: &BlobLocation) -> Result<Chunk, ReadError> {
         match stored {
-            Stored::File(disk, size) => {
-                let stalled =
-                    |why: Stalled| DiskError::when("read", Layout::relative(&id).as_ref())(why.into());
+            BlobLocation::File(disk, size) => {
+                let stalled = |why: StalledDiskError| {
+                    DiskError::when("read", Layout::relative(&id).as_ref())(why.into())
+                };
                 let (layout, _turn) =
                     self.disks.enter(*disk).map_err(stalled)?.ok_or(ReadError::Missing(id))?;
                 #[cfg(test)]
@@ -264,12 +265,12 @@ impl Blobs {
                 }
                 read
             }
-            Stored::Pack(place, size) => {
+            BlobLocation::Pack(place, size) => {
                 Ok(Chunk::verify(id, packs::read(&self.layout, *place, *size)?.into())?)
             }
-            Stored::Sealed(place) => self.verify_sealed(id, place),
-            Stored::Row(Some(bytes)) => Ok(Chunk::verify(id, bytes.clone())?),
-            Stored::Row(None) => Err(ReadError::Missing(id)),
+            BlobLocation::Sealed(place) => self.verify_sealed(id, place),
+            BlobLocation::Row(Some(bytes)) => Ok(Chunk::verify(id, bytes.clone())?),
+            BlobLocation::Row(None) => Err(ReadError::Missing(id)),
         }
     }
 
@@ -327,10 +328,10 @@ impl Blobs {
         let look_up = |db: &Connection| Ok(blocks::load(db, &id, size)?.zip(stored(db, &id)?));
         let ((sums, _), found) = db.read_now(look_up).ok()??;
         let mut bytes = match found {
-            Stored::Pack(place, _) => packs::read(&self.layout, place, size).ok()?,
-            Stored::Sealed(place) => self.read_sealed(&id, &place).ok()?,
-            Stored::Row(bytes) => Vec::from(bytes?),
-            Stored::File(..) => return None,
+            BlobLocation::Pack(place, _) => packs::read(&self.layout, place, size).ok()?,
+            BlobLocation::Sealed(place) => self.read_sealed(&id, &place).ok()?,
+            BlobLocation::Row(bytes) => Vec::from(bytes?),
+            BlobLocation::File(..) => return None,
         };
         if bytes.len() as u64 != size || block_sums(&bytes) != sums {
             return None;
@@ -376,11 +377,11 @@ impl Blobs {
 
     /// The same of the sealed pack that has a chunk.
     pub fn pack_state(&self, db: &Database, id: &ChunkId) -> Option<FileState> {
-        let Stored::Sealed(place) = db.read_now(|db| stored(db, id)).ok()?? else { return None };
+        let BlobLocation::Sealed(place) = db.read_now(|db| stored(db, id)).ok()?? else { return None };
         self.pack_metadata(&place).map(FileState::from)
     }
 
-    fn file_size(&self, id: &ChunkId, disk: DiskId) -> Result<Option<u64>, Stalled> {
+    fn file_size(&self, id: &ChunkId, disk: DiskId) -> Result<Option<u64>, StalledDiskError> {
         let Some((layout, _turn)) = self.disks.enter(disk)? else { return Ok(None) };
         Ok(fs::metadata(layout.chunk(id)).ok().map(|found| found.len()))
     }
@@ -407,7 +408,7 @@ impl Blobs {
         present
     }
 
-    fn present_on(&self, disk: DiskId, ids: &[ChunkId]) -> Result<HashSet<ChunkId>, Stalled> {
+    fn present_on(&self, disk: DiskId, ids: &[ChunkId]) -> Result<HashSet<ChunkId>, StalledDiskError> {
         let Some((layout, turn)) = self.disks.enter(disk)? else { return Ok(HashSet::new()) };
         let mut present = files::present(&layout, ids);
         if let Some(disk) = self.disks.get(disk).filter(|_| present.len() < ids.len()) {
@@ -459,7 +460,7 @@ impl Blobs {
             Err(stalled) => Err(stalled.into()),
         };
         if let Err(error) = unlinked {
-            if Stalled::is_cause_of(&error) {
+            if StalledDiskError::is_cause_of(&error) {
                 self.disks.update(disk, |state| state.needs_scan = true);
             }
             warn!(chunk = %id, %disk, %error, "could not unlink a second file of a chunk");
@@ -467,8 +468,12 @@ impl Blobs {
     }
 
     /// Whether a folder on `disk` is also that folder on another readable one. Two files in them are then one.
-    fn shares_folder(&self, disk: DiskId, folder: impl Fn(&Layout) -> PathBuf) -> Result<bool, Stalled> {
-        let inode = |disk: DiskId| -> Result<_, Stalled> {
+    fn shares_folder(
+        &self,
+        disk: DiskId,
+        folder: impl Fn(&Layout) -> PathBuf,
+    ) -> Result<bool, StalledDiskError> {
+        let inode = |disk: DiskId| -> Result<_, StalledDiskError> {
             let Some((layout, _turn)) = self.disks.enter(disk)? else { return Ok(None) };
             Ok(fs::metadata(folder(&layout)).ok().map(|found| (found.dev(), found.ino())))
         };
@@ -494,15 +499,15 @@ impl Blobs {
     }
 
     /// Copies a small chunk's bytes into the quarantine, if they can be read. Returns `false` if they turn out to be intact.
-    pub fn quarantine_small(&self, id: ChunkId, stored: &Stored) -> Result<bool, DiskError> {
+    pub fn quarantine_small(&self, id: ChunkId, stored: &BlobLocation) -> Result<bool, DiskError> {
         let bytes = match stored {
-            Stored::File(..) => None,
-            Stored::Pack(place, size) => packs::read(&self.layout, *place, *size).ok().map(Bytes::from),
-            Stored::Sealed(place) => match self.read_sealed(&id, place) {
+            BlobLocation::File(..) => None,
+            BlobLocation::Pack(place, size) => packs::read(&self.layout, *place, *size).ok().map(Bytes::from),
+            BlobLocation::Sealed(place) => match self.read_sealed(&id, place) {
                 Err(error) if error.is_transient() => return Err(error),
                 read => read.ok().map(Bytes::from),
             },
-            Stored::Row(bytes) => bytes.clone(),
+            BlobLocation::Row(bytes) => bytes.clone(),
         };
         let Some(bytes) = bytes else { return Ok(true) };
         if id.matches(&bytes) {
@@ -575,13 +580,13 @@ impl Blobs {
         }
         let sql = "SELECT bytes FROM packed_chunks WHERE number = ?1";
         let stored = match packed >= FIRST {
-            true => Stored::Pack(packed, size),
-            false => Stored::Row(
+            true => BlobLocation::Pack(packed, size),
+            false => BlobLocation::Row(
                 one(old, sql, [packed], |row| Ok(row.get::<_, Vec<u8>>(0)?.into())).ok().flatten(),
             ),
         };
         let Ok(chunk) = self.read(id, &stored) else { return Ok(None) };
-        if let Stored::Row(bytes) = stored {
+        if let BlobLocation::Row(bytes) = stored {
             let sql = "INSERT INTO packed_chunks (number, bytes) VALUES (?1, ?2) ON CONFLICT DO NOTHING";
             new.prepare_cached(sql)?.execute(params![packed, bytes.as_deref()])?;
         }

@@ -14,9 +14,9 @@ const CACHED_BYTES: u64 = 64 << 20;
 const MAX_VERSIONS: usize = 256;
 
 /// The bytes written for each recent version.
-pub(super) struct Caching(Mutex<LruCache<Dot, u64>>);
+pub(super) struct PageCachePolicy(Mutex<LruCache<Dot, u64>>);
 
-impl Caching {
+impl PageCachePolicy {
     pub(super) fn new() -> Self {
         Self(Mutex::new(LruCache::new(MAX_VERSIONS)))
     }
@@ -39,7 +39,7 @@ mod tests {
     #[test]
     fn only_the_beginning_of_a_large_file_is_cached_while_small_ones_are_written() {
         let origin = Origin { node: "a".parse().expect("a node id"), generation: 1 };
-        let caching = Caching::new();
+        let caching = PageCachePolicy::new();
         for chunk in 1..1_000 {
             assert_eq!(caching.admit(Dot { origin, sequence: 0 }, 4 << 20), chunk <= 16, "chunk {chunk}");
             assert!(caching.admit(Dot { origin, sequence: chunk }, 4 << 20));

@@ -27,12 +27,12 @@ use kepler_types::wire::Load;
 use parking_lot::Mutex;
 use rusqlite::{Connection, params};
 
-use self::pages::{Premises, Read};
+use self::pages::{Premises, RawPage};
 use self::rest::Rest;
-use self::tally::{Tally, Unnamed};
+use self::tally::{Tally, UnreferencedChunk};
 use crate::chunks::blobs::Blobs;
 use crate::chunks::pieces::Pieces;
-use crate::chunks::references::{Judge, Kept, References};
+use crate::chunks::references::{ChunkReferences, Judge, References};
 use crate::chunks::release::promise_end;
 use crate::chunks::sums::leaves::LeafCache;
 use crate::chunks::sums::{self, ended};
@@ -88,7 +88,7 @@ impl Holdings {
     /// # Errors
     /// The database failed.
     pub async fn page(&self, scope: PassScope, after: Option<ChunkId>) -> Result<Page, DatabaseError> {
-        let Read { mut page, files, over, ended, .. } = self.read(scope, after, &self.premises).await?;
+        let RawPage { mut page, files, over, ended, .. } = self.read(scope, after, &self.premises).await?;
         let ended = Vec::from_iter(ended);
         for some in ended.chunks(PAGE).map(<[_]>::to_vec) {
             let now = self.db.clock().running_millis();
@@ -137,7 +137,7 @@ impl Holdings {
     pub(crate) async fn unnamed(
         &self,
         after: Option<ChunkId>,
-    ) -> Result<(Vec<Unnamed>, Option<ChunkId>), DatabaseError> {
+    ) -> Result<(Vec<UnreferencedChunk>, Option<ChunkId>), DatabaseError> {
         if after.is_none() {
             let live = self.db.query(catalog::live).await?;
             *self.unnamed_premises.lock() = Arc::new(Premises { trusts_sums: false, live });
@@ -151,7 +151,7 @@ impl Holdings {
         scope: PassScope,
         after: Option<ChunkId>,
         premises: &Mutex<Arc<Premises>>,
-    ) -> Result<Read, DatabaseError> {
+    ) -> Result<RawPage, DatabaseError> {
         let now = self.db.clock().running_millis();
         let era = self.tally.lock().era;
         let known = premises.lock().clone();
@@ -231,7 +231,7 @@ impl Holdings {
             for id in &ids {
                 let mut pieces = Vec::new();
                 for id in Pieces::Stored.of(db, id)? {
-                    let Some(Kept { dots, recovered, .. }) = judge.kept(&id)? else { continue };
+                    let Some(ChunkReferences { dots, recovered, .. }) = judge.kept(&id)? else { continue };
                     let kept = recovered || !dots.is_empty();
                     let Some(held) =
                         chunks::find(db, &id)?.filter(|held| !(is_routine && held.is_unreadable))

@@ -18,8 +18,8 @@ const PIECE: usize = 256 << 10;
 const AT_ONCE: usize = 4;
 
 /// A chunk whose bytes are on their way in. They are checked and written while more arrive; dropped
-/// before [`Incoming::finish`], it leaves nothing.
-pub struct Incoming {
+/// before [`IncomingChunk::finish`], it leaves nothing.
+pub struct IncomingChunk {
     store: StoredChunks,
     id: ChunkId,
     size: u64,
@@ -33,7 +33,7 @@ pub struct Incoming {
     writing: Option<JoinHandle<Result<Sink, WriteError>>>,
 }
 
-impl Incoming {
+impl IncomingChunk {
     pub(super) async fn begin(store: StoredChunks, id: ChunkId, size: u64) -> Result<Self, WriteError> {
         if size > MAX_CHUNK_BYTES as u64 {
             return Err(WriteError::Size { id, expected: MAX_CHUNK_BYTES as u64, actual: size });

@@ -41,7 +41,7 @@ const OF_CHUNK: &str = "SELECT file_id FROM chunks WHERE id = ?1 AND file_id NOT
 
 /// A chunk's references.
 #[derive(Clone, Debug, PartialEq, Eq)]
-pub struct Kept {
+pub struct ChunkReferences {
     /// Its bytes.
     pub size: u64,
     /// The references that have not ended.
@@ -96,14 +96,14 @@ impl<'a> Judge<'a> {
     }
 
     /// A chunk's references; `None` if it is not here.
-    pub(crate) fn kept(&mut self, id: &ChunkId) -> Result<Option<Kept>, DatabaseError> {
+    pub(crate) fn kept(&mut self, id: &ChunkId) -> Result<Option<ChunkReferences>, DatabaseError> {
         let sql = "SELECT size, recovered FROM chunks WHERE id = ?1 AND gone = 0";
         let row = one(self.db, sql, [id.to_string()], |row| Ok((unsigned_at(row, 0)?, row.get(1)?)))?;
         let Some((size, recovered)) = row else { return Ok(None) };
         let judged = self.references(id)?;
         let kept = judged.into_iter().filter(|(_, worth)| !worth.has_ended());
         let dots = kept.map(|(dot, _)| dot).collect();
-        Ok(Some(Kept { size, dots, recovered }))
+        Ok(Some(ChunkReferences { size, dots, recovered }))
     }
 
     /// Whether a chunk is not here although it is referenced, or may be.
@@ -141,7 +141,7 @@ impl References {
     ///
     /// # Errors
     /// The database failed.
-    pub async fn kept(&self, ids: Vec<ChunkId>) -> Result<Vec<Option<Kept>>, DatabaseError> {
+    pub async fn kept(&self, ids: Vec<ChunkId>) -> Result<Vec<Option<ChunkReferences>>, DatabaseError> {
         self.db
             .query(move |db| {
                 let mut judge = Judge::new(db);
@@ -154,7 +154,7 @@ impl References {
     ///
     /// # Errors
     /// The database failed.
-    pub async fn of_pieces(&self, id: ChunkId) -> Result<Vec<(ChunkId, Kept)>, DatabaseError> {
+    pub async fn of_pieces(&self, id: ChunkId) -> Result<Vec<(ChunkId, ChunkReferences)>, DatabaseError> {
         let read = move |db: &Connection| {
             let (mut judge, mut found) = (Judge::new(db), Vec::new());
             for piece in Pieces::Stored.of(db, &id)? {

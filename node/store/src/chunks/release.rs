@@ -26,7 +26,7 @@ use tracing::warn;
 use crate::chunks::blobs::Blobs;
 use crate::chunks::queue::forget_dot_of;
 use crate::chunks::references::{Judge, insert_references};
-use crate::chunks::{Held, StoredChunks, delete_row, find};
+use crate::chunks::{HeldChunk, StoredChunks, delete_row, find};
 use crate::database::Database;
 use crate::database::columns::{all, forget_chunk, one, saturate};
 use crate::error::{DatabaseError, ReadError};
@@ -169,7 +169,7 @@ impl Release {
             let clock = store.db.clock();
             let after_restart = store.after_restart;
             let marked = store.db.execute(move |db| mark_gone(db, clock, after_restart, &id, rule)).await?;
-            if let Ok(Held { in_file: true, disk, .. }) = marked {
+            if let Ok(HeldChunk { in_file: true, disk, .. }) = marked {
                 store.finish_deletion(id, disk).await?;
             }
             Ok(marked.map(|held| held.size))
@@ -226,7 +226,7 @@ fn mark_gone(
     after_restart: Duration,
     id: &ChunkId,
     rule: impl FnOnce(&Facts, Instant) -> Result<(), KeepReason>,
-) -> Result<Result<Held, KeepReason>, DatabaseError> {
+) -> Result<Result<HeldChunk, KeepReason>, DatabaseError> {
     let Some(held) = find(db, id)? else { return Ok(Err(KeepReason::Gone)) };
     let text = id.to_string();
     let sql = "SELECT recovered, until, since FROM chunks LEFT JOIN promises ON promises.chunk_id = id

@@ -28,7 +28,7 @@ pub(crate) const WORTH_SEALING: u64 = 1 << 20;
 
 /// The result of moving chunks.
 #[derive(Default)]
-pub(crate) struct Repacked {
+pub(crate) struct RepackOutcome {
     /// The number of the pack that has them now.
     pub number: Option<i64>,
     /// Those that could not be read, and stay where they were.
@@ -101,14 +101,18 @@ impl StoredChunks {
     }
 
     /// Moves the chunks of a pack into a new one, and removes it if it is then empty.
-    pub(crate) fn rewrite_pack(&self, pack: SealedPack, class: WriteClass) -> Result<Repacked, WriteError> {
+    pub(crate) fn rewrite_pack(
+        &self,
+        pack: SealedPack,
+        class: WriteClass,
+    ) -> Result<RepackOutcome, WriteError> {
         let repacked = self.repack(self.db.read_now(|db| pack.members(db))?, class, None)?;
         self.remove_if_empty(pack)?;
         Ok(repacked)
     }
 
     /// The same in order to free space, which works on a full disk too.
-    pub(crate) fn compact_pack(&self, pack: SealedPack) -> Result<Repacked, WriteError> {
+    pub(crate) fn compact_pack(&self, pack: SealedPack) -> Result<RepackOutcome, WriteError> {
         let freed_on = self.blobs.is_deletable(&pack).then_some(pack.disk);
         let repacked = self.repack(self.db.read_now(|db| pack.members(db))?, WriteClass::Shard, freed_on)?;
         self.remove_if_empty(pack)?;
@@ -174,8 +178,8 @@ impl StoredChunks {
         ids: Vec<ChunkId>,
         class: WriteClass,
         freed_on: Option<DiskId>,
-    ) -> Result<Repacked, WriteError> {
-        let mut repacked = Repacked::default();
+    ) -> Result<RepackOutcome, WriteError> {
+        let mut repacked = RepackOutcome::default();
         let mut chunks = Vec::with_capacity(ids.len());
         for id in ids {
             match self.read_verified(id) {

@@ -42,7 +42,7 @@ const LATE_WRITES: Duration = Duration::from_secs(10);
 
 /// What the lock file says of the last process.
 #[derive(Clone, Copy, Debug)]
-pub(crate) struct Noted {
+pub(crate) struct LockFileNote {
     /// 0 if there was none.
     pub epoch: u64,
     /// Earlier releases note none.
@@ -68,7 +68,11 @@ pub(crate) fn note_use(db: &Connection) -> rusqlite::Result<()> {
 
 /// Records the evidence at a start, before the new epoch is written. `unnoted`: for how long the last process may have run
 /// after [`note_use`]. Returns whether the database is older than the data directory.
-pub(crate) fn examine(db: &Connection, noted: Noted, unnoted: Duration) -> Result<bool, DatabaseError> {
+pub(crate) fn examine(
+    db: &Connection,
+    noted: LockFileNote,
+    unnoted: Duration,
+) -> Result<bool, DatabaseError> {
     let now = wall_millis();
     let stopped = meta::<i64>(db, IN_USE_AT)?.map(|at| at.saturating_add(to_millis(unnoted + LATE_WRITES)));
     if let Some(stopped) = stopped.filter(|stopped| *stopped < now) {

@@ -15,7 +15,7 @@ use kepler_types::time::UnixMillis;
 use rusqlite::params;
 use tracing::info;
 
-use crate::chunks::blobs::{Blobs, Stored, block_sums, has_block_sums, note_block_sums, stored};
+use crate::chunks::blobs::{BlobLocation, Blobs, block_sums, has_block_sums, note_block_sums, stored};
 use crate::chunks::references::References;
 use crate::chunks::sums::verify::Drift;
 use crate::chunks::unclaimed::has_open_hold;
@@ -36,7 +36,7 @@ pub enum Unreadable {
 
 /// The result of checking a suspect chunk again.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Looked {
+pub enum RecheckOutcome {
     /// It is intact, or not stored here.
     Intact,
     /// It was rotten, gone or given up: it is set aside.
@@ -101,13 +101,17 @@ impl Scrubber {
     ///
     /// # Errors
     /// The disk or the database failed.
-    pub async fn quarantine(&self, id: ChunkId, unreadable: Unreadable) -> Result<Looked, WriteError> {
+    pub async fn quarantine(
+        &self,
+        id: ChunkId,
+        unreadable: Unreadable,
+    ) -> Result<RecheckOutcome, WriteError> {
         let store = self.clone();
         let look = move || match store.chunks.read_verified(id) {
             // Another task has already replaced it.
-            Ok(_) => Ok(Looked::Intact),
+            Ok(_) => Ok(RecheckOutcome::Intact),
             Err(ReadError::Database(error)) => Err(error.into()),
-            Err(ReadError::Io(error)) if error.is_transient() => Ok(Looked::Untried),
+            Err(ReadError::Io(error)) if error.is_transient() => Ok(RecheckOutcome::Untried),
             Err(ReadError::Io(_)) if unreadable == Unreadable::Stays => store.mark_unreadable(id),
             Err(ReadError::Corrupt(_) | ReadError::Missing(_) | ReadError::Io { .. }) => store.set_aside(id),
         };
@@ -115,22 +119,22 @@ impl Scrubber {
     }
 
     /// Blocks. The caller holds the chunk's lock. A small chunk that is stored anew meanwhile is marked until its recheck.
-    fn mark_unreadable(&self, id: ChunkId) -> Result<Looked, WriteError> {
+    fn mark_unreadable(&self, id: ChunkId) -> Result<RecheckOutcome, WriteError> {
         self.db.execute_now(move |db| {
             let sql = "UPDATE chunks SET verified_at = ?2 WHERE id = ?1 AND verified_at IS NOT ?2";
             Ok(db.prepare_cached(sql)?.execute(params![id.to_string(), UNREADABLE])?)
         })?;
-        Ok(Looked::Unreadable)
+        Ok(RecheckOutcome::Unreadable)
     }
 
     /// Sets a chunk aside that was found to be bad, unless it is not here or was stored anew since. Blocks. The caller holds
     /// the chunk's lock.
-    fn set_aside(&self, id: ChunkId) -> Result<Looked, WriteError> {
-        let Some(found) = self.db.read_now(|db| stored(db, &id))? else { return Ok(Looked::Intact) };
+    fn set_aside(&self, id: ChunkId) -> Result<RecheckOutcome, WriteError> {
+        let Some(found) = self.db.read_now(|db| stored(db, &id))? else { return Ok(RecheckOutcome::Intact) };
         if !self.blobs.quarantine_small(id, &found)? {
-            return Ok(Looked::Intact);
+            return Ok(RecheckOutcome::Intact);
         }
-        let disk = if let Stored::File(disk, _) = found { disk } else { DiskId::DATA_DIR };
+        let disk = if let BlobLocation::File(disk, _) = found { disk } else { DiskId::DATA_DIR };
         let forgotten = self.db.execute_now(move |db| {
             // Storing a small chunk takes no lock, so it may have been replaced by now.
             if stored(db, &id)?.as_ref() != Some(&found) {
@@ -140,10 +144,10 @@ impl Scrubber {
             Ok(true)
         })?;
         if !forgotten {
-            return Ok(Looked::Intact);
+            return Ok(RecheckOutcome::Intact);
         }
         self.blobs.quarantine_file(id, disk)?;
-        Ok(Looked::SetAside)
+        Ok(RecheckOutcome::SetAside)
     }
 
     /// Hashes the next `limit` chunks after where the last call ended, or the first ones. Rotten ones
@@ -175,12 +179,12 @@ impl Scrubber {
                 continue;
             }
             match self.quarantine(*id, Unreadable::Stays).await? {
-                Looked::SetAside => step.bad.push(*id),
-                Looked::Unreadable if !held.is_unreadable => step.unreadable.push(*id),
+                RecheckOutcome::SetAside => step.bad.push(*id),
+                RecheckOutcome::Unreadable if !held.is_unreadable => step.unreadable.push(*id),
                 // An intact one may also have been deleted since the page was read.
-                Looked::Unreadable | Looked::Intact => {}
+                RecheckOutcome::Unreadable | RecheckOutcome::Intact => {}
                 // The next pass reads it.
-                Looked::Untried => {
+                RecheckOutcome::Untried => {
                     step.checked -= 1;
                     untried = untried.saturating_add(1);
                 }

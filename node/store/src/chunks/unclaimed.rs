@@ -18,7 +18,7 @@ use rusqlite::Connection;
 use crate::catalog;
 use crate::chunks::blobs::Blobs;
 use crate::chunks::holdings::Holdings;
-use crate::chunks::holdings::tally::Unnamed;
+use crate::chunks::holdings::tally::UnreferencedChunk;
 use crate::chunks::references::{References, insert_references};
 use crate::chunks::restored;
 use crate::database::Database;
@@ -42,7 +42,7 @@ pub enum Orphans {
 }
 
 /// The chunks that no file names.
-pub struct Unclaimed {
+pub struct UnclaimedChunks {
     db: Database,
     layout: Layout,
     blobs: Arc<Blobs>,
@@ -51,7 +51,7 @@ pub struct Unclaimed {
     evidence: Mutex<Evidence>,
 }
 
-impl Unclaimed {
+impl UnclaimedChunks {
     /// Reads the evidence. Blocks. `is_fresh`: the database was created by this start.
     pub(crate) fn new(
         db: Database,
@@ -126,7 +126,7 @@ impl Unclaimed {
                 found = Orphans::Some;
                 let (blobs, gaps) = (self.blobs.clone(), gaps.clone());
                 let db = self.db.clone();
-                let is_newer = move |unnamed: &Unnamed| {
+                let is_newer = move |unnamed: &UnreferencedChunk| {
                     let file = blobs.file_state(&unnamed.chunk, unnamed.disk);
                     let file = file.or_else(|| blobs.pack_state(&db, &unnamed.chunk));
                     let written = file.map(|file| file.modified_millis());
@@ -156,7 +156,7 @@ impl Unclaimed {
     /// Applies `change` to the unnamed chunks that are `wanted`, a page in a transaction, and counts anew.
     async fn change(
         &self,
-        wanted: fn(&Unnamed) -> bool,
+        wanted: fn(&UnreferencedChunk) -> bool,
         change: impl Fn(&Connection, &ChunkId) -> Result<(), DatabaseError> + Clone + Send + 'static,
     ) -> Result<(), DatabaseError> {
         let mut after = None;

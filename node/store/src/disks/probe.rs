@@ -71,20 +71,20 @@ pub(crate) struct Owner {
 }
 
 /// The result of a probe.
-pub(crate) struct Probed {
+pub(crate) struct ProbeOutcome {
     pub found: FolderState,
     /// The cluster that the marker names.
     pub cluster: Option<String>,
 }
 
-impl From<FolderState> for Probed {
+impl From<FolderState> for ProbeOutcome {
     fn from(found: FolderState) -> Self {
         Self { found, cluster: None }
     }
 }
 
 /// Examines a folder. `None` if this process lacks descriptors or memory, which says nothing about the disk.
-pub(crate) fn probe(layout: &Layout, owner: &Owner) -> Option<Probed> {
+pub(crate) fn probe(layout: &Layout, owner: &Owner) -> Option<ProbeOutcome> {
     match examine(layout, owner) {
         Ok(probed) => Some(probed),
         Err(error) if is_transient(&error) => None,
@@ -92,7 +92,7 @@ pub(crate) fn probe(layout: &Layout, owner: &Owner) -> Option<Probed> {
     }
 }
 
-fn examine(layout: &Layout, owner: &Owner) -> io::Result<Probed> {
+fn examine(layout: &Layout, owner: &Owner) -> io::Result<ProbeOutcome> {
     if shares_chunks(layout, &owner.data_dir) {
         return Ok(FolderState::Foreign("its folder chunks/ is that of the data directory".to_owned()).into());
     }
@@ -134,7 +134,10 @@ fn examine(layout: &Layout, owner: &Owner) -> io::Result<Probed> {
         }
         Err(error) => Some(error.to_string()),
     };
-    Ok(Probed { found: FolderState::Disk { id: marker.disk, volume, unwritable }, cluster: marker.cluster })
+    Ok(ProbeOutcome {
+        found: FolderState::Disk { id: marker.disk, volume, unwritable },
+        cluster: marker.cluster,
+    })
 }
 
 /// Whether a link or a bind mount gives both the same folder of chunks. A scan would take each file for a second one and remove it.

@@ -14,7 +14,7 @@ use kepler_types::time::Instant;
 use parking_lot::{Mutex, RwLock};
 
 use super::gate::{Gate, Turn};
-use crate::error::Stalled;
+use crate::error::StalledDiskError;
 use crate::layout::Layout;
 
 /// About how long it takes until the next check of the disks.
@@ -128,7 +128,7 @@ impl DiskSet {
     }
 
     /// The paths of a disk with a turn to use them, if it can be read. Blocks.
-    pub fn enter(&self, id: DiskId) -> Result<Option<(Layout, Turn)>, Stalled> {
+    pub fn enter(&self, id: DiskId) -> Result<Option<(Layout, Turn)>, StalledDiskError> {
         let (Some(disk), Some(layout)) = (self.get(id), self.readable(id)) else { return Ok(None) };
         Ok(Some((layout, disk.enter()?)))
     }
@@ -232,9 +232,9 @@ impl Disk {
 
     /// Waits for a turn to use the disk. A stalled one becomes suspect: its routine check reads only the kernel's cache, and
     /// would not notice. Blocks.
-    pub fn enter(&self) -> Result<Turn, Stalled> {
+    pub fn enter(&self) -> Result<Turn, StalledDiskError> {
         let Some(gate) = &self.gate else { return Ok(Turn::default()) };
-        gate.enter().ok_or(Stalled).inspect_err(|_| self.suspect())
+        gate.enter().ok_or(StalledDiskError).inspect_err(|_| self.suspect())
     }
 
     /// See [`Gate::has_failed`].

@@ -26,7 +26,7 @@ use kepler_types::wire::Load;
 use rusqlite::Connection;
 
 use self::ballast::ENOUGH_BYTES;
-use self::capacity::{Arriving, Capacity};
+use self::capacity::{Capacity, SpaceReservation};
 use self::measure::{space, spare_bytes};
 use crate::database::columns::unsigned_at;
 use crate::database::{Database, Room};
@@ -252,7 +252,7 @@ impl Space {
     }
 
     /// Takes room within `CAPACITY` for a chunk's file.
-    pub(crate) fn reserve_file(&self, bytes: u64) -> Result<Arriving, WriteError> {
+    pub(crate) fn reserve_file(&self, bytes: u64) -> Result<SpaceReservation, WriteError> {
         self.capacity.reserve(bytes)
     }
 

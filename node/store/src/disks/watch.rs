@@ -18,7 +18,7 @@ use kepler_types::node_id::NodeId;
 use parking_lot::Mutex;
 use tracing::{error, info, warn};
 
-use super::probe::{self, Depth, Owner, Probed};
+use super::probe::{self, Depth, Owner, ProbeOutcome};
 use super::set::{Disk, DiskSet};
 use crate::disks::file_system::FileSystem;
 use crate::disks::space::measure::volume;
@@ -36,20 +36,20 @@ pub(crate) struct DiskWatch {
     /// `REPAIR_DELAY_SECS`.
     repair_delay: Duration,
     /// Held during a check or a command.
-    tracked: Mutex<Tracked>,
+    tracked: Mutex<WatchState>,
     /// The result of the last check, which can be read while the next one waits for a disk.
     report: Mutex<Report>,
 }
 
 #[derive(Default)]
-struct Tracked {
+struct WatchState {
     inventory: Inventory,
     /// What `disks.json` holds.
     saved: Inventory,
     /// The listed folders, with what their last probe found.
     folders: Vec<(String, FolderState)>,
     /// Probes that have not returned, by folder.
-    hanging: BTreeMap<String, Receiver<Option<Probed>>>,
+    hanging: BTreeMap<String, Receiver<Option<ProbeOutcome>>>,
     /// Whether repair waited for a disk at the last check.
     was_waiting: bool,
 }
@@ -86,7 +86,7 @@ impl DiskWatch {
         let unknown = FolderState::Failed("it could not be examined yet".to_owned());
         let folders = listed.into_iter().map(|path| (path, unknown.clone())).collect();
         let tracked = &mut *self.tracked.lock();
-        *tracked = Tracked { inventory, saved, folders, ..Tracked::default() };
+        *tracked = WatchState { inventory, saved, folders, ..WatchState::default() };
         self.probe_all(tracked);
         let new = tracked.folders.iter().filter(|(path, found)| tracked.inventory.is_new(path, found));
         let new: Vec<String> = new.map(|(path, _)| path.clone()).collect();
@@ -180,7 +180,7 @@ impl DiskWatch {
     }
 
     /// Saves a change to the inventory, and only then lets it take effect.
-    fn change(&self, tracked: &mut Tracked, change: impl FnOnce(&mut Inventory)) -> Result<(), DiskError> {
+    fn change(&self, tracked: &mut WatchState, change: impl FnOnce(&mut Inventory)) -> Result<(), DiskError> {
         let before = tracked.inventory.clone();
         change(&mut tracked.inventory);
         self.save(tracked).inspect_err(|_| tracked.inventory = before)?;
@@ -188,7 +188,7 @@ impl DiskWatch {
         Ok(())
     }
 
-    fn save(&self, tracked: &mut Tracked) -> Result<(), DiskError> {
+    fn save(&self, tracked: &mut WatchState) -> Result<(), DiskError> {
         if tracked.inventory != tracked.saved {
             let path = self.data_dir.inventory();
             let text = serde_json::to_string_pretty(&tracked.inventory).expect("it is text and numbers");
@@ -199,7 +199,7 @@ impl DiskWatch {
         Ok(())
     }
 
-    fn initialize(&self, tracked: &Tracked, path: &str) -> Result<(), DiskError> {
+    fn initialize(&self, tracked: &WatchState, path: &str) -> Result<(), DiskError> {
         let layout = Layout { root: path.into() };
         let disk = probe::initialize(&layout, &self.owner(tracked));
         let disk = disk.map_err(DiskError::when("write", &layout.marker()))?;
@@ -207,7 +207,7 @@ impl DiskWatch {
         Ok(())
     }
 
-    fn owner(&self, tracked: &Tracked) -> Owner {
+    fn owner(&self, tracked: &WatchState) -> Owner {
         let depth = |id: &DiskId| match self.disks.get(*id).map(|disk| disk.state()) {
             // A test write would hang too, and a disk that can still be read would count as failed.
             _ if self.has_hung_operation(*id) => Depth::Routine,
@@ -231,7 +231,7 @@ impl DiskWatch {
     }
 
     /// Probes all folders at once. One whose probe says nothing keeps its last result.
-    fn probe_all(&self, tracked: &mut Tracked) {
+    fn probe_all(&self, tracked: &mut WatchState) {
         if tracked.folders.is_empty() {
             return;
         }
@@ -263,7 +263,7 @@ impl DiskWatch {
         }
     }
 
-    fn accept(&self, Probed { found, cluster }: Probed, owner: &Owner) -> FolderState {
+    fn accept(&self, ProbeOutcome { found, cluster }: ProbeOutcome, owner: &Owner) -> FolderState {
         let FolderState::Disk { id, volume, .. } = found else { return found };
         let seconds = FAILED_AFTER.as_secs();
         // A probe can succeed while other files hang. Without this, waits for the disk would never end.
@@ -292,7 +292,7 @@ impl DiskWatch {
     }
 
     /// Passes the last probes on to the data path and the report. Returns whether the condition of a disk has changed.
-    fn publish(&self, tracked: &mut Tracked) -> bool {
+    fn publish(&self, tracked: &mut WatchState) -> bool {
         let conditions = tracked.inventory.update(&tracked.folders);
         let (before, time) = (self.report(), self.disks.now());
         let (mut report, mut disks, mut has_changed) = (Report::default(), Vec::new(), false);

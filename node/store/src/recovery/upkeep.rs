@@ -55,7 +55,7 @@ struct Stock {
 
 /// The result of one step of [`Disks::work`].
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Worked {
+pub struct UpkeepOutcome {
     /// The next step can follow at once.
     pub has_more: bool,
     /// Chunks were found or lost, so the replicator should look again.
@@ -167,8 +167,8 @@ impl Disks {
     ///
     /// # Errors
     /// The database or the data directory failed; a later call tries again.
-    pub async fn work(&self) -> anyhow::Result<Worked> {
-        let mut worked = Worked::default();
+    pub async fn work(&self) -> anyhow::Result<UpkeepOutcome> {
+        let mut worked = UpkeepOutcome::default();
         for disk in self.blobs.disks().all() {
             // A scan that hangs would hold up the work on all disks.
             if !disk.has_hung_operation()
@@ -194,7 +194,7 @@ impl Disks {
                     state.adoption = has_adopted_folder.then(Adoption::default);
                 });
                 if worked.holdings_changed {
-                    return Ok(Worked { has_more: true, ..worked });
+                    return Ok(UpkeepOutcome { has_more: true, ..worked });
                 }
             }
             worked.holdings_changed |= self.adoption_step(&disk).await;
@@ -203,7 +203,7 @@ impl Disks {
             }
         }
         worked.holdings_changed |= self.survey_if_due().await?;
-        if worked == Worked::default() { self.pack_step().await } else { Ok(worked) }
+        if worked == UpkeepOutcome::default() { self.pack_step().await } else { Ok(worked) }
     }
 
     /// The state of each disk as of the last check, the data directory first.

@@ -198,7 +198,7 @@ async fn what_nothing_refers_to_is_collected_after_its_grace_and_nothing_else() 
     }).await.unwrap();
     assert_eq!(
         store.scrubber().quarantine(recovered.id(), Unreadable::Stays).await.unwrap(),
-        Looked::SetAside
+        RecheckOutcome::SetAside
     );
     store.chunks().put(recovered.clone(), &[]).await.unwrap();
     store.holdings().note(unreferenced(all.clone())).await.unwrap();

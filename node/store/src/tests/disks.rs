@@ -622,7 +622,10 @@ async fn rewriting_quarantine_and_deletion_act_on_the_disk_of_the_file() {
     let (mut machine, store) = Machine::filled().await;
     let [rotten, rescued] = [0, 1].map(|at| machine.on("a")[at].clone());
     fs::write(machine.file("a", &rotten), "rot").unwrap();
-    assert_eq!(store.scrubber().quarantine(rotten.id(), Unreadable::Stays).await.unwrap(), Looked::SetAside);
+    assert_eq!(
+        store.scrubber().quarantine(rotten.id(), Unreadable::Stays).await.unwrap(),
+        RecheckOutcome::SetAside
+    );
     assert_eq!(fs::read_dir(machine.path("a/quarantine")).unwrap().count(), 1);
     store.chunks().put(rotten, &[]).await.unwrap();
 
@@ -688,7 +691,7 @@ async fn a_disk_that_hangs_keeps_few_slots_and_loses_no_chunk() {
         machine.fill(&store, &["data", "b"]).await;
         assert_eq!(machine.on("a").len(), on_a.len());
         let looked = store.scrubber().quarantine(on_a[1].id(), Unreadable::SetAside).await.unwrap();
-        assert_eq!(looked, Looked::Untried, "a file that was not read is not given up");
+        assert_eq!(looked, RecheckOutcome::Untried, "a file that was not read is not given up");
         machine.disk(&store, "a").advance(FAILED_AFTER);
         store.disks().check().await.unwrap();
         let failed = status(&store).await.into_iter().filter(|disk| disk.state == DiskState::Failed);

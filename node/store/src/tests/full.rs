@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use kepler_testkit::samples::founder;
 
-use super::replica::Said;
+use super::replica::ReplicaOutputs;
 use super::*;
 
 pub(super) async fn eventually(what: &str, mut condition: impl AsyncFnMut() -> bool) {
@@ -22,7 +22,7 @@ async fn what_the_replica_did_in_a_transaction_that_did_not_fit_is_written_again
         let (store, _) = open(dir.path());
         let ballast = dir.path().join("data/ballast");
         assert!(ballast.exists());
-        let mut said = Said::by(&store, founder()).await;
+        let mut said = ReplicaOutputs::by(&store, founder()).await;
         let publish = said.begin(&store, &["a".into(), "b".into(), "c".into()]).await;
         let [a, b, c] = publish.try_into().unwrap();
         store.database().tell_replica(a).await.unwrap();
@@ -74,7 +74,7 @@ async fn jobs_that_did_not_fit_are_refused_and_can_be_done_again() {
 async fn closing_while_nothing_can_be_written_ends() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
-    let mut said = Said::by(&store, founder()).await;
+    let mut said = ReplicaOutputs::by(&store, founder()).await;
     let publish = said.begin(&store, &["a".into()]).await;
     store.plant_full(u64::MAX);
     store.database().tell_replica(publish.into_iter().next().unwrap()).await.unwrap();

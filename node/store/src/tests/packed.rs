@@ -3,12 +3,14 @@
 use std::os::unix::fs::FileExt as _;
 
 use super::*;
-use crate::chunks::blobs::{Stored, path_of, stored};
+use crate::chunks::blobs::{BlobLocation, path_of, stored};
 
 /// Overwrites the packed bytes of a chunk, or the first of them in a pack, as a disk that lies would.
 pub(super) async fn rot(store: &Store, chunk: &Chunk, bytes: &'static [u8]) {
     let id = chunk.id();
-    if let Some(Stored::Pack(place, _)) = store.database().query(move |db| stored(db, &id)).await.unwrap() {
+    if let Some(BlobLocation::Pack(place, _)) =
+        store.database().query(move |db| stored(db, &id)).await.unwrap()
+    {
         let pack = store.root().join(path_of(&id, Some(place)));
         let file = std::fs::OpenOptions::new().write(true).open(pack).unwrap();
         return file.write_all_at(bytes, place.unsigned_abs() % (1 << 30)).unwrap();
@@ -57,13 +59,16 @@ async fn a_packed_chunk_that_rots_is_noticed_set_aside_and_healed() {
         assert!(matches!(store.chunks().adopt(kept.id(), &[dot(3)]).await, Err(ReadError::Corrupt(_))));
         assert_eq!(
             store.scrubber().quarantine(kept.id(), Unreadable::Stays).await.unwrap(),
-            Looked::SetAside
+            RecheckOutcome::SetAside
         );
         assert!(matches!(store.chunks().read(kept.id()).await, Err(ReadError::Missing(_))));
         assert_eq!(store.space().usage().await.unwrap().chunks, 0);
         assert_eq!(count(&store, "SELECT count(*) FROM packed_chunks").await, 0);
         store.chunks().put(kept.clone(), &[]).await.unwrap();
-        assert_eq!(store.scrubber().quarantine(kept.id(), Unreadable::Stays).await.unwrap(), Looked::Intact);
+        assert_eq!(
+            store.scrubber().quarantine(kept.id(), Unreadable::Stays).await.unwrap(),
+            RecheckOutcome::Intact
+        );
     }
     // Bytes in hand heal what is rotten.
     rot(&store, &kept, b"keplEr").await;

@@ -71,7 +71,10 @@ async fn one_that_rots_is_noticed_set_aside_and_healed() {
     put_all(&store, &[kept.clone(), beside.clone()]).await;
     rot(&store, &kept, b"keplEr").await;
     assert!(matches!(store.chunks().read(kept.id()).await, Err(ReadError::Corrupt(_))));
-    assert_eq!(store.scrubber().quarantine(kept.id(), Unreadable::Stays).await.unwrap(), Looked::SetAside);
+    assert_eq!(
+        store.scrubber().quarantine(kept.id(), Unreadable::Stays).await.unwrap(),
+        RecheckOutcome::SetAside
+    );
     let evidence = std::fs::read_dir(dir.path().join("data/quarantine")).unwrap().next().unwrap().unwrap();
     assert!(std::fs::read(evidence.path()).unwrap().starts_with(b"keplErkepler"));
     // Bytes in hand heal what is rotten, too.
@@ -82,7 +85,10 @@ async fn one_that_rots_is_noticed_set_aside_and_healed() {
         put_all(&store, std::slice::from_ref(&kept)).await;
         assert_eq!(store.chunks().read(kept.id()).await.unwrap(), kept);
     }
-    assert_eq!(store.scrubber().quarantine(kept.id(), Unreadable::Stays).await.unwrap(), Looked::Intact);
+    assert_eq!(
+        store.scrubber().quarantine(kept.id(), Unreadable::Stays).await.unwrap(),
+        RecheckOutcome::Intact
+    );
     // A pack that ends too early has lost what was behind.
     let length = std::fs::metadata(pack(dir.path())).unwrap().len();
     let file = std::fs::OpenOptions::new().write(true).open(pack(dir.path())).unwrap();

@@ -28,7 +28,10 @@ async fn a_part_is_given_as_long_as_its_bytes_are_those_that_were_hashed() {
     bytes[7] ^= 1;
     std::fs::write(&path, &bytes).unwrap();
     assert_eq!(store.chunks().read_part(whole.id(), size, 0..9).await, None);
-    assert_eq!(store.scrubber().quarantine(whole.id(), Unreadable::Stays).await.unwrap(), Looked::SetAside);
+    assert_eq!(
+        store.scrubber().quarantine(whole.id(), Unreadable::Stays).await.unwrap(),
+        RecheckOutcome::SetAside
+    );
     assert_eq!(store.chunks().read_part(whole.id(), size, 0..9).await, None);
 
     // One from before: the scrub sums its blocks.

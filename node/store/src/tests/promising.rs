@@ -7,7 +7,7 @@ use std::time::SystemTime;
 use kepler_api::DiskId;
 
 use super::*;
-use crate::chunks::blobs::Stored;
+use crate::chunks::blobs::BlobLocation;
 
 /// How often a whole chunk file was read and verified.
 fn hashes(store: &Store) -> u64 {
@@ -59,7 +59,7 @@ async fn a_failed_read_ends_the_reuse_of_a_hash() {
     let dir = tempfile::tempdir().unwrap();
     let (store, chunk, _) = promised(dir.path()).await;
     // A short read fails as rot does, and leaves the file's metadata alone.
-    let short = Stored::File(DiskId::DATA_DIR, 1);
+    let short = BlobLocation::File(DiskId::DATA_DIR, 1);
     assert!(matches!(store.chunks().blobs().read(chunk.id(), &short), Err(ReadError::Corrupt(_))));
     assert!(store.release().promise(chunk.id(), Vec::new(), PROMISE).await.unwrap());
     assert_eq!(hashes(&store), 3);

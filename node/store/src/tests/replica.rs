@@ -16,9 +16,9 @@ use tokio::sync::mpsc::UnboundedReceiver;
 use super::*;
 
 /// What the replica says, each with the names that a reader of the database saw at that moment.
-pub(super) struct Said(UnboundedReceiver<(Output, i64)>);
+pub(super) struct ReplicaOutputs(UnboundedReceiver<(Output, i64)>);
 
-impl Said {
+impl ReplicaOutputs {
     /// Opens a replica.
     pub(super) async fn by(store: &Store, config: Config) -> Self {
         let (sender, receiver) = tokio::sync::mpsc::unbounded_channel();
@@ -80,7 +80,7 @@ impl Said {
 async fn what_the_replica_says_leaves_only_after_the_commit_and_in_order() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
-    let mut said = Said::by(&store, founder()).await;
+    let mut said = ReplicaOutputs::by(&store, founder()).await;
     let names: Vec<String> = (1..=300).map(|number| format!("n{number:03}")).collect();
     for publish in said.begin(&store, &names).await {
         store.database().tell_replica(publish).await.unwrap();
@@ -145,8 +145,8 @@ async fn the_next_names_are_asked_for_before_the_last_ones_are_merged() {
         catalog: kepler_catalog::Config::new(node),
         ..founder()
     };
-    let mut peer_said = Said::by(&peer, of_peer).await;
-    let mut asker_said = Said::by(&asker, founder()).await;
+    let mut peer_said = ReplicaOutputs::by(&peer, of_peer).await;
+    let mut asker_said = ReplicaOutputs::by(&asker, founder()).await;
     let announced = |output| match output {
         Output::Announce(announcement) => Some(announcement),
         _ => None,
@@ -185,7 +185,7 @@ async fn what_is_due_is_done_though_nothing_comes() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
     let joins = council::Config { founding: Bootstrap::Join, ..founder().council };
-    let mut said = Said::by(&store, Config { council: joins, ..founder() }).await;
+    let mut said = ReplicaOutputs::by(&store, Config { council: joins, ..founder() }).await;
     store.database().tell_replica(a_second_node()).await.unwrap();
     let asked = |output| match output {
         Output::Request { to, id, .. } => Some((to, id)),
@@ -202,7 +202,7 @@ async fn what_is_due_is_done_though_nothing_comes() {
 async fn each_commit_of_the_catalog_raises_the_mark_that_others_are_told() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
-    let mut said = Said::by(&store, founder()).await;
+    let mut said = ReplicaOutputs::by(&store, founder()).await;
     let mut last = 0;
     for publish in said.begin(&store, &["a".into(), "b".into()]).await {
         store.database().tell_replica(publish).await.unwrap();
@@ -224,7 +224,7 @@ async fn a_replica_that_cannot_write_ends_all_writes_aloud() {
     let (store, _) = open(dir.path());
     let kept = chunk("kepler");
     store.chunks().put(kept.clone(), &[]).await.unwrap();
-    let mut said = Said::by(&store, founder()).await;
+    let mut said = ReplicaOutputs::by(&store, founder()).await;
     let mut publish = said.begin(&store, &["a".into(), "b".into(), "c".into()]).await;
     let after = publish.pop().unwrap();
     store.database().tell_replica(publish.remove(0)).await.unwrap();
@@ -254,7 +254,7 @@ async fn a_replica_that_cannot_write_ends_all_writes_aloud() {
 async fn each_request_of_a_batch_takes_a_place_in_the_queue() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
-    let _said = Said::by(&store, founder()).await;
+    let _said = ReplicaOutputs::by(&store, founder()).await;
     let offer = || {
         let push =
             catalog_message::Request::Push(catalog_message::Push { roster: None, versions: Vec::new() });

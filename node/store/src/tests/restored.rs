@@ -11,7 +11,7 @@ use kepler_chunks::replicator::rules::GcGrace;
 
 use super::deleting::CALM;
 use super::*;
-use crate::chunks::restored::{MAX_GAPS, Noted, examine, gaps};
+use crate::chunks::restored::{LockFileNote, MAX_GAPS, examine, gaps};
 use crate::database::columns::set_meta;
 
 #[tokio::test]
@@ -150,7 +150,7 @@ async fn periods_out_of_use_are_merged_instead_of_forgotten() {
     let start_often = move |db: &Connection| {
         for hours in (1..=MAX_GAPS as i64 + 4).rev() {
             set_meta(db, "in_use_at", now - hours * 3_600_000)?;
-            examine(db, Noted { epoch: 0, mark: None }, Duration::ZERO)?;
+            examine(db, LockFileNote { epoch: 0, mark: None }, Duration::ZERO)?;
         }
         gaps(db)
     };

@@ -139,7 +139,7 @@ impl Both {
                 std::fs::write(file_of(self.dir.path(), &chunk), "rot").unwrap();
                 assert_eq!(
                     self.store.scrubber().quarantine(id, Unreadable::Stays).await.unwrap(),
-                    Looked::SetAside
+                    RecheckOutcome::SetAside
                 );
                 self.rows.set_aside(&id);
             }

@@ -98,7 +98,7 @@ impl Node {
 
     async fn settle(&self) {
         self.store.disks().check().await.unwrap();
-        while self.store.disks().work().await.unwrap() != Worked::default() {}
+        while self.store.disks().work().await.unwrap() != UpkeepOutcome::default() {}
     }
 
     async fn command(&self, action: DiskAction) {

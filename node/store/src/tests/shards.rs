@@ -102,7 +102,7 @@ async fn a_shard_file_outlives_the_database_and_gets_the_references_of_its_chunk
     assert_eq!(found, [[Piece { kept: true, ..piece(&filed, &[]) }]]);
     store.references().refer(vec![(whole.id(), dot(1))]).await.unwrap();
     assert!(store.references().trust(store.references().doubts()).await.unwrap());
-    let kept = Kept { size: filed.bytes().len() as u64, dots: vec![dot(1)], recovered: false };
+    let kept = ChunkReferences { size: filed.bytes().len() as u64, dots: vec![dot(1)], recovered: false };
     assert_eq!(store.references().of_pieces(whole.id()).await.unwrap(), [(filed.id(), kept)]);
 }
 

@@ -30,11 +30,20 @@ async fn what_the_disk_fails_to_give_stays_until_it_is_given_up_and_is_then_fetc
     );
     let step = store.scrubber().scrub(true, 16).await.unwrap();
     assert_eq!((step.checked, step.bad, step.unreadable), (2, vec![], vec![bad.id()]));
-    assert_eq!(store.scrubber().quarantine(bad.id(), Unreadable::Stays).await.unwrap(), Looked::Unreadable);
+    assert_eq!(
+        store.scrubber().quarantine(bad.id(), Unreadable::Stays).await.unwrap(),
+        RecheckOutcome::Unreadable
+    );
     assert!(store.chunks().held(vec![bad.id()]).await.unwrap()[0].is_some(), "it stays");
 
-    assert_eq!(store.scrubber().quarantine(good.id(), Unreadable::SetAside).await.unwrap(), Looked::Intact);
-    assert_eq!(store.scrubber().quarantine(bad.id(), Unreadable::SetAside).await.unwrap(), Looked::SetAside);
+    assert_eq!(
+        store.scrubber().quarantine(good.id(), Unreadable::SetAside).await.unwrap(),
+        RecheckOutcome::Intact
+    );
+    assert_eq!(
+        store.scrubber().quarantine(bad.id(), Unreadable::SetAside).await.unwrap(),
+        RecheckOutcome::SetAside
+    );
     assert!(store.chunks().held(vec![bad.id()]).await.unwrap()[0].is_none());
     let lost = store.holdings().page(PassScope::all(), None).await.unwrap().holdings;
     let lost = lost.iter().find(|holding| holding.chunk == bad.id()).unwrap();
@@ -55,7 +64,10 @@ async fn a_chunk_set_aside_is_lost_until_it_is_back_and_one_that_never_was_here_
     }
     store.chunks().put(free.clone(), &[]).await.unwrap();
     std::fs::write(file_of(dir.path(), &rotten), "other").unwrap();
-    assert_eq!(store.scrubber().quarantine(rotten.id(), Unreadable::Stays).await.unwrap(), Looked::SetAside);
+    assert_eq!(
+        store.scrubber().quarantine(rotten.id(), Unreadable::Stays).await.unwrap(),
+        RecheckOutcome::SetAside
+    );
     for chunk in [&gone, &free] {
         std::fs::remove_file(file_of(dir.path(), chunk)).unwrap();
     }
@@ -73,7 +85,10 @@ async fn a_chunk_set_aside_is_lost_until_it_is_back_and_one_that_never_was_here_
     store.chunks().put(never.clone(), &[]).await.unwrap();
     store.references().mark_recovered(never.id()).await.unwrap();
     std::fs::write(file_of(dir.path(), &never), "other").unwrap();
-    assert_eq!(store.scrubber().quarantine(never.id(), Unreadable::Stays).await.unwrap(), Looked::SetAside);
+    assert_eq!(
+        store.scrubber().quarantine(never.id(), Unreadable::Stays).await.unwrap(),
+        RecheckOutcome::SetAside
+    );
     assert!(store.references().is_lost(never.id()).await.unwrap());
 }
 

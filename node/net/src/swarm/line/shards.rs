@@ -10,7 +10,7 @@ use kepler_types::version::Dot;
 use minicbor::{Decode, Encode};
 
 use super::Question;
-use crate::swarm::codec::{Held, Reply};
+use crate::swarm::codec::{HeldRequest, Reply};
 use crate::swarm::limits::Server;
 use crate::swarm::{PeerError, Refusal};
 
@@ -39,7 +39,7 @@ struct Refer {
 
 /// Asks for the pieces of at most [`MAX_IDS`] chunks.
 pub(in crate::swarm) fn pieces(ids: &[ChunkId]) -> Question {
-    question(PIECES, &Held { ids: ids.to_vec() })
+    question(PIECES, &HeldRequest { ids: ids.to_vec() })
 }
 
 /// Adds a reference to the shards of at most [`MAX_IDS`] chunks.
@@ -67,7 +67,7 @@ pub(in crate::swarm) fn read_answer(
 }
 
 pub(super) async fn answer_pieces(body: &[u8], server: &Server) -> Result<Bytes, Refusal> {
-    let Held { ids } = minicbor::decode(body).map_err(|_| Refusal::Malformed)?;
+    let HeldRequest { ids } = minicbor::decode(body).map_err(|_| Refusal::Malformed)?;
     let all = server.ask(server.chunks.pieces(checked(ids)?)).await?;
     Ok(all.into_iter().flat_map(mask).collect())
 }

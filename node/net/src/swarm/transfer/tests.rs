@@ -21,18 +21,18 @@ use crate::swarm::codec::{Pull, encode};
 
 /// Counts chunks that were begun, and keeps none.
 #[derive(Default)]
-pub(in crate::swarm) struct Counting {
+pub(in crate::swarm) struct CountingStore {
     pub begun: AtomicUsize,
     pub finished: AtomicUsize,
     /// The checksums that senders offered.
     pub checksums: parking_lot::Mutex<Vec<u64>>,
 }
 
-struct Sink(Arc<Counting>, ChunkId, Vec<u8>);
+struct Sink(Arc<CountingStore>, ChunkId, Vec<u8>);
 
 #[async_trait]
-impl ChunkStore for Arc<Counting> {
-    async fn receive(&self, id: ChunkId, _: u64) -> Result<Box<dyn Incoming>, Refusal> {
+impl ChunkStore for Arc<CountingStore> {
+    async fn receive(&self, id: ChunkId, _: u64) -> Result<Box<dyn ChunkSink>, Refusal> {
         self.begun.fetch_add(1, Ordering::SeqCst);
         Ok(Box::new(Sink(self.clone(), id, Vec::new())))
     }
@@ -51,7 +51,7 @@ impl ChunkStore for Arc<Counting> {
 }
 
 #[async_trait]
-impl Incoming for Sink {
+impl ChunkSink for Sink {
     fn expect_checksum(&mut self, checksum: u64) {
         self.0.checksums.lock().push(checksum);
     }
@@ -81,8 +81,8 @@ fn limits() -> Limits {
 }
 
 /// A node with short deadlines and a store that keeps nothing.
-pub(in crate::swarm) fn server() -> (Server, Arc<Counting>) {
-    let store = Arc::new(Counting::default());
+pub(in crate::swarm) fn server() -> (Server, Arc<CountingStore>) {
+    let store = Arc::new(CountingStore::default());
     let (inbound, _) = mpsc::channel(1);
     let chunks = Arc::new(store.clone());
     (Server::new(limits(), chunks, inbound, Arc::default(), CancellationToken::new()), store)
@@ -168,7 +168,7 @@ async fn one_chunk_of_a_pack_that_is_not_what_was_announced_costs_the_others_not
 #[tokio::test]
 async fn what_is_too_large_or_not_understood_is_refused_before_anything_is_begun() {
     let (server, store) = server();
-    let many = Request::Held(Held { ids: vec![ChunkId::of(Codec::Raw, b""); MAX_IDS + 1] });
+    let many = Request::Held(HeldRequest { ids: vec![ChunkId::of(Codec::Raw, b""); MAX_IDS + 1] });
     let unknown = minicbor::to_vec((9, ())).expect("a vector takes everything");
     let id = ChunkId::of(Codec::Raw, b"kepler");
     let part = |size, skip, take| {
@@ -249,8 +249,8 @@ async fn progress_is_reported_only_to_a_sender_that_asks_for_it() {
 #[tokio::test]
 async fn a_giver_cannot_make_us_take_more_less_or_other_than_we_asked() {
     let id = ChunkId::of(Codec::Raw, b"kepler");
-    type Expected = fn(&PeerError) -> bool;
-    let answers: [(Vec<u8>, Expected); 5] = [
+    type ErrorCheck = fn(&PeerError) -> bool;
+    let answers: [(Vec<u8>, ErrorCheck); 5] = [
         (encode(&Reply::Found(u64::MAX)), |e| *e == PeerError::Corrupt),
         ([&encode(&Reply::Found(6))[..], b"keples"].concat(), |e| *e == PeerError::Corrupt),
         ([&encode(&Reply::Found(6))[..], b"kep"].concat(), |e| matches!(e, PeerError::Unreachable(_))),

@@ -9,7 +9,7 @@ use serde_json::Value;
 use tokio::io::{AsyncBufReadExt as _, AsyncReadExt as _, AsyncWriteExt as _, BufReader};
 use tokio::net::{TcpListener, TcpStream};
 
-use crate::webhook::{Message, Occasion, Undelivered, post};
+use crate::webhook::{DeliveryFailure, Message, Occasion, post};
 
 #[derive(Clone, Debug)]
 pub struct Request {
@@ -105,7 +105,7 @@ impl Mock {
         path: &str,
         text: &str,
         occasion: Occasion,
-    ) -> Result<Vec<Request>, Undelivered> {
+    ) -> Result<Vec<Request>, DeliveryFailure> {
         self.requests.lock().clear();
         post(&format!("{}{path}", self.origin), Message { text, occasion }).await?;
         let requests = self.requests.lock();
@@ -120,7 +120,7 @@ impl Mock {
     }
 
     /// Posts a message that must fail.
-    pub async fn refused(&self, path: &str) -> Undelivered {
+    pub async fn refused(&self, path: &str) -> DeliveryFailure {
         self.post(path, "KeplerFS is degraded.", Occasion::Test).await.unwrap_err()
     }
 

@@ -23,7 +23,7 @@ use super::losses::LossWatch;
 use super::needs::{Need, Needs};
 use crate::ReadError;
 use crate::backups::repair::{Repairer, build_manifest};
-use crate::backups::sharers::Returned;
+use crate::backups::sharers::RestoredChunks;
 use crate::backups::{Backups, failed};
 
 /// How often a search that downloads checks that it should go on.
@@ -41,7 +41,7 @@ pub(super) struct Search<'a> {
     checked_at: Instant,
     /// What the members list as lost. A holder may still list such a chunk, if its disk cannot read it.
     reported: BTreeSet<ChunkId>,
-    returned: Returned,
+    returned: RestoredChunks,
     /// Bounds the versions that wait for their manifests, in chunk ids.
     most_remembered: usize,
     /// The record as it was before this search, once the search has changed it.
@@ -67,7 +67,7 @@ impl<'a> Search<'a> {
             watch,
             checked_at: Instant::now(),
             reported,
-            returned: Returned::for_all_versions(),
+            returned: RestoredChunks::for_all_versions(),
             most_remembered,
             earlier: None,
             lacking: 0,

@@ -21,7 +21,7 @@ use tokio::sync::mpsc;
 
 use super::report::Report;
 use crate::backups::repair::{Outcome, Repairer};
-use crate::backups::sharers::Returned;
+use crate::backups::sharers::RestoredChunks;
 use crate::backups::{Backups, failed};
 use crate::storage::writer::{self, Role};
 use crate::{Body, BodyError, Description, Piece, Receipt, WriteError, WriteRequest};
@@ -54,7 +54,7 @@ pub struct Files<'a, 'r> {
     backups: &'a Backups,
     reading: &'a mut SnapshotReader<'r>,
     rules: Rules,
-    returned: &'a mut Returned,
+    returned: &'a mut RestoredChunks,
     report: &'a mut Report,
     /// The files whose blobs are in the read-ahead's queue, in its order.
     steps: VecDeque<Step>,
@@ -62,7 +62,7 @@ pub struct Files<'a, 'r> {
 }
 
 /// What the store has under a file's name.
-enum Found {
+enum ExistingFile {
     Nothing,
     Intact,
     /// The same content, whose only chunk is unreadable.
@@ -87,7 +87,7 @@ impl<'a, 'r> Files<'a, 'r> {
         backups: &'a Backups,
         reading: &'a mut SnapshotReader<'r>,
         rules: Rules,
-        returned: &'a mut Returned,
+        returned: &'a mut RestoredChunks,
         report: &'a mut Report,
     ) -> Self {
         Self { backups, reading, rules, returned, report, steps: VecDeque::new(), writes: VecDeque::new() }
@@ -138,16 +138,16 @@ impl<'a, 'r> Files<'a, 'r> {
     async fn compare_page(&mut self, page: Vec<File>) -> Result<()> {
         let repairer = self.repairer();
         let checks = stream::iter(&page).map(|file| check(repairer, file)).buffered(CHECKS_AT_ONCE);
-        let found: Vec<Found> = self.reading.fetch_during(checks.try_collect()).await?;
+        let found: Vec<ExistingFile> = self.reading.fetch_during(checks.try_collect()).await?;
         for (file, found) in page.into_iter().zip(found) {
             match found {
-                Found::Nothing => self.queue(Step::Write(file, Precondition::Absent)).await,
-                Found::Intact => {
+                ExistingFile::Nothing => self.queue(Step::Write(file, Precondition::Absent)).await,
+                ExistingFile::Intact => {
                     self.report.advance(file.size);
                     self.report.unchanged(&file.name);
                 }
-                Found::Lost(version) => self.queue(Step::Repair(file, version)).await,
-                Found::Unchecked(version) => self.compare(file, &version, None).await?,
+                ExistingFile::Lost(version) => self.queue(Step::Repair(file, version)).await,
+                ExistingFile::Unchecked(version) => self.compare(file, &version, None).await?,
             }
         }
         Ok(())
@@ -299,17 +299,19 @@ impl Rules {
 }
 
 /// The part of a comparison that needs nothing from the repository, and so runs for many files at once.
-async fn check(repairer: Repairer<'_>, file: &File) -> Result<Found> {
+async fn check(repairer: Repairer<'_>, file: &File) -> Result<ExistingFile> {
     let Some(stored) = repairer.backups.names.local_head(&file.name).await.map_err(failed)? else {
-        return Ok(Found::Nothing);
+        return Ok(ExistingFile::Nothing);
     };
     let root = stored.content.as_ref().map(|content| content.root);
-    let (Some(root), [blob]) = (root, &file.content[..]) else { return Ok(Found::Unchecked(stored.into())) };
+    let (Some(root), [blob]) = (root, &file.content[..]) else {
+        return Ok(ExistingFile::Unchecked(stored.into()));
+    };
     if root != ChunkId::from_digest(Codec::Raw, blob.0) || file.size > CHECKED_BYTES {
-        return Ok(Found::Unchecked(stored.into()));
+        return Ok(ExistingFile::Unchecked(stored.into()));
     }
     let is_readable = Box::pin(repairer.keep_if_readable(&stored, root, file.size)).await?;
-    Ok(if is_readable { Found::Intact } else { Found::Lost(stored.into()) })
+    Ok(if is_readable { ExistingFile::Intact } else { ExistingFile::Lost(stored.into()) })
 }
 
 fn action_of(precondition: Precondition) -> Action {

@@ -18,7 +18,7 @@ const REMEMBERED: usize = 4096;
 #[derive(Debug)]
 pub struct Matcher {
     words: Vec<String>,
-    folding: Folding,
+    folding: TextNormalizer,
     /// The folder of the previous path.
     folder: String,
     /// For that folder and each above it, outermost first: where its path ends, and the words in that path.
@@ -29,7 +29,7 @@ pub struct Matcher {
 impl Matcher {
     /// A search for the words of `text`; `None` unless there are 1 to [`MAX_WORDS`].
     pub fn new(text: &str) -> Option<Self> {
-        let (mut folding, mut folded) = (Folding::new(), String::new());
+        let (mut folding, mut folded) = (TextNormalizer::new(), String::new());
         folding.fold(text, &mut folded);
         let words = folded.split(|c: char| c.is_whitespace() || c == '/').filter(|word| !word.is_empty());
         let words: Vec<String> = words.map(str::to_owned).collect();
@@ -69,12 +69,12 @@ impl Matcher {
 
 /// Folds text: compatibility decomposition, without combining marks, in lower case.
 #[derive(Debug)]
-struct Folding {
+struct TextNormalizer {
     /// A direct-mapped cache. Unicode's tables are too slow for each character of a million names.
     known: Vec<(char, String)>,
 }
 
-impl Folding {
+impl TextNormalizer {
     fn new() -> Self {
         Self { known: vec![('\0', String::new()); REMEMBERED] }
     }

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use kepler_media::{NoThumbnail, Rendered, ThumbnailSize};
+use kepler_media::{NoThumbnail, RenderResult, ThumbnailSize};
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Content;
 
@@ -27,7 +27,7 @@ pub fn key(content: &Content, size: ThumbnailSize) -> String {
 }
 
 /// The value for a result, unless it is not to be cached.
-pub fn encode(rendered: &Rendered, now: UnixMillis) -> Option<Vec<u8>> {
+pub fn encode(rendered: &RenderResult, now: UnixMillis) -> Option<Vec<u8>> {
     match rendered {
         Ok(jpeg) => Some(jpeg.clone()),
         Err(refusal) => {
@@ -38,7 +38,7 @@ pub fn encode(rendered: &Rendered, now: UnixMillis) -> Option<Vec<u8>> {
 }
 
 /// The result in a value, unless it has expired.
-pub fn decode(value: Vec<u8>, now: UnixMillis) -> Option<Rendered> {
+pub fn decode(value: Vec<u8>, now: UnixMillis) -> Option<RenderResult> {
     let Ok([code, time @ ..]) = <[u8; 9]>::try_from(&value[..]) else { return Some(Ok(value)) };
     let age = Duration::from_millis(now.0.abs_diff(u64::from_le_bytes(time)));
     match REFUSALS.get(usize::from(code))? {

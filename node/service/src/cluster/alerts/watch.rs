@@ -28,10 +28,10 @@ const LOOK_EVERY: Duration = Duration::from_secs(5);
 /// The alerts that this node watches for, by id.
 struct Watch {
     alerts: Arc<Alerts>,
-    watched: BTreeMap<String, Watched>,
+    watched: BTreeMap<String, WatchedAlert>,
 }
 
-struct Watched {
+struct WatchedAlert {
     info: AlertInfo,
     url: String,
     watcher: Watcher,
@@ -99,7 +99,7 @@ impl Watch {
                 let status = alerts.records.get_local::<AnnouncedStatus>(id).await?;
                 let watched = match watched.entry(id.clone()) {
                     Entry::Occupied(entry) => entry.into_mut(),
-                    Entry::Vacant(entry) => entry.insert(Watched::new(alerts, &alert).await?),
+                    Entry::Vacant(entry) => entry.insert(WatchedAlert::new(alerts, &alert).await?),
                 };
                 watched.has_status = status.is_some();
                 watched.watcher.handle_records(notices, status.is_some_and(|status| status.value.is_open()));
@@ -141,7 +141,7 @@ impl Watch {
     }
 }
 
-impl Watched {
+impl WatchedAlert {
     async fn new(alerts: &Alerts, alert: &Alert) -> Result<Self> {
         let seed = u64::from_le_bytes(random::bytes()?);
         Ok(Self {

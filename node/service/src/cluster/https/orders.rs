@@ -10,7 +10,9 @@ use futures::FutureExt as _;
 use kepler_base::clock::wall_clock;
 use kepler_base::config::{Certificate, Host};
 use kepler_base::tasks::{self, Spec, Worker};
-use kepler_offsite::acme::{Authority, KeyedOrder, NoRenewalInfo, Obtained, Previous, RenewalInfo, Step};
+use kepler_offsite::acme::{
+    Authority, KeyedOrder, NewCertificate, NoRenewalInfo, Previous, RenewalInfo, Step,
+};
 use kepler_records::https::{
     Candidate, FinalizedOrder, IssuedCertificate, ORDER_WITHIN, PollSchedule, Renewal, Site,
 };
@@ -146,7 +148,7 @@ impl Orders {
         authority: &Authority,
     ) -> Result<IssuedCertificate> {
         let previous = self.previous(renewal, current).await?;
-        let Obtained { pem, from, until, order_url } =
+        let NewCertificate { pem, from, until, order_url } =
             authority.order(&renewal.site, previous, |step| self.store(id, step).boxed()).await?;
         let Site { name, directory, .. } = renewal.site.clone();
         let is_usable =

@@ -26,7 +26,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
 
 use super::copies::{Copies, problem};
-use crate::storage::inspection::{Storing, find};
+use crate::storage::inspection::{StorageLayout, find};
 use crate::storage::{Dag, Members, Names, Reader};
 use crate::{ReadError, VerifyStream};
 
@@ -60,8 +60,8 @@ impl Verifier {
             let mut run = Run::new(&self, all, lines);
             let stop = self.handles.tasks.stop().clone();
             let problem = match stop.run_until_cancelled(run.run()).await {
-                Some(Ok(()) | Err(Ended::ClientLeft)) => return,
-                Some(Err(Ended::Failed(error))) => format!("{error:#}"),
+                Some(Ok(()) | Err(AbortReason::ClientLeft)) => return,
+                Some(Err(AbortReason::Failed(error))) => format!("{error:#}"),
                 None => "the node is shutting down".to_owned(),
             };
             warn!(problem, "a verification did not finish");
@@ -78,13 +78,13 @@ impl Verifier {
 }
 
 /// Why a run ends without a total.
-enum Ended {
+enum AbortReason {
     ClientLeft,
     /// This node's store failed.
     Failed(anyhow::Error),
 }
 
-impl Ended {
+impl AbortReason {
     /// The result of an error in `action`.
     fn when<E: Into<anyhow::Error>>(action: &'static str) -> impl FnOnce(E) -> Self {
         move |error| Self::Failed(Into::<anyhow::Error>::into(error).context(action))
@@ -102,12 +102,12 @@ struct Suspect {
 }
 
 /// Chunks that were already dealt with.
-struct Remembered {
+struct VisitedChunks {
     ids: BTreeSet<ChunkId>,
     most: usize,
 }
 
-impl Remembered {
+impl VisitedChunks {
     const fn new(most: usize) -> Self {
         Self { ids: BTreeSet::new(), most }
     }
@@ -127,8 +127,8 @@ struct Run<'a> {
     total: VerifyTotal,
     suspects: Vec<Suspect>,
     /// The chunks that have been suspects, so that one that files share counts once.
-    suspected: Remembered,
-    missing: Remembered,
+    suspected: VisitedChunks,
+    missing: VisitedChunks,
     /// Whose copies of these are bad, and how; at most [`Verifier::most_remembered`] chunks.
     bad: BTreeMap<ChunkId, Bad>,
     /// Chunks that have a fault if a file needs them; at most [`Verifier::most_remembered`].
@@ -145,15 +145,15 @@ impl<'a> Run<'a> {
             ring: parts.chunks.view().ring().clone(),
             total: VerifyTotal::default(),
             suspects: Vec::new(),
-            suspected: Remembered::new(parts.most_remembered),
-            missing: Remembered::new(parts.most_remembered),
+            suspected: VisitedChunks::new(parts.most_remembered),
+            missing: VisitedChunks::new(parts.most_remembered),
             bad: BTreeMap::new(),
             in_doubt: BTreeSet::new(),
             told: Instant::now(),
         }
     }
 
-    async fn run(&mut self) -> Result<(), Ended> {
+    async fn run(&mut self) -> Result<(), AbortReason> {
         let Verifier { handles, members, .. } = self.parts;
         let asked = if self.all { members.reachable() } else { [handles.me].into() };
         let mut nodes: BTreeMap<NodeId, Copies> =
@@ -183,16 +183,16 @@ impl<'a> Run<'a> {
         self.tell(total).await
     }
 
-    async fn tell(&self, line: VerifyLine) -> Result<(), Ended> {
-        self.lines.send(line).await.map_err(|_| Ended::ClientLeft)
+    async fn tell(&self, line: VerifyLine) -> Result<(), AbortReason> {
+        self.lines.send(line).await.map_err(|_| AbortReason::ClientLeft)
     }
 
-    async fn silent(&mut self, node: NodeId, problem: &str) -> Result<(), Ended> {
+    async fn silent(&mut self, node: NodeId, problem: &str) -> Result<(), AbortReason> {
         self.total.silent += 1;
         self.tell(VerifyLine::Silent { node, problem: problem.to_owned() }).await
     }
 
-    async fn progress(&mut self) -> Result<(), Ended> {
+    async fn progress(&mut self) -> Result<(), AbortReason> {
         if self.told.elapsed() < PROGRESS_EVERY {
             return Ok(());
         }
@@ -209,12 +209,12 @@ impl<'a> Run<'a> {
     }
 
     /// The redundancy may change during the run.
-    fn storing(&self) -> Storing {
-        Storing::of(&self.parts.handles.roster_status.borrow())
+    fn storing(&self) -> StorageLayout {
+        StorageLayout::of(&self.parts.handles.roster_status.borrow())
     }
 
     /// Waits for a node's next copy or its end. The other nodes go on hashing meanwhile.
-    async fn await_next(&mut self, copies: &mut Copies) -> Result<(), Ended> {
+    async fn await_next(&mut self, copies: &mut Copies) -> Result<(), AbortReason> {
         while tokio::time::timeout(PROGRESS_EVERY, copies.next()).await.is_err() {
             self.progress().await?;
         }
@@ -222,7 +222,7 @@ impl<'a> Run<'a> {
     }
 
     /// Merges the streams of all nodes, and judges the copies and shards of each chunk.
-    async fn merge(&mut self, nodes: &mut BTreeMap<NodeId, Copies>) -> Result<(), Ended> {
+    async fn merge(&mut self, nodes: &mut BTreeMap<NodeId, Copies>) -> Result<(), AbortReason> {
         for copies in nodes.values_mut() {
             self.await_next(copies).await?;
         }
@@ -276,7 +276,7 @@ impl<'a> Run<'a> {
     }
 
     /// Judges the pieces of a chunk that at least one holder considers needed.
-    async fn judge(&mut self, intact: &FoundPieces, bad: Bad) -> Result<(), Ended> {
+    async fn judge(&mut self, intact: &FoundPieces, bad: Bad) -> Result<(), AbortReason> {
         let id = intact.chunk;
         if !self.all {
             return self.bad_copies(id, &bad).await;
@@ -301,14 +301,14 @@ impl<'a> Run<'a> {
     }
 
     /// A file needs the chunk: then its bad copies are faults.
-    async fn needed(&mut self, id: ChunkId) -> Result<(), Ended> {
+    async fn needed(&mut self, id: ChunkId) -> Result<(), AbortReason> {
         match self.bad.get(&id).cloned() {
             Some(bad) if self.in_doubt.remove(&id) => self.bad_copies(id, &bad).await,
             _ => Ok(()),
         }
     }
 
-    async fn bad_copies(&mut self, cid: ChunkId, bad: &Bad) -> Result<(), Ended> {
+    async fn bad_copies(&mut self, cid: ChunkId, bad: &Bad) -> Result<(), AbortReason> {
         for ((node, shard), problem) in bad {
             self.total.bad_copies += 1;
             let problem = (*problem).to_owned();
@@ -318,7 +318,7 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    async fn suspect(&mut self, id: ChunkId, bad: Bad) -> Result<(), Ended> {
+    async fn suspect(&mut self, id: ChunkId, bad: Bad) -> Result<(), AbortReason> {
         if !self.suspected.insert(id) {
             return Ok(());
         }
@@ -327,22 +327,24 @@ impl<'a> Run<'a> {
     }
 
     /// The pieces that the members hold now.
-    async fn find(&self, ids: &[ChunkId]) -> Result<Vec<FoundPieces>, Ended> {
+    async fn find(&self, ids: &[ChunkId]) -> Result<Vec<FoundPieces>, AbortReason> {
         let (storing, chunks) = (self.storing(), &self.parts.chunks);
-        let mut found = find(chunks, ids, HOLDERS_WITHIN).await.map_err(Ended::when("look up chunks"))?;
+        let mut found =
+            find(chunks, ids, HOLDERS_WITHIN).await.map_err(AbortReason::when("look up chunks"))?;
         // Nodes answer at different times, so a chunk that is being converted can look unreadable once.
         let doubted: Vec<&mut FoundPieces> =
             found.iter_mut().filter(|it| storing.was_coded && it.margin() < 0).collect();
         if !doubted.is_empty() {
             let ids: Vec<ChunkId> = doubted.iter().map(|it| it.chunk).collect();
-            let again = find(chunks, &ids, HOLDERS_WITHIN).await.map_err(Ended::when("look up chunks"))?;
+            let again =
+                find(chunks, &ids, HOLDERS_WITHIN).await.map_err(AbortReason::when("look up chunks"))?;
             doubted.into_iter().zip(again).for_each(|(first, second)| *first = second);
         }
         Ok(found)
     }
 
     /// Looks at the suspects once more: they may have moved, or been deleted, meanwhile.
-    async fn settle(&mut self) -> Result<(), Ended> {
+    async fn settle(&mut self) -> Result<(), AbortReason> {
         let suspects = std::mem::take(&mut self.suspects);
         if suspects.is_empty() {
             return Ok(());
@@ -374,7 +376,7 @@ impl<'a> Run<'a> {
         Ok(())
     }
 
-    async fn missing(&mut self, cid: ChunkId) -> Result<(), Ended> {
+    async fn missing(&mut self, cid: ChunkId) -> Result<(), AbortReason> {
         if !self.missing.insert(cid) {
             return Ok(());
         }
@@ -383,12 +385,12 @@ impl<'a> Run<'a> {
     }
 
     /// Walks every file: each of its chunks must be somewhere.
-    async fn files(&mut self) -> Result<(), Ended> {
+    async fn files(&mut self) -> Result<(), AbortReason> {
         let mut batch: Vec<(Arc<Version>, ChunkId)> = Vec::new();
         let mut after = None;
         loop {
             let page = self.parts.handles.store.catalog().list(String::new(), None, after, NAMES).await;
-            let page = page.map_err(Ended::when("list the files"))?;
+            let page = page.map_err(AbortReason::when("list the files"))?;
             for listed in page.files {
                 let versions = match listed.conflicts {
                     0 => vec![listed.head],
@@ -413,11 +415,11 @@ impl<'a> Run<'a> {
     }
 
     /// Walks every past version. They do not count as files.
-    async fn past(&mut self, batch: &mut Vec<(Arc<Version>, ChunkId)>) -> Result<(), Ended> {
+    async fn past(&mut self, batch: &mut Vec<(Arc<Version>, ChunkId)>) -> Result<(), AbortReason> {
         let mut after = None;
         loop {
             let page = self.parts.handles.store.catalog().past_after(after, NAMES).await;
-            let page = page.map_err(Ended::when("list past versions"))?;
+            let page = page.map_err(AbortReason::when("list past versions"))?;
             let Some(last) = page.last() else { return Ok(()) };
             after = Some(last.dot());
             for record in page {
@@ -431,7 +433,7 @@ impl<'a> Run<'a> {
         &mut self,
         version: Arc<Version>,
         batch: &mut Vec<(Arc<Version>, ChunkId)>,
-    ) -> Result<(), Ended> {
+    ) -> Result<(), AbortReason> {
         let Some(content) = &version.content else { return Ok(()) };
         let Ok(mut walk) = Dag::new(content, Some(version.dot)) else {
             return self.damaged(&version, content.root).await;
@@ -457,7 +459,7 @@ impl<'a> Run<'a> {
         }
     }
 
-    async fn look(&mut self, batch: &mut Vec<(Arc<Version>, ChunkId)>) -> Result<(), Ended> {
+    async fn look(&mut self, batch: &mut Vec<(Arc<Version>, ChunkId)>) -> Result<(), AbortReason> {
         let batch = std::mem::take(batch);
         let ids: Vec<ChunkId> = batch.iter().map(|(_, id)| *id).collect();
         let found = self.find(&ids).await?;
@@ -498,7 +500,7 @@ impl<'a> Run<'a> {
         !matches!(found, Err(ReadError::NotFound(_)))
     }
 
-    async fn damaged(&mut self, version: &Version, cid: ChunkId) -> Result<(), Ended> {
+    async fn damaged(&mut self, version: &Version, cid: ChunkId) -> Result<(), AbortReason> {
         self.total.damaged += 1;
         if version.name.is_system() {
             // A system name means nothing to a user, and the missing chunk is reported anyway.
@@ -519,7 +521,7 @@ mod tests {
     fn above_the_limit_chunks_are_not_remembered_and_still_count_as_new() {
         let ids: Vec<ChunkId> =
             (0..7_usize).map(|number| ChunkId::of(Codec::Raw, &number.to_le_bytes())).collect();
-        let mut remembered = Remembered::new(4);
+        let mut remembered = VisitedChunks::new(4);
         assert!(ids.iter().all(|id| remembered.insert(*id)));
         let repeated: Vec<ChunkId> = ids.iter().copied().filter(|id| remembered.insert(*id)).collect();
         assert_eq!((&repeated[..], remembered.ids.len()), (&ids[4..], 4));

@@ -38,22 +38,22 @@ pub struct ChosenKey {
 
 /// What is remembered.
 #[derive(Default)]
-pub struct KnownKeys(Mutex<Known>);
+pub struct KnownKeys(Mutex<KeyCaches>);
 
-struct Known {
+struct KeyCaches {
     cluster_keys: Vec<ClusterKey>,
     secret: Option<(Instant, Option<Secret>)>,
     public: Option<(Instant, Vec<Grant>)>,
     callers: LruCache<KeyId, (Instant, Option<Caller>)>,
     key_secrets: LruCache<KeyId, (Instant, String)>,
     chosen: LruCache<ChosenId, (Instant, ChosenKey)>,
-    used: LruCache<KeyId, Used>,
+    used: LruCache<KeyId, KeyUsage>,
     people: LruCache<KeyId, (Instant, Arc<Person>)>,
     /// The users for whom this node has caught up once.
     met: LruCache<KeyId, ()>,
 }
 
-impl Default for Known {
+impl Default for KeyCaches {
     fn default() -> Self {
         Self {
             cluster_keys: Vec::new(),
@@ -70,7 +70,7 @@ impl Default for Known {
 }
 
 /// When a key was used through this node.
-struct Used {
+struct KeyUsage {
     last: UnixMillis,
     /// When that was written down.
     written: Option<Instant>,
@@ -143,7 +143,7 @@ impl KnownKeys {
         let mut known = self.0.lock();
         if caller.is_some() {
             let written = known.used.peek(id).and_then(|used| used.written);
-            known.used.insert(id.clone(), Used { last: wall_clock(), written });
+            known.used.insert(id.clone(), KeyUsage { last: wall_clock(), written });
         }
         known.callers.insert(id.clone(), (now, caller));
     }

@@ -14,7 +14,7 @@ use tracing::warn;
 
 use super::links::identity;
 use super::{Keys, Maker};
-use crate::{Missing, ReadError, WriteError};
+use crate::{MissingResource, ReadError, WriteError};
 
 /// Names that are looked up at a time.
 const AT_ONCE: usize = 8;
@@ -32,7 +32,7 @@ impl Keys {
         let items = stream::iter(names).map(|name| async move {
             match self.identify(&name).await? {
                 Some(file) => Ok((name, file)),
-                None => Err(WriteError::NotFound(Missing::Name(name))),
+                None => Err(WriteError::NotFound(MissingResource::Name(name))),
             }
         });
         let selection = LinkSelection(items.buffered(AT_ONCE).try_collect().await?);

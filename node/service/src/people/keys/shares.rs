@@ -7,7 +7,7 @@ use kepler_types::key_records::Revocation;
 use tracing::info;
 
 use super::{Keys, Maker, expiry};
-use crate::{Missing, WriteError};
+use crate::{MissingResource, WriteError};
 
 impl Keys {
     /// A link of `maker` with its secret, also one that has expired.
@@ -44,10 +44,10 @@ impl Keys {
             return Err(WriteError::Denied(why.to_owned()));
         }
         let link = self.in_force(self.with_selection(stored).await?).await?;
-        link.ok_or(WriteError::NotFound(Missing::LinkTarget))
+        link.ok_or(WriteError::NotFound(MissingResource::LinkTarget))
     }
 }
 
 fn unknown(id: &KeyId) -> WriteError {
-    WriteError::NotFound(Missing::Key(id.clone()))
+    WriteError::NotFound(MissingResource::Key(id.clone()))
 }

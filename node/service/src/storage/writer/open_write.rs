@@ -31,7 +31,7 @@ use super::clock::Clock;
 use super::originals::{Originals, StoredLeaf};
 use super::pieces::{Next, Pieces};
 use crate::common::error::refused;
-use crate::storage::admission::Admitted;
+use crate::storage::admission::QuotaReservation;
 use crate::{Description, Receipt, SumsLater, WriteError};
 
 /// A write is answered within this time after its last byte, or after the last progress of one of its chunks.
@@ -60,7 +60,7 @@ const PUBLISH_WITHIN: Duration = Duration::from_millis(1_000);
 const OWED_BATCH: usize = 1_024;
 
 /// A task that places leaves; it returns them with their sizes.
-type Storing = AbortOnDropHandle<Result<Vec<(PlacedChunk, usize)>, WriteError>>;
+type PlacementTask = AbortOnDropHandle<Result<Vec<(PlacedChunk, usize)>, WriteError>>;
 
 /// What all writes share.
 pub(super) struct Backend {
@@ -162,8 +162,8 @@ impl OpenWrite {
         &mut self,
         pieces: Pieces,
         description: Description,
-        admitted: &mut Admitted,
-    ) -> Result<Stored, WriteError> {
+        admitted: &mut QuotaReservation,
+    ) -> Result<StoredContent, WriteError> {
         let backend = self.backend.clone();
         backend.unless_stalled(self.began, pin!(self.store_pieces(pieces, description, admitted))).await
     }
@@ -172,8 +172,8 @@ impl OpenWrite {
         &mut self,
         pieces: Pieces,
         description: Description,
-        admitted: &mut Admitted,
-    ) -> Result<Stored, WriteError> {
+        admitted: &mut QuotaReservation,
+    ) -> Result<StoredContent, WriteError> {
         let mut leaves = pin!(pieces.leaves());
         let (mut kept, mut ended) = (Vec::new(), false);
         let mut builder = Builder::default();
@@ -238,7 +238,7 @@ impl OpenWrite {
             self.place_node(node).await?;
         }
         let Description { content_type, attributes } = description;
-        Ok(Stored { content: Content { root, size, chunks: leaves, content_type, attributes }, links })
+        Ok(StoredContent { content: Content { root, size, chunks: leaves, content_type, attributes }, links })
     }
 
     /// How long placing a chunk may take.
@@ -247,7 +247,7 @@ impl OpenWrite {
     }
 
     /// Hashes a leaf and sends it to its owners.
-    async fn store_leaf(&self, leaf: Leaf) -> Storing {
+    async fn store_leaf(&self, leaf: Leaf) -> PlacementTask {
         let share = self.backend.chunks.upload_share(leaf.len(), self.durability).await;
         let (backend, dot, durability) = (self.backend.clone(), self.dot.dot, self.durability);
         // Dropping the handle ends the task, so nothing continues for a failed upload.
@@ -265,7 +265,7 @@ impl OpenWrite {
         }))
     }
 
-    fn refer_to(&self, leaves: Vec<StoredLeaf>) -> Storing {
+    fn refer_to(&self, leaves: Vec<StoredLeaf>) -> PlacementTask {
         let (backend, dot, durability) = (self.backend.clone(), self.dot.dot, self.durability);
         let within = self.time_left();
         let referring = async move { backend.originals.refer(leaves, dot, durability, within).await };
@@ -301,7 +301,7 @@ impl OpenWrite {
     /// see [`Command::Publish`].
     pub async fn finish(
         mut self,
-        stored: Result<Stored, WriteError>,
+        stored: Result<StoredContent, WriteError>,
         source_file: Option<Box<Dot>>,
         by: Option<CallerId>,
     ) -> Result<Receipt, WriteError> {
@@ -312,7 +312,7 @@ impl OpenWrite {
             }
             failed => failed,
         };
-        let Stored { content, links } = match queued {
+        let StoredContent { content, links } = match queued {
             Ok(stored) => stored,
             Err(error) => {
                 self.dot.abort().await;
@@ -369,13 +369,13 @@ impl OpenWrite {
 }
 
 /// A file whose chunks are stored.
-pub(super) struct Stored {
+pub(super) struct StoredContent {
     content: Content,
     /// The root's direct links, for people who read the database.
     links: Vec<ChunkId>,
 }
 
-impl Stored {
+impl StoredContent {
     /// Adds the client's checksums to the attributes.
     pub async fn with_sums(mut self, sums: SumsLater) -> Result<Self, WriteError> {
         let Content { root, attributes, .. } = &mut self.content;

@@ -27,7 +27,7 @@ pub(super) enum Next {
     Stored(StoredLeaf),
 }
 
-enum Found {
+enum ResolvedPiece {
     /// A client's body of at least this many bytes.
     Bytes(u64, Body),
     Part(Box<Part>),
@@ -47,7 +47,7 @@ pub(super) struct Pieces {
     originals: Originals,
     /// `None` once the file has ended.
     chunker: Option<Chunker>,
-    rest: VecDeque<Found>,
+    rest: VecDeque<ResolvedPiece>,
     /// What was read and is not cut yet.
     bytes: Bytes,
     /// The stored leaf that was read last. A patch may take a thousand ranges of one.
@@ -63,10 +63,14 @@ impl Pieces {
     ) -> Result<Self, WriteError> {
         let finding = pieces.into_iter().map(async |piece| {
             let (from, offset, length) = match piece {
-                Piece::Bytes(body) => return Ok::<_, WriteError>(Found::Bytes(0, body)),
-                Piece::Announced(bytes, body) => return Ok(Found::Bytes(bytes, body)),
+                Piece::Bytes(body) => return Ok::<_, WriteError>(ResolvedPiece::Bytes(0, body)),
+                Piece::Announced(bytes, body) => return Ok(ResolvedPiece::Bytes(bytes, body)),
                 Piece::Whole(from) => {
-                    return Ok(Found::Part(Box::new(Part::new(originals.find(from).await?, 0, None)?)));
+                    return Ok(ResolvedPiece::Part(Box::new(Part::new(
+                        originals.find(from).await?,
+                        0,
+                        None,
+                    )?)));
                 }
                 Piece::Part { from, offset, length } => (from, offset, length),
             };
@@ -76,12 +80,13 @@ impl Pieces {
                 Some(length) => (offset, offset.saturating_add(length)),
                 None => (offset.min(size), size),
             };
-            Ok(Found::Part(Box::new(Part::new(original, offset, Some(end))?)))
+            Ok(ResolvedPiece::Part(Box::new(Part::new(original, offset, Some(end))?)))
         });
-        let rest: Vec<Found> = stream::iter(finding).buffered(LOOKED_UP_AT_ONCE).try_collect().await?;
+        let rest: Vec<ResolvedPiece> =
+            stream::iter(finding).buffered(LOOKED_UP_AT_ONCE).try_collect().await?;
         // All leaves of a file but the last have the size of the first.
         let cut = rest.iter().find_map(|found| match found {
-            Found::Part(part) if part.end.is_some() => {
+            ResolvedPiece::Part(part) if part.end.is_some() => {
                 (part.original.content.root.codec() == Codec::DagPb).then_some(&part.original)
             }
             _ => None,
@@ -102,8 +107,8 @@ impl Pieces {
 
     fn sources(&self) -> impl Iterator<Item = &Original> {
         self.rest.iter().filter_map(|found| match found {
-            Found::Part(part) => Some(&part.original),
-            Found::Bytes(..) => None,
+            ResolvedPiece::Part(part) => Some(&part.original),
+            ResolvedPiece::Bytes(..) => None,
         })
     }
 
@@ -115,8 +120,8 @@ impl Pieces {
     /// A lower bound on the file's size, known before any byte has arrived.
     pub fn size(&self) -> u64 {
         let sizes = self.rest.iter().map(|found| match found {
-            Found::Bytes(announced, _) => *announced,
-            Found::Part(part) => part.size,
+            ResolvedPiece::Bytes(announced, _) => *announced,
+            ResolvedPiece::Part(part) => part.size,
         });
         sizes.fold(0, u64::saturating_add)
     }
@@ -160,11 +165,11 @@ impl Pieces {
             let is_last = self.rest.len() == 1;
             match self.rest.front_mut() {
                 None => return Ok(self.chunker.take().and_then(Chunker::finish).map(Next::New)),
-                Some(Found::Bytes(_, body)) => match body.next().await {
+                Some(ResolvedPiece::Bytes(_, body)) => match body.next().await {
                     Some(piece) => self.bytes = piece?,
                     None => drop(self.rest.pop_front()),
                 },
-                Some(Found::Part(part)) => match part.next(&self.originals).await? {
+                Some(ResolvedPiece::Part(part)) => match part.next(&self.originals).await? {
                     Some(leaf) => {
                         let fits = part.end.is_none_or(|end| {
                             let is_last = is_last && leaf.offset + leaf.size == end;

@@ -49,13 +49,13 @@ const fn multiply(mut left: u64, mut right: u64) -> u64 {
 
 /// Sums the blocks of bytes that come in pieces.
 #[derive(Default)]
-pub(super) struct Summing {
+pub(super) struct BlockHasher {
     /// Of the block that is not full, with how many bytes it has.
     open: Option<(Crc64, usize)>,
     sums: Vec<u8>,
 }
 
-impl Summing {
+impl BlockHasher {
     pub(super) fn update(&mut self, mut bytes: &[u8]) {
         while !bytes.is_empty() {
             let (mut digest, filled) = self.open.take().unwrap_or_default();
@@ -100,7 +100,7 @@ pub const fn has_block_sums(size: u64) -> bool {
 
 /// The checksums of a chunk's bytes.
 pub fn block_sums(bytes: &[u8]) -> Vec<u8> {
-    let mut summing = Summing::default();
+    let mut summing = BlockHasher::default();
     summing.update(bytes);
     summing.finish()
 }
@@ -195,7 +195,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("chunk");
         let size = bytes.len() as u64;
-        let mut summing = Summing::default();
+        let mut summing = BlockHasher::default();
         bytes.chunks(50_000).for_each(|piece| summing.update(piece));
         let sums = summing.finish();
         assert_eq!(sums.len(), 10 * 8);
@@ -240,7 +240,7 @@ mod tests {
                 for step in [4 * BLOCK, BLOCK + BLOCK / 2, 50_000] {
                     let mut verifier =
                         Verifier::new(chunk.id(), chunk.bytes().len() as u64, chunk.checksum());
-                    let mut summing = Summing::default();
+                    let mut summing = BlockHasher::default();
                     chunk.bytes().chunks(step).for_each(|piece| summing.update_with(&mut verifier, piece));
                     verifier.finish().unwrap();
                     assert_eq!(summing.finish(), block_sums(chunk.bytes()), "{chunk:?} in pieces of {step}");

@@ -16,11 +16,11 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use kepler_api::DiskId;
 use kepler_types::chunk::{Chunk, ChunkId, MAX_CHUNK_BYTES, Verifier};
 
-use super::blocks::{Summing, read_at};
+use super::blocks::{BlockHasher, read_at};
 use super::direct::Appender;
 use crate::disks::gate::Turn;
 use crate::disks::set::Claim;
-use crate::disks::space::capacity::Arriving;
+use crate::disks::space::capacity::SpaceReservation;
 use crate::error::{DiskError, OpenError, ReadError, WriteError};
 use crate::layout::{Layout, if_there, sync_folder};
 
@@ -42,21 +42,21 @@ pub struct Sink {
     verifier: Option<Verifier>,
     /// Whether the file stays in the page cache.
     is_cached: bool,
-    blocks: Summing,
-    room: Arriving,
+    blocks: BlockHasher,
+    room: SpaceReservation,
     claim: Arc<Claim>,
 }
 
 /// A durable file. It holds its share of `CAPACITY`, so keep it until the chunk's row is committed.
-pub struct Written {
+pub struct DurableFile {
     /// The disk that it is on.
     pub disk: DiskId,
     /// The checksums of its blocks; empty if the file already existed.
     pub sums: Vec<u8>,
-    _held: Option<(Arriving, Arc<Claim>)>,
+    _held: Option<(SpaceReservation, Arc<Claim>)>,
 }
 
-impl Written {
+impl DurableFile {
     /// A file that already existed.
     pub const fn earlier(disk: DiskId) -> Self {
         Self { disk, sums: Vec::new(), _held: None }
@@ -84,7 +84,7 @@ impl Sink {
         id: ChunkId,
         expected: u64,
         verified: bool,
-        room: Arriving,
+        room: SpaceReservation,
     ) -> Result<Self, WriteError> {
         let path = claim.layout.chunks().join(format!("{}.tmp", COUNTER.fetch_add(1, Ordering::Relaxed)));
         let file = OpenOptions::new()
@@ -96,7 +96,7 @@ impl Sink {
             .map_err(DiskError::when("create", &path))?;
         let (verifier, is_cached) = ((!verified).then(|| Verifier::new(id, expected, None)), verified);
         let appender = if verified { Appender::buffered(file) } else { Appender::direct(file) };
-        let (blocks, claim) = (Summing::default(), Arc::new(claim));
+        let (blocks, claim) = (BlockHasher::default(), Arc::new(claim));
         Ok(Self {
             id,
             expected,
@@ -141,14 +141,14 @@ impl Sink {
     }
 
     /// Checks size and hash, and makes the file durable under the chunk's name.
-    pub(super) fn keep(mut self) -> Result<Written, WriteError> {
+    pub(super) fn keep(mut self) -> Result<DurableFile, WriteError> {
         if self.written != self.expected {
             return Err(self.wrong_size());
         }
         self.verifier.take().map_or(Ok(()), Verifier::finish)?;
         self.make_durable().inspect_err(|_| self.claim.disk.suspect())?;
         let (sums, room) = (std::mem::take(&mut self.blocks).finish(), std::mem::take(&mut self.room));
-        Ok(Written { disk: self.claim.disk.id, sums, _held: Some((room, self.claim.clone())) })
+        Ok(DurableFile { disk: self.claim.disk.id, sums, _held: Some((room, self.claim.clone())) })
     }
 
     fn make_durable(&mut self) -> Result<(), DiskError> {

@@ -49,9 +49,9 @@ impl From<Metadata> for FileState {
 }
 
 /// The files that were found intact, each with its state and the time before it was read.
-pub(crate) struct Hashed(Mutex<LruCache<ChunkId, (FileState, Instant)>>);
+pub(crate) struct VerifiedFiles(Mutex<LruCache<ChunkId, (FileState, Instant)>>);
 
-impl Hashed {
+impl VerifiedFiles {
     pub(super) fn new() -> Self {
         Self(Mutex::new(LruCache::new(MOST)))
     }
@@ -84,7 +84,7 @@ mod tests {
 
     #[test]
     fn a_hash_expires_however_often_it_is_reused() {
-        let hashed = Hashed::new();
+        let hashed = VerifiedFiles::new();
         hashed.note(id(0), STATE, Instant::ZERO);
         assert!(hashed.is_fresh(&id(0), STATE, Instant::ZERO + REUSED_FOR / 2));
         assert!(!hashed.is_fresh(&id(0), STATE, Instant::ZERO + REUSED_FOR));
@@ -92,7 +92,7 @@ mod tests {
 
     #[test]
     fn the_oldest_hash_is_forgotten_above_the_limit() {
-        let hashed = Hashed::new();
+        let hashed = VerifiedFiles::new();
         (0..=MOST).for_each(|number| hashed.note(id(number), STATE, Instant::ZERO));
         assert!(!hashed.is_fresh(&id(0), STATE, Instant::ZERO));
         assert!(hashed.is_fresh(&id(1), STATE, Instant::ZERO));

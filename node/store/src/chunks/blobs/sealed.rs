@@ -21,7 +21,7 @@ use self::file::PackFile;
 use self::table::SealedPack;
 use super::Blobs;
 use crate::disks::inherited::is_adopted;
-use crate::error::{DiskError, ReadError, Stalled};
+use crate::error::{DiskError, ReadError, StalledDiskError};
 use crate::layout::{Layout, if_there, sync_folder};
 
 /// The most damaged packs that are remembered. A later read or scrub finds the others again.
@@ -122,8 +122,8 @@ impl Blobs {
                     return Ok(found);
                 }
             },
-            Ok(None) | Err(Stalled) => {
-                DiskError::when("read the pack", name.to_string().as_ref())(Stalled.into())
+            Ok(None) | Err(StalledDiskError) => {
+                DiskError::when("read the pack", name.to_string().as_ref())(StalledDiskError.into())
             }
         };
         self.in_mirror(name, read_mirror).unwrap_or(Err(away))

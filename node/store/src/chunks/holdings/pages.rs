@@ -15,7 +15,7 @@ use kepler_types::version::Dot;
 use rusqlite::{Connection, Row, params};
 
 use super::File;
-use super::tally::Unnamed;
+use super::tally::UnreferencedChunk;
 use crate::chunks::UNREADABLE;
 use crate::chunks::references::Judge;
 use crate::chunks::sums::leaves::IdSpan;
@@ -36,7 +36,7 @@ pub(super) struct Premises {
 
 /// A page as the database gives it.
 #[derive(Default)]
-pub(super) struct Read {
+pub(super) struct RawPage {
     pub page: Page,
     /// Chunks on it that are to have files, which are not looked for yet.
     pub files: Vec<File>,
@@ -45,7 +45,7 @@ pub(super) struct Read {
     /// The dots of ended references whose grace may not have begun.
     pub ended: BTreeSet<Dot>,
     /// Chunks on it that no version refers to.
-    pub unnamed: Vec<Unnamed>,
+    pub unnamed: Vec<UnreferencedChunk>,
     /// Its last chunk, if there may be more.
     pub next: Option<ChunkId>,
 }
@@ -57,9 +57,10 @@ pub(super) fn read(
     after: Option<ChunkId>,
     now: i64,
     premises: &Premises,
-) -> Result<Read, DatabaseError> {
+) -> Result<RawPage, DatabaseError> {
     let judge = Judge::knowing(db, &premises.live);
-    let mut reader = PageReader { db, judge, now, trusts_sums: premises.trusts_sums, read: Read::default() };
+    let mut reader =
+        PageReader { db, judge, now, trusts_sums: premises.trusts_sums, read: RawPage::default() };
     let mut after = after.map_or_else(String::new, |id| id.to_string());
     loop {
         let ids = next_ids(db, scope, &after)?;
@@ -103,7 +104,7 @@ struct PageReader<'a> {
     judge: Judge<'a>,
     now: i64,
     trusts_sums: bool,
-    read: Read,
+    read: RawPage,
 }
 
 impl PageReader<'_> {
@@ -136,7 +137,7 @@ impl PageReader<'_> {
             let kept = self.judge_references(&mut holding)?;
             if !holding.live {
                 let holds = kept.into_iter().filter(hold::is_hold).collect();
-                self.read.unnamed.push(Unnamed {
+                self.read.unnamed.push(UnreferencedChunk {
                     chunk,
                     size: holding.size,
                     disk,

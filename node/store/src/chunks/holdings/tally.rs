@@ -8,7 +8,7 @@ use kepler_types::version::Dot;
 
 /// A stored chunk that no version refers to.
 #[derive(Clone, Debug)]
-pub(crate) struct Unnamed {
+pub(crate) struct UnreferencedChunk {
     pub chunk: ChunkId,
     pub size: u64,
     pub disk: DiskId,
@@ -48,7 +48,13 @@ impl Tally {
 
     /// Counts the page between `after` and `last`; `None` stands for either end of the inventory. Several readers may page
     /// at once, so only a page that continues the count is taken.
-    pub fn add(&mut self, era: u64, after: Option<ChunkId>, last: Option<ChunkId>, page: &[Unnamed]) {
+    pub fn add(
+        &mut self,
+        era: u64,
+        after: Option<ChunkId>,
+        last: Option<ChunkId>,
+        page: &[UnreferencedChunk],
+    ) {
         if era != self.era {
             return;
         }
@@ -84,7 +90,7 @@ mod tests {
     fn a_count_is_of_consecutive_pages_that_were_read_since_the_last_change() {
         let [first, second] = [b"1", b"2"].map(|bytes| ChunkId::of(Codec::Raw, bytes));
         let (disk, holds) = (DiskId::DATA_DIR, vec![hold::new(1)]);
-        let page = [Unnamed { chunk: first, size: 5, disk, is_in_doubt: false, holds }];
+        let page = [UnreferencedChunk { chunk: first, size: 5, disk, is_in_doubt: false, holds }];
         let mut tally = Tally::default();
         tally.add(0, None, Some(first), &page);
         tally.add(0, Some(second), None, &page);

@@ -19,7 +19,7 @@ use crate::error::{DatabaseError, ReadError, WriteError};
 const STEP: usize = 64;
 
 /// The failed pieces of one step, in the order of their printed ids.
-type Failed = BTreeMap<String, Piece>;
+type FailedPieces = BTreeMap<String, Piece>;
 
 struct Piece {
     id: ChunkId,
@@ -29,7 +29,7 @@ struct Piece {
 
 /// The result of trying one piece.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-enum Tried {
+enum RetryOutcome {
     Gone,
     Corrupt,
     Unreadable,
@@ -49,29 +49,29 @@ impl Scrubber {
         for Piece { id, quarantined } in failed.into_values() {
             let mut tried = self.try_in_place(id).await?;
             for (disk, path) in quarantined {
-                if tried != Tried::Recovered {
+                if tried != RetryOutcome::Recovered {
                     tried = tried.max(self.try_quarantined(id, disk, path).await);
                 }
             }
             match tried {
-                Tried::Recovered => step.recovered.push(id),
-                Tried::Unreadable => step.unreadable += 1,
-                Tried::Corrupt => step.corrupt += 1,
-                Tried::Gone => {}
+                RetryOutcome::Recovered => step.recovered.push(id),
+                RetryOutcome::Unreadable => step.unreadable += 1,
+                RetryOutcome::Corrupt => step.corrupt += 1,
+                RetryOutcome::Gone => {}
             }
         }
         Ok(step)
     }
 
     /// The first [`STEP`] failed pieces after `after`. Blocks.
-    fn failed_after(&self, after: &str) -> Result<Failed, DatabaseError> {
+    fn failed_after(&self, after: &str) -> Result<FailedPieces, DatabaseError> {
         let marked = self.db.read_now(|db| {
             let sql = "SELECT id FROM pending_chunks CROSS JOIN chunks ON id = chunk_id
                  WHERE chunk_id > ?1 AND verified_at = ?2 AND gone = 0 ORDER BY chunk_id LIMIT ?3";
             all(db, sql, params![after, UNREADABLE, saturate(STEP)], |row| chunk_at(row, 0))
         })?;
         let piece = |id| Piece { id, quarantined: Vec::new() };
-        let mut failed: Failed = marked.into_iter().map(|id| (id.to_string(), piece(id))).collect();
+        let mut failed: FailedPieces = marked.into_iter().map(|id| (id.to_string(), piece(id))).collect();
         for (id, disk, path) in self.blobs.quarantined() {
             let text = id.to_string();
             let is_missing =
@@ -86,36 +86,36 @@ impl Scrubber {
         Ok(failed)
     }
 
-    async fn try_in_place(&self, id: ChunkId) -> Result<Tried, WriteError> {
+    async fn try_in_place(&self, id: ChunkId) -> Result<RetryOutcome, WriteError> {
         match self.chunks.adopt(id, &[]).await {
-            Ok(true) => Ok(Tried::Recovered),
-            Err(ReadError::Io(_)) => Ok(Tried::Unreadable),
+            Ok(true) => Ok(RetryOutcome::Recovered),
+            Err(ReadError::Io(_)) => Ok(RetryOutcome::Unreadable),
             Err(ReadError::Database(error)) => Err(error.into()),
             Err(ReadError::Corrupt(_)) => {
-                self.quarantine(id, Unreadable::Stays).await.map(|_| Tried::Corrupt)
+                self.quarantine(id, Unreadable::Stays).await.map(|_| RetryOutcome::Corrupt)
             }
             Ok(false) | Err(ReadError::Missing(_)) => {
-                self.quarantine(id, Unreadable::Stays).await.map(|_| Tried::Gone)
+                self.quarantine(id, Unreadable::Stays).await.map(|_| RetryOutcome::Gone)
             }
         }
     }
 
-    async fn try_quarantined(&self, id: ChunkId, disk: DiskId, path: PathBuf) -> Tried {
+    async fn try_quarantined(&self, id: ChunkId, disk: DiskId, path: PathBuf) -> RetryOutcome {
         let blobs = self.blobs.clone();
         // A file that fails here has failed before, so a read error gets no quicker retry than a wrong checksum.
         let Some(chunk) = self.blobs.run(move || blobs.read_quarantined(id, disk, &path)).await else {
-            return Tried::Corrupt;
+            return RetryOutcome::Corrupt;
         };
         // These may be the last bytes of a file, so they do not wait for a missing disk.
         let chunks = self.chunks.for_repair(&id).unwrap_or_else(|_| self.chunks.clone());
         match chunks.put(chunk, &[]).await {
             Ok(()) => {
                 info!(chunk = %id, "restored an intact chunk from the quarantine");
-                Tried::Recovered
+                RetryOutcome::Recovered
             }
             Err(error) => {
                 warn!(chunk = %id, %error, "could not restore an intact chunk from the quarantine");
-                Tried::Unreadable
+                RetryOutcome::Unreadable
             }
         }
     }

@@ -47,9 +47,9 @@ impl Capacity {
     ///
     /// # Errors
     /// [`WriteError::AtCapacity`]
-    pub(crate) fn reserve(&self, bytes: u64) -> Result<Arriving, WriteError> {
+    pub(crate) fn reserve(&self, bytes: u64) -> Result<SpaceReservation, WriteError> {
         self.take(bytes, |counted| counted.arriving += bytes)?;
-        Ok(Arriving { bytes, of: self.most.map(|_| self.bytes.clone()) })
+        Ok(SpaceReservation { bytes, of: self.most.map(|_| self.bytes.clone()) })
     }
 
     /// Counts a chunk whose row is written in the present transaction.
@@ -79,12 +79,12 @@ impl Capacity {
 
 /// Room that is taken for a file. It is free again once this is dropped: when the row counts, or there is no file.
 #[derive(Debug, Default)]
-pub(crate) struct Arriving {
+pub(crate) struct SpaceReservation {
     bytes: u64,
     of: Option<Arc<Mutex<Bytes>>>,
 }
 
-impl Drop for Arriving {
+impl Drop for SpaceReservation {
     fn drop(&mut self) {
         if let Some(of) = &self.of {
             of.lock().arriving -= self.bytes;

@@ -15,7 +15,7 @@ use super::Step;
 use super::mirrors::Mirrors;
 use crate::catalog;
 use crate::chunks::blobs::sealed::table::{SEALED, SealedPack};
-use crate::chunks::blobs::{Blobs, FIRST, Stored, read_packed, stored};
+use crate::chunks::blobs::{BlobLocation, Blobs, FIRST, read_packed, stored};
 use crate::chunks::{StoredChunks, UNREADABLE, insert_row};
 use crate::database::columns::{all, chunk_at, one, parse, unsigned_at};
 use crate::database::page_copy;
@@ -89,7 +89,7 @@ impl<'a> Snapshot<'a> {
             }
             for id in pack.members(&self.db)? {
                 drop((self.step)()?);
-                let Some(Stored::Sealed(place)) = stored(&self.db, &id)? else { continue };
+                let Some(BlobLocation::Sealed(place)) = stored(&self.db, &id)? else { continue };
                 // If this read fails, so does the second one, unless the chunk has moved.
                 let bytes = blobs.read_sealed(&id, &place).unwrap_or_default();
                 self.inline(id, pack.place(place.offset), &bytes, live)?;

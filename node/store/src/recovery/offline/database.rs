@@ -30,7 +30,7 @@ const WITH_SMALL_CHUNKS: i64 = 3;
 const WITH_HISTORY: i64 = 13;
 
 /// Unverified bytes, or why they cannot be read.
-type Read = Result<Vec<u8>, DatabaseError>;
+type ReadResult = Result<Vec<u8>, DatabaseError>;
 
 /// A database of a node that is not running, or a copy of one.
 pub struct OfflineDatabase {
@@ -169,7 +169,7 @@ impl OfflineDatabase {
         &self,
         after: Option<ChunkId>,
         limit: usize,
-    ) -> Result<Vec<(ChunkId, Read)>, DatabaseError> {
+    ) -> Result<Vec<(ChunkId, ReadResult)>, DatabaseError> {
         if self.schema < WITH_SMALL_CHUNKS {
             return Ok(Vec::new());
         }
@@ -188,7 +188,7 @@ impl OfflineDatabase {
     }
 
     /// The bytes at a place in a sealed pack; none unless that pack is beside the database.
-    pub(crate) fn read_sealed(&self, place: i64, size: u64) -> Read {
+    pub(crate) fn read_sealed(&self, place: i64, size: u64) -> ReadResult {
         let Some(pack) = SealedPack::at(&self.db, place)? else { return Ok(Vec::new()) };
         let path = self.layout.sealed_pack(&pack.name);
         let bytes = if_there(read_slot(&path, offset_of(place), size));
@@ -196,7 +196,7 @@ impl OfflineDatabase {
     }
 
     /// The bytes of a piece, by the columns `packed`, `size` and `bytes` that follow its id.
-    fn bytes_of(&self, row: &Row<'_>) -> Read {
+    fn bytes_of(&self, row: &Row<'_>) -> ReadResult {
         Ok(match row.get(1)? {
             place if place >= SEALED => self.read_sealed(place, unsigned_at(row, 2)?)?,
             place if place >= FIRST => read_packed(&self.layout, place, unsigned_at(row, 2)?)?,

@@ -17,12 +17,12 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::time::Instant;
 use tracing::info;
 
-use super::{Disks, Worked, chunks_on, stocks};
-use crate::chunks::blobs::Stored;
+use super::{Disks, UpkeepOutcome, chunks_on, stocks};
+use crate::chunks::blobs::BlobLocation;
 use crate::chunks::blobs::sealed::table::SealedPack;
 use crate::chunks::{find, set_disk};
 use crate::disks::set::{Disk, DrainPass};
-use crate::disks::space::capacity::Arriving;
+use crate::disks::space::capacity::SpaceReservation;
 use crate::error::{DiskCommandError, DiskError, ReadError, WriteError};
 use crate::layout::Layout;
 use crate::threads::blocking;
@@ -34,7 +34,7 @@ const MOVED_AT_ONCE: usize = 16;
 const RETRY_AFTER: Duration = Duration::from_secs(10);
 
 /// What became of a chunk that was to be moved.
-enum Moved {
+enum MoveOutcome {
     /// It is no longer on that disk.
     Away,
     /// Its file is corrupt, gone or unreadable.
@@ -61,7 +61,11 @@ impl Disks {
     }
 
     /// Moves a few chunks off a disk, or ends its drain if none is left.
-    pub(super) async fn drain_step(&self, disk: &Arc<Disk>, worked: &mut Worked) -> Result<(), WriteError> {
+    pub(super) async fn drain_step(
+        &self,
+        disk: &Arc<Disk>,
+        worked: &mut UpkeepOutcome,
+    ) -> Result<(), WriteError> {
         // Read before the rows: a write that has ended by now has committed its row, and no new one begins.
         let (from, before) = (disk.id, disk.state());
         let mut pass = before.pass;
@@ -85,8 +89,8 @@ impl Disks {
             let this = self.clone();
             let moving = self.blobs.run_locked(&id, move || this.move_file(id, from));
             match tokio::time::timeout(FAILED_AFTER, moving).await.map(|(_, moved)| moved) {
-                Ok(Ok(Moved::Away)) => {}
-                Ok(Ok(Moved::Damaged)) => {
+                Ok(Ok(MoveOutcome::Away)) => {}
+                Ok(Ok(MoveOutcome::Damaged)) => {
                     pass.unreadable += 1;
                     worked.unreadable.push(id);
                 }
@@ -130,7 +134,7 @@ impl Disks {
     }
 
     /// Moves the chunks of one sealed pack to another disk.
-    async fn drain_pack(&self, disk: &Disk, pack: SealedPack, worked: &mut Worked) {
+    async fn drain_pack(&self, disk: &Disk, pack: SealedPack, worked: &mut UpkeepOutcome) {
         let chunks = self.chunks.clone();
         let class = self.space.class_outside_reserve();
         let moving = blocking(move || chunks.rewrite_pack(pack, class));
@@ -154,29 +158,29 @@ impl Disks {
     }
 
     /// Moves one chunk's file to another disk. Blocks. The caller holds the chunk's lock.
-    fn move_file(&self, id: ChunkId, from: DiskId) -> Result<Moved, WriteError> {
+    fn move_file(&self, id: ChunkId, from: DiskId) -> Result<MoveOutcome, WriteError> {
         if self.db.read_now(|db| find(db, &id))?.is_none_or(|held| held.disk != from) {
-            return Ok(Moved::Away);
+            return Ok(MoveOutcome::Away);
         }
         let chunk = match self.chunks.read_verified(id) {
             Ok(chunk) => chunk,
             Err(ReadError::Database(error)) => return Err(error.into()),
             Err(ReadError::Io(error)) if error.is_transient() => return Err(WriteError::Io(error)),
             Err(ReadError::Missing(_) | ReadError::Corrupt(_) | ReadError::Io(_)) => {
-                return Ok(Moved::Damaged);
+                return Ok(MoveOutcome::Damaged);
             }
         };
         let size = chunk.bytes().len() as u64;
         let written = self.space.outside_reserve().on_a_disk(&id, size, |claim| {
             // The chunk already counts against `CAPACITY`.
-            let mut sink = self.blobs.create(claim, id, size, true, Arriving::default())?;
+            let mut sink = self.blobs.create(claim, id, size, true, SpaceReservation::default())?;
             // So that it is read back from the disk.
             sink.leave_uncached();
             sink.write(&[chunk.bytes()])?;
             self.blobs.finish(sink)
         })?;
         let to = written.disk;
-        if let Err(error) = self.blobs.read(id, &Stored::File(to, size)) {
+        if let Err(error) = self.blobs.read(id, &BlobLocation::File(to, size)) {
             self.blobs.disks().update(to, |state| state.needs_scan = true);
             let path = self
                 .blobs
@@ -196,7 +200,7 @@ impl Disks {
                 return Err(error.into());
             }
         }
-        Ok(Moved::Away)
+        Ok(MoveOutcome::Away)
     }
 }
 

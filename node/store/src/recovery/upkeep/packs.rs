@@ -11,7 +11,7 @@ use parking_lot::Mutex;
 use rusqlite::Connection;
 use tracing::warn;
 
-use super::{Disks, Worked};
+use super::{Disks, UpkeepOutcome};
 use crate::chunks::blobs::Blobs;
 use crate::chunks::blobs::sealed::table::SealedPack;
 use crate::chunks::references::Judge;
@@ -83,11 +83,11 @@ impl Disks {
     }
 
     /// Writes one pack, if there is a reason to.
-    pub(super) async fn pack_step(&self) -> Result<Worked> {
+    pub(super) async fn pack_step(&self) -> Result<UpkeepOutcome> {
         let this = self.clone();
-        let step = blocking(move || -> Result<Worked> {
+        let step = blocking(move || -> Result<UpkeepOutcome> {
             // The state of the disk that hangs shows the fault.
-            let Some(mut pass) = this.packs.pass.try_lock() else { return Ok(Worked::default()) };
+            let Some(mut pass) = this.packs.pass.try_lock() else { return Ok(UpkeepOutcome::default()) };
             let moved = this.make_way(&mut pass).context("move small chunks out of the data directory");
             if let Ok(Some(worked)) = moved {
                 return Ok(worked);
@@ -105,7 +105,7 @@ impl Disks {
     }
 
     /// Moves one pack's worth of chunks out of a crowded data directory; `None` if there is nothing to do.
-    fn make_way(&self, pass: &mut MovingPass) -> Result<Option<Worked>, WriteError> {
+    fn make_way(&self, pass: &mut MovingPass) -> Result<Option<UpkeepOutcome>, WriteError> {
         if !self.space.is_crowded() {
             *pass = MovingPass::default();
             return Ok(None);
@@ -114,7 +114,7 @@ impl Disks {
         if pass.ended_with.is_some_and(|before| before.abs_diff(held) < WORTH_SEALING) {
             return Ok(None);
         }
-        let mut worked = Worked { has_more: true, ..Worked::default() };
+        let mut worked = UpkeepOutcome { has_more: true, ..UpkeepOutcome::default() };
         if let Some(pack) =
             self.db.read_now(|db| SealedPack::next_on(db, DiskId::DATA_DIR, pass.after_pack))?
         {
@@ -159,18 +159,20 @@ impl Disks {
     }
 
     /// Rewrites a pack without its deleted chunks or its damage.
-    fn compact(&self) -> Result<Worked, WriteError> {
-        let Some(pack) = self.next_to_compact()? else { return Ok(Worked::default()) };
+    fn compact(&self) -> Result<UpkeepOutcome, WriteError> {
+        let Some(pack) = self.next_to_compact()? else { return Ok(UpkeepOutcome::default()) };
         let rewritten = self.chunks.compact_pack(pack);
         self.blobs.forget_rotten_pack(&pack);
         // A pack that is still there must not hold up the others.
         self.db.execute_now(move |db| Ok(pack.postpone(db)?))?;
         match rewritten {
-            Ok(repacked) => {
-                Ok(Worked { has_more: true, unreadable: repacked.unreadable, ..Worked::default() })
-            }
+            Ok(repacked) => Ok(UpkeepOutcome {
+                has_more: true,
+                unreadable: repacked.unreadable,
+                ..UpkeepOutcome::default()
+            }),
             // Health reports a full node.
-            Err(WriteError::DiskFull { .. }) => Ok(Worked::default()),
+            Err(WriteError::DiskFull { .. }) => Ok(UpkeepOutcome::default()),
             Err(error) => Err(error),
         }
     }

@@ -10,7 +10,7 @@ use rusqlite::Connection;
 use tracing::{info, warn};
 
 use super::{Disks, stocks};
-use crate::chunks::blobs::{Blobs, Stored};
+use crate::chunks::blobs::{BlobLocation, Blobs};
 use crate::chunks::{insert_row, set_disk};
 use crate::database::columns::one;
 use crate::disks::set::Disk;
@@ -21,18 +21,20 @@ const ADOPTED_AT_ONCE: usize = 64;
 
 /// Where the database places a chunk.
 #[derive(Clone, Copy, PartialEq, Eq)]
-enum Placed {
+enum RecordedLocation {
     Nowhere,
     /// On the disk in question, or it is being deleted.
     Here,
     Elsewhere,
 }
 
-fn placed(db: &Connection, id: &ChunkId, disk: DiskId) -> Result<Placed, DatabaseError> {
+fn placed(db: &Connection, id: &ChunkId, disk: DiskId) -> Result<RecordedLocation, DatabaseError> {
     let sql = "SELECT gone OR (disk = ?2 AND packed ISNULL) FROM chunks WHERE id = ?1";
     let is_here: Option<bool> =
         one(db, sql, rusqlite::params![id.to_string(), disk.0], |row| Ok(row.get(0)?))?;
-    Ok(is_here.map_or(Placed::Nowhere, |is_here| if is_here { Placed::Here } else { Placed::Elsewhere }))
+    Ok(is_here.map_or(RecordedLocation::Nowhere, |is_here| {
+        if is_here { RecordedLocation::Here } else { RecordedLocation::Elsewhere }
+    }))
 }
 
 /// Inserts the row of a file that was found, unless its chunk has one. Returns whether it did.
@@ -76,9 +78,9 @@ impl Disks {
         let (mut strays, mut adopted) = (Vec::new(), 0);
         let scanned = self.blobs.scan(disk.id, |id, _| {
             match self.db.read_now(|db| placed(db, &id, disk.id))? {
-                Placed::Here => {}
-                Placed::Elsewhere => self.resolve_second_file(id, disk)?,
-                Placed::Nowhere => strays.push(id),
+                RecordedLocation::Here => {}
+                RecordedLocation::Elsewhere => self.resolve_second_file(id, disk)?,
+                RecordedLocation::Nowhere => strays.push(id),
             }
             if strays.len() == ADOPTED_AT_ONCE {
                 adopted += self.adopt_all(&std::mem::take(&mut strays), disk)?;
@@ -127,7 +129,7 @@ impl Disks {
         }
         let (_lock, on) = (self.blobs.lock_all(&[id]), disk.id);
         // Asked of the writer: the row of a write whose caller has given up may still be waiting for its commit.
-        if self.db.execute_now(move |db| placed(db, &id, on))? != Placed::Elsewhere {
+        if self.db.execute_now(move |db| placed(db, &id, on))? != RecordedLocation::Elsewhere {
             return Ok(());
         }
         if on != DiskId::DATA_DIR && disk.state().takes_chunks() && self.is_intact(id, on) {
@@ -159,6 +161,6 @@ impl Disks {
     /// Whether a disk has a durable file with the chunk's bytes, whatever the database says.
     fn is_intact(&self, id: ChunkId, disk: DiskId) -> bool {
         let size = self.blobs.durable_size(&id, disk);
-        size.is_some_and(|size| self.blobs.read(id, &Stored::File(disk, size)).is_ok())
+        size.is_some_and(|size| self.blobs.read(id, &BlobLocation::File(disk, size)).is_ok())
     }
 }

@@ -23,7 +23,7 @@ use crate::recovery::copies::mirrors::missed_slots;
 
 /// The result of a survey.
 #[derive(Default)]
-pub(super) struct Surveyed {
+pub(super) struct SurveyOutcome {
     /// Chunks were found or lost.
     pub has_changed: bool,
     /// Something has failed or has to wait.
@@ -76,8 +76,8 @@ fn read_file(disk: &Disk, name: ChunkId) -> Result<FoundPack> {
 
 impl Disks {
     /// Blocks.
-    pub(super) fn survey(&self) -> Result<Surveyed, DatabaseError> {
-        let mut surveyed = Surveyed::default();
+    pub(super) fn survey(&self) -> Result<SurveyOutcome, DatabaseError> {
+        let mut surveyed = SurveyOutcome::default();
         let mut failure = None;
         // Unknown packs come first: they may have the chunks of those that an old database misses.
         let mut present = BTreeMap::<DiskId, BTreeSet<ChunkId>>::new();
@@ -112,7 +112,7 @@ impl Disks {
         Ok(surveyed)
     }
 
-    fn index_pack(&self, disk: &Disk, name: ChunkId, surveyed: &mut Surveyed) -> Result<()> {
+    fn index_pack(&self, disk: &Disk, name: ChunkId, surveyed: &mut SurveyOutcome) -> Result<()> {
         let _lock = self.blobs.lock_all(&[name]);
         if self.db.read_now(|db| SealedPack::named(db, disk.id, name))?.is_some() {
             return Ok(());
@@ -124,7 +124,7 @@ impl Disks {
     }
 
     /// Restores lost chunks from the mirrors on a disk.
-    fn search_mirrors(&self, disk: &Disk, surveyed: &mut Surveyed) -> Result<()> {
+    fn search_mirrors(&self, disk: &Disk, surveyed: &mut SurveyOutcome) -> Result<()> {
         let mirrors = disk.state().layout.of_copies();
         ensure!(!disk.has_hung_operation(), "{} does not respond", mirrors.root.display());
         let turn = disk.enter()?;
@@ -142,7 +142,7 @@ impl Disks {
         outcome
     }
 
-    fn restore_from_mirror(&self, disk: &Disk, name: ChunkId, surveyed: &mut Surveyed) -> Result<()> {
+    fn restore_from_mirror(&self, disk: &Disk, name: ChunkId, surveyed: &mut SurveyOutcome) -> Result<()> {
         let layout = disk.state().layout;
         let path = layout.of_copies().sealed_pack(&name);
         let turn = disk.enter()?;
@@ -164,7 +164,7 @@ impl Disks {
     }
 
     /// Deals with a pack that was not listed.
-    fn replace_pack(&self, pack: SealedPack, surveyed: &mut Surveyed) -> Result<()> {
+    fn replace_pack(&self, pack: SealedPack, surveyed: &mut SurveyOutcome) -> Result<()> {
         let disks = self.blobs.disks();
         let home = disks.get(pack.disk).filter(|disk| disk.state().condition.is_readable());
         if let Some(disk) = &home {
