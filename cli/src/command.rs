@@ -46,7 +46,7 @@ use std::io::Write as _;
 use anyhow::{Context as _, Result};
 use clap::CommandFactory as _;
 use kepler_requests::Client;
-use kepler_requests::login::{Given, Login, path};
+use kepler_requests::login::{Login, LoginOptions, path};
 use kepler_terminal::confirm::is_interactive;
 use kepler_terminal::output::Output;
 use serde_json::json;
@@ -59,7 +59,7 @@ use crate::args::{self, Args, Command};
 /// Whatever went wrong, ready to be shown.
 pub async fn run(args: Args, output: &Output) -> Result<()> {
     // What needs no node works whatever KEPLER_URL says.
-    let given = Given { url: args.url, token: args.token, ca_file: args.ca_file }.cleaned();
+    let given = LoginOptions { url: args.url, token: args.token, ca_file: args.ca_file }.cleaned();
     let client = connect(given.clone());
     match args.command {
         #[cfg(target_os = "linux")]
@@ -220,7 +220,7 @@ async fn run_on(client: Client, output: &Output, command: Command) -> Result<()>
 }
 
 /// A client of the cluster that is given, or else kept.
-async fn connect(given: Given) -> Result<Client> {
+async fn connect(given: LoginOptions) -> Result<Client> {
     // Where there can be none, none is missed.
     let kept = path().ok().map(|path| Login::load(&path)).transpose()?.flatten();
     Client::locate(given, kept).await

@@ -3,7 +3,7 @@
 use std::fmt;
 
 use kepler_requests::{Cause, ErrorExt as _, Failure};
-use kepler_transfer::download::Replaced;
+use kepler_transfer::download::ReplacedVersionError;
 
 /// Why a call failed. Its text names the cause.
 #[derive(Debug)]
@@ -55,7 +55,7 @@ impl Error {
             (Some(408 | 429), _) => ErrorKind::Unavailable,
             (Some(507), _) => ErrorKind::StorageFull,
             (_, Some(Failure::Untrusted(_) | Failure::Insecure { .. })) => ErrorKind::Untrusted,
-            _ if self.0.is::<Replaced>() => ErrorKind::Unavailable,
+            _ if self.0.is::<ReplacedVersionError>() => ErrorKind::Unavailable,
             _ => match Cause::of(&self.0) {
                 Cause::Usage => ErrorKind::InvalidInput,
                 Cause::NotFound => ErrorKind::NotFound,

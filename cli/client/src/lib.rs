@@ -40,7 +40,7 @@ use kepler_protocol::api::Durability as Level;
 use kepler_protocol::api::endpoint::DeleteFile;
 use kepler_requests::Failure;
 use kepler_requests::given::parse;
-use kepler_requests::login::{self, Given, Login};
+use kepler_requests::login::{self, Login, LoginOptions};
 use kepler_transfer::download::{self, Download, Options, Piece};
 use kepler_transfer::stage::{Target, stage};
 use kepler_transfer::upload::{self, Reuse, Source, Upload};
@@ -60,17 +60,17 @@ pub struct Client(kepler_requests::Client);
 /// The settings of a [`Client`].
 #[derive(Clone)]
 #[must_use]
-pub struct Builder(Given);
+pub struct Builder(LoginOptions);
 
 impl Builder {
     /// Sets the access key (`ID.SECRET`) or the API token.
     pub fn token(self, token: impl Into<String>) -> Self {
-        Self(Given { token: Some(token.into()), ..self.0 })
+        Self(LoginOptions { token: Some(token.into()), ..self.0 })
     }
 
     /// Trusts the CA certificates in this PEM file instead of the system's.
     pub fn ca_file(self, path: impl Into<PathBuf>) -> Self {
-        Self(Given { ca_file: Some(path.into()), ..self.0 })
+        Self(LoginOptions { ca_file: Some(path.into()), ..self.0 })
     }
 
     /// Makes the client. No request is sent yet.
@@ -78,7 +78,7 @@ impl Builder {
     /// # Errors
     /// An address, the token or the CA file is invalid.
     pub fn build(self) -> Result<Client, Error> {
-        let Given { url, token, ca_file } = self.0.cleaned();
+        let LoginOptions { url, token, ca_file } = self.0.cleaned();
         Client::of(&Login { url: url.unwrap_or_default(), token, ca_file })
     }
 }
@@ -86,7 +86,7 @@ impl Builder {
 impl Client {
     /// Begins a client for one address, or for several nodes of a cluster with commas between them.
     pub fn builder(urls: impl Into<String>) -> Builder {
-        Builder(Given { url: Some(urls.into()), ..Given::default() })
+        Builder(LoginOptions { url: Some(urls.into()), ..LoginOptions::default() })
     }
 
     /// A client with the settings of the `kepler` command: `KEPLER_URL`, `KEPLER_TOKEN` and `KEPLER_CA_FILE`, and otherwise
@@ -95,7 +95,7 @@ impl Client {
     /// # Errors
     /// A setting or the saved login is invalid.
     pub fn from_env() -> Result<Self, Error> {
-        let given = Given {
+        let given = LoginOptions {
             url: std::env::var("KEPLER_URL").ok(),
             token: std::env::var("KEPLER_TOKEN").ok(),
             ca_file: std::env::var_os("KEPLER_CA_FILE").filter(|path| !path.is_empty()).map(PathBuf::from),

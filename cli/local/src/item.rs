@@ -46,12 +46,12 @@ pub enum Kind {
     /// What is here, or in this folder, could not be read, and why.
     Unreadable(String),
     /// Something that a sync does not look at or into.
-    Skipped(Skipped),
+    Skipped(SkipReason),
 }
 
 /// Why an item is not looked at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Skipped {
+pub enum SkipReason {
     /// A rule excludes it.
     Excluded,
     /// It is a mount point.
@@ -97,7 +97,7 @@ impl Item {
     }
 
     /// An item of which only the path is known.
-    pub const fn skipped(path: Vec<u8>, why: Skipped) -> Self {
+    pub const fn skipped(path: Vec<u8>, why: SkipReason) -> Self {
         Self { path, kind: Kind::Skipped(why), mtime: None, mode: None, version: None }
     }
 

@@ -26,7 +26,7 @@ tokio::task_local! {
 /// The deadline of a call has passed.
 #[derive(Debug, thiserror::Error)]
 #[error("no majority of the nodes answered within {} s", PATIENCE.as_secs())]
-pub struct Expired {
+pub struct DeadlineError {
     /// A request was under way, and may have been carried out.
     pub was_sent: bool,
 }
@@ -114,17 +114,17 @@ pub fn extend(by: Duration) {
 /// Runs a request until the deadline of the current call. Up to `transfer` of its time counts as sending its body, not as waiting.
 ///
 /// # Errors
-/// Those of the request, or [`Expired`].
+/// Those of the request, or [`DeadlineError`].
 pub async fn limit<T>(transfer: Duration, request: impl Future<Output = Result<T>>) -> Result<T> {
     if has_passed() {
         note_timeout();
-        return Err(Expired { was_sent: false }.into());
+        return Err(DeadlineError { was_sent: false }.into());
     }
     let (begun, mut request) = (Instant::now(), std::pin::pin!(request));
     while let Some(deadline) = current().map(|deadline| deadline + transfer) {
         if deadline <= Instant::now() {
             note_timeout();
-            return Err(Expired { was_sent: true }.into());
+            return Err(DeadlineError { was_sent: true }.into());
         }
         if let Ok(result) = tokio::time::timeout_at(deadline, &mut request).await {
             extend(begun.elapsed().min(transfer));
@@ -143,7 +143,7 @@ mod tests {
     /// Whether a request that never gets an answer was sent before its call timed out.
     async fn hang() -> bool {
         let error = limit(Duration::ZERO, std::future::pending::<Result<()>>()).await.expect_err("no answer");
-        error.downcast_ref::<Expired>().expect("a timeout").was_sent
+        error.downcast_ref::<DeadlineError>().expect("a timeout").was_sent
     }
 
     async fn has_time(mount: &Deadlines) -> bool {

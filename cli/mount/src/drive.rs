@@ -16,9 +16,9 @@ use super::inode::{FRESH, Stat};
 use super::locks::{Access, PathGuard, PathLocks};
 use super::reader::Reader;
 use super::scans::{Answer, Page, Scans};
-use super::store::{Found, Store};
+use super::store::{Store, StoreItem};
 use super::tree::{STATUS, Tree};
-use super::unfinished::Unfinished;
+use super::unfinished::UnfinishedFiles;
 
 /// Bytes that programs are advised to read and write at a time: each write is a question of the kernel.
 const BLOCK: u32 = 128 << 10;
@@ -32,7 +32,7 @@ pub struct Drive {
     pub(super) reader: Arc<Reader>,
     /// The folder of its spools.
     pub(super) state: PathBuf,
-    pub(super) unfinished: Unfinished,
+    pub(super) unfinished: UnfinishedFiles,
     pub(super) deadlines: Deadlines,
     pub(super) tree: Mutex<Tree>,
     pub(super) paths: PathLocks,
@@ -50,7 +50,7 @@ impl Drive {
         Self {
             store,
             reader: Arc::new(reader),
-            unfinished: Unfinished::in_state(&state),
+            unfinished: UnfinishedFiles::in_state(&state),
             state,
             deadlines: Deadlines::default(),
             tree: Mutex::new(Tree::new()),
@@ -123,7 +123,7 @@ impl Drive {
     /// Notes a lookup in the thread's scan of its folder, if the path is that of a known file without unpublished changes.
     fn follow_scan(&self, tree: &Tree, thread: u32, path: &str) -> Option<(u64, Answer)> {
         let number = tree.number(path).filter(|number| !tree.is_dirty(*number))?;
-        let Found::File(known) = tree.found(path)? else { return None };
+        let StoreItem::File(known) = tree.found(path)? else { return None };
         Some((number, self.scans.lock().follow(thread, path, &known.etag, Instant::now())))
     }
 

@@ -11,7 +11,7 @@ use kepler_protocol::file_meta::{FileMeta, Time};
 
 use super::ranges::Ranges;
 use super::spool::Spool;
-use super::store::{Entry, Found};
+use super::store::{Entry, StoreItem};
 
 /// How long the kernel relies on what it was told: others' changes are seen after this.
 pub const FRESH: Duration = Duration::from_secs(1);
@@ -38,10 +38,12 @@ impl Stat {
     }
 
     /// Of what the store has.
-    pub fn of(found: &Found) -> Self {
+    pub fn of(found: &StoreItem) -> Self {
         let item = match found {
-            Found::File(entry) | Found::Folder(Some(entry)) => Item::remote(entry.name.as_str(), entry),
-            Found::Folder(None) => Item::implied("/"),
+            StoreItem::File(entry) | StoreItem::Folder(Some(entry)) => {
+                Item::remote(entry.name.as_str(), entry)
+            }
+            StoreItem::Folder(None) => Item::implied("/"),
         };
         let (kind, size, mode) = match &item.kind {
             Kind::File { size, .. } => (FileType::RegularFile, *size, 0o644),
@@ -131,10 +133,10 @@ impl Inode {
     }
 
     /// What the store had of it last.
-    pub fn found(&self) -> Option<Found> {
+    pub fn found(&self) -> Option<StoreItem> {
         match self.stat.kind {
-            FileType::Directory => Some(Found::Folder(self.base.clone())),
-            _ => self.base.clone().map(Found::File),
+            FileType::Directory => Some(StoreItem::Folder(self.base.clone())),
+            _ => self.base.clone().map(StoreItem::File),
         }
     }
 }

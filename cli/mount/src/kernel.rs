@@ -23,7 +23,7 @@ use tokio::runtime::Handle;
 use super::deadline;
 use super::drive::Drive;
 use super::inode::{FRESH, Stat};
-use super::listing::{Listed, Listing};
+use super::listing::{FolderEntry, Listing};
 use super::opened::Change;
 use super::reader::Run;
 use super::replies::{self, text};
@@ -33,7 +33,7 @@ use super::tree::STATUS;
 const MOST: u32 = 1 << 20;
 
 /// What is kept for something that is open.
-enum Opened {
+enum OpenHandle {
     File {
         /// The thread that opened it for writing, or last wrote to it; `None` if it is only read.
         writer: Option<u32>,
@@ -53,12 +53,12 @@ pub struct Kernel {
 
 #[derive(Default)]
 struct Handles {
-    open: Mutex<HashMap<u64, Opened>>,
+    open: Mutex<HashMap<u64, OpenHandle>>,
     next: AtomicU64,
 }
 
 impl Handles {
-    fn add(&self, opened: Opened) -> FileHandle {
+    fn add(&self, opened: OpenHandle) -> FileHandle {
         let handle = self.next.fetch_add(1, Ordering::Relaxed);
         self.open.lock().insert(handle, opened);
         FileHandle(handle)
@@ -67,7 +67,7 @@ impl Handles {
     /// The writer of a file that is open for writing.
     fn writer(&self, handle: FileHandle) -> Option<u32> {
         match self.open.lock().get(&handle.0) {
-            Some(Opened::File { writer, .. }) => *writer,
+            Some(OpenHandle::File { writer, .. }) => *writer,
             _ => None,
         }
     }
@@ -227,7 +227,7 @@ impl Filesystem for Kernel {
         if number.0 == STATUS {
             return match serde_json::to_vec(&self.drive.status()) {
                 Ok(status) if !writes => {
-                    reply.opened(self.handles.add(Opened::Status(status)), FopenFlags::FOPEN_DIRECT_IO)
+                    reply.opened(self.handles.add(OpenHandle::Status(status)), FopenFlags::FOPEN_DIRECT_IO)
                 }
                 _ => reply.error(Errno::EACCES),
             };
@@ -240,7 +240,7 @@ impl Filesystem for Kernel {
             match drive.open(number.0, thread, writes).await {
                 Ok(is_cache_right) => {
                     how.set(FopenFlags::FOPEN_KEEP_CACHE, is_cache_right);
-                    let opened = Opened::File { writer: writes.then_some(thread), run: Run::default() };
+                    let opened = OpenHandle::File { writer: writes.then_some(thread), run: Run::default() };
                     reply.opened(handles.add(opened), how);
                 }
                 Err(error) => reply.error(error),
@@ -263,7 +263,7 @@ impl Filesystem for Kernel {
         self.run(|drive| async move {
             match async { drive.create(parent.0, &name?, mode, exclusive).await }.await {
                 Ok(new) => {
-                    let handle = handles.add(Opened::File { writer, run: Run::default() });
+                    let handle = handles.add(OpenHandle::File { writer, run: Run::default() });
                     reply.created(&FRESH, &new, Generation(0), handle, FopenFlags::empty());
                 }
                 Err(error) => reply.error(error),
@@ -283,8 +283,8 @@ impl Filesystem for Kernel {
         reply: ReplyData,
     ) {
         let pattern = match self.handles.open.lock().get_mut(&handle.0) {
-            Some(Opened::File { run, .. }) => run.follow(offset, size),
-            Some(Opened::Status(status)) => {
+            Some(OpenHandle::File { run, .. }) => run.follow(offset, size),
+            Some(OpenHandle::Status(status)) => {
                 let rest = status.get(offset as usize..).unwrap_or_default();
                 return reply.data(&rest[..rest.len().min(size as usize)]);
             }
@@ -307,7 +307,9 @@ impl Filesystem for Kernel {
         _: Option<LockOwner>,
         reply: ReplyWrite,
     ) {
-        if let Some(Opened::File { writer: Some(writer), .. }) = self.handles.open.lock().get_mut(&handle.0) {
+        if let Some(OpenHandle::File { writer: Some(writer), .. }) =
+            self.handles.open.lock().get_mut(&handle.0)
+        {
             *writer = request.pid();
         }
         let bytes = data.to_vec();
@@ -341,7 +343,7 @@ impl Filesystem for Kernel {
         reply: ReplyEmpty,
     ) {
         let closed = self.handles.open.lock().remove(&handle.0);
-        if let Some(Opened::File { writer: Some(_), .. }) = closed {
+        if let Some(OpenHandle::File { writer: Some(_), .. }) = closed {
             self.run(|drive| async move { drive.release(number.0).await });
         }
         // No program waits for this, but the kernel has only so many such requests at a time.
@@ -349,7 +351,7 @@ impl Filesystem for Kernel {
     }
 
     fn opendir(&self, _: &Request, _: INodeNo, _: OpenFlags, reply: ReplyOpen) {
-        reply.opened(self.handles.add(Opened::Folder(Arc::default())), FopenFlags::empty());
+        reply.opened(self.handles.add(OpenHandle::Folder(Arc::default())), FopenFlags::empty());
     }
 
     fn readdirplus(
@@ -361,11 +363,11 @@ impl Filesystem for Kernel {
         mut reply: ReplyDirectoryPlus,
     ) {
         let listing = match self.handles.open.lock().get(&handle.0) {
-            Some(Opened::Folder(listing)) => Arc::clone(listing),
+            Some(OpenHandle::Folder(listing)) => Arc::clone(listing),
             _ => return reply.error(Errno::EBADF),
         };
         self.run(|drive| async move {
-            let add = |Listed { name, attributes, fresh, next }: Listed<'_>| {
+            let add = |FolderEntry { name, attributes, fresh, next }: FolderEntry<'_>| {
                 reply.add(attributes.ino, next, name, &fresh, &attributes, Generation(0))
             };
             match drive.list(number.0, &mut *listing.lock().await, offset, add).await {

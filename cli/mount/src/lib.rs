@@ -63,7 +63,7 @@ use self::reader::Reader;
 pub use self::socket::ask as ask_status;
 use self::spool::Spool;
 pub use self::state::{folder_of, make_private};
-pub use self::status::{Status, Waiting};
+pub use self::status::{PendingFile, Status};
 use self::store::Store;
 pub use self::tree::STATUS_NAME;
 pub use self::waiting::left_in;
@@ -113,7 +113,7 @@ pub async fn serve(
     options: Options,
     mounted: impl FnOnce(),
     stop: impl Future<Output = ()>,
-) -> Result<Vec<Waiting>> {
+) -> Result<Vec<PendingFile>> {
     let _alone = state::lock(&options.state).await?;
     let drive = Arc::new(open(client, &options).await?);
     // Each file that is being written has a descriptor here. Without more, programs are told that there are too many.

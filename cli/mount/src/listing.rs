@@ -8,14 +8,14 @@ use kepler_local::paths::{join, split};
 
 use super::drive::Drive;
 use super::inode::{FRESH, Stat};
-use super::store::Found;
+use super::store::StoreItem;
 use super::tree::{STATUS_NAME, TOP, Tree};
 
 /// A folder that is being listed.
 #[derive(Default)]
 pub struct Listing {
     /// What was read and not passed yet; `None` of a file that the store does not have.
-    entries: VecDeque<(String, Option<Found>)>,
+    entries: VecDeque<(String, Option<StoreItem>)>,
     /// The position of the first of them.
     position: u64,
     /// When they were asked for, and [`Tree::changes`] then. `None` before the first page.
@@ -23,13 +23,13 @@ pub struct Listing {
     /// After which name the store goes on.
     next: Option<String>,
     /// Files that a folder of the same name on a later page would hide.
-    held_back: BTreeMap<String, Option<Found>>,
+    held_back: BTreeMap<String, Option<StoreItem>>,
     /// Files that waited to be published at the beginning, and that no page has had.
     unpublished: BTreeSet<String>,
 }
 
 /// One name in a folder, for the kernel.
-pub struct Listed<'a> {
+pub struct FolderEntry<'a> {
     pub name: &'a str,
     pub attributes: FileAttr,
     /// How long the kernel may rely on them.
@@ -48,7 +48,7 @@ impl Drive {
         number: u64,
         listing: &mut Listing,
         position: u64,
-        mut is_full: impl FnMut(Listed<'_>) -> bool,
+        mut is_full: impl FnMut(FolderEntry<'_>) -> bool,
     ) -> Result<(), Errno> {
         let ([path], _held) = self.hold(number).await?;
         if position == 0 || position < listing.position {
@@ -77,7 +77,7 @@ impl Drive {
                     (self.attributes(if name == "." { number } else { TOP }, stat), Duration::ZERO)
                 }
             };
-            if is_full(Listed { name, attributes, fresh, next }) {
+            if is_full(FolderEntry { name, attributes, fresh, next }) {
                 let before = tree.changes();
                 known.inspect(|(number, _)| tree.forget(*number, 1));
                 // To forget what came from this very page does not outdate it.
@@ -103,21 +103,23 @@ impl Drive {
             return Err(Errno::EIO);
         }
         if is_first {
-            listing.entries.extend([".", ".."].map(|name| (name.to_owned(), Some(Found::Folder(None)))));
+            listing.entries.extend([".", ".."].map(|name| (name.to_owned(), Some(StoreItem::Folder(None)))));
         }
         let last = |name: &str| split(name).1.to_owned();
         let mut entries = std::mem::take(&mut listing.held_back);
         entries.extend(
-            page.files.into_iter().map(|entry| (last(entry.name.as_str()), Some(Found::File(entry.into())))),
+            page.files
+                .into_iter()
+                .map(|entry| (last(entry.name.as_str()), Some(StoreItem::File(entry.into())))),
         );
         let folders = page.prefixes.iter().map(|prefix| last(prefix.trim_end_matches('/')));
-        entries.extend(folders.map(|name| (name, Some(Found::Folder(None)))));
+        entries.extend(folders.map(|name| (name, Some(StoreItem::Folder(None)))));
         // The folder's own marker has no name in it.
         entries.retain(|name, _| !name.is_empty() && join(path, name) != STATUS_NAME);
         listing.unpublished.retain(|name| !entries.contains_key(name));
         match &page.next {
             Some(next) => {
-                let may_be_hidden = |_: &String, found: &mut Option<Found>| matches!(found, Some(Found::File(entry)) if *next < format!("{}/", entry.name));
+                let may_be_hidden = |_: &String, found: &mut Option<StoreItem>| matches!(found, Some(StoreItem::File(entry)) if *next < format!("{}/", entry.name));
                 listing.held_back = entries.extract_if(.., may_be_hidden).collect();
             }
             None => {
@@ -132,17 +134,24 @@ impl Drive {
 
 /// The inode for a name of a page that is `fresh` for so long yet, and how long the kernel may rely on it. A page may be older than
 /// what is known here, so it replaces nothing; and of a folder it has only the name.
-fn inode_of(tree: &mut Tree, path: &str, found: Option<&Found>, fresh: Duration) -> Option<(u64, Duration)> {
+fn inode_of(
+    tree: &mut Tree,
+    path: &str,
+    found: Option<&StoreItem>,
+    fresh: Duration,
+) -> Option<(u64, Duration)> {
     let number = match (tree.number(path), found) {
         (Some(number), _) => number,
         (None, Some(found)) if !fresh.is_zero() => tree.learn(path, found),
         (None, _) => return None,
     };
     match (found, tree.found(path)) {
-        (Some(Found::File(listed)), Some(Found::File(known))) if *listed == known => Some((number, fresh)),
-        (Some(Found::Folder(_)), Some(Found::Folder(_))) => Some((number, Duration::ZERO)),
+        (Some(StoreItem::File(listed)), Some(StoreItem::File(known))) if *listed == known => {
+            Some((number, fresh))
+        }
+        (Some(StoreItem::Folder(_)), Some(StoreItem::Folder(_))) => Some((number, Duration::ZERO)),
         _ if tree.is_dirty(number) => Some((number, Duration::ZERO)),
-        (Some(Found::Folder(_)), _) if !fresh.is_zero() => {
+        (Some(StoreItem::Folder(_)), _) if !fresh.is_zero() => {
             // A lookup of a file that is known does not ask for a folder that hides it.
             tree.displace(path);
             None

@@ -17,12 +17,12 @@ pub enum Access {
     Exclusive,
 }
 
-struct Wanted {
+struct PathLockRequest {
     access: Access,
     paths: Vec<String>,
 }
 
-impl Wanted {
+impl PathLockRequest {
     fn excludes(&self, other: &Self) -> bool {
         self.access == Access::Exclusive
             && other.paths.iter().any(|theirs| self.paths.iter().any(|ours| is_within(theirs, ours)))
@@ -32,7 +32,7 @@ impl Wanted {
 /// All locks of a mount, held or waited for.
 #[derive(Default)]
 pub struct PathLocks {
-    by_ticket: Mutex<BTreeMap<u64, Wanted>>,
+    by_ticket: Mutex<BTreeMap<u64, PathLockRequest>>,
     released: Notify,
 }
 
@@ -54,7 +54,7 @@ impl PathLocks {
     ) -> Result<([String; N], PathGuard<'_>), Errno> {
         loop {
             let paths = resolve()?;
-            let guard = self.queue(Wanted { access, paths: paths.to_vec() });
+            let guard = self.queue(PathLockRequest { access, paths: paths.to_vec() });
             loop {
                 let released = self.released.notified();
                 if self.is_granted(guard.ticket) {
@@ -68,7 +68,7 @@ impl PathLocks {
         }
     }
 
-    fn queue(&self, wanted: Wanted) -> PathGuard<'_> {
+    fn queue(&self, wanted: PathLockRequest) -> PathGuard<'_> {
         let mut all = self.by_ticket.lock();
         let ticket = all.last_key_value().map_or(0, |(last, _)| last + 1);
         all.insert(ticket, wanted);

@@ -10,7 +10,7 @@ use super::locks::Access;
 use super::opened::Change;
 use super::publish::When;
 use super::retry::errno;
-use super::store::{Entry, Found};
+use super::store::{Entry, StoreItem};
 use super::tree::{STATUS_NAME, TOP};
 
 impl Drive {
@@ -183,7 +183,7 @@ impl Drive {
             None
         } else {
             let (from, to) = (self.store.name(&from)?, self.store.name(&to)?);
-            Some(Found::File(self.store.rename(&from, &to, replace).await.map_err(errno)?))
+            Some(StoreItem::File(self.store.rename(&from, &to, replace).await.map_err(errno)?))
         };
         self.remove(new.0, &to).await?;
         let mut tree = self.tree.lock();
@@ -200,8 +200,8 @@ impl Drive {
         self.store.check_movable(&old, &new).await?;
         match self.store.look(to, None).await? {
             Some(_) if !replace => return Err(Errno::EEXIST),
-            Some(Found::File(_)) => return Err(Errno::ENOTDIR),
-            Some(Found::Folder(_)) => self.clear_folder(to).await?,
+            Some(StoreItem::File(_)) => return Err(Errno::ENOTDIR),
+            Some(StoreItem::Folder(_)) => self.clear_folder(to).await?,
             None => {}
         }
         self.store.rename_folder(old, new).await.map_err(errno)

@@ -19,7 +19,7 @@ use super::inode::Stat;
 use super::reader::Pattern;
 use super::retry::{errno, is_outdated};
 use super::spool::Spool;
-use super::store::{Content, Draft, Entry, Found};
+use super::store::{Content, Draft, Entry, StoreItem};
 
 /// Places that a node writes in one request.
 const MOST_PLACES: usize = 1000;
@@ -89,7 +89,7 @@ impl Drive {
         match sent {
             Ok(entry) => {
                 // Another machine may have changed it meanwhile.
-                let mode = Stat::of(&Found::File(entry.clone())).mode;
+                let mode = Stat::of(&StoreItem::File(entry.clone())).mode;
                 self.tree
                     .lock()
                     .get(number)

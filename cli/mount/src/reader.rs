@@ -18,7 +18,7 @@ use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
 use kepler_protocol::manifest::Walk;
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_transfer::Remote;
-use kepler_transfer::download::{Leaf, NoManifest, Replaced, Route, Source};
+use kepler_transfer::download::{Leaf, NoManifest, ReplacedVersionError, Route, Source};
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio::task::spawn_blocking;
@@ -97,7 +97,7 @@ type Extent = (Key, Range<u64>);
 
 /// The bytes of a [`Key`].
 #[derive(Clone)]
-enum Fetched {
+enum FetchedBytes {
     Chunk(Chunk),
     /// It has no CID, and so is not hashed.
     Window(Bytes),
@@ -105,7 +105,7 @@ enum Fetched {
     Withheld,
 }
 
-impl Fetched {
+impl FetchedBytes {
     fn into_bytes(self) -> Bytes {
         match self {
             Self::Chunk(chunk) => chunk.into_bytes(),
@@ -116,10 +116,10 @@ impl Fetched {
 }
 
 /// What is in memory or on its way there; all its readers wait for the same request.
-type Fetching = Shared<BoxFuture<'static, Result<Fetched, Arc<anyhow::Error>>>>;
+type SharedFetch = Shared<BoxFuture<'static, Result<FetchedBytes, Arc<anyhow::Error>>>>;
 
 struct Memory {
-    held: LruCache<Key, (Fetching, u64)>,
+    held: LruCache<Key, (SharedFetch, u64)>,
     bytes: u64,
     /// The latest keys that sequential readers of large files have finished.
     passed: VecDeque<Key>,
@@ -261,7 +261,7 @@ impl Reader {
             extents.extend(leaves.map(|leaf| (Key::Chunk(leaf.id), leaf.offset..leaf.offset + leaf.size)));
             let Some(node) = walk.poll_wanted() else { return Ok(extents) };
             let offset = extents.last().map_or(range.start, |(_, place)| place.end);
-            let Fetched::Chunk(node) = self.get(file, Key::Chunk(node), offset..offset).await? else {
+            let FetchedBytes::Chunk(node) = self.get(file, Key::Chunk(node), offset..offset).await? else {
                 let starts = (range.start / WINDOW * WINDOW..range.end).step_by(WINDOW as usize);
                 return Ok(starts
                     .map(|at| (Key::Window(file.cid, at), at..file.size.min(at + WINDOW)))
@@ -272,11 +272,11 @@ impl Reader {
     }
 
     /// A chunk or window of a file. The `place` of a manifest node is empty, and starts at a byte that the node covers.
-    async fn get(self: &Arc<Self>, file: &Entry, key: Key, place: Range<u64>) -> Result<Fetched> {
+    async fn get(self: &Arc<Self>, file: &Entry, key: Key, place: Range<u64>) -> Result<FetchedBytes> {
         self.begin(file, key, place).await.map_err(|error| anyhow!("{error:#}"))
     }
 
-    fn begin(self: &Arc<Self>, file: &Entry, key: Key, place: Range<u64>) -> Fetching {
+    fn begin(self: &Arc<Self>, file: &Entry, key: Key, place: Range<u64>) -> SharedFetch {
         let memory = &mut *self.memory.lock();
         if let Some((fetching, _)) = memory.held.get(&key) {
             return fetching.clone();
@@ -297,19 +297,19 @@ impl Reader {
         fetching
     }
 
-    async fn fetch(self: &Arc<Self>, file: &FileEntry, key: Key, place: Range<u64>) -> Result<Fetched> {
+    async fn fetch(self: &Arc<Self>, file: &FileEntry, key: Key, place: Range<u64>) -> Result<FetchedBytes> {
         let (_turn, reader) = (self.fetching.acquire().await?, Arc::clone(self));
         if let Key::Chunk(id) = key
             && self.cache.has(id)
             && let Some(chunk) = spawn_blocking(move || reader.cache.read(id)).await?
         {
-            return Ok(Fetched::Chunk(chunk));
+            return Ok(FetchedBytes::Chunk(chunk));
         }
         let download = || self.download(file, key, place.clone());
         let is_collected = self.collected.lock().contains_key(&file.etag);
         let fetched = if is_collected { download().await } else { Retry::default().ask(download).await }?;
         // A file that is too large would push all else out, and its own beginning before that is read again.
-        if let Fetched::Chunk(chunk) = &fetched
+        if let FetchedBytes::Chunk(chunk) = &fetched
             && file.size <= self.cache.most / 2
             && let Ok(turn) = Arc::clone(&self.caching).try_acquire_owned()
         {
@@ -324,21 +324,21 @@ impl Reader {
 
     /// A large leaf is requested by its file's name even if the key may name chunks. For a CID the node hashes the chunk,
     /// which costs more than asking a majority for the name.
-    async fn download(&self, file: &FileEntry, key: Key, place: Range<u64>) -> Result<Fetched> {
+    async fn download(&self, file: &FileEntry, key: Key, place: Range<u64>) -> Result<FetchedBytes> {
         let remote = Remote::listed(file);
         let source = |route| Source::by(route, &self.client, &remote);
         let id = match key {
             Key::Chunk(id) => id,
-            Key::Window(..) => return self.unverified(file, place).await.map(Fetched::Window),
+            Key::Window(..) => return self.unverified(file, place).await.map(FetchedBytes::Window),
         };
         if id.codec() == Codec::DagPb {
             let source = source(self.route);
             return match source.manifest_node(id, place.start).await {
                 Err(error) if error.is::<NoManifest>() => {
                     source.warn_unverified();
-                    Ok(Fetched::Withheld)
+                    Ok(FetchedBytes::Withheld)
                 }
-                node => node.map(Fetched::Chunk),
+                node => node.map(FetchedBytes::Chunk),
             };
         }
         let leaf = Leaf { id, range: place };
@@ -346,14 +346,14 @@ impl Reader {
         let mut chunk = source(first_route).leaf(&leaf, leaf.range.end).await;
         // A version that was replaced may be forgotten while its chunks are still there.
         let is_refused =
-            chunk.as_ref().is_err_and(|error| error.is::<Replaced>() || error.status().is_some());
+            chunk.as_ref().is_err_and(|error| error.is::<ReplacedVersionError>() || error.status().is_some());
         if is_refused && first_route != self.route {
             chunk = source(self.route).leaf(&leaf, leaf.range.end).await;
         }
         if chunk.as_ref().is_err_and(|error| matches!(error.failure(), Some(Failure::Untrusted(_)))) {
             self.suspect.lock().insert(file.cid, ());
         }
-        chunk.map(Fetched::Chunk)
+        chunk.map(FetchedBytes::Chunk)
     }
 
     /// Bytes of a version that only the node has checked.

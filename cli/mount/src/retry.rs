@@ -10,7 +10,7 @@ use fuser::Errno;
 use kepler_requests::{Effect, ErrorExt as _, Failure};
 pub use kepler_transfer::attempts::is_outdated;
 
-use super::deadline::{self, Expired, PATIENCE};
+use super::deadline::{self, DeadlineError, PATIENCE};
 
 /// Between two attempts.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -70,7 +70,7 @@ impl Retry {
 /// What became of a request that failed, or whose system call ran out of time.
 pub fn effect(error: &Error) -> Effect {
     match error.downcast_ref() {
-        Some(Expired { was_sent: true }) => Effect::Unknown,
+        Some(DeadlineError { was_sent: true }) => Effect::Unknown,
         _ => error.effect(),
     }
 }

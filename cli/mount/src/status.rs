@@ -10,12 +10,12 @@ pub struct Status {
     /// The addresses that it asks, with commas between them.
     pub nodes: String,
     /// What is not in the store yet.
-    pub waiting: Vec<Waiting>,
+    pub waiting: Vec<PendingFile>,
 }
 
 /// A file of which something is not in the store.
 #[derive(Serialize, Deserialize)]
-pub struct Waiting {
+pub struct PendingFile {
     /// Below the top of the mount.
     pub name: String,
     /// Bytes of the whole file.

@@ -43,7 +43,7 @@ pub type Entry = Arc<FileEntry>;
 
 /// What is at a path.
 #[derive(Clone)]
-pub enum Found {
+pub enum StoreItem {
     /// A file or a link.
     File(Entry),
     /// With its marker, unless it is there only by what is in it.
@@ -109,9 +109,9 @@ impl Store {
     ///
     /// # Errors
     /// There can be no such name, or nobody answers.
-    pub async fn look(&self, path: &str, before: Option<&Found>) -> Result<Option<Found>, Errno> {
+    pub async fn look(&self, path: &str, before: Option<&StoreItem>) -> Result<Option<StoreItem>, Errno> {
         let (file, folder) = (self.name(path)?, self.folder(path).ok());
-        if let Some(Found::File(entry) | Found::Folder(Some(entry))) = before
+        if let Some(StoreItem::File(entry) | StoreItem::Folder(Some(entry))) = before
             && (entry.name == file || Some(&entry.name) == folder.as_ref())
             && self.is_head(entry).await
         {
@@ -124,9 +124,9 @@ impl Store {
                 || page.next.is_some_and(|next| next.as_str() < folder.as_str()))
             && let Some(first) = self.first(&folder).await.map_err(errno)?
         {
-            return Ok(Some(Found::Folder((first.name == folder).then_some(first))));
+            return Ok(Some(StoreItem::Folder((first.name == folder).then_some(first))));
         }
-        Ok(page.files.into_iter().find(|entry| entry.name == file).map(|entry| Found::File(entry.into())))
+        Ok(page.files.into_iter().find(|entry| entry.name == file).map(|entry| StoreItem::File(entry.into())))
     }
 
     /// Whether a majority says that this is still the head of its name. It costs less than a listing, which asks all members.

@@ -10,7 +10,7 @@ use kepler_local::paths::is_within;
 
 use super::inode::{Inode, Stat};
 use super::numbers::Numbers;
-use super::store::{Entry, Found, has_same_bytes};
+use super::store::{Entry, StoreItem, has_same_bytes};
 
 /// The number of the top.
 pub const TOP: u64 = 1;
@@ -59,7 +59,7 @@ impl Tree {
     }
 
     /// What the store had at a path last, as far as that is known.
-    pub fn found(&self, path: &str) -> Option<Found> {
+    pub fn found(&self, path: &str) -> Option<StoreItem> {
         self.inodes.get(self.numbers.get(path)?)?.found()
     }
 
@@ -84,17 +84,17 @@ impl Tree {
     }
 
     /// The inode at a path, if it is what the store has there now. Otherwise it is displaced.
-    pub fn confirm(&mut self, path: &str, found: Option<&Found>) -> Option<u64> {
+    pub fn confirm(&mut self, path: &str, found: Option<&StoreItem>) -> Option<u64> {
         let number = self.number(path)?;
         let inode = self.inodes.get_mut(&number)?;
         match (inode.found(), found) {
-            (Some(Found::File(known)), Some(Found::File(now))) if has_same_bytes(&known, now) => {
+            (Some(StoreItem::File(known)), Some(StoreItem::File(now))) if has_same_bytes(&known, now) => {
                 if known.attributes != now.attributes {
-                    inode.stat = Stat::of(&Found::File(now.clone()));
+                    inode.stat = Stat::of(&StoreItem::File(now.clone()));
                 }
                 inode.base = Some(now.clone());
             }
-            (Some(Found::Folder(known)), Some(found @ Found::Folder(now))) => {
+            (Some(StoreItem::Folder(known)), Some(found @ StoreItem::Folder(now))) => {
                 // When names in it were last changed here is not in its marker.
                 if known.as_ref().map(|known| &known.attributes) != now.as_ref().map(|now| &now.attributes) {
                     inode.stat = Stat::of(found);
@@ -110,11 +110,11 @@ impl Tree {
     }
 
     /// The inode of what the store has at a path now.
-    pub fn learn(&mut self, path: &str, found: &Found) -> u64 {
+    pub fn learn(&mut self, path: &str, found: &StoreItem) -> u64 {
         self.confirm(path, Some(found)).unwrap_or_else(|| {
             let base = match found {
-                Found::File(entry) => Some(entry.clone()),
-                Found::Folder(marker) => marker.clone(),
+                StoreItem::File(entry) => Some(entry.clone()),
+                StoreItem::Folder(marker) => marker.clone(),
             };
             self.insert(path, base, Stat::of(found))
         })
@@ -210,7 +210,7 @@ mod tests {
     use super::*;
 
     fn tell(tree: &mut Tree, path: &str) -> u64 {
-        let number = tree.learn(path, &Found::Folder(None));
+        let number = tree.learn(path, &StoreItem::Folder(None));
         tree.get(number).expect("it was just learnt").lookups += 1;
         number
     }

@@ -9,7 +9,7 @@ use kepler_transfer::attempts::random_id;
 use percent_encoding::{AsciiSet, CONTROLS, percent_decode_str, utf8_percent_encode};
 
 use super::spool::Spool;
-use super::status::Waiting;
+use super::status::PendingFile;
 
 /// Within a mount's state folder, where only spools have no extension.
 const FOLDER: &str = "unfinished.d";
@@ -42,9 +42,9 @@ impl Cause {
 }
 
 /// The unfinished files of one mount point.
-pub struct Unfinished(PathBuf);
+pub struct UnfinishedFiles(PathBuf);
 
-impl Unfinished {
+impl UnfinishedFiles {
     /// Those in the state folder of a mount.
     pub fn in_state(state: &Path) -> Self {
         Self(state.join(FOLDER))
@@ -88,7 +88,7 @@ impl Unfinished {
     }
 
     /// All of them, by name.
-    pub fn list(&self) -> Vec<Waiting> {
+    pub fn list(&self) -> Vec<PendingFile> {
         let describe = |(file, name): (PathBuf, String)| {
             let [cause, extent, path] = fields(&name)?;
             let cause = match cause == Cause::WriteFailed.label() {
@@ -98,7 +98,7 @@ impl Unfinished {
             let extent =
                 if extent == WHOLE { "what was written is" } else { "the changed bytes, among zeros, are" };
             let local_file = file.display().to_string();
-            Some(Waiting {
+            Some(PendingFile {
                 name: percent_decode_str(path).decode_utf8_lossy().into_owned(),
                 size: fs::metadata(&file).ok()?.len(),
                 problem: Some(format!(
@@ -135,7 +135,7 @@ mod tests {
     #[test]
     fn unfinished_files_are_listed_by_their_paths_until_they_are_replaced_or_discarded() -> io::Result<()> {
         let state = tempfile::tempdir()?;
-        let unfinished = Unfinished::in_state(state.path());
+        let unfinished = UnfinishedFiles::in_state(state.path());
         let long = format!("z/{}.txt", "ü".repeat(400));
         for (path, cause) in
             [("a/100% ü.c", Cause::WriteFailed), ("b", Cause::StillOpen), (&long, Cause::WriteFailed)]

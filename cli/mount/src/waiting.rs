@@ -12,14 +12,14 @@ use kepler_local::item::Time;
 use super::drive::Drive;
 use super::inode::{Inode, Stat};
 use super::spool::{Record, Spool};
-use super::status::{Status, Waiting};
-use super::store::Found;
-use super::unfinished::{Cause, Unfinished};
+use super::status::{PendingFile, Status};
+use super::store::StoreItem;
+use super::unfinished::{Cause, UnfinishedFiles};
 
 /// Files that are tried again at a time.
 const AT_ONCE: usize = 8;
 
-impl Waiting {
+impl PendingFile {
     fn of(path: &str, inode: &Inode) -> Self {
         let failed_write = inode.failed_write().map(|error| {
             let error = io::Error::from_raw_os_error(error.code());
@@ -34,19 +34,19 @@ impl Waiting {
 ///
 /// # Errors
 /// It cannot be read.
-pub fn left_in(state: &Path) -> Result<Vec<Waiting>> {
+pub fn left_in(state: &Path) -> Result<Vec<PendingFile>> {
     let mut kept = Spool::kept(state)?;
     kept.sort_by(|(_, one), (_, other)| one.path.cmp(&other.path));
     let waiting =
-        |(_, Record { path, size, problem, .. })| Waiting { name: path, size, problem, local_file: None };
-    Ok(kept.into_iter().map(waiting).chain(Unfinished::in_state(state).list()).collect())
+        |(_, Record { path, size, problem, .. })| PendingFile { name: path, size, problem, local_file: None };
+    Ok(kept.into_iter().map(waiting).chain(UnfinishedFiles::in_state(state).list()).collect())
 }
 
 impl Drive {
     /// What waits to be published, and what stopped it.
     pub fn status(&self) -> Status {
         let mut waiting: Vec<_> =
-            self.tree.lock().waiting().map(|(_, path, inode)| Waiting::of(path, inode)).collect();
+            self.tree.lock().waiting().map(|(_, path, inode)| PendingFile::of(path, inode)).collect();
         waiting.extend(self.unfinished.list());
         Status { folder: self.store.top.clone(), nodes: self.store.client.nodes.to_string(), waiting }
     }
@@ -75,7 +75,7 @@ impl Drive {
         *slot = None;
         let mut tree = self.tree.lock();
         if let Ok(inode) = tree.get(number) {
-            inode.stat = base.map_or(inode.stat, |base| Stat::of(&Found::File(base)));
+            inode.stat = base.map_or(inode.stat, |base| Stat::of(&StoreItem::File(base)));
             (inode.unwritten, inode.problem) = Default::default();
         }
         // The kernel has the stump's size and pages, so the stored version becomes another inode.
@@ -153,7 +153,7 @@ impl Drive {
 
     /// Ends the mount: finished files are kept for the next mount, half-written ones become unfinished files. Returns all that is
     /// left on this disk. No file changes afterwards.
-    pub async fn keep_all(&self) -> Vec<Waiting> {
+    pub async fn keep_all(&self) -> Vec<PendingFile> {
         let numbers: Vec<_> = self.tree.lock().waiting().map(|(number, ..)| number).collect();
         let mut left = Vec::new();
         for number in numbers {
@@ -167,13 +167,13 @@ impl Drive {
     }
 
     /// Keeps one file at the end of the mount, and describes it unless it became an unfinished file.
-    fn keep_one(&self, number: u64, spool: &mut Spool) -> Option<Waiting> {
+    fn keep_one(&self, number: u64, spool: &mut Spool) -> Option<PendingFile> {
         let describe = || {
             let mut tree = self.tree.lock();
             let inode = tree.get(number).ok()?;
             let open = inode.is_being_written().then_some(Cause::StillOpen);
             Some((
-                Waiting::of(inode.path.as_ref()?, inode),
+                PendingFile::of(inode.path.as_ref()?, inode),
                 inode.failed_write().map(|_| Cause::WriteFailed).or(open),
             ))
         };
@@ -192,6 +192,6 @@ impl Drive {
             Some(cause) => self.unfinished.add(spool, &file.name, cause),
         };
         let problem = format!("half-written, and LOST because this disk did not keep it: {}", kept.err()?);
-        Some(Waiting { problem: Some(problem), ..file })
+        Some(PendingFile { problem: Some(problem), ..file })
     }
 }

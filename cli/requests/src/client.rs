@@ -31,7 +31,7 @@ use anyhow::{Context as _, Result};
 use kepler_protocol::api::endpoint::GetMe;
 
 pub use self::call::Call;
-pub use self::changes::Scoped;
+pub use self::changes::ScopedPage;
 pub use self::failover::Failover;
 use self::json::read_json;
 pub use self::lines::LineReader;
@@ -43,7 +43,7 @@ pub use self::tls::peer_certificate;
 use crate::address;
 use crate::bandwidth::{Limiter, Rate};
 use crate::failure::Failure;
-use crate::login::{Given, Login};
+use crate::login::{Login, LoginOptions};
 use crate::notice::Listener;
 
 /// How long a node may send nothing of a response, or accept nothing of an upload, unless it is exchanging data with other
@@ -121,18 +121,18 @@ impl Client {
     ///
     /// # Errors
     /// As [`Client::new`].
-    pub async fn locate(given: Given, kept: Option<Login>) -> Result<Self> {
+    pub async fn locate(given: LoginOptions, kept: Option<Login>) -> Result<Self> {
         let client = Self::choose(given.clone(), kept.clone())?;
         match given.url.as_deref().and_then(address::without_pages) {
             Some(root) if client.call(GetMe).send().await.is_err() => {
-                Self::choose(Given { url: Some(root), ..given }, kept)
+                Self::choose(LoginOptions { url: Some(root), ..given }, kept)
             }
             _ => Ok(client),
         }
     }
 
     /// A client with the given settings, completed by the saved login.
-    fn choose(given: Given, kept: Option<Login>) -> Result<Self> {
+    fn choose(given: LoginOptions, kept: Option<Login>) -> Result<Self> {
         let login = Login::choose(given, kept.clone());
         let unused_login =
             kept.filter(|kept| kept.token.is_some() && login.token.is_none()).map(|kept| kept.url);

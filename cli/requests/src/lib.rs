@@ -24,7 +24,7 @@ pub mod login;
 mod notice;
 
 pub use self::client::{
-    Call, Client, Failover, LineReader, Page, SILENCE, Scoped, files, has_open_gateway, paged,
+    Call, Client, Failover, LineReader, Page, SILENCE, ScopedPage, files, has_open_gateway, paged,
     peer_certificate,
 };
 pub use self::condition::Condition;

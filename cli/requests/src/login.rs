@@ -36,7 +36,7 @@ pub struct Login {
 
 /// What flags and variables say.
 #[derive(Clone, Default)]
-pub struct Given {
+pub struct LoginOptions {
     /// `--url` or `KEPLER_URL`.
     pub url: Option<String>,
     /// `--token` or `KEPLER_TOKEN`.
@@ -45,7 +45,7 @@ pub struct Given {
     pub ca_file: Option<PathBuf>,
 }
 
-impl Given {
+impl LoginOptions {
     /// Cleans what was typed. An empty setting counts as unset.
     pub fn cleaned(self) -> Self {
         let home = std::env::var_os("HOME").map(PathBuf::from);
@@ -73,7 +73,7 @@ fn json_text(bytes: &[u8]) -> String {
 
 impl Login {
     /// What is given, and for the rest what is kept.
-    pub fn choose(given: Given, kept: Option<Self>) -> Self {
+    pub fn choose(given: LoginOptions, kept: Option<Self>) -> Self {
         let kept = kept.filter(|kept| given.url.as_ref().is_none_or(|url| kept.is_for(url)));
         let kept = kept.unwrap_or_else(|| Self { url: DEFAULT_URL.to_owned(), ..Self::default() });
         Self {
@@ -169,9 +169,9 @@ mod tests {
 
     #[test]
     fn what_is_given_goes_before_what_is_kept() {
-        assert!(Login::choose(Given::default(), Some(kept())) == kept());
-        assert_eq!(Login::choose(Given::default(), None).url, DEFAULT_URL);
-        let token = Given { token: Some("other".to_owned()), ..Given::default() };
+        assert!(Login::choose(LoginOptions::default(), Some(kept())) == kept());
+        assert_eq!(Login::choose(LoginOptions::default(), None).url, DEFAULT_URL);
+        let token = LoginOptions { token: Some("other".to_owned()), ..LoginOptions::default() };
         let chosen = Login::choose(token, Some(kept()));
         assert!(chosen == Login { token: Some("other".to_owned()), ..kept() });
     }
@@ -194,8 +194,9 @@ mod tests {
 
     #[test]
     fn a_key_goes_to_no_address_but_its_own() {
-        let at =
-            |url: &str| Login::choose(Given { url: Some(url.to_owned()), ..Given::default() }, Some(kept()));
+        let at = |url: &str| {
+            Login::choose(LoginOptions { url: Some(url.to_owned()), ..LoginOptions::default() }, Some(kept()))
+        };
         for own in ["https://a:1/", "https://b:2, https://a:1"] {
             assert_eq!(at(own).token.as_deref(), Some("secret"), "{own}");
         }

@@ -145,7 +145,7 @@ fn read(from: &mut impl Read, bytes: usize) -> io::Result<Vec<u8>> {
 fn pinned(contact: &Contact) -> Result<ClientConfig, rustls::Error> {
     let provider = aws_lc_rs::default_provider();
     let key = message::public_key_info(&contact.key).into();
-    let verifier = Pinned { key, algorithms: provider.signature_verification_algorithms };
+    let verifier = PinnedKeyVerifier { key, algorithms: provider.signature_verification_algorithms };
     let builder = ClientConfig::builder_with_provider(Arc::new(provider));
     let builder = builder.with_protocol_versions(&[&rustls::version::TLS13])?;
     Ok(builder.dangerous().with_custom_certificate_verifier(Arc::new(verifier)).with_no_client_auth())
@@ -153,12 +153,12 @@ fn pinned(contact: &Contact) -> Result<ClientConfig, rustls::Error> {
 
 /// Accepts exactly one raw public key.
 #[derive(Debug)]
-struct Pinned {
+struct PinnedKeyVerifier {
     key: SubjectPublicKeyInfoDer<'static>,
     algorithms: WebPkiSupportedAlgorithms,
 }
 
-impl ServerCertVerifier for Pinned {
+impl ServerCertVerifier for PinnedKeyVerifier {
     fn verify_server_cert(
         &self,
         presented: &CertificateDer<'_>,

@@ -39,7 +39,7 @@ pub fn node(flags: &[String]) -> Result<()> {
     Err(error).with_context(|| format!("run {}: build it with `make build`", program.display()))
 }
 
-struct Running {
+struct NodeProcess {
     id: String,
     url: String,
     log: PathBuf,
@@ -90,7 +90,7 @@ pub async fn run(output: &Output, options: Dev) -> Result<()> {
 async fn run_until_interrupted(
     output: &Output,
     options: &Dev,
-    nodes: &mut Vec<Running>,
+    nodes: &mut Vec<NodeProcess>,
     interrupts: &mut Interrupts,
 ) -> Result<()> {
     let started = async {
@@ -113,7 +113,7 @@ async fn run_until_interrupted(
 }
 
 /// Says what to open and type. A cluster runs also where nobody reads that.
-fn greet(output: &Output, options: &Dev, nodes: &[Running]) {
+fn greet(output: &Output, options: &Dev, nodes: &[NodeProcess]) {
     let told = json!({
         "nodes": nodes.iter().map(|node| json!({
             "id": node.id, "url": node.url, "pid": node.child.id(), "log": node.log,
@@ -147,7 +147,7 @@ Ctrl-C stops the cluster; the data and the logs stay in {}.",
 }
 
 /// Reports nodes that have ended by themselves.
-fn look_after(output: &Output, nodes: &mut [Running]) -> Result<()> {
+fn look_after(output: &Output, nodes: &mut [NodeProcess]) -> Result<()> {
     for index in 0..nodes.len() {
         let node = &mut nodes[index];
         if node.ended {
@@ -170,7 +170,7 @@ fn look_after(output: &Output, nodes: &mut [Running]) -> Result<()> {
     Ok(())
 }
 
-fn start(options: &Dev, index: u16) -> Result<Running> {
+fn start(options: &Dev, index: u16) -> Result<NodeProcess> {
     let letter = char::from(b'a' + u8::try_from(index)?);
     let id = format!("node-{letter}");
     let http = options.http_port + index;
@@ -205,10 +205,10 @@ fn start(options: &Dev, index: u16) -> Result<Running> {
     // Ctrl-C reaches only this program, which then stops the nodes in order.
     let child = process::spawn_in_own_group(&mut command)
         .with_context(|| format!("run {}: build it with `make build`", program.display()))?;
-    Ok(Running { id, url: format!("http://127.0.0.1:{http}"), log, again, child, ended: false })
+    Ok(NodeProcess { id, url: format!("http://127.0.0.1:{http}"), log, again, child, ended: false })
 }
 
-async fn wait_until_ready(nodes: &mut [Running]) -> Result<()> {
+async fn wait_until_ready(nodes: &mut [NodeProcess]) -> Result<()> {
     let deadline = Instant::now() + PATIENCE;
     let count = nodes.len();
     let clients: Vec<Client> = nodes
@@ -249,7 +249,7 @@ async fn sees_alive(client: &Client, count: usize) -> bool {
 }
 
 /// SIGTERM to all, and -9 to those that take too long, or when we are interrupted once more.
-async fn stop(output: &Output, nodes: &mut [Running], interrupts: &mut Interrupts) {
+async fn stop(output: &Output, nodes: &mut [NodeProcess], interrupts: &mut Interrupts) {
     for node in nodes.iter().filter(|node| !node.ended) {
         process::terminate(&node.child);
     }

@@ -14,7 +14,7 @@ use std::cmp::Reverse;
 
 use anyhow::Result;
 use kepler_protocol::api::HealthStatus;
-use kepler_requests::login::Given;
+use kepler_requests::login::LoginOptions;
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::output::{Output, word};
 use serde::Serialize;
@@ -37,7 +37,7 @@ struct Report {
 ///
 /// # Errors
 /// Exit code 1 if there is a warning or a problem; the error of the request if the cluster cannot be asked.
-pub async fn run(client: Client, output: &Output, given: Given) -> Result<()> {
+pub async fn run(client: Client, output: &Output, given: LoginOptions) -> Result<()> {
     let mut machine = Machine::examine(&client, &given);
     let survey = match (survey::take(&client, output).await, &mut machine) {
         (Err(error), Some(machine)) => survey_by_settings(machine, output, given, error).await,
@@ -63,7 +63,7 @@ pub async fn run(client: Client, output: &Output, given: Given) -> Result<()> {
 async fn survey_by_settings(
     machine: &mut Machine,
     output: &Output,
-    given: Given,
+    given: LoginOptions,
     error: anyhow::Error,
 ) -> Result<Survey> {
     let Some(client) = machine.client(given) else { return Err(error) };

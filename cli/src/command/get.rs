@@ -45,7 +45,7 @@ use crate::args::Get;
 
 /// A file that was fetched, for scripts.
 #[derive(Serialize)]
-struct Done {
+struct DownloadedFile {
     name: Name,
     cid: ChunkId,
     size: u64,
@@ -112,12 +112,14 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
         warnings.note(output);
     }
     match fetched.with_context(|| format!("get {name}"))? {
-        Got::File(done) if !get.quiet => output.print(&done, describe),
-        Got::Incomplete(file) => output.print(&file, Incomplete::describe).and(Err(Failure::Told(1).into())),
-        Got::Kept if get.replace.no_clobber => {
+        GetOutcome::File(done) if !get.quiet => output.print(&done, describe),
+        GetOutcome::Incomplete(file) => {
+            output.print(&file, Incomplete::describe).and(Err(Failure::Told(1).into()))
+        }
+        GetOutcome::Kept if get.replace.no_clobber => {
             Err(Failure::Exists(format!("{} already exists", target.display())).into())
         }
-        Got::File(_) | Got::Kept | Got::NoFile => Ok(()),
+        GetOutcome::File(_) | GetOutcome::Kept | GetOutcome::NoFile => Ok(()),
     }
 }
 
@@ -203,7 +205,7 @@ async fn folder(client: &Client, output: &Output, get: &Get) -> Result<()> {
             let (planned, file) = planned?;
             let got = match planned {
                 Ok(Some((path, part))) => fetcher.one_of_many(&file, path, part).await,
-                other => other.map(|_| Got::NoFile),
+                other => other.map(|_| GetOutcome::NoFile),
             };
             anyhow::Ok(got.with_context(|| format!("get {}", file.name)))
         }
@@ -212,16 +214,16 @@ async fn folder(client: &Client, output: &Output, get: &Get) -> Result<()> {
     let mut folders = BTreeSet::new();
     while let Some(got) = running.next().await {
         match got {
-            Ok(Ok(Got::File(done))) => {
+            Ok(Ok(GetOutcome::File(done))) => {
                 report.done(done.size, &done, describe)?;
                 folders.extend(done.file.parent().map(Path::to_owned));
             }
-            Ok(Ok(Got::Incomplete(file))) => {
+            Ok(Ok(GetOutcome::Incomplete(file))) => {
                 output.print(&file, Incomplete::describe)?;
                 report.failed(&anyhow::anyhow!("get {}: only a part could be saved", file.name));
             }
-            Ok(Ok(Got::Kept)) => report.left(),
-            Ok(Ok(Got::NoFile)) => {}
+            Ok(Ok(GetOutcome::Kept)) => report.left(),
+            Ok(Ok(GetOutcome::NoFile)) => {}
             Ok(Err(error)) if !ends_all(&error) => report.failed(&error),
             Ok(Err(error)) | Err(error) => return Err(report.stop(error)),
         }
@@ -274,8 +276,8 @@ fn plan(
 }
 
 /// What became of a name.
-enum Got {
-    File(Done),
+enum GetOutcome {
+    File(DownloadedFile),
     /// It was saved with holes, under another name.
     Incomplete(Incomplete),
     /// The local file was kept.
@@ -305,7 +307,7 @@ struct Fetcher<'a> {
 }
 
 impl Fetcher<'_> {
-    async fn one_of_many(&self, file: &FileEntry, target: PathBuf, part: Part) -> Result<Got> {
+    async fn one_of_many(&self, file: &FileEntry, target: PathBuf, part: Part) -> Result<GetOutcome> {
         // A listing of the past has found the version already; a current file may have changed since.
         let version = self.client.as_of.is_some().then(|| file.etag.trim_matches('"'));
         let remote = look_up_file(self.client, &file.name, version).await?;
@@ -313,12 +315,12 @@ impl Fetcher<'_> {
     }
 
     /// Fetches into a partial file beside the target, then renames it.
-    async fn to_disk(&self, remote: &Remote, file: PathBuf, part: Part) -> Result<Got> {
+    async fn to_disk(&self, remote: &Remote, file: PathBuf, part: Part) -> Result<GetOutcome> {
         let Self { client, confirm, bar, warnings, .. } = *self;
         let name = &remote.name;
         let target = file.as_path();
         let done = |resumed| {
-            Got::File(Done {
+            GetOutcome::File(DownloadedFile {
                 name: name.clone(),
                 cid: remote.root,
                 size: remote.size,
@@ -345,7 +347,7 @@ impl Fetcher<'_> {
         }
         let what = target.display().to_string();
         if old.is_some() && !confirm.replace(&what).await? {
-            return Ok(Got::Kept);
+            return Ok(GetOutcome::Kept);
         }
         // A link is followed: its target is replaced, not the link.
         let target =
@@ -370,7 +372,7 @@ impl Fetcher<'_> {
         }
         if fetched.holes.missing > 0 {
             let file = damaged::publish(&fetched, &target)?;
-            return Ok(Got::Incomplete(Incomplete {
+            return Ok(GetOutcome::Incomplete(Incomplete {
                 name: name.clone(),
                 size: remote.size,
                 file,
@@ -385,7 +387,7 @@ impl Fetcher<'_> {
             }
             // It was created meanwhile.
             if !confirm.replace(&what).await? {
-                return fetched.give_up().map(|()| Got::Kept);
+                return fetched.give_up().map(|()| GetOutcome::Kept);
             }
             named = fetched.publish(base, true);
         }
@@ -411,7 +413,7 @@ impl Fetcher<'_> {
     }
 }
 
-fn describe(done: &Done) -> String {
+fn describe(done: &DownloadedFile) -> String {
     let resumed =
         if done.resumed > 0 { format!(", resumed at {}", size(done.resumed)) } else { String::new() };
     format!("{}  {} ({}{resumed})", done.cid, done.file.display(), size(done.size))

@@ -8,7 +8,7 @@ use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::api::endpoint::{CreateSession, GetMe};
 use kepler_protocol::api::{NewSession, Token};
 use kepler_protocol::typed;
-use kepler_requests::login::{self, Given, Login};
+use kepler_requests::login::{self, Login, LoginOptions};
 use kepler_requests::{Client, address};
 use kepler_terminal::output::{Output, visible};
 use serde_json::json;
@@ -24,7 +24,7 @@ pub async fn login(
     output: &Output,
     address: Option<String>,
     user: Option<String>,
-    given: Given,
+    given: LoginOptions,
 ) -> Result<()> {
     let path = login::path()?;
     let elsewhere = given.url.clone();
@@ -32,14 +32,14 @@ pub async fn login(
     let kept = Login::load(&path).ok().flatten();
     let token = given.token.clone();
     let url = address.map(|address| address::clean(&address)).or(given.url);
-    let login = Login::choose(Given { url, ..given }, kept);
+    let login = Login::choose(LoginOptions { url, ..given }, kept);
     let key = match (user, token) {
         (Some(user), _) => sign_in(&login, user).await?,
         (None, Some(token)) => token,
         (None, None) => ask(&login.url).context("read the key")?,
     };
     let ca_file = login.ca_file.map(std::path::absolute).transpose()?;
-    let given = Given { url: Some(login.url), token: login::clean_token(&key), ca_file };
+    let given = LoginOptions { url: Some(login.url), token: login::clean_token(&key), ca_file };
     let client = Client::locate(given, None).await?;
     let me = client.call(GetMe).send().await?;
     let login = client.login();
@@ -60,7 +60,7 @@ pub async fn login(
 
 /// Exchanges a user's password for a key of this machine.
 async fn sign_in(login: &Login, user: String) -> Result<String> {
-    let given = Given { url: Some(login.url.clone()), token: None, ca_file: login.ca_file.clone() };
+    let given = LoginOptions { url: Some(login.url.clone()), token: None, ca_file: login.ca_file.clone() };
     let client = Client::locate(given, None).await?;
     let password = ask_password(&user).context("read the password")?;
     let new = NewSession { user, password, device: format!("kepler on {}", host_name()), code: None };

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use futures::{StreamExt as _, TryStreamExt as _};
 use kepler_mount::{
-    Options, STATUS_NAME, Status, Waiting, ask_status, folder_of, left_in, make_private, serve, unmount,
+    Options, PendingFile, STATUS_NAME, Status, ask_status, folder_of, left_in, make_private, serve, unmount,
 };
 use kepler_requests::given::{in_folder, parse};
 use kepler_requests::login::user_folder;
@@ -209,15 +209,16 @@ fn status(output: &Output, dir: &Path, state: &Path) -> Result<()> {
     output.print(&Status { waiting, ..Status::default() }, |status| describe_left(&status.waiting, dir))
 }
 
-fn describe(waiting: &[Waiting]) -> String {
+fn describe(waiting: &[PendingFile]) -> String {
     if waiting.is_empty() {
         return "all changes are uploaded".to_owned();
     }
-    let row = |file: &Waiting| [file.name.clone(), size(file.size), file.problem.clone().unwrap_or_default()];
+    let row =
+        |file: &PendingFile| [file.name.clone(), size(file.size), file.problem.clone().unwrap_or_default()];
     table(["WAITS", "SIZE", "PROBLEM"], waiting.iter().map(row))
 }
 
-fn describe_left(left: &[Waiting], dir: &Path) -> String {
+fn describe_left(left: &[PendingFile], dir: &Path) -> String {
     let files = count(left.len() as u64, "file");
     format!(
         "not in the store: {files}, kept on this disk; the next mount at {} publishes those that are finished\n{}",

@@ -13,7 +13,7 @@ use kepler_protocol::api::LEFT_FILE;
 use kepler_protocol::invitation::message::{Appraisal, Offer, Refusal, Request, Welcome};
 use kepler_protocol::invitation::{Invitation, Malformed, Secret, is_private_host};
 use kepler_protocol::typed;
-use kepler_requests::login::Given;
+use kepler_requests::login::LoginOptions;
 use kepler_requests::{Client, Failure};
 use kepler_setup::draft::{Draft, own_address};
 use kepler_setup::redeem::redeem;
@@ -34,7 +34,7 @@ const MAX_INPUT: u64 = 16 << 10;
 pub async fn init(
     output: &Output,
     Init { setup: mut flags, mut https, authority }: Init,
-    given: Given,
+    given: LoginOptions,
 ) -> Result<()> {
     let (name, is_offered) = {
         let draft = Draft::open(&flags)?;
@@ -71,7 +71,7 @@ pub async fn init(
 }
 
 /// Founds a cluster on this machine. If it has one, applies the flags and makes sure that its node runs.
-async fn found(output: &Output, flags: Setup, given: Given) -> Result<Client> {
+async fn found(output: &Output, flags: Setup, given: LoginOptions) -> Result<Client> {
     let mut draft = Draft::open(&flags)?;
     if !draft.is_new() {
         refuse_if_left(&draft.service, &draft.settings)?;
@@ -101,7 +101,11 @@ async fn found(output: &Output, flags: Setup, given: Given) -> Result<Client> {
 }
 
 /// Joins the invitation's cluster. If this machine is in it already, applies the flags and makes sure that its node runs.
-pub async fn join(output: &Output, Join { invitation, setup: flags }: Join, given: Given) -> Result<()> {
+pub async fn join(
+    output: &Output,
+    Join { invitation, setup: flags }: Join,
+    given: LoginOptions,
+) -> Result<()> {
     let invitation = read_invitation(&invitation)?;
     let mut draft = Draft::open(&flags)?;
     let (cluster, data_dir) = (invitation.cluster.to_string(), draft.data_dir());

@@ -42,7 +42,7 @@ use serde::Serialize;
 use tokio::sync::Semaphore;
 
 use self::merge::{Action, Options};
-use self::pairing::Pairing;
+use self::pairing::ClusterPairing;
 use self::pull::Pull;
 use self::push::Push;
 use self::trees::Trees;
@@ -93,7 +93,7 @@ pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
         anyhow::ensure!(found.is_dir(), "{} is not a folder", local.display());
     }
     let filter = two_way::sparing_state(filter, local)?;
-    let pairing = Pairing::new(client, local, &prefix).await?;
+    let pairing = ClusterPairing::new(client, local, &prefix).await?;
     let warnings = Warnings::default();
     let boundary = || Boundary::new(local, sync.transfer.one_file_system);
     let (pairing, warnings, prefix) = (&pairing, &warnings, prefix.as_str());

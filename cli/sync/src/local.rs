@@ -5,7 +5,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use kepler_local::boundary::Boundary;
-use kepler_local::item::{Item, Kind, Skipped};
+use kepler_local::item::{Item, Kind, SkipReason};
 use kepler_local::platform::{HAS_LINKS, names};
 use kepler_transfer::stage::is_partial;
 use tokio::sync::mpsc::{Receiver, Sender, channel};
@@ -40,10 +40,10 @@ struct Walk {
 }
 
 /// The receiver is gone.
-struct Gone;
+struct ClosedChannel;
 
 impl Walk {
-    fn top(&mut self, root: &Path) -> Result<(), Gone> {
+    fn top(&mut self, root: &Path) -> Result<(), ClosedChannel> {
         match fs::metadata(root) {
             Ok(found) => {
                 self.send(Item::local(Vec::new(), &found, None))?;
@@ -53,7 +53,7 @@ impl Walk {
         }
     }
 
-    fn folder(&mut self, folder: &Path, path: &[u8]) -> Result<(), Gone> {
+    fn folder(&mut self, folder: &Path, path: &[u8]) -> Result<(), ClosedChannel> {
         let entries = match entries(folder) {
             Ok(entries) => entries,
             Err(error) => return self.unreadable(path.to_vec(), &error),
@@ -105,16 +105,16 @@ impl Walk {
         Ok(())
     }
 
-    fn skip(&mut self, path: &[u8]) -> Option<Skipped> {
+    fn skip(&mut self, path: &[u8]) -> Option<SkipReason> {
         if self.filter.excludes(path) {
-            return Some(Skipped::Excluded);
+            return Some(SkipReason::Excluded);
         }
         self.boundary
             .stop_at(&names::below(Path::new(""), path.strip_suffix(b"/")?).ok()?)
-            .map(Skipped::Mount)
+            .map(SkipReason::Mount)
     }
 
-    fn unreadable(&self, path: Vec<u8>, why: &dyn std::fmt::Display) -> Result<(), Gone> {
+    fn unreadable(&self, path: Vec<u8>, why: &dyn std::fmt::Display) -> Result<(), ClosedChannel> {
         self.send(Item {
             path,
             kind: Kind::Unreadable(why.to_string()),
@@ -124,8 +124,8 @@ impl Walk {
         })
     }
 
-    fn send(&self, item: Item) -> Result<(), Gone> {
-        self.sender.blocking_send(item).map_err(|_| Gone)
+    fn send(&self, item: Item) -> Result<(), ClosedChannel> {
+        self.sender.blocking_send(item).map_err(|_| ClosedChannel)
     }
 }
 

@@ -8,7 +8,7 @@ use std::collections::VecDeque;
 use std::fmt;
 
 use kepler_local::boundary::Stop;
-use kepler_local::item::{Item, Kind, Skipped};
+use kepler_local::item::{Item, Kind, SkipReason};
 use kepler_local::platform::HAS_LINKS;
 use kepler_protocol::name::Name;
 
@@ -62,7 +62,7 @@ impl fmt::Display for Reason {
 
 /// Which side advances to its next item.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Taken {
+pub enum NextSide {
     Source,
     Target,
     Both,
@@ -123,25 +123,25 @@ impl Merge {
         source: Option<&Item>,
         target: Option<&Item>,
         actions: &mut VecDeque<Action>,
-    ) -> Option<Taken> {
+    ) -> Option<NextSide> {
         let (taken, next) = match (source, target) {
             (None, None) => {
                 self.leave(|_| true, actions);
                 return None;
             }
-            (Some(source), None) => (Taken::Source, source),
-            (None, Some(target)) => (Taken::Target, target),
+            (Some(source), None) => (NextSide::Source, source),
+            (None, Some(target)) => (NextSide::Target, target),
             (Some(source), Some(target)) => match source.path.cmp(&target.path) {
-                Ordering::Less => (Taken::Source, source),
-                Ordering::Equal => (Taken::Both, source),
-                Ordering::Greater => (Taken::Target, target),
+                Ordering::Less => (NextSide::Source, source),
+                Ordering::Equal => (NextSide::Both, source),
+                Ordering::Greater => (NextSide::Target, target),
             },
         };
         self.leave(|prefix| !next.path.starts_with(prefix), actions);
         match taken {
-            Taken::Target => actions.extend(self.only_in_target(next)),
-            Taken::Source => self.in_source(next, None, actions),
-            Taken::Both => self.in_source(next, target, actions),
+            NextSide::Target => actions.extend(self.only_in_target(next)),
+            NextSide::Source => self.in_source(next, None, actions),
+            NextSide::Both => self.in_source(next, target, actions),
         }
         Some(taken)
     }
@@ -169,8 +169,10 @@ impl Merge {
         }
         let delete = self.options.delete;
         let notice = match &item.kind {
-            Kind::Skipped(Skipped::Excluded) => None,
-            Kind::Skipped(Skipped::Mount(stop)) => Some(Action::LeaveOut(item.clone(), Reason::Mount(*stop))),
+            Kind::Skipped(SkipReason::Excluded) => None,
+            Kind::Skipped(SkipReason::Mount(stop)) => {
+                Some(Action::LeaveOut(item.clone(), Reason::Mount(*stop)))
+            }
             Kind::Unreadable(why) => Some(Action::Fail(item.clone(), why.clone())),
             _ if delete && !self.is_storable(item) => {
                 Some(Action::LeaveOut(item.clone(), Reason::Unstorable))
@@ -220,14 +222,14 @@ impl Merge {
     }
 
     fn in_source(&mut self, item: &Item, over: Option<&Item>, actions: &mut VecDeque<Action>) {
-        if item.kind == Kind::Skipped(Skipped::Excluded) {
+        if item.kind == Kind::Skipped(SkipReason::Excluded) {
             return;
         }
         if let Some((_, why)) = &mut self.barred {
             let why = why.take_if(|_| item.kind != Kind::Folder);
             return actions.extend(why.map(|why| Action::Fail(item.clone(), why.to_owned())));
         }
-        if let Some(Kind::Skipped(Skipped::Mount(stop))) = over.map(|over| &over.kind) {
+        if let Some(Kind::Skipped(SkipReason::Mount(stop))) = over.map(|over| &over.kind) {
             let why = "it would be written into a KeplerFS mount, so the rest of that folder is skipped too";
             self.barred = Some((item.path.clone(), (*stop == Stop::KeplerMount).then_some(why)));
             return actions.push_back(Action::LeaveOut(item.clone(), Reason::Mount(*stop)));
@@ -241,7 +243,7 @@ impl Merge {
                 self.unknown.push(item.path.clone());
                 actions.push_back(Action::Fail(item.clone(), why.clone()));
             }
-            Kind::Skipped(Skipped::Mount(stop)) => {
+            Kind::Skipped(SkipReason::Mount(stop)) => {
                 // The mount point itself is copied as an empty folder.
                 self.unknown.push(item.path.clone());
                 actions.extend(self.compare(&Item { kind: Kind::Folder, ..item.clone() }, over));

@@ -17,7 +17,7 @@ use kepler_requests::login::user_folder;
 use kepler_requests::{Client, ErrorExt as _};
 
 /// The cluster that a sync started with.
-pub struct Pairing<'a> {
+pub struct ClusterPairing<'a> {
     client: &'a Client,
     local: &'a Path,
     prefix: &'a str,
@@ -27,7 +27,7 @@ pub struct Pairing<'a> {
     node: Cell<usize>,
 }
 
-impl<'a> Pairing<'a> {
+impl<'a> ClusterPairing<'a> {
     /// Asks which cluster `client` talks to.
     ///
     /// # Errors

@@ -90,18 +90,18 @@ impl<'a> Pull<'a> {
         async move {
             let name = action.item().name();
             match (begun.with_context(|| name.clone())?, action) {
-                (Begun::File(folder), Action::Write { item, over, differs }) => {
+                (RemainingWork::File(folder), Action::Write { item, over, differs }) => {
                     self.file(&folder, &item, over.as_ref(), differs).await.context(name)
                 }
-                (Begun::Over(change), _) => Ok(change),
-                (Begun::File(_), _) => Ok(None),
+                (RemainingWork::Over(change), _) => Ok(change),
+                (RemainingWork::File(_), _) => Ok(None),
             }
         }
     }
 
-    fn begin(&self, action: &Action) -> Result<Begun> {
+    fn begin(&self, action: &Action) -> Result<RemainingWork> {
         let left_out = |item: &Item, why: Reason| {
-            Ok(Begun::Over(Some(Change::LeftOut { name: item.name(), reason: why.to_string() })))
+            Ok(RemainingWork::Over(Some(Change::LeftOut { name: item.name(), reason: why.to_string() })))
         };
         match action {
             Action::Write { item, .. }
@@ -111,48 +111,48 @@ impl<'a> Pull<'a> {
             }
             Action::Write { item, .. } if !HAS_LINKS && matches!(item.kind, Kind::Link(_)) => {
                 let reason = "symbolic links are not created on this system".to_owned();
-                Ok(Begun::Over(Some(Change::LeftOut { name: item.name(), reason })))
+                Ok(RemainingWork::Over(Some(Change::LeftOut { name: item.name(), reason })))
             }
             Action::Write { item, over, differs } => self.write(item, over.as_ref(), *differs),
             Action::Keep(item) => {
                 self.folders.borrow_mut().push(item.clone());
-                Ok(Begun::Over(None))
+                Ok(RemainingWork::Over(None))
             }
-            Action::Delete(item) => self.delete(item).map(Begun::Over),
+            Action::Delete(item) => self.delete(item).map(RemainingWork::Over),
             Action::LeaveOut(item, why) => left_out(item, *why),
             Action::Fail(_, why) => anyhow::bail!(why.clone()),
         }
     }
 
-    fn write(&self, item: &Item, over: Option<&Item>, differs: bool) -> Result<Begun> {
+    fn write(&self, item: &Item, over: Option<&Item>, differs: bool) -> Result<RemainingWork> {
         if self.blocked.borrow().as_ref().is_some_and(|folder| item.path.starts_with(folder)) {
             // On a retry, the folder's error stands for its contents.
             self.deferred.borrow_mut().extend((!self.is_retry.get()).then(|| item.clone()));
-            return Ok(Begun::Over(None));
+            return Ok(RemainingWork::Over(None));
         }
         // The target itself exists already and is not counted as a change.
         let is_there = item.path.is_empty() || over.is_some_and(|over| over.kind == item.kind);
         let change = (!is_there).then(|| written(item));
         if self.dry_run && !matches!(item.kind, Kind::File { .. }) {
-            return Ok(Begun::Over(change));
+            return Ok(RemainingWork::Over(change));
         }
         if self.dry_run && differs {
             self.warn_if_older(item, over);
-            return Ok(Begun::Over(change));
+            return Ok(RemainingWork::Over(change));
         }
         let (folder, base) = self.place(item)?;
         if !self.dry_run {
             self.unlock(&folder, item)?;
         }
         let created = match &item.kind {
-            Kind::File { .. } => return Ok(Begun::File(folder)),
+            Kind::File { .. } => return Ok(RemainingWork::File(folder)),
             _ if is_there => Ok(()),
             Kind::Link(target) => folder.link(target, &base, over.is_some()),
             _ => folder.make(&base),
         };
         match created {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {
-                return self.defer(item).map(Begun::Over);
+                return self.defer(item).map(RemainingWork::Over);
             }
             created => created.context("create it on this disk")?,
         }
@@ -161,7 +161,7 @@ impl<'a> Pull<'a> {
         } else if let Some(mtime) = item.mtime {
             folder.set_time_of_link(&base, mtime.into())?;
         }
-        Ok(Begun::Over(change))
+        Ok(RemainingWork::Over(change))
     }
 
     /// Puts off an item whose name is taken, or fails if that was tried already.
@@ -343,7 +343,7 @@ impl<'a> Pull<'a> {
 }
 
 /// What is left to do of an action.
-enum Begun {
+enum RemainingWork {
     /// Nothing.
     Over(Option<Change>),
     /// A file, in this folder.

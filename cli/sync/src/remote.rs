@@ -2,7 +2,7 @@
 
 use anyhow::Result;
 use futures::{Stream, TryStreamExt as _};
-use kepler_local::item::{Item, Skipped};
+use kepler_local::item::{Item, SkipReason};
 use kepler_protocol::api::{FileEntry, Listing};
 use kepler_requests::Failure;
 use kepler_terminal::warnings::{Warning, Warnings};
@@ -50,7 +50,7 @@ impl Tree<'_> {
         for part in folders.filter(is_new).chain([path]) {
             if self.filter.excludes(part.as_bytes()) {
                 self.excluded = part.ends_with('/').then(|| part.to_owned());
-                items.push(Item::skipped(part.into(), Skipped::Excluded));
+                items.push(Item::skipped(part.into(), SkipReason::Excluded));
                 return Ok(());
             }
             items.push(if part == path { Item::remote(path, entry) } else { Item::implied(part) });

@@ -15,8 +15,8 @@ use kepler_requests::Client;
 use kepler_requests::given::no_such;
 use kepler_terminal::warnings::{Warning, Warnings};
 
-use super::merge::{Action, Merge, Options, Taken};
-use super::pairing::Pairing;
+use super::merge::{Action, Merge, NextSide, Options};
+use super::pairing::ClusterPairing;
 use super::{local, remote};
 use crate::exclude::Filter;
 
@@ -32,7 +32,7 @@ pub struct Trees<'a> {
     pub push: bool,
     pub filter: Filter,
     pub boundary: Boundary,
-    pub pairing: &'a Pairing<'a>,
+    pub pairing: &'a ClusterPairing<'a>,
     pub warnings: &'a Warnings,
 }
 
@@ -143,8 +143,8 @@ fn merge(
             }
             let heads = (Pin::new(&mut source).peek().await, Pin::new(&mut target).peek().await);
             let taken = match heads {
-                (Some(Err(_)), _) => Taken::Source,
-                (_, Some(Err(_))) => Taken::Target,
+                (Some(Err(_)), _) => NextSide::Source,
+                (_, Some(Err(_))) => NextSide::Target,
                 (a, b) => {
                     let [a, b] = [a, b].map(|head| head.and_then(|item| item.as_ref().ok()));
                     match merge.step(a, b, &mut todo) {
@@ -156,10 +156,10 @@ fn merge(
                     }
                 }
             };
-            if taken != Taken::Target {
+            if taken != NextSide::Target {
                 source.try_next().await?;
             }
-            if taken != Taken::Source {
+            if taken != NextSide::Source {
                 target.try_next().await?;
             }
         }

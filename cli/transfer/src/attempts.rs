@@ -89,7 +89,7 @@ pub struct Attempts {
 }
 
 /// A write that succeeded.
-pub struct Settled {
+pub struct SuccessfulWrite {
     /// The answer to its last attempt.
     pub receipt: Receipt,
     /// The earlier attempts that were never answered.
@@ -101,7 +101,11 @@ impl Attempts {
     ///
     /// # Errors
     /// One that [`is_outdated`] if another client has written the name, or what the channel gives up on.
-    pub async fn settle<C: Channel>(&mut self, write: &mut Write, channel: &mut C) -> Result<Settled> {
+    pub async fn settle<C: Channel>(
+        &mut self,
+        write: &mut Write,
+        channel: &mut C,
+    ) -> Result<SuccessfulWrite> {
         let began = Instant::now();
         let mut ids = Vec::new();
         let mut races = 0;
@@ -112,7 +116,7 @@ impl Attempts {
                 Ok(receipt) => {
                     self.unanswered.pop();
                     let strays = self.take(|id| ids.iter().any(|ours| ours == id).then_some(receipt.cid));
-                    return Ok(Settled { receipt, strays });
+                    return Ok(SuccessfulWrite { receipt, strays });
                 }
                 Err(error) => error,
             };

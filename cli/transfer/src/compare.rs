@@ -9,7 +9,7 @@ use kepler_protocol::manifest::Builder;
 use kepler_requests::Client;
 use tokio::task::spawn_blocking;
 
-use crate::download::{Leaf, Manifest, NoManifest, Replaced, Source};
+use crate::download::{Leaf, Manifest, NoManifest, ReplacedVersionError, Source};
 use crate::remote::Remote;
 
 /// The chunks that are hashed at once, each in a thread.
@@ -50,7 +50,7 @@ pub(crate) async fn shared_prefix(source: &Source<'_>, length: u64, mut bytes: i
     let mut shared = 0;
     while shared < length {
         let next = match manifest.next_leaf().await {
-            Err(error) if error.is::<NoManifest>() || error.is::<Replaced>() => None,
+            Err(error) if error.is::<NoManifest>() || error.is::<ReplacedVersionError>() => None,
             next => next?,
         };
         let Some(leaf) = next.filter(|leaf| leaf.range.end <= length) else { break };
@@ -74,7 +74,7 @@ pub(crate) struct Comparison<'a> {
 }
 
 /// A leaf of a stored file.
-pub(crate) struct Compared {
+pub(crate) struct ComparedLeaf {
     pub leaf: Leaf,
     /// Whether the local file has the same bytes there.
     pub is_shared: bool,
@@ -86,12 +86,12 @@ impl<'a> Comparison<'a> {
     }
 
     /// The next few leaves, or none at the end.
-    pub async fn next_leaves(&mut self) -> Result<Vec<Compared>> {
+    pub async fn next_leaves(&mut self) -> Result<Vec<ComparedLeaf>> {
         let mut compared = Vec::new();
         while compared.len() < AT_ONCE
             && let Some(leaf) = self.manifest.next_leaf().await?
         {
-            compared.push(Compared { leaf, is_shared: false });
+            compared.push(ComparedLeaf { leaf, is_shared: false });
         }
         // The clone shares the file's position.
         let mut local = self.local.try_clone()?;

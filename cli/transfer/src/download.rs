@@ -55,9 +55,9 @@ pub enum Piece {
 /// The version that was being read is no longer stored.
 #[derive(Debug, thiserror::Error)]
 #[error("{0} was replaced or deleted during the download: try again")]
-pub struct Replaced(Name);
+pub struct ReplacedVersionError(Name);
 
-impl Replaced {
+impl ReplacedVersionError {
     /// Turns the 404 of a request by name into this error, so that it is not taken for a lost chunk.
     fn explain(file: &Remote, error: anyhow::Error) -> anyhow::Error {
         if error.status() == Some(404) { Self(file.name.clone()).into() } else { error }

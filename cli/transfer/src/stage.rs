@@ -42,7 +42,7 @@ pub struct Target<'a> {
 }
 
 /// A verified and durable download that has not got its name yet.
-pub struct Staged<'a> {
+pub struct StagedDownload<'a> {
     folder: &'a Folder,
     partial: OsString,
     _turn: MutexGuard<'static, ()>,
@@ -56,7 +56,7 @@ pub struct Staged<'a> {
     pub has_mode: bool,
 }
 
-impl Staged<'_> {
+impl StagedDownload<'_> {
     /// Gives the file a name. With `replace` false, nothing that is there is replaced.
     ///
     /// # Errors
@@ -89,7 +89,7 @@ pub async fn stage<'a>(
     target: Target<'a>,
     options: Options,
     bar: &ProgressBar,
-) -> Result<Staged<'a>> {
+) -> Result<StagedDownload<'a>> {
     let Target { folder, base, mode, mtime } = target;
     let partial = partial(base, file.root);
     let turn = take_turn(&partial).await;
@@ -122,7 +122,7 @@ pub async fn stage<'a>(
     let has_mode = restore(&local, mode, mtime)?;
     // If the file got its name first, a power cut could leave that name empty. Concurrent flushes share the disk's commits.
     let local = spawn_blocking(move || flush::file(&local).map(|()| local)).await?.context("flush")?;
-    Ok(Staged { folder, partial, _turn: turn, file: local, resumed, holes, has_mode })
+    Ok(StagedDownload { folder, partial, _turn: turn, file: local, resumed, holes, has_mode })
 }
 
 /// Whether a name is that of a partial file.

@@ -37,9 +37,9 @@ pub use self::pages::{PAGED_UPLOADS, Pages, Turn};
 pub use self::parts::LARGE;
 pub use self::patch::Reuse;
 pub use self::request::{Change, Request};
-use self::snapshot::Changed;
+use self::snapshot::ChangedFileError;
 pub use self::source::Source;
-pub use self::unanswered::Unanswered;
+pub use self::unanswered::UnansweredAttempts;
 use crate::remote::Remote;
 
 /// The pauses before a file that changed while it was read is sent again.
@@ -63,7 +63,7 @@ pub struct Upload {
     /// Whether the chunks of the stored version are reused.
     pub reuse: Reuse,
     /// Where the attempts that got no answer are noted. With it, each attempt is marked.
-    pub unanswered: Option<Unanswered>,
+    pub unanswered: Option<UnansweredAttempts>,
     /// With it, a small file may share a request with others.
     pub turn: Option<Arc<Turn>>,
 }
@@ -124,7 +124,7 @@ pub async fn store_described(
         let request =
             Request { client, upload: &upload, change: &Change::Whole, snapshot: snapshot.as_ref(), bar };
         match replace(request).await {
-            Err(error) if Changed::caused(&error) => stable.pause(&upload.source).await?,
+            Err(error) if ChangedFileError::caused(&error) => stable.pause(&upload.source).await?,
             stored => return stored,
         }
     }
@@ -154,7 +154,7 @@ pub async fn append(
         let request = Request { client, upload: &upload, change: &change, snapshot: snapshot.as_ref(), bar };
         let marked_size = request.length()?.map(|added| added + base.map_or(0, |base| base.size));
         match retry::send(request, marked_size).await {
-            Err(error) if Changed::caused(&error) => stable.pause(&upload.source).await?,
+            Err(error) if ChangedFileError::caused(&error) => stable.pause(&upload.source).await?,
             stored => return stored,
         }
     }

@@ -16,7 +16,7 @@ use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
 use kepler_requests::{Effect, ErrorExt as _};
 use kepler_transfer::Remote;
-use kepler_transfer::attempts::{Attempts, Base, Channel, Settled, Write, is_outdated};
+use kepler_transfer::attempts::{Attempts, Base, Channel, SuccessfulWrite, Write, is_outdated};
 use kepler_transfer::upload::{Change, LARGE, Request, Source, Upload, content_type};
 
 use super::{Entry, Store};
@@ -56,7 +56,7 @@ impl Store {
         let base = Base::Content(draft.base.as_ref().map(|base| Box::new(Remote::listed(base))));
         let mut write = Write { base, attributes: draft.attributes.clone(), marked_size: Some(draft.size) };
         let mut writer = Writer { store: self, draft: &draft, retry: Retry::default() };
-        let Settled { receipt, strays } = attempts.settle(&mut write, &mut writer).await?;
+        let SuccessfulWrite { receipt, strays } = attempts.settle(&mut write, &mut writer).await?;
         self.strays.add(&draft.name, strays, false);
         Ok(Arc::new(FileEntry {
             content_type: media_type(&write, &draft.name),

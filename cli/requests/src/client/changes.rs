@@ -15,7 +15,7 @@ use crate::failure::ErrorExt as _;
 const WAIT: Duration = Duration::from_secs(35);
 
 /// A page, and what the node says about the names that it covers.
-pub struct Scoped<T> {
+pub struct ScopedPage<T> {
     /// The page.
     pub page: T,
     /// Whether a majority confirms that no name is missing.
@@ -24,7 +24,7 @@ pub struct Scoped<T> {
     pub scope: Option<String>,
 }
 
-impl<T> Scoped<T> {
+impl<T> ScopedPage<T> {
     fn new(headers: &HeaderMap, page: T) -> Self {
         let scope =
             headers.get(SCOPE_HEADER).map(|value| String::from_utf8_lossy(value.as_bytes()).into_owned());
@@ -39,7 +39,7 @@ impl Client {
     /// # Errors
     /// The request fails. Its status is 410 if the cursor is no longer valid.
     pub async fn changes(&self, prefix: &str, cursor: Option<&str>, wait: bool) -> Result<(Changes, bool)> {
-        let Scoped { page, has_majority, .. } = self.sync_changes(prefix, cursor, wait, None).await?;
+        let ScopedPage { page, has_majority, .. } = self.sync_changes(prefix, cursor, wait, None).await?;
         Ok((page, has_majority))
     }
 
@@ -53,7 +53,7 @@ impl Client {
         cursor: Option<&str>,
         wait: bool,
         report: Option<&SyncReport>,
-    ) -> Result<Scoped<Changes>> {
+    ) -> Result<ScopedPage<Changes>> {
         let send = |wait: bool| {
             let mut call = self.call(GetChanges {
                 prefix: Some(prefix.to_owned()),
@@ -71,16 +71,16 @@ impl Client {
             Err(error) if wait && error.status() == Some(401) => send(false).await?,
             answer => answer?,
         };
-        Ok(Scoped::new(&headers, changes))
+        Ok(ScopedPage::new(&headers, changes))
     }
 
     /// A page of the present files with `prefix`.
     ///
     /// # Errors
     /// The request fails.
-    pub async fn scoped_listing(&self, prefix: &str, after: Option<String>) -> Result<Scoped<Listing>> {
+    pub async fn scoped_listing(&self, prefix: &str, after: Option<String>) -> Result<ScopedPage<Listing>> {
         let list = ListFiles { prefix: Some(prefix.to_owned()), after, ..ListFiles::default() };
         let (headers, listing) = self.call(list).send_for_headers().await?;
-        Ok(Scoped::new(&headers, listing))
+        Ok(ScopedPage::new(&headers, listing))
     }
 }

@@ -3,7 +3,7 @@
 use std::net::{IpAddr, UdpSocket};
 
 use kepler_requests::Client;
-use kepler_requests::login::Given;
+use kepler_requests::login::LoginOptions;
 use kepler_setup::draft::{own_address, resolve};
 use kepler_setup::service::{Review, Service, holds_node};
 use kepler_setup::settings::{Port, Settings};
@@ -31,7 +31,7 @@ pub struct Machine {
 
 impl Machine {
     /// `None` if this machine has no node, or `client` is for another one.
-    pub fn examine(client: &Client, given: &Given) -> Option<Self> {
+    pub fn examine(client: &Client, given: &LoginOptions) -> Option<Self> {
         let service = Service::find().filter(|_| given.url.is_none() || client.nodes.is_local())?;
         let file = service.settings_file();
         let mut machine =
@@ -57,7 +57,7 @@ impl Machine {
     }
 
     /// A client for the running node, with the address and token in its settings.
-    pub fn client(&self, given: Given) -> Option<Client> {
+    pub fn client(&self, given: LoginOptions) -> Option<Client> {
         Client::new(&local_login(self.running.as_ref()?, given).ok()?).ok()
     }
 

@@ -3,7 +3,7 @@
 use std::net::IpAddr;
 
 use kepler_requests::Client;
-use kepler_requests::login::Given;
+use kepler_requests::login::LoginOptions;
 
 use super::findings::Finding;
 
@@ -18,11 +18,11 @@ pub struct Machine {
 }
 
 impl Machine {
-    pub const fn examine(_: &Client, _: &Given) -> Option<Self> {
+    pub const fn examine(_: &Client, _: &LoginOptions) -> Option<Self> {
         None
     }
 
-    pub fn client(&self, _: Given) -> Option<Client> {
+    pub fn client(&self, _: LoginOptions) -> Option<Client> {
         None
     }
 

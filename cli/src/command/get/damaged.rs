@@ -12,7 +12,7 @@ use kepler_protocol::holes::Holes;
 use kepler_protocol::name::Name;
 use kepler_terminal::output::size;
 use kepler_transfer::download::lacks_chunk;
-use kepler_transfer::stage::Staged;
+use kepler_transfer::stage::StagedDownload;
 use serde::Serialize;
 
 /// The bytes of a file name that leave room for the suffix.
@@ -58,7 +58,7 @@ pub fn advise(error: anyhow::Error) -> anyhow::Error {
 }
 
 /// Gives a file with holes the first free name of `TARGET.incomplete`, `TARGET.2.incomplete` and so on.
-pub fn publish(fetched: &Staged<'_>, target: &Path) -> Result<PathBuf> {
+pub fn publish(fetched: &StagedDownload<'_>, target: &Path) -> Result<PathBuf> {
     let base = target.file_name().unwrap_or_default().to_string_lossy();
     let base = &base[..base.floor_char_boundary(MAX_BASE)];
     for number in 1..=MAX_RESULTS {

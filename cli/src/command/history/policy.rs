@@ -19,7 +19,7 @@ use crate::command::folders::is_there;
 
 /// What the command prints.
 #[derive(Serialize)]
-struct Shown {
+struct PolicyReport {
     #[serde(flatten)]
     history: FolderHistory,
     versions: u64,
@@ -52,7 +52,7 @@ pub async fn run(client: &Client, output: &Output, flags: History) -> Result<()>
     }
     let FolderUsage { versions, bytes, .. } =
         usage(client, &folder, 0).await?.into_iter().next().unwrap_or_default();
-    output.print(&Shown { history, versions, bytes }, describe)
+    output.print(&PolicyReport { history, versions, bytes }, describe)
 }
 
 async fn policy_of(client: &Client, folder: &str) -> Result<FolderHistory> {
@@ -95,7 +95,7 @@ pub async fn usage(client: &Client, folder: &str, depth: usize) -> Result<Vec<Fo
     Ok(client.call(usage).send().await?.folders)
 }
 
-fn describe(Shown { history, versions, bytes }: &Shown) -> String {
+fn describe(PolicyReport { history, versions, bytes }: &PolicyReport) -> String {
     let FolderHistory { folder, keep_secs, min_secs, set_on, reaches_back_to, .. } = history;
     let keeps = match keep_secs {
         0 => "off: earlier versions stay only for GC_GRACE_SECS (an hour by default); turn it on with --keep 30d".to_owned(),

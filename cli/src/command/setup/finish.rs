@@ -11,7 +11,7 @@ use kepler_protocol::api::{Cluster, MemberInfo, Status};
 use kepler_protocol::identity::ClusterId;
 use kepler_protocol::invitation::{host_and_port, is_private};
 use kepler_protocol::typed;
-use kepler_requests::login::{self, Given, Login};
+use kepler_requests::login::{self, Login, LoginOptions};
 use kepler_requests::{Cause, Client, Failure};
 use kepler_setup::draft::{Draft, own_address};
 use kepler_setup::service::gateway;
@@ -49,7 +49,12 @@ struct Report {
 }
 
 /// Saves the draft and brings its node into service. Returns a client of that node.
-pub async fn finish(output: &Output, mut draft: Draft, outcome: Outcome, given: Given) -> Result<Client> {
+pub async fn finish(
+    output: &Output,
+    mut draft: Draft,
+    outcome: Outcome,
+    given: LoginOptions,
+) -> Result<Client> {
     let login = local_login(&draft.settings, given)?;
     super::warn_of_mistakes(&draft.service, &draft.settings);
     draft.apply()?;
@@ -85,7 +90,7 @@ pub async fn finish(output: &Output, mut draft: Draft, outcome: Outcome, given: 
 ///
 /// # Errors
 /// A setting is invalid, or the token file cannot be read.
-pub fn local_login(settings: &Settings, given: Given) -> Result<Login> {
+pub fn local_login(settings: &Settings, given: LoginOptions) -> Result<Login> {
     let in_file = |path| {
         std::fs::read(&path).map(|bytes| typed::decode(&bytes)).with_context(|| format!("read {path}"))
     };

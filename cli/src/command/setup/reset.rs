@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result};
 use kepler_protocol::api::LEFT_FILE;
 use kepler_protocol::typed;
 use kepler_requests::Failure;
-use kepler_requests::login::{self, Given, Login};
+use kepler_requests::login::{self, Login, LoginOptions};
 use kepler_setup::service::holds_node;
 use kepler_setup::settings::Settings;
 use kepler_terminal::confirm::{is_interactive, require_yes};
@@ -166,7 +166,7 @@ fn is_node_file(name: &str) -> bool {
 
 /// The saved login, if it holds the cluster's API token.
 fn own_login(settings: &Settings) -> Option<PathBuf> {
-    let (path, token) = (login::path().ok()?, local_login(settings, Given::default()).ok()?.token?);
+    let (path, token) = (login::path().ok()?, local_login(settings, LoginOptions::default()).ok()?.token?);
     (Login::load(&path).ok()??.token == Some(token)).then_some(path)
 }
 

@@ -16,9 +16,9 @@ fn item(text: &str) -> Item {
         (path, ">") => (path, Kind::Link(b"to".to_vec())),
         (path, "|") => (path, Kind::Special),
         (path, "!") => (path, Kind::Unreadable("why".to_owned())),
-        (path, "-") => (path, Kind::Skipped(Skipped::Excluded)),
-        (path, "@") => (path, Kind::Skipped(Skipped::Mount(Stop::KeplerMount))),
-        (path, "#") => (path, Kind::Skipped(Skipped::Mount(Stop::OtherFileSystem))),
+        (path, "-") => (path, Kind::Skipped(SkipReason::Excluded)),
+        (path, "@") => (path, Kind::Skipped(SkipReason::Mount(Stop::KeplerMount))),
+        (path, "#") => (path, Kind::Skipped(SkipReason::Mount(Stop::OtherFileSystem))),
         _ => (path, Kind::File { size, cid: None }),
     };
     Item {
@@ -36,10 +36,10 @@ fn merge(options: Options, source: &[&str], target: &[&str]) -> Vec<String> {
     let (mut source, mut target) = (source.iter().peekable(), target.iter().peekable());
     let (mut merge, mut actions) = (Merge::new(options), VecDeque::new());
     while let Some(taken) = merge.step(source.peek().copied(), target.peek().copied(), &mut actions) {
-        if taken != Taken::Target {
+        if taken != NextSide::Target {
             source.next();
         }
-        if taken != Taken::Source {
+        if taken != NextSide::Source {
             target.next();
         }
     }

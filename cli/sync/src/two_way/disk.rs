@@ -39,12 +39,12 @@ use unicode_normalization::UnicodeNormalization as _;
 
 pub use self::abilities::Abilities;
 pub use self::changed_paths::Hints;
-pub use self::deferred_paths::Waiting;
-pub use self::recently_created::Young;
-pub use self::scan::{Scan, Unknown};
+pub use self::deferred_paths::DeferredPaths;
+pub use self::recently_created::RecentlyCreatedFiles;
+pub use self::scan::{Scan, UnknownPaths};
 pub use self::trash::Trash;
 pub use self::trash::late_writes::LateWrites;
-use self::unflushed::Unflushed;
+use self::unflushed::UnflushedPaths;
 use super::state::{Home, State, id_of};
 use crate::focus::lineage;
 
@@ -93,13 +93,13 @@ pub struct Disk<'a> {
     pub home: &'a Home,
     pub state: &'a State,
     pub hints: &'a Hints,
-    unflushed: RefCell<Unflushed>,
+    unflushed: RefCell<UnflushedPaths>,
     open_files: RefCell<Option<(Instant, HashSet<PathBuf>)>>,
 }
 
 impl<'a> Disk<'a> {
     pub fn new(home: &'a Home, state: &'a State, hints: &'a Hints) -> Self {
-        let unflushed = RefCell::new(Unflushed::new(&home.root));
+        let unflushed = RefCell::new(UnflushedPaths::new(&home.root));
         Self { home, state, hints, unflushed, open_files: RefCell::default() }
     }
 

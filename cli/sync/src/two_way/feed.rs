@@ -25,7 +25,7 @@ use futures::TryStreamExt as _;
 use kepler_local::item::{Item, Kind};
 use kepler_protocol::api::{Changes, FileEntry, Listing};
 use kepler_protocol::name::Name;
-use kepler_requests::{Client, ErrorExt as _, Failure, Scoped, files, paged};
+use kepler_requests::{Client, ErrorExt as _, Failure, ScopedPage, files, paged};
 use kepler_sync::{Content, Remote};
 use kepler_transfer::look_up;
 
@@ -107,7 +107,7 @@ impl Feed<'_> {
         let mut cursor: Option<String> = self.state.get(CURSOR)?;
         let expected = stored_scope(self.state)?.digest;
         loop {
-            let Scoped { page, has_majority, scope } = self.request(cursor.as_deref(), true).await?;
+            let ScopedPage { page, has_majority, scope } = self.request(cursor.as_deref(), true).await?;
             let is_same_scope = scope == expected && page.complete == expected.is_none();
             if !page.changes.is_empty() || !has_majority || !is_same_scope {
                 return Ok(());
@@ -194,7 +194,7 @@ impl Feed<'_> {
         Ok(answer.page)
     }
 
-    async fn page(&self, cursor: Option<&str>) -> Result<Scoped<Changes>> {
+    async fn page(&self, cursor: Option<&str>) -> Result<ScopedPage<Changes>> {
         for _ in 0..MAX_ATTEMPTS {
             match self.request(cursor, false).await {
                 Ok(answer) if !answer.has_majority => {}
@@ -208,7 +208,7 @@ impl Feed<'_> {
         Err(Failure::Partial.into())
     }
 
-    async fn request(&self, cursor: Option<&str>, wait: bool) -> Result<Scoped<Changes>> {
+    async fn request(&self, cursor: Option<&str>, wait: bool) -> Result<ScopedPage<Changes>> {
         self.client.sync_changes(self.prefix, cursor, wait, self.device.next_report().as_ref()).await
     }
 

@@ -30,10 +30,10 @@ use tokio::time::{Instant, sleep, sleep_until};
 use self::locked_folder::Folder;
 use self::reader::Reader;
 use super::Config;
-use super::disk::{Abilities, Disk, LateWrites, Trash, Young};
+use super::disk::{Abilities, Disk, LateWrites, RecentlyCreatedFiles, Trash};
 use super::feed::{Announcer, Departures, approvals, protected_folders};
 use super::status::{self, Condition, Conflicts, Progress, Sample, Status, question, step_lines};
-use super::transfers::{Ended, Ending, Failures, Healer, INCOMING, Work};
+use super::transfers::{Failures, FinishedTask, Healer, INCOMING, TaskResult, Work};
 use crate::ignore_files::{self, is_ignore_file};
 
 /// While there is a backlog, it gets at least this many times as long as the reading and planning before it took.
@@ -56,7 +56,7 @@ pub struct Session<'a> {
     announcer: Announcer,
     is_healing: bool,
     /// `None` until the first pass has ended, since the files that it finds may be of any age.
-    young: Option<Young>,
+    young: Option<RecentlyCreatedFiles>,
     /// The text of the open question.
     question: Option<String>,
     moves: Moves,
@@ -481,10 +481,10 @@ impl<'a> Session<'a> {
         let mut halt = None;
         let mut has_acted = false;
         let mut done = Vec::new();
-        for Ended { task, ending, .. } in self.work.record()? {
-            has_acted |= !matches!(ending, Ending::Skipped);
+        for FinishedTask { task, ending, .. } in self.work.record()? {
+            has_acted |= !matches!(ending, TaskResult::Skipped);
             match ending {
-                Ending::Done(outcome) => {
+                TaskResult::Done(outcome) => {
                     self.note(&task)?;
                     self.moves.note(&task.entry.path, &outcome, self.epoch.elapsed());
                     self.progress.complete(&task);
@@ -498,9 +498,9 @@ impl<'a> Session<'a> {
                     self.failed.record(&task, None);
                     done.push((task, outcome));
                 }
-                Ending::Failed(error) => self.failed.record(&task, Some(&error)),
-                Ending::Halted(error) => halt = halt.or(Some(error)),
-                Ending::Skipped | Ending::Cancelled => {}
+                TaskResult::Failed(error) => self.failed.record(&task, Some(&error)),
+                TaskResult::Halted(error) => halt = halt.or(Some(error)),
+                TaskResult::Skipped | TaskResult::Cancelled => {}
             }
         }
         self.publish(Condition::Working)?;

@@ -24,9 +24,9 @@ use rusqlite::{Connection, DropBehavior, OptionalExtension as _, Params, Transac
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-pub use self::home::{ANSWER, Home, Missing, id_of, is_synchronized};
+pub use self::home::{ANSWER, Home, MissingStateError, id_of, is_synchronized};
 pub use self::settings::Settings;
-pub use self::trash::Trashed;
+pub use self::trash::TrashedFile;
 
 /// `record` is an entry's JSON. The other columns repeat parts of it for queries; those from `is_large` on are local.
 const SCHEMA: &str = "
@@ -59,7 +59,7 @@ pub struct State(Connection);
 
 #[derive(Debug, thiserror::Error)]
 #[error("the state of the sync is damaged")]
-struct Damaged;
+struct DamagedStateError;
 
 impl Entries for &State {
     type Error = anyhow::Error;
@@ -102,7 +102,7 @@ impl State {
     /// Fails if the database's structure is damaged. It reads every page.
     pub fn check_integrity(&self) -> Result<()> {
         let verdict: Option<String> = self.one("PRAGMA quick_check(1)", [])?;
-        ensure!(verdict.as_deref() == Some("ok"), Damaged);
+        ensure!(verdict.as_deref() == Some("ok"), DamagedStateError);
         Ok(())
     }
 
@@ -110,7 +110,7 @@ impl State {
     pub fn is_damage(error: &anyhow::Error) -> bool {
         let mut causes = error.chain().filter_map(|cause| cause.downcast_ref::<rusqlite::Error>());
         let codes = [ffi::ErrorCode::DatabaseCorrupt, ffi::ErrorCode::NotADatabase];
-        error.is::<Damaged>()
+        error.is::<DamagedStateError>()
             || causes.any(|cause| cause.sqlite_error_code().is_some_and(|it| codes.contains(&it)))
     }
 
@@ -142,7 +142,7 @@ impl State {
 
     pub fn get<T: DeserializeOwned>(&self, key: &str) -> Result<Option<T>> {
         let json: Option<String> = self.one("SELECT value FROM meta WHERE key = ?1", [key])?;
-        json.map(|json| serde_json::from_str(&json)).transpose().context(Damaged)
+        json.map(|json| serde_json::from_str(&json)).transpose().context(DamagedStateError)
     }
 
     /// Writes nothing if the value is unchanged, so that an idle disk can sleep.
@@ -163,7 +163,7 @@ impl State {
 
     pub fn entry(&self, path: &str) -> Result<Entry> {
         let json: Option<String> = self.one("SELECT record FROM entries WHERE path = ?1", [path])?;
-        let entry = json.map(|json| serde_json::from_str(&json)).transpose().context(Damaged)?;
+        let entry = json.map(|json| serde_json::from_str(&json)).transpose().context(DamagedStateError)?;
         let mut entry: Entry = entry.unwrap_or_default();
         path.clone_into(&mut entry.path);
         Ok(entry)

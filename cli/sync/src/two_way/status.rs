@@ -26,10 +26,10 @@ use serde::{Deserialize, Serialize};
 use serde_json::json;
 
 pub use self::notifications::{Conflicts, Notices};
-pub use self::pause::{Paused, unless_paused};
+pub use self::pause::{PauseError, unless_paused};
 pub use self::progress::Progress;
 use self::question::HELD;
-use super::state::{ANSWER, FOLDER, Home, Missing, State};
+use super::state::{ANSWER, FOLDER, Home, MissingStateError, State};
 use crate::flags::Resume;
 
 const STATUS: &str = "status";
@@ -81,11 +81,11 @@ impl Status {
 #[derive(Default, Serialize, Deserialize)]
 pub struct Sample {
     count: usize,
-    first: Vec<Listed>,
+    first: Vec<ListedPath>,
 }
 
 #[derive(Serialize, Deserialize)]
-struct Listed {
+struct ListedPath {
     name: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     reason: Option<String>,
@@ -103,7 +103,7 @@ impl Sample {
     fn new<'a>(mut paths: impl Iterator<Item = (&'a String, Option<&'a String>)>) -> Self {
         let first = paths.by_ref().take(MAX_LISTED);
         let first: Vec<_> =
-            first.map(|(name, reason)| Listed { name: name.clone(), reason: reason.cloned() }).collect();
+            first.map(|(name, reason)| ListedPath { name: name.clone(), reason: reason.cloned() }).collect();
         Self { count: first.len() + paths.count(), first }
     }
 }
@@ -135,7 +135,7 @@ impl Summary {
             ..Self::default()
         };
         match summary.read_state(home).and_then(|()| pause::check(home)) {
-            Err(error) if error.is::<Missing>() || error.is::<pause::Paused>() => {
+            Err(error) if error.is::<MissingStateError>() || error.is::<pause::PauseError>() => {
                 summary.status.condition = Condition::Paused(error.to_string().replacen("paused: ", "", 1));
                 summary.is_suspended = true;
             }
@@ -221,7 +221,7 @@ pub fn resume(output: &Output, local: &Path, resume: Resume) -> Result<()> {
     let home = Home::of(local)?;
     let answer = if resume == Resume::Keep { Answer::Keep } else { Answer::Apply };
     match open(&home) {
-        Err(error) if error.is::<Missing>() && answer == Answer::Keep => home.forget()?,
+        Err(error) if error.is::<MissingStateError>() && answer == Answer::Keep => home.forget()?,
         state => {
             let (_, held) = read(&state?)?;
             if held.is_empty() {
@@ -298,7 +298,7 @@ fn describe(summary: &Summary) -> String {
         ("not watched, so scanned every minute", unwatched),
     ] {
         lines.extend((*count > 0).then(|| format!("{title}: {count}")));
-        lines.extend(first.iter().map(|Listed { name, reason }| match reason {
+        lines.extend(first.iter().map(|ListedPath { name, reason }| match reason {
             Some(reason) => format!("  {name}: {reason}"),
             None => format!("  {name}"),
         }));

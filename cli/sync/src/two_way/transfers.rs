@@ -27,7 +27,7 @@ use indicatif::ProgressBar;
 use kepler_requests::{Cause, Client, ErrorExt as _};
 use kepler_sync::{Outcome, Scheduler, Step, Task};
 use kepler_transfer::strays::Sign;
-use kepler_transfer::upload::Unanswered;
+use kepler_transfer::upload::UnansweredAttempts;
 use tokio::time::{Instant, sleep_until};
 
 pub use self::failures::Failures;
@@ -38,7 +38,7 @@ use self::send::Sender;
 use self::strays::Strays;
 use super::Config;
 use super::disk::{Disk, Trash};
-use super::state::Missing;
+use super::state::MissingStateError;
 
 /// How long a result may wait for its commit. After a crash, an edit of a download that was not recorded is a conflict.
 const RECORD_WITHIN: Duration = Duration::from_secs(1);
@@ -51,22 +51,22 @@ pub struct Work<'a> {
     writer: &'a str,
     pub scheduler: Scheduler,
     strays: Rc<Strays>,
-    running: FuturesUnordered<LocalBoxFuture<'a, Ended>>,
+    running: FuturesUnordered<LocalBoxFuture<'a, FinishedTask>>,
     cancellers: BTreeMap<String, AbortHandle>,
     /// The results that are not recorded yet.
-    ended: Vec<Ended>,
+    ended: Vec<FinishedTask>,
     /// When the first of those is due.
     record_at: Option<Instant>,
 }
 
 /// A task that no longer runs.
-pub struct Ended {
+pub struct FinishedTask {
     pub task: Task,
-    pub ending: Ending,
-    unanswered: Unanswered,
+    pub ending: TaskResult,
+    unanswered: UnansweredAttempts,
 }
 
-pub enum Ending {
+pub enum TaskResult {
     Done(Outcome),
     /// There was nothing to do, as for a folder that is not empty.
     Skipped,
@@ -115,7 +115,7 @@ impl<'a> Work<'a> {
             let bar = bar.clone();
             let planned = task.clone();
             let strays = Rc::clone(&self.strays);
-            let unanswered = Unanswered::default();
+            let unanswered = UnansweredAttempts::default();
             let noted = unanswered.clone();
             let (attempt, canceller) = abortable(Box::pin(async move {
                 let sender = Sender { client: &client, config, disk, writer, bar: &bar, unanswered: &noted };
@@ -123,8 +123,11 @@ impl<'a> Work<'a> {
             }));
             self.cancellers.insert(task.entry.path.clone(), canceller);
             let is_sequential = task.phase.is_sequential();
-            let ended =
-                attempt.map(|ending| Ended { task, ending: ending.unwrap_or(Ending::Cancelled), unanswered });
+            let ended = attempt.map(|ending| FinishedTask {
+                task,
+                ending: ending.unwrap_or(TaskResult::Cancelled),
+                unanswered,
+            });
             self.running.push(if is_sequential {
                 ready(ended.await).boxed_local()
             } else {
@@ -161,7 +164,7 @@ impl<'a> Work<'a> {
     }
 
     pub fn is_record_due(&self) -> bool {
-        let is_halted = self.ended.iter().any(|ended| matches!(ended.ending, Ending::Halted(_)));
+        let is_halted = self.ended.iter().any(|ended| matches!(ended.ending, TaskResult::Halted(_)));
         self.record_at.is_some_and(|at| is_halted || self.scheduler.awaits_records() || at <= Instant::now())
     }
 
@@ -180,7 +183,7 @@ impl<'a> Work<'a> {
     }
 
     /// Writes the results so far into the open transaction, and returns them.
-    pub fn record(&mut self) -> Result<Vec<Ended>> {
+    pub fn record(&mut self) -> Result<Vec<FinishedTask>> {
         let all = std::mem::take(&mut self.ended);
         self.record_at = None;
         all.iter().for_each(|ended| self.scheduler.recorded(&ended.task));
@@ -192,7 +195,7 @@ impl<'a> Work<'a> {
         Ok(all)
     }
 
-    fn note(&mut self, ended: Ended) {
+    fn note(&mut self, ended: FinishedTask) {
         self.scheduler.stopped(&ended.task);
         self.cancellers.remove(&ended.task.entry.path);
         self.record_at.get_or_insert_with(|| Instant::now() + RECORD_WITHIN);
@@ -200,10 +203,10 @@ impl<'a> Work<'a> {
     }
 
     /// Remembers the writes of a task that got no answer.
-    fn note_strays(&self, Ended { task, ending, unanswered }: &Ended) -> Result<()> {
+    fn note_strays(&self, FinishedTask { task, ending, unanswered }: &FinishedTask) -> Result<()> {
         let path = &task.entry.path;
         let content = match ending {
-            Ending::Done(Outcome::Stored(stored)) => Some(&stored.content),
+            TaskResult::Done(Outcome::Stored(stored)) => Some(&stored.content),
             _ => task.entry.local_content(),
         };
         let Some(content) = content else { return Ok(()) };
@@ -223,18 +226,18 @@ impl<'a> Work<'a> {
         Ok(())
     }
 
-    fn record_one(&self, ended: &Ended) -> Result<()> {
+    fn record_one(&self, ended: &FinishedTask) -> Result<()> {
         self.note_strays(ended)?;
-        let Ended { task, ending, .. } = ended;
+        let FinishedTask { task, ending, .. } = ended;
         let mut state = self.disk.state;
-        if !matches!(ending, Ending::Done(_) | Ending::Skipped)
+        if !matches!(ending, TaskResult::Done(_) | TaskResult::Skipped)
             || task.from.as_ref().is_some_and(|from| from.is_folder())
         {
             task.paths().for_each(|path| self.disk.hints.add(path));
         }
         match ending {
-            Ending::Done(outcome) => task.finish(&mut state, outcome.clone()),
-            Ending::Failed(error) | Ending::Halted(error) if !may_have_effect(task.step, error) => {
+            TaskResult::Done(outcome) => task.finish(&mut state, outcome.clone()),
+            TaskResult::Failed(error) | TaskResult::Halted(error) if !may_have_effect(task.step, error) => {
                 task.withdraw(&mut state)
             }
             _ => Ok(()),
@@ -242,12 +245,12 @@ impl<'a> Work<'a> {
     }
 }
 
-async fn attempt(sender: &Sender<'_>, strays: &Strays, task: &Task) -> Ending {
+async fn attempt(sender: &Sender<'_>, strays: &Strays, task: &Task) -> TaskResult {
     match perform(sender, strays, task).await {
-        Ok(Some(outcome)) => Ending::Done(outcome),
-        Ok(None) => Ending::Skipped,
-        Err(error) if is_shared(sender, &error).await => Ending::Halted(error),
-        Err(error) => Ending::Failed(error),
+        Ok(Some(outcome)) => TaskResult::Done(outcome),
+        Ok(None) => TaskResult::Skipped,
+        Err(error) if is_shared(sender, &error).await => TaskResult::Halted(error),
+        Err(error) => TaskResult::Failed(error),
     }
 }
 
@@ -286,7 +289,7 @@ async fn is_shared(sender: &Sender<'_>, error: &anyhow::Error) -> bool {
     if Cause::of(error) == Cause::Unavailable {
         return !matches!(sender.client.changes(&sender.config.prefix, None, false).await, Ok((_, true)));
     }
-    error.status() == Some(401) || error.is::<Missing>() || error.is::<rusqlite::Error>()
+    error.status() == Some(401) || error.is::<MissingStateError>() || error.is::<rusqlite::Error>()
 }
 
 /// An upload is retried after a lost answer, so its local error or failed condition may follow an attempt that took effect.

@@ -205,7 +205,7 @@ fn the_journal_of_a_released_mount_is_read() {
     cluster.store("ours", marked);
     let mut write =
         Write { base: Base::Content(None), attributes: Attributes::default(), marked_size: Some(4) };
-    let Settled { strays, .. } = block_on(attempts.settle(&mut write, &mut cluster)).unwrap();
+    let SuccessfulWrite { strays, .. } = block_on(attempts.settle(&mut write, &mut cluster)).unwrap();
     // Its bytes may be those of an earlier state of the spool.
     assert!(matches!(&strays[..], [Attempt { id, size: 4, root: None }] if id == "00ff"));
 }

@@ -13,7 +13,7 @@ use kepler_requests::{Client, ErrorExt as _, Failure};
 use reqwest::{Response, StatusCode};
 use tokio::sync::{Mutex, SemaphorePermit};
 
-use super::{Replaced, lacks_chunk, untrusted};
+use super::{ReplacedVersionError, lacks_chunk, untrusted};
 use crate::remote::Remote;
 
 /// The ranged requests for one version.
@@ -73,10 +73,10 @@ impl<'a> Ranges<'a> {
         if range != (0..file.size) {
             call = call.header("Range", format!("bytes={}-{}", range.start, range.end - 1));
         }
-        let response = call.response().await.map_err(|error| Replaced::explain(file, error))?;
+        let response = call.response().await.map_err(|error| ReplacedVersionError::explain(file, error))?;
         let header = |name: &str| response.headers().get(name).and_then(|value| value.to_str().ok());
         let root: Option<ChunkId> = header("kepler-cid").and_then(|cid| cid.parse().ok());
-        ensure!(root == Some(file.root), Replaced(file.name.clone()));
+        ensure!(root == Some(file.root), ReplacedVersionError(file.name.clone()));
         let left = match response.status() {
             StatusCode::PARTIAL_CONTENT => header("content-range").and_then(parse_content_range),
             _ => Some(0..file.size),

@@ -16,7 +16,7 @@ use kepler_requests::{Client, ErrorExt as _, Notice};
 use tokio::task::spawn_blocking;
 
 use super::ranges::Ranges;
-use super::{Replaced, untrusted};
+use super::{ReplacedVersionError, untrusted};
 use crate::remote::Remote;
 
 /// A chunk up to this size, in bytes, is hashed on the runtime's own thread.
@@ -78,7 +78,7 @@ impl<'a> Source<'a> {
     /// The manifest node `id`, which covers the byte at `offset`.
     ///
     /// # Errors
-    /// The request fails, the chunk is damaged, the version is [`Replaced`], or the node has [`NoManifest`].
+    /// The request fails, the chunk is damaged, the version is [`ReplacedVersionError`], or the node has [`NoManifest`].
     pub fn manifest_node(&self, id: ChunkId, offset: u64) -> BoxFuture<'_, Result<Chunk>> {
         Box::pin(async move {
             if let Some(node) = self.by_cid(id).await? {
@@ -91,7 +91,7 @@ impl<'a> Source<'a> {
                 Ok((_, bytes)) => verify(id, bytes).await,
                 // An older node does not know these parameters.
                 Err(error) if error.status() == Some(400) => self.rebuild_manifest_node(id).await,
-                Err(error) => Err(Replaced::explain(self.file, error)),
+                Err(error) => Err(ReplacedVersionError::explain(self.file, error)),
             }
         })
     }
@@ -100,7 +100,7 @@ impl<'a> Source<'a> {
     /// them all.
     ///
     /// # Errors
-    /// The request fails, the chunk is damaged, or the version is [`Replaced`].
+    /// The request fails, the chunk is damaged, or the version is [`ReplacedVersionError`].
     pub fn leaf<'b>(&'b self, leaf: &'b Leaf, run_end: u64) -> BoxFuture<'b, Result<Chunk>> {
         Box::pin(async move {
             let by_cid = if self.route.get() == Some(&Route::Name) {
@@ -124,7 +124,7 @@ impl<'a> Source<'a> {
     /// `run_end` is as for [`Source::leaf`].
     ///
     /// # Errors
-    /// The request fails, or the version is [`Replaced`].
+    /// The request fails, or the version is [`ReplacedVersionError`].
     pub async fn unverified(&self, range: Range<u64>, run_end: u64) -> Result<Bytes> {
         self.ranges.read(range, run_end).await
     }

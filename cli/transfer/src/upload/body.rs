@@ -84,7 +84,7 @@ fn read_range(mut file: &File, range: Range<u64>) -> io::Result<Bytes> {
 }
 
 #[derive(Clone, Copy)]
-enum Waiting {
+enum WaitReason {
     /// For the file or pipe.
     Source,
     /// For the node, since then.
@@ -92,25 +92,25 @@ enum Waiting {
 }
 
 struct State {
-    waiting: Waiting,
+    waiting: WaitReason,
     /// Bytes.
     sent: u64,
     broken: Option<io::Error>,
 }
 
 /// What is known of an upload under way.
-pub struct Sending {
+pub struct UploadProgress {
     state: Arc<Mutex<State>>,
     bar: ProgressBar,
 }
 
-impl Sending {
+impl UploadProgress {
     /// An upload of `pieces`, and the request body that sends them.
     pub fn new(
         pieces: impl Stream<Item = io::Result<Bytes>> + Send + 'static,
         bar: &ProgressBar,
     ) -> (Self, Body) {
-        let state = State { waiting: Waiting::Node(Instant::now()), sent: 0, broken: None };
+        let state = State { waiting: WaitReason::Node(Instant::now()), sent: 0, broken: None };
         let state = Arc::new(Mutex::new(state));
         let sending = Self { state: Arc::clone(&state), bar: bar.clone() };
         let bar = bar.clone();
@@ -118,7 +118,8 @@ impl Sending {
         let stream = futures::stream::poll_fn(move |context| {
             let polled = pieces.as_mut().poll_next(context);
             let mut state = state.lock();
-            state.waiting = if polled.is_pending() { Waiting::Source } else { Waiting::Node(Instant::now()) };
+            state.waiting =
+                if polled.is_pending() { WaitReason::Source } else { WaitReason::Node(Instant::now()) };
             match polled {
                 Poll::Ready(Some(Ok(piece))) => {
                     state.sent += piece.len() as u64;
@@ -162,8 +163,8 @@ impl Sending {
         loop {
             let waiting = self.state.lock().waiting;
             let left = match waiting {
-                Waiting::Source => patience,
-                Waiting::Node(since) => patience.saturating_sub(since.elapsed()),
+                WaitReason::Source => patience,
+                WaitReason::Node(since) => patience.saturating_sub(since.elapsed()),
             };
             if left.is_zero() {
                 return;
@@ -180,7 +181,7 @@ mod tests {
     #[tokio::test]
     async fn a_file_that_shrinks_is_told_from_a_node_that_fails() {
         let (upload, body) =
-            Sending::new(pieces(&b"short"[..], Some(10), None, None), &ProgressBar::hidden());
+            UploadProgress::new(pieces(&b"short"[..], Some(10), None, None), &ProgressBar::hidden());
         // Nobody listens there: the request fails as soon as it is sent, or when the body does.
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0").await.expect("a free port");
         let url = format!("http://{}", listener.local_addr().expect("bound"));
@@ -192,7 +193,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_node_that_asks_for_nothing_is_given_up() {
-        let (upload, _body) = Sending::new(pieces(&b"bytes"[..], None, None, None), &ProgressBar::hidden());
+        let (upload, _body) =
+            UploadProgress::new(pieces(&b"bytes"[..], None, None, None), &ProgressBar::hidden());
         let stalled = upload.stalled(Duration::from_millis(20));
         tokio::time::timeout(Duration::from_secs(10), stalled).await.expect("it ends");
         assert!(upload.broken().is_none());
@@ -200,8 +202,8 @@ mod tests {
 
     #[tokio::test]
     async fn a_pipe_that_pauses_is_waited_for() {
-        let (upload, _body) = Sending::new(pieces(&b""[..], None, None, None), &ProgressBar::hidden());
-        upload.state.lock().waiting = Waiting::Source;
+        let (upload, _body) = UploadProgress::new(pieces(&b""[..], None, None, None), &ProgressBar::hidden());
+        upload.state.lock().waiting = WaitReason::Source;
         let stalled = upload.stalled(Duration::from_millis(5));
         assert!(tokio::time::timeout(Duration::from_millis(100), stalled).await.is_err());
     }

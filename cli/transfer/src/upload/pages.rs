@@ -19,7 +19,7 @@ use kepler_requests::{Client, Condition};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
 
-use self::sender::{LARGEST_PAGE, PAGES_AT_ONCE, Queued};
+use self::sender::{LARGEST_PAGE, PAGES_AT_ONCE, QueuedFile};
 use super::{Change, Request, Source, Upload};
 
 /// The uploads that a command has to run at once to fill its pages.
@@ -35,7 +35,7 @@ const UNPAGED_FILES: usize = 16;
 pub struct Pages {
     durability: Durability,
     /// Closed once a node or proxy has refused pages.
-    queue: mpsc::Sender<Queued>,
+    queue: mpsc::Sender<QueuedFile>,
     /// One permit for each of [`QUEUED_BYTES`].
     room: Semaphore,
     turns: Arc<Semaphore>,
@@ -109,7 +109,7 @@ impl Turn {
         let entry = serde_json::to_vec(&index_entry(request.upload, content.len())).ok()?;
         let room = self.pages.room.acquire_many(content.len() as u32).await.ok()?;
         let (reply, outcome) = oneshot::channel();
-        self.pages.queue.send(Queued { entry, content, reply }).await.ok()?;
+        self.pages.queue.send(QueuedFile { entry, content, reply }).await.ok()?;
         *self.permit.lock() = None;
         let outcome = outcome.await.ok();
         // Before the wait for a turn, since the uploads that have one may be waiting for room.

@@ -24,8 +24,8 @@ use kepler_requests::{Client, Effect, ErrorExt as _, SILENCE};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::task::spawn_blocking;
 
-use super::body::{Sending, pieces, read_ranges};
-use super::snapshot::{Changed, Snapshot};
+use super::body::{UploadProgress, pieces, read_ranges};
+use super::snapshot::{ChangedFileError, Snapshot};
 use super::{Request, Source};
 use crate::compare::root_of;
 
@@ -45,7 +45,7 @@ const GIVE_UP_AFTER: Duration = Duration::from_secs(600);
 const PAUSE: Duration = Duration::from_secs(1);
 
 /// The CIDs of the parts that the cluster has, by their numbers.
-type Sent = BTreeMap<u32, ChunkId>;
+type SentParts = BTreeMap<u32, ChunkId>;
 
 /// Stores a file of `length` bytes, or standard input. What was sent of a file is kept if this fails.
 pub async fn store(request: Request<'_>, length: Option<u64>) -> Result<Receipt> {
@@ -135,7 +135,7 @@ impl Part<'_> {
 }
 
 impl Multipart<'_> {
-    async fn send_file(&self, path: &Path, length: u64) -> Result<Sent> {
+    async fn send_file(&self, path: &Path, length: u64) -> Result<SentParts> {
         let Request { client, upload, snapshot, bar, .. } = self.request;
         if !self.upload.parts.is_empty() {
             bar.set_message(format!("{} (resumed)", upload.name));
@@ -147,7 +147,7 @@ impl Multipart<'_> {
         };
         let mut numbers = 1..=u32::try_from(length.div_ceil(part_length)).context("too many parts")?;
         let mut running = FuturesUnordered::new();
-        let mut sent = Sent::new();
+        let mut sent = SentParts::new();
         let outcome = loop {
             for number in numbers.by_ref().take(AT_ONCE - running.len()) {
                 running.push(self.send_unless_there(number, path, range_of(number)));
@@ -164,7 +164,7 @@ impl Multipart<'_> {
             && let Err(error) = snapshot.verify().await
         {
             let error = Error::new(error).context(format!("read {}: nothing was stored", path.display()));
-            if Changed::caused(&error) {
+            if ChangedFileError::caused(&error) {
                 bar.dec(
                     sent.keys().map(|number| range_of(*number)).map(|range| range.end - range.start).sum(),
                 );
@@ -178,9 +178,9 @@ impl Multipart<'_> {
     }
 
     /// Sends `first`, which is a whole part, and what follows it on standard input.
-    async fn send_stdin(&self, first: Bytes) -> Result<Sent> {
+    async fn send_stdin(&self, first: Bytes) -> Result<SentParts> {
         let mut stdin = tokio::io::stdin();
-        let mut sent = Sent::new();
+        let mut sent = SentParts::new();
         let mut bytes = first;
         while !bytes.is_empty() {
             let number = sent.len() as u32 + 1;
@@ -218,7 +218,7 @@ impl Multipart<'_> {
         loop {
             let content = part.open().with_context(reading)?;
             let (sending, body) =
-                Sending::new(pieces(content, Some(length), None, client.limiter.clone()), bar);
+                UploadProgress::new(pieces(content, Some(length), None, client.limiter.clone()), bar);
             let call = client.call_streaming(UploadPart { id: self.upload.id.clone(), part: number }, body);
             let node = client.nodes.current();
             let error = match sending.watch(client, call.header("Content-Length", length).send()).await {
@@ -233,7 +233,7 @@ impl Multipart<'_> {
     }
 
     /// Makes the file. A node answers a repeated request with the same receipt.
-    async fn complete(&self, sent: &Sent) -> Result<Receipt> {
+    async fn complete(&self, sent: &SentParts) -> Result<Receipt> {
         let Request { client, upload, .. } = self.request;
         self.refuse_foreign_parts(sent).await?;
         let body = CompleteRequest { parts: u32::try_from(sent.len())? };
@@ -251,7 +251,7 @@ impl Multipart<'_> {
     }
 
     /// Another command that stores the same name resumes this upload as its own, and may have replaced parts of it.
-    async fn refuse_foreign_parts(&self, sent: &Sent) -> Result<()> {
+    async fn refuse_foreign_parts(&self, sent: &SentParts) -> Result<()> {
         let upload = match self.request.client.call(GetUpload { id: self.upload.id.clone() }).send().await {
             // Completing has retries of its own for a cluster that is briefly unavailable.
             Err(error) if error.failure().is_some_and(|failure| failure.can_repeat(true)) => return Ok(()),

@@ -11,8 +11,8 @@ use kepler_requests::{Condition, Effect, ErrorExt as _};
 use super::intact::StoredLeaves;
 use super::{Change, LARGE, Request, Source, Upload};
 use crate::REUSED_ABOVE;
-use crate::compare::{Compared, Comparison};
-use crate::download::{self, NoManifest, Replaced, lacks_chunk};
+use crate::compare::{ComparedLeaf, Comparison};
+use crate::download::{self, NoManifest, ReplacedVersionError, lacks_chunk};
 use crate::remote::{Remote, head_of};
 
 /// The most ranges of one request, which have to fit into its URL.
@@ -57,11 +57,13 @@ pub async fn plan(request: Request<'_>) -> Result<Option<Patch>> {
         Reuse::Nothing | Reuse::Unchanged => None,
     };
     let mut comparison = Comparison::new(&download::Source::new(client, &base), File::open(path)?)?;
-    let mut changed = Changed::new(base.size, size);
+    let mut changed = ChangedRanges::new(base.size, size);
     let stored = StoredLeaves::locate(client, &base).await;
     loop {
         let mut leaves = match comparison.next_leaves().await {
-            Err(error) if error.is::<NoManifest>() || error.is::<Replaced>() || lacks_chunk(&error) => {
+            Err(error)
+                if error.is::<NoManifest>() || error.is::<ReplacedVersionError>() || lacks_chunk(&error) =>
+            {
                 return Ok(None);
             }
             leaves => leaves?,
@@ -144,19 +146,19 @@ fn is_worthwhile(length: u64, size: u64) -> bool {
 }
 
 /// Collects the ranges to send.
-struct Changed {
+struct ChangedRanges {
     stored_size: u64,
     size: u64,
     ranges: Vec<Range<u64>>,
     bytes: u64,
 }
 
-impl Changed {
+impl ChangedRanges {
     const fn new(stored_size: u64, size: u64) -> Self {
         Self { stored_size, size, ranges: Vec::new(), bytes: 0 }
     }
 
-    fn add(&mut self, Compared { leaf, is_shared }: &Compared) {
+    fn add(&mut self, ComparedLeaf { leaf, is_shared }: &ComparedLeaf) {
         // The last leaf of a file that grows is sent again, so that the chunks stay even.
         let is_extended = leaf.range.end == self.stored_size && self.size > self.stored_size;
         let end = if is_extended { self.size } else { leaf.range.end.min(self.size) };
@@ -193,10 +195,10 @@ mod tests {
 
     /// The ranges of a file of `size` bytes. The stored one has `count` leaves of ten bytes, and every second is shared.
     fn ranges(count: u64, size: u64) -> Vec<Range<u64>> {
-        let mut changed = Changed::new(count * 10, size);
+        let mut changed = ChangedRanges::new(count * 10, size);
         for number in 0..count {
             let leaf = Leaf { id: ChunkId::LEAST, range: number * 10..number * 10 + 10 };
-            changed.add(&Compared { leaf, is_shared: number % 2 == 1 });
+            changed.add(&ComparedLeaf { leaf, is_shared: number % 2 == 1 });
         }
         changed.finish()
     }

@@ -14,7 +14,7 @@ use kepler_requests::Client;
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
-use super::body::{Sending, pieces, read_ranges};
+use super::body::{UploadProgress, pieces, read_ranges};
 use super::snapshot::Snapshot;
 use super::{LARGE, Source, Upload, parts};
 
@@ -79,7 +79,7 @@ impl Request<'_> {
         }
         let _admitted = client.admit(length).await;
         let pieces = pieces(self.open().await?, length, snapshot.cloned(), client.limiter.clone());
-        let (sending, body) = Sending::new(pieces, bar);
+        let (sending, body) = UploadProgress::new(pieces, bar);
         let name = upload.name.clone();
         let durability = upload.durability;
         let mut call = match change {

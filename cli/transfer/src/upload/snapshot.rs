@@ -20,9 +20,9 @@ const BLOCK: u64 = 256 << 10;
 /// The file is not what it was when the snapshot was taken.
 #[derive(Debug, thiserror::Error)]
 #[error("the file changed while it was read")]
-pub struct Changed;
+pub struct ChangedFileError;
 
-impl Changed {
+impl ChangedFileError {
     /// Whether this is the cause of `error`.
     pub fn caused(error: &anyhow::Error) -> bool {
         error.downcast_ref::<io::Error>().and_then(io::Error::get_ref).is_some_and(|cause| cause.is::<Self>())
@@ -61,7 +61,7 @@ impl Snapshot {
     /// Checks size and timestamps only, to give up early on a long upload.
     ///
     /// # Errors
-    /// [`Changed`], or the file is gone.
+    /// [`ChangedFileError`], or the file is gone.
     pub fn check_metadata(&self) -> io::Result<()> {
         unchanged(files::revision(&self.path.metadata()?) == files::revision(&self.metadata))
     }
@@ -69,7 +69,7 @@ impl Snapshot {
     /// Checks that the file is unchanged. Call it after the last byte is read and before the upload can complete.
     ///
     /// # Errors
-    /// [`Changed`], or the file cannot be read.
+    /// [`ChangedFileError`], or the file cannot be read.
     pub async fn verify(&self) -> io::Result<()> {
         let snapshot = self.clone();
         spawn_blocking(move || snapshot.check_content()).await?
@@ -98,7 +98,7 @@ impl Snapshot {
 }
 
 fn unchanged(is_same: bool) -> io::Result<()> {
-    if is_same { Ok(()) } else { Err(io::Error::other(Changed)) }
+    if is_same { Ok(()) } else { Err(io::Error::other(ChangedFileError)) }
 }
 
 fn is_recent(metadata: &Metadata) -> bool {
@@ -131,7 +131,7 @@ mod tests {
         snapshot
             .verify()
             .await
-            .is_err_and(|error| Changed::caused(&anyhow::Error::new(error).context("read")))
+            .is_err_and(|error| ChangedFileError::caused(&anyhow::Error::new(error).context("read")))
     }
 
     #[tokio::test]

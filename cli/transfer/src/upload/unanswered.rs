@@ -8,9 +8,9 @@ use parking_lot::Mutex;
 
 /// The attempts of one upload that got no answer. It is complete even if the upload's future was dropped.
 #[derive(Clone, Default)]
-pub struct Unanswered(Arc<Mutex<Vec<Option<String>>>>);
+pub struct UnansweredAttempts(Arc<Mutex<Vec<Option<String>>>>);
 
-impl Unanswered {
+impl UnansweredAttempts {
     /// Their values of the attribute [`ATTEMPT`](crate::strays::ATTEMPT).
     pub fn marks(&self) -> Vec<String> {
         self.0.lock().iter().flatten().cloned().collect()

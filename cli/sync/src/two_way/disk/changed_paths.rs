@@ -32,9 +32,9 @@ pub struct Hints {
 }
 
 /// Ends the watches when it is dropped.
-pub struct Following(Arc<Hints>);
+pub struct WatchGuard(Arc<Hints>);
 
-impl Drop for Following {
+impl Drop for WatchGuard {
     fn drop(&mut self) {
         self.0.watches.stop();
     }
@@ -83,8 +83,8 @@ impl Hints {
     }
 
     /// Collects the events in `root`, and in the folders that scans add, until the result is dropped.
-    pub fn follow(self: Arc<Self>, root: &Path, config: Config) -> Following {
-        let following = Following(self.clone());
+    pub fn follow(self: Arc<Self>, root: &Path, config: Config) -> WatchGuard {
+        let following = WatchGuard(self.clone());
         let top = root.to_owned();
         let handle = move |event: notify::Result<Event>| match event {
             Ok(event) if !event.need_rescan() => {

@@ -10,14 +10,14 @@ use kepler_local::platform::open_files;
 use kepler_sync::{Busy, Pace};
 use tokio::time::Instant;
 
-use super::hashing::Hashing;
+use super::hashing::HashJobs;
 use crate::focus::Focus;
 
-pub struct Waiting {
+pub struct DeferredPaths {
     /// `None` for a single run, which cannot wait.
     pace: Option<Pace>,
     began: Instant,
-    pub hashing: Hashing,
+    pub hashing: HashJobs,
     /// The files that are being written, and when to look at them again.
     written: BTreeMap<String, Instant>,
     /// The paths that were busy when a scan came to them.
@@ -26,12 +26,12 @@ pub struct Waiting {
     open: Option<HashSet<PathBuf>>,
 }
 
-impl Waiting {
+impl DeferredPaths {
     pub fn new(may_wait: bool) -> Self {
         Self {
             pace: may_wait.then(Pace::default),
             began: Instant::now(),
-            hashing: Hashing::new(may_wait),
+            hashing: HashJobs::new(may_wait),
             written: BTreeMap::new(),
             passed_over: BTreeSet::new(),
             open: None,

@@ -37,7 +37,7 @@ pub struct Request {
     pub earlier: Option<(ChunkId, u64)>,
 }
 
-pub struct Hashed {
+pub struct FileHash {
     pub cid: ChunkId,
     /// Whether the file could still change and keep its stamp.
     pub is_recent: bool,
@@ -45,7 +45,7 @@ pub struct Hashed {
 }
 
 /// The files that are hashed in the background. Each result waits here for the next scan of its path.
-pub struct Hashing {
+pub struct HashJobs {
     /// A single run waits for every file.
     uses_background: bool,
     budget: u64,
@@ -58,12 +58,12 @@ pub struct Hashing {
 struct Job {
     stamp: String,
     size: u64,
-    result: oneshot::Receiver<Result<Hashed>>,
+    result: oneshot::Receiver<Result<FileHash>>,
     /// Whether the last scan of its path has found the file.
     is_wanted: bool,
 }
 
-impl Hashing {
+impl HashJobs {
     pub fn new(uses_background: bool) -> Self {
         let lanes = std::array::from_fn(|_| Arc::new(Semaphore::new(1)));
         Self { uses_background, budget: SCAN_BUDGET, jobs: BTreeMap::new(), lanes }
@@ -82,7 +82,12 @@ impl Hashing {
     }
 
     /// Returns `None` while the file is hashed in the background. `hints` gets its path once the result is ready.
-    pub async fn poll(&mut self, path: &str, request: Request, hints: &Arc<Hints>) -> Result<Option<Hashed>> {
+    pub async fn poll(
+        &mut self,
+        path: &str,
+        request: Request,
+        hints: &Arc<Hints>,
+    ) -> Result<Option<FileHash>> {
         let mut job = match self.jobs.remove(path) {
             Some(job) if job.stamp == request.stamp => job,
             _ if self.take_budget(request.found.len()) => return request.run().await.map(Some),
@@ -147,7 +152,7 @@ impl Hashing {
 
 impl Request {
     /// The flush leaves nothing to write for that of the scan, which other saves wait for.
-    async fn run_and_flush(&self) -> Result<Hashed> {
+    async fn run_and_flush(&self) -> Result<FileHash> {
         let place = self.place.clone();
         let flushed = spawn_blocking(move || flush::path(&place));
         let hashed = self.run().await?;
@@ -155,7 +160,7 @@ impl Request {
         Ok(hashed)
     }
 
-    async fn run(&self) -> Result<Hashed> {
+    async fn run(&self) -> Result<FileHash> {
         let uncertain_for = stamp::uncertain_for(&self.found);
         if !uncertain_for.is_zero() {
             tokio::time::sleep(uncertain_for).await;
@@ -175,7 +180,7 @@ impl Request {
             Some((cid, earlier)) if sum == Some(earlier) => cid,
             _ => hash(&self.place, &self.found, self.chunk_bytes).await?,
         };
-        Ok(Hashed { cid, is_recent, checksum: sum })
+        Ok(FileHash { cid, is_recent, checksum: sum })
     }
 }
 

@@ -9,15 +9,15 @@ use kepler_sync::DELETION_WINDOW;
 /// The most files that are remembered. The deletion of an earlier one counts like any other.
 const MAX_FILES: usize = 50_000;
 
-pub struct Young(LruCache<String, Instant>);
+pub struct RecentlyCreatedFiles(LruCache<String, Instant>);
 
-impl Default for Young {
+impl Default for RecentlyCreatedFiles {
     fn default() -> Self {
         Self(LruCache::new(MAX_FILES))
     }
 }
 
-impl Young {
+impl RecentlyCreatedFiles {
     pub fn add(&mut self, path: &str) {
         self.0.insert(path.to_owned(), Instant::now());
     }
@@ -40,7 +40,7 @@ mod tests {
 
     #[test]
     fn beyond_the_cap_the_oldest_file_counts_as_old() {
-        let mut young = Young::default();
+        let mut young = RecentlyCreatedFiles::default();
         (0..=MAX_FILES).for_each(|number| young.add(&number.to_string()));
         young.expire();
         assert_eq!([young.contains("0"), young.contains("1")], [false, true]);

@@ -16,17 +16,17 @@ use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Result, bail};
 use kepler_local::boundary::Boundary;
-use kepler_local::item::{Item, Kind, Skipped, Time};
+use kepler_local::item::{Item, Kind, SkipReason, Time};
 use kepler_local::paths::split;
 use kepler_local::platform::{boot, files, names};
 use kepler_sync::{Busy, Content, EarlierSave, Entry, Local, enters_subfolder};
 
 use super::abilities::Abilities;
 use super::changed_paths::{Hints, watches::Gap};
-use super::deferred_paths::Waiting;
-use super::hashing::{Hashed, Request};
+use super::deferred_paths::DeferredPaths;
+use super::hashing::{FileHash, Request};
 use super::stamp;
-use super::unflushed::Unflushed;
+use super::unflushed::UnflushedPaths;
 use crate::focus::{Focus, lineage};
 use crate::local::walk_within;
 use crate::two_way::Config;
@@ -37,7 +37,7 @@ const COMMIT_EVERY: Duration = Duration::from_secs(10);
 
 /// The paths whose local state is unknown, with the reasons.
 #[derive(Default)]
-pub struct Unknown {
+pub struct UnknownPaths {
     /// Those that cannot be synchronized.
     pub skipped: BTreeMap<String, String>,
     /// Those that are tried again.
@@ -46,7 +46,7 @@ pub struct Unknown {
     pub hints: Arc<Hints>,
 }
 
-impl Unknown {
+impl UnknownPaths {
     pub fn covers(&self, path: &str) -> bool {
         let has = |part: &str| self.skipped.contains_key(part) || self.unreadable.contains_key(part);
         // A junction is listed without a slash, and may stand for the folder that was there.
@@ -58,8 +58,8 @@ pub struct Scan<'a> {
     pub root: &'a Path,
     pub config: &'a Config,
     pub state: &'a State,
-    pub unknown: &'a mut Unknown,
-    pub waiting: &'a mut Waiting,
+    pub unknown: &'a mut UnknownPaths,
+    pub waiting: &'a mut DeferredPaths,
     /// Left alone, since their results would overwrite what the scan has found.
     pub busy: &'a Busy,
     pub chunk_bytes: u64,
@@ -78,12 +78,12 @@ impl Scan<'_> {
         // Hashes take less memory than paths. A collision delays a deletion until the next scan.
         let (hasher, mut seen) = (RandomState::new(), HashSet::new());
         let (transaction, mut began) = (state.begin()?, Instant::now());
-        let mut unflushed = Unflushed::new(root);
+        let mut unflushed = UnflushedPaths::new(root);
         while let Some(item) = items.recv().await {
             if item.kind == Kind::Folder && config.watches {
                 self.watch(&item, listed_after);
             }
-            if item.kind != Kind::Skipped(Skipped::Excluded) {
+            if item.kind != Kind::Skipped(SkipReason::Excluded) {
                 seen.insert(hasher.hash_one(item.path.as_slice()));
                 self.visit(&item, &mut unflushed).await?;
             }
@@ -146,7 +146,7 @@ impl Scan<'_> {
         }
     }
 
-    async fn visit(&mut self, item: &Item, unflushed: &mut Unflushed) -> Result<()> {
+    async fn visit(&mut self, item: &Item, unflushed: &mut UnflushedPaths) -> Result<()> {
         let path = item.name();
         let (list, why) = match (&item.kind, item.text().and_then(|path| self.config.name(path))) {
             (Kind::Unreadable(why), _) if item.path.is_empty() => {
@@ -158,7 +158,7 @@ impl Scan<'_> {
                 return Ok(());
             }
             (Kind::Unreadable(why), _) => (&mut self.unknown.unreadable, why.clone()),
-            (Kind::Skipped(Skipped::Mount(stop)), _) => (&mut self.unknown.skipped, stop.to_string()),
+            (Kind::Skipped(SkipReason::Mount(stop)), _) => (&mut self.unknown.skipped, stop.to_string()),
             (Kind::Folder, Ok(_))
                 if !enters_subfolder(is_synchronized(&names::below(self.root, path.as_bytes())?)) =>
             {
@@ -225,7 +225,7 @@ impl Scan<'_> {
             earlier: unchanged.and_then(|local| local.recent_cid.zip(local.recent_checksum)),
         };
         let hashed = self.waiting.hashing.poll(path, request, &self.unknown.hints).await?;
-        let Some(Hashed { cid, is_recent, checksum }) = hashed else { return Ok(None) };
+        let Some(FileHash { cid, is_recent, checksum }) = hashed else { return Ok(None) };
         // The store may have cut the same bytes into other chunks, and its CID then stays.
         let stored = match entry.local {
             // A state of an earlier release has no aliases.

@@ -18,7 +18,7 @@ use kepler_protocol::time::UnixMillis;
 use kepler_sync::{Content, Entry, has_late_writes};
 
 use super::{Place, stamp};
-use crate::two_way::state::{Home, State, Trashed};
+use crate::two_way::state::{Home, State, TrashedFile};
 
 const KEPT: Duration = Duration::from_secs(7 * 86_400);
 
@@ -107,7 +107,7 @@ impl<'a> Trash<'a> {
     fn note(&self, entry: &Entry) -> Result<()> {
         let Some(local) = &entry.local else { return Ok(()) };
         let Content::File { cid, size } = local.content else { return Ok(()) };
-        self.state.note_trashed(&Trashed {
+        self.state.note_trashed(&TrashedFile {
             inside: self.inside(entry),
             origin: entry.path.clone(),
             cid,
@@ -128,7 +128,7 @@ impl<'a> Trash<'a> {
     }
 
     /// Removes a file unless it has changed or is `open`. Returns whether that has freed its space.
-    fn remove(&self, file: &Trashed, open: &HashSet<PathBuf>) -> Result<bool> {
+    fn remove(&self, file: &TrashedFile, open: &HashSet<PathBuf>) -> Result<bool> {
         let path = self.path(&file.inside)?;
         if open.contains(&path) || self.has_changed(file) {
             return Ok(false);
@@ -142,7 +142,7 @@ impl<'a> Trash<'a> {
     }
 
     /// Whether a file may hold writes that are nowhere else.
-    fn has_changed(&self, file: &Trashed) -> bool {
+    fn has_changed(&self, file: &TrashedFile) -> bool {
         let found = self.path(&file.inside).and_then(|path| path.symlink_metadata());
         found.is_ok_and(|found| {
             has_late_writes(stamp::survived_rename(&found, &file.stamp), files::has_other_links(&found))

@@ -15,12 +15,12 @@ const FEW_PATHS: usize = 32;
 /// The number of paths at which a flush is due.
 const MAX_PATHS: usize = 16_384;
 
-pub struct Unflushed {
+pub struct UnflushedPaths {
     root: PathBuf,
     paths: BTreeSet<PathBuf>,
 }
 
-impl Unflushed {
+impl UnflushedPaths {
     pub fn new(root: &Path) -> Self {
         Self { root: root.to_owned(), paths: BTreeSet::new() }
     }

@@ -13,10 +13,10 @@ pub struct Device {
     name: String,
     folder: String,
     /// `None` for a single run, which reports nothing.
-    state: Option<Mutex<Reported>>,
+    state: Option<Mutex<ReportState>>,
 }
 
-struct Reported {
+struct ReportState {
     /// What the next request says.
     next: SyncState,
     /// Whether work has begun since the sync was last up to date.
@@ -32,7 +32,7 @@ impl Device {
             folder: config.prefix.clone(),
             state: config
                 .watches
-                .then(|| Mutex::new(Reported { next: SyncState::Working, is_working: true })),
+                .then(|| Mutex::new(ReportState { next: SyncState::Working, is_working: true })),
         }
     }
 

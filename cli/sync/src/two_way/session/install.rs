@@ -7,7 +7,7 @@ use anyhow::{Context as _, Result, ensure};
 use kepler_local::platform::{autostart, desktop, files};
 use kepler_protocol::api::Durability;
 use kepler_protocol::time::UnixMillis;
-use kepler_requests::login::{self, Given, Login};
+use kepler_requests::login::{self, Login, LoginOptions};
 use kepler_requests::{Client, Failure};
 use kepler_terminal::output::Output;
 use serde_json::json;
@@ -33,7 +33,7 @@ pub async fn install(
     local: &Path,
     config: &Config,
 ) -> Result<()> {
-    let saved = Login::choose(Given::default(), Login::load(&login::path()?)?);
+    let saved = Login::choose(LoginOptions::default(), Login::load(&login::path()?)?);
     let why =
         "a sync in the background uses the saved login: run `kepler login` with this address and key first";
     ensure!(

@@ -14,7 +14,7 @@ use kepler_sync::{Busy, Content, Entry};
 
 use super::locked_folder::Folder;
 use crate::ignore_files::is_ignore_file;
-use crate::two_way::disk::{Scan, Unknown, Waiting, excluded_files};
+use crate::two_way::disk::{DeferredPaths, Scan, UnknownPaths, excluded_files};
 use crate::two_way::feed::{Access, Device, Feed, stored_scope};
 use crate::two_way::state::known_nodes;
 use crate::two_way::{Config, status};
@@ -35,8 +35,8 @@ pub struct Reader<'a> {
     /// Whether the key may write nowhere in the folder.
     pub is_read_only: bool,
     pub device: Arc<Device>,
-    pub unknown: Unknown,
-    pub waiting: Waiting,
+    pub unknown: UnknownPaths,
+    pub waiting: DeferredPaths,
     /// Stored names that this system cannot hold, and local files that the key has no access to, with the reasons.
     pub unfit: BTreeMap<String, String>,
     /// The rules in ignore files that cannot be used, with the reasons.
@@ -58,8 +58,8 @@ impl<'a> Reader<'a> {
             access: None,
             is_read_only: false,
             device: Arc::new(Device::new(&folder.writer, config)),
-            unknown: Unknown::default(),
-            waiting: Waiting::new(config.watches),
+            unknown: UnknownPaths::default(),
+            waiting: DeferredPaths::new(config.watches),
             unfit: BTreeMap::new(),
             bad_rules: BTreeMap::new(),
             last_contact: status::last_contact(&folder.state),

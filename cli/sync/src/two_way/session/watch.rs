@@ -18,8 +18,8 @@ use super::Session;
 use super::locked_folder::Folder;
 use super::signals::Signals;
 use crate::two_way::Config;
-use crate::two_way::state::{ANSWER, Missing, State};
-use crate::two_way::status::{Condition, Notices, Paused, unless_paused};
+use crate::two_way::state::{ANSWER, MissingStateError, State};
+use crate::two_way::status::{Condition, Notices, PauseError, unless_paused};
 
 /// Between full scans, which find what events missed.
 const RESCAN: Duration = Duration::from_secs(3_600);
@@ -45,7 +45,7 @@ pub async fn run(client: &Client, output: &Output, local: &Path, config: &Config
     let mut watch = Watch { output, config, warnings: BTreeSet::new(), was_unauthorized: false };
     loop {
         let Err(error) = watch.open_and_follow(client, local, &mut signals).await;
-        if !error.is::<Missing>() && !error.is::<Paused>() {
+        if !error.is::<MissingStateError>() && !error.is::<PauseError>() {
             return Err(error);
         }
         watch.warn([error.to_string()].into());
@@ -242,7 +242,7 @@ async fn news(
 }
 
 fn is_final(error: &anyhow::Error) -> bool {
-    error.is::<Missing>()
+    error.is::<MissingStateError>()
         || State::is_damage(error)
         || error.status() == Some(401)
         || Cause::of(error) == Cause::Usage

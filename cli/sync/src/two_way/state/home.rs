@@ -31,7 +31,7 @@ const DATABASE: &str = "state.db";
     "paused: {0} has lost its {FOLDER} folder, so its disk may not be mounted; mount it, give its new path if it \
      was moved, or run `kepler sync --resume keep \"{0}\"` to merge both sides again without deleting anything"
 )]
-pub struct Missing(String);
+pub struct MissingStateError(String);
 
 /// The places of one synchronized folder.
 pub struct Home {
@@ -119,7 +119,7 @@ impl Home {
             .is_ok_and(|lock| matches!(lock.try_lock_shared(), Err(TryLockError::WouldBlock)))
     }
 
-    /// Whether the folder was synchronized before. Fails with [`Missing`] if it was and has no state.
+    /// Whether the folder was synchronized before. Fails with [`MissingStateError`] if it was and has no state.
     pub fn has_state(&self) -> Result<bool> {
         let exists = self.database().try_exists().with_context(|| format!("open {}", self.root.display()))?;
         ensure!(exists || !self.notes().any(|note| note.exists()), self.missing());
@@ -132,7 +132,7 @@ impl Home {
         Ok(())
     }
 
-    /// Fails with [`Missing`] unless the path still leads to the folder that was locked.
+    /// Fails with [`MissingStateError`] unless the path still leads to the folder that was locked.
     pub fn check(&self) -> Result<()> {
         ensure!(
             Handle::from_path(self.path("lock")).ok() == self.lock && self.database().exists(),
@@ -185,8 +185,8 @@ impl Home {
             .flat_map(|folder| [&self.root, &self.given].map(|path| folder.join(id_of(path))))
     }
 
-    fn missing(&self) -> Missing {
-        Missing(self.given.display().to_string())
+    fn missing(&self) -> MissingStateError {
+        MissingStateError(self.given.display().to_string())
     }
 }
 

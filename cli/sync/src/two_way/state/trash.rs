@@ -11,7 +11,7 @@ pub(super) const ADDITIONS: &str =
     "CREATE TABLE IF NOT EXISTS trash_versions (path TEXT PRIMARY KEY, version TEXT NOT NULL);";
 
 /// A file as it was when it went to the trash.
-pub struct Trashed {
+pub struct TrashedFile {
     /// Its path in the trash.
     pub inside: String,
     /// Its path in the synchronized folder.
@@ -24,7 +24,7 @@ pub struct Trashed {
 }
 
 impl State {
-    pub fn note_trashed(&self, file: &Trashed) -> Result<()> {
+    pub fn note_trashed(&self, file: &TrashedFile) -> Result<()> {
         let row =
             params![file.inside, file.cid.to_string(), file.stamp, file.origin, file.size.cast_signed()];
         self.execute("REPLACE INTO trash VALUES (?1, ?2, ?3, ?4, ?5)", row)?;
@@ -45,23 +45,23 @@ impl State {
     }
 
     /// The files that `keep` accepts among the last `limit` that went to the trash.
-    pub fn last_trashed(&self, limit: u32, keep: impl Fn(&Trashed) -> bool) -> Result<Vec<Trashed>> {
+    pub fn last_trashed(&self, limit: u32, keep: impl Fn(&TrashedFile) -> bool) -> Result<Vec<TrashedFile>> {
         self.trashed("ORDER BY path DESC LIMIT ?1", [limit], keep)
     }
 
     /// The files that `keep` accepts in a folder of the trash.
-    pub fn trashed_in(&self, folder: &str, keep: impl Fn(&Trashed) -> bool) -> Result<Vec<Trashed>> {
+    pub fn trashed_in(&self, folder: &str, keep: impl Fn(&TrashedFile) -> bool) -> Result<Vec<TrashedFile>> {
         self.trashed("WHERE path >= ?1 || '/' AND path < ?1 || '0'", [folder], keep)
     }
 
-    pub fn last_trashed_with(&self, cid: ChunkId) -> Result<Option<Trashed>> {
+    pub fn last_trashed_with(&self, cid: ChunkId) -> Result<Option<TrashedFile>> {
         Ok(self
             .trashed("WHERE cid = ?1 ORDER BY trash.rowid DESC LIMIT 1", [cid.to_string()], |_| true)?
             .pop())
     }
 
     /// The trashed versions of `origin` that have over `kept_bytes` of later ones, except the first.
-    pub fn surplus(&self, origin: &str, kept_bytes: u64) -> Result<Vec<Trashed>> {
+    pub fn surplus(&self, origin: &str, kept_bytes: u64) -> Result<Vec<TrashedFile>> {
         let rows = "WHERE path IN (
             SELECT path FROM (SELECT path, min(path) OVER () AS oldest,
                 sum(size) OVER (ORDER BY path DESC) - size AS later FROM trash WHERE origin = ?1)
@@ -70,7 +70,7 @@ impl State {
     }
 
     /// The largest trashed files that the store may have too.
-    pub fn largest_trashed(&self, limit: u32) -> Result<Vec<Trashed>> {
+    pub fn largest_trashed(&self, limit: u32) -> Result<Vec<TrashedFile>> {
         self.trashed(
             "WHERE version IS NOT NULL AND size > 0 ORDER BY size DESC, path LIMIT ?1",
             [limit],
@@ -91,14 +91,14 @@ impl State {
         &self,
         rows: &str,
         params: impl Params,
-        keep: impl Fn(&Trashed) -> bool,
-    ) -> Result<Vec<Trashed>> {
+        keep: impl Fn(&TrashedFile) -> bool,
+    ) -> Result<Vec<TrashedFile>> {
         let sql = format!(
             "SELECT path, origin, cid, size, stamp, version FROM trash LEFT JOIN trash_versions USING (path) {rows}"
         );
         let mut statement = self.0.prepare_cached(&sql)?;
         let files = statement.query_and_then(params, |row| {
-            anyhow::Ok(Trashed {
+            anyhow::Ok(TrashedFile {
                 inside: row.get(0)?,
                 origin: row.get(1)?,
                 cid: row.get::<_, String>(2)?.parse()?,

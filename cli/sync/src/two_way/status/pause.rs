@@ -23,11 +23,11 @@ const MAX_WAIT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, thiserror::Error)]
 #[error("paused: --pause was given; run `kepler sync --unpause \"{0}\"` to continue")]
-pub struct Paused(String);
+pub struct PauseError(String);
 
-/// Fails with [`Paused`] if the user has paused the folder.
+/// Fails with [`PauseError`] if the user has paused the folder.
 pub fn check(home: &Home) -> Result<()> {
-    ensure!(!home.path(FILE).exists(), Paused(home.root.display().to_string()));
+    ensure!(!home.path(FILE).exists(), PauseError(home.root.display().to_string()));
     Ok(())
 }
 

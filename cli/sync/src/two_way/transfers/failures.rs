@@ -14,14 +14,14 @@ const NAME_CACHED_FOR: Duration = Duration::from_millis(1_500);
 /// At most one for each entry of the last plan.
 #[derive(Default)]
 pub struct Failures {
-    by_path: BTreeMap<String, Failed>,
+    by_path: BTreeMap<String, FailedStep>,
     /// The folders that could not be moved as a whole.
     refused_moves: BTreeSet<String>,
     /// When the last local file or folder was deleted.
     deleted_at: Option<Instant>,
 }
 
-struct Failed {
+struct FailedStep {
     attempt: String,
     message: String,
     is_name_taken: bool,
@@ -91,7 +91,7 @@ impl Failures {
         let is_name_taken = error.is::<NameTaken>() || matches!(task.step, Step::MoveAside | Step::ClearName);
         let may_pass = is_name_taken && self.deleted_at.is_some()
             || matches!(Cause::of(error), Cause::Unavailable | Cause::PreconditionFailed);
-        let failed = Failed {
+        let failed = FailedStep {
             attempt: attempt(&task.entry, task.step),
             message: format!("{error:#}"),
             is_name_taken,

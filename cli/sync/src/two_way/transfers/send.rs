@@ -14,7 +14,7 @@ use kepler_requests::{Cause, Client, ErrorExt as _, Failure};
 use kepler_sync::{Content, Entry, Expect, Outcome, Remote, Save};
 use kepler_transfer::look_up;
 use kepler_transfer::strays::Sign;
-use kepler_transfer::upload::{Condition, LARGE, Reuse, Source, Unanswered, Upload, store_described};
+use kepler_transfer::upload::{Condition, LARGE, Reuse, Source, UnansweredAttempts, Upload, store_described};
 
 use crate::two_way::Config;
 use crate::two_way::disk::{Disk, stamp};
@@ -29,7 +29,7 @@ pub struct Sender<'a> {
     pub writer: &'a str,
     pub bar: &'a ProgressBar,
     /// Where the task notes the attempts that got no answer.
-    pub unanswered: &'a Unanswered,
+    pub unanswered: &'a UnansweredAttempts,
 }
 
 impl Sender<'_> {

@@ -13,7 +13,7 @@ use kepler_protocol::api::{Durability, FileOutcome, MAX_PAGE_BYTES, MAX_PAGE_FIL
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use tokio::sync::{mpsc, oneshot};
 
-use crate::upload::body::{Sending, pieces};
+use crate::upload::body::{UploadProgress, pieces};
 
 pub const PAGES_AT_ONCE: usize = 4;
 
@@ -28,7 +28,7 @@ const TARGET_LATENCY: Duration = Duration::from_secs(2);
 const MAX_FAILED_PAGES: usize = 4 * PAGES_AT_ONCE;
 
 /// A file that waits for a page.
-pub struct Queued {
+pub struct QueuedFile {
     /// Its JSON in the index.
     pub entry: Vec<u8>,
     pub content: Bytes,
@@ -48,7 +48,7 @@ enum Feedback {
 }
 
 /// Sends pages until the command ends or pages are refused.
-pub async fn run(client: Client, durability: Durability, mut queue: mpsc::Receiver<Queued>) {
+pub async fn run(client: Client, durability: Durability, mut queue: mpsc::Receiver<QueuedFile>) {
     let mut in_flight = FuturesUnordered::new();
     let mut waiting = Vec::new();
     let mut limit = SMALLEST_PAGE;
@@ -79,9 +79,9 @@ pub async fn run(client: Client, durability: Durability, mut queue: mpsc::Receiv
 }
 
 /// How many of the first files fit into [`MAX_PAGE_BYTES`]; at least one.
-fn fitting(files: &[Queued]) -> usize {
+fn fitting(files: &[QueuedFile]) -> usize {
     let mut bytes = "[]\n".len();
-    let fits = |file: &&Queued| {
+    let fits = |file: &&QueuedFile| {
         bytes += file.entry.len() + ",".len() + file.content.len();
         bytes <= MAX_PAGE_BYTES
     };
@@ -89,7 +89,7 @@ fn fitting(files: &[Queued]) -> usize {
 }
 
 /// Sends one page, and tells each file its outcome.
-async fn send(client: &Client, durability: Durability, files: Vec<Queued>) -> Feedback {
+async fn send(client: &Client, durability: Durability, files: Vec<QueuedFile>) -> Feedback {
     let began = Instant::now();
     let node = client.nodes.current();
     let count = files.len();
@@ -114,7 +114,7 @@ async fn send(client: &Client, durability: Durability, files: Vec<Queued>) -> Fe
 }
 
 /// Passes the failure of a whole page on to its files, unless they may succeed alone.
-fn fail(client: &Client, files: Vec<Queued>, error: &anyhow::Error) -> Feedback {
+fn fail(client: &Client, files: Vec<QueuedFile>, error: &anyhow::Error) -> Feedback {
     if matches!(error.status(), Some(300..=499 | 501)) {
         return Feedback::Refused;
     }
@@ -126,18 +126,18 @@ fn fail(client: &Client, files: Vec<Queued>, error: &anyhow::Error) -> Feedback 
     Feedback::Failed
 }
 
-async fn post(client: &Client, durability: Durability, files: &[Queued]) -> Result<Vec<FileOutcome>> {
+async fn post(client: &Client, durability: Durability, files: &[QueuedFile]) -> Result<Vec<FileOutcome>> {
     let page = encode(files);
     let length = page.len() as u64;
     let (sending, body) =
-        Sending::new(pieces(Cursor::new(page), Some(length), None, None), &ProgressBar::hidden());
+        UploadProgress::new(pieces(Cursor::new(page), Some(length), None, None), &ProgressBar::hidden());
     let call = client.call_streaming(PutPage { durability }, body).header("Content-Length", length);
     let outcomes = sending.watch(client, call.send()).await?.files;
     ensure!(outcomes.len() == files.len(), "it reported {} of {} files", outcomes.len(), files.len());
     Ok(outcomes)
 }
 
-fn encode(files: &[Queued]) -> Vec<u8> {
+fn encode(files: &[QueuedFile]) -> Vec<u8> {
     let entries: Vec<&[u8]> = files.iter().map(|file| file.entry.as_slice()).collect();
     let index = entries.join(&b',');
     let mut parts: Vec<&[u8]> = vec![b"[", &index, b"]\n"];

@@ -10,7 +10,7 @@ use kepler_transfer::look_up;
 use super::Trash;
 use crate::damage::is_suspected;
 use crate::two_way::Config;
-use crate::two_way::state::Trashed;
+use crate::two_way::state::TrashedFile;
 
 /// The cap is the smaller of these bytes and this part of the disk.
 const MAX_BYTES: u64 = 10 << 30;
@@ -29,7 +29,7 @@ impl Trash<'_> {
             files::disk_bytes(&self.home.root).map_or(MAX_BYTES, |disk| MAX_BYTES.min(disk / PART_OF_DISK));
         if self.state.trashed_bytes()? > cap && !self.state.largest_trashed(1)?.is_empty() {
             // The user may have emptied the trash.
-            let is_gone = |file: &Trashed| !self.path(&file.inside).is_ok_and(|path| path.exists());
+            let is_gone = |file: &TrashedFile| !self.path(&file.inside).is_ok_and(|path| path.exists());
             let _transaction = self.state.begin_lasting()?;
             for file in self.state.last_trashed(u32::MAX, is_gone)? {
                 self.state.forget_trashed(&file.inside)?;
@@ -72,7 +72,7 @@ impl Trash<'_> {
     }
 }
 
-async fn is_stored(client: &Client, config: &Config, file: &Trashed) -> Result<bool> {
+async fn is_stored(client: &Client, config: &Config, file: &TrashedFile) -> Result<bool> {
     let Some(version) = &file.version else { return Ok(false) };
     match look_up(client, &config.name(&file.origin)?, Some(version)).await {
         Err(error) if matches!(error.status(), Some(400 | 403 | 404 | 410)) => Ok(false),

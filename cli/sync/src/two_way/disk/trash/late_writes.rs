@@ -12,8 +12,8 @@ use kepler_types::backoff::Backoff;
 
 use super::{Trash, folder_for};
 use crate::two_way::Config;
-use crate::two_way::disk::{Disk, Place, hashing, stamp, unflushed::Unflushed};
-use crate::two_way::state::Trashed;
+use crate::two_way::disk::{Disk, Place, hashing, stamp, unflushed::UnflushedPaths};
+use crate::two_way::state::TrashedFile;
 
 /// How many of the last trashed files are checked in each round and between rounds.
 const RECENT_FILES: u32 = 256;
@@ -42,7 +42,7 @@ impl<'a> LateWrites<'a> {
         let trash = Trash::new(self.disk.home, self.disk.state);
         let failed: BTreeSet<String> = self.failed.keys().cloned().collect();
         async move {
-            let is_new = |file: &Trashed| !failed.contains(&file.origin) && trash.has_changed(file);
+            let is_new = |file: &TrashedFile| !failed.contains(&file.origin) && trash.has_changed(file);
             for checks in 0..=u32::MAX {
                 tokio::time::sleep(CHECK_BACKOFF.delay(checks)).await;
                 // The next round reports an error of the database.
@@ -85,7 +85,7 @@ impl<'a> LateWrites<'a> {
     }
 
     /// Returns `false` if only the file's time has changed, as after a copy of the whole folder.
-    async fn bring_back_one(&self, trash: &Trash<'_>, file: Trashed) -> Result<bool> {
+    async fn bring_back_one(&self, trash: &Trash<'_>, file: TrashedFile) -> Result<bool> {
         let Disk { home, state, hints, .. } = self.disk;
         let trashed = Place::private(trash.path(&file.inside)?)?;
         let found = trashed.metadata()?;
@@ -95,7 +95,7 @@ impl<'a> LateWrites<'a> {
                 && state.alias(own, Some(file.cid))? == file.cid
             {
                 return state
-                    .note_trashed(&Trashed { stamp: stamp::of(&trashed.path, &found), ..file })
+                    .note_trashed(&TrashedFile { stamp: stamp::of(&trashed.path, &found), ..file })
                     .map(|()| false);
             }
         }
@@ -103,7 +103,7 @@ impl<'a> LateWrites<'a> {
         let place = self.disk.place(&copy)?;
         trashed.move_to(&place)?;
         hints.add(&copy);
-        let mut unflushed = Unflushed::new(&home.root);
+        let mut unflushed = UnflushedPaths::new(&home.root);
         unflushed.add_name(&place.path);
         unflushed.flush()?;
         state.forget_trashed(&file.inside).map(|()| true)
@@ -139,7 +139,7 @@ impl Trash<'_> {
         }
         // No file has this stamp or this CID, so it counts as changed.
         let origin = origin.to_owned();
-        self.state.note_trashed(&Trashed {
+        self.state.note_trashed(&TrashedFile {
             inside,
             origin,
             cid: ChunkId::LEAST,
