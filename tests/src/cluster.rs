@@ -255,6 +255,41 @@ impl Node {
         Ok(serde_json::from_str(&text)?)
     }
 
+    /// Stores small files, all of which must succeed. They go in pages, which costs the nodes less than a PUT for each.
+    pub async fn put_many(&self, files: impl IntoIterator<Item = (String, impl AsRef<[u8]>)>) -> Result<()> {
+        let mut files = files.into_iter().peekable();
+        while files.peek().is_some() {
+            let mut index = Vec::new();
+            let mut contents = Vec::new();
+            // The rest of a page is for the last file and the index.
+            while index.len() < api::MAX_PAGE_FILES && contents.len() < api::MAX_PAGE_BYTES / 2 {
+                let Some((name, content)) = files.next() else { break };
+                let name = format!("{}{name}", self.home());
+                index.push(serde_json::json!({ "name": name, "size": content.as_ref().len() }));
+                contents.extend_from_slice(content.as_ref());
+            }
+            self.put_page(&index, &contents).await?;
+        }
+        Ok(())
+    }
+
+    async fn put_page(&self, index: &[serde_json::Value], contents: &[u8]) -> Result<()> {
+        let body = [&serde_json::to_vec(index)?[..], b"\n", contents].concat();
+        let request = self.client().post(format!("{}/v1/pages", self.url())).header("Kepler-Client", "test");
+        let response = request.body(body).send().await?;
+        let status = response.status();
+        let text = response.text().await?;
+        ensure!(status == StatusCode::OK, "put a page at {}: {status} {text}", self.id);
+        let outcomes: api::PageOutcomes = serde_json::from_str(&text)?;
+        ensure!(outcomes.files.len() == index.len(), "a page of {} files got {text}", index.len());
+        for (file, outcome) in index.iter().zip(outcomes.files) {
+            if let api::FileOutcome::Failed(problem) = outcome {
+                bail!("put {} at {}: {problem:?}", file["name"], self.id);
+            }
+        }
+        Ok(())
+    }
+
     /// GET; any answer.
     pub async fn try_get(&self, name: &str) -> Result<Response> {
         Ok(self.client().get(self.file_url(name)).send().await?)

@@ -13,7 +13,6 @@ use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 
@@ -133,9 +132,7 @@ pub async fn assert_independent_of_names(
 }
 
 async fn store_names(node: &Node, numbers: Range<u32>) -> Result<()> {
-    let puts = stream::iter(numbers)
-        .map(async |number| node.put(&format!("others/{number}"), number.to_string()).await.map(drop));
-    puts.buffer_unordered(16).try_collect().await
+    node.put_many(numbers.map(|number| (format!("others/{number}"), number.to_string()))).await
 }
 
 /// The database steps of the cheapest of several runs, since background work can only add to them.

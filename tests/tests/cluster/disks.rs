@@ -266,7 +266,9 @@ async fn a_disk_that_small_files_have_filled_is_free_again_once_they_are_deleted
     node.start()?;
     cluster.settle().await?;
     let node = &cluster.nodes[0];
-    let mut files = 0;
+    // These fill less than half of the disk. Single PUTs then find the point where it is full.
+    let mut files = 1_200;
+    node.put_many((0..files).map(|i| (format!("small/{i}"), small(i)))).await?;
     loop {
         let answer = node.try_put(&format!("small/{files}"), "", small(files)).await?;
         match answer.status() {
@@ -294,9 +296,7 @@ async fn a_disk_that_small_files_have_filled_is_free_again_once_they_are_deleted
     let first = async || node.put("again", small(files)).await.is_ok();
     eventually("writes are taken again", first).await?;
     // As much as before fits again, large or small.
-    for i in 0..files / 2 {
-        node.put(&format!("again/{i}"), small(i)).await?;
-    }
+    node.put_many((0..files / 2).map(|i| (format!("again/{i}"), small(i)))).await?;
     node.put("large", random_bytes(1, 16 * MIB)).await?;
     println!("{files} small files filled a disk of {DISK} MiB, and their room was free again");
     cluster.nodes.clear(); // before their disk goes
@@ -316,9 +316,7 @@ async fn a_damaged_database_on_a_full_disk_loses_nothing_and_waits_for_room() ->
     cluster.settle().await?;
     let node = &mut cluster.nodes[0];
     let body = |i: u64| random_bytes(i, 16_000);
-    for i in 0..FILES {
-        node.put(&format!("{i}"), body(i)).await?;
-    }
+    node.put_many((0..FILES).map(|i| (i.to_string(), body(i)))).await?;
     node.terminate().await?;
     let path = node.data.join("kepler.db");
     let mut bytes = std::fs::read(&path)?;

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
+use futures::stream;
 use kepler_protocol::api::CreatedKey;
 use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes};
 use kepler_tests::programs::demand;
@@ -229,8 +229,7 @@ async fn repeated_moves_lose_no_file_and_crossing_ones_only_what_they_replace() 
     for (round, after) in [0, 5, 20, 50, 100, 200, 400].into_iter().step_by(full_or(1, 2)).enumerate() {
         let [a, b, c] = ["a", "b", "c"].map(|folder| format!("{round}/{folder}"));
         let names = (0..40).map(|file| format!("{a}/{file}")).chain([format!("{c}/40")]);
-        let writing = stream::iter(names).map(|name| async move { first.put(&name, "x").await });
-        writing.buffer_unordered(16).try_for_each(|_| async { Ok(()) }).await?;
+        first.put_many(names.map(|name| (name, "x"))).await?;
         let (one, other) = tokio::try_join!(shift(first, &a, &b, 0), shift(second, &a, &b, after))?;
         ensure!(one.status().is_success() || other.status().is_success(), "{one:?} {other:?}");
         let files = async || {
@@ -306,9 +305,7 @@ async fn a_large_file_and_a_large_folder_are_whole() -> Result<()> {
     ensure!(written.status() == StatusCode::CREATED, "{written:?}");
     ensure!(node.client().get(&address).send().await?.bytes().await? == body, "other bytes");
     let names = full_or(2_100, 1_050);
-    let writing =
-        stream::iter(0..names).map(|name| async move { node.put(&format!("many/{name}"), "x").await });
-    writing.buffer_unordered(16).try_for_each(|_| async { Ok(()) }).await?;
+    node.put_many((0..names).map(|name| (format!("many/{name}"), "x"))).await?;
     let listed = ask(node, "PROPFIND", "/dav/many/", &[("depth", "1")], "").await?.text().await?;
     let found = listed.matches("<D:href>").count();
     ensure!(found == names + 1, "{found} of {names} names and their folder");

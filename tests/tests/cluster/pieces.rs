@@ -196,11 +196,7 @@ async fn a_folder_is_moved_though_its_node_dies_over_it() -> Result<()> {
     let mut cluster = for_member(3).await?;
     let count = full_or(10_000, 600);
     let files: Vec<String> = (0..count).map(|number| format!("{}/{number:05}", number % 7)).collect();
-    for batch in files.chunks(32) {
-        let node = &cluster.nodes[0];
-        let putting = batch.iter().map(async |file| node.put(&format!("old/{file}"), file.clone()).await);
-        futures::future::try_join_all(putting).await?;
-    }
+    cluster.nodes[0].put_many(files.iter().map(|file| (format!("old/{file}"), file))).await?;
     let url = format!("{}/v1/folders/move", cluster.nodes[0].url());
     let client = cluster.nodes[0].client();
     let request =
@@ -239,11 +235,7 @@ async fn what_is_written_and_deleted_in_a_folder_on_the_move_stays_so() -> Resul
     let cluster = for_member(3).await?;
     // More than lie between two checkpoints.
     let names: Vec<String> = (0..1_050).map(|number| format!("{number:04}")).collect();
-    for batch in names.chunks(32) {
-        let node = &cluster.nodes[0];
-        let putting = batch.iter().map(async |name| node.put(&format!("old/{name}"), "first").await);
-        futures::future::try_join_all(putting).await?;
-    }
+    cluster.nodes[0].put_many(names.iter().map(|name| (format!("old/{name}"), "first"))).await?;
     let url = format!("{}/v1/folders/move", cluster.nodes[0].url());
     let request = cluster.nodes[0].client().post(url).header("Kepler-Client", "test");
     let request = request.body(r#"{"from":"anna/old/","to":"anna/new/"}"#);

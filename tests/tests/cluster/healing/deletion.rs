@@ -39,9 +39,10 @@ async fn deleted_files_leave_no_chunk_behind_but_those_that_new_files_share() ->
         let node = &cluster.nodes[node % 3];
         async move { node.put(&name, random_bytes(seed as u64, BYTES)).await }
     };
-    let writing = futures::stream::iter(0..count).map(|i| put(format!("old/{i}"), i, i));
-    let written: Vec<_> = writing.buffer_unordered(16).collect().await;
-    written.into_iter().collect::<Result<Vec<_>>>()?;
+    for (first, node) in cluster.nodes.iter().enumerate() {
+        let numbers = (first..count).step_by(3);
+        node.put_many(numbers.map(|i| (format!("old/{i}"), random_bytes(i as u64, BYTES)))).await?;
+    }
 
     // Every old file is deleted; every third content is written again under another name, some before
     // and some after the delete, through another node.

@@ -3,7 +3,7 @@
 use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
-use futures::{StreamExt as _, TryStreamExt as _};
+use futures::StreamExt as _;
 use kepler_protocol::api::{Health, HealthStatus, NodeStatus, Status};
 use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes};
 
@@ -20,13 +20,8 @@ async fn disks_are_replaced_in_turn_whenever_health_says_ok_and_no_file_is_lost(
     // Copies by the hundred cost less than each by an upload of its own.
     let mut cluster = Cluster::start(1).await?;
     let started = Instant::now();
-    futures::stream::iter(0..files)
-        .map(|i| {
-            let node = &cluster.nodes[0];
-            async move { node.put(&format!("small/{i}"), random_bytes(i as u64, SIZE)).await }
-        })
-        .buffer_unordered(32)
-        .try_for_each(async |_| Ok(()))
+    cluster.nodes[0]
+        .put_many((0..files).map(|i| (format!("small/{i}"), random_bytes(i as u64, SIZE))))
         .await?;
     println!("{files} files written after {:.0?}", started.elapsed());
     let started = Instant::now();

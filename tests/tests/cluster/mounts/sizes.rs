@@ -5,8 +5,7 @@ use std::os::unix::fs::FileExt as _;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use futures::{StreamExt as _, TryStreamExt as _, stream};
-use kepler_tests::cluster::{Cluster, is_full, random_bytes};
+use kepler_tests::cluster::{Cluster, full_or, random_bytes};
 use kepler_tests::mount::Mount;
 use kepler_tests::relay::Relay;
 
@@ -14,8 +13,8 @@ const PAGE: usize = 4096;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn of_a_large_file_only_what_is_touched_is_sent_and_fetched() -> Result<()> {
-    let (size, changes) = if is_full() { (1 << 30, 1_000) } else { (24 << 20, 10) };
-    let cluster = Cluster::start(3).await?;
+    let (size, changes) = full_or((1 << 30, 1_000), (24 << 20, 10));
+    let cluster = Cluster::start(full_or(3, 2)).await?;
     let mut model = random_bytes(1, size).to_vec();
     cluster.nodes[0].put("large", model.clone()).await?;
     let relay = Relay::start(&cluster.nodes[..1]).await?;
@@ -64,8 +63,7 @@ async fn folders_that_came_with_their_files_are_like_any_other() -> Result<()> {
     let between = (0..1_010).map(|number| format!("both/x.{number}"));
     let names =
         ["both/x", "both/x/in", "a/b/c/only", "a/d/only"].map(str::to_owned).into_iter().chain(between);
-    let writing = stream::iter(names).map(|name| async move { node.put(&name, "x").await.map(drop) });
-    writing.buffer_unordered(16).try_collect::<()>().await?;
+    node.put_many(names.map(|name| (name, "x"))).await?;
     let mount = Mount::new(&node.url(), &[])?;
     ensure!(fs::read(mount.path("both/x/in"))? == b"x" && fs::read_dir(mount.path("both"))?.count() == 1_011);
     fs::rename(mount.path("a/d/only"), mount.path("moved"))?;
