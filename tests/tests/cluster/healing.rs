@@ -390,7 +390,8 @@ impl Client {
             outcome.slowest = outcome.slowest.max(started.elapsed());
             self.done.fetch_add(1, Ordering::Relaxed);
             // Without a long pause the clients use all the CPU time there is, for as long as a test waits.
-            tokio::time::sleep(Duration::from_millis(full_or(10, 300))).await;
+            // It grows, because a test's faults come early and its wait for the repair is long.
+            tokio::time::sleep(Duration::from_millis(full_or(10, (50 * i).clamp(300, 1_000)))).await;
         }
         outcome
     }

@@ -33,7 +33,7 @@ const READ_GIVES_UP_AFTER: Duration = Duration::from_millis(4_500);
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn copies_become_shards_and_copies_again_without_ever_losing_margin() -> Result<()> {
-    let mebibytes = std::env::var("CONVERT_MIB").map_or(Ok(full_or(10 << 10, 8)), |text| text.parse());
+    let mebibytes = std::env::var("CONVERT_MIB").map_or(Ok(full_or(10 << 10, 6)), |text| text.parse());
     let total =
         mebibytes.ok().filter(|count| *count > 0).context("CONVERT_MIB is not a positive number")? * MIB;
     // The small form is throttled, so that the faults hit it in the middle.
@@ -226,7 +226,7 @@ impl Clients {
                         reads += 1;
                     }
                 }
-                tokio::time::sleep(Duration::from_millis(full_or(20, 800))).await;
+                tokio::time::sleep(Duration::from_millis(full_or(20, 2_000))).await;
             }
             Ok(written)
         });

@@ -10,15 +10,17 @@ use reqwest::StatusCode;
 
 use super::{file_size, holders, until_forgotten, with};
 
-/// Names that are written all the time.
-const NAMES: u64 = 60;
+/// How many names are written all the time.
+fn names() -> u64 {
+    full_or(60, 21)
+}
 
 /// In a row of the database, in a file, and below a manifest.
 const SIZES: [usize; 3] = [2_000, 100_000, (1 << 20) + 100_000];
 
 fn body(name: u64, round: u64) -> bytes::Bytes {
-    // Bytes cost most, so the small form has only four names of the largest size.
-    let sizes = if name < full_or(NAMES, 12) { 3 } else { 2 };
+    // Bytes cost most, so the small form has only two names of the largest size.
+    let sizes = if name < full_or(names(), 6) { 3 } else { 2 };
     random_bytes((name << 32) + round, SIZES[(name % sizes) as usize])
 }
 
@@ -42,11 +44,11 @@ async fn what_a_member_given_up_brings_back_has_its_bytes_and_hides_nothing() ->
     let (alone, others) = (&cluster.nodes[4], [0, 1, 2, 3]);
     let acknowledged = Cell::new(0);
     let cutting = async {
-        eventually("uploads are under way", async || acknowledged.get() >= NAMES / 4).await?;
+        eventually("uploads are under way", async || acknowledged.get() >= names() / 4).await?;
         cluster.network().split(&[&[4], &others])
     };
     let (cut, ()) = futures::try_join!(
-        try_join_all((0..NAMES).map(|name| write_until_cut(alone, name, &acknowledged))),
+        try_join_all((0..names()).map(|name| write_until_cut(alone, name, &acknowledged))),
         cutting
     )?;
     let forget = format!("{}/v1/cluster/forget/node-e", cluster.nodes[0].url());
@@ -66,7 +68,7 @@ async fn what_a_member_given_up_brings_back_has_its_bytes_and_hides_nothing() ->
         node.client().delete(node.file_url("garbage")).send().await?.error_for_status()?;
         eventually("the garbage is collected", async || !holders(&cluster).contains_key(&garbage)).await?;
     }
-    for name in 0..NAMES {
+    for name in 0..names() {
         cluster.nodes[others[(name % 4) as usize]]
             .put(&format!("cut/{name}"), body(name, u64::from(u32::MAX)))
             .await?;
@@ -82,7 +84,7 @@ async fn what_a_member_given_up_brings_back_has_its_bytes_and_hides_nothing() ->
     .with_context(|| format!("{last:#?}"))?;
     let mut returned = 0;
     let asked = &cluster.nodes[0];
-    for (name, round) in (0..NAMES).zip(cut) {
+    for (name, round) in (0..names()).zip(cut) {
         let [brought, written] = [body(name, round), body(name, u64::from(u32::MAX))];
         for node in &cluster.nodes {
             let read = node.get(&format!("cut/{name}")).await?;
@@ -97,6 +99,6 @@ async fn what_a_member_given_up_brings_back_has_its_bytes_and_hides_nothing() ->
         }
         ensure!(found, "what was acknowledged of cut/{name} is none of its {} versions", stat.versions.len());
     }
-    println!("{returned} of {} reads gave what came back with a member that had been given up", NAMES * 5);
+    println!("{returned} of {} reads gave what came back with a member that had been given up", names() * 5);
     Ok(())
 }

@@ -151,8 +151,8 @@ async fn a_leave_that_takes_a_copy_of_everything_along_has_to_be_confirmed_and_i
 #[tokio::test(flavor = "multi_thread")]
 async fn fast_writes_are_soon_seen_everywhere_while_one_joins_and_two_leave() -> Result<()> {
     let mut cluster =
-        Cluster::start_with(5, &with(&[("REBALANCE_BANDWIDTH_MBPS", full_or("20", "2"))])).await?;
-    let files = write(&cluster, "before", 60, file_size()).await?;
+        Cluster::start_with(5, &with(&[("REBALANCE_BANDWIDTH_MBPS", full_or("20", "1"))])).await?;
+    let files = write(&cluster, "before", full_or(60, 30), file_size()).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
     cluster.add()?;
     // The nodes that will leave have promised to keep copies, which delays their exit.

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant, SystemTime};
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_protocol::api::{CreatedKey, NodeStatus};
-use kepler_tests::cluster::{API_TOKEN, Cluster, Node, client, is_full, random_bytes};
+use kepler_tests::cluster::{API_TOKEN, Cluster, Node, client, full_or, random_bytes};
 use kepler_tests::mount::Mount;
 use kepler_tests::signed::{self, Key};
 use reqwest::{Method, RequestBuilder, StatusCode};
@@ -57,12 +57,21 @@ fn attack_through_a_mount(node: &Node, token: &str) -> Result<()> {
     mount.terminate()
 }
 
+/// How often a file is overwritten through S3 before it is deleted. The small form only deletes most files.
+fn overwrites(number: usize, files: usize) -> usize {
+    if number.is_multiple_of(500) || number == files - 1 {
+        ROUNDS
+    } else {
+        usize::from(number.is_multiple_of(full_or(1, 10)))
+    }
+}
+
 async fn attack_through_s3(node: &Node, key: &Key, files: usize) -> Result<()> {
     let (client, url) = (client(), node.url());
     let attack = async |number: usize| {
         let path = format!("/vault/album/{}", file_name(number));
         let request = |method| signed::request(&client, method, &url, &path, "", key);
-        for round in 0..if number.is_multiple_of(500) || number == files - 1 { ROUNDS } else { 1 } {
+        for round in 0..overwrites(number, files) {
             send(|| request(Method::PUT).body(format!("{number} locked {round}"))).await?;
         }
         send(|| request(Method::DELETE)).await
@@ -128,7 +137,7 @@ async fn drill(nodes: usize, files: usize) -> Result<()> {
     let (mut restore, begun) = (restore.stdout(Stdio::piped()).spawn()?, Instant::now());
     while status(&cluster.nodes[0]).await?.files < files as u64 / 3 {
         ensure!(restore.try_wait()?.is_none(), "the restore ended before a third of the files were back");
-        tokio::time::sleep(Duration::from_millis(20)).await;
+        tokio::time::sleep(Duration::from_millis(50)).await;
     }
     cluster.nodes[0].kill();
     println!("{:.0} names a second until the kill", files as f64 / 3.0 / begun.elapsed().as_secs_f64());
@@ -160,11 +169,11 @@ async fn drill(nodes: usize, files: usize) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn other_nodes_finish_the_restore_of_an_attacked_folder() -> Result<()> {
-    drill(3, if is_full() { 100_000 } else { 900 }).await
+    drill(3, full_or(100_000, 800)).await
 }
 
 /// On one node, because three would triple the cost of the large folder.
 #[tokio::test(flavor = "multi_thread")]
 async fn a_restarted_node_finishes_the_restore_of_an_attacked_folder() -> Result<()> {
-    drill(1, if is_full() { 20_000 } else { 1_500 }).await
+    drill(1, full_or(20_000, 1_000)).await
 }
