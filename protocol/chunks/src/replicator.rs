@@ -22,22 +22,22 @@
 //! | [`Action::Note`] | nothing | writes grace marks in one transaction, and settles the chunks that have not changed since the last [`Action::Sum`] |
 //! | [`Action::Ask`] | [`Input::Answer`] | sends a [`Question`] to a peer, and reports [`Unreachable`] after the deadline |
 //! | [`Action::Answer`] | nothing | answers a peer's question |
-//! | [`Action::Look`] | [`Done::Looked`] | looks up chunks and the digests of their references |
-//! | [`Action::Inspect`] | [`Done::Inspected`] | looks up the shards and copies of chunks, and whether the node is full |
-//! | [`Action::Mend`] | [`Done::Mended`] | sends a local piece unchanged. For any other piece it decodes the chunk, checks the CID, encodes it and test-decodes it. Throttled |
+//! | [`Action::Look`] | [`ActionOutcome::Looked`] | looks up chunks and the digests of their references |
+//! | [`Action::Inspect`] | [`ActionOutcome::Inspected`] | looks up the shards and copies of chunks, and whether the node is full |
+//! | [`Action::Mend`] | [`ActionOutcome::Mended`] | sends a local piece unchanged. For any other piece it decodes the chunk, checks the CID, encodes it and test-decodes it. Throttled |
 //! | [`Action::Promise`] | [`ActionOutcome::Promised`] | hashes the file, unless it was just hashed and is unchanged. Then, in one transaction, checks [`rules::promise`], adopts the references, and records a promise that lasts [`message::Vouch::period`] from the commit |
 //! | [`Action::References`] | [`ActionOutcome::References`] | reads the references that have not ended |
-//! | [`Action::Send`] | [`Done::Sent`] for each | pushes chunks with their references, or only the references if the receiver has the chunk. Throttled |
-//! | [`Action::Fetch`] | [`Done::Fetched`], [`ActionOutcome::NoRoom`], [`ActionOutcome::NotNeeded`] | fetches a chunk from one of the given nodes, or else from any node. Throttled. If that fails, it looks up whether a version needs the chunk |
+//! | [`Action::Send`] | [`ActionOutcome::Sent`] for each | pushes chunks with their references, or only the references if the receiver has the chunk. Throttled |
+//! | [`Action::Fetch`] | [`ActionOutcome::Fetched`], [`ActionOutcome::NoRoom`], [`ActionOutcome::NotNeeded`] | fetches a chunk from one of the given nodes, or else from any node. Throttled. If that fails, it looks up whether a version needs the chunk |
 //! | [`Action::Release`] | [`ActionOutcome::Released`] | checks [`rules::release`] and marks the chunk gone in one transaction. Then unlinks the file, fsyncs the folder and deletes the row |
 //! | [`Action::Collect`] | [`ActionOutcome::Collected`] | does the same for each chunk, checking [`rules::collect`] |
-//! | [`Action::Refer`] | [`Done::Referred`] | walks all surviving versions, and records their references to chunks whose references are in doubt |
+//! | [`Action::Refer`] | [`ActionOutcome::Referred`] | walks all surviving versions, and records their references to chunks whose references are in doubt |
 //! | [`Action::Recount`] | [`ActionOutcome::Recounted`] | does the same, and then clears the doubts |
-//! | [`Action::Search`] | [`Done::Searched`] | walks all surviving versions for chunks that belong here, are unknown here and are on no node. Notes that they are needed, reports [`Input::Lost`] for each, and stores for which members it has searched |
+//! | [`Action::Search`] | [`ActionOutcome::Searched`] | walks all surviving versions for chunks that belong here, are unknown here and are on no node. Notes that they are needed, reports [`Input::Lost`] for each, and stores for which members it has searched |
 //! | [`Action::SetAside`] | [`Input::Lost`], or nothing | quarantines a piece if it is still unreadable |
-//! | [`Action::Recheck`] | [`Done::Rechecked`] | reads some of the unreadable pieces again, and of the quarantined ones that are needed and missing. Intact ones count again |
+//! | [`Action::Recheck`] | [`ActionOutcome::Rechecked`] | reads some of the unreadable pieces again, and of the quarantined ones that are needed and missing. Intact ones count again |
 //! | [`Action::Rebuild`] | nothing | decodes the chunk of a local shard, checks the CID, and replaces the shard if it differs |
-//! | [`Action::Scrub`] | [`Done::Scrubbed`] | hashes the chunks after the durable cursor, quarantines corrupt ones, and advances the cursor |
+//! | [`Action::Scrub`] | [`ActionOutcome::Scrubbed`] | hashes the chunks after the durable cursor, quarantines corrupt ones, and advances the cursor |
 //!
 //! # Terms
 //!

@@ -42,7 +42,7 @@ pub struct Entry {
     is_kept: bool,
     /// What it takes over from its old path, if the move of its folder has taken effect.
     #[serde(rename = "heritage", skip_serializing_if = "Option::is_none")]
-    base_before_move: Option<Box<Heritage>>,
+    base_before_move: Option<Box<MovedBase>>,
     /// A version that was deleted or emptied, and that the user wants back.
     #[serde(skip_serializing_if = "Option::is_none")]
     wanted_back: Option<String>,
@@ -56,7 +56,7 @@ pub struct Entry {
 
 /// The base of a path in a folder that is being moved.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
-pub(crate) struct Heritage {
+pub(crate) struct MovedBase {
     base: Base,
     proof: Proof,
     /// The old path.
@@ -282,7 +282,7 @@ impl Entry {
     /// Takes the state from a listing after a gap in the feed.
     pub fn relist(&mut self, remote: Option<Remote>) {
         self.base.take_if(|_| Bug::ForgetsBase.is_planted());
-        let inherited = self.base_before_move.as_mut().map(|heritage| &mut heritage.base);
+        let inherited = self.base_before_move.as_mut().map(|carried| &mut carried.base);
         for base in self.base.iter_mut().chain(self.fetched.as_deref_mut()).chain(inherited) {
             let is_listed = remote.as_ref().is_some_and(|remote| remote.version == base.version);
             if !is_listed && !Bug::AbsenceIsDeletion.is_planted() {
@@ -370,8 +370,8 @@ impl Entry {
         {
             self.rebase(Some(Base { local_mode, ..*fetched }));
         }
-        if let Some(heritage) = self.base_before_move.take() {
-            self.take_over(*heritage);
+        if let Some(carried) = self.base_before_move.take() {
+            self.take_over(*carried);
         }
         let is_void = |content: Option<&Content>| content.is_none_or(Content::is_empty_file);
         if !is_void(self.local_content()) || !is_void(self.remote_content()) {
@@ -442,7 +442,7 @@ impl Entry {
     }
 
     /// What this path passes on if `step` moves its folder to `folder`. `moved` is what the store has at its new path.
-    pub(crate) fn heritage(&self, step: Step, folder: &str, moved: Option<&Remote>) -> Option<Heritage> {
+    pub(crate) fn moved_base(&self, step: Step, folder: &str, moved: Option<&Remote>) -> Option<MovedBase> {
         let proof = match step {
             Step::MoveFolder { .. } => Proof::Stored(self.remote_content().cloned()),
             _ if self.local.is_some() => Proof::OnDisk,
@@ -458,12 +458,12 @@ impl Entry {
             }
             base = Base { remote_mode: base.remote_mode, ..Base::of(moved, base.local_mode) };
         }
-        Some(Heritage { base, proof, from: self.path.clone(), folder: Some(folder.to_owned()) })
+        Some(MovedBase { base, proof, from: self.path.clone(), folder: Some(folder.to_owned()) })
     }
 
     /// Notes that the folder was moved, whatever has happened to this path since.
-    pub(crate) fn confirm_heritage(&mut self) {
-        let Some(Heritage { proof, .. }) = self.base_before_move.as_deref_mut() else { return };
+    pub(crate) fn confirm_moved_base(&mut self) {
+        let Some(MovedBase { proof, .. }) = self.base_before_move.as_deref_mut() else { return };
         match proof {
             Proof::OnDisk => *proof = Proof::Given,
             Proof::Stored(Some(_)) => *proof = Proof::InStore,
@@ -473,20 +473,20 @@ impl Entry {
 
     /// The old path, if the rename of the local folder was begun and its result is not known.
     pub(crate) fn unconfirmed_source(&self) -> Option<&str> {
-        let heritage = self.base_before_move.as_deref()?;
-        (heritage.proof == Proof::OnDisk).then_some(heritage.from.as_str())
+        let carried = self.base_before_move.as_deref()?;
+        (carried.proof == Proof::OnDisk).then_some(carried.from.as_str())
     }
 
     /// The old path and the new folder, if a move in the store was begun and has not reached this path.
     pub(crate) fn awaited_move(&self) -> Option<(&str, &str)> {
-        let Heritage { proof, from, folder, .. } = self.base_before_move.as_deref()?;
+        let MovedBase { proof, from, folder, .. } = self.base_before_move.as_deref()?;
         let is_awaited =
             matches!(proof, Proof::Stored(Some(_))) && self.remote.is_none() && self.base.is_none();
         is_awaited.then_some((from.as_str(), folder.as_deref()?))
     }
 
-    pub(crate) fn inherit(&mut self, heritage: Heritage) {
-        self.base_before_move = Some(Box::new(heritage));
+    pub(crate) fn inherit(&mut self, carried: MovedBase) {
+        self.base_before_move = Some(Box::new(carried));
     }
 
     pub(crate) fn disinherit(&mut self) {
@@ -625,7 +625,7 @@ impl Entry {
     }
 
     /// Takes the base of the old path, if the folder's move has reached this one.
-    fn take_over(&mut self, Heritage { mut base, proof, .. }: Heritage) {
+    fn take_over(&mut self, MovedBase { mut base, proof, .. }: MovedBase) {
         if proof == Proof::InStore && self.remote.is_none() {
             // It was deleted, unless a restore of the store has undone the move.
             base.trust = Trust::Unchecked;

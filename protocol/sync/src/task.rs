@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use crate::entry::{Entry, Heritage, Outcome, Step};
+use crate::entry::{Entry, MovedBase, Outcome, Step};
 use crate::folders::{find, within};
 use crate::plan::{Action, Phase};
 use crate::trees::Content;
@@ -37,7 +37,7 @@ pub struct Task {
     /// As [`Action::is_deletion`].
     pub is_deletion: bool,
     /// For a folder's move: the new paths, and what each takes over from its old one.
-    heirs: Vec<(String, Heritage)>,
+    heirs: Vec<(String, MovedBase)>,
     /// The entries whose names a move ends. The user may undo the move at once, and they must not then look deleted.
     vacated: Vec<Entry>,
 }
@@ -53,7 +53,7 @@ impl Task {
             for old in &vacated {
                 let path = format!("{}{}", entry.path, &old.path[entries[from].path.len()..]);
                 let moved = find(entries, &path).and_then(|at| entries[at].remote.as_ref());
-                heirs.extend(old.heritage(action.step, &entry.path, moved).map(|heritage| (path, heritage)));
+                heirs.extend(old.moved_base(action.step, &entry.path, moved).map(|carried| (path, carried)));
             }
         }
         let target = match action.step {
@@ -91,7 +91,7 @@ impl Task {
         }
         self.heirs
             .iter()
-            .try_for_each(|(path, heritage)| entries.update(path, |entry| entry.inherit(heritage.clone())))
+            .try_for_each(|(path, carried)| entries.update(path, |entry| entry.inherit(carried.clone())))
     }
 
     /// Records the step's result. What it changed on the disk must be durable before this is.
@@ -100,7 +100,7 @@ impl Task {
     /// The storage fails.
     pub fn finish<E: Entries>(&self, entries: &mut E, outcome: Outcome) -> Result<(), E::Error> {
         entries.update(&self.entry.path, |entry| entry.conclude(&self.entry, outcome))?;
-        self.heirs.iter().try_for_each(|(path, _)| entries.update(path, Entry::confirm_heritage))?;
+        self.heirs.iter().try_for_each(|(path, _)| entries.update(path, Entry::confirm_moved_base))?;
         self.vacated.iter().try_for_each(|old| entries.update(&old.path, |entry| entry.finish(Outcome::Gone)))
     }
 

@@ -244,7 +244,7 @@ fn a_file_that_is_back_after_an_unanswered_delete_is_not_replaced_by_a_new_one()
     let mut entry = entry("a", [1, 0, 1]);
     entry.begin(Step::DeleteRemote);
     entry.remote = Some(remote(&file(2), 2));
-    assert!(entry.heritage(Step::MoveFolder { from: 0 }, "new/", None).is_none());
+    assert!(entry.moved_base(Step::MoveFolder { from: 0 }, "new/", None).is_none());
     entry.local = Some(local(&file(1)));
     entry.reconcile();
     assert_eq!(entry.step(), Some(Step::KeepBoth));

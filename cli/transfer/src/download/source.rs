@@ -78,7 +78,7 @@ impl<'a> Source<'a> {
     /// The manifest node `id`, which covers the byte at `offset`.
     ///
     /// # Errors
-    /// The request fails, the chunk is damaged, the version is [`ReplacedVersionError`], or the node has [`NoManifest`].
+    /// The request fails, the chunk is damaged, the version was [replaced](ReplacedVersionError), or the node has [`NoManifest`].
     pub fn manifest_node(&self, id: ChunkId, offset: u64) -> BoxFuture<'_, Result<Chunk>> {
         Box::pin(async move {
             if let Some(node) = self.by_cid(id).await? {
@@ -100,7 +100,7 @@ impl<'a> Source<'a> {
     /// them all.
     ///
     /// # Errors
-    /// The request fails, the chunk is damaged, or the version is [`ReplacedVersionError`].
+    /// The request fails, the chunk is damaged, or the version was [replaced](ReplacedVersionError).
     pub fn leaf<'b>(&'b self, leaf: &'b Leaf, run_end: u64) -> BoxFuture<'b, Result<Chunk>> {
         Box::pin(async move {
             let by_cid = if self.route.get() == Some(&Route::Name) {
@@ -124,7 +124,7 @@ impl<'a> Source<'a> {
     /// `run_end` is as for [`Source::leaf`].
     ///
     /// # Errors
-    /// The request fails, or the version is [`ReplacedVersionError`].
+    /// The request fails, or the version was [replaced](ReplacedVersionError).
     pub async fn unverified(&self, range: Range<u64>, run_end: u64) -> Result<Bytes> {
         self.ranges.read(range, run_end).await
     }
