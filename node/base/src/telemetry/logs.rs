@@ -96,7 +96,9 @@ fn with_crate_targets<'a>(filter: &'a str) -> String {
     written.sort_by_key(|(target, _)| target.matches("::").count());
     let mut directives = Vec::new();
     for (target, level) in written {
-        let moved = target.strip_prefix("kepler_node::").and_then(|module| {
+        // Release 0.3.0 printed targets such as `kepler_service::keys`, without the subject.
+        let prefix = if target.starts_with("kepler_service::") { "kepler_" } else { "kepler_node::" };
+        let moved = target.strip_prefix(prefix).and_then(|module| {
             MODULES.iter().find_map(|(name, targets)| Some((module.strip_prefix(name)?, targets)))
         });
         match moved {
@@ -288,8 +290,10 @@ mod tests {
 
     #[test]
     fn a_filter_may_leave_out_the_subject_of_a_service() {
-        let filter = with_crate_targets("kepler_node::service::keys=debug");
-        assert!(filter.contains("kepler_service::people::keys=debug"), "{filter}");
+        for target in ["kepler_node::service::keys", "kepler_service::keys", "kepler_service::people::keys"] {
+            let filter = with_crate_targets(&format!("{target}=debug"));
+            assert!(filter.contains("kepler_service::people::keys=debug"), "{filter}");
+        }
     }
 
     #[test]
