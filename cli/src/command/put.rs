@@ -54,7 +54,11 @@ pub async fn run(client: &Client, output: &Output, mut put: Put) -> Result<()> {
         };
         // A bar would erase the line that a person is typing.
         let is_typed = matches!(job.source, Source::Stdin) && std::io::stdin().is_terminal();
-        let bar = if is_typed { ProgressBar::hidden() } else { output.progress(job.name.as_str(), length) };
+        let bar = match length {
+            Some(_) => output.progress(job.name.as_str(), length),
+            None if is_typed => ProgressBar::hidden(),
+            None => output.stream_progress(job.name.as_str()),
+        };
         let stored = store_or_leave(client, &confirm, upload(&put, job), &bar).await;
         bar.finish_and_clear();
         return match stored? {

@@ -16,6 +16,8 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::bar_line::{self, print_above};
+
+const COUNTER_TEMPLATE: &str = "{msg:30!} {spinner} {bytes:>10} {binary_bytes_per_sec:>12}";
 use crate::exit;
 
 /// Where results go: for people or for scripts.
@@ -92,14 +94,19 @@ impl Output {
             Some(_) => {
                 "{msg:24!} {wide_bar} {bytes:>10} / {total_bytes:10} {binary_bytes_per_sec:>12} {eta:>3}"
             }
-            None => "{msg:30!} {spinner} {bytes:>10} {binary_bytes_per_sec:>12}",
+            None => COUNTER_TEMPLATE,
         };
-        let bar = self.bar(template, total);
+        let bar = self.bar(template, total).with_message(visible(label));
         if !bar.is_hidden() {
-            bar.set_message(visible(label));
+            bar.tick();
             bar.enable_steady_tick(Duration::from_millis(200));
         }
         bar
+    }
+
+    /// A counter that is drawn only when bytes arrive, because the program that sends them may first ask for a password.
+    pub fn stream_progress(&self, label: &str) -> ProgressBar {
+        self.bar(COUNTER_TEMPLATE, None).with_message(visible(label))
     }
 
     /// A bar that counts what is called so, with whatever its message says; silent off a terminal.

@@ -38,6 +38,9 @@ async fn a_progress_bar_takes_one_line_and_erases_nothing_else() -> Result<()> {
     }
     check("$kepler get -q anna/docs/lines copy", "", &[])?;
     check("$kepler put -q - anna/typed", "typed\u{4}\u{4}", &["typed"])?;
+    // The first program of a pipeline asks for a password, and waits for longer than a bar's tick.
+    let asking = "(sleep 1; printf 'password:' >&2; sleep 1; echo >&2; echo secret)";
+    check(&format!("{asking} | $kepler put -q - anna/piped"), "", &["password:"])?;
     check("printf 'a '; $kepler get anna/docs/unended -", "", &["a first", "last"])?;
     // Each file has a line that begins with its CID, and the bar is drawn again after it.
     check("$kepler get -r anna/docs docs", "", &["baf", "baf", "2 files fetched"])?;
