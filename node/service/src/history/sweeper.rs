@@ -2,6 +2,7 @@
 
 use std::mem::discriminant;
 use std::sync::Arc;
+use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use kepler_base::clock::wall_clock;
@@ -39,6 +40,8 @@ pub struct Sweeper {
     /// How long the chunks of an ended past version take to be collected.
     frees_after: Duration,
     clock: ClockWatch,
+    /// Whether the last check found this node short of space, but only because it stands in for others.
+    is_sparing_history: AtomicBool,
 }
 
 impl Sweeper {
@@ -50,7 +53,15 @@ impl Sweeper {
     ) -> Self {
         let frees_after = base.config.frees_after;
         let clock = ClockWatch::new(base.handles.store.clone());
-        Self { base, history, multipart, object_versions, frees_after, clock }
+        Self {
+            base,
+            history,
+            multipart,
+            object_versions,
+            frees_after,
+            clock,
+            is_sparing_history: false.into(),
+        }
     }
 
     /// Starts the sweep and the counts. They are separate, so that a long pass does not delay the figures for quotas.
@@ -104,6 +115,8 @@ impl Sweeper {
         let (usage, mut shortage) = self.usage_and_shortage().await?;
         if shortage > 0 {
             shortage = self.own_shortage().await?;
+        } else {
+            self.is_sparing_history.store(false, Ordering::Relaxed);
         }
         if !is_sweeper && shortage == 0 {
             failed.0.clear();
@@ -141,7 +154,16 @@ impl Sweeper {
         let stand_in_bytes = self.base.replicator.stand_in_bytes().await;
         // An earlier measurement may include pieces that were handed back before the replicator answered.
         let (_, shortage) = self.usage_and_shortage().await?;
-        Ok(eviction::own_shortage(shortage, stand_in_bytes))
+        let own_shortage = eviction::own_shortage(shortage, stand_in_bytes);
+        let is_sparing = shortage > 0 && own_shortage == 0;
+        let was_sparing = self.is_sparing_history.swap(is_sparing, Ordering::Relaxed);
+        if is_sparing && !was_sparing {
+            warn!(
+                "this node is short of space, but evicts no history while it may hold copies for an absent member: start \
+                 that member, purge history, or add space"
+            );
+        }
+        Ok(own_shortage)
     }
 
     /// Measures the disks, and their [`Space::shortage`].
