@@ -12,9 +12,9 @@
 //! | `backups` | off-site backups, and restores from them |
 //! | `history` | the trash, snapshots, restores, S3 versions, and the sweep of past versions |
 //! | `browsing` | search, folder sizes, ZIP archives and thumbnails |
-//! | `files` | files, folders, multipart uploads, locks, quotas and the change feed |
+//! | `files` | files, folders, multipart uploads, locks, quota settings and the change feed |
 //! | `people` | keys, users, share links, and the devices that sync |
-//! | `storage` | reading and writing names, bytes and records; questions to other members |
+//! | `storage` | reading and writing names, bytes and records; enforcing quotas; questions to other members |
 //! | `common` | settings, requests, errors and limits |
 //!
 //! This crate is internal to KeplerFS: any release may change it.

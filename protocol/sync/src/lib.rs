@@ -13,7 +13,7 @@
 //! | --- | --- |
 //! | `trees` | what each tree holds of a path |
 //! | `entry` | the next step of one path, and its bookkeeping |
-//! | `plan`, `folders` | the order of steps and when to ask the user; renamed folders |
+//! | `plan`, `folders` | the order of steps and when to pause and ask the user; renamed folders |
 //! | `context`, `moves` | what the planner knows of the whole folder; folders that the store is still moving |
 //! | `schedule`, `task` | when each step starts; the steps that have started |
 //! | `pace` | when a changed file is ready to be sent |

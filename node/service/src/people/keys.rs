@@ -3,6 +3,13 @@
 //! Keys, revocations and the master secret are records, so each node checks every key by itself, also during a partition. It
 //! asks a majority only before it refuses a key that it does not know. A revocation takes effect on a node within [`FRESH`] of
 //! reaching it.
+//!
+//! | module | owns |
+//! | --- | --- |
+//! | this file, `known`, `secret`, `aliases` | whether a key is in force; its cache; its secret; chosen S3 credentials |
+//! | `links`, `selections`, `shares` | the check that a share link's file, folder or selection is still there; changing a link |
+//! | `users`, `memberships`, `folders` | users, the shared folders that they belong to, and the records of those folders |
+//! | `passwords`, `sessions`, `confirmations`, `signins`, `welcomes` | signing in with a password or a one-time code |
 
 mod aliases;
 mod confirmations;
