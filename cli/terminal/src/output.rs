@@ -16,9 +16,9 @@ use serde::Serialize;
 use serde_json::json;
 
 use crate::bar_line::{self, print_above};
+use crate::exit;
 
 const COUNTER_TEMPLATE: &str = "{msg:30!} {spinner} {bytes:>10} {binary_bytes_per_sec:>12}";
-use crate::exit;
 
 /// Where results go: for people or for scripts.
 #[derive(Clone, Copy)]
