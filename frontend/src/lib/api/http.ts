@@ -108,9 +108,10 @@ export async function request(path: string, options: RequestOptions = {}): Promi
 	outage.heard();
 	if (response.ok) return response;
 	if (response.status === 401 && sent === null && !options.anonymous && (await findToken())) return request(path, options);
+	const body = await response.text().catch(() => '');
 	// A refusal of a token that has been replaced meanwhile says nothing about the new one.
 	const read = options.anonymous || sent !== token ? readProblem : problem;
-	throw read(response.status, await response.text().catch(() => ''), response.headers.get('Retry-After'));
+	throw read(response.status, body, response.headers.get('Retry-After'));
 }
 
 /** Turns an answer that is no success into an error. */
