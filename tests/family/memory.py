@@ -3,11 +3,8 @@
 Each request is sent without credentials and with them. A new route fails the test until one of the scenarios requests it.
 
 With FULL=1 every round runs its scenario, in which each request must get its expected status. Writes and password hashes
-take minutes that way, so by default every fifteenth round does. The rounds between repeat the same requests: reads as they
+take minutes that way, so by default every twentieth round does. The rounds between repeat the same requests: reads as they
 were, and writes with the key of a guest who may not write.
-
-By default there are also a quarter of the rounds, and a scenario may grow by a quarter as much. So a leak of the same size for
-each request fails both forms.
 
 memory.sh starts the node, and passes its PID and the keys of a member, an admin and that guest.
 """
@@ -31,14 +28,12 @@ PID, MEMBER, ADMIN, GUEST = sys.argv[1:]
 HOST = "127.0.0.1:3001"
 PASSWORD = "correct horse"
 READS = ["GET", "HEAD", "OPTIONS", "PROPFIND"]
-FULL = os.environ.get("FULL") == "1"
-ROUNDS = 200 if FULL else 50
-WARM_UP_ROUNDS = ROUNDS // 10
-WRITES_EVERY = 1 if FULL else 15
+ROUNDS = 200
+WARM_UP_ROUNDS = 20
+WRITES_EVERY = 1 if os.environ.get("FULL") == "1" else 20
 # What caches may take: in one scenario after its warm-up, and in the whole test.
-SCENARIO_MIB = 12 * ROUNDS / 200
-TOTAL_MIB = 48 if FULL else 24
-SIGN_INS_MIB = 12
+SCENARIO_MIB = 12
+TOTAL_MIB = 48
 
 
 class Client:
@@ -440,7 +435,7 @@ def main():
     with ThreadPoolExecutor(20) as pool:
         guesses = [{"user": f"guest {number}", "password": "a wrong one"} for number in range(20)]
         assert set(pool.map(partial(sign_in, "127.0.0.3"), guesses)) == {401}
-    check_growth("concurrent sign-ins", start, SIGN_INS_MIB)
+    check_growth("concurrent sign-ins", start, SCENARIO_MIB)
 
     for repeat in scenarios:
         for number in range(WARM_UP_ROUNDS):
@@ -451,7 +446,6 @@ def main():
             check_growth(repeat.__name__, warm, SCENARIO_MIB)
         print(f"{repeat.__name__}: {warm:.1f} MiB after the warm-up, {memory_mib():.1f} MiB at the end", flush=True)
     check_growth("all scenarios", start, TOTAL_MIB)
-    print(f"all scenarios: {start:.1f} MiB at the start, {memory_mib():.1f} MiB at the end")
 
     paths = admin("GET /v1/openapi.json")["paths"]
     described = [f"{method.upper()} {path}" for path, methods in paths.items() for method in methods]
