@@ -27,7 +27,7 @@ use rusqlite::Connection;
 
 use self::ballast::ENOUGH_BYTES;
 use self::capacity::{Capacity, SpaceReservation};
-use self::measure::{space, spare_bytes};
+use self::measure::{LastMeasurement, space, spare_bytes};
 use crate::database::columns::unsigned_at;
 use crate::database::{Database, Room};
 use crate::disks::file_system::FileSystem;
@@ -102,6 +102,7 @@ pub struct Space {
     /// `MIN_FREE_MB`, in bytes.
     min_free: u64,
     capacity: Capacity,
+    last_measurement: LastMeasurement,
     /// For which writes this clone checks the space.
     class: WriteClass,
 }
@@ -115,7 +116,16 @@ impl Space {
         min_free: u64,
         capacity: Capacity,
     ) -> Self {
-        Self { db, root: Arc::new(root), disks, file_system, min_free, capacity, class: WriteClass::Client }
+        Self {
+            db,
+            root: Arc::new(root),
+            disks,
+            file_system,
+            min_free,
+            capacity,
+            last_measurement: LastMeasurement::default(),
+            class: WriteClass::Client,
+        }
     }
 
     /// The same space as writes of another class may use it.
@@ -194,7 +204,15 @@ impl Space {
         let root = &self.root;
         let (free, size) = space(root).map_err(DiskError::when("measure the disk of", root))?;
         let free = free.saturating_sub(for_growth(self.database_bytes(), self.min_free));
-        Ok(Volume { device: self.file_system.device, free, size })
+        let data_dir = Volume { device: self.file_system.device, free, size };
+        self.last_measurement.set(self.db.now(), data_dir);
+        Ok(data_dir)
+    }
+
+    /// Whether the data directory has just had so much room that `bytes` fit without measuring it again.
+    fn has_ample_room(&self, bytes: u64) -> bool {
+        let Some(data_dir) = self.last_measurement.lower_bound(self.db.now()) else { return false };
+        self.check_floor(data_dir, bytes).is_ok()
     }
 
     /// The length of the database's file. Blocks.
@@ -213,6 +231,7 @@ impl Space {
     /// Whether they arrive faster than they move, so that new ones should not even enter the data directory. Blocks.
     pub(crate) fn is_nearly_full(&self) -> bool {
         self.has_other_file_system()
+            && !self.has_ample_room(NEARLY_FULL.saturating_add(self.min_free))
             && self.measure().is_ok_and(|data_dir| data_dir.room(self.min_free) < NEARLY_FULL)
     }
 
@@ -382,7 +401,10 @@ impl Space {
 
     /// Fails if writing `bytes` would leave less than its floor in the data directory.
     fn check_reserve(&self, bytes: u64) -> Result<(), WriteError> {
-        let data_dir = self.measure()?;
+        self.check_floor(self.measure()?, bytes)
+    }
+
+    fn check_floor(&self, data_dir: Volume, bytes: u64) -> Result<(), WriteError> {
         let (free, reserve) = (data_dir.free, self.floor(data_dir, bytes).on(data_dir.size));
         if free < reserve.saturating_add(bytes) {
             return Err(WriteError::DiskFull { free, reserve });
@@ -398,7 +420,8 @@ impl Space {
         gets_row: bool,
     ) -> rusqlite::Result<Result<(), WriteError>> {
         // Records refer to the one empty chunk, and a full disk must not refuse a policy or a purge.
-        let refused = if bytes == 0 { Ok(()) } else { self.check_reserve(bytes) };
+        let refused =
+            if bytes == 0 || self.has_ample_room(bytes) { Ok(()) } else { self.check_reserve(bytes) };
         if refused.is_err() && gets_row && spare_bytes(db)? >= bytes + ROWS_OF_A_CHUNK {
             return Ok(Ok(()));
         }
