@@ -3,6 +3,7 @@
 pub(crate) mod activity;
 pub(crate) mod columns;
 pub(crate) mod commit_times;
+pub(crate) mod migrations;
 pub(crate) mod page_copy;
 pub(crate) mod positions;
 pub(crate) mod schema;
