@@ -248,7 +248,9 @@ impl StoredChunks {
     async fn pack_each(&self, entries: Vec<(Entry, SealedCopy)>) -> Result<Vec<PackOutcome>, DatabaseError> {
         let store = self.clone();
         self.db
-            .execute(move |db| entries.iter().map(|(entry, sealed)| store.pack(db, entry, *sealed)).collect())
+            .execute_without_savepoint(move |db| {
+                entries.iter().map(|(entry, sealed)| store.pack(db, entry, *sealed)).collect()
+            })
             .await
     }
 
@@ -368,7 +370,7 @@ impl StoredChunks {
         let (db, blobs) = (self.db.clone(), self.blobs.clone());
         let entering = async move {
             let _held = (lock, written);
-            if let Some(other) = db.execute(insert).await? {
+            if let Some(other) = db.execute_without_savepoint(insert).await? {
                 let remover = blobs.clone();
                 blobs.run(move || remover.remove_second_file(id, other)).await;
             }
@@ -386,7 +388,7 @@ impl StoredChunks {
     pub async fn adopt(&self, id: ChunkId, dots: &[Dot]) -> Result<bool, ReadError> {
         let Some(_lock) = self.hash(id).await? else { return Ok(false) };
         let dots = dots.to_vec();
-        let adopted = self.db.execute(move |db| {
+        let adopted = self.db.execute_without_savepoint(move |db| {
             let sql = "UPDATE chunks SET verified_at = ?2 WHERE id = ?1 AND gone = 0";
             let is_here = db.prepare_cached(sql)?.execute(params![id.to_string(), wall_millis()])? > 0;
             if is_here {
@@ -418,7 +420,7 @@ impl StoredChunks {
         };
         let (ids, mut known) = self.blobs.run(look).await?;
         self.db
-            .execute(move |db| {
+            .execute_without_savepoint(move |db| {
                 for (id, known) in ids.iter().zip(&mut known).filter(|(_, known)| **known) {
                     // It may have been deleted since.
                     *known = find(db, id)?.is_some();

@@ -66,8 +66,23 @@ pub(crate) type Answer = oneshot::Sender<Result<(), DatabaseError>>;
 /// Receives the replica's outputs after a commit. It runs on the writer's thread, so it must not block.
 pub(crate) type Outputs = Box<dyn FnMut(Vec<Output>) + Send>;
 
-/// A unit of work with its own savepoint.
-pub(crate) type Job = Box<dyn FnOnce(&Connection) -> Result<(), DatabaseError> + Send>;
+/// The statements of a job.
+pub(crate) type Work = Box<dyn FnOnce(&Connection) -> Result<(), DatabaseError> + Send>;
+
+/// A unit of work that is committed whole or not at all.
+pub(crate) struct Job {
+    pub work: Work,
+    pub isolation: Isolation,
+}
+
+/// What is rolled back if a job fails after its first write.
+#[derive(Clone, Copy, PartialEq, Eq)]
+pub(crate) enum Isolation {
+    /// Only this job. For that, SQLite copies every page before the job changes it.
+    Savepoint,
+    /// All jobs of the transaction so far.
+    Transaction,
+}
 
 /// What the writer takes from its channel. Permits are given back after the transaction.
 pub(crate) enum Message {
@@ -209,7 +224,17 @@ impl Database {
         work: impl FnOnce(&Connection) -> Result<T, DatabaseError> + Send + 'static,
     ) -> Result<T, DatabaseError> {
         let permit = self.inner.jobs.clone().acquire_owned().await.expect("never closed");
-        self.submit(work, Some(permit)).await
+        self.submit(work, Isolation::Savepoint, Some(permit)).await
+    }
+
+    /// Like [`Database::execute`], for the frequent jobs of a client's write, which fail only if the database does. `work`
+    /// must not use quotas or the tables that the catalog writes at the commit, such as `seen`.
+    pub(crate) async fn execute_without_savepoint<T: Send + 'static>(
+        &self,
+        work: impl FnOnce(&Connection) -> Result<T, DatabaseError> + Send + 'static,
+    ) -> Result<T, DatabaseError> {
+        let permit = self.inner.jobs.clone().acquire_owned().await.expect("never closed");
+        self.submit(work, Isolation::Transaction, Some(permit)).await
     }
 
     pub(crate) fn positions(&self) -> &Positions {
@@ -219,6 +244,7 @@ impl Database {
     async fn submit<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Connection) -> Result<T, DatabaseError> + Send + 'static,
+        isolation: Isolation,
         permit: Option<OwnedSemaphorePermit>,
     ) -> Result<T, DatabaseError> {
         let (keep, mut kept) = oneshot::channel();
@@ -228,7 +254,7 @@ impl Database {
             Ok(())
         };
         let (answer, answered) = oneshot::channel();
-        self.send(Message::Job(Box::new(job), answer, permit))?;
+        self.send(Message::Job(Job { work: Box::new(job), isolation }, answer, permit))?;
         answered.await.unwrap_or_else(|_| Err(self.why_stopped()))?;
         kept.try_recv().map_err(|_| self.why_stopped())
     }
@@ -238,7 +264,7 @@ impl Database {
         &self,
         work: impl FnOnce(&Connection) -> Result<T, DatabaseError> + Send + 'static,
     ) -> Result<T, DatabaseError> {
-        futures::executor::block_on(self.submit(work, None))
+        futures::executor::block_on(self.submit(work, Isolation::Savepoint, None))
     }
 
     /// Opens the replica, council and catalog of this node, on the writer's thread. It takes part in the writer's

@@ -1,9 +1,10 @@
 //! The one thread that writes to the database.
 //!
 //! All waiting jobs and inputs of the replica go into one transaction (group commit), but for inputs that only read: they have
-//! one of their own, before. Each job has a savepoint, so one that fails takes no other with it. Invariants:
+//! one of their own, before. Invariants:
 //!
 //! - Nothing is answered and no output of the replica leaves before the commit that it depends on.
+//! - A job that fails leaves nothing. Its [`Isolation`] says whether earlier jobs fail with it. The replica never does.
 //! - A failed commit, a storage error of the replica or damage found in the database stops the
 //!   writer for good: all that waits and all that comes is told so, and nothing more is written.
 
@@ -31,7 +32,7 @@ use crate::chunks::blobs::Packs;
 use crate::chunks::restored;
 use crate::database::columns::set_meta;
 use crate::database::positions::Positions;
-use crate::database::{CLOSED, Job, Message, Outputs, Room, StopReason, WriterLink};
+use crate::database::{CLOSED, Isolation, Job, Message, Outputs, Room, StopReason, Work, WriterLink};
 use crate::disks::space::ballast::restore_ballast;
 use crate::disks::space::capacity::Capacity;
 use crate::disks::space::measure::held_bytes;
@@ -299,10 +300,8 @@ impl Writer {
                 let result = self.run_job(job);
                 batch.jobs.push((answer, result.clone()));
                 match result {
-                    // It ends the whole transaction.
-                    Err(error) if self.connection.is_autocommit() || error.is_damage() || error.is_io() => {
-                        Err(self.judge(error, batch))
-                    }
+                    Err(error) if error.is_damage() || error.is_io() => Err(self.judge(error, batch)),
+                    Err(error) if self.connection.is_autocommit() => self.begin_again(batch, &error),
                     _ => Ok(()),
                 }
             }
@@ -330,20 +329,51 @@ impl Writer {
         }
     }
 
-    fn run_job(&self, job: Job) -> Result<(), DatabaseError> {
-        self.statement("SAVEPOINT job")?;
+    /// Runs a job. If it fails, the whole transaction may have been rolled back.
+    fn run_job(&mut self, Job { work, isolation }: Job) -> Result<(), DatabaseError> {
+        let changes = self.connection.total_changes();
         let place = self.parts.packs.end();
-        let result = job(&self.connection);
+        let result = match isolation {
+            Isolation::Savepoint => self.in_savepoint(work),
+            Isolation::Transaction => work(&self.connection),
+        };
         if result.is_err() {
             self.parts.packs.forget_from(place);
-            if !self.connection.is_autocommit() {
-                self.statement("ROLLBACK TO job")?;
+            if isolation == Isolation::Transaction && self.connection.total_changes() != changes {
+                self.roll_back();
             }
         }
+        result
+    }
+
+    fn in_savepoint(&self, work: Work) -> Result<(), DatabaseError> {
+        self.statement("SAVEPOINT job")?;
+        let result = work(&self.connection);
         if !self.connection.is_autocommit() {
+            if result.is_err() {
+                self.statement("ROLLBACK TO job")?;
+            }
             self.statement("RELEASE job")?;
         }
         result
+    }
+
+    /// Continues a batch whose transaction a job has ended: its jobs so far fail, and the replica's writes are repeated.
+    fn begin_again(&mut self, batch: &mut Batch, cause: &DatabaseError) -> Result<(), Failure> {
+        self.roll_back();
+        for (_, result) in &mut batch.jobs {
+            *result = Err(cause.clone());
+        }
+        self.begin_with(&batch.journal).map_err(|error| self.judge(error, batch))
+    }
+
+    /// Begins a transaction with what the replica wrote in one that was rolled back.
+    fn begin_with(&self, journal: &Journal) -> Result<(), DatabaseError> {
+        self.statement("BEGIN IMMEDIATE")?;
+        for (sql, values) in journal {
+            self.connection.prepare_cached(sql)?.execute(rusqlite::params_from_iter(values))?;
+        }
+        Ok(())
     }
 
     /// A batch in which the replica has not moved and the disk was merely full may be tried again.

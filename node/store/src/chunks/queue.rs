@@ -77,7 +77,7 @@ impl Queue {
     /// The database failed; nothing is queued.
     pub async fn enqueue(&self, rows: Vec<OwedCopy>) -> Result<(), DatabaseError> {
         let clock = self.db.clock();
-        self.db.execute(move |db| {
+        self.db.execute_without_savepoint(move |db| {
             let now = clock.running_millis();
             let mut row = db.prepare_cached(
                 "INSERT INTO replication_queue (chunk_id, target_node_id, enqueued, due) VALUES (?1, ?2, ?3, 0)

@@ -3,7 +3,6 @@
 use std::sync::mpsc::RecvTimeoutError;
 use std::time::{Duration, Instant};
 
-use rusqlite::params_from_iter;
 use tracing::{error, info};
 
 use super::Writer;
@@ -58,10 +57,7 @@ impl Writer {
     }
 
     fn replay(&self, journal: &Journal) -> Result<(), DatabaseError> {
-        self.statement("BEGIN IMMEDIATE")?;
-        for (sql, values) in journal {
-            self.connection.prepare_cached(sql)?.execute(params_from_iter(values))?;
-        }
+        self.begin_with(journal)?;
         self.commit()
     }
 
