@@ -3,41 +3,45 @@
 //! Rows keep the record of a survivor as its CBOR and, beside it, the columns that queries need.
 //! Nothing here decides: merging and voting are the machines'.
 
+mod cache;
 mod changes;
 mod clock_offset;
 pub(crate) mod cluster;
+mod buffered;
 mod history;
+mod lookups;
+mod memory;
 mod queries;
 pub(crate) mod quotas;
 mod superseded;
 mod touched;
 mod trash;
 mod unseen;
+mod versions;
 
 use std::cell::RefCell;
 
 pub(crate) use history::by_dot as past_by_dot;
 pub use history::{HistoryPage, NameHistory, PastUsage, Select};
-use kepler_catalog::history::{PastVersion, Why};
+use kepler_catalog::history::PastVersion;
 use kepler_catalog::seen::{Seen, SeenSet};
 use kepler_catalog::storage::{NamedDot, Result, Storage, StorageError, Stub, Survivor, Table};
 use kepler_types::name::Name;
-use kepler_types::quota::folders_of;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Origin, Version};
+pub(crate) use memory::CatalogMemory;
 pub use queries::{CatalogTables, LiveName, Page};
 use rusqlite::types::Value;
 use rusqlite::{Connection, Row, ToSql, params, params_from_iter};
 pub use touched::TouchedNames;
+pub(crate) use versions::recount;
 
+use self::cache::DotTable;
 use crate::database::columns::{
     after_params, all, damaged, decode, dot_at, dot_params, encode, generation, name_at, name_if_any, one,
     origin_at, parse_if_any, record_at, saturate, seal, value_of,
 };
 use crate::error::DatabaseError;
-
-/// What the replica wrote in the present transaction, so that it can be written again.
-pub(crate) type Journal = Vec<(&'static str, Vec<Value>)>;
 
 /// Superseded versions without a past version that are remembered, of all names together. It is for people and decides nothing:
 /// no chunk is kept for them, and no peer is told of them by an exchange.
@@ -81,7 +85,7 @@ const FORGET_REPLACED: &str = "DELETE FROM replaced WHERE number <= (SELECT max(
 /// One transaction's view of the catalog.
 pub(crate) struct SqlStorage<'a> {
     connection: &'a Connection,
-    journal: &'a mut Journal,
+    memory: &'a mut CatalogMemory,
     /// The names whose live or past versions were changed.
     pub(crate) touched: Vec<Name>,
     // The last error in full: `StorageError` has only its text, and the writer needs to know its kind.
@@ -89,9 +93,9 @@ pub(crate) struct SqlStorage<'a> {
 }
 
 impl<'a> SqlStorage<'a> {
-    /// `journal` remembers every write.
-    pub(crate) fn new(connection: &'a Connection, journal: &'a mut Journal) -> Self {
-        Self { connection, journal, touched: Vec::new(), failure: RefCell::new(None) }
+    /// Writes are complete only after [`SqlStorage::flush`].
+    pub(crate) fn new(connection: &'a Connection, memory: &'a mut CatalogMemory) -> Self {
+        Self { connection, memory, touched: Vec::new(), failure: RefCell::new(None) }
     }
 
     /// What was behind an error that a machine returned.
@@ -107,26 +111,19 @@ impl<'a> SqlStorage<'a> {
         })
     }
 
+    /// Runs a write that the replica has asked for.
     fn write(&mut self, sql: &'static str, params: &[&dyn ToSql]) -> Result<()> {
+        self.memory.writes += 1;
+        self.run(sql, params)
+    }
+
+    /// Runs a statement, and keeps it for a replay.
+    fn run(&mut self, sql: &'static str, params: &[&dyn ToSql]) -> Result<()> {
         let values = self.read(|db| {
             db.prepare_cached(sql)?.execute(params)?;
             Ok(params.iter().map(|param| value_of(*param)).collect::<rusqlite::Result<_>>()?)
         })?;
-        self.journal.push((sql, values));
-        Ok(())
-    }
-
-    /// Keeps what is used of quotas: from here on a version has so many bytes. Its name is known where it is there.
-    fn count_bytes(&mut self, dot: &Dot, name: Option<&Name>, bytes: i64) -> Result<()> {
-        if name.is_some_and(Name::is_system) || !self.read(quotas::any)? {
-            return Ok(());
-        }
-        let (there, before) = self.read(|db| quotas::size_of(db, dot))?.unzip();
-        let more = bytes - before.unwrap_or(0);
-        let Some(name) = name.cloned().or(there).filter(|_| more != 0) else { return Ok(()) };
-        for folder in folders_of(name.as_str()) {
-            self.write(quotas::ADD, params![folder, more, name.as_str()])?;
-        }
+        self.memory.journal.push((sql, values));
         Ok(())
     }
 }
@@ -145,57 +142,19 @@ fn stub_of(row: &Row<'_>) -> Result<Stub, DatabaseError> {
 
 impl Storage for SqlStorage<'_> {
     fn survivors(&self, name: &Name) -> Result<Vec<Survivor>> {
-        self.read(|db| survivors(db, name))
+        self.with_survivors(name, |all| all.iter().map(|survivor| Survivor::clone(survivor)).collect())
     }
 
     fn survivor(&self, dot: &Dot) -> Result<Option<Survivor>> {
-        let sql = "SELECT record FROM files WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3";
-        self.read(|db| one(db, sql, dot_params(dot), survivor_of))
+        Ok(self.shared_survivor(dot)?.as_deref().cloned())
     }
 
     fn put_survivor(&mut self, survivor: &Survivor) -> Result<()> {
-        let version = &survivor.version;
-        let (node, generation, sequence) = dot_params(&version.dot);
-        let content = version.content.as_ref();
-        self.count_bytes(&version.dot, Some(&version.name), content.map_or(0, |c| saturate(c.size)))?;
-        if content.is_some() {
-            self.touched.push(version.name.clone());
-        }
-        // The root of a file of one chunk is that chunk; other links are noted once they are known.
-        let links = content.filter(|c| c.chunks <= 1).map(|c| format!("[\"{}\"]", c.root));
-        self.write(
-            "INSERT INTO files (id, name, size, chunk_ids, owner_node, created_at, generation, sequence, \
-                 deleted, published, record)
-             VALUES (?1, ?2, ?3, ?4, ?5, ?6, ?7, ?8, ?9, ?10, ?11)
-             ON CONFLICT DO UPDATE SET name = excluded.name, size = excluded.size, \
-                 chunk_ids = coalesce(excluded.chunk_ids, chunk_ids), created_at = excluded.created_at, \
-                 deleted = excluded.deleted, published = excluded.published, record = excluded.record",
-            params![
-                version.dot.to_string(),
-                version.name.as_str(),
-                content.map(|c| saturate(c.size)),
-                links,
-                node,
-                saturate(version.created_at.0),
-                generation,
-                sequence,
-                version.is_tombstone(),
-                survivor.published,
-                encode(survivor),
-            ],
-        )
+        self.write_survivor(survivor)
     }
 
     fn remove_survivor(&mut self, dot: &Dot) -> Result<()> {
-        let (node, generation, sequence) = dot_params(dot);
-        if let Some((name, _)) = self.read(|db| quotas::size_of(db, dot))? {
-            self.touched.push(name);
-        }
-        self.count_bytes(dot, None, 0)?;
-        self.write(
-            "DELETE FROM files WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3",
-            params![node, generation, sequence],
-        )
+        self.delete_survivor(dot)
     }
 
     fn unpublished(&self, after: Option<&Dot>, limit: usize) -> Result<Vec<Survivor>> {
@@ -218,12 +177,16 @@ impl Storage for SqlStorage<'_> {
     }
 
     fn stub(&self, dot: &Dot) -> Result<Option<Stub>> {
+        if !self.may_have(DotTable::Stubs, dot)? {
+            return Ok(None);
+        }
         let sql = "SELECT owner_node, generation, sequence, name, superseded_by FROM stubs
              WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3";
         self.read(|db| one(db, sql, dot_params(dot), stub_of))
     }
 
     fn put_stub(&mut self, stub: &Stub) -> Result<()> {
+        self.memory.cache.get_mut().raise_ceiling(DotTable::Stubs, &stub.dot);
         let (node, generation, sequence) = dot_params(&stub.dot);
         let (name, by) = (stub.name.as_ref().map(Name::as_str), stub.by.map(|by| by.to_string()));
         self.write(
@@ -251,52 +214,18 @@ impl Storage for SqlStorage<'_> {
     }
 
     fn past(&self, dot: &Dot) -> Result<Option<PastVersion>> {
+        if !self.may_have(DotTable::Past, dot)? {
+            return Ok(None);
+        }
         self.read(|db| history::by_dot(db, dot))
     }
 
     fn put_past(&mut self, record: &PastVersion) -> Result<()> {
-        let version = &record.version;
-        let (node, generation, sequence) = dot_params(&version.dot);
-        self.touched.push(version.name.clone());
-        let moved_to = record.ends.iter().rev().find_map(|end| match &end.why {
-            Why::Moved { name, .. } => Some(name.as_str()),
-            Why::Replaced | Why::Deleted => None,
-        });
-        let size = version.content.as_ref().filter(|_| moved_to.is_none()).map_or(0, |content| content.size);
-        if size > 0 && self.read(quotas::any)? && self.past(&version.dot)?.is_none() {
-            for folder in folders_of(version.name.as_str()) {
-                self.write(quotas::RETIRE, params![folder, saturate(size)])?;
-            }
-        }
-        self.write(
-            "INSERT INTO past (owner_node, generation, sequence, name, created_at, ended_at, learned_at, size, moved_to, \
-                 record)
-             VALUES (?1, ?2, ?3, ?4, ?5, ?6, CAST(1000 * unixepoch('now', 'subsec') AS INTEGER), ?7, ?8, ?9)
-             ON CONFLICT DO UPDATE SET name = excluded.name, created_at = excluded.created_at, \
-                 ended_at = excluded.ended_at, size = excluded.size, moved_to = excluded.moved_to, record = excluded.record",
-            params![
-                node,
-                generation,
-                sequence,
-                version.name.as_str(),
-                saturate(version.created_at.0),
-                saturate(record.ended_at().0),
-                saturate(size),
-                moved_to,
-                encode(record),
-            ],
-        )
+        self.write_past(record)
     }
 
     fn remove_past(&mut self, dot: &Dot) -> Result<()> {
-        let sql = "SELECT name FROM past WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3";
-        let name = self.read(|db| one(db, sql, dot_params(dot), |row| name_at(row, 0)))?;
-        self.touched.extend(name);
-        let (node, generation, sequence) = dot_params(dot);
-        self.write(
-            "DELETE FROM past WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3",
-            params![node, generation, sequence],
-        )
+        self.delete_past(dot)
     }
 
     fn past_after(&self, after: Option<&Dot>, limit: usize) -> Result<Vec<PastVersion>> {
@@ -411,12 +340,18 @@ pub(crate) fn forget_damaged(db: &mut Connection) -> Result<usize, DatabaseError
         })?;
     }
     for dot in dots {
+        transaction.execute(buffered::END_DOT, [dot.to_string()])?;
         if let Some(mut seen) = seen_of(&transaction, &dot.origin)? {
             seen.forget(dot.sequence, dot.sequence);
             put_seen(&transaction, &dot.origin, &seen)?;
         }
     }
     for (table, key) in &keys {
+        if *table == "files" {
+            let feed = "INSERT INTO changes SELECT NULL, random(), unixepoch(), name, NULL FROM files
+                 WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3 AND deleted = 0 AND name >= ' '";
+            transaction.execute(feed, params_from_iter(key))?;
+        }
         let sql = format!("DELETE FROM {table} WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3");
         transaction.execute(&sql, params_from_iter(key))?;
     }
@@ -424,6 +359,10 @@ pub(crate) fn forget_damaged(db: &mut Connection) -> Result<usize, DatabaseError
     transaction.execute("DELETE FROM quotas", [])?;
     // The damaged column may be one that an index was made from.
     transaction.execute_batch("REINDEX files; REINDEX past")?;
+    // Otherwise a rescue follows, which compares what it could copy with the old totals.
+    if !keys.is_empty() {
+        recount(&transaction)?;
+    }
     transaction.commit()?;
     Ok(keys.len())
 }

@@ -8,6 +8,7 @@
 
 pub(crate) mod blobs;
 mod caching;
+pub(crate) mod derived;
 pub(crate) mod holdings;
 mod incoming;
 pub(crate) mod pieces;
@@ -39,12 +40,13 @@ use tracing::warn;
 use self::blobs::sealed::table::SEALED;
 use self::blobs::{BlobLocation, Blobs, DurableFile, Sink, stored};
 use self::caching::PageCachePolicy;
+use self::derived::{forget_chunk, make_pending};
 pub use self::incoming::IncomingChunk;
 use self::pieces::Pieces;
 use self::references::{ChunkReferences, Judge, References, insert_references};
 pub use self::repair::AwaitsDisk;
 use crate::database::Database;
-use crate::database::columns::{all, chunk_at, forget_chunk, one, saturate, time_at, unsigned_at};
+use crate::database::columns::{all, chunk_at, one, saturate, time_at, unsigned_at};
 use crate::database::schema::in_snapshot;
 use crate::disks::set::Claim;
 use crate::disks::space::Space;
@@ -113,12 +115,18 @@ pub(crate) fn insert_row(
              ON CONFLICT DO NOTHING",
         )?
         .execute(params![text, saturate(size), path, now, verified_at, recovered, packed, first])?;
-    if inserted == 0 && !recovered {
-        db.prepare_cached(
-            "UPDATE chunks SET verified_at = ?2, gone = 0, path = CASE WHEN ?4 ISNULL THEN path ELSE ?3 END,
-                 packed = coalesce(?4, packed) WHERE id = ?1",
-        )?
-        .execute(params![text, now, path, packed])?;
+    if inserted > 0 {
+        derived::count(db, 1, saturate(size))?;
+        make_pending(db, &text)?;
+    } else if !recovered {
+        db.prepare_cached("UPDATE chunks SET verified_at = ?2 WHERE id = ?1")?.execute(params![text, now])?;
+        let revive = "UPDATE OR FAIL chunks SET gone = 0 WHERE id = ?1 AND gone <> 0";
+        if db.prepare_cached(revive)?.execute([&text])? > 0 {
+            make_pending(db, &text)?;
+        }
+        if let Some(packed) = packed {
+            blobs::rows::set_place(db, &text, packed, &path)?;
+        }
     }
     match dots {
         // The new row has it.
@@ -131,13 +139,27 @@ pub(crate) fn insert_row(
 /// Places a chunk's file on `disk`, where it is durable. Returns the disk whose file of this chunk is superfluous after the
 /// commit: the previous one, or `disk` itself if the chunk is packed or has no row.
 pub(crate) fn set_disk(db: &Connection, id: &ChunkId, disk: DiskId) -> Result<Option<DiskId>, DatabaseError> {
-    let (text, sql) = (id.to_string(), "SELECT disk FROM chunks WHERE id = ?1 AND packed ISNULL");
-    let Some(before) = one(db, sql, [&text], |row| Ok(DiskId(row.get(0)?)))? else { return Ok(Some(disk)) };
+    let text = id.to_string();
+    let sql = "SELECT disk, size FROM chunks WHERE id = ?1 AND packed ISNULL";
+    let found = one(db, sql, [&text], |row| Ok((DiskId(row.get(0)?), row.get::<_, i64>(1)?)))?;
+    let Some((before, size)) = found else { return Ok(Some(disk)) };
     if before == disk {
         return Ok(None);
     }
-    db.prepare_cached("UPDATE chunks SET disk = ?2 WHERE id = ?1")?.execute(params![text, disk.0])?;
+    db.prepare_cached("UPDATE OR FAIL chunks SET disk = ?2 WHERE id = ?1")?.execute(params![text, disk.0])?;
+    derived::count_on_disk(db, before, -1, -size)?;
+    derived::count_on_disk(db, disk, 1, size)?;
     Ok(Some(before))
+}
+
+/// Records that the last read of a chunk failed.
+pub(crate) fn mark_unreadable(db: &Connection, id: &ChunkId) -> rusqlite::Result<()> {
+    let id = id.to_string();
+    let sql = "UPDATE chunks SET verified_at = ?2 WHERE id = ?1 AND verified_at IS NOT ?2";
+    if db.prepare_cached(sql)?.execute(params![id, UNREADABLE])? > 0 {
+        make_pending(db, &id)?;
+    }
+    Ok(())
 }
 
 /// Drops the row of a chunk whose bytes are lost. Its references stay, and hold again once it is fetched anew.
@@ -153,7 +175,7 @@ pub(crate) fn forget_lost(db: &Connection, id: &ChunkId) -> rusqlite::Result<()>
 pub(crate) fn delete_row(db: &Connection, id: &ChunkId) -> rusqlite::Result<()> {
     blobs::forget_bytes(db, id)?;
     forget_chunk(db, "blocks", id)?;
-    db.prepare_cached("DELETE FROM chunks WHERE id = ?1")?.execute([id.to_string()]).map(drop)
+    blobs::rows::delete(db, &id.to_string())
 }
 
 /// What became of a chunk in the transaction for small ones.

@@ -32,7 +32,7 @@ use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;
 
 use bytes::Bytes;
-use kepler_catalog::storage::{Storage as _, Survivor};
+use kepler_catalog::storage::{self, Storage, Survivor};
 use kepler_chunks::replicator::rules::PROMISE;
 use kepler_chunks::replicator::sums::PassScope;
 use kepler_members::swim::{Record, SigningKey, Statement};
@@ -116,15 +116,28 @@ fn survivor(name: &str, sequence: u64, count: u64, live: bool) -> Survivor {
     Survivor { version, published: true }
 }
 
+/// Writes as a step of the catalog would.
+async fn write(store: &Store, step: impl FnOnce(&mut dyn Storage) -> storage::Result<()> + Send + 'static) {
+    let job = move |db: &Connection| {
+        let mut memory = catalog::CatalogMemory::default();
+        let mut storage = catalog::SqlStorage::new(db, &mut memory);
+        step(&mut storage).and_then(|()| storage.flush()).map_err(|error| storage.cause(error))
+    };
+    store.database().execute(job).await.unwrap();
+}
+
 /// Keeps versions as the catalog would.
 async fn keep(store: &Store, survivors: Vec<Survivor>) {
-    let put = move |db: &Connection| {
-        let mut journal = catalog::Journal::default();
-        let mut storage = catalog::SqlStorage::new(db, &mut journal);
-        let put = survivors.iter().try_for_each(|survivor| storage.put_survivor(survivor));
-        put.map_err(|error| storage.cause(error))
-    };
-    store.database().execute(put).await.unwrap();
+    write(store, move |storage| survivors.iter().try_for_each(|survivor| storage.put_survivor(survivor)))
+        .await;
+}
+
+/// Removes the versions whose rows meet an SQL condition, as the catalog would.
+async fn remove_where(store: &Store, condition: &str) {
+    let sql = format!("SELECT owner_node, generation, sequence FROM files WHERE {condition}");
+    let dots = store.database().query(move |db| columns::all(db, &sql, [], |row| columns::dot_at(row, 0)));
+    let dots = dots.await.unwrap();
+    write(store, move |storage| dots.iter().try_for_each(|dot| storage.remove_survivor(dot))).await;
 }
 
 #[tokio::test]
@@ -400,8 +413,8 @@ async fn a_version_whose_row_is_damaged_counts_as_lost_and_costs_no_database() {
         let noticed = store
             .database()
             .execute(|db| {
-                let mut journal = catalog::Journal::default();
-                let storage = catalog::SqlStorage::new(db, &mut journal);
+                let mut memory = catalog::CatalogMemory::default();
+                let storage = catalog::SqlStorage::new(db, &mut memory);
                 storage.survivor(&dot(5)).map_err(|error| storage.cause(error))?;
                 Err::<(), _>(columns::damaged("a record"))
             })

@@ -27,7 +27,7 @@ use tracing::{debug, error, warn};
 use self::batch::{Batch, Failure};
 use self::inbox::{Inbox, Next};
 use crate::Meters;
-use crate::catalog::{Journal, SqlStorage};
+use crate::catalog::{CatalogMemory, SqlStorage};
 use crate::chunks::blobs::Packs;
 use crate::chunks::restored;
 use crate::database::columns::set_meta;
@@ -56,6 +56,7 @@ pub(crate) struct Writer {
     inbox: Inbox,
     /// Council and catalog. An error of their storage stops the writer.
     replica: Option<(Replica, Outputs)>,
+    memory: CatalogMemory,
     stopped: watch::Sender<StopReason>,
     ticked: Duration,
     /// Since when jobs have changed rows without the mark being raised.
@@ -99,6 +100,7 @@ impl Writer {
             clock,
             inbox: Inbox::new(receiver),
             replica: None,
+            memory: CatalogMemory::default(),
             stopped,
             ticked: clock.running(),
             unmarked_since: None,
@@ -157,6 +159,7 @@ impl Writer {
                 Err(Failure::Batch(DatabaseError::Stopped(reason)))
             }
         };
+        self.memory.end_transaction();
         // What the replica has to say may leave.
         let committed = matches!(outcome, Ok(()) | Err(Failure::Jobs(_)));
         self.parts.meters.touched.extend(batch.touched);
@@ -198,7 +201,7 @@ impl Writer {
 
     fn transact(&mut self, next: Next, batch: &mut Batch) -> Result<(), Failure> {
         let (changes, started) = (self.connection.total_changes(), self.clock.now());
-        if let Err(error) = self.statement("BEGIN IMMEDIATE") {
+        if let Err(error) = self.begin(started) {
             self.refuse(next, batch);
             return Err(self.judge(error, batch));
         }
@@ -217,6 +220,7 @@ impl Writer {
         if self.replica_due().is_some_and(|at| at <= started) {
             self.step(batch, |replica, storage, now| replica.handle_timeout(storage, now))?;
         }
+        self.flush()?;
         let has_work = self.connection.total_changes() != changes;
         self.raise_mark(batch, has_work)?;
         self.tick(has_work).map_err(|error| self.judge(error, batch))?;
@@ -248,9 +252,10 @@ impl Writer {
         let now = self.clock.now();
         let Some((replica, _)) = &mut self.replica else { return Ok(()) };
         let is_overdue = self.unmarked_since.is_some_and(|since| now.since(since) >= IDLE_TICK);
-        if replica.raises_mark(batch.journal.len()) || is_overdue && *self.room.borrow() == Room::Enough {
+        if replica.raises_mark(self.memory.writes()) || is_overdue && *self.room.borrow() == Room::Enough {
             self.unmarked_since = None;
-            return self.step(batch, |replica, storage, _| replica.before_commit(storage));
+            self.step(batch, |replica, storage, _| replica.before_commit(storage))?;
+            return self.flush();
         }
         if has_changes && !batch.jobs.is_empty() {
             self.unmarked_since.get_or_insert(now);
@@ -266,10 +271,21 @@ impl Writer {
     ) -> Result<(), Failure> {
         let Some((replica, _)) = &mut self.replica else { return Ok(()) };
         batch.stepped = true;
-        let mut storage = SqlStorage::new(&self.connection, &mut batch.journal);
+        let mut storage = SqlStorage::new(&self.connection, &mut self.memory);
         let stepped = step(replica, &mut storage, self.clock.now());
         batch.touched.append(&mut storage.touched);
         stepped.map_err(|error| Failure::Fatal(storage.cause(error)))
+    }
+
+    /// Runs the writes that the replica's steps have buffered.
+    fn flush(&mut self) -> Result<(), Failure> {
+        let mut storage = SqlStorage::new(&self.connection, &mut self.memory);
+        storage.flush().map_err(|error| Failure::Fatal(storage.cause(error)))
+    }
+
+    fn begin(&mut self, now: Instant) -> Result<(), DatabaseError> {
+        self.statement("BEGIN IMMEDIATE")?;
+        Ok(self.memory.check_cache(&self.connection, now)?)
     }
 
     fn commit(&self) -> Result<(), DatabaseError> {
@@ -290,6 +306,7 @@ impl Writer {
             let _ = self.connection.execute_batch("ROLLBACK");
         }
         self.parts.packs.roll_back();
+        self.memory.clear_cache();
     }
 
     /// Does what a message asks for, in the transaction.
@@ -297,6 +314,14 @@ impl Writer {
         match message {
             Message::Job(job, answer, permit) => {
                 batch.permits.extend(permit);
+                if job.isolation == Isolation::Savepoint {
+                    self.memory.forget_quotas();
+                    if let Err(failure) = self.flush() {
+                        // The job is answered with the failure of its batch.
+                        batch.jobs.push((answer, Ok(())));
+                        return Err(failure);
+                    }
+                }
                 let result = self.run_job(job);
                 batch.jobs.push((answer, result.clone()));
                 match result {
@@ -307,7 +332,7 @@ impl Writer {
             }
             Message::Replica(config, outputs, answer) => {
                 batch.opened.push(answer);
-                let mut storage = SqlStorage::new(&self.connection, &mut batch.journal);
+                let mut storage = SqlStorage::new(&self.connection, &mut self.memory);
                 let opened = Replica::open(*config, &mut storage, self.clock.now());
                 let replica = opened.map_err(|error| Failure::Fatal(storage.cause(error)))?;
                 self.replica = Some((replica, outputs));
@@ -330,7 +355,7 @@ impl Writer {
     }
 
     /// Runs a job. If it fails, the whole transaction may have been rolled back.
-    fn run_job(&mut self, Job { work, isolation }: Job) -> Result<(), DatabaseError> {
+    fn run_job(&self, Job { work, isolation }: Job) -> Result<(), DatabaseError> {
         let changes = self.connection.total_changes();
         let place = self.parts.packs.end();
         let result = match isolation {
@@ -359,21 +384,18 @@ impl Writer {
     }
 
     /// Continues a batch whose transaction a job has ended: its jobs so far fail, and the replica's writes are repeated.
-    fn begin_again(&mut self, batch: &mut Batch, cause: &DatabaseError) -> Result<(), Failure> {
+    fn begin_again(&self, batch: &mut Batch, cause: &DatabaseError) -> Result<(), Failure> {
         self.roll_back();
         for (_, result) in &mut batch.jobs {
             *result = Err(cause.clone());
         }
-        self.begin_with(&batch.journal).map_err(|error| self.judge(error, batch))
+        self.begin_with_journal().map_err(|error| self.judge(error, batch))
     }
 
     /// Begins a transaction with what the replica wrote in one that was rolled back.
-    fn begin_with(&self, journal: &Journal) -> Result<(), DatabaseError> {
+    fn begin_with_journal(&self) -> Result<(), DatabaseError> {
         self.statement("BEGIN IMMEDIATE")?;
-        for (sql, values) in journal {
-            self.connection.prepare_cached(sql)?.execute(rusqlite::params_from_iter(values))?;
-        }
-        Ok(())
+        Ok(self.memory.replay(&self.connection)?)
     }
 
     /// A batch in which the replica has not moved and the disk was merely full may be tried again.
@@ -431,9 +453,12 @@ impl Writer {
     fn store_marks(&mut self) -> Result<(), DatabaseError> {
         let Some((replica, _)) = &mut self.replica else { return Ok(()) };
         let transaction = self.connection.transaction()?;
-        let mut journal = Journal::default();
-        let mut storage = SqlStorage::new(&transaction, &mut journal);
-        replica.before_stop(&mut storage).map_err(|error| storage.cause(error))?;
+        let mut memory = CatalogMemory::default();
+        let mut storage = SqlStorage::new(&transaction, &mut memory);
+        replica
+            .before_stop(&mut storage)
+            .and_then(|()| storage.flush())
+            .map_err(|error| storage.cause(error))?;
         Ok(transaction.commit()?)
     }
 

@@ -1,4 +1,4 @@
-//! The log of changed names, which triggers on `files` append to.
+//! The log of changed names, which each change of `files` appends to.
 //!
 //! A cursor names a row by its number and a random tag, and is valid only while that row exists. So one check refuses a
 //! cursor that has expired, is another node's, was guessed, or is newer than a restored database. The log is never empty.
@@ -121,7 +121,7 @@ fn trim(db: &Connection, kept_rows: i64) -> Result<usize, DatabaseError> {
 mod tests {
     use kepler_testkit::conformance;
 
-    use super::super::{Journal, SqlStorage, queries};
+    use super::super::{CatalogMemory, SqlStorage, queries};
     use super::*;
     use crate::database::schema;
 
@@ -147,8 +147,8 @@ mod tests {
         for seed in 0..10 {
             let db = database();
             let (mut cursor, mut names) = (Some(append(&db, 0)), BTreeMap::new());
-            let (mut journal, mut rng) = (Journal::default(), fastrand::Rng::with_seed(seed));
-            conformance::check(&mut SqlStorage::new(&db, &mut journal), &mut rng, 100);
+            let (mut memory, mut rng) = (CatalogMemory::default(), fastrand::Rng::with_seed(seed));
+            conformance::check(&mut SqlStorage::new(&db, &mut memory), &mut rng, 100);
             while cursor.is_some() {
                 let page = read(&db, cursor).unwrap();
                 for FeedChange { name, head, conflicts, .. } in page.changes {

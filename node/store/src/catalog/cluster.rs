@@ -14,7 +14,7 @@ use kepler_types::view::State;
 use rusqlite::{Connection, params};
 use tracing::warn;
 
-use crate::catalog::{Journal, SqlStorage};
+use crate::catalog::{CatalogMemory, SqlStorage};
 use crate::database::Database;
 use crate::database::columns::{all, decode, encode, meta, one, set_meta};
 use crate::error::DatabaseError;
@@ -92,8 +92,8 @@ impl ClusterState {
     pub async fn id(&self) -> Result<Option<ClusterId>, DatabaseError> {
         self.db
             .query(|db| {
-                let mut journal = Journal::default();
-                let storage = SqlStorage::new(db, &mut journal);
+                let mut memory = CatalogMemory::default();
+                let storage = SqlStorage::new(db, &mut memory);
                 stored_cluster(&storage).map_err(|error| storage.cause(error))
             })
             .await

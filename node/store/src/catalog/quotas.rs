@@ -11,12 +11,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use kepler_types::name::Name;
 use kepler_types::quota::{HistoryBytes, Quota, folders_of};
-use kepler_types::version::Dot;
 use parking_lot::Mutex;
 use rusqlite::{Connection, Row, params};
 
 use crate::database::Database;
-use crate::database::columns::{all, dot_params, name_at, one, saturate, unsigned_at};
+use crate::database::columns::{all, name_at, one, saturate, unsigned_at};
 use crate::database::schema::in_snapshot;
 use crate::error::DatabaseError;
 
@@ -25,23 +24,16 @@ const COUNTED_AT_ONCE: u64 = 1_000;
 
 /// Adds to what is used of a folder, if it has a quota and counts this name already. Files made of one another may have any
 /// sizes: beyond 2^62 bytes a sum stays there.
-pub(crate) const ADD: &str = "UPDATE quotas SET used = max(0, min(used + ?2, 4611686018427387904))
+pub(crate) const ADD: &str = "UPDATE OR FAIL quotas SET used = max(0, min(used + ?2, 4611686018427387904))
      WHERE folder = ?1 AND counted_to > ?3";
 
 /// Adds a new past version to a folder, if it has a quota.
 pub(crate) const RETIRE: &str =
-    "UPDATE quotas SET retired = min(retired + ?2, 4611686018427387904) WHERE folder = ?1";
+    "UPDATE OR FAIL quotas SET retired = min(retired + ?2, 4611686018427387904) WHERE folder = ?1";
 
 /// Whether there is any quota.
 pub(crate) fn any(db: &Connection) -> Result<bool, DatabaseError> {
     Ok(db.prepare_cached("SELECT 1 FROM quotas LIMIT 1")?.exists([])?)
-}
-
-/// The bytes that a surviving version has, and its name. Tombstones have none.
-pub(crate) fn size_of(db: &Connection, dot: &Dot) -> Result<Option<(Name, i64)>, DatabaseError> {
-    let sql = "SELECT name, coalesce(size, 0) FROM files
-         WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3 AND deleted = 0";
-    one(db, sql, dot_params(dot), |row| Ok((name_at(row, 0)?, row.get(1)?)))
 }
 
 /// A quota without its history, and the bytes that were ever retired in its folder.

@@ -56,7 +56,7 @@ fn is_superseded(db: &Connection, name: &Name, dot: &Dot) -> Result<bool, Databa
 mod tests {
     use kepler_catalog::storage::Stub;
 
-    use super::super::Journal;
+    use super::super::CatalogMemory;
     use super::*;
     use crate::database::schema;
 
@@ -77,8 +77,8 @@ mod tests {
     #[test]
     fn a_stub_proves_its_own_name_also_once_it_is_collected_and_a_closed_dot_proves_nothing() {
         let db = database();
-        let mut journal = Journal::default();
-        let mut storage = SqlStorage::new(&db, &mut journal);
+        let mut memory = CatalogMemory::default();
+        let mut storage = SqlStorage::new(&db, &mut memory);
         storage.put_stub(&Stub { dot: dot(1), name: "a".parse().ok(), by: Some(dot(3)) }).unwrap();
         storage.put_stub(&Stub { dot: dot(2), name: None, by: None }).unwrap();
         let answers = || [("a", 1), ("b", 1), ("a", 2), ("a", 3)].map(|(name, at)| knows(&db, name, at));
@@ -91,8 +91,8 @@ mod tests {
     #[test]
     fn only_the_latest_rows_are_kept() {
         let db = database();
-        let mut journal = Journal::default();
-        let mut storage = SqlStorage::new(&db, &mut journal);
+        let mut memory = CatalogMemory::default();
+        let mut storage = SqlStorage::new(&db, &mut memory);
         for sequence in 1..=3 {
             storage.put_stub(&Stub { dot: dot(sequence), name: "a".parse().ok(), by: None }).unwrap();
             storage.remember_superseded(&dot(sequence), 2).unwrap();

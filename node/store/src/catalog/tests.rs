@@ -25,11 +25,12 @@ proptest! {
     #[test]
     fn it_answers_like_plain_maps(seed: u64) {
         let db = database();
-        let mut journal = Journal::default();
+        let mut memory = CatalogMemory::default();
         let mut rng = fastrand::Rng::with_seed(seed);
-        let mut storage = SqlStorage::new(&db, &mut journal);
+        let mut storage = SqlStorage::new(&db, &mut memory);
         conformance::check(&mut storage, &mut rng, 160);
-        prop_assert!(!journal.is_empty());
+        storage.flush().unwrap();
+        prop_assert!(memory.writes() > 0);
         let counted = "SELECT names = (SELECT count(DISTINCT name) FROM files
              WHERE deleted = 0 AND name >= ' ' AND name NOT LIKE '%/') FROM totals";
         prop_assert!(db.query_row(counted, [], |row| row.get::<_, bool>(0)).unwrap());
@@ -39,12 +40,14 @@ proptest! {
 #[test]
 fn a_rollback_leaves_nothing() {
     let db = database();
-    let mut journal = Journal::default();
+    let mut memory = CatalogMemory::default();
     let mut rng = fastrand::Rng::with_seed(7);
     db.execute_batch("BEGIN IMMEDIATE").unwrap();
-    conformance::check(&mut SqlStorage::new(&db, &mut journal), &mut rng, 100);
+    conformance::check(&mut SqlStorage::new(&db, &mut memory), &mut rng, 100);
     db.execute_batch("ROLLBACK").unwrap();
-    conformance::compare(&SqlStorage::new(&db, &mut journal), &MemoryStorage::new(), &mut rng);
+    memory.clear_cache();
+    memory.end_transaction();
+    conformance::compare(&SqlStorage::new(&db, &mut memory), &MemoryStorage::new(), &mut rng);
 }
 
 #[test]
@@ -107,13 +110,13 @@ fn survivor(name: &str, sequence: u64, file: bool, published: bool) -> Survivor 
 #[test]
 fn no_flipped_bit_of_a_record_goes_unnoticed() {
     let db = database();
-    let mut journal = Journal::default();
+    let mut memory = CatalogMemory::default();
     let survivor = survivor("a", 1, true, true);
-    SqlStorage::new(&db, &mut journal).put_survivor(&survivor).unwrap();
+    SqlStorage::new(&db, &mut memory).put_survivor(&survivor).unwrap();
     let written: Vec<u8> = db.query_row("SELECT record FROM files", [], |row| row.get(0)).unwrap();
     let read = |record: &[u8]| {
         db.execute("UPDATE files SET record = ?1", [record]).unwrap();
-        SqlStorage::new(&db, &mut Journal::default()).survivor(&survivor.version.dot)
+        SqlStorage::new(&db, &mut CatalogMemory::default()).survivor(&survivor.version.dot)
     };
     for bit in 0..8 * written.len() {
         let mut record = written.clone();
@@ -131,8 +134,8 @@ fn no_flipped_bit_of_a_record_goes_unnoticed() {
 #[test]
 fn what_a_version_had_is_remembered_when_it_goes_and_the_oldest_is_forgotten() {
     let db = database();
-    let mut journal = Journal::default();
-    let mut storage = SqlStorage::new(&db, &mut journal);
+    let mut memory = CatalogMemory::default();
+    let mut storage = SqlStorage::new(&db, &mut memory);
     let go = |storage: &mut SqlStorage<'_>, survivor: Survivor| {
         storage.note_replaced(&survivor.version, None).unwrap();
     };
@@ -181,8 +184,8 @@ fn history(db: &Connection, prefix: &str, delimiter: Option<&str>, select: &Sele
 #[test]
 fn history_is_listed_as_trash_at_a_time_and_under_a_snapshot() {
     let db = database();
-    let mut journal = Journal::default();
-    let mut storage = SqlStorage::new(&db, &mut journal);
+    let mut memory = CatalogMemory::default();
+    let mut storage = SqlStorage::new(&db, &mut memory);
     for (name, sequence, ended, is_deleted) in
         [("a", 1, 2, false), ("a", 2, 9, true), ("d/x", 3, 4, true), ("e/y", 5, 8, false), ("z", 6, 7, true)]
     {
@@ -191,6 +194,7 @@ fn history_is_listed_as_trash_at_a_time_and_under_a_snapshot() {
     for (name, sequence) in [("e/y", 8), ("m", 10), ("z", 11)] {
         storage.put_survivor(&survivor(name, sequence, true, true)).unwrap();
     }
+    storage.flush().unwrap();
     assert_eq!(history(&db, "", None, &Select::All), ["a@2", "d/x@3", "e/y@8", "m@10", "z@11"]);
     assert_eq!(history(&db, "", Some("/"), &Select::WithPast), ["a@2", "d/", "e/", "z@11"]);
     assert_eq!(history(&db, "", Some("/"), &Select::Deleted), ["a@2", "d/"]);
@@ -209,8 +213,8 @@ fn history_is_listed_as_trash_at_a_time_and_under_a_snapshot() {
 #[test]
 fn the_records_of_a_name_come_in_pages_newest_first() {
     let db = database();
-    let mut journal = Journal::default();
-    let mut storage = SqlStorage::new(&db, &mut journal);
+    let mut memory = CatalogMemory::default();
+    let mut storage = SqlStorage::new(&db, &mut memory);
     (1..=10)
         .for_each(|sequence| storage.put_past(&past_version("a", sequence, sequence + 1, false)).unwrap());
     let (mut pages, mut before) = (Vec::new(), None);
@@ -228,13 +232,14 @@ fn the_records_of_a_name_come_in_pages_newest_first() {
 #[test]
 fn a_past_version_keeps_its_chunks_and_a_damaged_one_is_learned_again() {
     let mut db = database();
-    let mut journal = Journal::default();
-    let mut storage = SqlStorage::new(&db, &mut journal);
+    let mut memory = CatalogMemory::default();
+    let mut storage = SqlStorage::new(&db, &mut memory);
     let records = [past_version("a", 1, 2, false), past_version("a", 2, 3, true)];
     let mut seen = SeenSet::default();
     (1..=3).for_each(|sequence| assert!(seen.insert(sequence)));
     storage.put_seen(&records[0].dot().origin, &seen).unwrap();
     records.iter().for_each(|record| storage.put_past(record).unwrap());
+    storage.flush().unwrap();
     let dots = records.map(|record| record.dot());
     assert!(dots.iter().all(|dot| holds(&db, dot).unwrap() && live(&db).unwrap().contains(dot)));
 
@@ -248,7 +253,7 @@ fn a_past_version_keeps_its_chunks_and_a_damaged_one_is_learned_again() {
 #[test]
 fn a_changed_name_brings_its_former_names_up_to_a_limit() {
     let db = database();
-    SqlStorage::new(&db, &mut Journal::default()).put_past(&past_version("old", 1, 2, true)).unwrap();
+    SqlStorage::new(&db, &mut CatalogMemory::default()).put_past(&past_version("old", 1, 2, true)).unwrap();
     db.execute("UPDATE past SET moved_to = 'new'", []).unwrap();
     let names = |most| history::with_former_names(&db, vec!["new".parse().unwrap()], most).unwrap();
     assert_eq!(names(2).unwrap()[1].as_str(), "old");

@@ -110,7 +110,7 @@ mod tests {
     use kepler_types::version::Origin;
 
     use super::*;
-    use crate::catalog::{Journal, SqlStorage};
+    use crate::catalog::{CatalogMemory, SqlStorage};
     use crate::database::schema;
 
     /// How often SQLite looks whether it is to go on, once in a hundred steps, while this is done.
@@ -131,8 +131,8 @@ mod tests {
     fn what_came_behind_an_open_upload_costs_nothing_while_it_is_seen() {
         let mut db = schema::open_writer(std::path::Path::new(":memory:")).unwrap();
         schema::migrate(&mut db).unwrap();
-        let (mut theirs, mut journal) = (Seen::default(), Journal::default());
-        let mut storage = SqlStorage::new(&db, &mut journal);
+        let (mut theirs, mut memory) = (Seen::default(), CatalogMemory::default());
+        let mut storage = SqlStorage::new(&db, &mut memory);
         let origin = Origin { node: "a".parse().unwrap(), generation: 1 };
         // The first dot is open.
         for sequence in 2..10_000_u64 {

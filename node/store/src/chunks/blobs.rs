@@ -19,6 +19,7 @@ mod files;
 mod hashed;
 mod open_files;
 mod packs;
+pub(crate) mod rows;
 pub(crate) mod sealed;
 
 use std::collections::{BTreeMap, BTreeSet, HashSet};

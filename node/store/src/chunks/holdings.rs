@@ -31,13 +31,14 @@ use self::pages::{Premises, RawPage};
 use self::rest::Rest;
 use self::tally::{Tally, UnreferencedChunk};
 use crate::chunks::blobs::Blobs;
+use crate::chunks::derived::{forget_chunk, make_pending};
 use crate::chunks::pieces::Pieces;
 use crate::chunks::references::{ChunkReferences, Judge, References};
 use crate::chunks::release::promise_end;
 use crate::chunks::sums::leaves::LeafCache;
 use crate::chunks::sums::{self, ended};
 use crate::database::Database;
-use crate::database::columns::{chunk_at, forget_chunk, unsigned_at};
+use crate::database::columns::{chunk_at, unsigned_at};
 use crate::database::schema::in_snapshot;
 use crate::error::DatabaseError;
 use crate::{catalog, chunks};
@@ -330,13 +331,9 @@ impl Holdings {
         self.db
             .execute(move |db| {
                 let now = clock.running_millis();
-                let mut surplus = db.prepare_cached(
-                "INSERT INTO surplus (chunk_id, owners, since) SELECT id, ?2, ?3 FROM chunks WHERE id = ?1
-                 ON CONFLICT DO UPDATE SET owners = excluded.owners, since = excluded.since",
-            )?;
                 for (chunk, owners) in &note.surplus {
                     let owners: Vec<&str> = owners.iter().map(NodeId::as_str).collect();
-                    surplus.execute(params![chunk.to_string(), owners.join(","), now])?;
+                    mark_surplus(db, &chunk.to_string(), &owners.join(","), now)?;
                 }
                 for chunk in &note.wanted {
                     forget_chunk(db, "surplus", chunk)?;
@@ -355,4 +352,15 @@ impl Holdings {
             })
             .await
     }
+}
+
+/// Starts the grace of a copy that belongs to `owners`, or starts it again.
+fn mark_surplus(db: &Connection, id: &str, owners: &str, now: i64) -> rusqlite::Result<()> {
+    let was_marked = db.prepare_cached("SELECT 1 FROM surplus WHERE chunk_id = ?1")?.exists([id])?;
+    let sql = "INSERT INTO surplus (chunk_id, owners, since) SELECT id, ?2, ?3 FROM chunks WHERE id = ?1
+         ON CONFLICT DO UPDATE SET owners = excluded.owners, since = excluded.since";
+    if db.prepare_cached(sql)?.execute(params![id, owners, now])? > 0 && !was_marked {
+        make_pending(db, id)?;
+    }
+    Ok(())
 }

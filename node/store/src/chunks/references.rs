@@ -25,10 +25,11 @@ use rusqlite::{Connection, params};
 
 use crate::catalog;
 use crate::catalog::cluster;
+use crate::chunks::derived::{forget_chunk, make_pending};
 use crate::chunks::pieces::Pieces;
 use crate::chunks::restored::{self, REFERENCES_OF};
 use crate::database::Database;
-use crate::database::columns::{all, forget_chunk, meta, one, parse, saturate, set_meta, unsigned_at};
+use crate::database::columns::{all, meta, one, parse, saturate, set_meta, unsigned_at};
 use crate::database::schema::in_snapshot;
 use crate::error::DatabaseError;
 
@@ -242,6 +243,7 @@ impl References {
     pub(crate) fn doubt(&self, db: &Connection, id: &ChunkId) -> Result<(), DatabaseError> {
         let sql = "UPDATE chunks SET recovered = 1 WHERE id = ?1 AND recovered = 0";
         if db.prepare_cached(sql)?.execute([id.to_string()])? > 0 {
+            make_pending(db, &id.to_string())?;
             self.count_doubt();
         }
         Ok(())
@@ -266,7 +268,7 @@ impl References {
                     return Ok(());
                 }
                 if before.is_some() {
-                    db.execute("UPDATE chunks SET recovered = 1", [])?;
+                    set_recovered(db, "", "~", true)?;
                     restored::forget_gaps(db)?;
                     store.doubts.fetch_add(1, Ordering::Relaxed);
                 }
@@ -374,8 +376,7 @@ impl References {
                 }
                 let last = "SELECT id FROM chunks WHERE id > ?1 ORDER BY id LIMIT 1 OFFSET ?2";
                 let last: Option<String> = one(db, last, params![from, STEP], |row| Ok(row.get(0)?))?;
-                let sql = "UPDATE chunks SET recovered = 0 WHERE id > ?1 AND id <= ?2 AND recovered = 1";
-                db.prepare_cached(sql)?.execute(params![from, last.as_deref().unwrap_or("~")])?;
+                set_recovered(db, &from, last.as_deref().unwrap_or("~"), false)?;
                 if last.is_none() {
                     db.prepare_cached("DELETE FROM lost_references")?.execute([])?;
                 }
@@ -388,6 +389,17 @@ impl References {
             }
         }
     }
+}
+
+/// Puts the chunks with ids after `after` and up to `last` into doubt, or out of it.
+fn set_recovered(db: &Connection, after: &str, last: &str, recovered: bool) -> rusqlite::Result<()> {
+    let pending = "INSERT INTO pending_chunks (chunk_id) SELECT id FROM chunks
+         WHERE id > ?1 AND id <= ?2 AND recovered <> ?3 ON CONFLICT DO UPDATE SET changed = 1";
+    let update = "UPDATE chunks SET recovered = ?3 WHERE id > ?1 AND id <= ?2 AND recovered <> ?3";
+    for sql in [pending, update] {
+        db.prepare_cached(sql)?.execute(params![after, last, recovered])?;
+    }
+    Ok(())
 }
 
 /// Whether a chunk or shard is not being deleted, and has references that have not ended or may have lost some.
@@ -411,11 +423,16 @@ pub(crate) fn insert_references(db: &Connection, id: &ChunkId, dots: &[Dot]) -> 
         return Ok(());
     }
     let mut statement = db.prepare_cached(
-        "INSERT INTO chunk_references (chunk_id, dot)
+        "INSERT OR FAIL INTO chunk_references (chunk_id, dot)
          SELECT ?1, ?2 WHERE NOT EXISTS (SELECT 1 FROM chunks WHERE id = ?1 AND file_id = ?2) ON CONFLICT DO NOTHING",
     )?;
+    let text = id.to_string();
+    let mut inserted = 0;
     for dot in dots {
-        statement.execute([id.to_string(), dot.to_string()])?;
+        inserted += statement.execute([&text, &dot.to_string()])?;
+    }
+    if inserted > 0 {
+        make_pending(db, &text)?;
     }
     // Whatever waited for the chunk to be collected waits anew, if it comes to that again.
     forget_chunk(db, "unreferenced", id)

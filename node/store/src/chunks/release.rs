@@ -24,11 +24,12 @@ use rusqlite::{Connection, params};
 use tracing::warn;
 
 use crate::chunks::blobs::Blobs;
+use crate::chunks::derived::{forget_chunk, make_pending};
 use crate::chunks::queue::forget_dot_of;
 use crate::chunks::references::{Judge, insert_references};
 use crate::chunks::{HeldChunk, StoredChunks, delete_row, find};
 use crate::database::Database;
-use crate::database::columns::{all, forget_chunk, one, saturate};
+use crate::database::columns::{all, one, saturate};
 use crate::error::{DatabaseError, ReadError};
 use crate::threads::joined;
 
@@ -245,6 +246,7 @@ fn mark_gone(
         return Ok(Err(kept));
     }
     db.prepare_cached("UPDATE chunks SET gone = 1 WHERE id = ?1")?.execute([&text])?;
+    make_pending(db, &text)?;
     // Copies that are owed under references that have ended are owed no more.
     for (dot, _) in facts.references.iter().filter(|(_, worth)| worth.has_ended()) {
         forget_dot_of(db, id, dot)?;

@@ -7,12 +7,13 @@
 use kepler_api::DiskId;
 use kepler_chunks::disks::reserve::WriteClass;
 use kepler_types::chunk::{Chunk, ChunkId, Codec};
-use rusqlite::{Connection, params};
+use rusqlite::Connection;
 
 use super::blobs::sealed::file::{PackFile, Slot, salvage};
 use super::blobs::sealed::table::{BETWEEN_PLACES, Provenance, SEALED, SealedPack};
 use super::blobs::{FIRST, forget_bytes, path_of};
 use super::{StoredChunks, find, insert_row};
+use crate::chunks::blobs::rows::set_place;
 use crate::database::columns::{chunk_at, unsigned_at};
 use crate::disks::set::Claim;
 use crate::error::{DatabaseError, DiskError, ReadError, WriteError};
@@ -261,8 +262,5 @@ impl FoundPack {
 fn point_at(db: &Connection, pack: &SealedPack, slot: &Slot) -> rusqlite::Result<()> {
     forget_bytes(db, &slot.id)?;
     let place = pack.place(slot.offset);
-    let sql = "UPDATE chunks SET packed = ?2, path = ?3 WHERE id = ?1 AND packed NOT NULL";
-    db.prepare_cached(sql)?
-        .execute(params![slot.id.to_string(), place, path_of(&slot.id, Some(place))])
-        .map(drop)
+    set_place(db, &slot.id.to_string(), place, &path_of(&slot.id, Some(place)))
 }

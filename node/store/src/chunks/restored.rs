@@ -15,7 +15,7 @@ use kepler_chunks::unclaimed::RestoredDatabase;
 use kepler_types::identity::DatabaseId;
 use rusqlite::Connection;
 
-use crate::catalog::{Journal, SqlStorage};
+use crate::catalog::{CatalogMemory, SqlStorage};
 use crate::database::columns::{decode, encode, meta, one, set_meta};
 use crate::error::DatabaseError;
 
@@ -88,8 +88,8 @@ pub(crate) fn examine(
     let is_older = match (epoch, noted.mark) {
         (None, _) => db.prepare("SELECT 1 FROM chunks")?.exists([])?,
         (Some(_), Some(mark)) => {
-            let mut journal = Journal::default();
-            let storage = SqlStorage::new(db, &mut journal);
+            let mut memory = CatalogMemory::default();
+            let storage = SqlStorage::new(db, &mut memory);
             stored_mark(&storage).map_err(|error| storage.cause(error))? < mark
         }
         (Some(epoch), None) => epoch.unsigned_abs() < noted.epoch,

@@ -19,7 +19,7 @@ use crate::chunks::blobs::{BlobLocation, Blobs, block_sums, has_block_sums, note
 use crate::chunks::references::References;
 use crate::chunks::sums::verify::Drift;
 use crate::chunks::unclaimed::has_open_hold;
-use crate::chunks::{StoredChunks, UNREADABLE, forget_lost, insert_row};
+use crate::chunks::{StoredChunks, forget_lost, insert_row, mark_unreadable};
 use crate::database::Database;
 use crate::database::columns::{meta, set_meta};
 use crate::database::schema::in_snapshot;
@@ -120,10 +120,7 @@ impl Scrubber {
 
     /// Blocks. The caller holds the chunk's lock. A small chunk that is stored anew meanwhile is marked until its recheck.
     fn mark_unreadable(&self, id: ChunkId) -> Result<RecheckOutcome, WriteError> {
-        self.db.execute_now(move |db| {
-            let sql = "UPDATE chunks SET verified_at = ?2 WHERE id = ?1 AND verified_at IS NOT ?2";
-            Ok(db.prepare_cached(sql)?.execute(params![id.to_string(), UNREADABLE])?)
-        })?;
+        self.db.execute_now(move |db| Ok(mark_unreadable(db, &id)?))?;
         Ok(RecheckOutcome::Unreadable)
     }
 

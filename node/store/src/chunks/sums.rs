@@ -1,6 +1,6 @@
 //! The inventory's incremental state: which chunks are pending, and the [sums](kepler_chunks::replicator::sums) of the others.
 //!
-//! Triggers enter a chunk in `pending_chunks` in the transaction that changes it, and a dot in `ended_dots` in the one that
+//! A chunk enters `pending_chunks` in the transaction that changes it, and a dot enters `ended_dots` in the one that
 //! removes its version. Before each pass, [`refresh`] takes those chunks out of the sums. Invariants:
 //!
 //! - `chunk_sums` is the sum over `chunks.counted` and `pending_chunks.was_counted` after every transaction.
@@ -21,9 +21,10 @@ use kepler_types::chunk::ChunkId;
 use rusqlite::{Connection, params};
 
 use self::leaves::LeafEdits;
+use crate::chunks::derived::{forget_chunk, make_pending};
 use crate::chunks::pieces::Pieces;
 use crate::database::Database;
-use crate::database::columns::{all, chunk_at, forget_chunk, one, saturate, set_meta, unsigned_at};
+use crate::database::columns::{all, chunk_at, one, saturate, set_meta, unsigned_at};
 use crate::error::DatabaseError;
 
 /// The rows that one transaction handles, so that clients' writes do not wait long.
@@ -80,12 +81,6 @@ async fn in_steps<C: Send + 'static>(
         next = db.execute(move |db| step(db, cursor)).await?;
     }
     Ok(())
-}
-
-/// Does what the triggers do for a changed chunk.
-fn make_pending(db: &Connection, id: &str) -> rusqlite::Result<()> {
-    let sql = "INSERT INTO pending_chunks (chunk_id) VALUES (?1) ON CONFLICT DO UPDATE SET changed = 1";
-    db.prepare_cached(sql)?.execute([id]).map(drop)
 }
 
 /// Takes a chunk off the pending list if it is unchanged and the only piece of its chunk, and then returns its size.

@@ -182,12 +182,6 @@ pub(crate) fn value_of(param: &dyn ToSql) -> rusqlite::Result<Value> {
     }
 }
 
-/// Drops what a table says of a chunk.
-pub(crate) fn forget_chunk(db: &Connection, table: &str, id: &ChunkId) -> rusqlite::Result<()> {
-    let sql = format!("DELETE FROM {table} WHERE chunk_id = ?1");
-    db.prepare_cached(&sql)?.execute([id.to_string()]).map(drop)
-}
-
 /// Writes one of the store's single values.
 pub(crate) fn set_meta(db: &Connection, key: &str, value: impl ToSql) -> rusqlite::Result<()> {
     let sql =

@@ -135,9 +135,8 @@ mod tests {
         let elsewhere =
             db.query_row("SELECT count(*) FROM chunks WHERE disk <> 0", [], |row| row.get::<_, i64>(0));
         assert_eq!(elsewhere.unwrap(), 0, "all are in the data directory");
-        db.execute("DELETE FROM files WHERE name <> 'one'", []).unwrap();
         let changed = db.query_row("SELECT group_concat(name) FROM changes", [], |row| row.get(0));
-        assert_eq!(changed, Ok(",two".to_owned()), "the feed starts at the migration");
+        assert_eq!(changed, Ok(String::new()), "the feed starts at the migration");
     }
 
     #[test]

@@ -143,6 +143,8 @@ fn names(old: &Connection, new: &Connection) -> Result<(), DatabaseError> {
         }
     }
     versions(old, new)?;
+    // The feed needs no rows for them: no client has a cursor of this database yet.
+    catalog::recount(new)?;
     if !catalog::has_most(new, old)? {
         return Err(damaged("hundreds of names"));
     }

@@ -105,8 +105,7 @@ async fn a_new_database_replaces_the_copy_of_a_lost_one_only_with_all_that_it_ha
         let copies = renew(&store, dir, Duration::ZERO).await;
         assert!(copies.len() <= 3 && copies[0] == full, "{copies:?}");
     }
-    let delete = |db: &Connection| Ok(db.execute("DELETE FROM files WHERE name = 'deleted'", [])?);
-    store.database().execute(delete).await.unwrap();
+    remove_where(&store, "name = 'deleted'").await;
     learn(&store, "kept", 1).await;
     renew(&store, dir, Duration::ZERO).await;
     learn(&store, "newest", 5).await;
@@ -179,7 +178,7 @@ async fn an_emptied_database_does_not_replace_the_last_full_copy() {
     let dir = tempfile::tempdir().unwrap();
     let store = open_with_disk(dir.path(), 0);
     let full = renew_after(&store, dir.path(), 1..10).await.remove(1);
-    store.database().execute(|db| Ok(db.execute("DELETE FROM files", [])?)).await.unwrap();
+    remove_where(&store, "true").await;
     let copies = renew_after(&store, dir.path(), 10..14).await;
     assert!(copies.len() == 3 && copies[0] == full && names_in(&full).len() == 9, "{copies:?}");
 }

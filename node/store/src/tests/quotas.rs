@@ -25,12 +25,7 @@ fn expected(quotas: &[(&str, u64)]) -> Vec<(String, u64)> {
 }
 
 async fn remove(store: &Store, sequence: u64) {
-    let remove = move |db: &Connection| {
-        let mut journal = catalog::Journal::default();
-        let mut storage = catalog::SqlStorage::new(db, &mut journal);
-        storage.remove_survivor(&dot(sequence)).map_err(|error| storage.cause(error))
-    };
-    store.database().execute(remove).await.unwrap();
+    write(store, move |storage| storage.remove_survivor(&dot(sequence))).await;
 }
 
 #[tokio::test]

@@ -132,13 +132,7 @@ async fn the_next_names_are_asked_for_before_the_last_ones_are_merged() {
     }
     let origin = names[0].version.dot.origin;
     keep(&peer, names).await;
-    let note = move |db: &Connection| {
-        let mut journal = catalog::Journal::default();
-        let mut storage = catalog::SqlStorage::new(db, &mut journal);
-        let put = storage.put_seen(&origin, &seen);
-        put.map_err(|error| storage.cause(error))
-    };
-    peer.database().execute(note).await.unwrap();
+    write(&peer, move |storage| storage.put_seen(&origin, &seen)).await;
 
     let of_peer = Config {
         council: council::Config { node, ..founder().council },

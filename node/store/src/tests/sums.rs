@@ -108,7 +108,7 @@ async fn a_pass_reads_only_what_has_changed_or_is_due_or_in_scope() {
     assert!(cut.len() > uncut.len());
     assert_eq!(drift(&store).await, 0);
 
-    execute(&store, "DELETE FROM files").await;
+    remove_where(&store, "true").await;
     assert_eq!(pass(&store, HOUR).await, many);
     assert_eq!(pass(&store, HOUR).await, 0, "garbage waits in its queue");
     let waiting = sums(&store, HOUR).await;
@@ -123,7 +123,7 @@ async fn an_ended_reference_goes_after_the_grace_unless_its_version_returns_or_i
     let dots = async || store.dots_of(chunk("0").id()).await.unwrap();
     // A failed upload, which never had a version.
     store.chunks().put(chunk("0"), &[dot(3)]).await.unwrap();
-    execute(&store, "DELETE FROM files WHERE sequence = 1").await;
+    remove_where(&store, "sequence = 1").await;
     pass(&store, HOUR).await;
     pass(&store, HOUR).await;
     store.holdings().sums(Cuts::default(), GcGrace::new(Duration::ZERO), false).await.unwrap();
@@ -133,7 +133,7 @@ async fn an_ended_reference_goes_after_the_grace_unless_its_version_returns_or_i
     assert_eq!(pass(&store, Duration::ZERO).await, 600);
     assert_eq!(dots().await, [1, 2].map(dot));
 
-    execute(&store, "DELETE FROM files").await;
+    remove_where(&store, "true").await;
     pass(&store, HOUR).await;
     sums(&store, Duration::ZERO).await;
     assert_eq!(dots().await, [1, 2].map(dot), "garbage keeps them");
@@ -164,7 +164,7 @@ async fn nothing_drifts_whatever_changes_during_a_pass() {
         match rng.u8(..12) {
             0 | 1 => store.chunks().put(chunk, &[dot(sequence)]).await.unwrap(),
             2 => keep(&store, vec![survivor("file", sequence, 1, true)]).await,
-            3 => execute(&store, &format!("DELETE FROM files WHERE sequence = {sequence}")).await,
+            3 => remove_where(&store, &format!("sequence = {sequence}")).await,
             4 => drop(store.release_claim(claim(&store, id, &[1, 2, 3, 4].map(dot)), CALM).await.unwrap()),
             5 => store.database().execute(move |db| Ok(chunks::forget_lost(db, &id)?)).await.unwrap(),
             6 => store.references().mark_recovered(id).await.unwrap(),

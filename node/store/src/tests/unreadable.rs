@@ -105,7 +105,7 @@ async fn what_nobody_has_is_missed_until_its_version_ends_and_is_then_forgotten(
         page.holdings.iter().map(|holding| holding.chunk).collect::<std::collections::BTreeSet<_>>()
     };
     assert_eq!(missed().await, [lost, other].into());
-    store.database().execute(|db| Ok(db.execute("DELETE FROM files WHERE name = 'a'", [])?)).await.unwrap();
+    remove_where(&store, "name = 'a'").await;
     assert_eq!(missed().await, [other].into());
     assert!(store.dots_of(lost).await.unwrap().is_empty(), "nothing of it is left");
     assert_eq!(store.dots_of(other).await.unwrap(), [dot(1), dot(2)]);

@@ -3,7 +3,6 @@
 use kepler_types::name::Name;
 use tokio::sync::{OwnedSemaphorePermit, oneshot};
 
-use crate::catalog::Journal;
 use crate::database::Answer;
 use crate::error::DatabaseError;
 
@@ -12,7 +11,6 @@ use crate::error::DatabaseError;
 pub(super) struct Batch {
     pub(super) jobs: Vec<(Answer, Result<(), DatabaseError>)>,
     pub(super) opened: Vec<Answer>,
-    pub(super) journal: Journal,
     /// The names whose live or past versions it has changed.
     pub(super) touched: Vec<Name>,
     /// The replica has moved on.

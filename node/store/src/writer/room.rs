@@ -7,7 +7,6 @@ use tracing::{error, info};
 
 use super::Writer;
 use super::batch::{Batch, Failure};
-use crate::catalog::Journal;
 use crate::database::{Message, Room};
 use crate::disks::space::ballast::{give_up_ballast, restore_ballast};
 use crate::error::DatabaseError;
@@ -28,7 +27,7 @@ impl Writer {
             // What is copied out of the log makes room in it.
             let _ = self.connection.query_row("PRAGMA wal_checkpoint(PASSIVE)", [], |_| Ok(()));
             // A replica that has written nothing has nothing to wait for.
-            let written = if batch.journal.is_empty() { Ok(()) } else { self.replay(&batch.journal) };
+            let written = if self.memory.writes() == 0 { Ok(()) } else { self.replay() };
             match written {
                 Ok(()) => {
                     self.room.send_replace(Room::Low);
@@ -56,8 +55,8 @@ impl Writer {
         }
     }
 
-    fn replay(&self, journal: &Journal) -> Result<(), DatabaseError> {
-        self.begin_with(journal)?;
+    fn replay(&self) -> Result<(), DatabaseError> {
+        self.begin_with_journal()?;
         self.commit()
     }
 

@@ -110,8 +110,7 @@ pub fn note_block_sums(db: &Connection, id: &ChunkId, sums: &[u8]) -> rusqlite::
     if sums.is_empty() {
         return Ok(());
     }
-    let sql =
-        "INSERT INTO blocks (chunk_id, sums) SELECT id, ?2 FROM chunks WHERE id = ?1 ON CONFLICT DO NOTHING";
+    let sql = "INSERT OR FAIL INTO blocks (chunk_id, sums) SELECT id, ?2 FROM chunks WHERE id = ?1 ON CONFLICT DO NOTHING";
     db.prepare_cached(sql)?.execute(params![id.to_string(), sums]).map(drop)
 }
 

@@ -76,7 +76,9 @@ impl Packs {
     /// a pack may be the last copy of its chunks, so it is kept as `N.lost`.
     pub fn recover(&self, db: &Connection, anew: bool) -> Result<(), DatabaseError> {
         let layout = &self.layout;
-        forget_missing(layout, db)?;
+        let transaction = db.unchecked_transaction()?;
+        forget_missing(layout, &transaction)?;
+        transaction.commit()?;
         let last = "SELECT packed + size FROM chunks WHERE packed >= 1099511627776 AND packed < 1 << 62
              ORDER BY packed DESC LIMIT 1";
         let hole = "SELECT place + size FROM holes ORDER BY place DESC LIMIT 1";
@@ -293,8 +295,10 @@ fn forget_missing(layout: &Layout, db: &Connection) -> Result<(), DatabaseError>
         let lost = "INSERT INTO lost_references SELECT id FROM chunks
              WHERE packed >= ?1 AND packed < ?2 AND packed >= 1099511627776 AND recovered = 1 ON CONFLICT DO NOTHING";
         db.prepare_cached(lost)?.execute(missing)?;
-        let gone = "DELETE FROM chunks WHERE packed >= ?1 AND packed < ?2 AND packed >= 1099511627776";
-        let chunks = db.prepare_cached(gone)?.execute(missing)?;
+        let gone = "SELECT id FROM chunks WHERE packed >= ?1 AND packed < ?2 AND packed >= 1099511627776";
+        let gone: Vec<String> = all(db, gone, missing, |row| Ok(row.get(0)?))?;
+        gone.iter().try_for_each(|id| super::rows::delete(db, id))?;
+        let chunks = gone.len();
         if chunks > 0 {
             warn!(path = %path.display(), chunks, "a pack is missing chunks: refetching them from other nodes");
         }

@@ -6,8 +6,9 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::version::Dot;
 use rusqlite::{Connection, params};
 
-use super::{STEP, in_steps, make_pending};
+use super::{STEP, in_steps};
 use crate::catalog;
+use crate::chunks::derived::make_pending;
 use crate::chunks::queue::forget_dot_of;
 use crate::chunks::references::Judge;
 use crate::database::Database;
@@ -120,5 +121,6 @@ fn delete_reference(db: &Connection, chunk: &ChunkId, dot: &Dot) -> rusqlite::Re
     }
     db.prepare_cached("DELETE FROM chunk_references WHERE chunk_id = ?1 AND dot = ?2")?.execute(key)?;
     db.prepare_cached("UPDATE chunks SET file_id = NULL WHERE id = ?1 AND file_id = ?2")?.execute(key)?;
+    make_pending(db, &chunk.to_string())?;
     forget_dot_of(db, chunk, dot)
 }

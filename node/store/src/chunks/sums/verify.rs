@@ -9,8 +9,8 @@ use kepler_types::chunk::ChunkId;
 use rusqlite::{Connection, params};
 
 use super::leaves::{self, IdSpan};
-use super::make_pending;
 use crate::chunks::UNREADABLE;
+use crate::chunks::derived::make_pending;
 use crate::chunks::references::Judge;
 use crate::database::columns::{all, chunk_at, one};
 use crate::error::DatabaseError;

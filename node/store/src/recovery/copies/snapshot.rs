@@ -15,8 +15,8 @@ use super::Step;
 use super::mirrors::Mirrors;
 use crate::catalog;
 use crate::chunks::blobs::sealed::table::{SEALED, SealedPack};
-use crate::chunks::blobs::{BlobLocation, Blobs, FIRST, read_packed, stored};
-use crate::chunks::{StoredChunks, UNREADABLE, insert_row};
+use crate::chunks::blobs::{BlobLocation, Blobs, FIRST, read_packed, rows, stored};
+use crate::chunks::{StoredChunks, UNREADABLE, insert_row, mark_unreadable};
 use crate::database::columns::{all, chunk_at, one, parse, unsigned_at};
 use crate::database::page_copy;
 use crate::error::{DatabaseError, ReadError};
@@ -118,12 +118,11 @@ impl<'a> Snapshot<'a> {
             Ok(chunk) => self.replace_bytes(id, packed, chunk.bytes())?,
             Err(ReadError::Missing(_)) => {
                 self.db.execute("DELETE FROM packed_chunks WHERE number = ?1", [packed])?;
-                self.db.execute("DELETE FROM chunks WHERE id = ?1", [id.to_string()])?;
+                rows::delete(&self.db, &id.to_string())?;
             }
             Err(ReadError::Corrupt(_)) => {
                 self.replace_bytes(id, packed, bytes)?;
-                let sql = "UPDATE chunks SET verified_at = ?2 WHERE id = ?1";
-                self.db.execute(sql, params![id.to_string(), UNREADABLE])?;
+                mark_unreadable(&self.db, &id)?;
             }
             Err(error) => return Err(error.into()),
         }
@@ -195,9 +194,7 @@ impl<'a> Snapshot<'a> {
     /// Gives a chunk a new row of bytes instead of the row or place `packed`.
     fn replace_bytes(&self, id: ChunkId, packed: i64, bytes: &[u8]) -> Result<()> {
         self.db.prepare_cached("DELETE FROM packed_chunks WHERE number = ?1")?.execute([packed])?;
-        let sql = "UPDATE chunks SET packed = ?2, path = 'kepler.db' WHERE id = ?1";
-        self.db.prepare_cached(sql)?.execute(params![id.to_string(), self.add_row(bytes)?])?;
-        Ok(())
+        Ok(rows::set_place(&self.db, &id.to_string(), self.add_row(bytes)?, "kepler.db")?)
     }
 
     fn add_row(&self, bytes: &[u8]) -> rusqlite::Result<i64> {

@@ -1,10 +1,11 @@
-//! The table `sealed_packs`, which has a row for each file. Triggers count the chunks that leave a pack.
+//! The table `sealed_packs`, which has a row for each file.
 
 use kepler_api::DiskId;
 use kepler_types::chunk::ChunkId;
-use rusqlite::{Connection, Params, params};
+use rusqlite::{Connection, OptionalExtension as _, Params, params};
 
 use super::file::{MAX_BYTES, PackFile};
+use crate::chunks::derived::count_on_disk;
 use crate::database::columns::{all, chunk_at, one, saturate, unsigned_at};
 use crate::error::DatabaseError;
 
@@ -45,6 +46,31 @@ pub struct SealedPack {
 /// The offset of a place in its pack.
 pub const fn offset_of(place: i64) -> u64 {
     (place % PLACES).unsigned_abs()
+}
+
+/// Takes a chunk of `size` bytes out of its pack's counts, if the value of `chunks.packed` was a place in a sealed pack.
+pub fn leave_pack(db: &Connection, packed: Option<i64>, size: i64) -> rusqlite::Result<()> {
+    let Some(place @ SEALED..) = packed else { return Ok(()) };
+    let number = place / PLACES;
+    let sql = "UPDATE sealed_packs SET chunks = chunks - 1, bytes = bytes - ?2 WHERE number = ?1";
+    change_counts(db, number, sql, [number, size])
+}
+
+/// Runs a statement that changes a pack's counts. Those of its disk follow, and so does the time of its rewrite.
+fn change_counts(db: &Connection, number: i64, sql: &str, params: impl Params) -> rusqlite::Result<()> {
+    let counts = || -> rusqlite::Result<(u32, i64, i64)> {
+        let sql = "SELECT disk, chunks, bytes FROM sealed_packs WHERE number = ?1";
+        db.prepare_cached(sql)?.query_row([number], |row| row.try_into())
+    };
+    let Some((_, old_chunks, old_bytes)) = counts().optional()? else { return Ok(()) };
+    db.prepare_cached(sql)?.execute(params)?;
+    let (disk, chunks, bytes) = counts()?;
+    count_on_disk(db, DiskId(disk), chunks - old_chunks, bytes - old_bytes)?;
+    let schedule = "UPDATE sealed_packs SET due_at = CASE
+             WHEN bytes * 2 <= total THEN 0
+             WHEN bytes < total THEN coalesce(due_at, unixepoch() + 30 * 86400)
+         END WHERE number = ?1";
+    db.prepare_cached(schedule)?.execute([number]).map(drop)
 }
 
 impl SealedPack {
@@ -149,7 +175,7 @@ impl SealedPack {
             "UPDATE sealed_packs SET (chunks, bytes) = (SELECT count(*), coalesce(sum(size), 0) {BETWEEN_PLACES})
              WHERE number = ?3"
         );
-        db.prepare_cached(&sql)?.execute([self.place(0), self.place(MAX_BYTES), self.number]).map(drop)
+        change_counts(db, self.number, &sql, [self.place(0), self.place(MAX_BYTES), self.number])
     }
 
     /// Makes it due, unless it was postponed. Returns whether that changed anything.

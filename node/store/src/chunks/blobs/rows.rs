@@ -1,0 +1,60 @@
+//! Deletes rows of `chunks` and changes their places, together with all that counts them.
+
+use kepler_api::DiskId;
+use rusqlite::{Connection, OptionalExtension as _, params};
+
+use super::sealed::table::leave_pack;
+use crate::chunks::derived::{count, count_on_disk, make_pending};
+
+/// The columns of a chunk that other rows follow from.
+struct CountedColumns {
+    size: i64,
+    packed: Option<i64>,
+    disk: DiskId,
+    first_reference: Option<String>,
+    counted: Option<i64>,
+}
+
+fn read(db: &Connection, id: &str) -> rusqlite::Result<Option<CountedColumns>> {
+    let mut statement =
+        db.prepare_cached("SELECT size, packed, disk, file_id, counted FROM chunks WHERE id = ?1")?;
+    let found = statement.query_row([id], |row| {
+        Ok(CountedColumns {
+            size: row.get(0)?,
+            packed: row.get(1)?,
+            disk: DiskId(row.get(2)?),
+            first_reference: row.get(3)?,
+            counted: row.get(4)?,
+        })
+    });
+    found.optional()
+}
+
+/// Deletes a chunk's row, but neither its bytes nor its references.
+pub fn delete(db: &Connection, id: &str) -> rusqlite::Result<()> {
+    let Some(old) = read(db, id)? else { return Ok(()) };
+    db.prepare_cached("DELETE FROM chunks WHERE id = ?1")?.execute([id])?;
+    count(db, -1, -old.size)?;
+    count_on_disk(db, old.disk, -1, -old.size)?;
+    leave_pack(db, old.packed, old.size)?;
+    if let Some(dot) = &old.first_reference {
+        db.prepare_cached("INSERT OR IGNORE INTO chunk_references VALUES (?1, ?2)")?.execute([id, dot])?;
+    }
+    make_pending(db, id)?;
+    if let Some(counted) = old.counted {
+        let sql = "UPDATE pending_chunks SET was_counted = ?2, had_size = ?3 WHERE chunk_id = ?1";
+        db.prepare_cached(sql)?.execute(params![id, counted, old.size])?;
+    }
+    Ok(())
+}
+
+/// Gives a small chunk another row of bytes or place in a pack. A chunk that has a file stays as it is.
+pub fn set_place(db: &Connection, id: &str, packed: i64, path: &str) -> rusqlite::Result<()> {
+    let Some(old) = read(db, id)? else { return Ok(()) };
+    if old.packed.is_none_or(|before| before == packed) {
+        return Ok(());
+    }
+    let sql = "UPDATE OR FAIL chunks SET packed = ?2, path = ?3 WHERE id = ?1";
+    db.prepare_cached(sql)?.execute(params![id, packed, path])?;
+    leave_pack(db, old.packed, old.size)
+}
