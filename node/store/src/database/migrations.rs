@@ -1,7 +1,7 @@
 //! The steps that upgrade the database of an earlier release.
 //!
 //! They are numbered by their place in [`MIGRATIONS`], and `user_version` says how many were applied. A released migration
-//! is never edited, only followed by another.
+//! is never edited, only followed by another. Together they must give `schema.sql`.
 
 pub(crate) const MIGRATIONS: &[&str] = &["
     CREATE TABLE meta (key TEXT PRIMARY KEY, value) WITHOUT ROWID;

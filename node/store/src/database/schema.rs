@@ -1,8 +1,4 @@
-//! The database's tables and how a connection to it is set up.
-//!
-//! Dots are kept as their token (`id`, `dot`) or as (node, generation, sequence). The generation is
-//! 16 hex digits and the sequence an integer, or 8 big-endian bytes where it is beyond an SQLite
-//! integer: SQLite sorts every blob after every integer, so the order of rows is the order of dots.
+//! Sets up connections, and creates or upgrades the tables. `schema.sql` describes them.
 
 use std::path::Path;
 use std::time::Duration;
@@ -22,6 +18,8 @@ const CHECKPOINT_PAGES: u32 = 1_000;
 /// The writer's cache. SQLite looks at every page in it at the end of each commit that has balanced a tree, and the system still
 /// has what is not in it.
 const WRITER_CACHE_KIB: u32 = 8_192;
+
+const SCHEMA: &str = include_str!("schema.sql");
 
 /// The newest schema this version knows.
 pub(crate) const NEWEST: i64 = MIGRATIONS.len() as i64;
@@ -89,14 +87,19 @@ pub(crate) fn version(connection: &Connection) -> rusqlite::Result<i64> {
 /// checked that the schema is not newer than [`NEWEST`].
 pub(crate) fn migrate(connection: &mut Connection) -> rusqlite::Result<()> {
     let applied = usize::try_from(version(connection)?).unwrap_or(0);
-    if (1..MIGRATIONS.len()).contains(&applied) {
-        sort_on_disk(connection)?;
-    }
+    let steps: &[&str] = match applied {
+        0 => &[SCHEMA],
+        _ if applied >= MIGRATIONS.len() => return Ok(()),
+        _ => {
+            sort_on_disk(connection)?;
+            &MIGRATIONS[applied..]
+        }
+    };
     let transaction = connection.transaction()?;
-    for (number, sql) in MIGRATIONS.iter().enumerate().skip(applied) {
+    for sql in steps {
         transaction.execute_batch(sql)?;
-        transaction.pragma_update(None, "user_version", number as i64 + 1)?;
     }
+    transaction.pragma_update(None, "user_version", NEWEST)?;
     transaction.commit()?;
     connection.pragma_update(None, "temp_store", "MEMORY")
 }
@@ -114,6 +117,31 @@ fn sort_on_disk(connection: &Connection) -> rusqlite::Result<()> {
 #[allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 mod tests {
     use super::*;
+    use crate::database::columns::all;
+
+    /// The definitions without comments and spaces, and the number of rows in each table.
+    fn describe(db: &Connection) -> Vec<(String, i64)> {
+        let sql = "SELECT sql, tbl_name FROM sqlite_schema WHERE sql NOT NULL ORDER BY name";
+        let described = all(db, sql, [], |row| {
+            let (definition, table): (String, String) = row.try_into()?;
+            let code = definition.lines().filter_map(|line| line.split("--").next());
+            let rows = db.query_row(&format!("SELECT count(*) FROM {table}"), [], |row| row.get(0))?;
+            Ok((code.flat_map(str::split_whitespace).collect(), rows))
+        });
+        described.unwrap()
+    }
+
+    #[test]
+    fn a_new_database_is_like_one_that_was_migrated() {
+        let mut new = open_writer(Path::new(":memory:")).unwrap();
+        migrate(&mut new).unwrap();
+        let mut old = open_writer(Path::new(":memory:")).unwrap();
+        old.execute_batch(MIGRATIONS[0]).unwrap();
+        old.pragma_update(None, "user_version", 1).unwrap();
+        migrate(&mut old).unwrap();
+        assert_eq!(describe(&new), describe(&old));
+        assert_eq!([version(&new), version(&old)], [Ok(NEWEST), Ok(NEWEST)]);
+    }
 
     #[test]
     fn what_a_database_of_an_earlier_version_holds_is_counted() {
