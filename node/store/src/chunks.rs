@@ -19,7 +19,7 @@ pub(crate) mod repack;
 mod repair;
 pub(crate) mod restored;
 pub(crate) mod scrub;
-mod sums;
+pub(crate) mod sums;
 pub(crate) mod unclaimed;
 
 use std::ops::Range;

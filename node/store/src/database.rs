@@ -9,6 +9,8 @@ pub(crate) mod positions;
 pub(crate) mod schema;
 pub mod steps;
 pub(crate) mod system_calls;
+#[cfg(test)]
+pub(crate) mod trace;
 
 use std::convert::Infallible;
 use std::path::{Path, PathBuf};

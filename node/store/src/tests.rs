@@ -6,6 +6,7 @@ mod capacity;
 mod copies;
 mod damaged;
 mod deleting;
+mod derived;
 mod disks;
 mod full;
 mod listing;
@@ -25,6 +26,7 @@ mod rows;
 mod sealed;
 mod shards;
 mod spare;
+mod statements;
 mod sums;
 mod unreadable;
 

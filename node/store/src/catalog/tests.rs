@@ -1,11 +1,13 @@
 //! The tables behave like plain maps, and no query of a page reads what it does not give.
 #![allow(clippy::unwrap_used, reason = "a test fails by panicking")]
 
+use std::time::Duration;
+
 use kepler_catalog::history::End;
 use kepler_testkit::conformance;
 use kepler_testkit::memory::MemoryStorage;
 use kepler_types::chunk::{ChunkId, Codec};
-use kepler_types::time::UnixMillis;
+use kepler_types::time::{Instant, UnixMillis};
 use kepler_types::version::{Content, Context, Version};
 use proptest::prelude::*;
 
@@ -105,6 +107,25 @@ fn survivor(name: &str, sequence: u64, file: bool, published: bool) -> Survivor 
         first: None,
     };
     Survivor { version, published }
+}
+
+#[test]
+fn the_cache_ends_with_its_lifetime_or_a_write_of_another_connection() {
+    let dir = tempfile::tempdir().unwrap();
+    let path = dir.path().join("kepler.db");
+    let mut db = schema::open_writer(&path).unwrap();
+    schema::migrate(&mut db).unwrap();
+    let other = Connection::open(&path).unwrap();
+    for (deleter, seconds, is_cached) in [(&db, 1, true), (&db, 60, false), (&other, 1, false)] {
+        let mut memory = CatalogMemory::default();
+        let survivor = survivor("a", 1, true, true);
+        memory.check_cache(&db, Instant::ZERO).unwrap();
+        SqlStorage::new(&db, &mut memory).put_survivor(&survivor).unwrap();
+        deleter.execute("DELETE FROM files", []).unwrap();
+        memory.check_cache(&db, Instant::ZERO + Duration::from_secs(seconds)).unwrap();
+        let found = SqlStorage::new(&db, &mut memory).survivors(&survivor.version.name).unwrap();
+        assert_eq!(found == [survivor], is_cached);
+    }
 }
 
 #[test]

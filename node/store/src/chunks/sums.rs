@@ -9,7 +9,7 @@
 //!
 //! The scrub checks the first two with [`verify`].
 
-pub(super) mod ended;
+pub(crate) mod ended;
 pub(super) mod leaves;
 pub(super) mod verify;
 

@@ -32,6 +32,8 @@ pub(crate) fn open_writer(path: &Path) -> rusqlite::Result<Connection> {
         | OpenFlags::SQLITE_OPEN_PRIVATE_CACHE;
     let mut connection = Connection::open_with_flags(path, flags)?;
     set_up(&mut connection)?;
+    #[cfg(test)]
+    super::trace::attach(&mut connection)?;
     if connection.query_row("PRAGMA page_count", [], |row| row.get::<_, i64>(0))? == 0 {
         // Only a database without a table can be told to keep what giving pages back to the disk takes.
         connection.execute_batch("PRAGMA auto_vacuum = INCREMENTAL")?;
