@@ -163,9 +163,18 @@ def copy(source: Path, target: Path) -> None:
 
 
 def add(path: Path, files: Files) -> None:
-    """Adds files to a database in use. Its triggers do the bookkeeping."""
+    """Adds files to a database in use, with the rows that the node derives from them."""
     with connect(path) as db, db:
         insert(db, files, None)
+        if db.execute("SELECT 1 FROM sqlite_schema WHERE type = 'trigger'").fetchone():
+            return  # Up to 0.3.0, triggers write those rows.
+        added = f"files WHERE owner_node = '{ORIGIN}' AND generation = '{files.generation:016x}'"
+        db.execute(f"INSERT INTO changes SELECT NULL, random(), strftime('%s'), name, NULL FROM {added}")
+        db.execute(f"INSERT INTO pending_chunks (chunk_id) SELECT id FROM chunks WHERE file_id IN (SELECT id FROM {added})")
+        db.execute(
+            "UPDATE totals SET chunks = chunks + :count, names = names + :count, bytes = bytes + :count * :size",
+            {"count": files.count, "size": FILE_BYTES},
+        )
 
 
 def date_checks(db: sqlite3.Connection) -> None:

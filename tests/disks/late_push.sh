@@ -24,7 +24,7 @@ echo second >second
 eventually kepler put --quiet --force second gone/diary
 kepler rm gone/diary
 crash 2
-sql 'INSERT INTO files SELECT * FROM saved.first'
+sql 'INSERT INTO files SELECT * FROM saved.first; UPDATE totals SET names = names + 1; DELETE FROM trash'
 
 for path in 'files?prefix=gone/' 'files?prefix=gone/&limit=1' 'search?q=i' archive/gone/; do
   answers 200 "$path"
