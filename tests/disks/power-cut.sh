@@ -59,26 +59,38 @@ recover() {
   if compgen -G 'system/node/kepler.db.damaged*'; then fail 'the database was damaged'; fi
 }
 
-mkdir -m 700 system/node
-tar --no-same-owner -xzf "$root/tests/vectors/data-4.tar.gz" -C system/node
-sync -f system
-save released
-schemas=()
-for ((flush = 1; ; flush++)); do
-  return_to released
-  doom fsync $flush system/node/kepler.db-wal
-  await_cut
-  schemas+=("$(schema)")
-  recover
-  for file in folder/small:100 folder/über:20000 large:300000 'two chunks:1048676'; do
-    kepler get "${file%:*}" - | cmp - <(yes "${file%:*}" | head -c "${file#*:}")
+# upgrade_with_cuts ARCHIVE SCHEMA
+upgrade_with_cuts() {
+  rm -rf system/node
+  mkdir -m 700 system/node
+  tar --no-same-owner -xzf "$root/tests/vectors/$1.tar.gz" -C system/node
+  sync -f system
+  save released
+  schemas=()
+  for ((flush = 1; ; flush++)); do
+    return_to released
+    doom fdatasync $flush system/node/kepler.db-wal
+    await_cut
+    schemas+=("$(schema)")
+    recover
+    for file in folder/small:100 folder/über:20000 large:300000 'two chunks:1048676'; do
+      kepler get "${file%:*}" - | cmp - <(yes "${file%:*}" | head -c "${file#*:}")
+    done
+    crash 1
+    [ "${schemas[-1]}" != "$(schema)" ] || break
   done
-  crash 1
-  [ "${schemas[-1]}" != "$(schema)" ] || break
-done
-[ "${schemas[0]}" = 17 ]
-[ "${schemas[-2]}" = 17 ] || fail "a power cut left a schema between two releases: ${schemas[*]}"
-ok "a power cut at each flush of the migration, which left the schemas ${schemas[*]}"
+  [ "${schemas[0]}" = "$2" ]
+  [ "${schemas[-2]}" = "$2" ] || fail "a power cut left a schema between two releases: ${schemas[*]}"
+  ok "a power cut at each flush of the migration, which left the schemas ${schemas[*]}"
+}
+
+if [ "$(scaled all some)" = all ]; then
+  upgrade_with_cuts data-1 5
+  upgrade_with_cuts data-2 12
+  upgrade_with_cuts data-3 15
+fi
+upgrade_with_cuts data-4 17
+upgrade_with_cuts data-5 21
 
 # keep_writing NAME: saves files of all kinds. One enters the folder `acknowledged` once the node has answered.
 keep_writing() {
