@@ -32,7 +32,9 @@ use crate::chunks::blobs::Packs;
 use crate::chunks::restored;
 use crate::database::columns::set_meta;
 use crate::database::positions::Positions;
-use crate::database::{CLOSED, Isolation, Job, Message, Outputs, Room, StopReason, Work, WriterLink};
+use crate::database::{
+    CLOSED, Isolation, Job, Message, Outputs, Room, StopReason, Work, WriterLink, system_calls,
+};
 use crate::disks::space::ballast::restore_ballast;
 use crate::disks::space::capacity::Capacity;
 use crate::disks::space::measure::held_bytes;
@@ -295,7 +297,7 @@ impl Writer {
             return Err(DatabaseError::Full);
         }
         self.parts.packs.sync()?;
-        self.statement("COMMIT")?;
+        system_calls::commit(&self.connection)?;
         self.parts.packs.commit();
         Ok(())
     }
