@@ -3,16 +3,17 @@
 //! Rows keep the record of a survivor as its CBOR and, beside it, the columns that queries need.
 //! Nothing here decides: merging and voting are the machines'.
 
+mod buffered;
 mod cache;
 mod changes;
 mod clock_offset;
 pub(crate) mod cluster;
-mod buffered;
 mod history;
 mod lookups;
 mod memory;
 mod queries;
 pub(crate) mod quotas;
+mod records;
 mod superseded;
 mod touched;
 mod trash;
@@ -39,7 +40,7 @@ pub(crate) use versions::recount;
 use self::cache::DotTable;
 use crate::database::columns::{
     after_params, all, damaged, decode, dot_at, dot_params, encode, generation, name_at, name_if_any, one,
-    origin_at, parse_if_any, record_at, saturate, seal, value_of,
+    origin_at, parse_if_any, saturate, value_of,
 };
 use crate::error::DatabaseError;
 
@@ -246,7 +247,8 @@ impl Storage for SqlStorage<'_> {
         let (gone_at, dot) = (gone_at.map(|at| saturate(at.0)), version.dot.to_string());
         let record = encode(&Survivor { version: version.clone(), published: true });
         self.write(NOTE_REPLACED, params![version.name.as_str(), gone_at, dot, record])?;
-        self.write(FORGET_REPLACED, params![KEPT_REPLACED])
+        self.memory.buffered.trims.insert(FORGET_REPLACED, KEPT_REPLACED);
+        Ok(())
     }
 
     fn forget_replaced(&mut self, dots: &[Dot]) -> Result<()> {
@@ -283,33 +285,29 @@ impl Storage for SqlStorage<'_> {
     }
 
     fn seen(&self) -> Result<Seen> {
-        self.read(seen)
+        let mut seen = self.read(seen)?;
+        for (origin, set) in &self.memory.buffered.seen {
+            seen.set_origin(*origin, set.clone());
+        }
+        Ok(seen)
     }
 
     fn put_seen(&mut self, origin: &Origin, set: &SeenSet) -> Result<()> {
-        self.write(PUT_SEEN, params![origin.node.as_str(), generation(origin), encode(set)])
+        self.memory.writes += 1;
+        self.memory.buffered.seen.insert(*origin, set.clone());
+        Ok(())
     }
 
     fn record(&self, table: Table, key: &[u8]) -> Result<Option<Vec<u8>>> {
-        let sql = "SELECT value FROM records WHERE tab = ?1 AND key = ?2";
-        self.read(|db| one(db, sql, params![table as u8, key], |row| Ok(record_at(row, 0)?.to_vec())))
+        self.read_record(table, key)
     }
 
     fn put_record(&mut self, table: Table, key: &[u8], value: Option<&[u8]>) -> Result<()> {
-        match value {
-            Some(value) => self.write(
-                "INSERT INTO records (tab, key, value) VALUES (?1, ?2, ?3)
-                 ON CONFLICT DO UPDATE SET value = excluded.value",
-                params![table as u8, key, seal(value)],
-            ),
-            None => self.write("DELETE FROM records WHERE tab = ?1 AND key = ?2", params![table as u8, key]),
-        }
+        self.write_record(table, key, value)
     }
 
     fn records_from(&self, table: Table, first: &[u8], limit: usize) -> Result<Vec<(Vec<u8>, Vec<u8>)>> {
-        let sql = "SELECT key, value FROM records WHERE tab = ?1 AND key >= ?2 ORDER BY key LIMIT ?3";
-        let params = params![table as u8, first, saturate(limit)];
-        self.read(|db| all(db, sql, params, |row| Ok((row.get(0)?, record_at(row, 1)?.to_vec()))))
+        self.read_records(table, first, limit)
     }
 }
 

@@ -231,7 +231,7 @@ impl Database {
     }
 
     /// Like [`Database::execute`], for the frequent jobs of a client's write, which fail only if the database does. `work`
-    /// must not use quotas or the tables that the catalog writes at the commit, such as `seen`.
+    /// must not use the catalog's tables or quotas: it runs before their buffered writes, and unknown to their cache.
     pub(crate) async fn execute_without_savepoint<T: Send + 'static>(
         &self,
         work: impl FnOnce(&Connection) -> Result<T, DatabaseError> + Send + 'static,

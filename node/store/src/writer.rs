@@ -317,7 +317,7 @@ impl Writer {
             Message::Job(job, answer, permit) => {
                 batch.permits.extend(permit);
                 if job.isolation == Isolation::Savepoint {
-                    self.memory.forget_quotas();
+                    self.memory.before_job();
                     if let Err(failure) = self.flush() {
                         // The job is answered with the failure of its batch.
                         batch.jobs.push((answer, Ok(())));

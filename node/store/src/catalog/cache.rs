@@ -6,7 +6,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use kepler_catalog::storage::Survivor;
+use kepler_catalog::storage::{Survivor, Table};
 use kepler_types::name::Name;
 use kepler_types::version::{Dot, Origin};
 
@@ -42,6 +42,8 @@ pub(super) struct CatalogCache {
     dots: HashMap<Dot, Option<Arc<Survivor>>>,
     /// No row of the origin has a higher sequence number. So a new dot needs no look-up.
     ceilings: HashMap<(DotTable, Origin), u64>,
+    /// `false` where a table of small records is known to be empty.
+    pub has_records: HashMap<Table, bool>,
     pub has_quotas: Option<bool>,
     /// Of all that was added since the cache was empty.
     bytes: usize,

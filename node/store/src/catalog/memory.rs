@@ -7,8 +7,8 @@ use kepler_types::time::Instant;
 use rusqlite::types::Value;
 use rusqlite::{Connection, params_from_iter};
 
-use super::cache::CatalogCache;
 use super::buffered::BufferedWrites;
+use super::cache::CatalogCache;
 
 /// The cache is emptied this often, so that it hides no row that the disk has lost from the catalog's audit.
 const CACHE_LIFETIME: Duration = Duration::from_secs(10);
@@ -40,9 +40,11 @@ impl CatalogMemory {
         self.cache.take();
     }
 
-    /// Forgets whether there are quotas, which is the only cached fact that a job can change.
-    pub fn forget_quotas(&mut self) {
-        self.cache.get_mut().has_quotas = None;
+    /// Forgets the cached facts that a job can change. No job writes versions or stubs.
+    pub fn before_job(&mut self) {
+        let cache = self.cache.get_mut();
+        cache.has_quotas = None;
+        cache.has_records.clear();
     }
 
     /// How many writes the replica has asked for in this transaction.

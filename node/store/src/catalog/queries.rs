@@ -99,6 +99,7 @@ impl CatalogTables {
     /// The database failed.
     pub async fn note_links(&self, dot: Dot, links: &[ChunkId]) -> Result<(), DatabaseError> {
         let links = format!("[{}]", links.iter().map(|id| format!("\"{id}\"")).collect::<Vec<_>>().join(","));
+        // The catalog neither caches nor buffers this column.
         self.db.execute_without_savepoint(move |db| {
             let sql =
                 "UPDATE files SET chunk_ids = ?4 WHERE owner_node = ?1 AND generation = ?2 AND sequence = ?3";

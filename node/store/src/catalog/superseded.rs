@@ -37,10 +37,9 @@ impl SqlStorage<'_> {
         let (_, generation, sequence) = dot_params(dot);
         let row = params![generation, sequence, name.key().cast_signed()];
         self.write("INSERT INTO superseded VALUES (NULL, ?1, ?2, ?3)", row)?;
-        self.write(
-            "DELETE FROM superseded WHERE number <= (SELECT max(number) FROM superseded) - ?1",
-            params![kept_rows],
-        )
+        let trim = "DELETE FROM superseded WHERE number <= (SELECT max(number) FROM superseded) - ?1";
+        self.memory.buffered.trims.insert(trim, kept_rows);
+        Ok(())
     }
 }
 
@@ -97,6 +96,7 @@ mod tests {
             storage.put_stub(&Stub { dot: dot(sequence), name: "a".parse().ok(), by: None }).unwrap();
             storage.remember_superseded(&dot(sequence), 2).unwrap();
         }
+        storage.flush().unwrap();
         db.execute("DELETE FROM stubs", []).unwrap();
         assert_eq!([1, 2, 3].map(|sequence| knows(&db, "a", sequence)), [false, true, true]);
     }

@@ -53,6 +53,37 @@ fn a_rollback_leaves_nothing() {
 }
 
 #[test]
+fn buffered_and_cached_rows_read_like_stored_ones() {
+    let db = database();
+    let mut memory = CatalogMemory::default();
+    let mut plain = MemoryStorage::new();
+    let mut rng = fastrand::Rng::with_seed(1);
+    for _ in 0..600 {
+        let mut storage = SqlStorage::new(&db, &mut memory);
+        let table = rng.choice([Table::Open, Table::Barred]).unwrap();
+        let key = [rng.u8(..5)];
+        let value = rng.bool().then(|| vec![rng.u8(..)]);
+        let survivor = survivor(rng.choice(["a", "b"]).unwrap(), rng.u64(1..6), rng.bool(), rng.bool());
+        let removed = Dot { sequence: rng.u64(1..6), ..survivor.version.dot };
+        let first = [rng.u8(..5)];
+        let step = |storage: &mut dyn Storage| -> Result<_> {
+            storage.put_record(table, &key, value.as_deref())?;
+            storage.put_survivor(&survivor)?;
+            let before = storage.survivor(&removed)?;
+            storage.remove_survivor(&removed)?;
+            let survivors = storage.survivors(&survivor.version.name)?;
+            Ok((before, survivors, storage.record(table, &first)?, storage.records_from(table, &first, 2)?))
+        };
+        assert_eq!(step(&mut storage).unwrap(), step(&mut plain).unwrap());
+        match rng.u8(..8) {
+            0 | 1 => storage.flush().unwrap(),
+            2 => memory.clear_cache(),
+            _ => {}
+        }
+    }
+}
+
+#[test]
 fn no_query_of_a_page_sorts_or_scans() {
     let db = database();
     for sql in [
@@ -159,6 +190,7 @@ fn what_a_version_had_is_remembered_when_it_goes_and_the_oldest_is_forgotten() {
     let mut storage = SqlStorage::new(&db, &mut memory);
     let go = |storage: &mut SqlStorage<'_>, survivor: Survivor| {
         storage.note_replaced(&survivor.version, None).unwrap();
+        storage.flush().unwrap();
     };
     go(&mut storage, survivor("a", 1, true, true));
     go(&mut storage, survivor("a", 2, true, true));
