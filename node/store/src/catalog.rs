@@ -9,6 +9,7 @@ mod changes;
 mod clock_offset;
 pub(crate) mod cluster;
 mod history;
+mod journal;
 mod lookups;
 mod memory;
 mod queries;
@@ -40,7 +41,7 @@ pub(crate) use versions::recount;
 use self::cache::DotTable;
 use crate::database::columns::{
     after_params, all, damaged, decode, dot_at, dot_params, encode, generation, name_at, name_if_any, one,
-    origin_at, parse_if_any, saturate, value_of,
+    origin_at, parse_if_any, saturate,
 };
 use crate::error::DatabaseError;
 
@@ -120,12 +121,11 @@ impl<'a> SqlStorage<'a> {
 
     /// Runs a statement, and keeps it for a replay.
     fn run(&mut self, sql: &'static str, params: &[&dyn ToSql]) -> Result<()> {
-        let values = self.read(|db| {
-            db.prepare_cached(sql)?.execute(params)?;
-            Ok(params.iter().map(|param| value_of(*param)).collect::<rusqlite::Result<_>>()?)
-        })?;
-        self.memory.journal.push((sql, values));
-        Ok(())
+        let kept = self.memory.journal.push(sql, params);
+        self.read(|db| {
+            kept?;
+            Ok(db.prepare_cached(sql)?.execute(params).map(drop)?)
+        })
     }
 }
 

@@ -3,12 +3,14 @@
 //! Every write goes through it, so it never differs from what the open transaction would read. It may forget anything at
 //! any time, and does so when it is full.
 
-use std::collections::HashMap;
 use std::sync::Arc;
 
 use kepler_catalog::storage::{Survivor, Table};
 use kepler_types::name::Name;
 use kepler_types::version::{Dot, Origin};
+
+/// With a faster hash than the default, which is seeded at random too.
+type HashMap<K, V> = std::collections::HashMap<K, V, hashlink::DefaultHashBuilder>;
 
 /// The most memory, as estimated.
 const MAX_BYTES: usize = 8 << 20;

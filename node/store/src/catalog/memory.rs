@@ -4,11 +4,11 @@ use std::cell::RefCell;
 use std::time::Duration;
 
 use kepler_types::time::Instant;
-use rusqlite::types::Value;
-use rusqlite::{Connection, params_from_iter};
+use rusqlite::Connection;
 
 use super::buffered::BufferedWrites;
 use super::cache::CatalogCache;
+use super::journal::Journal;
 
 /// The cache is emptied this often, so that it hides no row that the disk has lost from the catalog's audit.
 const CACHE_LIFETIME: Duration = Duration::from_secs(10);
@@ -19,8 +19,7 @@ pub(crate) struct CatalogMemory {
     pub(super) cache: RefCell<CatalogCache>,
     /// Until when the cache is valid, and for which `data_version` of SQLite.
     validity: Option<(Instant, i64)>,
-    /// The statements that were run, so that they can be run again.
-    pub(super) journal: Vec<(&'static str, Vec<Value>)>,
+    pub(super) journal: Journal,
     pub(super) buffered: BufferedWrites,
     pub(super) writes: usize,
 }
@@ -54,15 +53,12 @@ impl CatalogMemory {
 
     /// Repeats the transaction's statements after a rollback.
     pub fn replay(&self, db: &Connection) -> rusqlite::Result<()> {
-        for (sql, values) in &self.journal {
-            db.prepare_cached(sql)?.execute(params_from_iter(values))?;
-        }
-        Ok(())
+        self.journal.replay(db)
     }
 
     /// Forgets the writes of a transaction that was committed or given up.
     pub fn end_transaction(&mut self) {
-        self.journal = Vec::new();
+        self.journal.clear();
         self.buffered = BufferedWrites::default();
         self.writes = 0;
     }

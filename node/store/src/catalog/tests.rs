@@ -53,6 +53,26 @@ fn a_rollback_leaves_nothing() {
 }
 
 #[test]
+fn a_replay_writes_the_same_rows() {
+    let db = database();
+    let mut memory = CatalogMemory::default();
+    let rows = || {
+        let values =
+            |row: &Row<'_>| Ok((0..).map_while(|column| row.get(column).ok()).collect::<Vec<Value>>());
+        ["files", "stubs", "seen", "records", "trash", "totals", "past_totals"]
+            .map(|table| all(&db, &format!("SELECT * FROM {table}"), [], values).unwrap())
+    };
+    db.execute_batch("BEGIN").unwrap();
+    let mut storage = SqlStorage::new(&db, &mut memory);
+    conformance::check(&mut storage, &mut fastrand::Rng::with_seed(7), 100);
+    storage.flush().unwrap();
+    let written = rows();
+    db.execute_batch("ROLLBACK").unwrap();
+    memory.replay(&db).unwrap();
+    assert_eq!(rows(), written);
+}
+
+#[test]
 fn buffered_and_cached_rows_read_like_stored_ones() {
     let db = database();
     let mut memory = CatalogMemory::default();

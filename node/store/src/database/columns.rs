@@ -156,7 +156,10 @@ pub(crate) fn unseal(bytes: &[u8]) -> Result<&[u8], DatabaseError> {
 }
 
 pub(crate) fn encode<T: minicbor::Encode<()>>(value: &T) -> Vec<u8> {
-    seal(&minicbor::to_vec(value).expect("a vector takes all that is written"))
+    // Enough for a usual version, which would otherwise grow its vector six times.
+    let mut record = Vec::with_capacity(512);
+    minicbor::encode(value, &mut record).expect("a vector takes all that is written");
+    seal(&record)
 }
 
 pub(crate) fn decode<T: for<'b> minicbor::Decode<'b, ()>>(
