@@ -12,7 +12,7 @@ use kepler_types::version::{Fate, Moved};
 
 use super::replica::ReplicaOutputs;
 use super::*;
-use crate::database::trace::StatementLog;
+use crate::database::trace::{StatementLog, TracedStatement};
 
 /// The files of one page of a folder job.
 const FILES: usize = 64;
@@ -115,8 +115,12 @@ impl Coordinator {
     /// Checks the statements since the last call.
     fn assert_cost(&self, what: &str, most_for_a_file: usize) {
         let mut runs = BTreeMap::<String, usize>::new();
-        for statement in self.log.take() {
-            *runs.entry(statement.text).or_default() += 1;
+        // A timer starts the collection of stubs at the end of any transaction, so that is left out of the count.
+        let mut is_collecting = false;
+        for TracedStatement { text, .. } in self.log.take() {
+            let reads_all_stubs = text.contains("FROM stubs") && text.contains("WHERE (owner_node");
+            is_collecting = reads_all_stubs || is_collecting && text != "COMMIT";
+            *runs.entry(text).or_default() += usize::from(!is_collecting);
         }
         let db = Connection::open(self.store.root().join("kepler.db")).unwrap();
         for sql in runs.keys() {
@@ -124,7 +128,6 @@ impl Coordinator {
             assert!(!may_keep_journal(&db, sql), "{what} keeps a journal for {sql}");
         }
         let for_a_file = runs.values().sum::<usize>().div_ceil(FILES);
-        println!("{what}: {for_a_file} statements");
         assert!(for_a_file <= most_for_a_file, "{what} takes {for_a_file} statements: {runs:#?}");
     }
 }
@@ -167,6 +170,6 @@ async fn a_file_takes_few_statements_and_no_trigger_or_journal() {
         by: None,
     };
     node.run(FILES, delete).await;
-    node.assert_cost("a delete", 18);
+    node.assert_cost("a delete", 15);
     assert_eq!(store.catalog().past_usage("").await.unwrap().records, 2 * FILES as u64);
 }
