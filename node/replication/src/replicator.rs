@@ -28,7 +28,7 @@ use kepler_chunks::replicator::message::Question;
 use kepler_chunks::replicator::{Action, Input, Replicator};
 use kepler_net::swarm::{Inbound, Reply};
 use kepler_types::chunk::ChunkId;
-use kepler_types::wire::Message;
+use kepler_types::wire::{Load, Message};
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{mpsc, oneshot};
 use tokio_util::sync::CancellationToken;
@@ -56,6 +56,12 @@ const TIDY_EVERY: Duration = Duration::from_secs(5);
 enum Command {
     Health(oneshot::Sender<NodeHealth>),
     StandInBytes(oneshot::Sender<Option<u64>>),
+    Admit {
+        piece: ChunkId,
+        bytes: u64,
+        load: Load,
+        answer: oneshot::Sender<bool>,
+    },
     /// An operator steers repair or the scrub, or the disks have changed.
     Steer(Input, oneshot::Sender<()>),
     Leave {
@@ -75,6 +81,7 @@ enum Command {
 pub struct Handle {
     commands: mpsc::Sender<Command>,
     refusing: Arc<AtomicBool>,
+    limits_repair: Arc<AtomicBool>,
 }
 
 /// Where what a [`Handle`] is told arrives.
@@ -84,7 +91,7 @@ impl Handle {
     /// A handle, and where its commands arrive.
     pub fn new() -> (Self, Inbox) {
         let (commands, inbox) = mpsc::channel(MAX_COMMANDS);
-        (Self { commands, refusing: Arc::default() }, Inbox(inbox))
+        (Self { commands, refusing: Arc::default(), limits_repair: Arc::default() }, Inbox(inbox))
     }
 
     /// How healed this node is; without its replication queue.
@@ -122,10 +129,14 @@ impl Handle {
         self.ask(|done| Command::Steer(Input::Uncoded, done)).await
     }
 
-    /// The most bytes that any one member holds. If too much waits, the next measurement says it again.
-    pub fn report_most_held(&self, bytes: u64) {
-        let (done, _) = oneshot::channel();
-        let _ = self.commands.try_send(Command::Steer(Input::MostHeld(bytes), done));
+    /// See [`Replicator::limits_repair`].
+    pub fn limits_repair(&self) -> bool {
+        self.limits_repair.load(Ordering::Relaxed)
+    }
+
+    /// See [`Replicator::admit`].
+    pub async fn admit(&self, piece: ChunkId, bytes: u64, load: Load) -> Option<bool> {
+        self.ask(|answer| Command::Admit { piece, bytes, load, answer }).await
     }
 
     /// Begins to drain this node, durably; says why not if it stays. `fewer_copies`: also where there are fewer of
@@ -342,6 +353,9 @@ impl Driver {
             Command::StandInBytes(answer) => {
                 let _ = answer.send(self.machine.stand_in_bytes(now));
             }
+            Command::Admit { piece, bytes, load, answer } => {
+                let _ = answer.send(self.machine.admit(&piece, bytes, load));
+            }
             Command::Steer(input, done) => {
                 self.machine.handle(now, input);
                 let _ = done.send(());
@@ -378,6 +392,7 @@ impl Driver {
 
     /// Does what the machine wants done, and tells what it has to tell.
     fn carry_out(&mut self) {
+        self.handle.limits_repair.store(self.machine.limits_repair(), Ordering::Relaxed);
         while let Some(action) = self.machine.poll_action() {
             match action {
                 Action::Note(note) => {

@@ -192,7 +192,6 @@ impl Cluster {
         };
         if load.is_some() {
             self.heard_from(node, load);
-            self.replicator.report_most_held(self.most_held(&BTreeSet::new()));
         }
         load.is_some()
     }

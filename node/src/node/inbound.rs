@@ -107,6 +107,22 @@ impl PeerStore {
         self.store.chunks().for_repair(piece).map_err(|store::AwaitsDisk| Refusal::Busy)
     }
 
+    /// For each piece with its size, whether it is within the replicator's budget. One that is here needs no room.
+    async fn admit(&self, pieces: &[(ChunkId, u64)]) -> Result<Vec<bool>, Refusal> {
+        if !self.replicator.limits_repair() {
+            return Ok(vec![true; pieces.len()]);
+        }
+        let load = self.store.space().load().await.map_err(refuse)?;
+        let ids = pieces.iter().map(|(id, _)| *id).collect();
+        let mut admitted = swarm::ChunkStore::held(self, ids).await?;
+        for ((id, bytes), is_admitted) in pieces.iter().zip(&mut admitted) {
+            if !*is_admitted {
+                *is_admitted = self.replicator.admit(*id, *bytes, load).await.ok_or(Refusal::Busy)?;
+            }
+        }
+        Ok(admitted)
+    }
+
     /// Sets a rotten copy aside, and has the replicator bring another.
     async fn set_aside(&self, id: ChunkId, corrupt: &impl std::fmt::Display) -> Result<(), Refusal> {
         warn!(chunk = %id, error = %corrupt, "quarantining chunk");
@@ -130,7 +146,11 @@ impl swarm::ChunkStore for PeerStore {
         id: ChunkId,
         size: u64,
     ) -> Result<Box<dyn swarm::ChunkSink>, Refusal> {
-        let incoming = self.for_repair(&id)?.receive(id, size).await.map_err(refuse)?;
+        let chunks = self.for_repair(&id)?;
+        if self.admit(&[(id, size)]).await? != [true] {
+            return Err(Refusal::DiskFull);
+        }
+        let incoming = chunks.receive(id, size).await.map_err(refuse)?;
         Ok(Box::new(PeerChunkSink { incoming, store: self.clone() }))
     }
 
@@ -234,8 +254,17 @@ impl swarm::ChunkStore for PeerStore {
     async fn store_all(&self, pack: Vec<store::Entry>) -> Result<Vec<bool>, Refusal> {
         // Packs are background traffic, and hold only whole chunks.
         let Some(first) = pack.first() else { return Ok(Vec::new()) };
-        let stored = self.for_repair(&first.chunk.id())?.put_all(pack).await;
-        Ok(stored.into_iter().map(|stored| stored.map_err(refuse).is_ok()).collect())
+        let chunks = self.for_repair(&first.chunk.id())?;
+        let sized = |entry: &store::Entry| (entry.chunk.id(), entry.chunk.bytes().len() as u64);
+        let pieces: Vec<_> = pack.iter().map(sized).collect();
+        let mut taken = self.admit(&pieces).await?;
+        let admitted: Vec<_> =
+            pack.into_iter().zip(&taken).filter_map(|(entry, taken)| taken.then_some(entry)).collect();
+        let stored = chunks.put_all(admitted).await;
+        for (is_taken, stored) in taken.iter_mut().filter(|taken| **taken).zip(stored) {
+            *is_taken = stored.map_err(refuse).is_ok();
+        }
+        Ok(taken)
     }
 
     async fn held(&self, ids: Vec<ChunkId>) -> Result<Vec<bool>, Refusal> {

@@ -8,6 +8,7 @@ use std::collections::BTreeMap;
 use kepler_api::headroom;
 use kepler_catalog::roster::{Roster, fitting};
 use kepler_types::node_id::NodeId;
+use kepler_types::planted::Bug;
 use kepler_types::wire::Load;
 
 use crate::disks::LITTLE;
@@ -15,6 +16,9 @@ use crate::disks::LITTLE;
 /// The part of a node's `shortage` that would remain without its
 /// [stand-in bytes](crate::replicator::Replicator::stand_in_bytes). While those are unknown, they may explain all of it.
 pub fn own_shortage(shortage: u64, stand_in_bytes: Option<u64>) -> u64 {
+    if Bug::StandInsEvict.is_planted() {
+        return shortage;
+    }
     stand_in_bytes.map_or(0, |bytes| shortage.saturating_sub(bytes))
 }
 

@@ -57,6 +57,7 @@
 //! | [`pass`] | what to do with each chunk that a scan finds |
 //! | [`survey`] | which owners lack a local chunk, and which holder sends it first |
 //! | [`repair_queue`] | what is sent next |
+//! | [`budget`] | how much of this node's free space repair may use for absent members |
 //! | [`fetches`] | which missing chunks are fetched, and which are reported as lost |
 //! | [`doubts`] | when the versions are walked to learn whether an unreadable chunk in doubt is needed |
 //! | [`deletion`] | whose promises are needed to release a surplus copy; garbage collection of unreferenced chunks |
@@ -82,6 +83,7 @@
 //! - Every queue is bounded. A later pass finds the work that did not fit.
 
 mod action;
+mod budget;
 mod deletion;
 pub mod departure;
 mod dispatch;
@@ -119,6 +121,8 @@ pub use action::{
     Action, ActionId, ActionOutcome, Config, Event, Input, LastScrub, RecheckReport, ScrubReport,
     SendOutcome, Unreachable,
 };
+pub use budget::AWAITED_ROOM;
+use budget::RepairBudget;
 use deletion::{Collection, Releases};
 use dispatch::{Call, Calls};
 use doubts::Doubts;
@@ -162,6 +166,7 @@ pub struct Replicator {
     mending: StripeJobs,
     resume: Resume,
     plan: Plan,
+    budget: RepairBudget,
     releases: Releases,
     fetches: Fetches,
     scrub: Scrub,
@@ -195,6 +200,7 @@ impl Replicator {
             mending: StripeJobs::new(config.limits),
             resume: Resume::default(),
             plan: Plan::new(config.limits),
+            budget: RepairBudget::default(),
             releases: Releases::new(config.limits),
             fetches: Fetches::new(config.limits),
             scrub: Scrub::new(now, config.scrub_interval),
@@ -229,10 +235,6 @@ impl Replicator {
                 self.search.members = rules::databases(&roster);
                 self.doubts.outdate();
                 let change = self.rings.handle_roster(now, roster);
-                self.rings_changed(now, change);
-            }
-            Input::MostHeld(bytes) => {
-                let change = self.rings.handle_most_held(now, bytes);
                 self.rings_changed(now, change);
             }
             Input::Ready(ready) => {
@@ -345,6 +347,7 @@ impl Replicator {
         self.rounds.restart(now);
         self.resume = Resume::default();
         self.releases.abort_all();
+        self.budget.handle_new_rings();
         self.doubts.outdate();
         let rings = &self.rings;
         self.rounds.filled.retain(|node| rings.is_reachable(node));

@@ -126,6 +126,13 @@ pub enum Bug {
     NoFolderSync,
     /// Who is drained does not ask whether the others know all that its catalog knows.
     LeavesUnshared,
+    // On nearly full disks.
+    /// Repair for an absent member uses all free space.
+    RepairFillsDisks,
+    /// A silent member is removed although the others lack the room for its chunks.
+    RemovedWithoutRoom,
+    /// Pieces that are held for an absent member cause an eviction.
+    StandInsEvict,
     // In erasure coding.
     /// A copy is released once its first shard is stored, whether or not the others are.
     ReleasedBeforeShards,

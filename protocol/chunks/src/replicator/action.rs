@@ -66,8 +66,6 @@ pub enum Input {
     View(Arc<View>),
     /// A decided roster was adopted.
     Roster(Roster),
-    /// The most bytes that any one member is known to hold.
-    MostHeld(u64),
     /// Whether the catalog is ready, according to the council's standing.
     Ready(bool),
     /// A request from a peer. The replicator replies with one [`Action::Answer`].

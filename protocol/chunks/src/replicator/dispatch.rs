@@ -251,6 +251,7 @@ impl Replicator {
         match result {
             Ok(bytes) => {
                 self.pass.released(counted);
+                self.uncount_foreign(&chunk, bytes);
                 self.rounds.progress();
                 self.events.push_back(Event::Released { chunk, bytes });
             }

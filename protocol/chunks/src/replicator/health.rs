@@ -9,7 +9,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 
-use super::Replicator;
+use super::{AWAITED_ROOM, Replicator};
 
 /// The problems that this node knows of, and its repair work. The counts come from the last complete pass over the disk and
 /// the work that it caused.
@@ -105,6 +105,9 @@ impl Replicator {
         };
         if let Some(at) = self.rings.next_given_up() {
             wait("absent members to return before their chunks are copied", Some(at));
+        }
+        if self.budget.is_spent() {
+            wait(AWAITED_ROOM, None);
         }
         // A node without a roster deletes nothing either, although no member is dead.
         let breaker = self.rings.has_roster() && self.breaker();

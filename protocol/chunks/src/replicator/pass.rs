@@ -86,6 +86,7 @@ impl Replicator {
         (self.pass.counting, self.pass.last, self.pass.last_stripe) = Default::default();
         self.pass.counting.epoch = Some(self.rings.epoch());
         self.fetches.begin_pass();
+        self.budget.begin_pass();
         self.releases.counted.clear();
         self.collection.candidates.clear();
         self.resume.reset_other_cursors();
@@ -180,6 +181,7 @@ impl Replicator {
         }
         if kept && holding.file {
             self.count_awaited(&chunk, 1, size);
+            self.count_foreign(&chunk, size);
         }
         self.count_unconverted(holding);
         self.count_stand_in(holding, mine);
@@ -325,6 +327,7 @@ impl Replicator {
             self.scrub.counted(now, self.pass.counted.kept);
         }
         self.fetches.end_of_pass();
+        self.budget.end_pass();
         if self.pass.counted.recovered {
             self.recount(now);
         }

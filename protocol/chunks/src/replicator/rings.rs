@@ -6,8 +6,8 @@
 //! the repair ring after the delay, and a join or a leave changes it at once.
 //!
 //! A member that is back but not ready keeps its place while it answers. It can accept replicas, and syncing a million names
-//! takes longer than the delay. Absent members also keep their places while the others
-//! [cannot hold their chunks](super::stand_in).
+//! takes longer than the delay. Absent members also keep their places while
+//! [only witnesses could take them](super::stand_in).
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -48,13 +48,13 @@ pub(super) struct Rings {
     view: Option<Arc<View>>,
     roster: Option<Roster>,
     repair: Ring,
+    /// The ring over all members of the roster.
+    of_roster: Ring,
     /// The roster members that are off the present ring and within the repair delay, with the start of that delay. Each
     /// answer of a returning member restarts its delay.
     absent: BTreeMap<NodeId, Instant>,
-    /// Members that keep their places beyond the delay, because the others are too small.
+    /// Members that keep their places beyond the delay, because only witnesses could take them.
     irreplaceable: BTreeSet<NodeId>,
-    /// The most bytes that any one member is known to hold.
-    most_held: u64,
     /// When each returning member was last sent a liveness check.
     asked: BTreeMap<NodeId, Instant>,
     /// The members that this process has seen on the present ring.
@@ -80,9 +80,9 @@ impl Rings {
             view: None,
             roster: None,
             repair: Ring::default(),
+            of_roster: Ring::default(),
             absent: BTreeMap::new(),
             irreplaceable: BTreeSet::new(),
-            most_held: 0,
             asked: BTreeMap::new(),
             known: BTreeSet::new(),
             died: BTreeMap::new(),
@@ -132,16 +132,16 @@ impl Rings {
         // A member that is on the ring keeps its place, even if it was off the roster for a moment.
         let on_ring = |id: &NodeId| self.view.as_ref().is_some_and(|view| view.ring().contains(id));
         self.known.retain(|id| roster.members.contains_key(id) || on_ring(id));
+        let like = self.view.as_ref().map_or(&self.of_roster, |view| view.ring());
+        let of_roster = roster.ring_after(like);
+        // The chunks of a forgotten member are no longer foreign, so repair may use all the room for them.
+        let is_forgotten = |id| !of_roster.contains(&id) && !self.repair.contains(&id);
+        let forgets = self.of_roster.nodes().any(is_forgotten);
+        self.of_roster = of_roster;
         self.roster = Some(roster);
         // N may have changed, either now or for the time after the leaving members are gone.
         let moved = replaced || is_recoded || self.replicas() != replicas || self.promises_needed() != needed;
-        self.moved(now, moved)
-    }
-
-    /// Takes the most bytes that any one member is known to hold.
-    pub fn handle_most_held(&mut self, now: Instant, bytes: u64) -> Change {
-        self.most_held = bytes;
-        self.advance(now)
+        self.moved(now, moved || forgets)
     }
 
     /// Like [`Rings::advance`]. `moved` forces a new epoch, which invalidates earlier counts and requests.
@@ -188,7 +188,7 @@ impl Rings {
             is_away && **id != self.me && !self.absent.contains_key(id)
         };
         self.irreplaceable = roster.members.keys().filter(is_overdue).copied().collect();
-        if stand_in::can_replace(roster, &self.irreplaceable, self.most_held) {
+        if stand_in::can_replace(roster, &self.irreplaceable) {
             self.irreplaceable.clear();
         }
         given_up.retain(|id| !self.irreplaceable.contains(id));
@@ -278,9 +278,9 @@ impl Rings {
         self.epoch
     }
 
-    /// Where the owners of keys may differ, on either ring.
+    /// Where the owners of keys may differ, on any ring.
     pub fn cuts(&self) -> Cuts {
-        Cuts::of(&self.repair)
+        Cuts::of(&self.repair).and(&self.of_roster)
     }
 
     /// A digest of all that decides where shards belong; `None` in a cluster of copies.
@@ -451,6 +451,19 @@ impl Rings {
     /// Which formats a member reads.
     pub fn level(&self, node: &NodeId) -> Level {
         self.member(node).map_or(0, |member| member.metadata.level)
+    }
+
+    /// Whether all roster members are up and ready.
+    pub const fn is_whole(&self) -> bool {
+        self.whole_since.is_some()
+    }
+
+    /// Whether `node` would not own a piece if all roster members were up.
+    pub fn is_foreign(&self, piece: &ChunkId, node: &NodeId) -> bool {
+        match piece.shard() {
+            None => !self.of_roster.is_owner(piece.key(), self.replicas(), node),
+            Some(shard) => !self.of_roster.spread(piece.key(), shard.scheme().width()).contains(node),
+        }
     }
 
     /// Whether all roster members have been up and ready for at least `time`.

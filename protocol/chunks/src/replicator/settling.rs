@@ -5,8 +5,6 @@
 //!
 //! In a large store, a copy stays pending while a peer may have missed it. [`sampling`](super::sampling) relies on that.
 
-use std::time::Duration;
-
 use kepler_types::chunk::ChunkId;
 use kepler_types::planted::Bug;
 use kepler_types::shard::Redundancy;
@@ -45,7 +43,7 @@ impl Replicator {
         }
         let surveys_all = self.rounds.is_counting() && self.survey_ranges(now, &sums);
         self.pass.reads_all = std::mem::take(&mut self.pass.must_read_all) || lacks_files;
-        self.pass.keeps_pending = self.keeps_pending(now, &sums);
+        self.pass.keeps_pending = self.keeps_pending(&sums);
 
         let mut scope = PassScope::default();
         if self.pass.reads_all || self.rings.is_leaving() {
@@ -69,12 +67,12 @@ impl Replicator {
     }
 
     /// Whether a peer may have missed the pending copies, and finding them among the settled ones would cost much more.
-    fn keeps_pending(&self, now: Instant, sums: &Sums) -> bool {
+    fn keeps_pending(&self, sums: &Sums) -> bool {
         let counted: u64 = sums.ranges.iter().map(|range| range.fingerprint.count).sum();
         let is_large = counted > self.config.limits.listed_at_once;
         let are_few = sums.chunks.saturating_sub(counted) <= counted / PENDING_SHARE;
         let has_compared = self.rounds.incomplete.is_none() && !self.rounds.is_sampling();
-        let is_in_step = has_compared && self.rings.is_whole_for(now, Duration::ZERO);
+        let is_in_step = has_compared && self.rings.is_whole();
         is_large && are_few && !is_in_step
     }
 
@@ -82,6 +80,7 @@ impl Replicator {
     fn count_range(&mut self, range: &KeyRange) {
         let example = range.example();
         self.pass.counting.kept += range.fingerprint.count;
+        self.count_foreign(&example, range.bytes);
         self.count_awaited(&example, range.fingerprint.count, range.bytes);
         for owner in self.rings.other_owners(&example) {
             self.rounds.count_range(owner, range);

@@ -367,6 +367,7 @@ impl Replicator {
         match result {
             Ok(bytes) => {
                 job.has_progressed = true;
+                self.uncount_foreign(&piece, bytes);
                 if Redundancy::of(piece.shard()) != self.rings.redundancy() {
                     self.stripes.converted(bytes);
                 }

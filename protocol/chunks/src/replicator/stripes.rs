@@ -432,7 +432,7 @@ impl Replicator {
             let is_part = verdict.complete.iter().any(|slot| slot.node == me && slot.piece == item.chunk);
             let is_in_order = is_part && !has_work;
             // An absent member may return with the same index.
-            if is_in_order && subject.is_pending && self.rings.is_whole_for(now, Duration::ZERO) {
+            if is_in_order && subject.is_pending && self.rings.is_whole() {
                 note.settled.push(item);
             } else if !is_in_order && !subject.is_pending {
                 note.pending.push(item.chunk);

@@ -99,6 +99,14 @@ impl Cuts {
         Self(ring.tokens().map(|(position, _)| position).collect())
     }
 
+    /// These cuts and those of another ring.
+    pub(super) fn and(self, ring: &Ring) -> Self {
+        let mut positions: Vec<u64> = [self.0, Self::of(ring).0].concat();
+        positions.sort();
+        positions.dedup();
+        Self(positions.into())
+    }
+
     /// The first and last key of the widest range around `key`.
     fn around(&self, key: u64) -> (u64, u64) {
         let leaf_start = first_key_of(leaf_of(key));
