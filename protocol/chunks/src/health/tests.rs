@@ -581,3 +581,24 @@ fn a_silent_member_may_hold_more_than_fits_without_the_forgotten_one() {
     assert!(why("n0", "n2", 0).unwrap().contains("n1 does not say"));
     assert_eq!(why("n4", "n2", 0), None);
 }
+
+#[test]
+fn a_repair_that_lacks_room_names_its_size_and_the_machine_to_start() {
+    let health = health(4, &[3], |at, node| {
+        node.under_replicated = 2;
+        node.repair = Some(RepairProgress { lacking_bytes: 1 << 20, ..RepairProgress::default() });
+        if at == 0 {
+            node.room_left = Some(0);
+            node.waiting
+                .push(kepler_api::Waiting { what: crate::replicator::AWAITED_ROOM.into(), until_secs: None });
+        }
+    });
+    let said = health.reasons.join("\n");
+    assert!(
+        said.contains(
+            "3.0 MiB for 6 chunks, and has stopped so that n0 can still store new files. Start n3,"
+        ),
+        "{said}"
+    );
+    assert!(said.contains("First start n3, since n0"), "{said}");
+}

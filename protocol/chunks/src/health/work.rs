@@ -8,6 +8,7 @@ use kepler_api::{Health, HealthProblem, HealthStatus, NodeHealth, ProblemKind};
 use kepler_types::node_id::NodeId;
 
 use super::{Facts, Findings, count, listed, note, verb};
+use crate::replicator::AWAITED_ROOM;
 
 /// Queued copies younger than this are normal after a write, and do not degrade the status.
 const OWED_FOR_LONG_SECS: u64 = 60;
@@ -16,6 +17,7 @@ pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], health: &Health, f
     findings.extend(queue(health));
     findings.extend(comparing(nodes));
     findings.extend(breaker(nodes));
+    findings.extend(repair_without_room(nodes, health));
     // Each member has problems of its own here, so that the first full disk does not hide the second.
     findings.extend(nodes.iter().filter_map(paused_repair));
     findings.extend(nodes.iter().filter_map(|node| full(facts, nodes, node)));
@@ -68,6 +70,25 @@ fn breaker(nodes: &[NodeHealth]) -> Option<HealthProblem> {
     Some(problem.remedy("it resumes once they are back or forgotten"))
 }
 
+fn repair_without_room(nodes: &[NodeHealth], health: &Health) -> Option<HealthProblem> {
+    let limited = nodes_where(nodes, |node| node.waiting.iter().any(|wait| wait.what == AWAITED_ROOM));
+    let absent = nodes_where(nodes, |node| !node.answered);
+    if limited.is_empty() || absent.is_empty() || health.under_replicated == 0 {
+        return None;
+    }
+    let text = format!(
+        "repair needs {} for {}, and has stopped so that {} can still store new files",
+        ByteSize(health.repair.lacking_bytes),
+        count(health.under_replicated, "chunk"),
+        listed(&limited),
+    );
+    let remedy = format!(
+        "Start {}, or add space. If a machine is lost for good, `kepler cluster forget` lets repair use all free space",
+        listed(&absent)
+    );
+    Some(HealthProblem::new(ProblemKind::UNDER_REPLICATED, Degraded, text).about("room").remedy(remedy))
+}
+
 fn paused_repair(node: &NodeHealth) -> Option<HealthProblem> {
     node.paused.then(|| {
         let text = format!("repair is paused on {}", node.node);
@@ -107,6 +128,12 @@ fn full(facts: &Facts<'_>, nodes: &[NodeHealth], node: &NodeHealth) -> Option<He
         let remedy = "Start the members that are off, and give room to those that are full. The witness then hands its chunks over";
         return Some(HealthProblem::new(ProblemKind::FULL, Degraded, text).on(id).remedy(remedy));
     }
+    let absent = nodes_where(nodes, |node| !node.answered);
+    let first = if absent.is_empty() {
+        String::new()
+    } else {
+        format!("First start {}, since {id} may hold data for absent members. ", listed(&absent))
+    };
     let is_too_small = is_too_small(facts, nodes, node);
     let cause = if is_too_small { ", and that node is too small for its share of the data" } else { "" };
     let text = format!(
@@ -114,7 +141,7 @@ fn full(facts: &Facts<'_>, nodes: &[NodeHealth], node: &NodeHealth) -> Option<He
     );
     let better = if is_too_small { ". `kepler cluster redundancy` may suggest a better setting" } else { "" };
     let remedy = format!(
-        "{make_room}, or delete files with `kepler rm --purge`, which frees their space after GC_GRACE_SECS{better}"
+        "{first}{make_room}, or delete files with `kepler rm --purge`, which frees their space after GC_GRACE_SECS{better}"
     );
     Some(HealthProblem::new(ProblemKind::FULL, Degraded, text).on(id).remedy(remedy))
 }
