@@ -1,4 +1,4 @@
-//! The nodes that have refused a copy for lack of room, as the queue and repair of one sender know them.
+//! The nodes that have refused a copy for lack of room, as the replication queue of one sender knows them.
 //!
 //! A full node gets one chunk now and then, as a probe. Chunks smaller than any that it has refused may still fit, and are
 //! not held back. Clients' writes do not ask here, and shards have stand-ins.
@@ -16,7 +16,7 @@ const PROBE_BACKOFF: Backoff = Backoff::new(Duration::from_secs(2), Duration::fr
 /// How long a refusal counts. Probes of chunks that cannot be read must not hold back the others for ever.
 const REFUSAL_LASTS: Duration = Duration::from_secs(15 * 60);
 
-/// Decides which background copies are worth sending.
+/// Decides which queued copies are worth sending.
 #[derive(Debug, Default)]
 pub struct FullNodes(BTreeMap<NodeId, Full>);
 

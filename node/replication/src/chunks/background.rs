@@ -88,13 +88,12 @@ impl Chunks {
     /// takes them so. The answers are in the order of `ids`.
     pub async fn send(&self, ids: Vec<ChunkId>, to: NodeId, pace: Pace) -> Vec<SendOutcome> {
         let sent = self.send_small(&ids, to, pace, |_, entry| entry).await;
-        let unsent = ids.iter().zip(&sent).filter(|(_, sent)| sent.is_none()).map(|(id, _)| *id).collect();
-        let withheld = self.withheld_repairs(to, unsent).await;
         let mut all = Vec::with_capacity(ids.len());
         for (id, sent) in ids.into_iter().zip(sent) {
             all.push(match sent {
                 Some(sent) => sent,
-                None if withheld.contains(&id) => SendOutcome::Failed,
+                // The chunks of one call need room under the same limit.
+                None if all.contains(&SendOutcome::NoRoom) => SendOutcome::NoRoom,
                 None => self.send_one(id, to, pace).await,
             });
         }
@@ -195,6 +194,7 @@ impl Chunks {
         let how = How { pace: Some(pace), recovered: kept.recovered };
         match self.push(to, &chunk, &kept.dots, how).await {
             Ok(bytes) => SendOutcome::Stored(bytes),
+            Err(PeerError::Refused(Refusal::DiskFull)) => SendOutcome::NoRoom,
             Err(error) => {
                 debug!(chunk = %id, peer = %to, %error, "a peer did not accept a chunk");
                 SendOutcome::Failed

@@ -1,4 +1,4 @@
-//! Holds background copies back from a full node, as [`kepler_chunks::full_nodes`] directs.
+//! Holds queued copies back from a full node, as [`kepler_chunks::full_nodes`] directs.
 
 use std::collections::BTreeSet;
 
@@ -33,15 +33,6 @@ impl Chunks {
         if piece.id().shard().is_none() {
             self.shared.full_nodes.lock().handle_stored(&node, piece.bytes().len() as u64);
         }
-    }
-
-    /// The chunks among `ids` that repair does not send to `to` now.
-    pub(super) async fn withheld_repairs(&self, to: NodeId, ids: Vec<ChunkId>) -> BTreeSet<ChunkId> {
-        if !self.is_known_full(&to) {
-            return BTreeSet::new();
-        }
-        let lacking = self.lacking_at(to, ids).await;
-        self.withheld(to, self.with_sizes(lacking).await)
     }
 
     /// The chunks of queued `rows` that are not delivered to `to` now.

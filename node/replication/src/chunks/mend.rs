@@ -8,8 +8,8 @@ use futures::future::join_all;
 use kepler_chunks::coding::codec;
 use kepler_chunks::replicator::SendOutcome;
 use kepler_chunks::throttle::Pace;
-use kepler_net::swarm::How;
-use kepler_store::{ChunkReferences, Entry, ReadError};
+use kepler_net::swarm::{How, PeerError, Refusal};
+use kepler_store::{ChunkReferences, Entry, ReadError, WriteError};
 use kepler_types::chunk::{Chunk, ChunkId};
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::Scheme;
@@ -190,11 +190,16 @@ impl Chunks {
         stored.map_or_else(
             |error| {
                 debug!(chunk = %piece.id(), peer = %to, %error, "an owner did not accept its piece");
-                SendOutcome::Failed
+                if is_lack_of_room(&error) { SendOutcome::NoRoom } else { SendOutcome::Failed }
             },
             SendOutcome::Stored,
         )
     }
+}
+
+fn is_lack_of_room(error: &anyhow::Error) -> bool {
+    matches!(error.downcast_ref(), Some(PeerError::Refused(Refusal::DiskFull)))
+        || matches!(error.downcast_ref(), Some(WriteError::DiskFull { .. } | WriteError::AtCapacity { .. }))
 }
 
 /// The test-decoded shards of a chunk, by index. A failure is logged.

@@ -44,7 +44,7 @@ impl Chunks {
         for shard in self.refer_at(node, vec![id], Some(scheme), dot).await?.pop()? {
             match self.add_references(node, id.piece(shard), &[]).await {
                 Some(SendOutcome::Stored(_)) => intact.extend(shard),
-                Some(SendOutcome::NotHere | SendOutcome::Failed) => return None,
+                Some(SendOutcome::NotHere | SendOutcome::NoRoom | SendOutcome::Failed) => return None,
                 None => {}
             }
         }

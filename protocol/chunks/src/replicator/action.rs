@@ -341,6 +341,8 @@ pub enum SendOutcome {
     Stored(u64),
     /// The local copy is missing or corrupt. The executor quarantines a corrupt copy, and reports [`Input::Lost`].
     NotHere,
+    /// The receiver has no room for it.
+    NoRoom,
     /// The transfer failed.
     Failed,
 }

@@ -232,6 +232,7 @@ impl Replicator {
                 self.plan.remove(chunk, to);
                 return;
             }
+            SendOutcome::NoRoom => return self.plan.refused(chunk, to),
             SendOutcome::Failed => return self.plan.failed(now, chunk, to),
         };
         self.plan.copied(chunk, to);

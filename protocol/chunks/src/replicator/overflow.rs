@@ -302,6 +302,9 @@ pub(super) struct Overflow {
     /// Work that ran out of retries.
     given_up: Amount,
     given_up_before: Amount,
+    /// Work whose receiver has no room.
+    refused: Amount,
+    refused_before: Amount,
 }
 
 impl Overflow {
@@ -316,6 +319,11 @@ impl Overflow {
     /// Counts work that ran out of retries.
     pub fn give_up(&mut self, more: Amount) {
         self.given_up = self.given_up.and(more);
+    }
+
+    /// Counts work whose receiver has no room.
+    pub fn refuse(&mut self, more: Amount) {
+        self.refused = self.refused.and(more);
     }
 
     /// Uncounts work that has now been queued.
@@ -339,13 +347,16 @@ impl Overflow {
         self.end_round(false);
         self.left_out_before = std::mem::take(&mut self.left_out);
         self.given_up_before = std::mem::take(&mut self.given_up);
+        self.refused_before = std::mem::take(&mut self.refused);
     }
 
     /// Ends a round. Unless it was `whole`, the counts of the previous round still apply.
     pub fn end_round(&mut self, whole: bool) {
         let (left_out, given_up) =
             (std::mem::take(&mut self.left_out_before), std::mem::take(&mut self.given_up_before));
+        let refused = std::mem::take(&mut self.refused_before);
         if !whole {
+            self.refused = self.refused.with(refused, u64::max);
             self.left_out = self.left_out.with(left_out, u64::max);
             self.given_up = self.given_up.and(given_up);
         }
@@ -365,6 +376,7 @@ impl Overflow {
     pub fn count(&self) -> Amount {
         // Until this round has caught up, the count of the previous round is more accurate.
         let left_out = self.left_out.with(self.left_out_before, u64::max);
-        left_out.and(self.given_up).and(self.given_up_before)
+        let refused = self.refused.with(self.refused_before, u64::max);
+        left_out.and(refused).and(self.given_up).and(self.given_up_before)
     }
 }

@@ -56,9 +56,17 @@ pub(super) struct Want {
     lack: Lack,
     state: State,
     single: bool,
+    /// Whether the owner only stands in, so that its [budget](super::budget) applies.
+    is_for_stand_in: bool,
 }
 
 impl Want {
+    /// Whether both need room under the same limit, or neither needs any.
+    fn shares_limit_with(&self, other: &Self) -> bool {
+        let needs_room = |want: &Self| matches!(want.lack, Lack::Chunk(_));
+        needs_room(self) == needs_room(other) && self.is_for_stand_in == other.is_for_stand_in
+    }
+
     /// Whether to check first that the owner still lacks the chunk. Another holder may have sent it meanwhile.
     fn is_doubtful(&self) -> bool {
         (self.turn > Turn::First || self.tries > 0) && matches!(self.lack, Lack::Chunk(_))
@@ -154,7 +162,9 @@ impl Plan {
             return;
         }
         let due = now + turn.wait();
-        self.put(chunk, to, Want { found: now, due, turn, tries: 0, lack, state: State::Waiting, single });
+        let is_for_stand_in = missing.stand_ins.contains(&to);
+        let state = State::Waiting;
+        self.put(chunk, to, Want { found: now, due, turn, tries: 0, lack, state, single, is_for_stand_in });
     }
 
     /// Stores an entry, and adds it to its target's queue if it is waiting.
@@ -299,7 +309,9 @@ impl Plan {
         let mut bytes = 0;
         let like_it = |key: &&Key| {
             let other = &self.wants[&(key.3, to)];
-            other.lack.is_small() && other.is_doubtful() == want.is_doubtful()
+            other.lack.is_small()
+                && other.is_doubtful() == want.is_doubtful()
+                && other.shares_limit_with(want)
         };
         self.queues[&to]
             .range(first..)
@@ -364,6 +376,26 @@ impl Plan {
         if !want.turn.is_others() {
             self.overflow.give_up(Amount::of(want.lack, 1, want.single));
         }
+    }
+
+    /// Records that `to` has no room for a chunk. That chunk, and the waiting ones that cannot fit either, are left to the
+    /// next round.
+    pub fn refused(&mut self, chunk: ChunkId, to: NodeId) {
+        let Some(refused) = self.wants.get(&(chunk, to)) else { return };
+        let cannot_fit = |other: &ChunkId| {
+            let want = &self.wants[&(*other, to)];
+            want.shares_limit_with(refused) && want.lack.size() >= refused.lack.size()
+        };
+        let waiting = self.queues.get(&to).into_iter().flatten().map(|key| key.3);
+        let postponed: Vec<ChunkId> = waiting.filter(cannot_fit).chain([chunk]).collect();
+        for chunk in postponed {
+            if let Some(want) = self.remove(chunk, to)
+                && !want.turn.is_others()
+            {
+                self.overflow.refuse(Amount::of(want.lack, 1, want.single));
+            }
+        }
+        self.again = true;
     }
 
     /// When the next step is due, unless another input arrives first.

@@ -83,6 +83,8 @@ pub(super) struct StripeJobs {
     last: u64,
     /// Owners that have lately failed to take a piece, and until when that counts.
     refusing: BTreeMap<NodeId, Instant>,
+    /// Nodes that have lately had no room for a piece, by whether it was foreign to them, and until when that counts.
+    full: BTreeMap<(NodeId, bool), Instant>,
     /// Whether stripes have changed since the last round. Another round then updates health once the jobs are done.
     has_progressed: bool,
 }
@@ -226,16 +228,21 @@ impl Replicator {
     /// A job's survey is complete.
     pub(super) fn handle_job_survey(&mut self, now: Instant, number: u64, stripe: &Stripe) {
         self.mending.refusing.retain(|_, until| now < *until);
+        self.mending.full.retain(|_, until| now < *until);
         let Some(job) = self.mending.running.get(&number) else { return };
         let (me, chunk) = (self.config.node, stripe.chunk());
         let mut verdict = self.judge_stripe(&job.subject, stripe, job.has_failed);
+        let takes_none = |(owner, piece): &(NodeId, ChunkId)| {
+            stripe.is_waiting(owner)
+                || self.mending.full.contains_key(&(*owner, self.rings.is_foreign(piece, owner)))
+        };
         if verdict
             .lacking
             .iter()
-            .any(|(owner, _)| self.mending.refusing.contains_key(owner) || stripe.is_waiting(owner))
+            .any(|target| self.mending.refusing.contains_key(&target.0) || takes_none(target))
         {
             verdict = self.judge_stripe(&job.subject, stripe, true);
-            verdict.lacking.retain(|(owner, _)| !stripe.is_waiting(owner));
+            verdict.lacking.retain(|target| !takes_none(target));
         }
         let releasable = self.releasable(&job.subject, &verdict).filter(|_| self.may_delete());
         let may_attempt = job.attempts <= u8::from(job.has_failed);
@@ -298,6 +305,9 @@ impl Replicator {
                     self.repaired = (self.repaired.0 + 1, self.repaired.1 + bytes);
                     self.rate.add(now, bytes);
                     self.events.push_back(Event::Moved { chunk: piece.whole(), to, bytes });
+                }
+                SendOutcome::NoRoom => {
+                    self.mending.full.insert((to, self.rings.is_foreign(&piece, &to)), now + REFUSAL);
                 }
                 // If no target took its piece, the cause may be this one chunk, which must not hold up the others.
                 SendOutcome::Failed if has_stored => drop(self.mending.refusing.insert(to, now + REFUSAL)),

@@ -27,6 +27,8 @@ const TURN: Duration = Duration::from_secs(15);
 pub(super) struct MissingCopies {
     pub(super) chunk: ChunkId,
     pub(super) owners: Vec<NodeId>,
+    /// Those of the owners that only stand in for an absent member.
+    pub(super) stand_ins: Vec<NodeId>,
     pub(super) lack: Lack,
     pub(super) turn: Turn,
     /// Whether no other owner has a copy.
@@ -216,7 +218,14 @@ impl Replicator {
         let owners = self.rings.owners(&chunk);
         let missing = |nodes: &[NodeId], lack| {
             let still = nodes.iter().filter(|node| owners.contains(node)).copied().collect();
-            MissingCopies { chunk, owners: still, lack, turn: Turn::First, single: false }
+            MissingCopies {
+                chunk,
+                owners: still,
+                stand_ins: Vec::new(),
+                lack,
+                turn: Turn::First,
+                single: false,
+            }
         };
         let references = missing(&found.differs, Lack::References(size));
         let mut copies = missing(&found.lacks, Lack::Chunk(size));
@@ -226,6 +235,8 @@ impl Replicator {
         }
         let known = self.plan.lacking(chunk).filter(|(_, lack)| matches!(lack, Lack::Chunk(_)));
         lacks.extend(known.map(|(owner, _)| owner).filter(|owner| !found.lacks.contains(owner)));
+        copies.stand_ins =
+            lacks.iter().copied().filter(|owner| self.rings.is_foreign(&chunk, owner)).collect();
         let me = self.config.node;
         // Whether another owner is expected to hold the chunk, and so could send it.
         let has = |owner: &&NodeId| **owner != me && !lacks.contains(owner) && self.rings.is_reachable(owner);

@@ -192,6 +192,7 @@ impl Node {
                 room.witness.pushed += u64::from(!held);
                 SendOutcome::Stored(if held { 0 } else { CHUNK_BYTES })
             }
+            Some(Reply::Full) => SendOutcome::NoRoom,
             _ => SendOutcome::Failed,
         };
         self.healing.machine.handle(now, Told::Done { id, done: ActionOutcome::Sent(sent) });
@@ -279,12 +280,6 @@ impl Node {
     }
 
     fn send(&mut self, room: &mut Room, now: Instant, id: ActionId, chunk: ChunkId, to: NodeId) {
-        if !self.admits_copy(now, to) {
-            self.healing
-                .machine
-                .handle(now, Told::Done { id, done: ActionOutcome::Sent(SendOutcome::Failed) });
-            return;
-        }
         if !Bug::SendsUnhashed.is_planted() {
             self.hash(room, now, &chunk);
         }

@@ -65,3 +65,21 @@ fn the_chunks_of_a_forgotten_member_are_the_others_own() {
     world.run(60 * SECOND);
     assert_eq!(stand_in_bytes(&world), Some(0));
 }
+
+#[test]
+fn a_full_owner_is_only_probed_and_its_missing_copies_are_counted_once() {
+    let mut world = filled(3, 3, 90);
+    world.kill(2);
+    world.blank(2);
+    world.full = Some(2);
+    world.start(2);
+    world.run(300 * SECOND);
+    world.paces.clear();
+    world.run(60 * SECOND);
+    assert!((1..90).contains(&world.paces.len()), "{} transfers in one interval", world.paces.len());
+    assert_eq!(world.health(0).under_replicated + world.health(1).under_replicated, 90);
+
+    world.full = None;
+    world.run(90 * SECOND);
+    assert_eq!(world.nodes[2].files.len(), 90);
+}

@@ -674,7 +674,7 @@ impl World {
             let can_store = self.full != Some(to) && (is_readable || own.contains(piece));
             let is_taken = !own.is_empty() && self.is_up(to) && (is_held || can_store);
             if !is_taken || !self.nodes[to].rows.enter(*piece, self.size, &dots, recovered) {
-                return SendOutcome::Failed;
+                return if self.full == Some(to) { SendOutcome::NoRoom } else { SendOutcome::Failed };
             }
             self.nodes[to].files.insert(*piece);
             self.sent += u64::from(!is_held);
@@ -721,6 +721,12 @@ impl World {
                 self.nodes[to].open.insert(token, (from, run, id));
                 let from = self.nodes[from].id;
                 self.input(to, Input::Question { from, token, question });
+            }
+            Event::Arrive { from, run, id, to, chunk, .. }
+                if self.full == Some(to) && !self.nodes[to].files.contains(&chunk) =>
+            {
+                let input = Input::Done { id, done: ActionOutcome::Sent(SendOutcome::NoRoom) };
+                self.events.after(Duration::from_millis(1), Event::Input { to: from, run, input });
             }
             Event::Arrive { from, run, id, to, chunk, dots, recovered } => {
                 let mut bytes = 0;

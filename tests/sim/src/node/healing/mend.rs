@@ -115,6 +115,7 @@ impl Node {
                 room.witness.pushed += u64::from(!held);
                 SendOutcome::Stored(if held { 0 } else { CHUNK_BYTES })
             }
+            Some(Reply::Full) => SendOutcome::NoRoom,
             _ => SendOutcome::Failed,
         });
         if let Some(sent) = mend.sent.iter().copied().collect() {
