@@ -31,6 +31,9 @@ use crate::chunks::{Chunks, PLACEMENT_DEADLINE, Source};
 /// Rows of one target that are read from the queue at a time.
 const BATCH: usize = 256;
 
+/// Rows of a full target that are examined with each probe. Its other rows stay untouched, however many they are.
+const PROBE_BATCH: usize = 16;
+
 /// Chunks on their way to one target at the same time.
 const IN_FLIGHT: usize = 4;
 
@@ -111,8 +114,7 @@ impl Sender {
                 if lanes.contains_key(target) {
                     continue;
                 }
-                let skips_backoff = returned.contains_key(target) && !self.chunks.is_known_full(target);
-                match self.due(*target, skips_backoff, &aims).await {
+                match self.due(*target, returned.contains_key(target), &aims).await {
                     Ok(rows) if rows.is_empty() => {}
                     Ok(rows) => {
                         lanes.insert(
@@ -145,7 +147,14 @@ impl Sender {
     /// The next rows of a node; with `all`, those too whose back-off is not over. Those that belong elsewhere by now are
     /// re-aimed.
     async fn due(&self, target: NodeId, all: bool, aims: &Aims) -> Result<Vec<DueRow>, DatabaseError> {
-        let rows = self.handles.store.queue().due(target, BATCH, all).await?;
+        let queue = self.handles.store.queue();
+        let rows = if !self.chunks.is_known_full(&target) {
+            queue.due(target, BATCH, all).await?
+        } else if self.chunks.is_probe_due(&target) {
+            queue.due(target, PROBE_BATCH, false).await?
+        } else {
+            queue.untried(target, BATCH).await?
+        };
         self.re_aim(rows, aims).await
     }
 

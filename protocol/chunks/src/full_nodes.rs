@@ -35,6 +35,11 @@ impl FullNodes {
         self.0.get(node).is_some_and(|full| now < full.expires)
     }
 
+    /// Whether the pause after the last probe of `node` is over.
+    pub fn is_probe_due(&self, now: Instant, node: &NodeId) -> bool {
+        self.0.get(node).is_none_or(|full| now >= full.next_probe)
+    }
+
     /// Whether a chunk of so many `bytes` is to be sent now. If it goes as the probe, the next one waits.
     pub fn admit(&mut self, now: Instant, node: &NodeId, bytes: u64) -> bool {
         let Some(full) = self.0.get_mut(node) else { return true };

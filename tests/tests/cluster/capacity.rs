@@ -194,7 +194,8 @@ async fn an_outage_that_fills_the_other_machines_evicts_no_history_but_new_files
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_full_node_is_only_probed_and_gets_its_copies_once_it_has_room() -> Result<()> {
-    const FILES: u32 = 40;
+    const FILES: u32 = 80;
+    const REFUSALS: &str = "kepler_transfer_failures_total";
     const ATTEMPTS: &str = "kepler_queue_failed_attempts_total";
     let mut cluster = Cluster::start_with(2, &with(&[("HISTORY_DAYS", "0")])).await?;
     let small = cluster.prepare()?;
@@ -202,18 +203,22 @@ async fn a_full_node_is_only_probed_and_gets_its_copies_once_it_has_room() -> Re
     small.start()?;
     cluster.settle().await?;
     let node = &cluster.nodes[0];
+    // Only the queue sends from this node.
+    run(node, 0, "repair --pause").await?;
     node.try_put("filler", "?durability=all", random_bytes(100, MIB)).await?.error_for_status()?;
     for number in 0..FILES {
         node.put(&format!("f/{number}"), random_bytes(number.into(), 10_000)).await?;
     }
-    until_counted(node, ATTEMPTS, FILES).await?;
+    let attempts = async || node.metric(ATTEMPTS, "").await;
+    try_eventually("each copy was tried", async || Ok(attempts().await? >= f64::from(FILES))).await?;
 
-    let refused = async || node.metric("kepler_transfer_failures_total", "").await;
-    let before = refused().await?;
-    ensure!(before > 0.0, "refusals are not counted");
-    until_counted(node, ATTEMPTS, FILES).await?;
-    let probes = refused().await? - before;
-    ensure!(probes < f64::from(FILES / 2), "one round of the queue sent {probes} chunks in vain");
+    let before = attempts().await?;
+    let refusals_before = node.metric(REFUSALS, "").await?;
+    until_counted(node, REFUSALS, 2).await?;
+    let retried = attempts().await? - before;
+    let refusals = node.metric(REFUSALS, "").await? - refusals_before;
+    ensure!(refusals < f64::from(FILES / 2), "{refusals} chunks were sent in vain");
+    ensure!(retried < f64::from(FILES), "{retried} rows were written again for {refusals} probes");
 
     node.client().delete(node.file_url("filler")).send().await?.error_for_status()?;
     let has_all =

@@ -15,6 +15,11 @@ impl Chunks {
         self.shared.full_nodes.lock().contains(self.handles.store.now(), node)
     }
 
+    /// Whether a full `node` may be offered a chunk again.
+    pub(crate) fn is_probe_due(&self, node: &NodeId) -> bool {
+        self.shared.full_nodes.lock().is_probe_due(self.handles.store.now(), node)
+    }
+
     /// Notes that a member is alive again.
     pub(crate) fn note_returned(&self, node: &NodeId) {
         self.shared.full_nodes.lock().handle_returned(node);
@@ -53,8 +58,9 @@ impl Chunks {
         lacking.extend(self.lacking_at(to, to_ask).await);
         let mut copies = self.with_sizes(lacking).await;
         if self.scheme().is_some() {
-            // These are delivered as shards, to other nodes too.
-            copies.retain(|(id, size)| !is_codable(id, *size));
+            // The first delivery of these makes shards, for other nodes too.
+            let is_new = |id: &ChunkId| rows.iter().any(|row| row.chunk == *id && row.attempts == 0);
+            copies.retain(|(id, size)| !(is_codable(id, *size) && is_new(id)));
         }
         self.withheld(to, copies)
     }

@@ -104,8 +104,20 @@ impl Queue {
     /// # Errors
     /// The database failed.
     pub async fn due(&self, target: NodeId, limit: usize, all: bool) -> Result<Vec<DueRow>, DatabaseError> {
-        let limit = limit.min(MAX_DUE);
         let now = if all { i64::MAX } else { self.db.clock().running_millis() };
+        self.due_at(target, limit, now).await
+    }
+
+    /// Like [`Queue::due`], for the rows that have never been tried.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn untried(&self, target: NodeId, limit: usize) -> Result<Vec<DueRow>, DatabaseError> {
+        self.due_at(target, limit, 0).await
+    }
+
+    async fn due_at(&self, target: NodeId, limit: usize, now: i64) -> Result<Vec<DueRow>, DatabaseError> {
+        let limit = limit.min(MAX_DUE);
         let store = self.clone();
         self.db
             .query(move |db| {
