@@ -13,7 +13,7 @@ mod work;
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
 use std::time::Duration;
 
 use anyhow::Context as _;
@@ -27,6 +27,7 @@ use kepler_chunks::replicator::departure::{Departure, Stays};
 use kepler_chunks::replicator::message::Question;
 use kepler_chunks::replicator::{Action, Input, Replicator};
 use kepler_net::swarm::{Inbound, Reply};
+use kepler_store::{Store, WriteError};
 use kepler_types::chunk::ChunkId;
 use kepler_types::wire::{Load, Message};
 use prometheus_client::metrics::counter::Counter;
@@ -82,6 +83,7 @@ pub struct Handle {
     commands: mpsc::Sender<Command>,
     refusing: Arc<AtomicBool>,
     limits_repair: Arc<AtomicBool>,
+    foreign_bytes: Arc<AtomicU64>,
 }
 
 /// Where what a [`Handle`] is told arrives.
@@ -91,7 +93,13 @@ impl Handle {
     /// A handle, and where its commands arrive.
     pub fn new() -> (Self, Inbox) {
         let (commands, inbox) = mpsc::channel(MAX_COMMANDS);
-        (Self { commands, refusing: Arc::default(), limits_repair: Arc::default() }, Inbox(inbox))
+        let handle = Self {
+            commands,
+            refusing: Arc::default(),
+            limits_repair: Arc::default(),
+            foreign_bytes: Arc::default(),
+        };
+        (handle, Inbox(inbox))
     }
 
     /// How healed this node is; without its replication queue.
@@ -132,6 +140,15 @@ impl Handle {
     /// See [`Replicator::limits_repair`].
     pub fn limits_repair(&self) -> bool {
         self.limits_repair.load(Ordering::Relaxed)
+    }
+
+    /// What `store` holds, with its [foreign bytes](Replicator::foreign_bytes).
+    ///
+    /// # Errors
+    /// The disk or the database failed.
+    pub async fn load(&self, store: &Store) -> Result<Load, WriteError> {
+        let load = store.space().load().await?;
+        Ok(Load { foreign: Some(self.foreign_bytes.load(Ordering::Relaxed)), ..load })
     }
 
     /// See [`Replicator::admit`].
@@ -392,6 +409,7 @@ impl Driver {
 
     /// Does what the machine wants done, and tells what it has to tell.
     fn carry_out(&mut self) {
+        self.handle.foreign_bytes.store(self.machine.foreign_bytes(), Ordering::Relaxed);
         self.handle.limits_repair.store(self.machine.limits_repair(), Ordering::Relaxed);
         while let Some(action) = self.machine.poll_action() {
             match action {

@@ -186,7 +186,7 @@ impl Cluster {
     pub async fn refresh_load(&self, node: NodeId, within: Duration) -> bool {
         let Handles { me, store, .. } = &self.handles;
         let load = if node == *me {
-            store.space().load().await.ok()
+            self.replicator.load(store).await.ok()
         } else {
             self.members.load_of(node, within).await
         };

@@ -56,8 +56,9 @@ pub(super) async fn answer(
             }
             swarm::Service::Load => {
                 let store = store.clone();
+                let replicator = replicator.clone();
                 tasks.spawn(async move {
-                    if let Ok(load) = store.space().load().await {
+                    if let Ok(load) = replicator.load(&store).await {
                         let answer = minicbor::to_vec(load).expect("a load of ours encodes");
                         call.reply.send(answer.into());
                     }

@@ -472,7 +472,7 @@ mod tests {
             ..NodeHealth::idle("a".parse().unwrap())
         };
         let forms = Forms {
-            load: Load { used: 610, room: Some(7), disk: Some(9) },
+            load: Load { used: 610, room: Some(7), disk: Some(9), foreign: None },
             large: [(Redundancy::Copies, 100), (Redundancy::Coded(Scheme::FourPlusTwo), 200)].into(),
             surplus: 10,
             large_surplus: [(Redundancy::Copies, 8)].into(),

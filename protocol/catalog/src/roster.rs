@@ -254,10 +254,15 @@ impl Roster {
         usize::from(self.wanted_voters()) >= KEPT_MEMBERS && self.members.len() <= KEPT_MEMBERS
     }
 
-    /// The dead members that are not removed automatically, unless a machine joins.
+    /// The members that gossip shows as dead, or does not know.
+    pub fn dead_members(&self, view: &View) -> BTreeSet<NodeId> {
+        let is_dead = |id: &NodeId| view.member(id).is_none_or(|member| member.state == State::Dead);
+        self.members.keys().copied().filter(is_dead).collect()
+    }
+
+    /// The dead members that are not removed automatically, whatever they store, unless a machine joins.
     pub fn kept_while_away(&self, view: &View) -> impl Iterator<Item = NodeId> {
-        let is_dead = move |id: &NodeId| view.member(id).is_none_or(|member| member.state == State::Dead);
-        let dead = self.members.keys().copied().filter(is_dead);
+        let dead = self.dead_members(view).into_iter();
         dead.filter(move |id| self.keeps_silent_members() || self.needs_disk_of(id))
     }
 

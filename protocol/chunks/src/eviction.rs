@@ -90,7 +90,7 @@ mod tests {
             if let Some(used) = used {
                 loads.insert(
                     id(index),
-                    Load { used: used * GIB, room: Some((size - used) * GIB), disk: None },
+                    Load { used: used * GIB, room: Some((size - used) * GIB), disk: None, foreign: None },
                 );
             }
         }

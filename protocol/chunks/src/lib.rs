@@ -15,6 +15,7 @@
 //! | [`unclaimed`] | when chunks that no file names are kept for an operator |
 //! | [`forwarding`], [`throttle`] | when owners fetch a new chunk from each other; the limit on background traffic |
 //! | [`disks`], [`space`] | which of a node's disks gets a chunk; how much a cluster can still store |
+//! | [`room`] | whether the data fits on a set of members |
 //! | [`outlook`] | what a set of machines achieves, and which setting suits it better |
 //! | [`eviction`] | whether evicting history helps a node that is short of space |
 //! | [`full_nodes`] | backoff for background copies to a node that is full |
@@ -35,6 +36,7 @@ pub mod quorum;
 pub mod reference;
 pub mod replicator;
 pub mod retrieval;
+pub mod room;
 pub mod space;
 pub mod throttle;
 pub mod unclaimed;

@@ -21,7 +21,7 @@ const GAIN_FOR_CODING: f64 = 1.25;
 pub fn of(roster: &Roster) -> Outlook {
     Outlook {
         setting: setting(roster),
-        usable_bytes: fitting::usable_bytes(roster),
+        usable_bytes: fitting::usable_bytes_on(roster, &roster.ring()),
         tolerates: roster.tolerates(),
         may_be_off: roster.tolerates().min(roster.replicas() - roster.majority()),
         witnesses: roster.witnesses().collect(),
@@ -82,7 +82,7 @@ pub fn advise_fit(roster: &Roster) -> Option<Advice> {
 
 /// Corrects the result of [`advise`] for a cluster that stores at least `stored` bytes of files.
 pub fn suit_to_data(roster: &Roster, advised: Option<Advice>, stored: u64) -> Option<Advice> {
-    if roster.members.len() == 2 && roster.copies() == 2 && fitting::usable_bytes(roster) < stored {
+    if roster.members.len() == 2 && roster.copies() == 2 && of(roster).usable_bytes < stored {
         let reason = "the smaller machine cannot hold a copy of everything, which stops all writes";
         return Some(advice(reason, of(&Goal::copies(1).outcome(roster)), false));
     }

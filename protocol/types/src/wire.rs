@@ -59,6 +59,9 @@ pub struct Load {
     /// Identifies the disk that limits `room`, which other nodes may share; `None` if `CAPACITY` is the limit.
     #[n(2)]
     pub disk: Option<u64>,
+    /// The part of `used` that it would not own with all members up. Releases before 0.4.0 do not report it.
+    #[n(3)]
+    pub foreign: Option<u64>,
 }
 
 #[cfg(test)]
@@ -71,7 +74,8 @@ mod tests {
 
     #[test]
     fn any_answer_is_parsed_or_refused_and_later_fields_are_ignored() {
-        let examples = [minicbor::to_vec(Load { used: u64::MAX, room: Some(1), disk: Some(2) }).unwrap()];
+        let examples =
+            [minicbor::to_vec(Load { used: u64::MAX, room: Some(1), disk: Some(2), foreign: None }).unwrap()];
         let parse = |bytes: &[u8]| minicbor::decode::<Load>(bytes).ok();
         fuzz::bears_anything(&examples, MAX_CALL_BYTES, 2_000, parse);
         fuzz::trusts_no_length(&examples, parse);
@@ -86,7 +90,10 @@ mod tests {
         vectors::hold(
             MESSAGES,
             "load.answer",
-            &[Load { used: 7, ..Load::default() }, Load { used: 7, room: Some(8), disk: Some(9) }],
+            &[
+                Load { used: 7, ..Load::default() },
+                Load { used: 7, room: Some(8), disk: Some(9), foreign: None },
+            ],
             |_| "Load".into(),
             write,
             read,

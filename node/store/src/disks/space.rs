@@ -186,7 +186,12 @@ impl Space {
             devices.into_iter().fold(0_u64, |all, device| all.wrapping_mul(0x9e37_79b9_7f4a_7c15) ^ device);
         let disk = machine::kernel().map(|kernel| kernel ^ devices);
         let is_disk_the_limit = self.capacity.left().is_none_or(|left| left > room + LITTLE);
-        Ok(Load { used: usage.bytes, room: Some(room), disk: disk.filter(|_| is_disk_the_limit) })
+        Ok(Load {
+            used: usage.bytes,
+            room: Some(room),
+            disk: disk.filter(|_| is_disk_the_limit),
+            foreign: None,
+        })
     }
 
     /// The file system of the data directory.

@@ -54,14 +54,20 @@ pub fn best_possible(mut disks: Vec<u64>, pieces: usize) -> Option<u64> {
 
 /// The bytes that each member should hold for one byte of large files.
 pub fn shares(roster: &Roster) -> BTreeMap<NodeId, f64> {
-    let data_shards = roster.scheme_in_use().map_or(1, |scheme| scheme.data()) as f64;
-    let owned = RingMeasurement::of(roster, &roster.arrangement.tokens).shares;
-    owned.into_iter().map(|(id, share)| (id, share / data_shards)).collect()
+    shares_on(roster, &roster.ring())
 }
 
-/// The bytes of large files at which the first member is full.
-pub fn usable_bytes(roster: &Roster) -> u64 {
-    first_full(roster, &shares(roster)) as u64
+/// The same on a ring of some or all of the members.
+pub fn shares_on(roster: &Roster, ring: &Ring) -> BTreeMap<NodeId, f64> {
+    let scheme = roster.scheme_in_use();
+    let data_shards = scheme.map_or(1, |scheme| scheme.data()) as f64;
+    let owned = ring.nodes().zip(ring.owned_shares(roster.pieces(), scheme.is_some()));
+    owned.map(|(id, share)| (id, share / data_shards)).collect()
+}
+
+/// The bytes of large files at which the first member of `ring` reaches its capacity.
+pub fn usable_bytes_on(roster: &Roster, ring: &Ring) -> u64 {
+    first_full(roster, &shares_on(roster, ring)) as u64
 }
 
 /// Gives `next` its tokens, if it fits them. It has those of `before`, and keeps them unless others are clearly better.

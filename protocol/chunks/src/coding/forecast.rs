@@ -268,7 +268,7 @@ mod tests {
             roster
                 .members
                 .insert(node, Entry { key: [0; 32], database: DatabaseId([0; 16]), zone, capacity: 1 });
-            let load = Load { used: 610, room: Some(*room), disk: None };
+            let load = Load { used: 610, room: Some(*room), disk: None, foreign: None };
             stored.insert(node, Forms { load, large: [(from, 600)].into(), ..Forms::default() });
         }
         (roster, stored)

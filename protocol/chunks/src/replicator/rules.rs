@@ -28,7 +28,7 @@ use kepler_types::planted::Bug;
 use kepler_types::shard::Shard;
 use kepler_types::time::Instant;
 use kepler_types::version::{Dot, Origin};
-use kepler_types::view::{State, View};
+use kepler_types::view::View;
 
 /// How long an owner keeps a chunk that it has promised. A restart begins the period again. This is the default and the
 /// maximum of `PROMISE_SECS`.
@@ -309,7 +309,6 @@ pub fn promise(here: bool, gone: bool) -> bool {
 /// The circuit breaker: whether so many roster members are dead that nothing may be deleted. It opens when at least two
 /// members and more than a third are dead. A member that the view does not know counts as dead.
 pub fn breaker(roster: &Roster, view: &View) -> bool {
-    let is_dead = |id: &&NodeId| view.member(id).is_none_or(|member| member.state == State::Dead);
-    let dead = roster.members.keys().filter(is_dead).count();
+    let dead = roster.dead_members(view).len();
     dead >= 2 && 3 * dead > roster.members.len()
 }
