@@ -141,6 +141,11 @@ impl RosterStatus {
         self.roster.as_ref()
     }
 
+    /// The ring of chunks over all members of the roster.
+    pub const fn ring(&self) -> &Ring {
+        &self.ring
+    }
+
     /// Whether this node is admitted and ready, else what it waits for.
     pub const fn standing(&self) -> &Result<(), String> {
         &self.standing

@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `invitations` | invitations for new machines |
 //! | `redundancy`, `release` | changing the redundancy; releasing the chunks that no file names |
+//! | `room` | the free space, and whether the other members can hold the data of one that goes |
 //! | `operations` | locate, verify, scrub, repair and disks |
 //! | `alerts`, `health_watch` | messages and events about health |
 //! | `failed_reads` | the reads that failed while health was gathered |
@@ -18,6 +19,7 @@ pub(crate) mod invitations;
 pub(crate) mod operations;
 mod redundancy;
 mod release;
+mod room;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -30,8 +32,8 @@ use kepler_api as api;
 use kepler_api::wire::{Answer, Question, Told};
 use kepler_api::{recent, wire};
 use kepler_base::clock::wall_clock;
+use kepler_chunks::health;
 use kepler_chunks::health::{Facts, Onsets};
-use kepler_chunks::{health, space};
 use kepler_members::replica::Operator;
 use kepler_replication::catalog::{CatalogHandle, CommandError};
 use kepler_replication::{Handles, RosterStatus, replicator};
@@ -166,22 +168,6 @@ impl Cluster {
         entry.load = load.unwrap_or(entry.load);
     }
 
-    /// The most bytes that one member holds, leaving out those in `except`.
-    fn most_held(&self, except: &BTreeSet<NodeId>) -> u64 {
-        let heard = self.heard.lock();
-        heard
-            .iter()
-            .filter(|(node, _)| !except.contains(node))
-            .map(|(_, heard)| heard.load.used)
-            .fold(0, u64::max)
-    }
-
-    /// The cluster stores at least so many bytes of files.
-    pub(crate) async fn least_stored(&self) -> u64 {
-        tokio::join!(self.refresh_load(self.handles.me, HEARD_WITHIN), self.refresh_empty_loads());
-        self.most_held(&BTreeSet::new())
-    }
-
     /// Asks a member what it stores, and notes the answer. Returns whether there was one.
     pub async fn refresh_load(&self, node: NodeId, within: Duration) -> bool {
         let Handles { me, store, .. } = &self.handles;
@@ -227,6 +213,7 @@ impl Cluster {
         let roster_status = &*self.handles.roster_status.borrow();
         let view = self.view();
         let links = self.handles.swarm.links().all();
+        let space = self.space(roster_status, &view);
         let heard = self.heard.lock();
         let paths = self.handles.swarm.paths().links();
         let now = wall_clock();
@@ -267,19 +254,6 @@ impl Cluster {
             voters: Some(u16::from(roster.wanted_voters())),
             witnesses: roster.witnesses().collect(),
             kept: roster.kept_while_away(&view).collect(),
-        });
-        let load_of = |node: &NodeId| heard.get(node).map(|heard| heard.load).unwrap_or_default();
-        let loads = view.members().filter(|member| member.state.is_on_ring()).map(|member| {
-            let load = load_of(&member.id);
-            // A member that has not reported its room, or is too old to, is assumed to have no more than this node.
-            let offered = member.metadata.capacity.saturating_sub(load.used);
-            Load {
-                room: load.room.or(Some(offered.min(load_of(&self.handles.me).room.unwrap_or(offered)))),
-                ..load
-            }
-        });
-        let space = roster_status.roster().and_then(|roster| {
-            space::of(&loads.collect::<Vec<_>>(), roster.copies(), roster.redundancy().scheme())
         });
         api::Cluster { members: members.collect(), ring: ring_info(&view, roster_status), roster, space }
     }

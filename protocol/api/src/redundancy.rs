@@ -53,7 +53,7 @@ pub struct RedundancyStatus {
 pub struct Outlook {
     /// The setting as `kepler cluster redundancy` takes it, such as `2` or `4+2`.
     pub setting: String,
-    /// Bytes of large files at which the first member is full, judging by the members' capacities.
+    /// Bytes of large files that fit, including those that are stored. Other data on the disks does not count.
     pub usable_bytes: u64,
     /// Machines whose disks may be lost.
     pub tolerates: usize,

@@ -11,6 +11,8 @@ use kepler_types::invitation::message::{Appraisal, Offer};
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Redundancy, Scheme};
 
+use crate::room::ClusterRoom;
+
 /// Fewer copies are advised only if they multiply the space by more than this. On equal disks they give 1.5 at most.
 const GAIN_FOR_FEWER_COPIES: f64 = 2.0;
 
@@ -18,10 +20,10 @@ const GAIN_FOR_FEWER_COPIES: f64 = 2.0;
 const GAIN_FOR_CODING: f64 = 1.25;
 
 /// What `roster` achieves.
-pub fn of(roster: &Roster) -> Outlook {
+pub fn of(roster: &Roster, room: &ClusterRoom) -> Outlook {
     Outlook {
         setting: setting(roster),
-        usable_bytes: fitting::usable_bytes_on(roster, &roster.ring()),
+        usable_bytes: room.usable_bytes(roster, &roster.ring()),
         tolerates: roster.tolerates(),
         may_be_off: roster.tolerates().min(roster.replicas() - roster.majority()),
         witnesses: roster.witnesses().collect(),
@@ -37,12 +39,12 @@ pub fn setting(roster: &Roster) -> String {
 }
 
 /// A better setting for the members of `roster`. Safety comes before space, and one copy is never advised.
-pub fn advise(roster: &Roster) -> Option<Advice> {
+pub fn advise(roster: &Roster, room: &ClusterRoom) -> Option<Advice> {
     if roster.members.len() < 2 {
         return None;
     }
-    let with = |goal: Goal| of(&goal.outcome(roster));
-    let now = of(roster);
+    let with = |goal: Goal| of(&goal.outcome(roster), room);
+    let now = of(roster, room);
     let two_copies = with(Goal::copies(2));
     if now.tolerates == 0 {
         return Some(advice("every file has only one copy", two_copies, false));
@@ -61,7 +63,7 @@ pub fn advise(roster: &Roster) -> Option<Advice> {
     if fitted.may_be_off > now.may_be_off {
         return Some(advice("too few machines vote on each name", with(present), false));
     }
-    if let Some(advice) = advise_fit(roster) {
+    if let Some(advice) = advise_fit(roster, room) {
         return Some(advice);
     }
     let is_as_safe =
@@ -71,20 +73,25 @@ pub fn advise(roster: &Roster) -> Option<Advice> {
 }
 
 /// The advice to fit the ring, if that gives more space with the present setting.
-pub fn advise_fit(roster: &Roster) -> Option<Advice> {
+pub fn advise_fit(roster: &Roster, room: &ClusterRoom) -> Option<Advice> {
     if roster.arrangement.fits {
         return None;
     }
-    let fitted = of(&Goal { fit: true, ..roster.redundancy().into() }.outcome(roster));
-    (gain(&of(roster), &fitted) > fitting::LEAST_GAIN)
+    let fitted = of(&Goal { fit: true, ..roster.redundancy().into() }.outcome(roster), room);
+    (gain(&of(roster, room), &fitted) > fitting::LEAST_GAIN)
         .then(|| advice("the data is not spread by the size of the disks", fitted, true))
 }
 
-/// Corrects the result of [`advise`] for a cluster that stores at least `stored` bytes of files.
-pub fn suit_to_data(roster: &Roster, advised: Option<Advice>, stored: u64) -> Option<Advice> {
-    if roster.members.len() == 2 && roster.copies() == 2 && of(roster).usable_bytes < stored {
+/// Corrects the result of [`advise`] for the files that the cluster stores.
+pub fn suit_to_data(
+    roster: &Roster,
+    room: &ClusterRoom,
+    advised: Option<Advice>,
+    stored: u64,
+) -> Option<Advice> {
+    if roster.members.len() == 2 && roster.copies() == 2 && of(roster, room).usable_bytes < stored {
         let reason = "the smaller machine cannot hold a copy of everything, which stops all writes";
-        return Some(advice(reason, of(&Goal::copies(1).outcome(roster)), false));
+        return Some(advice(reason, of(&Goal::copies(1).outcome(roster), room), false));
     }
     advised.filter(|advice| advice.outlook.usable_bytes >= stored)
 }
@@ -92,8 +99,8 @@ pub fn suit_to_data(roster: &Roster, advised: Option<Advice>, stored: u64) -> Op
 /// What a node knows of its cluster in addition to the roster.
 #[derive(Debug, Default)]
 pub struct Present {
-    /// A lower bound on the bytes of files in the cluster.
-    pub stored: u64,
+    /// What the members hold and have free.
+    pub room: ClusterRoom,
     /// The members that are down.
     pub down: Vec<NodeId>,
 }
@@ -103,8 +110,10 @@ pub fn with_newcomer(roster: &Roster, present: &Present, node: NodeId, offer: Of
     let Offer { capacity, zone } = offer;
     let entry = Entry { key: [0; 32], database: DatabaseId([0; 16]), zone, capacity };
     let next = recoding::apply(roster, &Change::member(node, Some(entry), Reason::Admitted));
-    let before = of(roster);
-    let after = of(&next);
+    let stored = present.room.least_stored();
+    let before = of(roster, &present.room);
+    let room = &present.room.without(&node);
+    let after = of(&next, room);
     let mut lines = vec![
         format!("Now: {}.", describe(&before)),
         format!("With a new machine of {}: {}.", ByteSize(capacity), describe(&after)),
@@ -114,13 +123,10 @@ pub fn with_newcomer(roster: &Roster, present: &Present, node: NodeId, offer: Of
             "It becomes a witness: it votes, and stores data only while another machine is off.".to_owned(),
         );
     }
-    if after.usable_bytes < present.stored {
-        lines.push(format!(
-            "That is too little: the cluster already stores {} or more.",
-            ByteSize(present.stored)
-        ));
+    if after.usable_bytes < stored {
+        lines.push(format!("That is too little: the cluster already stores {} or more.", ByteSize(stored)));
     }
-    let mut advice = suit_to_data(&next, advise(&next), present.stored);
+    let mut advice = suit_to_data(&next, room, advise(&next, room), stored);
     if let Some(down) = present.down.iter().find(|down| **down != node) {
         lines.push(format!(
             "These figures count {down}, which is down. To replace it, join with `--name {down}`."
@@ -135,7 +141,8 @@ pub fn with_newcomer(roster: &Roster, present: &Present, node: NodeId, offer: Of
 pub fn appraise(roster: &Roster, present: &Present, node: NodeId, offer: Offer) -> Appraisal {
     let forecast = with_newcomer(roster, present, node, offer);
     Appraisal {
-        shrinks_space: forecast.after.usable_bytes < present.stored.max(forecast.before.usable_bytes / 2),
+        shrinks_space: forecast.after.usable_bytes
+            < present.room.least_stored().max(forecast.before.usable_bytes / 2),
         text: forecast.lines.join("\n"),
     }
 }

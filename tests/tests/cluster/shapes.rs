@@ -191,10 +191,11 @@ async fn until_listed(node: &Node, name: &str) -> Result<()> {
 
 #[tokio::test(flavor = "multi_thread")]
 async fn an_invitation_says_what_a_machine_of_that_size_brings() -> Result<()> {
-    let cluster = Cluster::start_with(2, &with(&[("API_TOKEN", API_TOKEN)])).await?;
+    let cluster = Cluster::start_with(2, &with(&[("API_TOKEN", API_TOKEN), ("CAPACITY", "500MB")])).await?;
     let node = &cluster.nodes[0];
-    let invite = format!("invite --size 1GB --token {API_TOKEN}");
-    until_it_says(node, 0, &invite, "run `kepler cluster redundancy 2` for 93.1 GiB of usable space").await?;
+    let invite = format!("invite --size 5MB --token {API_TOKEN}");
+    until_it_says(node, 0, &invite, "run `kepler cluster redundancy 2` for 476.8 MiB of usable space")
+        .await?;
     choose(node, &format!("2 --token {API_TOKEN}")).await?;
     until_it_says(node, 0, &invite, "\nIt becomes a witness").await.map(drop)
 }

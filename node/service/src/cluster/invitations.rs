@@ -259,7 +259,7 @@ impl Invitations {
 
     async fn present(&self, roster: &Roster) -> Present {
         Present {
-            stored: self.cluster.least_stored().await,
+            room: self.cluster.room().await,
             down: roster.members.keys().copied().filter(|member| !self.names.is_reachable(member)).collect(),
         }
     }

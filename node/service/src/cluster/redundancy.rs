@@ -1,6 +1,5 @@
 //! Shows, plans and changes the cluster's redundancy.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kepler_api as api;
@@ -9,16 +8,17 @@ use kepler_catalog::roster::Roster;
 use kepler_catalog::roster::recoding::{self, Goal, Unfit};
 use kepler_chunks::coding::{conversion, forecast};
 use kepler_chunks::outlook;
+use kepler_chunks::room::ClusterRoom;
 
 use super::Cluster;
 use crate::OperatorError;
 use crate::storage::recoder::{Recoder, calculate};
 
-/// What a roster achieves. It is kept, because clients poll the redundancy while a conversion runs.
+/// The advice for a roster. It is kept, because clients poll the redundancy while a conversion runs.
 #[derive(Clone)]
 pub(super) struct Assessment {
     roster: Arc<Roster>,
-    outlook: api::Outlook,
+    room: ClusterRoom,
     advice: Option<api::Advice>,
     fit_advice: Option<api::Advice>,
 }
@@ -36,7 +36,8 @@ impl Cluster {
             let (health, plan) = self.plan(&roster, goal(&roster, asked)).await?;
             (health, Some(plan))
         };
-        let Assessment { outlook, advice, fit_advice, .. } = self.assess(&roster).await?;
+        let room = self.room().await;
+        let Assessment { advice, fit_advice, .. } = self.assess(&roster, room.clone()).await?;
         Ok(api::RedundancyStatus {
             redundancy: roster.redundancy(),
             copies: roster.copies(),
@@ -47,8 +48,8 @@ impl Cluster {
             lacking_bytes: health.repair.lacking_bytes,
             complete: conversion::is_complete(roster.redundancy(), &health, &self.view()),
             plan,
-            outlook: Some(outlook),
-            advice: outlook::suit_to_data(&roster, advice, self.most_held(&BTreeSet::new())),
+            outlook: Some(outlook::of(&roster, &room)),
+            advice: outlook::suit_to_data(&roster, &room, advice, room.least_stored()),
             fit_advice,
         })
     }
@@ -72,14 +73,14 @@ impl Cluster {
         }
     }
 
-    async fn assess(&self, roster: &Arc<Roster>) -> Result<Assessment, OperatorError> {
+    async fn assess(&self, roster: &Arc<Roster>, room: ClusterRoom) -> Result<Assessment, OperatorError> {
         let mut kept = self.assessment.lock().await;
-        if kept.as_ref().is_none_or(|kept| kept.roster != *roster) {
+        if kept.as_ref().is_none_or(|kept| kept.roster != *roster || !kept.room.resembles(&room, roster)) {
             let roster = roster.clone();
             *kept = calculate(move || Assessment {
-                outlook: outlook::of(&roster),
-                advice: outlook::advise(&roster),
-                fit_advice: outlook::advise_fit(&roster),
+                advice: outlook::advise(&roster, &room),
+                fit_advice: outlook::advise_fit(&roster, &room),
+                room,
                 roster,
             })
             .await;

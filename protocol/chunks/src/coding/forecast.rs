@@ -12,10 +12,10 @@ use kepler_api::{Health, RedundancyPlan};
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Redundancy, Scheme};
-use kepler_types::wire::Load;
 
 use crate::outlook;
-use crate::space::{self, Overhead};
+use crate::room::ClusterRoom;
+use crate::space::Overhead;
 
 /// The keys at which two rings are compared.
 const SAMPLES: u64 = 1 << 12;
@@ -64,7 +64,8 @@ pub fn plan(
     let bytes_to_move =
         bytes_to_move.saturating_add(bytes_with_new_owner(roster, next, Redundancy::Copies, small_after));
 
-    let usable = wanted.capacity(capacities(roster, stored)).map(|content| wanted.stored(content));
+    let room = ClusterRoom::new(stored.iter().map(|(node, forms)| (*node, forms.load)).collect());
+    let usable = wanted.capacity(room.sizes(roster)).map(|content| wanted.stored(content));
     let needs_room = to != roster.redundancy() || next.copies() > roster.copies();
     let refusal = usable.filter(|usable| *usable < bytes_after && needs_room).map(|usable| {
         let (needed, usable) = (ByteSize(bytes_after), ByteSize(usable));
@@ -75,7 +76,7 @@ pub fn plan(
              files{doubt}"
         )
     });
-    let outlook = (next != roster).then(|| outlook::of(next));
+    let outlook = (next != roster).then(|| outlook::of(next, &room));
     let warnings = [
         weaker_warning(roster, next),
         too_few_warning(next),
@@ -129,15 +130,6 @@ fn too_few_warning(next: &Roster) -> Option<String> {
     let wanted = usize::from(next.wanted_copies());
     (next.members.len() < wanted)
         .then(|| format!("{wanted} copies are made only once the cluster has {wanted} members"))
-}
-
-/// What each member could hold if it were empty. One that did not answer is taken at the capacity that it offers.
-fn capacities(roster: &Roster, stored: &BTreeMap<NodeId, Forms>) -> Vec<u64> {
-    let loads: Vec<Load> = stored.values().map(|forms| forms.load).collect();
-    let known =
-        space::rooms(&loads).into_iter().zip(&loads).map(|(room, load)| room.saturating_add(load.used));
-    let silent = roster.members.iter().filter(|(node, _)| !stored.contains_key(node));
-    known.chain(silent.map(|(_, entry)| entry.capacity)).collect()
 }
 
 /// A warning if chunks may have more or fewer pieces than the members can account for.
@@ -218,6 +210,7 @@ mod tests {
     use kepler_catalog::roster::recoding::Goal;
     use kepler_catalog::roster::{Constants, Entry};
     use kepler_types::identity::{ClusterId, DatabaseId};
+    use kepler_types::wire::Load;
 
     use super::*;
 

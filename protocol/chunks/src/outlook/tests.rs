@@ -27,12 +27,27 @@ fn filled(roster: &Roster) -> f64 {
     content as f64 / space::of(&loads, roster.copies(), scheme).unwrap().free as f64
 }
 
+fn of(roster: &Roster) -> Outlook {
+    super::of(roster, &ClusterRoom::default())
+}
+
+fn advise_fit(roster: &Roster) -> Option<Advice> {
+    super::advise_fit(roster, &ClusterRoom::default())
+}
+
+/// A cluster whose first member holds `used` bytes.
+fn storing(used: u64) -> Present {
+    let loads = [("n0".parse().unwrap(), Load { used, ..Load::default() })];
+    Present { room: ClusterRoom::new(loads.into()), down: Vec::new() }
+}
+
 fn upgraded(sizes: &[u64]) -> Roster {
     Roster { arrangement: Default::default(), ..grown_roster(sizes) }
 }
 
 fn command(roster: &Roster) -> Option<String> {
-    advise(roster).map(|advice| advice.command.replace("kepler cluster redundancy ", ""))
+    advise(roster, &ClusterRoom::default())
+        .map(|advice| advice.command.replace("kepler cluster redundancy ", ""))
 }
 
 #[test]
@@ -133,9 +148,9 @@ fn a_forecast_considers_the_stored_files_and_dead_members() {
         let offer = Offer { capacity: 32 * GB, zone: None };
         with_newcomer(&grown_roster(sizes), &present, "pi".parse().unwrap(), offer).lines.join("\n")
     };
-    let text = forecast(&[4_000], Present { stored: 100 * GB, down: Vec::new() });
+    let text = forecast(&[4_000], storing(100 * GB));
     assert!(text.contains("That is too little") && text.contains("redundancy 1`"), "{text}");
-    let text = forecast(&[4_000; 3], Present { stored: 0, down: vec!["n1".parse().unwrap()] });
+    let text = forecast(&[4_000; 3], Present { down: vec!["n1".parse().unwrap()], ..storing(0) });
     assert!(text.ends_with("join with `--name n1`."), "{text}");
 }
 
@@ -152,7 +167,7 @@ fn one_copy_on_unequal_disks_is_advised_both_a_second_copy_and_fitting() {
 fn a_newcomer_is_warned_if_it_halves_the_space_or_the_files_do_not_fit() {
     for (size, stored, expected) in [(3_000, 0, false), (1_000, 0, true), (3_000, 3_500, true)] {
         let offer = Offer { capacity: size * GB, zone: None };
-        let present = Present { stored: stored * GB, down: Vec::new() };
+        let present = storing(stored * GB);
         let appraisal = appraise(&grown_roster(&[4_000]), &present, "new".parse().unwrap(), offer);
         assert_eq!(appraisal.shrinks_space, expected, "{}", appraisal.text);
     }
