@@ -379,6 +379,7 @@ impl Cluster {
     pub(crate) async fn leave(&self, fewer_copies: bool) -> Result<api::Accepted, OperatorError> {
         self.recoder().await_ready().await;
         self.handles.roster_status.borrow().standing().clone().map_err(OperatorError::NotReady)?;
+        self.check_room_to_leave().await?;
         match self.replicator.leave(fewer_copies).await {
             Some(Ok(())) => Ok(self.accepted()),
             Some(Err(stays)) => Err(OperatorError::Conflict(stays.to_string())),
@@ -392,18 +393,6 @@ impl Cluster {
             Some(false) => Err(OperatorError::Conflict("this node is not leaving".to_owned())),
             None => Err(OperatorError::Stopping),
         }
-    }
-
-    /// Fails if the other members could take no writes without these.
-    async fn check_dispensable(&self, nodes: &BTreeSet<NodeId>) -> Result<(), OperatorError> {
-        let roster = self.recoder().roster()?;
-        // The periodic figures may be from before a large upload.
-        let (own, others) = tokio::join!(self.handles.store.space().load(), self.members.loads_of_others());
-        let own = own.map_err(|error| OperatorError::Store(error.into()))?;
-        let mut held = BTreeMap::from([(self.handles.me, own.used)]);
-        held.extend(others.into_iter().map(|(node, load)| (node, load.used)));
-        let why = health::why_needed(&roster, nodes, &held);
-        why.map_or(Ok(()), |why| Err(OperatorError::Conflict(why)))
     }
 
     pub(crate) async fn forget(

@@ -27,6 +27,7 @@ mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use bytesize::ByteSize;
 use kepler_api::HealthStatus::{AtRisk, Degraded, Unavailable};
 use kepler_api::{DiskStatus, Health, HealthProblem, HealthStatus, NodeHealth, ProblemKind, RepairProgress};
 use kepler_catalog::roster::Roster;
@@ -39,6 +40,7 @@ use kepler_types::view::{State, View};
 
 pub use self::copies::without_backup;
 pub use self::onsets::Onsets;
+use crate::room::ClusterRoom;
 
 /// The maximum number of members that a message lists.
 const MOST_NAMED: usize = 8;
@@ -151,25 +153,48 @@ pub fn why_not_forgettable(roster: &Roster, answered: &BTreeSet<NodeId>, node: &
     ))
 }
 
-/// Why writes would stop if all `nodes` were forgotten. `held` has the bytes of the members that have just answered. Any other
+/// Why writes would stop if all `nodes` were forgotten. `room` has the reports of the members that have just answered. Any other
 /// member may be full.
-pub fn why_needed(roster: &Roster, nodes: &BTreeSet<NodeId>, held: &BTreeMap<NodeId, u64>) -> Option<String> {
-    let left = roster.scarce_space_without(nodes, roster.copies_needed())?;
+pub fn why_needed(roster: &Roster, nodes: &BTreeSet<NodeId>, room: &ClusterRoom) -> Option<String> {
     let was = verb(nodes.len() as u64, "was", "were");
     let its = verb(nodes.len() as u64, "its", "their");
-    let cause = if held.iter().any(|(node, bytes)| !nodes.contains(node) && *bytes > left) {
-        format!("the other members are too small for {its} copies, so writes would stop")
+    let cause = if let Some(missing) = room.missing_for_writes(roster, nodes) {
+        format!(
+            "the other members are too small for {its} copies, so writes would stop: they lack about {}",
+            ByteSize(missing)
+        )
     } else {
+        let left = roster.scarce_space_without(nodes, roster.copies_needed())?;
         let mut staying = roster.members.iter().filter(|(node, _)| !nodes.contains(*node));
-        let (silent, _) = staying.find(|(node, entry)| !held.contains_key(*node) && entry.capacity > left)?;
+        let (silent, _) = staying.find(|(node, entry)| !room.has_report_of(node) && entry.capacity > left)?;
         format!(
             "the other members may be too small for {its} copies, and {silent} does not say how much it stores"
         )
     };
     Some(format!(
-        "{} {was} not removed: {cause}. Add {its} replacement first, or keep one copy with `kepler cluster redundancy 1`",
+        "{} {was} not removed: {cause}. Add {its} replacement first, purge files, or keep fewer copies with `kepler cluster redundancy`",
         listed(nodes)
     ))
+}
+
+/// Why `node` cannot leave, if the other members lack the room for its chunks.
+pub fn why_no_room_to_leave(
+    roster: &Roster,
+    view: &View,
+    node: NodeId,
+    room: &ClusterRoom,
+) -> Option<String> {
+    let missing = room.missing_for_leave(roster, view, node);
+    let absent = roster.dead_members(view);
+    let remedy = if absent.is_empty() {
+        "Add a disk or a machine, purge files, or keep fewer copies with `kepler cluster redundancy`"
+            .to_owned()
+    } else {
+        format!("Start {} first", listed(&absent))
+    };
+    (missing > 0).then(|| {
+        format!("{node} stays: the other members lack about {} for its data. {remedy}", ByteSize(missing))
+    })
 }
 
 /// The problem that `node` failed to read its catalog while it gathered the [`Facts`].

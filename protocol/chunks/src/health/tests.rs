@@ -574,7 +574,8 @@ fn a_silent_member_may_hold_more_than_fits_without_the_forgotten_one() {
         roster.members.get_mut(&id(small)).unwrap().capacity = 1 << 20;
     }
     let why = |gone: &str, answered: &str, bytes: u64| {
-        why_needed(&roster, &[id(gone)].into(), &[(id(answered), bytes)].into())
+        let load = kepler_types::wire::Load { used: bytes, ..Default::default() };
+        why_needed(&roster, &[id(gone)].into(), &ClusterRoom::new([(id(answered), load)].into()))
     };
     assert_eq!(why("n0", "n1", 1_000), None);
     assert!(why("n0", "n1", 1 << 29).unwrap().contains("are too small"));
