@@ -34,7 +34,7 @@ kepler sync --quiet files kepler:files
 kill "$(cat n2.pid)" "$(cat n3.pid)"
 eventually answer_has cluster '[.members[] | select(.status != "alive") | [.id, .status]] == [["n2", "dead"], ["n3", "dead"]]'
 refuses 'n2, n3 were not removed: the other members are too small' kepler cluster forget n2 n3
-answer_has cluster '.roster | (.members | length == 5) and .kept == null'
+eventually answer_has cluster '.roster | (.members | length == 5) and .kept == ["n2", "n3"]'
 ok 'members that are forgotten together are judged together, by what is stored now'
 
 refuses 'The removal of n2 goes ahead' kepler cluster forget n2 n4

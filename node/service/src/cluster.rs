@@ -129,6 +129,8 @@ pub struct Cluster {
     forget_after: Duration,
     started: time::Instant,
     heard: Mutex<BTreeMap<NodeId, LastContact>>,
+    /// The dead members that the council was told to keep.
+    indispensable: Mutex<BTreeSet<NodeId>>,
     /// When a member last said that this node's id is taken.
     id_refused_at: Mutex<Option<Instant>>,
     onsets: Mutex<Onsets>,
@@ -150,6 +152,7 @@ impl Cluster {
             syncs: people.syncs.clone(),
             forget_after: storage.config.forget_after,
             heard: Mutex::default(),
+            indispensable: Mutex::default(),
             id_refused_at: Mutex::default(),
             onsets: Mutex::default(),
             assessment: tokio::sync::Mutex::default(),
@@ -253,7 +256,7 @@ impl Cluster {
             copies: Some(roster.copies()),
             voters: Some(u16::from(roster.wanted_voters())),
             witnesses: roster.witnesses().collect(),
-            kept: roster.kept_while_away(&view).collect(),
+            kept: self.kept_members(roster, &view),
         });
         api::Cluster { members: members.collect(), ring: ring_info(&view, roster_status), roster, space }
     }

@@ -66,6 +66,7 @@ impl Worker for Loads {
             }
         }))
         .await;
+        cluster.keep_indispensable().await;
         // Health reports a member that does not answer.
         anyhow::ensure!(is_measured, "cannot read how much this node stores");
         Ok(Step::Idle)
@@ -75,7 +76,7 @@ impl Worker for Loads {
         let Handles { store, view, .. } = &mut self.handles;
         tokio::select! {
             () = store.activity().pause(MEASURE_EVERY) => {}
-            Ok(_) = view.wait_for(|view| has_newcomer(&self.view, view)) => {}
+            Ok(_) = view.wait_for(|view| has_newcomer(&self.view, view) || view.ring().len() < self.view.ring().len()) => {}
         }
     }
 }

@@ -3,11 +3,13 @@
 use std::collections::BTreeSet;
 
 use kepler_api as api;
+use kepler_catalog::roster::Roster;
 use kepler_chunks::room::ClusterRoom;
 use kepler_chunks::{health, space};
+use kepler_members::replica::Input;
 use kepler_replication::RosterStatus;
 use kepler_types::node_id::NodeId;
-use kepler_types::view::View;
+use kepler_types::view::{State, View};
 use kepler_types::wire::Load;
 
 use super::{Cluster, HEARD_WITHIN};
@@ -17,11 +19,15 @@ impl Cluster {
     /// By each member's last report. Those that would be shown as empty are asked again.
     pub(crate) async fn room(&self) -> ClusterRoom {
         tokio::join!(self.refresh_load(self.handles.me, HEARD_WITHIN), self.refresh_empty_loads());
-        self.last_room()
+        self.last_room(&BTreeSet::new())
     }
 
-    fn last_room(&self) -> ClusterRoom {
-        ClusterRoom::new(self.heard.lock().iter().map(|(node, heard)| (*node, heard.load)).collect())
+    fn last_room(&self, except: &BTreeSet<NodeId>) -> ClusterRoom {
+        let view = self.view();
+        let has_left = |node: &NodeId| view.member(node).is_none_or(|member| member.state == State::Left);
+        let heard = self.heard.lock();
+        let reports = heard.iter().filter(|(node, _)| !except.contains(node) && !has_left(node));
+        ClusterRoom::new(reports.map(|(node, heard)| (*node, heard.load)).collect())
     }
 
     /// By the members that answer now. The periodic figures may be from before a large upload.
@@ -50,6 +56,25 @@ impl Cluster {
         why.map_or(Ok(()), |why| Err(OperatorError::Conflict(why)))
     }
 
+    /// Tells the council which dead members the others have no room to replace.
+    pub async fn keep_indispensable(&self) {
+        let Ok(roster) = self.recoder().roster() else { return };
+        let view = self.view();
+        // Files may have been deleted since a dead member's last report.
+        let members = self.last_room(&roster.dead_members(&view)).indispensable(&roster, &view);
+        let is_new = members != *self.indispensable.lock();
+        if is_new && self.catalog.tell(Input::Indispensable(members.clone())).await.is_ok() {
+            *self.indispensable.lock() = members;
+        }
+    }
+
+    /// The dead members that are not removed automatically.
+    pub(super) fn kept_members(&self, roster: &Roster, view: &View) -> Vec<NodeId> {
+        let mut kept = &roster.dead_members(view) & &*self.indispensable.lock();
+        kept.extend(roster.kept_while_away(view));
+        kept.into_iter().collect()
+    }
+
     /// The bytes of files that are stored, and that still fit on the members that are up.
     pub(super) fn space(&self, roster_status: &RosterStatus, view: &View) -> Option<api::Space> {
         let roster = roster_status.roster()?;
@@ -63,7 +88,7 @@ impl Cluster {
         });
         let api::Space { used, free } =
             space::of(&Vec::from_iter(loads), roster.copies(), roster.redundancy().scheme())?;
-        let usable = self.last_room().usable_bytes(roster, roster_status.ring());
+        let usable = self.last_room(&BTreeSet::new()).usable_bytes(roster, roster_status.ring());
         Some(api::Space { used, free: free.min(usable.saturating_sub(used)) })
     }
 }

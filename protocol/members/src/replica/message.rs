@@ -81,6 +81,8 @@ pub enum Input {
     View(Arc<View>),
     /// These members are regularly late: a write that has its majority does not wait for them.
     Lagging(BTreeSet<NodeId>),
+    /// The others lack the room for the chunks of these dead members, so they are not removed automatically.
+    Indispensable(BTreeSet<NodeId>),
     /// The longest round trip to a distant member has changed: listings wait that much longer for answers.
     RoundTrip(Duration),
     /// A member announced its catalog state through gossip.

@@ -60,6 +60,8 @@ pub(super) struct ProposalState {
     pub(super) lost: u32,
     pub(super) rests_until: Instant,
     fitted: Option<CachedArrangement>,
+    /// The members whose chunks would not fit on the others.
+    indispensable: BTreeSet<NodeId>,
 }
 
 /// The arrangement that was last computed. A lost attempt is repeated without fitting again.
@@ -72,7 +74,15 @@ struct CachedArrangement {
 
 impl ProposalState {
     pub(super) const fn new(now: Instant) -> Self {
-        Self { wanted: BTreeMap::new(), attempt: None, highest: 0, lost: 0, rests_until: now, fitted: None }
+        Self {
+            wanted: BTreeMap::new(),
+            attempt: None,
+            highest: 0,
+            lost: 0,
+            rests_until: now,
+            fitted: None,
+            indispensable: BTreeSet::new(),
+        }
     }
 
     /// Whether a node id that `roster` does not have is waiting to be admitted.
@@ -83,7 +93,8 @@ impl ProposalState {
     /// Whether a silent member is to be removed now. A roster that keeps it gives it up only to make room for a
     /// newcomer: with four members of which one is long gone, the next outage would cost the majority.
     fn removes_silent(&self, roster: &Roster, node: &NodeId) -> bool {
-        (!roster.keeps_silent_members() || self.has_newcomer(roster)) && !roster.needs_disk_of(node)
+        let needs_disk = self.indispensable.contains(node) || roster.needs_disk_of(node);
+        (!roster.keeps_silent_members() || self.has_newcomer(roster)) && !needs_disk
     }
 
     /// The change to propose now, if any is due.
@@ -120,6 +131,11 @@ fn is_newcomer(roster: &Roster, change: &Change) -> bool {
 }
 
 impl Council {
+    /// Sets the members that are not removed for their silence, because the others lack the room for their chunks.
+    pub fn handle_indispensable(&mut self, members: BTreeSet<NodeId>) {
+        self.proposing.indispensable = members;
+    }
+
     /// Times out the running attempt, and drops expired changes.
     pub(super) fn expire_proposals(&mut self) {
         if self.proposing.attempt.as_ref().is_some_and(|attempt| attempt.deadline <= self.now) {
