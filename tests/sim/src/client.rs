@@ -211,9 +211,12 @@ pub fn is_numbered(name: &Name) -> bool {
     name.as_str().starts_with("folder/")
 }
 
+/// The number of chunks that files share.
+pub const SHARED_CHUNKS: usize = 6;
+
 /// The chunk that a file shares with others: its other one is its root.
 pub fn shared_of(root: &ChunkId) -> ChunkId {
-    static ALL: LazyLock<[ChunkId; 6]> = LazyLock::new(|| {
+    static ALL: LazyLock<[ChunkId; SHARED_CHUNKS]> = LazyLock::new(|| {
         std::array::from_fn(|index| ChunkId::of(Codec::Raw, format!("shared {index}").as_bytes()))
     });
     ALL[usize::from(root.digest()[0]) % ALL.len()]

@@ -39,8 +39,10 @@ use std::time::Duration;
 use commands::Commands;
 use healing::Healing;
 use hints::Delivery;
+use kepler_catalog::roster::Roster;
 use kepler_catalog::seen::Seen;
 use kepler_chunks::cluster::Cluster;
+use kepler_chunks::replicator::Replicator;
 use kepler_chunks::replicator::departure::Departure;
 use kepler_chunks::replicator::health::Health;
 use kepler_chunks::replicator::rules::{Reference, databases};
@@ -61,7 +63,7 @@ pub use message::{Addressed, Question, Reply};
 use reads::Reads;
 use requests::Requests;
 use retrievals::Retrievals;
-pub use room::Room;
+pub use room::{CHUNK_BYTES, Room};
 pub use setup::Setup;
 use uploads::Uploads;
 
@@ -106,6 +108,16 @@ impl Node {
     /// The members as this node sees them.
     pub fn view(&self) -> &View {
         &self.view
+    }
+
+    /// The roster that this node holds.
+    pub fn held_roster(&self) -> Option<&Roster> {
+        self.replica.council().roster()
+    }
+
+    /// The machine that repairs.
+    pub fn replicator(&self) -> &Replicator {
+        &self.healing.machine
     }
 
     fn place_of(&self, node: &NodeId) -> Option<Place> {

@@ -148,6 +148,8 @@ pub enum Word {
     Cap(u64),
     /// To have these places forgotten, and a majority with them.
     ForgetLost(u64),
+    /// To keep these places on the roster, because their chunks would not fit on the others.
+    Keep(u64),
     /// To change the cluster's redundancy.
     Recode(Goal),
     /// To use its chunk disk again, which was plugged back in.

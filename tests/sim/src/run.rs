@@ -12,6 +12,7 @@
 //! | [`moves`] | how moves go on, and whether their files are there in the end |
 //! | [`procedures`] | folder jobs, upload completion and locks, and what must hold of them |
 //! | [`stripes`] | how many lost nodes a chunk survives, and whether health claims more |
+//! | [`outage`] | what must hold while machines are off and the disks are nearly full |
 //! | [`recovery`] | whether what survived the faults becomes readable |
 //! | [`judge`], [`copies`] | whether a step keeps what was promised; where everything is in the end |
 
@@ -19,6 +20,7 @@ mod copies;
 mod harm;
 mod judge;
 mod moves;
+mod outage;
 mod phases;
 mod plan;
 mod procedures;
@@ -36,6 +38,7 @@ use harm::Harm;
 use kepler_types::chunk::ChunkId;
 use kepler_types::time::Instant;
 use kepler_types::version::{Dot, head};
+pub use outage::{LongOutage, OutageReport};
 pub use plan::{Options, Plan};
 use procedures::Procedures;
 pub use report::Report;

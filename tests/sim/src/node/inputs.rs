@@ -1,5 +1,7 @@
 //! What an input does: which machine it is handed to, and which question is answered at once.
 
+use std::collections::BTreeSet;
+
 use kepler_catalog::command::CommandId;
 use kepler_catalog::roster::council::Peer;
 use kepler_catalog::storage::StorageError;
@@ -14,7 +16,7 @@ use kepler_types::wire::Message;
 
 use super::message::{Addressed, Question, Reply};
 use super::requests::Sent;
-use super::room::Room;
+use super::room::{CHUNK_BYTES, Room};
 use super::{Node, address};
 use crate::membership::merge;
 use crate::process::{Clocks, Input, Output, Word};
@@ -79,10 +81,16 @@ impl Node {
                 let response = Reply::Stored(room.take(chunk, &[dot], false).0);
                 self.outputs.push_back(Output::Response { token, response });
             }
+            Question::Push { chunk, .. }
+                if !room.rows.has(&chunk)
+                    && !self.healing.machine.admit(&chunk, CHUNK_BYTES, room.load()) =>
+            {
+                self.outputs.push_back(Output::Response { token, response: Reply::Full });
+            }
             Question::Push { chunk, dots, recovered } => {
                 let (stored, held) = room.take(chunk, &dots, recovered);
                 let response =
-                    if !stored && room.disk.full { Reply::Full } else { Reply::Pushed { stored, held } };
+                    if !stored && room.is_full() { Reply::Full } else { Reply::Pushed { stored, held } };
                 self.outputs.push_back(Output::Response { token, response });
             }
             Question::Fetch(chunk) => {
@@ -205,6 +213,10 @@ impl Node {
                     self.stay(room, now)?;
                 }
             }
+            Word::Keep(places) => {
+                let input = replica::Input::Indispensable(self.ids_at(places));
+                self.replica.handle(&mut room.db, now, input)?;
+            }
             Word::Replug => self.heal_replugged(room, now),
             Word::Cap(cap) => self.heal_cap(room, now, cap),
             Word::Recode(goal) => {
@@ -216,12 +228,17 @@ impl Node {
                 self.replica.handle(&mut room.db, now, replica::Input::Operator(OPERATOR, word))?;
             }
             Word::ForgetLost(places) => {
-                let lost = (0..self.seat.ids.len()).filter(|place| places >> place & 1 == 1);
-                let word = Operator::ForgetLost(lost.map(|place| self.seat.ids[place]).collect());
+                let word = Operator::ForgetLost(self.ids_at(places));
                 self.replica.handle(&mut room.db, now, replica::Input::Operator(OPERATOR, word))?;
             }
         }
         Ok(())
+    }
+
+    /// The nodes whose bits are set in `places`.
+    fn ids_at(&self, places: u64) -> BTreeSet<NodeId> {
+        let chosen = (0..self.seat.ids.len()).filter(|place| places >> place & 1 == 1);
+        chosen.map(|place| self.seat.ids[place]).collect()
     }
 
     fn timeout(&mut self, room: &mut Room, now: Instant) -> Result<(), StorageError> {

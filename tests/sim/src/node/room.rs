@@ -21,6 +21,7 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::planted::Bug;
 use kepler_types::shard::{Scheme, Shard};
 use kepler_types::version::{Dot, Version};
+use kepler_types::wire::Load;
 
 use super::queue::Queue;
 use super::witness::Witness;
@@ -35,6 +36,8 @@ pub struct Room {
     pub(super) db: MemoryStorage,
     backup: MemoryStorage,
     pub(super) disk: Disk,
+    /// The bytes of pieces that fit, if there is a limit.
+    pub(super) capacity: Option<u64>,
     pub(super) secret: [u8; 32],
     /// Kept with the identity, so that it outlives the database.
     pub(super) epoch: u64,
@@ -61,6 +64,7 @@ impl Room {
             db: MemoryStorage::new(),
             backup: MemoryStorage::new(),
             disk: Disk::default(),
+            capacity: None,
             secret,
             epoch: 0,
             peers: Vec::new(),
@@ -78,12 +82,27 @@ impl Room {
         }
     }
 
+    /// What the disk holds and has free.
+    pub fn load(&self) -> Load {
+        let used = self.rows.iter().count() as u64 * CHUNK_BYTES;
+        Load { used, room: self.capacity.map(|capacity| capacity.saturating_sub(used)), ..Load::default() }
+    }
+
+    fn is_at_capacity(&self) -> bool {
+        self.capacity.is_some() && self.load().room == Some(0)
+    }
+
+    pub(super) fn is_full(&self) -> bool {
+        self.disk.full || self.is_at_capacity()
+    }
+
     pub(super) fn keep(&mut self, chunk: ChunkId) -> bool {
         let path = path_of(&chunk);
         let temporary = format!("{path}.tmp");
         let whole = self.disk.read(&path) == Ok(Data::Whole(chunk));
         let written = whole
-            || self.disk.write(&temporary, chunk).is_ok()
+            || !self.is_at_capacity()
+                && self.disk.write(&temporary, chunk).is_ok()
                 && self.disk.sync_file(&temporary).is_ok()
                 && self.disk.rename(&temporary, &path).is_ok();
         written && (Bug::NoFolderSync.is_planted() || self.disk.sync_dir("chunks").is_ok())

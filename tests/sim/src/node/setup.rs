@@ -41,6 +41,8 @@ pub struct Setup {
     pub level: Level,
     /// Each node offers 1 to so many GiB, drawn evenly on a logarithmic scale.
     pub largest_gib: u32,
+    /// The pieces that fit on each node, in place of `largest_gib`. A node without an entry is never full by itself.
+    pub disks: &'static [u64],
     /// Whether commands share transactions and messages, in pages whose size each process draws, and dots are opened ahead.
     /// Without it every page has one name, which is what the recorded seeds were found with.
     pub pages: bool,
@@ -65,6 +67,7 @@ impl Default for Setup {
             slow_uploads: false,
             level: level::CURRENT,
             largest_gib: 1,
+            disks: &[],
             pages: false,
         }
     }

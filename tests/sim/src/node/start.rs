@@ -24,7 +24,7 @@ use super::hints::Delivery;
 use super::reads::Reads;
 use super::requests::Requests;
 use super::retrievals::Retrievals;
-use super::room::Room;
+use super::room::{CHUNK_BYTES, Room};
 use super::setup::Setup;
 use super::uploads::Uploads;
 use super::{GOSSIP_PORT, Node, address};
@@ -64,7 +64,8 @@ impl Node {
         let moved = seat.place as u64 + seat.run;
         let zone = (setup.zones > 0).then(|| format!("zone-{}", moved % u64::from(setup.zones)));
         let exponent = rng::stream(seat.seed, "capacity", seat.place as u64).f64();
-        let capacity = (f64::from(setup.largest_gib).powf(exponent) as u64) << 30;
+        room.capacity = setup.disks.get(seat.place).map(|pieces| pieces * CHUNK_BYTES);
+        let capacity = room.capacity.unwrap_or((f64::from(setup.largest_gib).powf(exponent) as u64) << 30);
         let council = council::Config {
             node: seat.id,
             key,

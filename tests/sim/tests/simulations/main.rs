@@ -7,5 +7,6 @@ mod membership;
 mod past;
 mod planted_bugs;
 mod records;
+mod room;
 mod shapes;
 mod slow_links;

@@ -163,7 +163,7 @@ impl Node {
                     id,
                     ActionOutcome::Inspected(Some(StripeReport {
                         pieces,
-                        is_full: room.disk.full,
+                        is_full: room.is_full(),
                         awaits_disk: None,
                     })),
                 )
