@@ -5,7 +5,7 @@ use kepler_protocol::api::{Health, HealthStatus, NodeStatus, Problem};
 use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
 use reqwest::StatusCode;
 
-use super::coding::operators::run;
+use super::coding::operators::{run, until_it_says};
 use super::healing::{MIB, with, write};
 use super::operations::kepler;
 use super::waits::{try_eventually, until_counted};
@@ -153,7 +153,7 @@ async fn evicted_after_a_sweep(nodes: &[Node]) -> Result<f64> {
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn an_outage_that_fills_the_other_machines_evicts_no_history_but_new_files_do() -> Result<()> {
+async fn an_outage_of_a_nearly_full_cluster_stops_no_writes_and_evicts_no_history() -> Result<()> {
     const CAPACITY: u64 = 6 * MIB as u64;
     const SIZE: usize = MIB / 8;
     let settings = with(&[("HISTORY_DAYS", "7"), ("CAPACITY", "6MiB"), ("HANDOFF_GRACE_SECS", "6")]);
@@ -166,10 +166,17 @@ async fn an_outage_that_fills_the_other_machines_evicts_no_history_but_new_files
     run(&cluster.nodes[0], 0, "rm -r --force deleted").await?;
     let is_short = async |node: &Node| anyhow::Ok(held(node).await?.1 > CAPACITY - CAPACITY / 20);
 
+    let refusal = run(&cluster.nodes[2], 1, "cluster leave").await?;
+    ensure!(refusal.contains("the other members lack about"), "{refusal}");
+    let fullest = held(&cluster.nodes[0]).await?.1.max(held(&cluster.nodes[1]).await?.1);
+
     cluster.nodes[2].kill();
-    for node in &cluster.nodes[..2] {
-        try_eventually("repair has filled the node", async || is_short(node).await).await?;
-    }
+    let node = &cluster.nodes[0];
+    until_it_says(node, 1, "health", "node-a, node-b can still store new files. Start node-c").await?;
+    let refusal = run(node, 1, "cluster forget node-c").await?;
+    ensure!(refusal.contains("writes would stop: they lack about"), "{refusal}");
+    write(&cluster, "during", (CAPACITY - fullest) as usize / 2 / SIZE, SIZE).await?;
+    ensure!(is_short(node).await? || is_short(&cluster.nodes[1]).await?, "no node has a reason to evict");
     ensure!(evicted_after_a_sweep(&cluster.nodes[..2]).await? == 0.0, "during the outage");
 
     // The first node restarts as well, so only its disk tells it of the outage.

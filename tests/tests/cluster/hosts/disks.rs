@@ -55,6 +55,23 @@ async fn a_file_system_without_permissions_is_refused_at_the_first_start() -> Re
 }
 
 #[tokio::test]
+async fn usable_space_is_what_status_shows_as_used_and_free() -> Result<()> {
+    let cluster = Cluster::start_with(1, &[("CAPACITY", "900TB")]).await?;
+    let node = &cluster.nodes[0];
+    // Other programs change the free space between the two requests.
+    eventually("both show what the disk has free", async || {
+        let Ok(status) = node.json::<api::RedundancyStatus>("/v1/cluster/redundancy").await else {
+            return false;
+        };
+        let Ok(api::Cluster { space: Some(space), .. }) = node.json("/v1/cluster").await else {
+            return false;
+        };
+        status.outlook.is_some_and(|outlook| outlook.usable_bytes == space.used + space.free)
+    })
+    .await
+}
+
+#[tokio::test]
 async fn free_space_is_what_fits_with_all_replicas() -> Result<()> {
     const MIB: u64 = 1 << 20;
     let mut cluster = Cluster::start_with(2, &[("CAPACITY", "200MiB")]).await?;
