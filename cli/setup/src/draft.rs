@@ -87,17 +87,17 @@ impl Draft {
     pub fn offer(&self) -> Option<Offer> {
         let capacity = match self.settings.get("CAPACITY") {
             Some(text) => typed::size(&text)?,
-            None => self.size_of_disks()?,
+            None => self.free_space_of_disks()?,
         };
         Some(Offer { capacity, zone: self.settings.get("ZONE") })
     }
 
-    fn size_of_disks(&self) -> Option<u64> {
+    fn free_space_of_disks(&self) -> Option<u64> {
         let text = self.settings.get("CHUNK_DIRS");
         let listed = text.as_deref().map(|text| typed::folders(text, None)).transpose().ok()?;
         let mut by_device = BTreeMap::new();
         for folder in listed.into_iter().flatten().chain([self.data_dir()]) {
-            by_device.insert(files::device(&folder.metadata().ok()?), files::disk_bytes(&folder)?);
+            by_device.insert(files::device(&folder.metadata().ok()?), files::free_bytes(&folder)?);
         }
         Some(by_device.values().sum())
     }

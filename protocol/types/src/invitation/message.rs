@@ -92,7 +92,7 @@ pub struct Request {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Offer {
-    /// Its `CAPACITY`, or the size of its disks.
+    /// Its `CAPACITY`, or the free space of its disks.
     #[n(0)]
     pub capacity: u64,
     /// Its `ZONE`.
