@@ -11,16 +11,13 @@
 	import { marginText, schemeOf } from '$lib/format/shards';
 	import { activity } from '$lib/state/activity.svelte';
 	import { live } from '$lib/state/live.svelte';
-	import { room } from '$lib/state/room';
 	import { TASKS_HREF } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import { GLYPHS, inCalm, MEANINGS, onlyAway, TITLES, TONES } from '$lib/state/verdict';
 
 	const unit = $derived(settings.units);
-	const present = $derived(live.members.filter((m) => m.status === 'alive' || m.status === 'suspect' || m.status === 'leaving'));
-	const capacity = $derived(room(present, live.status));
-	const used = $derived(present.reduce((sum, m) => sum + m.used, 0));
+	const space = $derived(live.cluster?.space);
 	const coded = $derived(schemeOf(live.health?.redundancy) !== null);
 	const away = $derived(onlyAway(live.cluster, live.health));
 	const recent = $derived(
@@ -131,12 +128,16 @@
 				</dd>
 			</div>
 			<div class="card tile">
-				<dt>Stored, all {coded ? 'shards and copies' : 'copies'}</dt>
+				<dt>Space for files</dt>
 				<dd>
-					{bytes(used, unit)}
-					<span class="muted">of {bytes(capacity, unit)}</span>
-					<div class="bar" aria-hidden="true"><span style:width="{capacity > 0 ? Math.min(100, (used / capacity) * 100) : 0}%"></span></div>
-					{#if coded && live.cluster?.space}<span class="hint">Room for {bytes(live.cluster.space.free, unit)} of files</span>{/if}
+					{#if space}
+						{@const usable = space.used + space.free}
+						{bytes(space.free, unit)}
+						<span class="muted">free of {bytes(usable, unit)}</span>
+						<div class="bar" aria-hidden="true"><span style:width="{usable > 0 ? (space.used / usable) * 100 : 0}%"></span></div>
+					{:else}
+						–
+					{/if}
 				</dd>
 			</div>
 			<div class="card tile">

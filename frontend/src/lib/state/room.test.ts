@@ -10,22 +10,13 @@ const status = (free: number, reserve = 0): NodeStatus => ({
 	queue: { depth: 0, targets: [] }, files: 0, transfers: 0, bandwidth: { cap_bytes_per_second: 0, used_bytes_per_second: 0 }
 });
 
-describe('the room of the members', () => {
-	it('is what they offer, of the asked node no more than is free on its disk', () => {
-		const members = [member('a', '10.0.0.1', 1000, 100), member('b', '10.0.0.2', 1000, 100)];
-		expect(room(members, null)).toBe(2000);
-		expect(room(members, status(5000))).toBe(2000);
-		expect(room(members, status(300, 50))).toBe(100 + 250 + 1000);
-		expect(room(members, status(10, 50))).toBe(100 + 1000);
-	});
-
-	it('counts the disk of one machine once', () => {
-		const members = ['a', 'b', 'c'].map((id) => member(id, '127.0.0.1', 1000, 10));
-		expect(room(members, status(400))).toBe(430);
-		expect(room(members.map((m) => ({ ...m, capacity: 50 })), status(400))).toBe(150);
-		expect(room([], status(400))).toBe(0);
-		const limited = status(40);
-		limited.storage.capacity = 50;
-		expect(room(members.map((m) => ({ ...m, capacity: 50 })), limited)).toBe(150);
+describe('the room of a member', () => {
+	it('is what it offers, and of the asked node no more than is free on its disk', () => {
+		const asked = member('a', '10.0.0.1', 1000, 100);
+		expect(room(asked, null)).toBe(1000);
+		expect(room(asked, status(5000))).toBe(1000);
+		expect(room(asked, status(300, 50))).toBe(100 + 250);
+		expect(room(asked, status(10, 50))).toBe(100);
+		expect(room(member('b', '10.0.0.2', 1000, 100), status(10))).toBe(1000);
 	});
 });

@@ -113,7 +113,7 @@
 						<dt>Share of the ring</dt>
 						<dd>{percent(member.share)}</dd>
 						<dt>Used</dt>
-						<dd>{bytes(member.used, unit)} of {bytes(room([member], status), unit)} {mine ? 'that it can hold' : 'offered'}</dd>
+						<dd>{bytes(member.used, unit)} of {bytes(room(member, status), unit)} {mine ? 'that it can hold' : 'offered'}</dd>
 						{#if status}
 							<dt>Chunks</dt>
 							<dd>{count(status.storage.chunks)} in {bytes(status.storage.bytes, unit)}</dd>
