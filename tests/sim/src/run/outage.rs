@@ -12,6 +12,7 @@ use kepler_catalog::roster::recoding::Goal;
 use kepler_chunks::eviction;
 use kepler_chunks::room::ClusterRoom;
 use kepler_types::node_id::NodeId;
+use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 use kepler_types::wire::Load;
 
@@ -58,7 +59,9 @@ impl LongOutage {
     /// Fills the disks, switches machines off, lets repair run, and then writes.
     pub fn run(&self) -> OutageReport {
         let nodes = self.disks.len();
-        let options = Options { nodes, usual: Link::default(), ..Options::new(self.seed) };
+        // The judges look for shards only in the forms that the options name.
+        let forms = Vec::from_iter(self.goal.redundancy.scheme().map(Redundancy::Coded)).leak();
+        let options = Options { nodes, forms, usual: Link::default(), ..Options::new(self.seed) };
         let plan = Plan { options, faults: Vec::new(), questions: Vec::new() };
         let setup = Setup { disks: self.disks, forget_after: FORGET_AFTER, ..Setup::default() };
         let mut run = Run::<Node>::new(&plan, setup);

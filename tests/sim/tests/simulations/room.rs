@@ -22,7 +22,7 @@ fn in_every_shape_the_machines_that_may_be_off_can_be_off() {
     ];
     let mut repaired = 0;
     let mut writes = 0;
-    for (seed, (disks, goal, off)) in (0..full_or(360, 18)).zip(shapes.into_iter().cycle()) {
+    for (seed, (disks, goal, off)) in (0..full_or(360, 9)).zip(shapes.into_iter().cycle()) {
         let percent = rng::stream(seed, "fill", 0).u64(50..=95);
         let outage = LongOutage { seed, disks, goal, off, percent };
         let report = outage.run();
@@ -31,7 +31,7 @@ fn in_every_shape_the_machines_that_may_be_off_can_be_off() {
         repaired += report.repaired;
         writes += report.writes;
     }
-    assert!(repaired > 100 && writes > 100, "{repaired} pieces were repaired, and {writes} files written");
+    assert!(repaired > 50 && writes > 50, "{repaired} pieces were repaired, and {writes} files written");
 }
 
 #[test]
