@@ -96,8 +96,10 @@ impl ClusterRoom {
     /// The room that the others lack for the chunks of `gone`, if repair would fill so many of them that writes stop.
     pub fn missing_for_writes(&self, roster: &Roster, gone: &BTreeSet<NodeId>) -> Option<u64> {
         let growths = self.growths(roster, gone);
-        // Too few members rebuild no shards.
-        if roster.redundancy().scheme().is_some_and(|scheme| growths.len() < scheme.width()) {
+        // Repair has no source for a single copy, and too few members rebuild no shards.
+        if roster.pieces() == 1
+            || roster.redundancy().scheme().is_some_and(|scheme| growths.len() < scheme.width())
+        {
             return None;
         }
         let with_room = growths.iter().filter(|growth| growth.missing() == 0).count();
@@ -109,7 +111,7 @@ impl ClusterRoom {
     /// kept unless their chunks fit within that limit.
     pub fn indispensable(&self, roster: &Roster, view: &View) -> BTreeSet<NodeId> {
         let dead = roster.dead_members(view);
-        if dead.is_empty() || Bug::RemovedWithoutRoom.is_planted() {
+        if dead.is_empty() || roster.pieces() == 1 || Bug::RemovedWithoutRoom.is_planted() {
             return BTreeSet::new();
         }
         let fits = self.growths(roster, &dead).iter().all(|growth| growth.missing_in_outage() == 0);
@@ -152,12 +154,12 @@ impl ClusterRoom {
     }
 
     /// The bytes of files in the store, judging by the members that hold the most. A small share is too rough a sample, and a
-    /// new or full member lacks a part of its share.
+    /// new or full member lacks a part of its share. An earlier release does not say how much it holds for others.
     fn content(&self, shares: &BTreeMap<NodeId, f64>) -> f64 {
         let most = self.least_stored();
         let estimate = |(node, load): (&NodeId, &Load)| {
             let share = shares.get(node).filter(|share| **share > 0.0)?;
-            Some(load.used.saturating_sub(load.foreign.unwrap_or(0)) as f64 / share)
+            Some(load.used.saturating_sub(load.foreign?) as f64 / share)
         };
         let fullest = self.loads.iter().filter(|(_, load)| load.used >= most / 2);
         fullest.filter_map(estimate).fold(most as f64, f64::max)

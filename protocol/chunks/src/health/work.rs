@@ -83,7 +83,7 @@ fn repair_without_room(nodes: &[NodeHealth], health: &Health) -> Option<HealthPr
         listed(&limited),
     );
     let remedy = format!(
-        "Start {}, or add space. If a machine is lost for good, `kepler cluster forget` lets repair use all free space",
+        "Start {}, or add space. If a machine is lost for good, add its replacement and run `kepler cluster forget`",
         listed(&absent)
     );
     Some(HealthProblem::new(ProblemKind::UNDER_REPLICATED, Degraded, text).about("room").remedy(remedy))

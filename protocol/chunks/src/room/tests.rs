@@ -14,7 +14,7 @@ fn cluster(machines: usize, goal: Goal, content: u64, other: u64) -> (Roster, Cl
     let roster = goal.outcome(&grown_roster(&vec![100; machines]));
     let load = |(node, share): (NodeId, f64)| {
         let used = ((content * GB) as f64 * share) as u64;
-        (node, Load { used, room: Some((100 - other) * GB - used), ..Load::default() })
+        (node, Load { used, room: Some((100 - other) * GB - used), disk: None, foreign: Some(0) })
     };
     let room = ClusterRoom::new(fitting::shares(&roster).into_iter().map(load).collect());
     (roster, room)
@@ -75,4 +75,11 @@ fn a_dead_member_is_kept_beyond_half_of_the_free_space_and_may_be_forgotten_whil
         (is_kept, room.missing_for_writes(&roster, &[id(0)].into()).is_some())
     };
     assert_eq!([75, 90, 100].map(judged), [(false, false), (true, false), (true, true)]);
+}
+
+#[test]
+fn a_dead_member_with_the_only_copies_needs_no_room() {
+    let (roster, room) = cluster(3, Goal::copies(1), 240, 0);
+    assert_eq!(room.missing_for_writes(&roster, &[id(0)].into()), None);
+    assert!(missing_for_leave((roster, room), State::Alive) > 0);
 }
