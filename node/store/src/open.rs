@@ -379,10 +379,9 @@ fn existing(path: PathBuf) -> Result<Connection, OpenError> {
         Err(DatabaseError::Full) => {
             let chunks =
                 connection.query_row("SELECT count(*) FROM chunks", [], |row| unsigned_at(row, 0))?;
-            Err(OpenError::NoRoomToUpgrade {
-                path,
-                needed: UPGRADE_BASE_BYTES + chunks * UPGRADE_BYTES_PER_CHUNK,
-            })
+            // No migration after schema 21 builds an index.
+            let for_index = if found < 21 { chunks * UPGRADE_BYTES_PER_CHUNK } else { 0 };
+            Err(OpenError::NoRoomToUpgrade { path, needed: UPGRADE_BASE_BYTES + for_index })
         }
         Err(error) => Err(error.into()),
     }
