@@ -23,7 +23,8 @@ fn read(db: &Connection, id: &str) -> rusqlite::Result<Option<CountedColumns>> {
             size: row.get(0)?,
             packed: row.get(1)?,
             disk: DiskId(row.get(2)?),
-            first_reference: row.get(3)?,
+            // A row whose reference is no text any more must still be deletable.
+            first_reference: row.get_ref(3)?.as_str().ok().map(str::to_owned),
             counted: row.get(4)?,
         })
     });
