@@ -303,13 +303,15 @@ impl StoredChunks {
                 if let Err(refused) = room.and_then(|()| hold()) {
                     return Ok(PackOutcome::Refused(refused));
                 }
-                if before.is_some() {
-                    blobs::forget_bytes(db, &id)?;
-                }
-                match self.blobs.write_small(db, bytes)? {
+                let number = match self.blobs.write_small(db, bytes)? {
                     Ok(number) => number,
                     Err(error) => return Ok(PackOutcome::Refused(error.into())),
+                };
+                // If the old bytes were lost, the new ones may have got their number.
+                if before.is_some_and(|before| before != number) {
+                    blobs::forget_bytes(db, &id)?;
                 }
+                number
             }
         };
         insert_row(db, &id, bytes.len() as u64, Some(number), false, &entry.dots)?;
