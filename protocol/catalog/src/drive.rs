@@ -41,7 +41,7 @@ impl Catalog {
     pub(crate) fn start(&mut self, step: &mut Step<'_>, op: Operation, progress: Progress) -> Result<()> {
         let id = self.next_operation;
         self.next_operation += 1;
-        self.advance(step, id, op, progress)
+        self.advance(step, id, Box::new(op), progress)
     }
 
     /// Enters a stage: recomputes the home lists, and forgets the requests of the previous stage.
@@ -97,7 +97,7 @@ impl Catalog {
         &mut self,
         step: &mut Step<'_>,
         id: u64,
-        mut op: Operation,
+        mut op: Box<Operation>,
         mut progress: Progress,
     ) -> Result<()> {
         while progress == Progress::Moved {
@@ -225,14 +225,14 @@ impl Catalog {
                 op.hedge_now();
             }
             if let Ok(response) = response {
-                let names = op.names();
                 match &mut op.stage {
                     Stage::Idle { .. } => {}
                     Stage::Reading(answers) => {
                         self.absorb_reading(step, &op.name, answers, node, response)?;
                     }
                     Stage::Reserving(reserving) => {
-                        self.absorb_reserving(step, &names, reserving, node, response)?;
+                        let names = op.moved.iter().map(|moved| &moved.name).chain([&op.name]);
+                        self.absorb_reserving(step, names, reserving, node, response)?;
                     }
                     Stage::Publishing(publishing) => Self::absorb_publishing(publishing, node, response),
                 }

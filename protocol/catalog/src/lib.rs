@@ -133,7 +133,7 @@ pub struct Catalog {
     /// The change count of `knowledge` at the last [`Event::SeenChanged`].
     reported_changes: u64,
     dots: dots::Dots,
-    operations: BTreeMap<u64, Operation>,
+    operations: BTreeMap<u64, Box<Operation>>,
     /// The operation of each write, by its dot.
     writes: BTreeMap<Dot, u64>,
     /// The next timer of each operation.

@@ -343,8 +343,13 @@ impl Catalog {
     }
 
     pub(crate) fn emit_written(&mut self, version: &Version) {
-        let Version { name, dot, created_at, by, .. } = version.clone();
-        self.events.push_back(Event::Written { name, dot, created_at, deleted: version.is_tombstone(), by });
+        self.events.push_back(Event::Written {
+            name: version.name.clone(),
+            dot: version.dot,
+            created_at: version.created_at,
+            deleted: version.is_tombstone(),
+            by: version.by.clone(),
+        });
     }
 
     /// Emits [`Event::Conflict`] if this newly published version causes a conflict.

@@ -119,19 +119,25 @@ impl Operation {
         }
     }
 
+    /// Takes the stage out, so that it can be changed while the operation is borrowed. The caller puts it back, enters
+    /// another, or finishes the operation.
+    pub const fn take_stage(&mut self) -> Stage {
+        std::mem::replace(&mut self.stage, Stage::Idle { read_at: None })
+    }
+
     /// Whether the write is conditional, or a move, and so needs reservations.
     pub fn is_fenced(&self) -> bool {
         self.precondition != Precondition::None || self.moved.is_some()
     }
 
     /// The names that it reserves and writes.
-    pub fn names(&self) -> Vec<Name> {
-        self.moved.iter().map(|moved| &moved.name).chain([&self.name]).cloned().collect()
+    pub fn names(&self) -> impl Iterator<Item = &Name> {
+        self.moved.iter().map(|moved| &moved.name).chain([&self.name])
     }
 
     /// The home lists in each of which it needs a majority. Those of its own name come last.
     pub fn home_lists(&self, electorate: &Electorate) -> Vec<HomeList> {
-        self.names().iter().flat_map(|name| electorate.homes(name)).collect()
+        self.names().flat_map(|name| electorate.homes(name)).collect()
     }
 
     /// Ends the hedging delay of the replicas that were held back. Returns whether there were any.

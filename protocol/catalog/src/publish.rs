@@ -267,13 +267,15 @@ impl Catalog {
         if publishing.acks.has(node) || publishing.refused.contains(node) {
             return Ok(None);
         }
-        let vote = Vote { roster, version: publishing.version.clone(), ended: publishing.ended.clone() };
+        let PublishPhase { version, ended, .. } = publishing;
         match publishing.verdicts.as_ref().map(|verdicts| verdicts.get(node)) {
             None | Some(Some(Verdict::Held | Verdict::Gone)) => {
-                let versions = vote.versions().cloned().collect();
+                let versions = std::iter::once(version).chain(ended.as_deref()).cloned().collect();
                 Ok(Some(Request::Push(Push { roster: Some(roster), versions })))
             }
-            Some(Some(Verdict::Reserved | Verdict::Voted)) => Ok(Some(Request::Vote(vote))),
+            Some(Some(Verdict::Reserved | Verdict::Voted)) => {
+                Ok(Some(Request::Vote(Vote { roster, version: version.clone(), ended: ended.clone() })))
+            }
             Some(None) => Ok(self.attempt(step, op)?.map(Request::Reserve)),
         }
     }
@@ -299,7 +301,7 @@ impl Catalog {
 
     pub(crate) fn advance_publishing(&mut self, step: &mut Step<'_>, op: &mut Operation) -> Result<Progress> {
         let me = self.config.node;
-        let Stage::Publishing(mut publishing) = op.stage.clone() else { return Ok(Progress::Waiting) };
+        let Stage::Publishing(mut publishing) = op.take_stage() else { unreachable!("it is publishing") };
         if op.is_home(&me) && step.electorate.may_vote() && !publishing.acks.has(&me) {
             publishing.acks.add(me);
             if publishing.verdicts.is_some() && self.fence.has_voted(&publishing.version.dot) {

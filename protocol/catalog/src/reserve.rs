@@ -82,16 +82,16 @@ impl Catalog {
         Ok(self.attempt(step, op)?.map(Request::Reserve))
     }
 
-    pub(crate) fn absorb_reserving(
+    pub(crate) fn absorb_reserving<'a>(
         &mut self,
         step: &mut Step<'_>,
-        names: &[Name],
+        mut names: impl Iterator<Item = &'a Name>,
         reserving: &mut ReservePhase,
         node: NodeId,
         response: Response,
     ) -> Result<()> {
         if let Response::Gone(found) = &response {
-            names.iter().try_for_each(|name| self.merge_survivors(step, name, found))?;
+            names.try_for_each(|name| self.merge_survivors(step, name, found))?;
         }
         if let Response::Ticket(ticket) = response {
             reserving.tickets.insert(node, ticket);
@@ -103,12 +103,13 @@ impl Catalog {
     }
 
     pub(crate) fn advance_reserving(&mut self, step: &mut Step<'_>, op: &mut Operation) -> Result<Progress> {
-        let Stage::Reserving(mut reserving) = op.stage.clone() else { return Ok(Progress::Waiting) };
         if op.deadline.is_some_and(|at| at <= step.now) {
             // After a long pause the reservations may have expired.
             return self.expire_reserving(step, op);
         }
+        let Stage::Reserving(mut reserving) = op.take_stage() else { unreachable!("it is reserving") };
         if reserving.resume.is_some_and(|at| at > step.now) {
+            op.stage = Stage::Reserving(reserving);
             return Ok(Progress::Waiting);
         }
         reserving.resume = None;
@@ -176,7 +177,7 @@ impl Catalog {
         let Some(attempt) = op.dot else { return Ok(()) };
         let deadline = step.now + REQUEST_TIMEOUT;
         for name in op.names() {
-            let release = Release { name, attempt };
+            let release = Release { name: name.clone(), attempt };
             self.fence.release(step.storage, &release)?;
             for node in op.targets.keys() {
                 // A replica that has not answered may still have reserved.
@@ -189,7 +190,7 @@ impl Catalog {
     }
 
     pub(crate) fn expire_reserving(&mut self, step: &mut Step<'_>, op: &mut Operation) -> Result<Progress> {
-        let Stage::Reserving(reserving) = op.stage.clone() else { return Ok(Progress::Waiting) };
+        let Stage::Reserving(reserving) = op.take_stage() else { unreachable!("it is reserving") };
         self.release_all(step, op, &reserving)?;
         let tally = reserving.tally(&[Verdict::Reserved, Verdict::Voted]);
         let refusal = op.too_few(step.electorate, &tally);

@@ -173,7 +173,7 @@ impl Catalog {
         self.dots.next(storage)
     }
 
-    fn take_begun(&mut self, dot: &Dot) -> Option<(u64, Operation)> {
+    fn take_begun(&mut self, dot: &Dot) -> Option<(u64, Box<Operation>)> {
         let number = *self.writes.get(dot)?;
         if !matches!(self.operations.get(&number)?.goal, Goal::Upload) {
             return None;
@@ -183,7 +183,13 @@ impl Catalog {
 
     /// Continues a write after its upload. It reads the name first, unless the last read is fresh or the write is
     /// local.
-    fn write(&mut self, step: &mut Step<'_>, number: u64, mut op: Operation, within: Duration) -> Result<()> {
+    fn write(
+        &mut self,
+        step: &mut Step<'_>,
+        number: u64,
+        mut op: Box<Operation>,
+        within: Duration,
+    ) -> Result<()> {
         op.end = Some(step.now + within);
         let local =
             op.durability == Durability::Fast && !op.is_fenced() || Bug::LocalContextOnly.is_planted();
