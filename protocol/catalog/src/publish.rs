@@ -67,7 +67,7 @@ impl Catalog {
 
     /// After the read, checks the precondition. Then refuses the write, starts to reserve, or publishes.
     pub(crate) fn decide(&mut self, step: &mut Step<'_>, op: &mut Operation) -> Result<Progress> {
-        let head = self.head_of(step, &op.name)?;
+        let head = if op.precondition == Precondition::None { None } else { self.head_of(step, &op.name)? };
         let survivors = self.superseded_by(step, op)?;
         let holds = match op.precondition {
             Precondition::None => true,
@@ -231,16 +231,19 @@ impl Catalog {
         }
         let ended = self.build_ended(step, op, &version)?;
         let vote = Vote { roster: op.number.unwrap_or_default(), version, ended };
-        if op.is_fenced() && op.number.is_some() {
-            self.vote(step, &vote)?;
+        // A vote stores its versions.
+        let has_voted = op.is_fenced() && op.number.is_some() && self.vote(step, &vote)?;
+        if !has_voted {
+            if self.learn(step.storage, &vote.version)? == LearnOutcome::Refused {
+                // This happens only if a dot was reused. Nothing was published.
+                let refusal = op.too_few(step.electorate, &Tally::default());
+                return Ok(self.complete(op, Outcome::Refused(refusal)));
+            }
+            if let Some(ended) = &vote.ended {
+                self.learn(step.storage, ended)?;
+            }
         }
-        if self.learn(step.storage, &vote.version)? == LearnOutcome::Refused {
-            // This happens only if a dot was reused. Nothing was published.
-            let refusal = op.too_few(step.electorate, &Tally::default());
-            return Ok(self.complete(op, Outcome::Refused(refusal)));
-        }
-        let published: Vec<Version> = vote.versions().cloned().collect();
-        self.learn_all(step.storage, &published)?;
+        self.relay(step, &Vec::from_iter(vote.versions()));
         let Vote { version, ended, .. } = vote;
         if !version.is_tombstone() && !op.name.is_system() {
             self.dots.open_ahead(step.storage, step.now, self.config.limits.dots_ahead)?;
@@ -250,7 +253,6 @@ impl Catalog {
             let (acked, wanted) = (vec![self.config.node], op.wanted());
             self.complete(op, Outcome::Published { version: version.clone(), acked, wanted });
         }
-        self.relay(step, published);
         let (verdicts, deadline) = (op.is_fenced().then_some(verdicts), op.end);
         self.enter(step, op, Stage::publishing(version, ended, verdicts), deadline);
         Ok(Progress::Moved)
@@ -345,20 +347,20 @@ impl Catalog {
     }
 
     /// Relays this node's new versions to all members that are not home replicas.
-    pub(crate) fn relay(&mut self, step: &Step<'_>, versions: Vec<Version>) {
+    pub(crate) fn relay(&mut self, step: &Step<'_>, versions: &[&Version]) {
         self.pass_on(step, versions, self.config.node);
     }
 
     pub(crate) fn answer_relay(&mut self, step: &mut Step<'_>, relay: Relay) -> Result<Response> {
         self.learn_all(step.storage, &relay.versions)?;
         if relay.until != self.config.node {
-            self.pass_on(step, relay.versions, relay.until);
+            self.pass_on(step, &Vec::from_iter(&relay.versions), relay.until);
         }
         Ok(Response::Done)
     }
 
     /// Sends to the members after this one in the circle, up to `until`.
-    fn pass_on(&mut self, step: &Step<'_>, versions: Vec<Version>, until: NodeId) {
+    fn pass_on(&mut self, step: &Step<'_>, versions: &[&Version], until: NodeId) {
         let me = self.config.node;
         let place = |node: &NodeId| (*node <= me, *node);
         let homes: Vec<NodeId> = versions
@@ -376,7 +378,8 @@ impl Catalog {
             .collect();
         members.sort_by_key(place);
         for piece in members.chunks(members.len().div_ceil(FAN_OUT).max(1)) {
-            let piece = Piece { versions: versions.clone(), rest: piece.to_vec(), tries: 0 };
+            let versions = versions.iter().copied().cloned().collect();
+            let piece = Piece { versions, rest: piece.to_vec(), tries: 0 };
             self.send_piece(step, piece);
         }
     }

@@ -62,8 +62,9 @@ impl Catalog {
         };
         let mut offers = Vec::new();
         for (name, base) in reserve.bases() {
-            let ours = published(&*step.storage, name)?;
-            offers.extend(ours.into_iter().filter(|v| base == Base::Version(v.dot)));
+            if let Base::Version(dot) = base {
+                offers.extend(published(&*step.storage, name)?.into_iter().filter(|v| v.dot == dot));
+            }
         }
         reserve.offers = cut_to_size(offers);
         Ok(Some(reserve))

@@ -220,7 +220,7 @@ impl Catalog {
         let deadline = op.end;
         self.enter(step, &mut op, Stage::publishing(version.clone(), None, None), deadline);
         self.start(step, op, Progress::Moved)?;
-        self.relay(step, vec![version]);
+        self.relay(step, &[&version]);
         Ok(())
     }
 }
