@@ -96,6 +96,11 @@ impl Dots {
         Ok(())
     }
 
+    /// The dot that is given out next.
+    pub const fn peek(&self) -> Dot {
+        self.dot(self.last + 1)
+    }
+
     /// The next dot; it is recorded as open.
     pub fn next(&mut self, storage: &mut dyn Storage) -> Result<Dot> {
         if self.last == self.opened {
@@ -103,6 +108,17 @@ impl Dots {
         }
         self.last += 1;
         debug_assert!(self.last <= self.opened, "a dot is recorded as open before it is used");
+        Ok(self.dot(self.last))
+    }
+
+    /// The next dot, for a version that is stored in this transaction. It needs no record as an open one.
+    pub fn next_stored(&mut self, storage: &mut dyn Storage) -> Result<Dot> {
+        if self.last == self.opened {
+            self.reserve_next(storage)?;
+        } else {
+            forget_open(storage, &self.peek())?;
+        }
+        self.last += 1;
         Ok(self.dot(self.last))
     }
 
@@ -131,6 +147,11 @@ impl Dots {
     }
 
     fn open_next(&mut self, storage: &mut dyn Storage) -> Result<()> {
+        self.reserve_next(storage)?;
+        storage.put_record(Table::Open, &to_record(self.dot(self.opened)), Some(&[]))
+    }
+
+    fn reserve_next(&mut self, storage: &mut dyn Storage) -> Result<()> {
         if self.opened == self.reserved {
             self.reserved += BLOCK;
             let block = to_record((self.origin.generation, self.reserved));
@@ -138,7 +159,7 @@ impl Dots {
         }
         self.opened += 1;
         debug_assert!(self.opened <= self.reserved, "a dot is reserved on disk before it is opened");
-        storage.put_record(Table::Open, &to_record(self.dot(self.opened)), Some(&[]))
+        Ok(())
     }
 
     const fn dot(&self, sequence: u64) -> Dot {
@@ -176,5 +197,10 @@ mod tests {
         assert_eq!(dots.poll_timeout(), None);
         assert_eq!(dots.next(&mut disk).unwrap().sequence, 2);
         assert_eq!(open_dots(&disk), [1, 2]);
+
+        dots.open_ahead(&mut disk, Instant::ZERO, 3).unwrap();
+        assert_eq!([(); 2].map(|()| dots.next_stored(&mut disk).unwrap().sequence), [3, 4]);
+        assert_eq!(dots.next(&mut disk).unwrap().sequence, 5);
+        assert_eq!(open_dots(&disk), [1, 2, 5], "a stored dot is not open, even if it was opened ahead");
     }
 }

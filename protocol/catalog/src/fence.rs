@@ -22,6 +22,9 @@ const VOTES_GATHERED: Duration = Duration::from_secs(1);
 /// The most reservations, and the most votes, that are kept.
 const MAX_RECORDS: usize = 100_000;
 
+/// How many tickets one durable record reserves.
+const TICKET_BLOCK: u64 = 1_024;
+
 const TICKETS_KEY: &[u8] = b"tickets";
 
 #[derive(Clone, Copy, Debug)]
@@ -34,8 +37,10 @@ struct Reservation {
 /// The reservations that this node has given, and its votes.
 #[derive(Debug, Default)]
 pub(crate) struct Fence {
-    /// The number of reservations for moves so far.
+    /// The last ticket that a move has got.
     tickets: u64,
+    /// The last ticket that this process has reserved on disk. The next process continues after it.
+    reserved_tickets: u64,
     reservations: BTreeMap<Name, Reservation>,
     expiries: BTreeSet<(Instant, Name)>,
     votes: BTreeSet<Dot>,
@@ -82,10 +87,14 @@ impl Fence {
     /// Counts a reservation for a move.
     pub fn count_ticket(&mut self, storage: &mut dyn Storage) -> Result<()> {
         self.tickets += 1;
-        storage.put_record(Table::Catalog, TICKETS_KEY, Some(&to_record(self.tickets)))
+        if self.tickets <= self.reserved_tickets {
+            return Ok(());
+        }
+        self.reserved_tickets = self.tickets + TICKET_BLOCK;
+        storage.put_record(Table::Catalog, TICKETS_KEY, Some(&to_record(self.reserved_tickets)))
     }
 
-    /// How many reservations for moves there were here.
+    /// The ticket of the last reservation for a move. Tickets only rise.
     pub const fn tickets(&self) -> u64 {
         self.tickets
     }
@@ -155,5 +164,25 @@ impl Fence {
     pub fn standing(&self, name: &Name, roster: u64, now: Instant) -> Option<Dot> {
         let reservation = self.reservations.get(name)?;
         (reservation.expires > now && reservation.roster == roster).then_some(reservation.attempt)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+    use crate::roster::tests::world::Disk;
+
+    #[test]
+    fn tickets_rise_across_blocks_and_restarts() {
+        let mut disk = Disk::default();
+        let mut last = 0;
+        for count in [1, TICKET_BLOCK + 1, TICKET_BLOCK + 2, 1] {
+            let mut fence = Fence::open(&disk, Instant::ZERO).unwrap();
+            for _ in 0..count {
+                fence.count_ticket(&mut disk).unwrap();
+                assert!(fence.tickets() > last);
+                last = fence.tickets();
+            }
+        }
     }
 }

@@ -95,12 +95,12 @@ impl Catalog {
         if !self.is_left_to_move(step, op)? {
             return self.refuse(step, op, Refusal::NotFound);
         }
+        if !op.is_fenced() {
+            return self.publish(step, op, Verdicts::new());
+        }
         if op.dot.is_none() {
             // There is something to delete.
             op.dot = Some(self.next_dot(step.storage)?);
-        }
-        if !op.is_fenced() {
-            return self.publish(step, op, Verdicts::new());
         }
         // Outlast a reservation that a crashed coordinator left behind.
         let reserved_by = step.now + RESERVATION + Duration::from_secs(1);
@@ -189,8 +189,7 @@ impl Catalog {
     ) -> Result<Option<Box<Version>>> {
         let Some(Moved { name, dot, tickets }) = op.moved.clone() else { return Ok(None) };
         let count = step.storage.survivor(&dot)?.map_or(1, |moved| moved.version.count.saturating_add(1));
-        let own = self.next_dot(step.storage)?;
-        forget_open(step.storage, &own)?;
+        let own = self.usable_log(step.storage)?.next_stored(step.storage)?;
         Ok(Some(Box::new(Version {
             name,
             dot: own,
@@ -212,15 +211,18 @@ impl Catalog {
         op: &mut Operation,
         verdicts: Verdicts,
     ) -> Result<Progress> {
+        match &op.dot {
+            Some(dot) => forget_open(step.storage, dot)?,
+            None => op.dot = Some(self.usable_log(step.storage)?.next_stored(step.storage)?),
+        }
         let Some(version) = self.build(step, op)? else {
             return self.refuse(step, op, Refusal::TooManyConflicts);
         };
         if self.knowledge.contains(&version.dot) && !Bug::ReuseDots.is_planted() {
-            // No replica would store a dot that already counts as seen; see `next_dot`.
+            // No replica would store a dot that already counts as seen; see `usable_log`.
             let refusal = op.too_few(step.electorate, &Tally::default());
             return self.refuse(step, op, refusal);
         }
-        forget_open(step.storage, &version.dot)?;
         let local = op.durability == Durability::Fast && !op.is_fenced();
         if local && matches!(op.goal, Goal::Write { .. }) {
             step.storage.put_survivor(&Survivor { version: version.clone(), published: false })?;

@@ -7,7 +7,7 @@ use kepler_types::planted::Bug;
 use kepler_types::version::{Dot, Note, Version, is_content_type};
 
 use crate::command::{Command, CommandId, Outcome, Precondition, Refusal};
-use crate::dots::forget_open;
+use crate::dots::Dots;
 use crate::history::changes;
 use crate::operation::{Goal, MAX_OPERATIONS, Operation, Progress, Stage};
 use crate::relocation::seen_for_snapshot;
@@ -161,16 +161,18 @@ impl Catalog {
         None
     }
 
-    /// The next dot of this node's log. If it already counts as seen, a damaged row overstated the log and has spread
-    /// to the peers. No replica would store a version with that dot, so a new log begins.
+    /// The next dot of this node's log, recorded as open.
     pub(crate) fn next_dot(&mut self, storage: &mut dyn Storage) -> Result<Dot> {
-        let dot = self.dots.next(storage)?;
-        if !self.knowledge.contains(&dot) || Bug::ReuseDots.is_planted() {
-            return Ok(dot);
+        self.usable_log(storage)?.next(storage)
+    }
+
+    /// This node's log. If its next dot already counts as seen, a damaged row overstated the log and has spread to the
+    /// peers. No replica would store a version with that dot, so a new log begins.
+    pub(crate) fn usable_log(&mut self, storage: &mut dyn Storage) -> Result<&mut Dots> {
+        if self.knowledge.contains(&self.dots.peek()) && !Bug::ReuseDots.is_planted() {
+            self.dots.begin_anew(storage, &mut self.rng)?;
         }
-        forget_open(storage, &dot)?;
-        self.dots.begin_anew(storage, &mut self.rng)?;
-        self.dots.next(storage)
+        Ok(&mut self.dots)
     }
 
     fn take_begun(&mut self, dot: &Dot) -> Option<(u64, Box<Operation>)> {
