@@ -198,8 +198,8 @@ pub enum Reply {
     Done,
     /// Whether a majority answered.
     Synced(Consistency),
-    /// The heads of the listed names, and the `after` of the next page if there is one.
-    Page(Vec<Version>, Option<String>),
+    /// The listed names, and the `after` of the next page if there is one.
+    Page(Vec<ListedName>, Option<String>),
     /// Versions of one name.
     Versions(Vec<Version>),
     /// The live versions of a record with their bodies.
@@ -231,10 +231,28 @@ pub enum Reply {
     Chain(Box<Chain>),
 }
 
+/// A live name in a [`Reply::Page`].
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ListedName {
+    /// Its head.
+    pub head: Version,
+    /// Whether it has further live versions.
+    pub has_conflicts: bool,
+}
+
 impl Reply {
-    pub(crate) fn into_page(self) -> (Vec<Version>, Option<String>) {
-        let Self::Page(heads, next) = self else { self.unexpected() };
-        (heads, next)
+    pub(crate) fn into_names(self) -> (Vec<ListedName>, Option<String>) {
+        let Self::Page(names, next) = self else { self.unexpected() };
+        (names, next)
+    }
+
+    /// The heads of a page, and the `after` of the next one.
+    ///
+    /// # Panics
+    /// If it is no [`Reply::Page`].
+    pub fn into_page(self) -> (Vec<Version>, Option<String>) {
+        let (names, next) = self.into_names();
+        (names.into_iter().map(|listed| listed.head).collect(), next)
     }
 
     pub(crate) fn into_versions(self) -> Vec<Version> {

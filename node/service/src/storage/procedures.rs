@@ -7,9 +7,11 @@ use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
 use kepler_catalog::command::Precondition;
 use kepler_records::history::object_version::{Label, Part};
-use kepler_records::procedure::{Call, CallError, Composition, ErrorKind, Failure, Procedure, Reply, Step};
+use kepler_records::procedure::{
+    Call, CallError, Composition, ErrorKind, Failure, ListedName, Procedure, Reply, Step,
+};
 use kepler_records::records;
-use kepler_store::Store;
+use kepler_store::{LiveName, Store};
 use kepler_types::access::CallerId;
 use kepler_types::name::Name;
 use kepler_types::record::{Record, StoredRecord};
@@ -141,7 +143,9 @@ impl Procedures {
             Call::Sync => Reply::Synced(self.names.sync().await?),
             Call::List { prefix, after, limit } => {
                 let page = self.store.catalog().list(prefix, None, after, limit).await?;
-                Reply::Page(page.files.into_iter().map(|listed| listed.head).collect(), page.next)
+                let listed =
+                    |live: LiveName| ListedName { head: live.head, has_conflicts: live.conflicts > 0 };
+                Reply::Page(page.files.into_iter().map(listed).collect(), page.next)
             }
             Call::Read(name) => Reply::Versions(self.names.survivors(&name).await?),
             Call::ReadReplaced(name) => {

@@ -260,6 +260,10 @@ impl Writer {
         moved: Moved,
         by: Option<CallerId>,
     ) -> Result<Receipt, WriteError> {
+        // Unlike an atomic move, the copy would succeed for a version that was deleted since it was listed.
+        if self.names.survivors(&moved.name).await?.iter().all(|version| version.dot != moved.dot) {
+            return Err(WriteError::NotFound((&moved.name).into()));
+        }
         let durability = copy.durability;
         let receipt = self.write(copy, Options { by: by.clone(), ..Options::default() }).await?;
         match self.delete(&moved.name, Some(moved.dot), Precondition::None, durability, by).await {

@@ -19,7 +19,7 @@ use kepler_types::version::{Dot, head};
 use super::change::change;
 use super::window::{Window, weight};
 use super::{FolderWork, JobRecord, OverwritePolicy, PartialMove};
-use crate::procedure::{Call, CallError, ErrorKind, Failure, Procedure, Reply, Step, error_kind};
+use crate::procedure::{Call, CallError, ErrorKind, Failure, ListedName, Procedure, Reply, Step, error_kind};
 
 /// Names between two checkpoints.
 const PAGE: usize = 1_000;
@@ -76,17 +76,11 @@ pub struct Job {
     events: VecDeque<Event>,
 }
 
-/// A name that is to be changed.
-#[derive(Debug)]
-struct Entry {
-    name: Name,
-    weight: usize,
-}
-
 /// A change in flight.
 #[derive(Debug)]
 struct RunningChange {
-    entry: Entry,
+    name: Name,
+    weight: usize,
     change: Procedure<()>,
     started: Instant,
 }
@@ -116,7 +110,7 @@ struct Pass {
     work: Arc<FolderWork>,
     clears: bool,
     /// The rest of the current page.
-    names: VecDeque<Entry>,
+    names: VecDeque<ListedName>,
     /// Where the next page begins.
     next: Option<String>,
 }
@@ -223,8 +217,8 @@ impl Job {
     }
 
     fn finish_change(&mut self, now: Instant, running: RunningChange, error: Option<impl CallError>) {
-        let Entry { name, weight } = running.entry;
-        self.window.finish(weight, now.since(running.started));
+        let RunningChange { name, weight, started, .. } = running;
+        self.window.finish(weight, now.since(started));
         match error {
             None => self.done += u64::from(!self.pass.clears),
             Some(error) => {
@@ -255,12 +249,9 @@ impl Job {
                 self.list();
             }
             State::Listing => {
-                let (heads, next) = reply.into_page();
-                let seen = heads.into_iter().filter(|head| self.seen.contains(&head.dot));
-                let work = &self.pass.work;
-                let entries =
-                    seen.map(|head| Entry { weight: weight(work, head.content.as_ref()), name: head.name });
-                self.pass.names = entries.collect();
+                let (mut names, next) = reply.into_names();
+                names.retain(|listed| self.seen.contains(&listed.head.dot));
+                self.pass.names = names.into();
                 self.pass.next = next;
                 self.state = State::Changing;
             }
@@ -299,11 +290,14 @@ impl Job {
             self.call(State::CheckingOwner, Call::Read(self.name.clone()));
             return Ok(());
         }
-        while let Some(entry) = self.pass.names.pop_front_if(|entry| self.window.admit(entry.weight)) {
+        let weight_of = |listed: &ListedName| weight(&self.pass.work, listed.head.content.as_ref());
+        while let Some(listed) = self.pass.names.pop_front_if(|listed| self.window.admit(weight_of(listed))) {
+            let name = listed.head.name.clone();
+            let weight = weight_of(&listed);
             self.last_id += 1;
-            let change = change(Arc::clone(&self.pass.work), Arc::clone(&self.seen), entry.name.clone());
+            let change = change(Arc::clone(&self.pass.work), Arc::clone(&self.seen), listed);
             self.calls.push_back((CallId(self.last_id), change.start()));
-            self.changes.insert(CallId(self.last_id), RunningChange { entry, change, started: now });
+            self.changes.insert(CallId(self.last_id), RunningChange { name, weight, change, started: now });
         }
         if !self.changes.is_empty() {
             return Ok(());

@@ -17,7 +17,7 @@ use kepler_types::version::{Content, Context, Dot, Moved, Origin, Version, head}
 use crate::history::later;
 use crate::history::timeline::{PastQuery, Query, Timeline};
 use crate::history::trail::{MAX_MOVES, Need, Trail};
-use crate::procedure::{Call, CallError, ErrorKind, Failure, Procedure, Reply, Step};
+use crate::procedure::{Call, CallError, ErrorKind, Failure, ListedName, Procedure, Reply, Step};
 
 /// The size of every file.
 pub const SIZE: u64 = 100;
@@ -256,7 +256,8 @@ impl World {
                 self.live.get(&name).into_iter().flatten().map(|v| self.with_body(v)).collect(),
             ),
             Call::List { prefix, limit, .. } => {
-                Reply::Page(self.heads(&prefix, None).take(limit).cloned().collect(), None)
+                let heads = self.heads(&prefix, None).take(limit).cloned();
+                Reply::Page(heads.map(|head| ListedName { head, has_conflicts: false }).collect(), None)
             }
             Call::Scan { prefix, suffix, after, .. } => {
                 let heads: Vec<&Version> = self.heads(&prefix, after.as_deref()).take(PAGE).collect();

@@ -7,7 +7,7 @@ use std::time::Duration;
 use kepler_api::{Durability, Receipt, Replicas};
 use kepler_catalog::command::{Consistency, Precondition, Refusal};
 use kepler_records::history::object_version::Label;
-use kepler_records::procedure::{Call, CallError, Composition, ErrorKind, Failure, Reply};
+use kepler_records::procedure::{Call, CallError, Composition, ErrorKind, Failure, ListedName, Reply};
 use kepler_types::attributes::Attributes;
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::name::Name;
@@ -99,9 +99,7 @@ impl<P: Process> Run<P> {
             Call::Receipt(version, _) => return then(self, Ok(Reply::Written(Box::new(receipt(*version))))),
             Call::DefaultHistory => return then(self, Ok(Reply::DefaultHistory(None))),
             Call::Scan { prefix, suffix, after, .. } => {
-                let Reply::Page(heads, next) = self.list(host, &prefix, after.as_deref(), usize::MAX) else {
-                    unreachable!("a listing gives a page")
-                };
+                let (heads, next) = self.list(host, &prefix, after.as_deref(), usize::MAX).into_page();
                 let heads = heads.into_iter().filter(|head| head.name.as_str().ends_with(suffix));
                 let records = heads.map(|head| (head.clone(), Ok(self.body(&head)))).collect();
                 return self.after(Duration::ZERO, move |run| {
@@ -191,11 +189,14 @@ impl<P: Process> Run<P> {
             }
         }
         names.values().for_each(|survivors| self.procedures.folders.note_conflicts(survivors));
-        let mut heads: Vec<Version> =
-            names.values().filter_map(head).map(|head| self.described(head)).collect();
+        let listed = |survivors: &Vec<Version>| {
+            let has_conflicts = survivors.iter().filter(|version| !version.is_tombstone()).count() > 1;
+            Some(ListedName { head: self.described(head(survivors)?), has_conflicts })
+        };
+        let mut heads: Vec<ListedName> = names.values().filter_map(listed).collect();
         // Short pages make the few files of a simulated folder span several.
         let limit = if limit == usize::MAX { limit } else { limit.min(3) };
-        let next = (heads.len() > limit).then(|| heads[limit - 1].name.to_string());
+        let next = (heads.len() > limit).then(|| heads[limit - 1].head.name.to_string());
         heads.truncate(limit);
         Reply::Page(heads, next)
     }

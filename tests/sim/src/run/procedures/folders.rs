@@ -263,10 +263,7 @@ impl<P: Process> Run<P> {
             {
                 continue;
             }
-            let Reply::Page(heads, _) = self.list(host, &record::prefix_of::<JobRecord>(), None, usize::MAX)
-            else {
-                continue;
-            };
+            let (heads, _) = self.list(host, &record::prefix_of::<JobRecord>(), None, usize::MAX).into_page();
             let jobs = heads
                 .iter()
                 .map(|head| StoredRecord::decode(head, self.body(head)).expect("a job"))

@@ -53,9 +53,7 @@ impl<P: Process> Run<P> {
     /// All S3 versions of a name.
     pub(super) fn chain(&mut self, host: Host, name: &Name, versioning: &Versioning) -> Chain {
         let prefix = record::prefix_of::<VersionState>() + &VersionKey::prefix(name);
-        let Reply::Page(heads, _) = self.list(host, &prefix, None, usize::MAX) else {
-            unreachable!("a listing gives a page")
-        };
+        let (heads, _) = self.list(host, &prefix, None, usize::MAX).into_page();
         let states =
             heads.iter().map(|head| StoredRecord::<VersionState>::decode(head, Vec::new()).expect("a state"));
         let removed: Vec<Dot> =
