@@ -235,7 +235,7 @@ impl Catalog {
         let vote = Vote { roster: op.number.unwrap_or_default(), version, ended };
         // A vote stores its versions.
         let has_voted = op.is_fenced() && op.number.is_some() && self.vote(step, &vote)?;
-        if !has_voted {
+        if !has_voted || Bug::TombstoneEarly.is_planted() {
             if self.learn(step.storage, &vote.version)? == LearnOutcome::Refused {
                 // This happens only if a dot was reused. Nothing was published.
                 let refusal = op.too_few(step.electorate, &Tally::default());
@@ -271,15 +271,16 @@ impl Catalog {
         if publishing.acks.has(node) || publishing.refused.contains(node) {
             return Ok(None);
         }
-        let PublishPhase { version, ended, .. } = publishing;
+        let vote = || Vote { roster, version: publishing.version.clone(), ended: publishing.ended.clone() };
         match publishing.verdicts.as_ref().map(|verdicts| verdicts.get(node)) {
             None | Some(Some(Verdict::Held | Verdict::Gone)) => {
-                let versions = std::iter::once(version).chain(ended.as_deref()).cloned().collect();
+                let versions = match publishing.ended {
+                    None => vec![publishing.version.clone()],
+                    Some(_) => vote().versions().cloned().collect(),
+                };
                 Ok(Some(Request::Push(Push { roster: Some(roster), versions })))
             }
-            Some(Some(Verdict::Reserved | Verdict::Voted)) => {
-                Ok(Some(Request::Vote(Vote { roster, version: version.clone(), ended: ended.clone() })))
-            }
+            Some(Some(Verdict::Reserved | Verdict::Voted)) => Ok(Some(Request::Vote(vote()))),
             Some(None) => Ok(self.attempt(step, op)?.map(Request::Reserve)),
         }
     }
