@@ -194,7 +194,8 @@ impl Handle {
                 sent = true;
             } else {
                 let push = |stream| transfer::push(stream, chunk, page, how, hop);
-                sent |= self.transfer(to, background, push).await?;
+                // Boxed, so that the future of a small push stays small.
+                sent |= Box::pin(self.transfer(to, background, push)).await?;
             }
         }
         Ok(sent)

@@ -151,7 +151,7 @@ impl ActiveWrite<'_> {
         loop {
             match chunks.with_cluster(|cluster| self.machine.poll(cluster)) {
                 Step::Send(requests) => self.send(requests).await?,
-                Step::FallBack(late) => self.fall_back(late).await?,
+                Step::FallBack(late) => Box::pin(self.fall_back(late)).await?,
                 Step::Wait(due) => {
                     let ended = chunks.until(due, self.work.next()).await;
                     self.report_progress();
@@ -187,7 +187,7 @@ impl ActiveWrite<'_> {
                 }
                 Request::Store(None) => self.store(node, self.source.clone(), roles.remove(&node)),
                 Request::Store(Some(shard)) => {
-                    let shard = self.shard(shard).await?;
+                    let shard = Box::pin(self.shard(shard)).await?;
                     self.machine.handle_progress(self.chunks.handles.swarm.links().now(), node);
                     self.store(node, Source::Chunk(shard), None);
                 }

@@ -51,7 +51,8 @@ impl Chunks {
         Some(intact)
     }
 
-    /// Stores a client's copy or shard on `target`, and keeps `phase` current.
+    /// Stores a client's copy or shard on `target`, and keeps `phase` current. The steps that a small chunk skips are
+    /// boxed, because this future is copied for every piece.
     pub(super) async fn send_piece(
         &self,
         target: NodeId,
@@ -67,13 +68,13 @@ impl Chunks {
             Source::Id(id) => {
                 let has_it = match is_here {
                     true => matches!(store.chunks().adopt(id, dots).await, Ok(true)),
-                    false => matches!(swarm.adopt(target, id, dots).await, Ok(true)),
+                    false => matches!(Box::pin(swarm.adopt(target, id, dots)).await, Ok(true)),
                 };
                 if has_it {
                     return Ok(());
                 }
                 *phase.lock() = Phase::Fetching;
-                let chunk = self.fetch(id, None).await?;
+                let chunk = Box::pin(self.fetch(id, None)).await?;
                 *phase.lock() = Phase::Waiting;
                 chunk
             }
@@ -90,7 +91,7 @@ impl Chunks {
                 *phase.lock() = Phase::Following(upstream.node);
                 if let Some(first_hop) = self.await_source(target, &mut upstream).await {
                     *phase.lock() = Phase::Sending;
-                    if self.forward(upstream.node, target, &chunk, dots, first_hop).await {
+                    if Box::pin(self.forward(upstream.node, target, &chunk, dots, first_hop)).await {
                         return Ok(());
                     }
                 }
