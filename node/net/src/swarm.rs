@@ -64,6 +64,7 @@ use kepler_types::shard::{Scheme, Shard};
 use kepler_types::version::Dot;
 use libp2p::swarm::Stream;
 pub use limits::{Limits, Stats};
+pub use line::MAX_REFERENCES;
 pub use links::{Link, Links, Ticket};
 pub use paths::Paths;
 use tokio::sync::oneshot;
@@ -179,8 +180,8 @@ pub trait ChunkStore: Send + Sync + 'static {
     ///
     /// # Errors
     /// Recording failed.
-    async fn refer_known(&self, ids: Vec<ChunkId>, _dot: Dot) -> Result<Vec<bool>, Refusal> {
-        Ok(vec![false; ids.len()])
+    async fn refer_known(&self, page: Vec<(ChunkId, Dot)>) -> Result<Vec<bool>, Refusal> {
+        Ok(vec![false; page.len()])
     }
 
     /// Like [`ChunkStore::refer_known`], for every shard of `scheme` that is here; which shards those are.

@@ -91,9 +91,9 @@ impl ChunkStore for SharedStore {
         Ok(here)
     }
 
-    async fn refer_known(&self, ids: Vec<ChunkId>, _: Dot) -> Result<Vec<bool>, Refusal> {
+    async fn refer_known(&self, page: Vec<(ChunkId, Dot)>) -> Result<Vec<bool>, Refusal> {
         drop(self.0.referring.lock().await);
-        self.held(ids).await
+        self.held(page.into_iter().map(|(id, _)| id).collect()).await
     }
 
     async fn read(&self, id: ChunkId) -> Result<Option<Chunk>, Refusal> {

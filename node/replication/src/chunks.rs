@@ -3,7 +3,7 @@
 //! | module | job |
 //! | --- | --- |
 //! | `place`, `send`, `forward` | write a chunk as copies or shards; send one such piece; have owners pass a copy on |
-//! | `refer` | adds references to stored chunks |
+//! | `refer`, `reference_pages` | add references to stored chunks; send those of several writes together |
 //! | `read`, `fetch` | read a chunk from its copies or shards; fetch one such piece |
 //! | `locate` | finds the holders of pieces |
 //! | `background` | repairs copies, and delivers owed ones |
@@ -23,6 +23,7 @@ mod mend;
 mod place;
 mod read;
 mod refer;
+mod reference_pages;
 mod send;
 mod wrong_shards;
 
@@ -52,6 +53,7 @@ use tokio::sync::{Semaphore, broadcast};
 use tracing::debug;
 
 use self::locate::HolderCache;
+use self::reference_pages::WaitingReferences;
 pub use self::wrong_shards::ReportedFold;
 use crate::{Budget, Handles, Share};
 
@@ -224,6 +226,7 @@ struct SharedState {
     repairs: Arc<Semaphore>,
     reports: broadcast::Sender<Report>,
     located: HolderCache,
+    references: Mutex<WaitingReferences>,
     full_nodes: Mutex<FullNodes>,
 }
 
@@ -245,6 +248,7 @@ impl Chunks {
             repairs: Arc::new(Semaphore::new(REPAIRS_AT_ONCE)),
             reports: broadcast::Sender::new(REPORTS),
             located: HolderCache::default(),
+            references: Mutex::default(),
             full_nodes: Mutex::new(FullNodes::default()),
         };
         Self { handles: handles.clone(), shared: Arc::new(shared) }

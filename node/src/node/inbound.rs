@@ -155,9 +155,9 @@ impl swarm::ChunkStore for PeerStore {
         }
     }
 
-    async fn refer_known(&self, ids: Vec<ChunkId>, dot: Dot) -> Result<Vec<bool>, Refusal> {
+    async fn refer_known(&self, page: Vec<(ChunkId, Dot)>) -> Result<Vec<bool>, Refusal> {
         self.stays()?;
-        self.store.chunks().refer_known(ids, dot).await.map_err(|error| {
+        self.store.chunks().refer_page(page).await.map_err(|error| {
             warn!(%error, "could not record references for a peer");
             Refusal::Failed
         })

@@ -427,6 +427,15 @@ impl StoredChunks {
     /// # Errors
     /// The database failed; no reference is recorded.
     pub async fn refer_known(&self, ids: Vec<ChunkId>, dot: Dot) -> Result<Vec<bool>, DatabaseError> {
+        self.refer_page(ids.into_iter().map(|id| (id, dot)).collect()).await
+    }
+
+    /// Like [`StoredChunks::refer_known`], for the references of several writes.
+    ///
+    /// # Errors
+    /// The database failed; no reference is recorded.
+    pub async fn refer_page(&self, page: Vec<(ChunkId, Dot)>) -> Result<Vec<bool>, DatabaseError> {
+        let (ids, dots): (Vec<ChunkId>, Vec<Dot>) = page.into_iter().unzip();
         let since = UnixMillis(wall_clock().0.saturating_sub(TRUSTED_FOR.as_millis() as u64));
         let store = self.clone();
         let look = move || -> Result<_, DatabaseError> {
@@ -443,7 +452,7 @@ impl StoredChunks {
         let (ids, mut known) = self.blobs.run(look).await?;
         self.db
             .execute_without_savepoint(move |db| {
-                for (id, known) in ids.iter().zip(&mut known).filter(|(_, known)| **known) {
+                for ((id, dot), known) in ids.iter().zip(dots).zip(&mut known).filter(|(_, known)| **known) {
                     // It may have been deleted since.
                     *known = find(db, id)?.is_some();
                     if *known {

@@ -14,7 +14,7 @@
 pub type Level = u16;
 
 /// What this program understands.
-pub const CURRENT: Level = PROBLEMS;
+pub const CURRENT: Level = REFERENCE_PAGES;
 
 /// What every newcomer must understand. A cluster that keeps history or has bound a share link requires level 5, and one
 /// that has ever been coded level 6.
@@ -93,3 +93,6 @@ pub const SHARING: Level = 8;
 
 /// A member answers a batch of catalog requests in one message.
 pub const BATCHES: Level = 8;
+
+/// A member adds the references of several writes in one request.
+pub const REFERENCE_PAGES: Level = 9;

@@ -297,9 +297,7 @@ impl Handle {
     ) -> Result<Vec<bool>, PeerError> {
         // Copies and restores of small files come by the thousand, and a stream would cost more than the rest of the write.
         if level >= REFER_BY_LINE && ids.len() <= LINE_IDS {
-            let answer = self.about_chunks(at, ids.len(), Question::refer(ids.clone(), dot)).await?;
-            self.links().to(at).record(|link, now| link.half_mut(Direction::Send).moved = Some(now));
-            return Ok((0..ids.len()).map(|index| answer.get(index) == Some(&1)).collect());
+            return self.refer_by_line(at, ids.len(), Question::refer(ids, dot)).await;
         }
         let limits = &self.inner.limits;
         let mut referred = Vec::with_capacity(ids.len());
@@ -308,6 +306,27 @@ impl Handle {
             referred.extend(self.transfer(at, false, refer).await?);
         }
         Ok(referred)
+    }
+
+    /// The same for at most [`MAX_REFERENCES`](super::MAX_REFERENCES) references of several writes. The member must have the
+    /// level [`REFERENCE_PAGES`](kepler_types::level::REFERENCE_PAGES).
+    ///
+    /// # Errors
+    /// See [`PeerError`].
+    pub async fn refer_page(&self, at: NodeId, page: &[(ChunkId, Dot)]) -> Result<Vec<bool>, PeerError> {
+        self.refer_by_line(at, page.len(), Question::refer_page(page)).await
+    }
+
+    async fn refer_by_line(
+        &self,
+        at: NodeId,
+        count: usize,
+        question: Question,
+    ) -> Result<Vec<bool>, PeerError> {
+        // A page consists of small requests, and has their timeout.
+        let answer = self.about_chunks(at, count.min(LINE_IDS), question).await?;
+        self.links().to(at).record(|link, now| link.half_mut(Direction::Send).moved = Some(now));
+        Ok((0..count).map(|index| answer.get(index) == Some(&1)).collect())
     }
 
     /// Asks a member which shards it holds of each of these chunks; `None` stands for a whole copy. The member must have the

@@ -12,6 +12,7 @@
 //! sent whole: asking first whether the peer has it costs more than its bytes.
 //!
 //! The service [`REFER`] adds a reference to a few chunks. Its answer has a byte for each: 1 if that was done, else 0.
+//! [`REFER_PAGE`] does the same with a dot for each chunk.
 //!
 //! The services of the module `shards` ask which pieces of chunks the peer holds, and add a reference to shards.
 //!
@@ -57,6 +58,12 @@ pub(super) const LINE_IDS: usize = 64;
 /// The number of the service that adds references.
 const REFER: u8 = 129;
 
+/// The number of the service that adds the references of several writes.
+const REFER_PAGE: u8 = 132;
+
+/// The most references in one page.
+pub const MAX_REFERENCES: usize = 256;
+
 /// Id, and service or status.
 const HEAD_BYTES: usize = 9;
 
@@ -89,6 +96,12 @@ impl Question {
     pub(super) fn push(chunk: &Chunk, dots: &[Dot]) -> Self {
         let offer = encode(&Offer::new(chunk, dots, How::default()));
         Self { service: PUSH, head: offer.into(), tail: chunk.bytes().clone() }
+    }
+
+    /// At most [`MAX_REFERENCES`] references.
+    pub(super) fn refer_page(page: &[(ChunkId, Dot)]) -> Self {
+        let body = minicbor::to_vec(page).expect("writing to memory cannot fail");
+        Self { service: REFER_PAGE, head: Bytes::new(), tail: body.into() }
     }
 
     /// A reference to each of at most [`LINE_IDS`] chunks.
@@ -279,6 +292,7 @@ async fn answer(kind: u8, body: Bytes, from: Peer, server: &Server) -> Result<By
     match kind {
         PUSH => take(body, server).await.map(|()| Bytes::new()),
         REFER => refer(&body, server).await,
+        REFER_PAGE => refer_page(&body, server).await,
         shards::PIECES => shards::answer_pieces(&body, server).await,
         shards::REFER => shards::answer_refer(&body, server).await,
         _ => calls::answer(Service::from_code(kind).ok_or(Refusal::Malformed)?, body, from, server).await,
@@ -290,7 +304,16 @@ async fn refer(body: &[u8], server: &Server) -> Result<Bytes, Refusal> {
     if ids.len() > LINE_IDS {
         return Err(Refusal::TooLarge);
     }
-    Ok(server.ask(server.chunks.refer_known(ids, dot)).await?.into_iter().map(u8::from).collect())
+    let page = ids.into_iter().map(|id| (id, dot)).collect();
+    Ok(server.ask(server.chunks.refer_known(page)).await?.into_iter().map(u8::from).collect())
+}
+
+async fn refer_page(body: &[u8], server: &Server) -> Result<Bytes, Refusal> {
+    let page: Vec<(ChunkId, Dot)> = minicbor::decode(body).map_err(|_| Refusal::Malformed)?;
+    if page.len() > MAX_REFERENCES {
+        return Err(Refusal::TooLarge);
+    }
+    Ok(server.ask(server.chunks.refer_known(page)).await?.into_iter().map(u8::from).collect())
 }
 
 /// Stores a chunk that came whole.

@@ -356,7 +356,8 @@ async fn answer(
         Request::Adopt(adopt) => answer_adopt(adopt, from, server).await?,
         Request::Refer(Refer { ids, .. }) if ids.len() > MAX_IDS => return Err(Refusal::TooLarge.into()),
         Request::Refer(Refer { ids, dot }) => {
-            Reply::Present(server.ask(server.chunks.refer_known(ids, dot)).await?)
+            let page = ids.into_iter().map(|id| (id, dot)).collect();
+            Reply::Present(server.ask(server.chunks.refer_known(page)).await?)
         }
         Request::Pull(request) => pull::answer_pull(io, request, from, server).await?,
         Request::Pack(offers) => pack::receive_pack(io, offers, from, server).await?,

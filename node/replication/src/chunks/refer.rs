@@ -7,13 +7,18 @@ use kepler_api::Durability;
 use kepler_chunks::coding::inspection::FoundPieces;
 use kepler_chunks::coding::is_codable;
 use kepler_chunks::reference::{Attempt, ReferencedPieces};
+use kepler_net::swarm::MAX_REFERENCES;
 use kepler_types::chunk::ChunkId;
+use kepler_types::level::REFERENCE_PAGES;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Scheme, Shard};
 use kepler_types::version::Dot;
 
 use super::{Chunks, HOLDERS_WITHIN, PlacedChunk};
 use crate::Handles;
+
+/// A write with at most this many chunks on a node shares its request with other writes.
+const FEW_CHUNKS: usize = MAX_REFERENCES / 4;
 
 impl Chunks {
     /// Adds a reference to each of these leaves, which come with their sizes. Returns where each is then; `None` if too few
@@ -107,13 +112,17 @@ impl Chunks {
         let shards =
             |all: Vec<Vec<Shard>>| all.into_iter().map(|of| of.into_iter().map(Some).collect()).collect();
         let copies = |all: Vec<bool>| super::locate::copies(all.into_iter());
+        let level = self.view().member(&node).map_or(0, |member| member.metadata.level);
+        // Boxing keeps the future of the usual case small.
         match (scheme, node == *me) {
-            (Some(scheme), true) => store.chunks().refer_shards(ids, scheme, dot).await.ok().map(shards),
-            (Some(scheme), false) => swarm.refer_shards(node, ids, scheme, dot).await.ok().map(shards),
+            (None, _) if level >= REFERENCE_PAGES && ids.len() <= FEW_CHUNKS => {
+                self.refer_in_page(node, ids, dot).await.map(copies)
+            }
             (None, true) => store.chunks().refer_known(ids, dot).await.ok().map(copies),
-            (None, false) => {
-                let level = self.view().member(&node).map_or(0, |member| member.metadata.level);
-                swarm.refer(node, level, ids, dot).await.ok().map(copies)
+            (None, false) => Box::pin(swarm.refer(node, level, ids, dot)).await.ok().map(copies),
+            (Some(scheme), true) => store.chunks().refer_shards(ids, scheme, dot).await.ok().map(shards),
+            (Some(scheme), false) => {
+                Box::pin(swarm.refer_shards(node, ids, scheme, dot)).await.ok().map(shards)
             }
         }
     }

@@ -93,6 +93,20 @@ async fn a_line_answers_for_each_referred_chunk_up_to_its_limit() {
     assert_eq!(refer(&body(1)[1..], &server).await, Err(Refusal::Malformed));
 }
 
+#[tokio::test]
+async fn a_page_of_references_is_written_as_recorded_and_answered_up_to_its_limit() {
+    let (server, _) = server();
+    let id = ChunkId::of(kepler_types::chunk::Codec::Raw, b"kepler");
+    let page = |length: usize| vec![(id, "a.0000000000000001.1".parse().expect("a dot")); length];
+    let write = |page: &Vec<(ChunkId, Dot)>| Question::refer_page(page).tail.to_vec();
+    let read = |bytes: &[u8]| minicbor::decode(bytes).ok();
+    let recorded = kepler_testkit::vectors::MESSAGES;
+    kepler_testkit::vectors::hold(recorded, "line.references", &[page(1)], |_| "Page".into(), write, read);
+    assert_eq!(refer_page(&write(&page(MAX_REFERENCES)), &server).await, Ok(vec![0; MAX_REFERENCES].into()));
+    assert_eq!(refer_page(&write(&page(MAX_REFERENCES + 1)), &server).await, Err(Refusal::TooLarge));
+    assert_eq!(refer_page(&write(&page(1))[1..], &server).await, Err(Refusal::Malformed));
+}
+
 #[test]
 fn a_length_above_its_bound_ends_the_line_before_a_byte_of_it_is_kept() {
     let mut bytes = u32::MAX.to_be_bytes().to_vec();
