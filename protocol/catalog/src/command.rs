@@ -192,6 +192,8 @@ pub enum Command {
         content: Option<Content>,
         /// If the content is taken from a version of the same name, as in a restore: the identity of that version's file.
         source_file: Option<Box<Dot>>,
+        /// Whether the version has [deferred references](crate::deferred).
+        is_deferred: bool,
         /// The wall clock, which dates the version.
         created_at: UnixMillis,
         /// The caller, for display.

@@ -34,6 +34,7 @@
 //! | [`roster`] | the list of voting members, and the consensus that changes it |
 //! | `merge` | merging a version from any source, and the invariant of survivors |
 //! | [`relocation`] | moving a file to another name |
+//! | [`deferred`] | versions whose references this node must add to its own chunks |
 //! | `tombstones` | superseded tombstones, kept until every member has seen them |
 //! | [`history`] | past versions; `history::changes` creates, adopts and ends them |
 //! | [`hold`] | dots that keep chunks without a file until an operator releases them |
@@ -51,6 +52,7 @@
 //! This crate is internal to KeplerFS: any release may change it.
 
 pub mod command;
+pub mod deferred;
 pub mod history;
 pub mod hold;
 pub mod identity;

@@ -19,7 +19,7 @@ use crate::history::{PastVersion, changes};
 use crate::message::{NamePart, is_plausible};
 use crate::seen::{Seen, SeenSet};
 use crate::storage::{HISTORY_KEY, Result, Storage, Stub, Survivor, Table, keeps_history};
-use crate::{Catalog, Event, relocation, tombstones};
+use crate::{Catalog, Event, deferred, relocation, tombstones};
 
 /// The result of merging a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -201,6 +201,7 @@ impl Knowledge {
             return Ok(LearnOutcome::Known); // It was superseded before it came.
         }
         storage.put_survivor(&Survivor { version: version.clone(), published: true })?;
+        deferred::note(storage, version)?;
         Ok(outcome)
     }
 
@@ -212,6 +213,7 @@ impl Knowledge {
         }
         self.mark(storage, version.dot)?;
         storage.put_survivor(&Survivor { version: version.clone(), published: true })?;
+        deferred::note(storage, version)?;
         Ok(true)
     }
 

@@ -67,6 +67,8 @@ pub(crate) struct Operation {
     pub note: Option<Note>,
     /// The identity of the file whose version is written again under its name.
     pub source_file: Option<Box<Dot>>,
+    /// Whether the version has [deferred references](crate::deferred).
+    pub is_deferred: bool,
     pub durability: Durability,
     /// The dot of the new version. A delete gets one only once it has found something to delete.
     pub dot: Option<Dot>,
@@ -105,6 +107,7 @@ impl Operation {
             moved: None,
             note: None,
             source_file: None,
+            is_deferred: false,
             durability,
             dot: None,
             number: None,

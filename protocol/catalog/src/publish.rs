@@ -15,7 +15,7 @@ use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
 use kepler_types::time::UnixMillis;
-use kepler_types::version::{Context, DATED, Dot, MAX_CONTEXT, Moved, Note, Version, head};
+use kepler_types::version::{Context, DATED, DEFERRED, Dot, MAX_CONTEXT, Moved, Note, Version, head};
 
 use crate::command::{Outcome, Precondition, Refusal};
 use crate::dots::forget_open;
@@ -158,7 +158,10 @@ impl Catalog {
             if Bug::WallClockStamp.is_planted() { created_at.0.max(1) } else { greatest.saturating_add(1) };
         // The flag is inherited, so that counts also rise for a member that does not know it.
         let is_dated = step.electorate.dates_versions || superseded.iter().any(|s| s.version.is_dated());
-        let count = if is_dated { depth | DATED } else { depth };
+        let mut count = if is_dated { depth | DATED } else { depth };
+        if op.is_deferred {
+            count |= DEFERRED;
+        }
         // Peers never learn of an unpublished version that is replaced here, so this version inherits its context.
         let inherited = superseded.iter().filter(|s| !s.published).flat_map(|s| s.version.context.iter());
         let dots: Vec<Dot> = inherited.copied().chain(superseded.iter().map(|s| s.version.dot)).collect();
@@ -188,7 +191,10 @@ impl Catalog {
         to: &Version,
     ) -> Result<Option<Box<Version>>> {
         let Some(Moved { name, dot, tickets }) = op.moved.clone() else { return Ok(None) };
-        let count = step.storage.survivor(&dot)?.map_or(1, |moved| moved.version.count.saturating_add(1));
+        let count = step
+            .storage
+            .survivor(&dot)?
+            .map_or(1, |moved| (moved.version.count & !DEFERRED).saturating_add(1));
         let own = self.usable_log(step.storage)?.next_stored(step.storage)?;
         Ok(Some(Box::new(Version {
             name,

@@ -71,6 +71,8 @@ pub enum Table {
     Barred = 7,
     /// Versions that a known move has written and that were not seen then, by dot.
     Awaited = 8,
+    /// Versions whose [deferred references](crate::deferred) this node has yet to add, by dot.
+    Deferred = 9,
 }
 
 /// The key in [`Table::Catalog`] that exists once the cluster keeps history.

@@ -46,7 +46,7 @@ impl Catalog {
                 }
                 self.start(step, op, Progress::Moved)
             }
-            Command::Publish { dot, mut content, source_file, created_at, by, within } => {
+            Command::Publish { dot, mut content, source_file, is_deferred, created_at, by, within } => {
                 let Some((number, mut op)) = self.take_begun(&dot) else {
                     self.answer(id, Outcome::Refused(Refusal::NotBegun));
                     return Ok(());
@@ -58,6 +58,7 @@ impl Catalog {
                 op.command = Some(id);
                 op.goal = Goal::Write { content, created_at, by };
                 op.source_file = source_file;
+                op.is_deferred = is_deferred;
                 self.write(step, number, op, within.min(WRITE_TIMEOUT))
             }
             Command::Abort { dot } => {

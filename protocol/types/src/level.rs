@@ -96,3 +96,6 @@ pub const BATCHES: Level = 8;
 
 /// A member adds the references of several writes in one request.
 pub const REFERENCE_PAGES: Level = 9;
+
+/// A member adds the references of a version with [deferred references](crate::version::DEFERRED) to its own chunks.
+pub const DEFERRED_REFERENCES: Level = 9;

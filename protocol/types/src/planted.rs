@@ -98,6 +98,8 @@ pub enum Bug {
     DowntimeCounts,
     /// In the store: a chunk that is here already is a hit that records no reference.
     HitWithoutReference,
+    /// A member does not add the references that a move has deferred.
+    DeferredReferencesIgnored,
     /// In the store: since when a copy is superfluous is kept in memory only.
     GraceNotDurable,
     /// Who leaves is said to be drained at the first look.

@@ -24,6 +24,10 @@ pub const MAX_CONTEXT: usize = 1024;
 /// conflicts keep their heads. It is no field of its own, because an earlier release would drop that.
 pub const DATED: u64 = 1 << 62;
 
+/// The flag in [`Version::count`] of a move or copy that counted on the copies of an absent member. Each member adds that
+/// version's references to its own chunks. Successors do not inherit the flag.
+pub const DEFERRED: u64 = 1 << 61;
+
 /// The longest content type kept, in bytes.
 pub const MAX_CONTENT_TYPE_BYTES: usize = 255;
 
@@ -239,7 +243,7 @@ pub struct Version {
     /// What it supersedes.
     #[n(2)]
     pub context: Context,
-    /// Its [depth](Version::depth), and the flag [`DATED`].
+    /// Its [depth](Version::depth), and the flags [`DATED`] and [`DEFERRED`].
     #[n(3)]
     pub count: u64,
     /// The file, or `None` in a tombstone.
@@ -278,12 +282,17 @@ impl Version {
 
     /// 1 + the greatest depth in its context; for an unconditional write, of all survivors that its coordinator knew.
     pub const fn depth(&self) -> u64 {
-        self.count & !DATED
+        self.count & !(DATED | DEFERRED)
     }
 
     /// Whether its time breaks ties.
     pub const fn is_dated(&self) -> bool {
         self.count & DATED != 0
+    }
+
+    /// Whether a holder of its chunks may have missed its references.
+    pub const fn has_deferred_references(&self) -> bool {
+        self.count & DEFERRED != 0
     }
 
     /// What orders concurrent versions.
@@ -341,6 +350,7 @@ mod tests {
             ((2, 9), (2, 5), "z", "a conflict of an earlier release keeps its head"),
             ((DATED | 2, 9), (2, 5), "a", "a save from before the upgrade hides none from after it"),
             ((DATED | 2, 9), (3, 5), "z", "the flag adds no depth"),
+            ((DEFERRED | 2, 9), (3, 5), "z", "nor does that of deferred references"),
         ] {
             let both = [concurrent("a", of_a.0, of_a.1), concurrent("z", of_z.0, of_z.1)];
             assert_eq!(head(&both).unwrap().dot.origin.node.as_str(), winner, "{why}");

@@ -19,7 +19,7 @@ use kepler_types::version::{Content, Context, Dot, Origin, Version};
 
 use crate::memory::MemoryStorage;
 
-const TABLES: [Table; 9] = [
+const TABLES: [Table; 10] = [
     Table::Catalog,
     Table::Council,
     Table::Open,
@@ -29,6 +29,7 @@ const TABLES: [Table; 9] = [
     Table::Tombstone,
     Table::Barred,
     Table::Awaited,
+    Table::Deferred,
 ];
 
 /// Runs `steps` random steps on an empty storage and on one in memory, comparing what they answer.

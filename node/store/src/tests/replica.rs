@@ -69,7 +69,15 @@ impl ReplicaOutputs {
             let (created_at, within) = (UnixMillis(1), Duration::from_secs(9));
             publish.push(Input::Command(
                 CommandId(id),
-                Command::Publish { dot, content, source_file: None, created_at, by: None, within },
+                Command::Publish {
+                    dot,
+                    content,
+                    source_file: None,
+                    is_deferred: false,
+                    created_at,
+                    by: None,
+                    within,
+                },
             ));
         }
         publish

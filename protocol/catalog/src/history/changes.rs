@@ -22,7 +22,7 @@ use kepler_types::version::{Dot, Fate, Note, Version};
 use super::{End, PastVersion};
 use crate::message::{CheckPast, MAX_CHECKED, PastChecked, Response, cut_to_size};
 use crate::storage::{Result, Storage, Stub, Survivor, Table, to_record};
-use crate::{Catalog, Step, tombstones};
+use crate::{Catalog, Step, deferred, tombstones};
 
 /// The prefix of the system names of endings.
 const ENDINGS: &str = "ended/";
@@ -52,6 +52,7 @@ pub(crate) fn keep(storage: &mut dyn Storage, past_version: &PastVersion) -> Res
         return Ok(false);
     }
     storage.put_past(past_version)?;
+    deferred::note(storage, &past_version.version)?;
     Ok(true)
 }
 

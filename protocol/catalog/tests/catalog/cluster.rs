@@ -115,7 +115,15 @@ fn of_two_overlapping_writes_the_one_that_finishes_last_is_the_head() {
         let (content, created_at, within) = (Some(content(3)), net.clock(0), Duration::from_secs(9));
         dot_of(&net.ask(
             0,
-            Command::Publish { dot: slow, content, source_file: None, created_at, by: None, within },
+            Command::Publish {
+                dot: slow,
+                content,
+                source_file: None,
+                is_deferred: false,
+                created_at,
+                by: None,
+                within,
+            },
         ));
         for node in 0..3 {
             let survivors = survivors_of(net.read(node, &file));
@@ -221,7 +229,18 @@ fn a_fast_version_that_is_not_published_yet_is_not_missing_to_a_move() {
         let begin = Command::Begin { name: name("y"), precondition: NONE, durability: QUORUM, moved };
         let Outcome::Begun { dot } = net.ask(0, begin) else { panic!("not begun") };
         let (content, created_at, within) = (Some(content(1)), net.clock(0), Duration::from_secs(9));
-        net.ask(0, Command::Publish { dot, content, source_file: None, created_at, by: None, within })
+        net.ask(
+            0,
+            Command::Publish {
+                dot,
+                content,
+                source_file: None,
+                is_deferred: false,
+                created_at,
+                by: None,
+                within,
+            },
+        )
     };
     let early = relocate(&mut net);
     assert!(matches!(early, Outcome::Refused(Refusal::NoQuorum { .. })), "{early:?}");
@@ -260,7 +279,18 @@ fn a_conditional_write_outlasts_the_reservations_of_a_node_that_died() {
         let Outcome::Begun { dot } = net.ask(0, begin) else { panic!("not begun") };
         net.run_for(Duration::from_millis(100));
         let (content, created_at, within) = (Some(content(2)), UnixMillis(0), Duration::from_secs(9));
-        net.command(0, Command::Publish { dot, content, source_file: None, created_at, by: None, within });
+        net.command(
+            0,
+            Command::Publish {
+                dot,
+                content,
+                source_file: None,
+                is_deferred: false,
+                created_at,
+                by: None,
+                within,
+            },
+        );
         let pause = net.rng.u64(..10);
         net.run_for(Duration::from_millis(pause));
         net.partition(&[0]);
@@ -386,6 +416,7 @@ fn what_was_left_open_is_closed_at_the_next_start() {
         dot,
         content: Some(content(1)),
         source_file: None,
+        is_deferred: false,
         created_at: UnixMillis(0),
         by: None,
         within: Duration::from_secs(9),
@@ -454,6 +485,7 @@ fn operations_go_on_under_a_new_roster() {
             dot,
             content: Some(content(2)),
             source_file: None,
+            is_deferred: false,
             created_at: UnixMillis(1),
             by: None,
             within: Duration::from_secs(9),
@@ -484,6 +516,7 @@ fn a_writer_that_is_taken_off_the_roster_while_it_publishes_tells_how_many_answe
             dot,
             content: Some(content(1)),
             source_file: None,
+            is_deferred: false,
             created_at: UnixMillis(1),
             by: None,
             within,
@@ -580,6 +613,7 @@ fn two_conditional_writers_on_one_base_never_both_succeed() {
                     dot: *dot,
                     content: Some(content(dot.sequence)),
                     source_file: None,
+                    is_deferred: false,
                     created_at: UnixMillis(0),
                     by: None,
                     within: Duration::from_secs(9),

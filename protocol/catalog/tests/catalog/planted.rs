@@ -294,6 +294,7 @@ fn race(seed: u64) -> Result<(), String> {
                 dot,
                 content: Some(content(2)),
                 source_file: None,
+                is_deferred: false,
                 created_at: UnixMillis(0),
                 by: None,
                 within: Duration::from_secs(9),

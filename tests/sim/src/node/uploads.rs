@@ -196,6 +196,7 @@ impl Node {
             dot: upload.dot,
             content: Some(content),
             source_file: None,
+            is_deferred: false,
             created_at: clocks.wall,
             by: None,
             within: Duration::from_secs(9),

@@ -322,7 +322,15 @@ impl OpenWrite {
         let (within, created_at) = (self.time_left().max(PUBLISH_WITHIN), self.backend.clock.now());
         let Self { backend, name, dot: open, durability, progress, .. } = self;
         let dot = open.dot;
-        let command = Command::Publish { dot, content: Some(content), source_file, created_at, by, within };
+        let command = Command::Publish {
+            dot,
+            content: Some(content),
+            source_file,
+            is_deferred: false,
+            created_at,
+            by,
+            within,
+        };
         let outcome = match backend.catalog.command(command).await {
             Ok(outcome) => {
                 // The catalog owns the dot now, and closes it if it refuses.

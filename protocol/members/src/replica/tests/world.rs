@@ -378,6 +378,7 @@ impl World {
                 dot,
                 content,
                 source_file: None,
+                is_deferred: false,
                 created_at: UnixMillis(number),
                 by: None,
                 within,
