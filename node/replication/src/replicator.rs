@@ -221,6 +221,8 @@ impl Driver {
             worker: Worker {
                 handles: handles.clone(),
                 chunks,
+                catalog: catalog.clone(),
+                deferred: Arc::new(Ok(()).into()),
                 gc_grace: config.gc_grace,
                 inputs: sender,
                 is_recount_blocked: Arc::default(),

@@ -8,6 +8,7 @@ mod cache;
 mod changes;
 mod clock_offset;
 pub(crate) mod cluster;
+mod deferred;
 mod history;
 mod journal;
 mod lookups;

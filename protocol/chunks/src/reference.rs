@@ -10,9 +10,11 @@
 //! That is the last resort: k shards may be the remains of a failed write, beside a complete set of pieces in another form.
 
 use kepler_api::Durability;
+use kepler_catalog::roster::Roster;
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Redundancy, Scheme, Shard};
+use kepler_types::view::View;
 
 use crate::cluster::Cluster;
 use crate::coding::FORMER_OWNERS;
@@ -112,6 +114,19 @@ impl Attempt {
         let distinct: Vec<NodeId> = slots.map(|slot| slot.node).collect();
         (distinct.len() >= needed).then(|| PlacedChunk::shards(cluster.now, chunk, scheme, distinct))
     }
+}
+
+/// Whether a roster's writes may [defer references](kepler_catalog::deferred). With more copies, one absent member leaves a
+/// quorum. With fewer voters, it stops the writes.
+pub fn may_defer(roster: &Roster) -> bool {
+    roster.copies() == 2 && roster.replicas() > 2
+}
+
+/// Whether a node must learn every acknowledged version before it collects garbage. An absent member may be the only other
+/// holder of a deferred reference, and cannot be asked for it.
+pub fn must_sync_to_collect(roster: &Roster, view: &View) -> bool {
+    let is_present = |id: &NodeId| view.member(id).is_some_and(|member| member.state.is_on_ring());
+    may_defer(roster) && !roster.members.keys().all(is_present)
 }
 
 #[cfg(test)]

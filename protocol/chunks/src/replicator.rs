@@ -39,6 +39,9 @@
 //! | [`Action::Rebuild`] | nothing | decodes the chunk of a local shard, checks the CID, and replaces the shard if it differs |
 //! | [`Action::Scrub`] | [`ActionOutcome::Scrubbed`] | hashes the chunks after the durable cursor, quarantines corrupt ones, and advances the cursor |
 //!
+//! The executor adds [deferred references](kepler_catalog::deferred) before [`Action::Sum`], [`Action::References`] and
+//! [`Action::Collect`]. The last [may need a sync](crate::reference::must_sync_to_collect) before that.
+//!
 //! # Terms
 //!
 //! - A *pass* is one scan of the local chunks. A *round* is one cycle of anti-entropy: passes, and comparisons with peers.

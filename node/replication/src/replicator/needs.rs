@@ -1,5 +1,6 @@
 //! What the files need: all surviving and past versions are walked, chunk by chunk. That finds what was lost with all disks that had it,
-//! and the references that were lost with a database.
+//! and the references that were lost with a database. Versions with [deferred references](kepler_catalog::deferred) are
+//! walked in the same way.
 
 use std::collections::VecDeque;
 use std::sync::atomic::Ordering;
@@ -237,6 +238,40 @@ impl Worker {
         }
         unclaimed::hold_orphans(&self.handles, is_home).await.map_err(RecountError::Hold)?;
         Ok(self.ready() && self.handles.store.references().trust(doubts).await?)
+    }
+
+    /// Adds the deferred references of all listed versions to the chunks here. No chunk may be deleted unless this succeeds.
+    pub(super) async fn add_deferred(&self) -> bool {
+        // The lock also keeps two walks from doing the same work.
+        let mut result = self.deferred.lock().await;
+        let walked = self.walk_deferred().await;
+        *result = walked
+            .map_err(|error| format!("no chunk is deleted until moved files have their references: {error}"));
+        result.is_ok()
+    }
+
+    async fn walk_deferred(&self) -> Result<(), RecountError> {
+        let store = &self.handles.store;
+        let mut after = None;
+        let mut result = Ok(());
+        loop {
+            let page = store.catalog().deferred(after, VERSIONS).await?;
+            let Some((last, _)) = page.last() else { return result };
+            after = Some(*last);
+            let versions = page.iter().filter_map(|(_, version)| version.clone()).collect();
+            let mut needs = Needs { versions, next: Next::Done, ..Needs::new(self) };
+            loop {
+                let some = needs.next().await?;
+                if some.is_empty() {
+                    break;
+                }
+                self.handles.swarm.throttle().beside_clients(store.references().refer_all(some)).await?;
+            }
+            match needs.unreadable {
+                Some((name, node)) => result = Err(RecountError::Unreadable { name, node }),
+                None => store.catalog().finish_deferred(page).await?,
+            }
+        }
     }
 
     /// What a manifest node lists.

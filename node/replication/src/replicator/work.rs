@@ -7,6 +7,8 @@ use std::sync::atomic::AtomicBool;
 use futures::future::{BoxFuture, Shared};
 use futures::{StreamExt as _, stream};
 use kepler_base::tasks::Reporter;
+use kepler_catalog::command::{Command, Consistency, Outcome};
+use kepler_chunks::reference::must_sync_to_collect;
 use kepler_chunks::replicator;
 use kepler_chunks::replicator::holding::Need;
 use kepler_chunks::replicator::message::{Answer, StripeReport, Vouch};
@@ -21,9 +23,10 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::wire::Message;
 use prometheus_client::metrics::counter::Counter;
-use tokio::sync::mpsc;
+use tokio::sync::{Mutex, mpsc};
 use tracing::warn;
 
+use crate::catalog::CatalogHandle;
 use crate::chunks::Chunks;
 use crate::{Handles, ask};
 
@@ -35,6 +38,9 @@ const PROMISED_AT_ONCE: usize = 64;
 pub(super) struct Worker {
     pub(super) handles: Handles,
     pub(super) chunks: Chunks,
+    pub(super) catalog: CatalogHandle,
+    /// The result of the last attempt to add deferred references.
+    pub(super) deferred: Arc<Mutex<Result<(), String>>>,
     pub(super) gc_grace: GcGrace,
     pub(super) inputs: mpsc::UnboundedSender<Input>,
     /// Whether the last recount met a manifest that it could not read.
@@ -59,6 +65,23 @@ impl Worker {
         self.handles.roster_status.borrow().standing().is_ok()
     }
 
+    fn is_leaving(&self) -> bool {
+        self.handles.view.borrow().member(&self.handles.me).is_some_and(|me| me.state.is_departing())
+    }
+
+    /// Whether this node knows all versions that garbage collection must know. It catches up if necessary.
+    async fn sync_to_collect(&self) -> bool {
+        let view = self.handles.view.borrow().clone();
+        let must_sync = self
+            .handles
+            .roster_status
+            .borrow()
+            .roster()
+            .is_some_and(|roster| must_sync_to_collect(roster, &view));
+        !must_sync
+            || matches!(self.catalog.command(Command::Sync).await, Ok(Outcome::Synced(Consistency::Majority)))
+    }
+
     /// Reads the sums once the marks before them are on disk.
     pub(super) fn sum(
         &self,
@@ -70,6 +93,8 @@ impl Worker {
         let worker = self.clone();
         self.start(id, async move {
             noted.await;
+            // Repair goes on after a failure, which the pages report.
+            worker.add_deferred().await;
             let may_prune = may_prune && worker.ready() && !worker.breaker();
             let sums = worker.handles.store.holdings().sums(cuts, worker.gc_grace, may_prune).await;
             ActionOutcome::Summed(or_warn(
@@ -97,7 +122,12 @@ impl Worker {
                 .throttle()
                 .beside_clients(worker.handles.store.holdings().page(scope, after))
                 .await;
-            worker.inventory.report(page.as_ref().map(drop));
+            let deferred = worker.deferred.lock().await.clone();
+            worker.inventory.report(page.as_ref().map_err(ToString::to_string).and(deferred.clone()));
+            if deferred.is_err() && worker.is_leaving() {
+                // A needed chunk could pass for garbage, and be left behind.
+                return ActionOutcome::Page(None);
+            }
             ActionOutcome::Page(page.ok())
         });
     }
@@ -131,6 +161,9 @@ impl Worker {
                 ActionOutcome::Promised(stream::iter(promises).buffered(PROMISED_AT_ONCE).collect().await)
             }),
             Action::References { id, chunks } => self.start(id, async move {
+                if !worker.add_deferred().await {
+                    return ActionOutcome::References(Vec::new());
+                }
                 let kept = worker.handles.store.references().kept(chunks).await;
                 let kept = or_warn(kept, "could not read references", Vec::new());
                 ActionOutcome::References(kept.into_iter().map(|kept| kept.map(|kept| kept.dots)).collect())
@@ -162,6 +195,9 @@ impl Worker {
                 ))
             }),
             Action::Collect { id, chunks } => self.start(id, async move {
+                if !(worker.sync_to_collect().await && worker.add_deferred().await) {
+                    return ActionOutcome::Collected { chunks: 0, bytes: 0 };
+                }
                 let store = worker.handles.store.clone();
                 let collected = store.release().delete_all(chunks, move |facts, now| {
                     rules::collect(facts, now, worker.gc_grace, worker.ready(), worker.breaker())

@@ -287,10 +287,22 @@ impl References {
     /// # Errors
     /// The database failed.
     pub async fn refer(&self, needs: Vec<(ChunkId, Dot)>) -> Result<(), DatabaseError> {
+        self.refer_pieces(Pieces::InDoubt, needs).await
+    }
+
+    /// The same for all copies and shards that are known here, also on a disk that is away.
+    ///
+    /// # Errors
+    /// The database failed.
+    pub async fn refer_all(&self, needs: Vec<(ChunkId, Dot)>) -> Result<(), DatabaseError> {
+        self.refer_pieces(Pieces::Known, needs).await
+    }
+
+    async fn refer_pieces(&self, pieces: Pieces, needs: Vec<(ChunkId, Dot)>) -> Result<(), DatabaseError> {
         self.db
             .execute(move |db| {
                 for (chunk, dot) in &needs {
-                    for piece in Pieces::InDoubt.of(db, chunk)? {
+                    for piece in pieces.of(db, chunk)? {
                         insert_references(db, &piece, &[*dot])?;
                     }
                 }
