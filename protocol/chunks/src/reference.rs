@@ -8,10 +8,14 @@
 //! shard, because a shard is collected only if no other holder has a reference. It gets the reference by anti-entropy.
 //!
 //! That is the last resort: k shards may be the remains of a failed write, beside a complete set of pieces in another form.
+//!
+//! For the same reason, one of two copies suffices while the other owner is absent. Only one disk then has the reference, so
+//! the absent owner [adds it by itself](kepler_catalog::deferred).
 
 use kepler_api::Durability;
 use kepler_catalog::roster::Roster;
 use kepler_types::chunk::ChunkId;
+use kepler_types::level::DEFERRED_REFERENCES;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Redundancy, Scheme, Shard};
 use kepler_types::view::View;
@@ -29,17 +33,29 @@ pub type ReferencedPieces = (NodeId, Vec<Option<Shard>>);
 /// One way in which a stored chunk can take a reference.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Attempt {
-    /// All owners have a copy, or for `fast` this node has.
+    /// As many nodes have a copy as the durability level needs.
     Copies,
     /// The owners have enough shards for a deduplication hit.
     Stripe(Scheme),
     /// The owners and their possible stand-ins have k shards.
     Remains(Scheme),
+    /// One of two owners has a copy, and the other is absent. The caller must check that the chunk belongs to a
+    /// [published version](kepler_catalog::deferred::published_version), or it may never have had a second copy.
+    AbsentOwner,
 }
 
 impl Attempt {
     /// The attempts of a write, in order.
     pub fn all(cluster: &Cluster<'_>, durability: Durability) -> Vec<Self> {
+        let mut all = Self::on_running_nodes(cluster, durability);
+        let defers = |roster: &Roster| may_defer(roster) && roster.level(cluster.view) >= DEFERRED_REFERENCES;
+        if durability == Durability::Quorum && cluster.roster.is_some_and(defers) {
+            all.push(Self::AbsentOwner);
+        }
+        all
+    }
+
+    fn on_running_nodes(cluster: &Cluster<'_>, durability: Durability) -> Vec<Self> {
         let Some(present) = cluster.redundancy() else { return vec![Self::Copies] };
         let mut all = vec![Self::Copies];
         all.extend(Scheme::ALL.map(Self::Stripe));
@@ -55,7 +71,7 @@ impl Attempt {
     /// The scheme whose shards get the reference; `None` for copies.
     pub const fn scheme(self) -> Option<Scheme> {
         match self {
-            Self::Copies => None,
+            Self::Copies | Self::AbsentOwner => None,
             Self::Stripe(scheme) | Self::Remains(scheme) => Some(scheme),
         }
     }
@@ -72,6 +88,13 @@ impl Attempt {
                 let candidates = quorum::candidates(cluster.view, key, wanted, &cluster.owners(chunk));
                 return candidates.into_iter().take(wanted).collect();
             }
+            Self::AbsentOwner => {
+                return cluster
+                    .owners(chunk)
+                    .into_iter()
+                    .filter(|owner| cluster.is_reachable(*owner))
+                    .collect();
+            }
             Self::Stripe(scheme) if ring.len() < hit_needs(scheme, durability) => return Vec::new(),
             Self::Stripe(scheme) => ring.spread(key, scheme.width()),
             Self::Remains(scheme) => {
@@ -85,7 +108,7 @@ impl Attempt {
         nodes
     }
 
-    /// Where the chunk is, if the attempt has succeeded. `referred` has every target, and no piece for a silent one.
+    /// Where the chunk is, if the attempt has succeeded. `referred` has the targets that have answered.
     pub fn judge(
         self,
         cluster: &Cluster<'_>,
@@ -96,8 +119,25 @@ impl Attempt {
         let holders = referred.iter().filter(|(_, pieces)| !pieces.is_empty());
         let holders: Vec<NodeId> = holders.map(|(node, _)| *node).collect();
         let (scheme, needed) = match self {
-            Self::Copies if holders.len() < referred.len().max(1) => return None,
+            Self::AbsentOwner => {
+                // A leaving member refuses references, and will not keep its copy.
+                let stays = |owner: &NodeId| {
+                    cluster.view.member(owner).is_some_and(|member| !member.state.is_departing())
+                };
+                let is_absent =
+                    |owner: &NodeId| stays(owner) && referred.iter().all(|(node, _)| node != owner);
+                let [first, second] = cluster.owners(chunk)[..] else { return None };
+                let is_enough = holders.contains(&first) && is_absent(&second)
+                    || holders.contains(&second) && is_absent(&first);
+                return is_enough.then(|| PlacedChunk {
+                    is_deferred: true,
+                    ..PlacedChunk::copies(chunk, holders, Vec::new())
+                });
+            }
             Self::Copies => {
+                if holders.len() < quorum::Config::of(durability, cluster.roster?, cluster.view).needed() {
+                    return None;
+                }
                 let owed =
                     cluster.owners(chunk).into_iter().filter(|owner| !holders.contains(owner)).collect();
                 return Some(PlacedChunk::copies(chunk, holders, owed));
@@ -168,12 +208,49 @@ mod tests {
     }
 
     #[test]
-    fn complete_forms_come_first_and_need_every_copy_or_a_spare_shard() {
+    fn complete_forms_come_first_and_need_a_quorum_or_a_spare_shard() {
         let all = Attempt::all(&members().seen_by(node(0)), Durability::Quorum);
         assert_eq!((all[0], all[1], all[4]), (Attempt::Stripe(SCHEME), Attempt::Copies, REMAINS));
         for attempt in [Attempt::Copies, Attempt::Stripe(SCHEME)] {
             assert_eq!(counted(attempt, &[&[0], &[1], &[2]]), Some(3));
-            assert_eq!((counted(attempt, &[&[0], &[1], &[]]), counted(attempt, &[])), (None, None));
+            assert_eq!((counted(attempt, &[&[0], &[], &[]]), counted(attempt, &[])), (None, None));
         }
+        assert_eq!(counted(Attempt::Copies, &[&[0], &[1], &[]]), Some(2));
+        assert_eq!(counted(Attempt::Stripe(SCHEME), &[&[0], &[1], &[]]), None);
+    }
+
+    /// Three members with two copies, of which the last announces `level`.
+    fn two_copies(level: u16) -> Members {
+        let mut members = Members::new(&[Alive; 3], None);
+        members.roster.arrangement.copies = Some(2);
+        let mut gossiped: Vec<_> = members.view.members().cloned().collect();
+        gossiped.iter_mut().for_each(|member| member.metadata.key = [0; 32]);
+        gossiped[2].metadata.level = level;
+        Members { view: View::new(1 << 30, gossiped), ..members }
+    }
+
+    #[test]
+    fn references_are_deferred_only_at_quorum_and_if_every_member_adds_them() {
+        let defers = |level, durability| {
+            Attempt::all(&two_copies(level).seen_by(node(0)), durability).contains(&Attempt::AbsentOwner)
+        };
+        assert!(defers(DEFERRED_REFERENCES, Durability::Quorum));
+        assert!(!defers(DEFERRED_REFERENCES - 1, Durability::Quorum));
+        assert!(!defers(DEFERRED_REFERENCES, Durability::All));
+        assert!(!defers(DEFERRED_REFERENCES, Durability::Fast));
+    }
+
+    #[test]
+    fn a_silent_owner_counts_beside_one_that_has_the_chunk() {
+        let members = two_copies(DEFERRED_REFERENCES);
+        let cluster = members.seen_by(node(0));
+        let owners = cluster.owners(chunk());
+        let judge = |referred: &[ReferencedPieces]| {
+            Attempt::AbsentOwner.judge(&cluster, chunk(), Durability::Quorum, referred)
+        };
+        assert!(judge(&[(owners[0], vec![None])]).is_some_and(|placed| placed.is_deferred));
+        assert_eq!(judge(&[(owners[0], vec![None]), (owners[1], vec![])]), None, "the other owner lacks it");
+        assert_eq!(judge(&[(owners[0], vec![])]), None);
+        assert_eq!(judge(&[]), None);
     }
 }

@@ -91,17 +91,27 @@ pub struct PlacedChunk {
     pub progressed: Option<Instant>,
     /// Whether the chunk's stripe is incomplete, so that a replicator should review it.
     pub needs_review: bool,
+    /// Whether an absent owner's copy was counted, so that the version needs [deferred references](kepler_catalog::deferred).
+    pub is_deferred: bool,
 }
 
 impl PlacedChunk {
     pub(crate) fn copies(id: ChunkId, acked: Vec<NodeId>, owed: Vec<NodeId>) -> Self {
-        Self { id, acked, scheme: None, owed, progressed: None, needs_review: false }
+        Self { id, acked, scheme: None, owed, progressed: None, needs_review: false, is_deferred: false }
     }
 
     pub(crate) fn shards(now: Instant, id: ChunkId, scheme: Scheme, acked: Vec<NodeId>) -> Self {
         debug_assert!(acked.len() >= scheme.data(), "a coded write succeeds with fewer than k shards");
         let needs_review = acked.len() < scheme.width();
-        Self { id, acked, scheme: Some(scheme), owed: Vec::new(), progressed: Some(now), needs_review }
+        Self {
+            id,
+            acked,
+            scheme: Some(scheme),
+            owed: Vec::new(),
+            progressed: Some(now),
+            needs_review,
+            is_deferred: false,
+        }
     }
 }
 

@@ -21,8 +21,8 @@ use crate::Handles;
 const FEW_CHUNKS: usize = MAX_REFERENCES / 4;
 
 impl Chunks {
-    /// Adds a reference to each of these leaves, which come with their sizes. Returns where each is then; `None` if too few
-    /// owners hold it, answered or have verified it lately: place it.
+    /// Adds a reference to each of these chunks, which come with their sizes. Returns where each is then; `None` if too few
+    /// owners hold it, answered or have verified it lately: place it. See [`Attempt::AbsentOwner`] for a deferred result.
     pub async fn refer(
         &self,
         leaves: &[(ChunkId, usize)],
@@ -55,8 +55,7 @@ impl Chunks {
             self.note_placed(placed);
             return true;
         }
-        if referred.len() - silent.len() < scheme.width() || referred.iter().all(|(_, held)| held.is_empty())
-        {
+        if referred.len() < scheme.width() || referred.iter().all(|(_, held)| held.is_empty()) {
             return false;
         }
         // A stand-in may hold the rest. Its full owner would refuse the shard at every retry, after the chunk was encoded.
@@ -92,9 +91,11 @@ impl Chunks {
         });
         let (answers, mut referred) = (join_all(asking).await, vec![Vec::new(); ids.len()]);
         for (node, places, pieces) in answers {
-            silent.extend(pieces.is_none().then_some(node));
-            let mut pieces = pieces.into_iter().flatten();
-            places.into_iter().for_each(|at| referred[at].push((node, pieces.next().unwrap_or_default())));
+            let Some(pieces) = pieces else {
+                silent.insert(node);
+                continue;
+            };
+            places.into_iter().zip(pieces).for_each(|(at, pieces)| referred[at].push((node, pieces)));
         }
         referred
     }

@@ -84,7 +84,7 @@ impl Writer {
         chunk_size: usize,
         queue_grew: Arc<Notify>,
     ) -> Self {
-        let originals = Originals::new(names.clone(), chunks.clone(), handles.store.clone());
+        let originals = Arc::new(Originals::new(names.clone(), chunks.clone(), handles.store.clone()));
         let clock = Clock::default();
         let backend = Backend { handles: handles.clone(), catalog, chunks, originals, queue_grew, clock };
         let in_progress = TaskTracker::new();

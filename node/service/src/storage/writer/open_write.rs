@@ -28,7 +28,7 @@ use tokio_util::task::AbortOnDropHandle;
 use tracing::warn;
 
 use super::clock::Clock;
-use super::originals::{Originals, StoredLeaf};
+use super::originals::{Originals, StoredChunk};
 use super::pieces::{Next, Pieces};
 use crate::common::error::refused;
 use crate::storage::admission::QuotaReservation;
@@ -67,7 +67,7 @@ pub(super) struct Backend {
     pub handles: Handles,
     pub catalog: CatalogHandle,
     pub chunks: Chunks,
-    pub originals: Originals,
+    pub originals: Arc<Originals>,
     /// Notified when copies are added to the replication queue.
     pub queue_grew: Arc<Notify>,
     pub clock: Clock,
@@ -123,6 +123,8 @@ pub(super) struct OpenWrite {
     dot: OpenDot,
     durability: Durability,
     progress: Progress,
+    /// Whether a chunk's reference [is deferred](PlacedChunk::is_deferred).
+    is_deferred: bool,
     began: Instant,
     /// The deadline; `None` while the client is still sending.
     due: Option<Instant>,
@@ -150,6 +152,7 @@ impl OpenWrite {
                 dot: OpenDot { backend: backend.clone(), dot, is_open: true },
                 durability,
                 progress: Progress::new(dot),
+                is_deferred: false,
                 began,
                 due,
             }),
@@ -174,6 +177,7 @@ impl OpenWrite {
         description: Description,
         admitted: &mut QuotaReservation,
     ) -> Result<StoredContent, WriteError> {
+        let source = pieces.whole_source();
         let mut leaves = pin!(pieces.leaves());
         let (mut kept, mut ended) = (Vec::new(), false);
         let mut builder = Builder::default();
@@ -221,7 +225,7 @@ impl OpenWrite {
                         self.note_placed(&placed).await?;
                         let full = builder.push(placed.id, size).map_err(|e| WriteError::Store(e.into()))?;
                         for node in full {
-                            self.place_node(node).await?;
+                            self.place_node(node, source.clone()).await?;
                         }
                     }
                     if self.due.is_some() && !ended {
@@ -235,7 +239,7 @@ impl OpenWrite {
         let Finished { root, size, leaves, nodes } = builder.finish();
         let links = root_links(root, nodes.last());
         for node in nodes {
-            self.place_node(node).await?;
+            self.place_node(node, source.clone()).await?;
         }
         let Description { content_type, attributes } = description;
         Ok(StoredContent { content: Content { root, size, chunks: leaves, content_type, attributes }, links })
@@ -265,14 +269,23 @@ impl OpenWrite {
         }))
     }
 
-    fn refer_to(&self, leaves: Vec<StoredLeaf>) -> PlacementTask {
+    fn refer_to(&self, leaves: Vec<StoredChunk>) -> PlacementTask {
         let (backend, dot, durability) = (self.backend.clone(), self.dot.dot, self.durability);
         let within = self.time_left();
         let referring = async move { backend.originals.refer(leaves, dot, durability, within).await };
         AbortOnDropHandle::new(self.backend.handles.tasks.spawn(referring))
     }
 
-    async fn place_node(&mut self, node: Chunk) -> Result<(), WriteError> {
+    /// Places a manifest node. One that the `source` version has too may need only a reference.
+    async fn place_node(&mut self, node: Chunk, source: Option<(Name, Dot)>) -> Result<(), WriteError> {
+        if source.is_some() {
+            let stored = [StoredChunk { id: node.id(), size: node.bytes().len(), of: source }];
+            let referring = self.backend.originals.refer_only(&stored, self.dot.dot, self.durability);
+            let referred = Box::pin(referring).await?;
+            if let [Some(placed)] = &referred[..] {
+                return self.note_placed(placed).await;
+            }
+        }
         let (dot, within) = (self.dot.dot, self.time_left());
         let placed = self.backend.chunks.place(Source::Chunk(node), dot, self.durability, within).await?;
         self.note_placed(&placed).await
@@ -281,6 +294,7 @@ impl OpenWrite {
     /// Counts a placed chunk, and queues the owed copies once there is a batch of them.
     async fn note_placed(&mut self, placed: &PlacedChunk) -> Result<(), WriteError> {
         self.due = self.due.map(|due| placed.progressed.map_or(due, |at| due.max(at + ANSWER_WITHIN)));
+        self.is_deferred |= placed.is_deferred;
         match placed.scheme {
             Some(scheme) => self.progress.coded(scheme, &placed.acked),
             None => self.progress.placed(placed.id, &placed.acked, &placed.owed),
@@ -320,13 +334,13 @@ impl OpenWrite {
             }
         };
         let (within, created_at) = (self.time_left().max(PUBLISH_WITHIN), self.backend.clock.now());
-        let Self { backend, name, dot: open, durability, progress, .. } = self;
+        let Self { backend, name, dot: open, durability, progress, is_deferred, .. } = self;
         let dot = open.dot;
         let command = Command::Publish {
             dot,
             content: Some(content),
             source_file,
-            is_deferred: false,
+            is_deferred,
             created_at,
             by,
             within,

@@ -38,16 +38,15 @@ pub(super) struct Original {
     pub file: Option<Dot>,
 }
 
-/// A leaf that is stored already.
-pub(super) struct StoredLeaf {
+/// A leaf or manifest node that is stored already.
+pub(super) struct StoredChunk {
     pub id: ChunkId,
     pub size: usize,
-    /// The file that it is from.
-    pub of: Option<Name>,
+    /// The version that it is from.
+    pub of: Option<(Name, Dot)>,
 }
 
-/// Access to stored files; cheap to clone.
-#[derive(Clone)]
+/// Access to stored files.
 pub(super) struct Originals {
     names: Arc<Names>,
     chunks: Chunks,
@@ -63,10 +62,12 @@ impl Originals {
     /// Fetches a chunk of `original`.
     pub async fn fetch(&self, original: &Original, id: ChunkId) -> Result<Chunk, WriteError> {
         let dot = original.version.as_ref().map(|(_, dot)| *dot);
-        self.chunks.fetch(id, dot).await.map_err(|unavailable| match (&original.version, unavailable) {
-            (_, Unavailable { id, nowhere: true }) => WriteError::Collected(id),
-            (Some((name, _)), unavailable) => ReadError::from(unavailable).of_file(name).into(),
-            (None, unavailable) => WriteError::Read(unavailable.into()),
+        Box::pin(self.chunks.fetch(id, dot)).await.map_err(|unavailable| {
+            match (&original.version, unavailable) {
+                (_, Unavailable { id, nowhere: true }) => WriteError::Collected(id),
+                (Some((name, _)), unavailable) => ReadError::from(unavailable).of_file(name).into(),
+                (None, unavailable) => WriteError::Read(unavailable.into()),
+            }
         })
     }
 
@@ -100,29 +101,54 @@ impl Originals {
         Ok(content)
     }
 
-    /// Adds references to stored chunks, and sends a copy or shard to each owner that lacks its own.
+    /// Adds references to stored chunks. Returns `None` for one that has too few copies or shards.
+    pub async fn refer_only(
+        &self,
+        leaves: &[StoredChunk],
+        dot: Dot,
+        durability: Durability,
+    ) -> Result<Vec<Option<PlacedChunk>>, WriteError> {
+        let sized: Vec<(ChunkId, usize)> = leaves.iter().map(|leaf| (leaf.id, leaf.size)).collect();
+        let mut referred = self.chunks.refer(&sized, dot, durability).await;
+        let mut published = None;
+        for (leaf, placed) in leaves.iter().zip(&mut referred) {
+            if !placed.as_ref().is_some_and(|placed| placed.is_deferred) {
+                continue;
+            }
+            match &leaf.of {
+                Some((_, source)) if published == Some(source) => {}
+                Some((_, source)) if self.store.catalog().published_version(*source).await?.is_some() => {
+                    published = Some(source)
+                }
+                // The absent owner may not have got the chunks of a `fast` write, and may have collected those of an ended one.
+                _ => *placed = None,
+            }
+        }
+        Ok(referred)
+    }
+
+    /// Adds references to stored chunks, and sends those that have too few copies or shards.
     pub async fn refer(
         &self,
-        leaves: Vec<StoredLeaf>,
+        leaves: Vec<StoredChunk>,
         dot: Dot,
         durability: Durability,
         within: Duration,
     ) -> Result<Vec<(PlacedChunk, usize)>, WriteError> {
-        let sized: Vec<(ChunkId, usize)> = leaves.iter().map(|leaf| (leaf.id, leaf.size)).collect();
-        let referred = self.chunks.refer(&sized, dot, durability).await;
+        let referred = self.refer_only(&leaves, dot, durability).await?;
         let placing =
-            leaves.into_iter().zip(referred).map(async |(StoredLeaf { id, size, of }, referred)| {
+            leaves.into_iter().zip(referred).map(async |(StoredChunk { id, size, of }, referred)| {
                 if let Some(placed) = referred {
                     return Ok((placed, size));
                 }
-                let placed = match self.copy(id, size, dot, durability, within).await {
+                let placed = match Box::pin(self.copy(id, size, dot, durability, within)).await {
                     Err(error @ (PlaceError::NoQuorum { .. } | PlaceError::Fetch(_))) => {
-                        Err(self.or_collected(id, error.into()).await)
+                        Err(Box::pin(self.or_collected(id, error.into())).await)
                     }
                     placed => placed.map_err(WriteError::from),
                 };
                 match (placed, of) {
-                    (Err(WriteError::Read(error)), Some(name)) => Err(error.of_file(&name).into()),
+                    (Err(WriteError::Read(error)), Some((name, _))) => Err(error.of_file(&name).into()),
                     (placed, _) => Ok((placed?, size)),
                 }
             });

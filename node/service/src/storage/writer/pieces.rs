@@ -4,6 +4,7 @@
 //! has those boundaries is reused; only the rest is read and cut again.
 
 use std::collections::VecDeque;
+use std::sync::Arc;
 
 use bytes::Bytes;
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
@@ -13,7 +14,7 @@ use kepler_types::manifest::{LeafRead, Walk};
 use kepler_types::name::Name;
 use kepler_types::version::{Content, Dot};
 
-use super::originals::{Original, Originals, StoredLeaf};
+use super::originals::{Original, Originals, StoredChunk};
 use crate::{Body, Description, Piece, ReadError, WriteError};
 
 /// Originals that are looked up at a time.
@@ -24,7 +25,7 @@ pub(super) enum Next {
     /// A leaf that has to be stored.
     New(Leaf),
     /// A leaf that is already stored.
-    Stored(StoredLeaf),
+    Stored(StoredChunk),
 }
 
 enum ResolvedPiece {
@@ -44,7 +45,7 @@ struct Part {
 
 /// The pieces of a file, with their stored sources looked up.
 pub(super) struct Pieces {
-    originals: Originals,
+    originals: Arc<Originals>,
     /// `None` once the file has ended.
     chunker: Option<Chunker>,
     rest: VecDeque<ResolvedPiece>,
@@ -57,7 +58,7 @@ pub(super) struct Pieces {
 impl Pieces {
     /// Looks the stored pieces up. An edited file keeps its chunk size; any other gets `chunk_size`.
     pub async fn find(
-        originals: &Originals,
+        originals: &Arc<Originals>,
         pieces: Vec<Piece>,
         chunk_size: usize,
     ) -> Result<Self, WriteError> {
@@ -115,6 +116,16 @@ impl Pieces {
     /// Whether no client has to send anything.
     pub fn are_stored(&self) -> bool {
         self.sources().count() == self.rest.len()
+    }
+
+    /// The version that is moved or copied as a whole, so that its manifest is stored too.
+    pub fn whole_source(&self) -> Option<(Name, Dot)> {
+        match self.rest.front() {
+            Some(ResolvedPiece::Part(part)) if part.end.is_none() && self.rest.len() == 1 => {
+                part.original.version.clone()
+            }
+            _ => None,
+        }
     }
 
     /// A lower bound on the file's size, known before any byte has arrived.
@@ -176,8 +187,8 @@ impl Pieces {
                             leaf.take == leaf.size && chunker.would_cut(leaf.size, is_last)
                         });
                         if fits && chunker.keep() {
-                            let of = part.original.version.as_ref().map(|(name, _)| name.clone());
-                            let leaf = StoredLeaf { id: leaf.id, size: leaf.size as usize, of };
+                            let of = part.original.version.clone();
+                            let leaf = StoredChunk { id: leaf.id, size: leaf.size as usize, of };
                             return Ok(Some(Next::Stored(leaf)));
                         }
                         let chunk = match self.last_read.take().filter(|chunk| chunk.id() == leaf.id) {
