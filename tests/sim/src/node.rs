@@ -12,6 +12,7 @@
 //! | [`start`] | how a process begins |
 //! | [`inputs`], [`carry`] | which machine an input is handed to; what the machines say, until all are silent |
 //! | [`commands`], [`uploads`], [`reads`] | what clients asked of the catalog; where their chunks go; where they are found |
+//! | [`references`] | nothing: it adds the references of moves and copies, also deferred ones |
 //! | [`retrievals`] | nothing: it carries out the read of one chunk |
 //! | [`hints`], [`healing`] | delivering what uploads still owe; what the replicator wants done |
 
@@ -23,6 +24,7 @@ mod inputs;
 mod message;
 mod queue;
 mod reads;
+mod references;
 mod requests;
 mod retrievals;
 mod room;
@@ -59,6 +61,7 @@ use kepler_types::version::Dot;
 use kepler_types::view::View;
 pub use message::{Addressed, Question, Reply};
 use reads::Reads;
+use references::References;
 use requests::Requests;
 use retrievals::Retrievals;
 pub use room::Room;
@@ -91,6 +94,7 @@ pub struct Node {
     departure: Departure,
     has_left: bool,
     reads: Reads,
+    references: References,
     retrievals: Retrievals,
     requests: Requests,
     commands: Commands,

@@ -33,6 +33,7 @@ impl Node {
         let now = clocks.now;
         loop {
             let mut busy = self.end_placements(room, clocks)? | self.end_copies(room, now)?;
+            busy |= self.end_reference_rounds(room, clocks)?;
             while let Some(output) = self.replica.poll_output() {
                 busy = true;
                 self.output(room, clocks, output)?;
@@ -54,7 +55,7 @@ impl Node {
             return self.settle(room, clocks);
         }
         self.heal(room, now);
-        if self.depart(room, now)? {
+        if self.sync_to_collect(room, now)? || self.depart(room, now)? {
             return self.settle(room, clocks);
         }
         if self.has_left {

@@ -7,6 +7,7 @@ use kepler_api::Durability;
 use kepler_catalog::command::{Command, CommandId, Consistency, Outcome, Refusal};
 use kepler_catalog::may_be_deleted;
 use kepler_catalog::storage::{Storage as _, StorageError};
+use kepler_chunks::replicator::{self, ActionId};
 use kepler_chunks::upload::{Progress, Rest};
 use kepler_members::replica;
 use kepler_types::chunk::ChunkId;
@@ -26,6 +27,10 @@ pub(super) struct Upload {
     pub(super) dot: Dot,
     pub(super) value: ChunkId,
     pub(super) durability: Durability,
+    /// Whether it moves or copies a stored version.
+    pub(super) is_copy: bool,
+    /// Whether it has counted the copy of an absent owner.
+    pub(super) is_deferred: bool,
 }
 
 /// What a command was given for.
@@ -34,6 +39,7 @@ pub(super) enum Issued {
     Publish { upload: Upload, progress: Box<Progress> },
     Last { operation: u64 },
     Settle { dot: Dot },
+    Collect { id: ActionId, chunks: Vec<ChunkId> },
     Abort { operation: u64 },
     List { operation: u64, name: Name, was_caught_up: bool },
 }
@@ -157,7 +163,7 @@ impl Node {
         }
         let (operation, answer) = match (issued, outcome) {
             (Issued::Begin { operation, value, durability, hit }, Outcome::Begun { dot }) => {
-                let upload = Upload { operation, dot, value, durability };
+                let upload = Upload { operation, dot, value, durability, is_copy: hit, is_deferred: false };
                 if hit {
                     self.copy(room, clocks.now, upload);
                 } else {
@@ -166,6 +172,14 @@ impl Node {
                 return Ok(());
             }
             (Issued::Abort { operation }, _) => (operation, Answer::NoOwners),
+            (Issued::Collect { id, mut chunks }, outcome) => {
+                if outcome != Outcome::Synced(Consistency::Majority) {
+                    chunks.clear();
+                }
+                let done = self.collect(room, clocks.now, &chunks);
+                self.healing.machine.handle(clocks.now, replicator::Input::Done { id, done });
+                return Ok(());
+            }
             (Issued::Settle { .. }, _) => return Ok(()),
             (Issued::List { operation, name, was_caught_up }, outcome) => {
                 let survivors = room.db.survivors(&name)?;

@@ -146,6 +146,10 @@ impl Node {
                 self.replica.handle(&mut room.db, now, input)?;
             }
             Some(Sent::Store(id, request)) => self.placed(room, now, id, node, request, response),
+            Some(Sent::Refer(key)) => {
+                self.requests.end(id);
+                self.referred(key, node, response);
+            }
             Some(Sent::Probe(probe)) => {
                 self.swim.handle_stream_probe(now, probe, response.is_some());
             }

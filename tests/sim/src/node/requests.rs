@@ -25,6 +25,8 @@ pub enum Sent {
     Replica(CallId),
     /// For a placement.
     Store(u64, Request),
+    /// For the references of a move or copy.
+    Refer(u64),
     /// For membership: whether somebody is there.
     Probe(u64),
     /// For membership: what another knows.

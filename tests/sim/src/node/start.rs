@@ -128,6 +128,7 @@ impl Node {
             delivery: Delivery::new(clocks.now),
             departure: Departure::new(seat.id, setup.repair_delay),
             has_left: false,
+            references: Default::default(),
             reads: Reads::default(),
             links: Default::default(),
             retrievals: Retrievals::default(),

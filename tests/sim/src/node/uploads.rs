@@ -28,7 +28,7 @@ use crate::process::Clocks;
 const SLOW: Duration = Duration::from_secs(34);
 
 /// How long an owner is waited for.
-const DEADLINE: Duration = Duration::from_secs(5);
+pub(super) const DEADLINE: Duration = Duration::from_secs(5);
 
 /// The default of `ACK_GRACE_MS`.
 const ACK_GRACE: Duration = Duration::from_millis(500);
@@ -91,10 +91,17 @@ impl Uploads {
 impl Node {
     /// A client's write has its dot: its chunks are placed, the shared one first.
     pub(super) fn upload(&mut self, room: &mut Room, now: Instant, upload: Upload) {
-        self.place(room, now, upload, Progress::new(upload.dot), shared_of(&upload.value));
+        self.refer_or_place(room, now, upload, Progress::new(upload.dot), shared_of(&upload.value));
     }
 
-    fn place(&mut self, room: &mut Room, now: Instant, upload: Upload, progress: Progress, chunk: ChunkId) {
+    pub(super) fn place(
+        &mut self,
+        room: &mut Room,
+        now: Instant,
+        upload: Upload,
+        progress: Progress,
+        chunk: ChunkId,
+    ) {
         let (leaf_size, within) = (Some(CHUNK_BYTES), Some(PLACEMENT_DEADLINE));
         let terms = Terms { leaf_size, durability: upload.durability, ack_grace: ACK_GRACE, within };
         let machine = self.with_cluster(now, |cluster| ChunkWrite::new(cluster, chunk, terms));
@@ -156,7 +163,7 @@ impl Node {
     }
 
     /// A chunk of a write is durable: the next one follows, or the version.
-    fn after_chunk(
+    pub(super) fn after_chunk(
         &mut self,
         room: &mut Room,
         clocks: Clocks,
@@ -169,7 +176,7 @@ impl Node {
         } else if self.setup.slow_uploads && upload.value.digest()[1] < 32 {
             self.uploads.slow.push_back((clocks.now + SLOW, upload, progress));
         } else {
-            self.place(room, clocks.now, upload, progress, upload.value);
+            self.refer_or_place(room, clocks.now, upload, progress, upload.value);
         }
         Ok(())
     }
@@ -196,7 +203,7 @@ impl Node {
             dot: upload.dot,
             content: Some(content),
             source_file: None,
-            is_deferred: false,
+            is_deferred: upload.is_deferred,
             created_at: clocks.wall,
             by: None,
             within: Duration::from_secs(9),
@@ -237,7 +244,7 @@ impl Node {
         }
         while self.uploads.slow.front().is_some_and(|(due, ..)| *due <= now) {
             if let Some((_, upload, progress)) = self.uploads.slow.pop_front() {
-                self.place(room, now, upload, progress, upload.value);
+                self.refer_or_place(room, now, upload, progress, upload.value);
             }
         }
     }

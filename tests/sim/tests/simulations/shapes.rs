@@ -3,7 +3,9 @@
 
 use std::time::Duration;
 
+use kepler_api::Durability;
 use kepler_catalog::roster::recoding::Goal;
+use kepler_sim::client::{Kind, Planned};
 use kepler_sim::faults::Fault;
 use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan};
@@ -85,4 +87,43 @@ fn voters_that_are_raised_without_a_joint_majority_are_found() {
         broken.extend(run(&plan, setup).violations.into_iter().map(|violation| violation.invariant));
     }
     assert!(broken.contains(&"I9"), "no stale read was found: {broken:?}");
+}
+
+#[test]
+fn files_with_two_copies_are_moved_and_copied_under_faults() {
+    sweep("moves with two copies", full_or(150, 3), unequal(3), |seed| {
+        let mut options = Options { copies: &[2], ..mixed(seed, 3 + seed as usize % 3, &[]) };
+        options.workload.moves = Some(Duration::from_secs(3));
+        options.workload.history = seed % 2 == 1;
+        Plan::new(options)
+    });
+}
+
+/// Files are moved while `n1` is off, and `n0` loses its disk before `n1` returns. Its replacement comes at once, or after the
+/// garbage collection.
+fn moved_before_a_disk_is_lost(seed: u64) -> Plan {
+    let options = Options { copies: &[2], ..mixed(seed, 3, &[]) };
+    let faults = vec![
+        (at(0), Fault::Recode { by: 0, goal: Goal::copies(2) }),
+        (at(30), Fault::Kill { place: 1, power: true, down: Duration::from_secs(40) }),
+        (at(60), Fault::EmptyDisk { place: 0, down: Duration::from_secs(1 + seed % 2 * 100) }),
+    ];
+    let ask =
+        |secs, name, kind| Planned { at: at(secs), place: 2, name, kind, durability: Durability::Quorum };
+    let names = 0..options.workload.names;
+    let puts = names.clone().map(|name| ask(20, name, Kind::Put));
+    let moves = names.map(|name| ask(50, name, Kind::Move { to: 1_000 + name }));
+    Plan { options, faults, questions: puts.chain(moves).collect() }
+}
+
+#[test]
+fn a_returning_member_keeps_the_last_copies_of_moved_files() {
+    let setup = Setup { repair_delay: Duration::from_secs(120), slow_uploads: false, ..setup() };
+    for plan in (0..full_or(20, 2)).map(moved_before_a_disk_is_lost) {
+        let sound = run(&plan, setup).violations;
+        assert!(sound.is_empty(), "{sound:#?}");
+        let _planted = Bugs::from([Bug::DeferredReferencesIgnored]).plant();
+        let broken = run(&plan, setup).violations;
+        assert!(broken.iter().any(|violation| violation.invariant == "I7"), "{broken:#?}");
+    }
 }

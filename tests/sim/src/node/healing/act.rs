@@ -1,5 +1,6 @@
 //! What the replicator wants done, carried out on the simulated disk and network.
 
+use kepler_chunks::reference::must_sync_to_collect;
 use kepler_chunks::replicator::memory::{Judge, Row};
 use kepler_chunks::replicator::message::{StripeReport, Vouch};
 use kepler_chunks::replicator::rules::Reference;
@@ -16,6 +17,7 @@ use super::mend::Mend;
 use crate::client::shared_of;
 use crate::node::Node;
 use crate::node::message::{Question, Reply};
+use crate::node::references::add_deferred;
 use crate::node::requests::Sent;
 use crate::node::retrievals::Need;
 use crate::node::room::{CHUNK_BYTES, Room};
@@ -45,6 +47,7 @@ impl Node {
     fn act(&mut self, room: &mut Room, now: Instant, action: Action) -> Option<(ActionId, ActionOutcome)> {
         Some(match action {
             Action::Sum { id, cuts, may_prune } => {
+                add_deferred(room);
                 let mut rows = std::mem::take(&mut room.rows);
                 let worth = |dot: &Dot| room.worth(self.replica.catalog().seen(), dot);
                 let sums =
@@ -83,6 +86,7 @@ impl Node {
                 ActionOutcome::Promised(vouches.iter().map(|vouch| self.promise(room, now, vouch)).collect()),
             ),
             Action::References { id, chunks } => {
+                add_deferred(room);
                 let worth = |dot: &Dot| room.worth(self.replica.catalog().seen(), dot);
                 (
                     id,
@@ -121,16 +125,16 @@ impl Node {
                 }
             }
             Action::Collect { id, chunks } => {
-                let mut rows = std::mem::take(&mut room.rows);
-                let worth = |dot: &Dot| room.worth(self.replica.catalog().seen(), dot);
-                let marked = rows.collect(&self.judge(now, &worth), &chunks);
-                room.rows = rows;
-                let count = marked.len() as u64;
-                for (chunk, _) in marked {
-                    self.witness_collect(room, &chunk);
-                    self.healing.unlinks.push_back((now + UNLINK_AFTER, chunk, None));
+                if self
+                    .replica
+                    .council()
+                    .roster()
+                    .is_some_and(|roster| must_sync_to_collect(roster, &self.view))
+                {
+                    self.references.collection = Some((id, chunks));
+                    return None;
                 }
-                (id, ActionOutcome::Collected { chunks: count, bytes: count * CHUNK_BYTES })
+                (id, self.collect(room, now, &chunks))
             }
             Action::Refer { id } => {
                 let roots = roots(room);
@@ -204,6 +208,25 @@ impl Node {
                 (id, ActionOutcome::Scrubbed(scrubbed))
             }
         })
+    }
+
+    pub(in crate::node) fn collect(
+        &mut self,
+        room: &mut Room,
+        now: Instant,
+        chunks: &[ChunkId],
+    ) -> ActionOutcome {
+        add_deferred(room);
+        let mut rows = std::mem::take(&mut room.rows);
+        let worth = |dot: &Dot| room.worth(self.replica.catalog().seen(), dot);
+        let marked = rows.collect(&self.judge(now, &worth), chunks);
+        room.rows = rows;
+        let count = marked.len() as u64;
+        for (chunk, _) in marked {
+            self.witness_collect(room, &chunk);
+            self.healing.unlinks.push_back((now + UNLINK_AFTER, chunk, None));
+        }
+        ActionOutcome::Collected { chunks: count, bytes: count * CHUNK_BYTES }
     }
 
     fn promise(&mut self, room: &mut Room, now: Instant, vouch: &Vouch) -> bool {

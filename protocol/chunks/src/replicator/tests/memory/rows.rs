@@ -439,6 +439,14 @@ impl ChunkRows {
         }
     }
 
+    /// Adds a deferred reference to the copy and the shards of a chunk.
+    pub fn refer_all(&mut self, chunk: &ChunkId, dot: Dot) {
+        for (_, row) in self.rows.range_mut(*chunk..).take_while(|(id, _)| id.whole() == *chunk) {
+            row.dots.insert(dot);
+            row.unreferenced = None;
+        }
+    }
+
     /// Carries out [`Action::Recount`](super::Action::Recount), with `needs` as for [`ChunkRows::refer`].
     pub fn recount(&mut self, needs: impl Fn(&ChunkId) -> Vec<Dot>) {
         self.refer(needs);
