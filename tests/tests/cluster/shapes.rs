@@ -7,7 +7,7 @@ use kepler_protocol::api::{self, NodeStatus};
 use kepler_tests::cluster::{API_TOKEN, Cluster, Node, eventually, full_or, random_bytes};
 
 use crate::coding::operators::{run, until_it_says};
-use crate::healing::{Load, MIB, read_all, verify, with, write};
+use crate::healing::{Load, MIB, read_all, verify, wipe, with, write};
 use crate::waits::{try_eventually, until_dead, until_exited};
 
 /// Large enough to be coded.
@@ -154,6 +154,71 @@ async fn two_large_machines_and_a_witness_take_writes_with_any_one_off() -> Resu
         cluster.settle().await?;
     }
     until_it_says(&cluster.nodes[2], 0, "health", "ok").await.map(drop)
+}
+
+/// Moves, copies and restores ten times the witness's size while `node-b` is off, and ends every version that `node-b` knows.
+async fn move_beside_a_witness(loses_disk: bool) -> Result<()> {
+    let mut cluster = Cluster::start_with(2, &with(&[("HISTORY_DAYS", "7")])).await?;
+    choose(&cluster.nodes[0], "2").await?;
+    add(&mut cluster, "2MB").await?;
+    let sizes = [1_000, SIZE, 2 * MIB, 18 * MIB];
+    let content = |index: usize| random_bytes(index as u64, sizes[index]);
+    for index in 0..sizes.len() {
+        cluster.nodes[0].put(&format!("old/{index}"), content(index)).await?;
+    }
+    let garbage = cluster.nodes[0].put("garbage", random_bytes(10, SIZE)).await?.cid.to_string();
+    try_eventually("the witness is empty", async || Ok(held(&cluster.nodes[2]).await? == 0)).await?;
+    cluster.nodes[1].kill();
+    let node = &cluster.nodes[0];
+    until_dead(node, &cluster.nodes[1]).await?;
+
+    // The absent member has neither of these files, so the witness needs both.
+    node.put("old/recent", "recent").await?;
+    node.try_put("fast", "?durability=fast", "fast").await?.error_for_status()?;
+    run(node, 0, "cp fast old/fast").await?;
+    ensure!(held(&cluster.nodes[2]).await? == 10);
+
+    let sent =
+        async || node.metric("kepler_transfer_bytes_total", "direction=\"Out\",purpose=\"Client\"").await;
+    let before = sent().await?;
+    for command in ["mv old new", "cp new/1 copy", "rm new/0", "restore new/0", "rm new/2"] {
+        run(node, 0, command).await?;
+    }
+    ensure!(sent().await? == before && held(&cluster.nodes[2]).await? == 10, "file data was sent");
+    for command in ["rm --purge --force -r old", "rm --purge --force garbage"] {
+        run(node, 0, command).await?;
+    }
+
+    if loses_disk {
+        cluster.nodes[0].kill();
+        wipe(&cluster.nodes[0].data)?;
+        let seed = format!("127.0.0.1:{}", cluster.nodes[2].ports[1]);
+        cluster.nodes[0].set("SEEDS", &seed);
+    }
+    cluster.nodes[1].start()?;
+    eventually("garbage is collected", async || !cluster.nodes[1].chunk_files().contains_key(&garbage))
+        .await?;
+    if loses_disk {
+        cluster.nodes[0].start()?;
+    }
+    cluster.settle().await?;
+    let node = &cluster.nodes[1];
+    run(node, 0, "restore new/2").await?;
+    for (index, name) in ["new/0", "copy", "new/2", "new/3"].into_iter().enumerate() {
+        ensure!(node.get(name).await? == content(index), "{name} differs");
+    }
+    ensure!(node.get("new/recent").await? == "recent" && node.get("new/fast").await? == "fast");
+    try_eventually("every version has both copies", async || Ok(verify(node).await?.0.is_empty())).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_beside_a_witness_sends_no_file_data() -> Result<()> {
+    move_beside_a_witness(false).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_move_beside_a_witness_survives_the_loss_of_the_running_disk() -> Result<()> {
+    move_beside_a_witness(true).await
 }
 
 #[tokio::test(flavor = "multi_thread")]
