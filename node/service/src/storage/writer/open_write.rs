@@ -50,6 +50,9 @@ const CHUNKS_IN_FLIGHT: usize = 6;
 /// The most stored leaves that get their references in one batch.
 const MOST_REFERRED: usize = 1_000;
 
+/// After this time a manifest node is sent instead of referred to. It is small, and a silent owner must not use up the deadline.
+const MANIFEST_REFERRED_WITHIN: Duration = Duration::from_secs(2);
+
 /// Chunks up to this size are hashed on the async thread: handing them to another would take longer.
 const HASH_INLINE_BYTES: usize = 64 << 10;
 
@@ -281,8 +284,9 @@ impl OpenWrite {
         if source.is_some() {
             let stored = [StoredChunk { id: node.id(), size: node.bytes().len(), of: source }];
             let referring = self.backend.originals.refer_only(&stored, self.dot.dot, self.durability);
-            let referred = Box::pin(referring).await?;
-            if let [Some(placed)] = &referred[..] {
+            if let Ok(referred) = tokio::time::timeout(MANIFEST_REFERRED_WITHIN, Box::pin(referring)).await
+                && let [Some(placed)] = &referred?[..]
+            {
                 return self.note_placed(placed).await;
             }
         }
