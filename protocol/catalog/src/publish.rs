@@ -67,7 +67,7 @@ impl Catalog {
 
     /// After the read, checks the precondition. Then refuses the write, starts to reserve, or publishes.
     pub(crate) fn decide(&mut self, step: &mut Step<'_>, op: &mut Operation) -> Result<Progress> {
-        let head = if op.precondition == Precondition::None { None } else { self.head_of(step, &op.name)? };
+        let head = self.head_of(step, &op.name)?;
         let survivors = self.superseded_by(step, op)?;
         let holds = match op.precondition {
             Precondition::None => true,
@@ -239,19 +239,19 @@ impl Catalog {
         }
         let ended = self.build_ended(step, op, &version)?;
         let vote = Vote { roster: op.number.unwrap_or_default(), version, ended };
-        // A vote stores its versions.
-        let has_voted = op.is_fenced() && op.number.is_some() && self.vote(step, &vote)?;
-        if !has_voted || Bug::TombstoneEarly.is_planted() {
-            if self.learn(step.storage, &vote.version)? == LearnOutcome::Refused {
-                // This happens only if a dot was reused. Nothing was published.
-                let refusal = op.too_few(step.electorate, &Tally::default());
-                return Ok(self.complete(op, Outcome::Refused(refusal)));
-            }
-            if let Some(ended) = &vote.ended {
-                self.learn(step.storage, ended)?;
-            }
+        if op.is_fenced() && op.number.is_some() {
+            self.vote(step, &vote)?;
         }
-        self.relay(step, &Vec::from_iter(vote.versions()));
+        if self.learn(step.storage, &vote.version)? == LearnOutcome::Refused {
+            // This happens only if a dot was reused. Nothing was published.
+            let refusal = op.too_few(step.electorate, &Tally::default());
+            return Ok(self.complete(op, Outcome::Refused(refusal)));
+        }
+        let published: Vec<&Version> = vote.versions().collect();
+        for version in &published {
+            self.learn(step.storage, version)?;
+        }
+        self.relay(step, &published);
         let Vote { version, ended, .. } = vote;
         if !version.is_tombstone() && !op.name.is_system() {
             self.dots.open_ahead(step.storage, step.now, self.config.limits.dots_ahead)?;

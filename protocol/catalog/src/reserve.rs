@@ -62,9 +62,8 @@ impl Catalog {
         };
         let mut offers = Vec::new();
         for (name, base) in reserve.bases() {
-            if let Base::Version(dot) = base {
-                offers.extend(published(&*step.storage, name)?.into_iter().filter(|v| v.dot == dot));
-            }
+            let ours = published(&*step.storage, name)?;
+            offers.extend(ours.into_iter().filter(|v| base == Base::Version(v.dot)));
         }
         reserve.offers = cut_to_size(offers);
         Ok(Some(reserve))
