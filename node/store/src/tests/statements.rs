@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kepler_api::Durability;
-use kepler_catalog::command::{Command, CommandId, Consistency, Outcome, Precondition};
+use kepler_catalog::command::{Command, CommandId, Outcome, Precondition};
 use kepler_members::replica::{Input, Output};
 use kepler_testkit::samples::founder;
 use kepler_types::name::Name;
@@ -105,6 +105,7 @@ impl Coordinator {
             dot: dots[file],
             content: survivor("any", 1, 1, true).version.content,
             source_file: None,
+            is_deferred: false,
             created_at: UnixMillis(1),
             by: None,
             within: Duration::from_secs(60),
@@ -153,11 +154,9 @@ async fn a_file_takes_few_statements_and_no_trigger_or_journal() {
 
     // A write by another connection empties the cache, as if the files were old.
     columns::set_meta(&Connection::open(store.root().join("kepler.db")).unwrap(), "other", 1).unwrap();
-    node.run(FILES, |file| Command::Read { name: name("old", file), least: Consistency::Majority }).await;
     let new = node.begin("new", Some(&old)).await;
-    for (file, dot) in new.iter().enumerate() {
-        assert_eq!(store.chunks().refer_known(vec![content(file).id()], *dot).await.unwrap(), [true]);
-    }
+    let page = (0..FILES).map(|file| (content(file).id(), new[file])).collect();
+    assert_eq!(store.chunks().refer_page(page).await.unwrap(), [true; FILES]);
     node.publish(&new).await;
     node.assert_cost("a rename", 40);
 

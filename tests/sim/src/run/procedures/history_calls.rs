@@ -7,7 +7,6 @@ use kepler_catalog::seen::Seen;
 use kepler_records::history::object_lock::{VersionKey, VersionState};
 use kepler_records::history::object_version::{Chain, Versioning, Write};
 use kepler_records::history::timeline::{PastQuery, Query, Timeline};
-use kepler_records::procedure::Reply;
 use kepler_types::name::Name;
 use kepler_types::record::{self, StoredRecord};
 use kepler_types::time::UnixMillis;
