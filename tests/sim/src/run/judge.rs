@@ -202,7 +202,10 @@ impl<P: Process> Run<P> {
                 pieces.retain(|(at, piece)| {
                     piece.shard().is_none() || self.world.nodes[*at].durable.may_refer(piece, &version.dot)
                 });
-                self.strength(&pieces, lost)
+                // A move cannot know that the copy which it counts on was lost before it began.
+                let is_counted =
+                    |at: Place| version.has_deferred_references() && self.harm.lost.contains_key(&at);
+                self.strength(&pieces, |at| lost(at) || is_counted(at))
             };
             if process.owners(&root).is_empty() { of(root) } else { of(root).min(of(shared_of(&root))) }
         });

@@ -124,6 +124,6 @@ fn a_returning_member_keeps_the_last_copies_of_moved_files() {
         assert!(sound.is_empty(), "{sound:#?}");
         let _planted = Bugs::from([Bug::DeferredReferencesIgnored]).plant();
         let broken = run(&plan, setup).violations;
-        assert!(broken.iter().any(|violation| violation.invariant == "I7"), "{broken:#?}");
+        assert!(broken.iter().any(|violation| ["I5", "I7"].contains(&violation.invariant)), "{broken:#?}");
     }
 }
