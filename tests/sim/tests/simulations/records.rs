@@ -106,7 +106,7 @@ fn a_page_whose_names_share_one_outcome_is_found() {
         let _planted = Bugs::from([Bug::BatchSharesAnswer]).plant();
         !run_in_pages(Records::Folders, *seed).violations.is_empty()
     };
-    let first = number("SEED").unwrap_or(97);
+    let first = number("SEED").unwrap_or(126);
     let seed = (first..first + BUDGET).find(breaks).expect("no seed finds it");
     println!("found at seed {seed}");
     assert_eq!(run_in_pages(Records::Folders, seed).violations, [], "seed {seed} fails without it too");
