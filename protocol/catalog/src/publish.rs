@@ -15,7 +15,7 @@ use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
 use kepler_types::time::UnixMillis;
-use kepler_types::version::{Context, DATED, Dot, MAX_CONTEXT, Moved, Note, Version, head};
+use kepler_types::version::{Context, DATED, DEFERRED, Dot, MAX_CONTEXT, Moved, Note, Version, head};
 
 use crate::command::{Outcome, Precondition, Refusal};
 use crate::dots::forget_open;
@@ -95,12 +95,12 @@ impl Catalog {
         if !self.is_left_to_move(step, op)? {
             return self.refuse(step, op, Refusal::NotFound);
         }
+        if !op.is_fenced() {
+            return self.publish(step, op, Verdicts::new());
+        }
         if op.dot.is_none() {
             // There is something to delete.
             op.dot = Some(self.next_dot(step.storage)?);
-        }
-        if !op.is_fenced() {
-            return self.publish(step, op, Verdicts::new());
         }
         // Outlast a reservation that a crashed coordinator left behind.
         let reserved_by = step.now + RESERVATION + Duration::from_secs(1);
@@ -158,7 +158,10 @@ impl Catalog {
             if Bug::WallClockStamp.is_planted() { created_at.0.max(1) } else { greatest.saturating_add(1) };
         // The flag is inherited, so that counts also rise for a member that does not know it.
         let is_dated = step.electorate.dates_versions || superseded.iter().any(|s| s.version.is_dated());
-        let count = if is_dated { depth | DATED } else { depth };
+        let mut count = if is_dated { depth | DATED } else { depth };
+        if op.is_deferred {
+            count |= DEFERRED;
+        }
         // Peers never learn of an unpublished version that is replaced here, so this version inherits its context.
         let inherited = superseded.iter().filter(|s| !s.published).flat_map(|s| s.version.context.iter());
         let dots: Vec<Dot> = inherited.copied().chain(superseded.iter().map(|s| s.version.dot)).collect();
@@ -188,9 +191,11 @@ impl Catalog {
         to: &Version,
     ) -> Result<Option<Box<Version>>> {
         let Some(Moved { name, dot, tickets }) = op.moved.clone() else { return Ok(None) };
-        let count = step.storage.survivor(&dot)?.map_or(1, |moved| moved.version.count.saturating_add(1));
-        let own = self.next_dot(step.storage)?;
-        forget_open(step.storage, &own)?;
+        let count = step
+            .storage
+            .survivor(&dot)?
+            .map_or(1, |moved| (moved.version.count & !DEFERRED).saturating_add(1));
+        let own = self.usable_log(step.storage)?.next_stored(step.storage)?;
         Ok(Some(Box::new(Version {
             name,
             dot: own,
@@ -212,15 +217,18 @@ impl Catalog {
         op: &mut Operation,
         verdicts: Verdicts,
     ) -> Result<Progress> {
+        match &op.dot {
+            Some(dot) => forget_open(step.storage, dot)?,
+            None => op.dot = Some(self.usable_log(step.storage)?.next_stored(step.storage)?),
+        }
         let Some(version) = self.build(step, op)? else {
             return self.refuse(step, op, Refusal::TooManyConflicts);
         };
         if self.knowledge.contains(&version.dot) && !Bug::ReuseDots.is_planted() {
-            // No replica would store a dot that already counts as seen; see `next_dot`.
+            // No replica would store a dot that already counts as seen; see `usable_log`.
             let refusal = op.too_few(step.electorate, &Tally::default());
             return self.refuse(step, op, refusal);
         }
-        forget_open(step.storage, &version.dot)?;
         let local = op.durability == Durability::Fast && !op.is_fenced();
         if local && matches!(op.goal, Goal::Write { .. }) {
             step.storage.put_survivor(&Survivor { version: version.clone(), published: false })?;
@@ -239,8 +247,11 @@ impl Catalog {
             let refusal = op.too_few(step.electorate, &Tally::default());
             return Ok(self.complete(op, Outcome::Refused(refusal)));
         }
-        let published: Vec<Version> = vote.versions().cloned().collect();
-        self.learn_all(step.storage, &published)?;
+        let published: Vec<&Version> = vote.versions().collect();
+        for version in &published {
+            self.learn(step.storage, version)?;
+        }
+        self.relay(step, &published);
         let Vote { version, ended, .. } = vote;
         if !version.is_tombstone() && !op.name.is_system() {
             self.dots.open_ahead(step.storage, step.now, self.config.limits.dots_ahead)?;
@@ -250,7 +261,6 @@ impl Catalog {
             let (acked, wanted) = (vec![self.config.node], op.wanted());
             self.complete(op, Outcome::Published { version: version.clone(), acked, wanted });
         }
-        self.relay(step, published);
         let (verdicts, deadline) = (op.is_fenced().then_some(verdicts), op.end);
         self.enter(step, op, Stage::publishing(version, ended, verdicts), deadline);
         Ok(Progress::Moved)
@@ -267,13 +277,16 @@ impl Catalog {
         if publishing.acks.has(node) || publishing.refused.contains(node) {
             return Ok(None);
         }
-        let vote = Vote { roster, version: publishing.version.clone(), ended: publishing.ended.clone() };
+        let vote = || Vote { roster, version: publishing.version.clone(), ended: publishing.ended.clone() };
         match publishing.verdicts.as_ref().map(|verdicts| verdicts.get(node)) {
             None | Some(Some(Verdict::Held | Verdict::Gone)) => {
-                let versions = vote.versions().cloned().collect();
+                let versions = match publishing.ended {
+                    None => vec![publishing.version.clone()],
+                    Some(_) => vote().versions().cloned().collect(),
+                };
                 Ok(Some(Request::Push(Push { roster: Some(roster), versions })))
             }
-            Some(Some(Verdict::Reserved | Verdict::Voted)) => Ok(Some(Request::Vote(vote))),
+            Some(Some(Verdict::Reserved | Verdict::Voted)) => Ok(Some(Request::Vote(vote()))),
             Some(None) => Ok(self.attempt(step, op)?.map(Request::Reserve)),
         }
     }
@@ -299,7 +312,7 @@ impl Catalog {
 
     pub(crate) fn advance_publishing(&mut self, step: &mut Step<'_>, op: &mut Operation) -> Result<Progress> {
         let me = self.config.node;
-        let Stage::Publishing(mut publishing) = op.stage.clone() else { return Ok(Progress::Waiting) };
+        let Stage::Publishing(mut publishing) = op.take_stage() else { unreachable!("it is publishing") };
         if op.is_home(&me) && step.electorate.may_vote() && !publishing.acks.has(&me) {
             publishing.acks.add(me);
             if publishing.verdicts.is_some() && self.fence.has_voted(&publishing.version.dot) {
@@ -343,20 +356,20 @@ impl Catalog {
     }
 
     /// Relays this node's new versions to all members that are not home replicas.
-    pub(crate) fn relay(&mut self, step: &Step<'_>, versions: Vec<Version>) {
+    pub(crate) fn relay(&mut self, step: &Step<'_>, versions: &[&Version]) {
         self.pass_on(step, versions, self.config.node);
     }
 
     pub(crate) fn answer_relay(&mut self, step: &mut Step<'_>, relay: Relay) -> Result<Response> {
         self.learn_all(step.storage, &relay.versions)?;
         if relay.until != self.config.node {
-            self.pass_on(step, relay.versions, relay.until);
+            self.pass_on(step, &Vec::from_iter(&relay.versions), relay.until);
         }
         Ok(Response::Done)
     }
 
     /// Sends to the members after this one in the circle, up to `until`.
-    fn pass_on(&mut self, step: &Step<'_>, versions: Vec<Version>, until: NodeId) {
+    fn pass_on(&mut self, step: &Step<'_>, versions: &[&Version], until: NodeId) {
         let me = self.config.node;
         let place = |node: &NodeId| (*node <= me, *node);
         let homes: Vec<NodeId> = versions
@@ -374,7 +387,8 @@ impl Catalog {
             .collect();
         members.sort_by_key(place);
         for piece in members.chunks(members.len().div_ceil(FAN_OUT).max(1)) {
-            let piece = Piece { versions: versions.clone(), rest: piece.to_vec(), tries: 0 };
+            let versions = versions.iter().copied().cloned().collect();
+            let piece = Piece { versions, rest: piece.to_vec(), tries: 0 };
             self.send_piece(step, piece);
         }
     }

@@ -7,7 +7,7 @@ use kepler_types::planted::Bug;
 use kepler_types::version::{Dot, Note, Version, is_content_type};
 
 use crate::command::{Command, CommandId, Outcome, Precondition, Refusal};
-use crate::dots::forget_open;
+use crate::dots::Dots;
 use crate::history::changes;
 use crate::operation::{Goal, MAX_OPERATIONS, Operation, Progress, Stage};
 use crate::relocation::seen_for_snapshot;
@@ -46,7 +46,7 @@ impl Catalog {
                 }
                 self.start(step, op, Progress::Moved)
             }
-            Command::Publish { dot, mut content, source_file, created_at, by, within } => {
+            Command::Publish { dot, mut content, source_file, is_deferred, created_at, by, within } => {
                 let Some((number, mut op)) = self.take_begun(&dot) else {
                     self.answer(id, Outcome::Refused(Refusal::NotBegun));
                     return Ok(());
@@ -58,6 +58,7 @@ impl Catalog {
                 op.command = Some(id);
                 op.goal = Goal::Write { content, created_at, by };
                 op.source_file = source_file;
+                op.is_deferred = is_deferred;
                 self.write(step, number, op, within.min(WRITE_TIMEOUT))
             }
             Command::Abort { dot } => {
@@ -161,19 +162,21 @@ impl Catalog {
         None
     }
 
-    /// The next dot of this node's log. If it already counts as seen, a damaged row overstated the log and has spread
-    /// to the peers. No replica would store a version with that dot, so a new log begins.
+    /// The next dot of this node's log, recorded as open.
     pub(crate) fn next_dot(&mut self, storage: &mut dyn Storage) -> Result<Dot> {
-        let dot = self.dots.next(storage)?;
-        if !self.knowledge.contains(&dot) || Bug::ReuseDots.is_planted() {
-            return Ok(dot);
-        }
-        forget_open(storage, &dot)?;
-        self.dots.begin_anew(storage, &mut self.rng)?;
-        self.dots.next(storage)
+        self.usable_log(storage)?.next(storage)
     }
 
-    fn take_begun(&mut self, dot: &Dot) -> Option<(u64, Operation)> {
+    /// This node's log. If its next dot already counts as seen, a damaged row overstated the log and has spread to the
+    /// peers. No replica would store a version with that dot, so a new log begins.
+    pub(crate) fn usable_log(&mut self, storage: &mut dyn Storage) -> Result<&mut Dots> {
+        if self.knowledge.contains(&self.dots.peek()) && !Bug::ReuseDots.is_planted() {
+            self.dots.begin_anew(storage, &mut self.rng)?;
+        }
+        Ok(&mut self.dots)
+    }
+
+    fn take_begun(&mut self, dot: &Dot) -> Option<(u64, Box<Operation>)> {
         let number = *self.writes.get(dot)?;
         if !matches!(self.operations.get(&number)?.goal, Goal::Upload) {
             return None;
@@ -183,7 +186,13 @@ impl Catalog {
 
     /// Continues a write after its upload. It reads the name first, unless the last read is fresh or the write is
     /// local.
-    fn write(&mut self, step: &mut Step<'_>, number: u64, mut op: Operation, within: Duration) -> Result<()> {
+    fn write(
+        &mut self,
+        step: &mut Step<'_>,
+        number: u64,
+        mut op: Box<Operation>,
+        within: Duration,
+    ) -> Result<()> {
         op.end = Some(step.now + within);
         let local =
             op.durability == Durability::Fast && !op.is_fenced() || Bug::LocalContextOnly.is_planted();
@@ -214,7 +223,7 @@ impl Catalog {
         let deadline = op.end;
         self.enter(step, &mut op, Stage::publishing(version.clone(), None, None), deadline);
         self.start(step, op, Progress::Moved)?;
-        self.relay(step, vec![version]);
+        self.relay(step, &[&version]);
         Ok(())
     }
 }

@@ -7,7 +7,9 @@ use kepler_api::Durability;
 use kepler_chunks::coding::inspection::FoundPieces;
 use kepler_chunks::coding::is_codable;
 use kepler_chunks::reference::{Attempt, ReferencedPieces};
+use kepler_net::swarm::MAX_REFERENCES;
 use kepler_types::chunk::ChunkId;
+use kepler_types::level::REFERENCE_PAGES;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Scheme, Shard};
 use kepler_types::version::Dot;
@@ -15,9 +17,12 @@ use kepler_types::version::Dot;
 use super::{Chunks, HOLDERS_WITHIN, PlacedChunk};
 use crate::Handles;
 
+/// A write with at most this many chunks on a node shares its request with other writes.
+const FEW_CHUNKS: usize = MAX_REFERENCES / 4;
+
 impl Chunks {
-    /// Adds a reference to each of these leaves, which come with their sizes. Returns where each is then; `None` if too few
-    /// owners hold it, answered or have verified it lately: place it.
+    /// Adds a reference to each of these chunks, which come with their sizes. Returns where each is then; `None` if too few
+    /// owners hold it, answered or have verified it lately: place it. See [`Attempt::AbsentOwner`] for a deferred result.
     pub async fn refer(
         &self,
         leaves: &[(ChunkId, usize)],
@@ -50,8 +55,7 @@ impl Chunks {
             self.note_placed(placed);
             return true;
         }
-        if referred.len() - silent.len() < scheme.width() || referred.iter().all(|(_, held)| held.is_empty())
-        {
+        if referred.len() < scheme.width() || referred.iter().all(|(_, held)| held.is_empty()) {
             return false;
         }
         // A stand-in may hold the rest. Its full owner would refuse the shard at every retry, after the chunk was encoded.
@@ -87,9 +91,11 @@ impl Chunks {
         });
         let (answers, mut referred) = (join_all(asking).await, vec![Vec::new(); ids.len()]);
         for (node, places, pieces) in answers {
-            silent.extend(pieces.is_none().then_some(node));
-            let mut pieces = pieces.into_iter().flatten();
-            places.into_iter().for_each(|at| referred[at].push((node, pieces.next().unwrap_or_default())));
+            let Some(pieces) = pieces else {
+                silent.insert(node);
+                continue;
+            };
+            places.into_iter().zip(pieces).for_each(|(at, pieces)| referred[at].push((node, pieces)));
         }
         referred
     }
@@ -107,13 +113,17 @@ impl Chunks {
         let shards =
             |all: Vec<Vec<Shard>>| all.into_iter().map(|of| of.into_iter().map(Some).collect()).collect();
         let copies = |all: Vec<bool>| super::locate::copies(all.into_iter());
+        let level = self.view().member(&node).map_or(0, |member| member.metadata.level);
+        // Boxing keeps the future of the usual case small.
         match (scheme, node == *me) {
-            (Some(scheme), true) => store.chunks().refer_shards(ids, scheme, dot).await.ok().map(shards),
-            (Some(scheme), false) => swarm.refer_shards(node, ids, scheme, dot).await.ok().map(shards),
+            (None, _) if level >= REFERENCE_PAGES && ids.len() <= FEW_CHUNKS => {
+                self.refer_in_page(node, ids, dot).await.map(copies)
+            }
             (None, true) => store.chunks().refer_known(ids, dot).await.ok().map(copies),
-            (None, false) => {
-                let level = self.view().member(&node).map_or(0, |member| member.metadata.level);
-                swarm.refer(node, level, ids, dot).await.ok().map(copies)
+            (None, false) => Box::pin(swarm.refer(node, level, ids, dot)).await.ok().map(copies),
+            (Some(scheme), true) => store.chunks().refer_shards(ids, scheme, dot).await.ok().map(shards),
+            (Some(scheme), false) => {
+                Box::pin(swarm.refer_shards(node, ids, scheme, dot)).await.ok().map(shards)
             }
         }
     }

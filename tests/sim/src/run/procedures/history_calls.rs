@@ -7,7 +7,6 @@ use kepler_catalog::seen::Seen;
 use kepler_records::history::object_lock::{VersionKey, VersionState};
 use kepler_records::history::object_version::{Chain, Versioning, Write};
 use kepler_records::history::timeline::{PastQuery, Query, Timeline};
-use kepler_records::procedure::Reply;
 use kepler_types::name::Name;
 use kepler_types::record::{self, StoredRecord};
 use kepler_types::time::UnixMillis;
@@ -53,9 +52,7 @@ impl<P: Process> Run<P> {
     /// All S3 versions of a name.
     pub(super) fn chain(&mut self, host: Host, name: &Name, versioning: &Versioning) -> Chain {
         let prefix = record::prefix_of::<VersionState>() + &VersionKey::prefix(name);
-        let Reply::Page(heads, _) = self.list(host, &prefix, None, usize::MAX) else {
-            unreachable!("a listing gives a page")
-        };
+        let (heads, _) = self.list(host, &prefix, None, usize::MAX).into_page();
         let states =
             heads.iter().map(|head| StoredRecord::<VersionState>::decode(head, Vec::new()).expect("a state"));
         let removed: Vec<Dot> =
