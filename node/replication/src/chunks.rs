@@ -198,6 +198,8 @@ pub enum Report {
     Incomplete(ChunkId),
     /// This node's disk failed to read this piece.
     Unreadable(ChunkId),
+    /// This node's piece was corrupt, and has been quarantined.
+    Lost(ChunkId),
 }
 
 /// The way to chunks, here and elsewhere; cheap to clone.

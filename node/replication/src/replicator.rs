@@ -283,6 +283,7 @@ impl Driver {
                 report = reports.recv() => match report {
                     Ok(Report::Incomplete(piece)) => self.machine.handle(self.handles.store.now(), Input::Review(piece)),
                     Ok(Report::Unreadable(piece)) => self.worker.look_again(piece),
+                    Ok(Report::Lost(piece)) => self.handle_lost(piece),
                     Err(_) => {}
                 },
                 Some(command) = self.inbox.recv() => self.command(command).await,
@@ -334,7 +335,7 @@ impl Driver {
 
     async fn command(&mut self, command: Command) {
         let now = self.handles.store.now();
-        if matches!(command, Command::Steer(..) | Command::Bad(_) | Command::Lost(_)) {
+        if matches!(command, Command::Steer(..) | Command::Bad(_)) {
             self.handles.store.holdings().disturb();
         }
         match command {
@@ -373,9 +374,14 @@ impl Driver {
             Command::Bad(id) => self.worker.look_again(id),
             Command::Lost(id) => {
                 let _ = self.handles.events.send(api::Event::Quarantined { cid: id.whole() });
-                self.machine.handle(now, Input::Lost(id));
+                self.handle_lost(id);
             }
         }
+    }
+
+    fn handle_lost(&mut self, piece: ChunkId) {
+        self.handles.store.holdings().disturb();
+        self.machine.handle(self.handles.store.now(), Input::Lost(piece));
     }
 
     /// Does what the machine wants done, and tells what it has to tell.

@@ -197,7 +197,13 @@ impl swarm::ChunkStore for PeerStore {
             Err(store::ReadError::Missing(_)) => match self.store.references().is_lost(id).await {
                 Ok(false) => Ok(None),
                 // To say that there is none would say that it never was here; but it was, and is lost.
-                Ok(true) => Err(Refusal::Corrupt),
+                Ok(true) => {
+                    // The files of an absent disk may return with it.
+                    if !self.store.disks().has_unreadable() {
+                        self.replicator.report_unreadable(id);
+                    }
+                    Err(Refusal::Corrupt)
+                }
                 Err(error) => {
                     warn!(chunk = %id, %error, "could not check whether a chunk was lost here");
                     Err(Refusal::Failed)

@@ -34,7 +34,9 @@ impl Chunks {
             Ok(piece) => return Reply::Whole(piece),
             Err(ReadError::Missing(_)) => match store.references().is_lost(id).await {
                 Ok(false) => return Reply::Nothing(Answer::Missing),
-                Ok(true) => {}
+                // The files of an absent disk may return with it.
+                Ok(true) if store.disks().has_unreadable() => {}
+                Ok(true) => self.report(Report::Unreadable(id)),
                 Err(error) => warn!(chunk = %id, %error, "could not check whether a chunk was lost here"),
             },
             Err(ReadError::Corrupt(corrupt)) => {
@@ -43,6 +45,7 @@ impl Chunks {
                 if let Err(error) = store.scrubber().quarantine(id, Unreadable::Stays).await {
                     warn!(chunk = %id, %error, "could not quarantine");
                 }
+                self.report(Report::Lost(id));
                 return Reply::Quarantined;
             }
             Err(error) => {
