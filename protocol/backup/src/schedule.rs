@@ -335,7 +335,8 @@ impl State {
         self.attempts.iter().find(|attempt| attempt.task == task && attempt.error.is_some())
     }
 
-    fn revised(self) -> Self {
+    /// Raises the revision. That alone makes the backup's node ask the members for lost chunks.
+    pub fn revised(self) -> Self {
         Self { revision: self.revision + 1, ..self }
     }
 }

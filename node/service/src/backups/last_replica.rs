@@ -10,7 +10,7 @@ mod losses;
 mod needs;
 mod search;
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -25,6 +25,7 @@ use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_chunks::retrieval;
 use kepler_replication::chunks::HOLDERS_WITHIN;
+use kepler_types::chunk::ChunkId;
 use kepler_types::record::{self, StoredRecord};
 
 use self::losses::{LossWatch, Losses};
@@ -53,6 +54,10 @@ pub struct LastReplica {
     pacings: BTreeMap<u64, SearchSchedule>,
     /// The most chunk ids that a search remembers.
     most_remembered: usize,
+    /// This node's lost chunks, as the nodes of the other backups were last told.
+    announced: BTreeSet<ChunkId>,
+    /// The revisions of this node's backups at the last step.
+    revisions: Vec<u64>,
 }
 
 /// A backup that this node runs.
@@ -65,23 +70,52 @@ struct Own {
 impl LastReplica {
     pub fn new(backups: Arc<Backups>, members: Arc<Members>, limits: Limits) -> Self {
         let watch = LossWatch::new(backups.clone(), members);
-        Self { backups, watch, pacings: BTreeMap::new(), most_remembered: limits.chunks_remembered }
+        Self {
+            backups,
+            watch,
+            pacings: BTreeMap::new(),
+            most_remembered: limits.chunks_remembered,
+            announced: BTreeSet::new(),
+            revisions: Vec::new(),
+        }
     }
 
-    /// Disks come first, because reading them is free.
-    async fn own_backups(&self) -> Result<Vec<Own>, WriteError> {
+    /// The backups that this node runs, and the others. Disks come first, because reading them is free.
+    async fn backups_by_node(&self) -> Result<(Vec<Own>, Vec<Backup>), WriteError> {
         let Backups { handles, names, records, .. } = &*self.backups;
         let mut own = Vec::new();
+        let mut others = Vec::new();
         for (name, backup, state) in local(records).await? {
             let home = record::name_of::<Backup>(&name)?;
             let is_mine =
                 disk_node(&backup).map_or_else(|| names.looks_after(&home), |node| node == handles.me);
-            if is_mine && state.repository.is_some() {
+            if state.repository.is_none() {
+                continue;
+            }
+            if is_mine {
                 own.push(Own { name, backup, state });
+            } else {
+                others.push(backup);
             }
         }
         own.sort_by_key(|own| disk_node(&own.backup).is_none());
-        Ok(own)
+        Ok((own, others))
+    }
+
+    /// Tells the nodes that run `others` of a new loss here, by raising the revisions of their backups.
+    async fn announce_losses(&mut self, others: &[Backup]) -> Result<(), WriteError> {
+        if others.is_empty() {
+            return Ok(());
+        }
+        let Some(health) = self.watch.own_health().await else { return Ok(()) };
+        let lost = BTreeSet::from_iter(health.lost);
+        if !lost.is_subset(&self.announced) {
+            for backup in others {
+                self.backups.change(backup, Box::new(|state| Some(state.revised()))).await?;
+            }
+        }
+        self.announced = lost;
+        Ok(())
     }
 
     /// Adds the references that an interrupted search has left out, and deletes old records.
@@ -186,19 +220,24 @@ impl Worker for LastReplica {
     }
 
     async fn step(&mut self) -> anyhow::Result<Step> {
-        let own = match self.tidy().await.and(self.own_backups().await) {
-            Ok(own) => own,
+        let (own, others) = match self.tidy().await.and(self.backups_by_node().await) {
+            Ok(backups) => backups,
             Err(error) => return step_after(Err(error)),
         };
+        let announced = self.announce_losses(&others).await;
         self.pacings.retain(|id, _| own.iter().any(|own| own.backup.id == *id));
         if own.is_empty() {
             self.watch.forget_absences();
-            return Ok(Step::Idle);
+            return step_after(announced);
         }
-        if self.watch.is_calm().await {
-            return Ok(Step::Idle);
+        let revisions: Vec<u64> = own.iter().map(|own| own.state.revision).collect();
+        if revisions == self.revisions && self.watch.is_calm().await {
+            return step_after(announced);
         }
-        self.search_due(own).await
+        self.revisions = revisions;
+        let step = self.search_due(own).await?;
+        step_after(announced)?;
+        Ok(step)
     }
 
     async fn wait(&mut self) {

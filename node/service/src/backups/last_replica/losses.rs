@@ -48,9 +48,16 @@ impl LossWatch {
         if handles.store.now().since(*since) >= ASK_EVERY || *reachable != self.members.reachable() {
             return false;
         }
-        let own =
-            self.members.ask([handles.me].into(), &Question::Health).await.remove(&handles.me).flatten();
-        matches!(own, Some(Answer::Health(health)) if !may_have_losses(&health) && !lacks_a_disk(&health))
+        self.own_health().await.is_some_and(|health| !may_have_losses(&health) && !lacks_a_disk(&health))
+    }
+
+    /// This node's report, unless it is stopping or overloaded.
+    pub async fn own_health(&self) -> Option<Box<NodeHealth>> {
+        let me = self.backups.handles.me;
+        match self.members.ask([me].into(), &Question::Health).await.remove(&me)?? {
+            Answer::Health(health) => Some(health),
+            _ => None,
+        }
     }
 
     /// `None` while this node's repair is paused, or a member or disk has not been away for long.
