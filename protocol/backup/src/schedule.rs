@@ -206,7 +206,9 @@ impl State {
             has_passed(period, self.ran_at.unwrap_or(last.time))
         };
         let pruned_at = self.pruned_at.max(backup.added_at);
-        let prunes = !backup.append_only && self.last.is_some() && has_passed(DAY, pruned_at);
+        // The first run may fail only because earlier snapshots fill the target.
+        let has_run = self.last.is_some() || self.failure(BackupTask::Run).is_some();
+        let prunes = !backup.append_only && has_run && has_passed(DAY, pruned_at);
         let is_wanted = match self.cancelled_at {
             Some(time) => has_passed(backup.every, time),
             None => self.failure(BackupTask::Run).is_some() || self.last.as_ref().is_none_or(is_outdated),

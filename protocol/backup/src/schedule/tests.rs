@@ -141,3 +141,10 @@ fn a_prune_that_finds_damage_and_the_run_after_it_do_not_repeat_each_other() {
         assert_eq!(state.queued, after_run);
     }
 }
+
+#[test]
+fn a_backup_whose_runs_have_all_failed_is_pruned_daily() {
+    let (_, mut tasks) = play(&backup(false), 3000, u64::MAX, 0);
+    tasks.retain(|(_, task)| *task == Prune);
+    assert_eq!(tasks, [(1440, Prune), (2880, Prune)]);
+}
