@@ -47,6 +47,27 @@ impl BackupOptions {
     }
 }
 
+/// `PATCH /v1/backups/{name}`. An absent field keeps its value.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct BackupChange {
+    /// Seconds between two runs.
+    pub every_secs: Option<u64>,
+    /// All folders of the store to leave out; at most 64.
+    pub excludes: Option<Vec<String>>,
+    /// For how many days the newest snapshot is kept.
+    pub keep_daily: Option<u16>,
+    /// For how many weeks the newest snapshot is kept.
+    pub keep_weekly: Option<u16>,
+    /// For how many months the newest snapshot is kept.
+    pub keep_monthly: Option<u16>,
+    /// For how many years the newest snapshot is kept.
+    pub keep_yearly: Option<u16>,
+    /// A bandwidth limit of its own. With 0, it shares that of repair.
+    pub bytes_per_second: Option<u64>,
+}
+
 /// For how many periods the newest snapshot is kept. All snapshots of the last 24 hours are kept too.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[serde(default)]

@@ -7,7 +7,9 @@ mod report;
 
 use std::time::Duration;
 
-use kepler_api::{BackupAttempt, BackupOptions, BackupProgress, BackupSnapshot, BackupTask, DAY};
+use kepler_api::{
+    BackupAttempt, BackupChange, BackupOptions, BackupProgress, BackupSnapshot, BackupTask, DAY,
+};
 use kepler_types::node_id::NodeId;
 use kepler_types::record::{Cbor, Record, marker_encoding};
 use kepler_types::time::UnixMillis;
@@ -29,7 +31,8 @@ const RESUME_AFTER: Duration = Duration::from_secs(30);
 /// So many failed prunes in a row are a problem. A single one may have met another program's lock.
 const FAILED_PRUNES: u32 = 2;
 
-/// The settings of the backup whose name is the key. They never change, so no late write brings a removed backup back.
+/// The settings of the backup whose name is the key. The record never changes, so no late write brings a removed backup
+/// back. Later changes are in its [`State`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Backup {
@@ -58,6 +61,31 @@ pub struct Backup {
 }
 
 impl Backup {
+    /// The backup with the settings that an admin has changed since it was added.
+    pub fn as_of(self, state: &State) -> Self {
+        match state.settings.clone() {
+            Some(ChangedSettings { every, options }) => Self { every, options, ..self },
+            None => self,
+        }
+    }
+
+    /// The backup after `change`, which is not validated here.
+    pub fn with(mut self, change: &BackupChange) -> Self {
+        self.every = change.every_secs.map_or(self.every, Duration::from_secs);
+        let keep = &mut self.options.keep;
+        keep.daily = change.keep_daily.unwrap_or(keep.daily);
+        keep.weekly = change.keep_weekly.unwrap_or(keep.weekly);
+        keep.monthly = change.keep_monthly.unwrap_or(keep.monthly);
+        keep.yearly = change.keep_yearly.unwrap_or(keep.yearly);
+        if let Some(excludes) = &change.excludes {
+            self.options.excludes.clone_from(excludes);
+        }
+        if let Some(limit) = change.bytes_per_second {
+            self.options.bytes_per_second = (limit > 0).then_some(limit);
+        }
+        self
+    }
+
     /// Whether both may use one repository. A prune cannot tell their snapshots apart.
     pub fn keeps_the_same_as(&self, other: &Self) -> bool {
         self.append_only == other.append_only
@@ -136,6 +164,19 @@ pub struct State {
     #[n(14)]
     #[cbor(default, skip_if = "is_default")]
     pub replaced_packs: u64,
+    /// What replaces the settings of the [`Backup`]; from [`BACKUP_CHANGES`](kepler_types::level::BACKUP_CHANGES) on.
+    #[n(15)]
+    pub settings: Option<ChangedSettings>,
+}
+
+/// The settings after an admin's change. They are part of the state, so no task can be claimed with outdated ones.
+#[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct ChangedSettings {
+    #[n(0)]
+    every: Duration,
+    #[n(1)]
+    options: BackupOptions,
 }
 
 fn is_default<T: Default + PartialEq>(value: &T) -> bool {
@@ -227,6 +268,20 @@ impl State {
         if !self.queued.contains(&task) {
             self.queued.push(task);
         }
+        self.revised()
+    }
+
+    /// Changes the settings of `backup`. If they differ, a running task starts again with the new ones.
+    pub fn reconfigure(mut self, backup: &Backup, change: &BackupChange) -> Self {
+        let before = backup.clone().as_of(&self);
+        let after = before.clone().with(change);
+        if after != before
+            && let Some(lease) = self.lease.take()
+        {
+            self.queued.retain(|task| *task != lease.progress.task);
+            self.queued.insert(0, lease.progress.task);
+        }
+        self.settings = Some(ChangedSettings { every: after.every, options: after.options });
         self.revised()
     }
 

@@ -99,3 +99,6 @@ pub const REFERENCE_PAGES: Level = 9;
 
 /// A member adds the references of a version with [deferred references](crate::version::DEFERRED) to its own chunks.
 pub const DEFERRED_REFERENCES: Level = 9;
+
+/// A member obeys and preserves the changed settings in a backup's state.
+pub const BACKUP_CHANGES: Level = 9;

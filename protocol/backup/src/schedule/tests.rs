@@ -148,3 +148,20 @@ fn a_backup_whose_runs_have_all_failed_is_pruned_daily() {
     tasks.retain(|(_, task)| *task == Prune);
     assert_eq!(tasks, [(1440, Prune), (2880, Prune)]);
 }
+
+#[test]
+fn a_change_keeps_the_other_settings_and_restarts_the_running_task() {
+    let mut yearly = BackupChange::default();
+    yearly.keep_yearly = Some(5);
+    let mut hourly = BackupChange::default();
+    hourly.every_secs = Some(3600);
+    let pruning = State::default().claim(0, lease(1, Prune, 0)).unwrap().request(Check);
+    let outdated = pruning.revision;
+
+    let state = pruning.reconfigure(&backup(false), &yearly).reconfigure(&backup(false), &hourly);
+    let changed = backup(false).as_of(&state);
+    assert_eq!((changed.options.keep.daily, changed.options.keep.yearly, changed.every), (7, 5, DAY / 24));
+    assert_eq!(state.queued, [Prune, Check]);
+    assert_eq!(state.clone().renew(lease(1, Prune, 1)), None);
+    assert_eq!(state.claim(outdated, lease(2, Prune, 1)), None);
+}
