@@ -193,6 +193,7 @@ def backups(_):
     finishes(admin("POST /v1/backup-restore", {"target": f"n1:{Path.cwd()}/usb/repo", "secrets": secrets}))
     admin("POST /v1/backups", {"name": "usb", "target": f"n1:{Path.cwd()}/usb/second", "secrets": secrets})
     admin("POST /v1/backups/{name}", {"task": "check"}, name="usb")
+    admin("PATCH /v1/backups/{name}", {"keep_daily": 1}, name="usb")
     admin("POST /v1/backup-cancel/{name}", name="usb")
     admin("GET /v1/backups")
     source = {"backup": f"n1:{Path.cwd()}/usb/repo", "secrets": secrets}

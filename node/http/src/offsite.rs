@@ -3,8 +3,8 @@
 use futures::StreamExt as _;
 use kepler_api as api;
 use kepler_api::endpoint::{
-    AddAlert, AddBackup, CancelBackupTasks, CheckBackupTarget, ListAlerts, ListBackupSnapshots, ListBackups,
-    QueueBackupTask, RemoveAlert, RemoveBackup, RestoreBackup, RestoreBackupSnapshot, TestAlert,
+    AddAlert, AddBackup, CancelBackupTasks, ChangeBackup, CheckBackupTarget, ListAlerts, ListBackupSnapshots,
+    ListBackups, QueueBackupTask, RemoveAlert, RemoveBackup, RestoreBackup, RestoreBackupSnapshot, TestAlert,
 };
 
 use crate::Call;
@@ -21,6 +21,14 @@ pub(crate) async fn add_backup(
     new: api::BackupSetup,
 ) -> Result<api::BackupInfo, Failure> {
     Ok(call.services.add_backup(new).await?)
+}
+
+pub(crate) async fn change_backup(
+    call: Call,
+    params: ChangeBackup,
+    change: api::BackupChange,
+) -> Result<api::BackupInfo, Failure> {
+    Ok(call.services.change_backup(params.name, change).await?)
 }
 
 pub(crate) async fn queue_task(

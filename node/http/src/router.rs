@@ -141,6 +141,7 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle(offsite::backups),
         handle_json(offsite::add_backup),
         handle_json(offsite::queue_task),
+        handle_json(offsite::change_backup),
         handle(offsite::cancel_tasks),
         handle(offsite::remove_backup),
         handle_json(offsite::restore),

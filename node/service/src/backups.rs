@@ -2,8 +2,8 @@
 //!
 //! | module | owns |
 //! | --- | --- |
-//! | `registry` | the records: adding, listing and removing backups, and queuing their tasks |
-//! | `options`, `connect` | checking the further settings of a new backup; reaching the target of a configured one |
+//! | `registry` | the records: adding, changing, listing and removing backups, and queuing their tasks |
+//! | `options`, `connect` | checking the further settings of a backup; reaching its target |
 //! | `first_use` | whether a new backup may use its repository, and what damage is known in it |
 //! | `runner` | starting the tasks that are due here, and holding their leases |
 //! | `source`, `settings` | the cluster's files, keys, quotas and policies as a run reads them |

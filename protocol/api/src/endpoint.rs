@@ -177,6 +177,6 @@ operations! {
     StartFollowing, StopFollowing,
 
     CheckBackupTarget, ListBackupSnapshots, RestoreBackupSnapshot,
-    ListBackups, AddBackup, QueueBackupTask, CancelBackupTasks, RemoveBackup, RestoreBackup, ListAlerts, AddAlert, TestAlert,
-    RemoveAlert,
+    ListBackups, AddBackup, ChangeBackup, QueueBackupTask, CancelBackupTasks, RemoveBackup, RestoreBackup,
+    ListAlerts, AddAlert, TestAlert, RemoveAlert,
 }

@@ -6,7 +6,6 @@ use kepler_backup::io::{Error, Folder, Io, Result};
 use kepler_backup::schedule::Backup;
 use kepler_backup::target::Target;
 
-use super::registry::local;
 use super::{Backups, failed};
 
 impl Backups {
@@ -18,12 +17,10 @@ impl Backups {
                 "the target is this cluster itself, so it would be lost with it".to_owned(),
             ));
         }
-        for (name, other, state) in local(&self.records).await.map_err(failed)? {
-            if state.repository == Some(repository) && !backup.keeps_the_same_as(&other) {
-                return Err(Error::Refused(format!(
-                    "the backup {name} uses this repository and keeps other snapshots or folders: choose another target"
-                )));
-            }
+        if let Some(name) = self.conflicting_backup(backup, repository).await.map_err(failed)? {
+            return Err(Error::Refused(format!(
+                "the backup {name} uses this repository and keeps other snapshots or folders: choose another target"
+            )));
         }
         let removed = self.removed_states(repository).await.map_err(failed)?.pop();
         Ok(removed.map(|state| state.value.damage).unwrap_or_default())

@@ -1,6 +1,8 @@
-//! Checks the further settings of a new backup.
+//! Checks the further settings of a backup.
 
-use kepler_api::{BackupOptions, BackupRetention};
+use std::time::Duration;
+
+use kepler_api::{BackupOptions, BackupRetention, DAY};
 use kepler_base::throttle::MIN_CAP;
 use kepler_records::history::Folder;
 
@@ -21,6 +23,14 @@ pub(super) fn checked(mut options: BackupOptions, is_append_only: bool) -> Resul
     options.excludes.sort();
     options.excludes.dedup();
     Ok(options)
+}
+
+/// Checks the time between two runs.
+pub(super) fn check_period(every: Duration) -> Result<(), String> {
+    if every.is_zero() || every > DAY * 366 {
+        return Err("the time between two runs must be from a second to a year".to_owned());
+    }
+    Ok(())
 }
 
 fn folder(typed: &str) -> Result<String, String> {

@@ -1,10 +1,10 @@
-//! Adds, lists and removes backups. An admin's request only changes a record, on which the responsible node then acts.
+//! Adds, changes, lists and removes backups. An admin's request only changes a record, on which the responsible node then acts.
 
 use std::time::Duration;
 
 use kepler_api::{
-    BackupInfo, BackupSecrets, BackupSetup, BackupTask, DAY, Durability, HealthProblem, HealthStatus,
-    NewBackup, ProblemKind,
+    BackupChange, BackupInfo, BackupSecrets, BackupSetup, BackupTask, DAY, Durability, HealthProblem,
+    HealthStatus, NewBackup, ProblemKind,
 };
 use kepler_backup::format::Id;
 use kepler_backup::io;
@@ -36,11 +36,7 @@ impl Backups {
                 "a backup's name has 1 to {MAX_NAME} ASCII letters, digits, - and _"
             )));
         }
-        if every.is_zero() || every > DAY * 366 {
-            return Err(AdminError::Invalid(
-                "the time between two runs must be from a second to a year".to_owned(),
-            ));
-        }
+        options::check_period(every).map_err(AdminError::Invalid)?;
         if let Some(node) = target.node().filter(|node| !self.names.voters().contains(node)) {
             return Err(AdminError::Invalid(ReadError::NotAMember(node).to_string()));
         }
@@ -65,6 +61,54 @@ impl Backups {
         self.records.put(&name, &backup, Durability::Quorum).await?;
         info!(backup = name, target = backup.target, "added a backup");
         Ok(self.describe(name, backup, State::default()).await?)
+    }
+
+    pub(crate) async fn reconfigure(
+        &self,
+        name: String,
+        mut change: BackupChange,
+    ) -> Result<BackupInfo, AdminError> {
+        let backup = self.find(&name).await?;
+        // A member of an earlier release would drop the settings with its next write of the state.
+        self.names.requires(level::BACKUP_CHANGES).await?;
+        self.past.sync_with_majority().await?;
+        let state = self.state_of(&backup).await?;
+        let mut changed = backup.clone().as_of(&state).with(&change);
+        options::check_period(changed.every).map_err(AdminError::Invalid)?;
+        changed.options =
+            options::checked(changed.options, backup.append_only).map_err(AdminError::Invalid)?;
+        if let Some(repository) = state.repository
+            && let Some(other) = self.conflicting_backup(&changed, repository).await?
+        {
+            return Err(AdminError::Conflict(format!(
+                "the backup {other} uses the same repository, so both must keep the same snapshots and folders: remove one"
+            )));
+        }
+        if change.excludes.is_some() {
+            change.excludes = Some(changed.options.excludes);
+        }
+        let added = backup.clone();
+        let state =
+            self.change(&backup, Box::new(move |state| Some(state.reconfigure(&added, &change)))).await?;
+        info!(backup = name, "changed a backup");
+        Ok(self.describe(name, backup, state).await?)
+    }
+
+    /// The name of another backup that uses `repository`, and keeps other snapshots or folders than `backup`.
+    pub(super) async fn conflicting_backup(
+        &self,
+        backup: &Backup,
+        repository: Id,
+    ) -> Result<Option<String>, ReadError> {
+        for (name, other, state) in local(&self.records).await? {
+            if other.id != backup.id
+                && state.repository == Some(repository)
+                && !backup.keeps_the_same_as(&other)
+            {
+                return Ok(Some(name));
+            }
+        }
+        Ok(None)
     }
 
     /// The backups as this node knows them, after catching up if it can.
@@ -153,6 +197,10 @@ impl Backups {
                 .update(backup.id, move |state: Option<State>| Ok(change(state.unwrap_or_default()))),
         )
         .await?;
+        Ok(self.state_of(backup).await?)
+    }
+
+    async fn state_of(&self, backup: &Backup) -> Result<State, ReadError> {
         Ok(self.records.get(&backup.id).await?.map(|stored| stored.value).unwrap_or_default())
     }
 
@@ -178,6 +226,7 @@ impl Backups {
     }
 
     async fn describe(&self, name: String, backup: Backup, state: State) -> Result<BackupInfo, ReadError> {
+        let backup = backup.as_of(&state);
         let waiting_for = disk_node(&backup).filter(|node| !self.names.is_reachable(node));
         let warnings = self.warnings(&backup).await?;
         let mut info = state.info(name, backup, waiting_for, wall_clock());
@@ -225,12 +274,12 @@ pub async fn problems(records: &Records) -> Result<(Option<usize>, Vec<HealthPro
     }
 }
 
-/// The backups in this node's catalog.
+/// The backups in this node's catalog, with their present settings.
 pub(super) async fn local(records: &Records) -> Result<Vec<(String, Backup, State)>, ReadError> {
     let mut all = Vec::new();
     for StoredRecord { key, value, .. } in records.scan::<Backup>().await?.records {
-        let state = records.get_local(&value.id).await?.map(|stored| stored.value).unwrap_or_default();
-        all.push((key, value, state));
+        let state: State = records.get_local(&value.id).await?.map(|stored| stored.value).unwrap_or_default();
+        all.push((key, value.as_of(&state), state));
     }
     Ok(all)
 }

@@ -19,6 +19,16 @@ impl GuardedServices {
         self.services.backups.add(new).boxed().await
     }
 
+    /// Changes the settings of a backup.
+    pub async fn change_backup(
+        &self,
+        name: String,
+        change: api::BackupChange,
+    ) -> Result<api::BackupInfo, AdminError> {
+        self.check_operator().await?;
+        self.services.backups.reconfigure(name, change).boxed().await
+    }
+
     /// Queues a task of a backup.
     pub async fn request_backup(
         &self,

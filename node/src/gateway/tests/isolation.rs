@@ -153,6 +153,7 @@ does DELETE /v1/invitations
 does GET /v1/backups
 does POST /v1/backups {"name": "a", "target": "node-a:/a", "secrets": {"password": "a"}}
 does POST /v1/backups/a {"task": "run"}
+does PATCH /v1/backups/a {"keep_daily": 1}
 does POST /v1/backup-cancel/a
 does DELETE /v1/backups/a
 does POST /v1/backup-restore {"target": "node-a:/a", "secrets": {"password": "a"}}

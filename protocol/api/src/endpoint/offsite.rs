@@ -20,6 +20,21 @@ endpoint! {
 }
 
 endpoint! {
+    /// Changes the period, the excluded folders, the retention or the bandwidth limit of a backup.
+    ///
+    /// A running task starts again with the new settings. Every member must run 0.4.0 or later.
+    #[derive(Default)]
+    pub struct ChangeBackup {
+        /// The backup's name.
+        pub name: String,
+    }
+    Patch "/v1/backups/{name}": Json<api::BackupChange> => Json<api::BackupInfo>,
+    max_json_bytes: 16 << 10,
+    example: r#"{"keep_monthly": 3}"#,
+    success: "The backup after the change.",
+}
+
+endpoint! {
     /// Queues a task of a backup.
     #[derive(Default)]
     pub struct QueueBackupTask {
