@@ -27,9 +27,25 @@ backup_has '.running == null and .last == null and .attempts[-1].error == "it wa
 grep 'no task to cancel' <(kepler backup cancel usb)
 ok 'a slow run is cancelled, and releases its lock'
 
+refuses 'required arguments' kepler backup set usb
+refuses 'there is no backup' kepler backup set other --every 1h
+refuses 'cannot exclude the whole store' kepler backup set usb --exclude /
+refuses 'from a second to a year' kepler backup set usb --every 400d
+kepler backup run usb
+eventually backup_has '.running.task == "run"'
+kepler backup set usb --exclude /home --keep-daily 2 --shared-bandwidth
+eventually backup_has '.last.files == 3 and .running == null'
+backup_has '.options | .excludes == ["home/"] and .keep.daily == 2 and .keep.yearly == 3 and .bytes_per_second == null'
+kepler backup set usb --no-exclude --every 2d
+backup_has '.options.excludes == [] and .options.keep.daily == 2 and .every_secs == 172800'
+ok 'settings change in place, also for the run that is under way'
+
 kepler backup remove usb
+rm -r usb/repo
+cheap_repository usb/repo
 kepler rm large
 add --exclude /cache --append-only
+refuses 'takes no retention' kepler backup set usb --keep-daily 1
 kepler backup run usb --wait
 [ "$(restic --no-cache ls latest | grep ^/files/cache)" = /files/cachet ]
 rm usb/repo/index/*
@@ -51,6 +67,9 @@ ok 'the repair that status names makes a prune by restic safe'
 
 ln -s repo usb/alias
 refuses 'the backup usb uses this repository' kepler backup add twin "n1:$work/usb/alias" --password-file password
+kepler backup add twin "n1:$work/usb/alias" --password-file password --exclude cache --append-only >/dev/null
+refuses 'the backup twin uses the same repository' kepler backup set usb --no-exclude
+kepler backup remove twin
 AWS_ACCESS_KEY_ID=root AWS_SECRET_ACCESS_KEY=$api_token \
   refuses 'this cluster itself' kepler backup add own "s3:$KEPLER_URL/own" --password-file password
 ok 'a target that is no second place is refused'

@@ -4,7 +4,7 @@ use std::path::PathBuf;
 use std::time::Duration;
 
 use clap::{Args, Subcommand};
-use kepler_protocol::api::{BANDWIDTH_MBPS, BackupOptions, BackupRetention};
+use kepler_protocol::api::{BANDWIDTH_MBPS, BackupChange, BackupOptions, BackupRetention};
 use kepler_protocol::typed;
 
 #[derive(Subcommand, Debug)]
@@ -17,6 +17,19 @@ pub enum Backup {
   kepler backup add cloud s3:https://s3.example.com/my-bucket/home
   kepler backup add usb nas:/mnt/usb/kepler --password-file password.txt")]
     Add(AddBackup),
+    /// Change the settings of a backup. Those that you do not name stay.
+    ///
+    /// A running task starts again with the new settings. The next prune deletes the snapshots that are no longer kept.
+    #[command(after_help = "Examples:
+  kepler backup set usb --keep-monthly 3
+  kepler backup set cloud --every 7d --exclude Films")]
+    Set {
+        /// The backup.
+        #[arg(value_parser = word)]
+        name: String,
+        #[command(flatten)]
+        settings: BackupSettings,
+    },
     /// Start a run now.
     Run {
         /// The backup.
@@ -118,6 +131,55 @@ impl AddBackup {
         options.bytes_per_second = self.bandwidth;
         options.take_over = self.take_over;
         options
+    }
+}
+
+#[derive(Args, Debug)]
+#[group(required = true)]
+pub struct BackupSettings {
+    /// The time between two runs.
+    #[arg(long, value_name = "TIME", value_parser = typed::duration)]
+    every: Option<Duration>,
+    /// Leave out this folder of the store. Can be repeated, and replaces the earlier list.
+    #[arg(long, value_name = "FOLDER")]
+    exclude: Vec<String>,
+    /// Leave out no folder.
+    #[arg(long, conflicts_with = "exclude")]
+    no_exclude: bool,
+    /// Keep the newest snapshot of this many days.
+    #[arg(long, value_name = "N")]
+    keep_daily: Option<u16>,
+    /// Keep the newest snapshot of this many weeks.
+    #[arg(long, value_name = "N")]
+    keep_weekly: Option<u16>,
+    /// Keep the newest snapshot of this many months.
+    #[arg(long, value_name = "N")]
+    keep_monthly: Option<u16>,
+    /// Keep the newest snapshot of this many years.
+    #[arg(long, value_name = "N")]
+    keep_yearly: Option<u16>,
+    /// Limit its traffic to this many MB/s, 0.1 to 1000000.
+    #[arg(long, value_name = "MBPS", value_parser = bytes_per_second)]
+    bandwidth: Option<u64>,
+    /// Share the bandwidth limit of repair again.
+    #[arg(long, conflicts_with = "bandwidth")]
+    shared_bandwidth: bool,
+}
+
+impl BackupSettings {
+    /// The change that the flags ask for.
+    pub fn into_change(self) -> BackupChange {
+        let mut change = BackupChange::default();
+        change.every_secs = self.every.map(|every| every.as_secs());
+        if self.no_exclude || !self.exclude.is_empty() {
+            change.excludes = Some(self.exclude);
+        }
+        change.keep_daily = self.keep_daily;
+        change.keep_weekly = self.keep_weekly;
+        change.keep_monthly = self.keep_monthly;
+        change.keep_yearly = self.keep_yearly;
+        change.bytes_per_second = if self.shared_bandwidth { Some(0) } else { self.bandwidth };
+        change
     }
 }
 

@@ -8,8 +8,10 @@ mod status;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
-use kepler_protocol::api::endpoint::{self, CancelBackupTasks, QueueBackupTask, RemoveBackup};
-use kepler_protocol::api::{BackupInfo, BackupRequest, BackupSecrets, BackupSetup, BackupTask, NewBackup};
+use kepler_protocol::api::endpoint::{self, CancelBackupTasks, ChangeBackup, QueueBackupTask, RemoveBackup};
+use kepler_protocol::api::{
+    BackupChange, BackupInfo, BackupRequest, BackupSecrets, BackupSetup, BackupTask, NewBackup,
+};
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::output::{Output, size};
 use serde_json::json;
@@ -30,6 +32,7 @@ pub async fn run(client: &Client, output: &Output, command: Backup) -> Result<()
         async |name: &str, task| wait(client, output, request(client, name, task).await?, task).await;
     match command {
         Backup::Add(flags) => add(client, output, flags).await,
+        Backup::Set { name, settings } => set(client, output, name, &settings.into_change()).await,
         Backup::Status { name } => status::run(client, output, name.as_deref()).await,
         Backup::Run { name, wait: false } => {
             let queued = request(client, &name, BackupTask::Run).await?;
@@ -107,6 +110,15 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
                 .with_context(|| format!("{error:#}. Run `kepler backup remove {name}`, which failed too"))?;
             Err(error.context("the backup was not added"))
         }
+    }
+}
+
+async fn set(client: &Client, output: &Output, name: String, change: &BackupChange) -> Result<()> {
+    match client.call_with(ChangeBackup { name }, change).send().await {
+        Err(error) if error.status() == Some(405) => {
+            bail!("this node's release cannot change a backup: upgrade it")
+        }
+        changed => output.print(&changed?, status::describe),
     }
 }
 
