@@ -207,7 +207,7 @@ impl Roster {
         self.scheme_in_use().map_or(self.copies(), Scheme::width)
     }
 
-    /// Whether a member is so small that it only votes, and stands in while another is away.
+    /// Whether a member owns no chunks, usually because it is so small. It votes, and stands in while another is away.
     pub fn is_witness(&self, node: &NodeId) -> bool {
         self.arrangement.tokens.get(node) == Some(&0)
     }
@@ -230,14 +230,36 @@ impl Roster {
         (left < space(&BTreeSet::new(), self.pieces()) / 2).then_some(left)
     }
 
-    /// Whether the others are much too small for the copies that a write needs. Without `node`, repair could stop writes.
+    /// Whether `node` alone has the data, or the others are much too small for the copies that a write needs.
     pub fn needs_disk_of(&self, node: &NodeId) -> bool {
-        self.scarce_space_without(&[*node].into(), self.copies_needed()).is_some()
+        self.sole_holder() == Some(*node)
+            || self.scarce_space_without(&[*node].into(), self.copies_needed()).is_some()
     }
 
-    /// Whether members keep the copies that they no longer own, until an operator has chosen a redundancy for them.
+    /// The member that stores everything, because it was alone with one copy and no redundancy has been chosen since. Any
+    /// others are witnesses that do not stand in for it.
+    pub fn sole_holder(&self) -> Option<NodeId> {
+        let is_alone =
+            self.members.len() == 1 && self.wanted_copies() == 1 && self.redundancy().scheme().is_none();
+        if !is_alone && !self.arrangement.is_for_one_machine {
+            return None;
+        }
+        let mut holders = self.members.keys().filter(|id| is_alone || !self.is_witness(id));
+        match (holders.next(), holders.next()) {
+            (Some(holder), None) => Some(*holder),
+            _ => None,
+        }
+    }
+
+    /// The [sole holder](Roster::sole_holder), if there are other members that a redundancy would put to use.
+    pub fn sole_holder_among_several(&self) -> Option<NodeId> {
+        if self.members.len() > 1 { self.sole_holder() } else { None }
+    }
+
+    /// Whether members keep the copies that they no longer own, until an operator has chosen a redundancy for them. Only
+    /// release 0.3.0 spreads the data before that.
     pub fn keeps_surplus(&self) -> bool {
-        self.arrangement.is_for_one_machine && self.members.len() > 1
+        self.arrangement.is_for_one_machine && self.sole_holder().is_none()
     }
 
     /// How many lost disks every chunk survives when all its copies or shards are in place.

@@ -109,7 +109,9 @@ pub fn with_newcomer(roster: &Roster, present: &Present, node: NodeId, offer: Of
         format!("Now: {}.", describe(&before)),
         format!("With a new machine of {}: {}.", ByteSize(capacity), describe(&after)),
     ];
-    if next.is_witness(&node) {
+    if let Some(holder) = next.sole_holder_among_several() {
+        lines.push(format!("All files stay on {holder} until a redundancy is chosen."));
+    } else if next.is_witness(&node) {
         lines.push(
             "It becomes a witness: it votes, and stores data only while another machine is off.".to_owned(),
         );

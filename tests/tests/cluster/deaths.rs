@@ -131,6 +131,8 @@ async fn a_frozen_node_is_suspected_then_dead_then_back_without_a_restart() -> R
 #[tokio::test]
 async fn a_reader_whose_holders_are_all_frozen_is_refused() -> Result<()> {
     let cluster = Cluster::start_with(4, &[("REPLICATION_FACTOR", "1")]).await?;
+    crate::coding::operators::until_it_says(&cluster.nodes[0], 0, "cluster redundancy 1 --wait", "").await?;
+    cluster.settle().await?;
     // With one copy, some files are on one other node alone.
     let mut elsewhere = None;
     for i in 0..40 {

@@ -24,7 +24,7 @@ pub struct Arrangement {
     /// Each member's tokens on the ring of chunks. Empty while the counts by capacity are good enough.
     #[n(3)]
     pub tokens: FittedTokens,
-    /// Whether one copy was chosen for a cluster of one. That is no consent to make files depend on a second machine.
+    /// Whether the one copy dates from a cluster of one. That is no consent to make files depend on a second machine.
     #[n(4)]
     pub is_for_one_machine: bool,
 }

@@ -66,10 +66,19 @@ pub fn usable_bytes(roster: &Roster) -> u64 {
 
 /// Gives `next` its tokens, if it fits them. It has those of `before`, and keeps them unless others are clearly better.
 pub fn refit(before: &Roster, next: &mut Roster) {
+    if let Some(holder) = before.sole_holder() {
+        next.arrangement.tokens.clear();
+        let gains_second = before.members.len() == 1 && next.members.len() > 1;
+        if !next.members.contains_key(&holder) {
+            next.arrangement.is_for_one_machine = false;
+        } else if gains_second || next.arrangement.is_for_one_machine && next.members.len() > 1 {
+            return give_all_tokens_to(holder, next);
+        }
+    }
     if !next.arrangement.fits {
         return;
     }
-    let kept = carried_over(before, next);
+    let kept = if before.sole_holder().is_some() { FittedTokens::new() } else { carried_over(before, next) };
     if kept.is_empty() && (next.members.len() <= next.pieces() || all_have_founders_size(next)) {
         next.arrangement.tokens = kept;
         return;
@@ -84,6 +93,15 @@ pub fn refit(before: &Roster, next: &mut Roster) {
     };
     let better = if to_beat < targets.space { search(next, &kept, &targets, to_beat) } else { None };
     next.arrangement.tokens = better.unwrap_or(kept);
+}
+
+/// Makes `holder` the [sole holder](Roster::sole_holder).
+fn give_all_tokens_to(holder: NodeId, roster: &mut Roster) {
+    let count = |id: &NodeId| if *id == holder { token::MIN_TOKENS } else { 0 };
+    roster.arrangement.tokens = roster.members.keys().map(|id| (*id, count(id))).collect();
+    roster.arrangement.is_for_one_machine = true;
+    // Release 0.3.0 gives the others their tokens only if it fits them.
+    roster.arrangement.fits = true;
 }
 
 fn all_have_founders_size(roster: &Roster) -> bool {

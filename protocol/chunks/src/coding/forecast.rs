@@ -119,6 +119,9 @@ fn bytes_with_new_owner(roster: &Roster, next: &Roster, form: Redundancy, bytes:
 }
 
 fn witness_warning(roster: &Roster, next: &Roster) -> Option<String> {
+    if roster.sole_holder().is_some() {
+        return None;
+    }
     let node = roster.witnesses().find(|node| !next.is_witness(node))?;
     Some(format!(
         "{node} stops being a witness and must store its share, so its size can limit the usable space"

@@ -46,6 +46,12 @@ pub(super) fn report(facts: &Facts<'_>, roster: &Roster, silent: &BTreeSet<NodeI
     } else if members < wanted {
         let text = format!("the cluster has {members} members for {wanted} copies of everything");
         findings.push(too_few(Degraded, text).remedy(remedy));
+    } else if staying > 1
+        && let Some(holder) = roster.sole_holder()
+    {
+        let text = format!("{holder} has the only copy of every file until a redundancy is chosen");
+        let remedy = "keep two with `kepler cluster redundancy 2`, or spread the one with `kepler cluster redundancy 1`";
+        findings.push(HealthProblem::new(ProblemKind::ONE_COPY, Degraded, text).remedy(remedy));
     } else if staying > 1 && roster.copies() == 1 {
         let text =
             format!("the cluster keeps one copy, so losing any of its {members} members can lose files");

@@ -52,6 +52,9 @@ pub enum Stays {
          with `kepler cluster redundancy`. If the data fits there, confirm with `kepler cluster leave --fewer-copies`"
     )]
     Witness(NodeId),
+    /// All data would go to one of several members, whatever their sizes.
+    #[error("this node holds all data until a redundancy is chosen: run `kepler cluster redundancy` first")]
+    SoleHolder,
     /// A disk that cannot be read may hold the last copy of a chunk.
     #[error(
         "a disk of this node cannot be read, so its data cannot be handed off: see `kepler disk \
@@ -263,6 +266,8 @@ impl Departure {
         match roster.redundancy().scheme() {
             Some(scheme) if copies < scheme.width() => Err(Stays::Shards { scheme, staying: copies }),
             _ if !fewer_copies && copies < usize::from(wanted) => Err(Stays::FewerCopies { copies, wanted }),
+            _ if roster.sole_holder() == Some(self.me) && copies > 1 => Err(Stays::SoleHolder),
+            _ if roster.sole_holder().is_some() => Ok(()),
             _ if !fewer_copies && needs_witness => Err(Stays::Witness(witnesses[0])),
             _ => Ok(()),
         }

@@ -146,7 +146,8 @@ impl Council {
         if let Err(why) = self.presence.judge_member(self.now, roster, &change) {
             return Answer::refused(why);
         }
-        if theirs.is_none() && (roster.redundancy.is_some() || !roster.arrangement.is_default()) {
+        let is_arranged = !roster.arrangement.is_default() || roster.sole_holder().is_some();
+        if theirs.is_none() && (roster.redundancy.is_some() || is_arranged) {
             return Answer::later("gossip has not shown which release it runs yet");
         }
         self.queue_change(change, Duration::ZERO, JOIN_TRIES);

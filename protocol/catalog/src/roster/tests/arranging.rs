@@ -5,8 +5,8 @@ use kepler_types::level;
 use super::world::{World, id};
 use super::{MINUTE, all, cluster};
 use crate::roster::council::{Bootstrap, OperatorRefused};
-use crate::roster::recoding::Goal;
-use crate::roster::{Arrangement, Change, DecidedRoster, MAX_MEMBERS, Roster};
+use crate::roster::recoding::{self, Goal};
+use crate::roster::{Arrangement, Change, DecidedRoster, MAX_MEMBERS, Reason, Roster};
 
 fn ask(world: &mut World, goal: Goal) -> Result<(), OperatorRefused> {
     world.step(0, |council, disk, now| council.recode(disk, now, goal).unwrap()).unwrap()?;
@@ -121,5 +121,32 @@ fn an_arrangement_beyond_the_limits_is_refused() {
                 .check()
                 .is_err()
         );
+    }
+}
+
+#[test]
+fn a_machine_that_was_alone_with_one_copy_owns_everything_until_a_redundancy_is_chosen() {
+    let apply = |roster: &Roster, index, entry| {
+        recoding::apply(roster, &Change::member(id(index), entry, Reason::Admitted))
+    };
+    let two = roster(&cluster(5, 2)).clone();
+    let entry = two.members.get(&id(1)).cloned();
+    let alone = apply(&two, 1, None);
+    assert_eq!(apply(&alone, 1, entry.clone()).sole_holder(), None, "it wants three copies");
+
+    let chosen = Goal::copies(1).outcome(&alone);
+    let shrunk = apply(&Goal::copies(1).outcome(&two), 1, None);
+    let mut founded = Roster { arrangement: Arrangement::default(), ..alone };
+    founded.constants.replication_factor = 1;
+    for alone in [chosen, shrunk, founded] {
+        let grown = apply(&apply(&alone, 1, entry.clone()), 2, entry.clone());
+        assert_eq!(grown.sole_holder(), Some(id(0)));
+        assert!(grown.ring().share(&id(0)) > 0.999 && !grown.keeps_surplus());
+        for spread in
+            [Goal::copies(1).outcome(&grown), Goal::copies(2).outcome(&grown), apply(&grown, 0, None)]
+        {
+            assert_eq!((spread.sole_holder(), spread.witnesses().count()), (None, 0));
+            assert!(!spread.keeps_surplus());
+        }
     }
 }
