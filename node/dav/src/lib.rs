@@ -261,6 +261,7 @@ impl Trouble {
             WriteError::DiskFull { .. }
             | WriteError::AtCapacity { .. }
             | WriteError::NoRoom
+            | WriteError::SoleHolderFull(_)
             | WriteError::TooManyLocks
             | WriteError::OverQuota(_)
             | WriteError::FullOfHistory(_) => FsError::InsufficientStorage,

@@ -331,9 +331,10 @@ impl From<WriteError> for Failure {
                 };
                 Self::disk_full(&why)
             }
-            WriteError::AtCapacity { .. } | WriteError::NoRoom | WriteError::TooManyLocks => {
-                Self::disk_full(&error.to_string())
-            }
+            WriteError::AtCapacity { .. }
+            | WriteError::NoRoom
+            | WriteError::SoleHolderFull(_)
+            | WriteError::TooManyLocks => Self::disk_full(&error.to_string()),
             WriteError::OverQuota(ref quota) => {
                 let remedy = "delete files, snapshots or S3 versions there, or raise the quota";
                 Self::over_quota(format!("{error}, so this write does not fit: {remedy}"), quota.clone())

@@ -123,6 +123,9 @@ pub enum PlaceError {
     /// There were enough nodes, but their disks are full, or they hold all that they offer.
     #[error("the nodes that should store it have full disks or have used up their CAPACITY")]
     NoRoom,
+    /// The member that holds everything until a redundancy is chosen is full.
+    #[error("{0} is full, and no other member may store it")]
+    SoleHolderFull(NodeId),
     /// This node's own copy failed, and that is why.
     #[error(transparent)]
     Store(#[from] store::WriteError),
@@ -351,6 +354,19 @@ impl Chunks {
 
     fn report(&self, report: Report) {
         let _ = self.shared.reports.send(report);
+    }
+
+    /// Turns a lack of room into [`PlaceError::SoleHolderFull`] if choosing a redundancy is the remedy.
+    fn explain_no_room(&self, error: PlaceError) -> PlaceError {
+        let Some(holder) = self.with_cluster(|cluster| cluster.sole_holder()) else { return error };
+        let is_full = match &error {
+            PlaceError::NoRoom => true,
+            PlaceError::Store(store::WriteError::DiskFull { .. } | store::WriteError::AtCapacity { .. }) => {
+                holder == self.me()
+            }
+            _ => false,
+        };
+        if is_full { PlaceError::SoleHolderFull(holder) } else { error }
     }
 
     /// Has an incomplete stripe reviewed. The result has its time by the store's clock, which callers use.

@@ -118,7 +118,10 @@ pub fn write_error(error: WriteError) -> S3Error {
         WriteError::DiskFull { .. } | WriteError::AtCapacity { .. } | WriteError::NoRoom => {
             full(format_args!("{error}: {MAKE_ROOM}"))
         }
-        WriteError::TooManyLocks | WriteError::OverQuota(_) | WriteError::FullOfHistory(_) => full(error),
+        WriteError::SoleHolderFull(_)
+        | WriteError::TooManyLocks
+        | WriteError::OverQuota(_)
+        | WriteError::FullOfHistory(_) => full(error),
         WriteError::Body(BodyError::Mismatch(CHUNK_SIGNATURE | TRAILER_SIGNATURE)) => {
             s3_error!(SignatureDoesNotMatch, "{error}")
         }

@@ -41,6 +41,13 @@ impl Cluster<'_> {
         self.roster_ring.owners(chunk.key(), self.copies())
     }
 
+    /// The only member that may take a write's copy: the roster's sole holder, unless it is leaving.
+    pub fn sole_holder(&self) -> Option<NodeId> {
+        let holder = self.roster?.sole_holder_among_several()?;
+        let is_leaving = self.view.member(&holder).is_some_and(|member| member.state.is_departing());
+        (!is_leaving).then_some(holder)
+    }
+
     pub(crate) fn is_reachable(&self, node: NodeId) -> bool {
         node == self.me || self.view.member(&node).is_some_and(|member| member.state.is_reachable())
     }

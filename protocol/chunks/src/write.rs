@@ -277,7 +277,11 @@ impl ChunkWrite {
             ..quorum::Config::of(self.terms.durability, cluster.roster?, cluster.view)
         };
         let owners = cluster.owners(self.chunk);
-        let candidates = quorum::candidates(cluster.view, self.chunk.key(), config.wanted, &owners);
+        let candidates = match cluster.sole_holder() {
+            Some(holder) if cluster.is_reachable(holder) => vec![holder],
+            Some(_) => Vec::new(),
+            None => quorum::candidates(cluster.view, self.chunk.key(), config.wanted, &owners),
+        };
         Some(quorum::Placement::new(cluster.now, config, candidates, owners, self.me))
     }
 

@@ -103,17 +103,27 @@ async fn a_cluster_grows_from_one_machine_and_shrinks_again_under_load() -> Resu
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_second_machine_takes_no_files_from_the_first_until_one_copy_is_chosen_again() -> Result<()> {
-    let mut cluster = Cluster::start_with(1, &with(&[])).await?;
+    let mut cluster = Cluster::start_with(0, &with(&[])).await?;
+    add(&mut cluster, "5MB").await?;
     choose(&cluster.nodes[0], "1").await?;
     write(&cluster, "old", 20, 1_000).await?;
-    add(&mut cluster, "100GB").await?;
+    add(&mut cluster, "50MB").await?;
+    write(&cluster, "new", 20, 1_001).await?;
     let first = &cluster.nodes[0];
     run(first, 0, "cluster redundancy --wait").await?;
-    try_eventually("the second has files", async || Ok(held(&cluster.nodes[1]).await? > 0)).await?;
-    ensure!(first.json::<api::Health>("/v1/health").await?.surplus == 0 && held(first).await? >= 20_000);
+    first.put("large", random_bytes(1, 3 * MIB)).await?;
+    for node in &cluster.nodes {
+        let refused = node.try_put("larger", "", random_bytes(2, 3 * MIB)).await?;
+        ensure!(refused.status() == 507, "{refused:?}");
+        let said = refused.text().await?;
+        ensure!(said.contains("kepler cluster redundancy"), "{said}");
+    }
+    ensure!(held(&cluster.nodes[1]).await? == 0);
 
+    let before = held(first).await?;
     choose(first, "1").await?;
-    try_eventually("the files are spread", async || Ok(held(first).await? < 20_000)).await?;
+    try_eventually("the files are spread", async || Ok(held(first).await? < before)).await?;
+    first.put("larger", random_bytes(2, 3 * MIB)).await?;
     cluster.nodes[1].kill();
     until_it_says(&cluster.nodes[0], 5, "health", "whose only copy is on node-b cannot be read")
         .await

@@ -167,7 +167,8 @@ impl ActiveWrite<'_> {
                 Step::End(Err(failure)) => {
                     // Background work finishes its other shards, so that a retry need not send them again.
                     while self.terms.within.is_none() && self.work.next().await.is_some() {}
-                    return Err(self.local_failure.take().unwrap_or_else(|| self.error(failure)));
+                    let error = self.local_failure.take().unwrap_or_else(|| self.error(failure));
+                    return Err(chunks.explain_no_room(error));
                 }
             }
         }

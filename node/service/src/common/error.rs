@@ -249,6 +249,9 @@ pub enum WriteError {
     /// The members that should store it are full.
     #[error("the nodes that should store it have full disks or have used up their CAPACITY")]
     NoRoom,
+    /// The member that holds everything until a redundancy is chosen is full.
+    #[error("{0} is full, and the other members store nothing until you run `kepler cluster redundancy`")]
+    SoleHolderFull(NodeId),
     /// The locks in one top-level folder have reached their size limit.
     #[error("there are too many locks in this top-level folder")]
     TooManyLocks,
@@ -481,6 +484,7 @@ impl From<PlaceError> for WriteError {
             PlaceError::NoQuorum { answered, needed } => Self::NoQuorum { answered, needed },
             PlaceError::Stalled { answered, needed, links } => Self::Stalled { answered, needed, links },
             PlaceError::NoRoom => Self::NoRoom,
+            PlaceError::SoleHolderFull(holder) => Self::SoleHolderFull(holder),
             PlaceError::Store(error) => error.into(),
             PlaceError::Transfer(error) => Self::Store(error.into()),
             PlaceError::Fetch(unavailable) => Self::Read(unavailable.into()),

@@ -107,6 +107,11 @@ fn full(facts: &Facts<'_>, nodes: &[NodeHealth], node: &NodeHealth) -> Option<He
         let remedy = "Start the members that are off, and give room to those that are full. The witness then hands its chunks over";
         return Some(HealthProblem::new(ProblemKind::FULL, Degraded, text).on(id).remedy(remedy));
     }
+    if facts.roster.is_some_and(|roster| roster.sole_holder_among_several() == Some(id)) {
+        let text = format!("{state}, and the other members store nothing until a redundancy is chosen");
+        let remedy = "choose one with `kepler cluster redundancy`";
+        return Some(HealthProblem::new(ProblemKind::FULL, Degraded, text).on(id).remedy(remedy));
+    }
     let is_too_small = is_too_small(facts, nodes, node);
     let cause = if is_too_small { ", and that node is too small for its share of the data" } else { "" };
     let text = format!(
