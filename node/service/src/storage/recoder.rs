@@ -104,6 +104,8 @@ pub fn not_followed(refused: Option<OperatorRefused>) -> OperatorError {
         Some(
             refused @ (OperatorRefused::MajorityLeft { .. }
             | OperatorRefused::OthersDown(_)
+            | OperatorRefused::NoRemoval(_)
+            | OperatorRefused::RemovalVoted(_)
             | OperatorRefused::Unfit(_)),
         ) => OperatorError::Conflict(refused.to_string()),
     }

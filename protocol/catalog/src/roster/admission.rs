@@ -133,6 +133,11 @@ impl Presence {
         *node == self.me || !self.has_lost(node, entry) && is_up()
     }
 
+    /// Whether the member is live, and this process has heard from it. After a start, gossip alone may be outdated.
+    pub fn has_returned(&self, node: &NodeId, entry: &Entry) -> bool {
+        self.sees_live(node, entry) && self.last_heard(node, entry).is_some()
+    }
+
     /// The identity key with which gossip shows a node.
     pub fn key(&self, node: &NodeId) -> Option<[u8; 32]> {
         self.view.get(node).map(|seen| seen.key)

@@ -13,6 +13,7 @@
 //! | --- | --- |
 //! | [`drive`] | the work after each input: adopting a roster, reaching its floor, rejoining |
 //! | [`propose`] | the proposer, and the operator's commands |
+//! | [`removals`] | the operator's `forget`, from its request until it is done or cancelled |
 //! | [`answer`] | incoming requests, including the acceptor, and incoming responses |
 //! | [`requests`] | outgoing requests, with their retries and timeouts |
 //! | [`proof`] | whether the database of a restarted node is the latest |
@@ -28,6 +29,7 @@ mod held;
 mod marks;
 mod proof;
 mod propose;
+mod removals;
 mod requests;
 
 use std::collections::{BTreeMap, VecDeque};
@@ -36,7 +38,7 @@ use std::time::Duration;
 
 use held::{
     ACCEPTOR, CAUGHT_UP, CONFIRMATION, CaughtUp, Confirmation, Contact, CurrentRoster, DATABASE, DECIDED,
-    FLOOR, KnownFloor, MARK, load,
+    FLOOR, KnownFloor, MARK, REMOVALS, load,
 };
 use kepler_types::identity::{ClusterId, DatabaseId};
 use kepler_types::level;
@@ -48,6 +50,7 @@ use marks::Marks;
 use proof::Proof;
 use propose::ProposalState;
 pub use propose::{OperatorRefused, RECODE_TRIES};
+pub use removals::PendingRemovals;
 use requests::{News, PendingRequests};
 
 use super::admission::Presence;
@@ -149,11 +152,15 @@ pub struct Council {
     contact: Contact,
     presence: Presence,
     proposing: ProposalState,
+    /// The members that an operator wants removed, each with the database that it had then.
+    removals: BTreeMap<NodeId, DatabaseId>,
     news: News,
     next_join: Instant,
     next_probe: Instant,
     next_cover: Instant,
     refused: Option<String>,
+    /// Why a member last put off this node's admission.
+    postponed: Option<String>,
     pending: PendingRequests,
     outbox: VecDeque<(NodeId, u64, Request)>,
     events: VecDeque<Event>,
@@ -183,11 +190,13 @@ impl Council {
             contact: Contact::default(),
             held: decided.map(|decided| CurrentRoster::new(decided, None)),
             proposing: ProposalState::new(now),
+            removals: load(storage, REMOVALS)?.unwrap_or_default(),
             news: News::new(now),
             next_join: now,
             next_probe: now,
             next_cover: now,
             refused: None,
+            postponed: None,
             pending: PendingRequests::default(),
             outbox: VecDeque::new(),
             events: VecDeque::new(),

@@ -14,7 +14,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 
-use super::{DecidedRoster, Roster};
+use super::{DecidedRoster, Entry, Roster};
 use crate::seen::Seen;
 
 /// The confirmations and the floor of the current roster.
@@ -22,8 +22,10 @@ use crate::seen::Seen;
 pub(super) struct Floor {
     /// The previous roster, whose members confirm.
     pub previous: Roster,
-    /// The members that left or were forgotten by this roster, or by an operator since.
+    /// The members that left or were forgotten by this roster.
     gone: BTreeSet<NodeId>,
+    /// The members whose removal an operator has requested on this node.
+    pub forgotten: BTreeSet<NodeId>,
     /// Confirmations by member. One becomes `None` once this node has seen all its dots.
     confirmations: BTreeMap<NodeId, Option<Seen>>,
     /// The members that each confirmer has given up.
@@ -39,6 +41,7 @@ impl Floor {
         Self {
             previous: decided.previous(),
             gone: decided.gone().collect(),
+            forgotten: BTreeSet::new(),
             confirmations: BTreeMap::new(),
             silent: BTreeMap::new(),
             known: None,
@@ -66,9 +69,21 @@ impl Floor {
         }
     }
 
-    /// Stops waiting for a member that an operator has forgotten.
-    pub fn give_up(&mut self, node: NodeId) {
-        self.gone.insert(node);
+    fn is_gone(&self, node: &NodeId) -> bool {
+        self.gone.contains(node) || self.forgotten.contains(node)
+    }
+
+    /// The members that are down, if the floor cannot become known without one of them.
+    pub fn awaited(&self, is_up: impl Fn(&NodeId, &Entry) -> bool) -> Vec<NodeId> {
+        if self.known.is_some() {
+            return Vec::new();
+        }
+        let up = self.previous.members.iter().filter(|(id, entry)| is_up(id, entry)).map(|(id, _)| id);
+        let expected: BTreeSet<NodeId> = up.chain(self.confirmations.keys()).copied().collect();
+        if self.enough(&expected) {
+            return Vec::new();
+        }
+        self.missing().filter(|id| !expected.contains(id) && !self.is_gone(id)).copied().collect()
     }
 
     /// Makes the union of the confirmations the floor, if they are enough and none is known.
@@ -108,7 +123,7 @@ impl Floor {
         let blocking = members - members / 2;
         let given_up = |id: &NodeId| {
             let witnesses = confirmed.iter().filter(|by| self.silent.get(by).is_some_and(|s| s.contains(id)));
-            self.gone.contains(id) || witnesses.count() >= blocking
+            self.is_gone(id) || witnesses.count() >= blocking
         };
         missing.into_iter().all(given_up)
     }

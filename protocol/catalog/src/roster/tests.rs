@@ -7,6 +7,7 @@ mod duel;
 mod lost;
 mod model;
 mod recoding;
+mod removals;
 mod wire;
 pub(crate) mod world;
 

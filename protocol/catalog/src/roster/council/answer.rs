@@ -8,7 +8,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
 
 use super::held::{ACCEPTOR, CurrentRoster};
-use super::propose::JOIN_TRIES;
+use super::propose::REPEAT_WITHIN;
 use super::requests::{Kind, PendingRequest};
 use super::{Council, Event, Peer};
 use crate::identity::tracks_files;
@@ -150,8 +150,8 @@ impl Council {
         if theirs.is_none() && (roster.redundancy.is_some() || is_arranged) {
             return Answer::later("gossip has not shown which release it runs yet");
         }
-        self.queue_change(change, Duration::ZERO, JOIN_TRIES);
-        Answer::later("the members are voting on it")
+        self.queue_change(change, Duration::ZERO, REPEAT_WITHIN);
+        Answer::later(self.floor_advice().unwrap_or_else(|| "the members are voting on it".to_owned()))
     }
 
     fn answer_adopt(
@@ -354,7 +354,10 @@ impl Council {
                 }
                 self.refused = Some(why);
             }
-            (Kind::Join, Answer::Later { .. }) => self.refused = None,
+            (Kind::Join, Answer::Later { why }) => {
+                self.refused = None;
+                self.postponed = Some(why);
+            }
             (Kind::Adopt(sent), Answer::Adopted { confirmation, silent }) => {
                 let Some(held) = self.held.as_mut().filter(|held| held.number() == sent.number) else {
                     return Ok(());

@@ -106,10 +106,11 @@ impl Council {
         self.pending.asked.clear();
         self.next_cover = self.now;
         self.refused = None;
+        self.postponed = None;
         Ok(())
     }
 
-    /// Gives the database a new id, and discards the promises and confirmations of the old one.
+    /// Gives the database a new id, and discards the promises, confirmations and removals of the old one.
     pub(super) fn replace_database(&mut self, storage: &mut dyn Storage) -> Result<()> {
         self.database = match std::mem::replace(&mut self.drawn_here, true) {
             false => self.config.fresh_database,
@@ -120,6 +121,8 @@ impl Council {
         self.caught_up = None;
         self.acceptor = Acceptor::default();
         self.proposing.attempt = None;
+        let removals = self.removals.keys().copied().collect();
+        self.end_removals(storage, &removals)?;
         let database = self.database;
         self.put(storage, DATABASE, &database)?;
         self.erase(storage, &[ACCEPTOR, CONFIRMATION, CAUGHT_UP])?;
@@ -130,6 +133,7 @@ impl Council {
     /// Advances the proof of the database, the collection of the floor, and catching up with it.
     fn advance_floor(&mut self, storage: &mut dyn Storage) -> Result<()> {
         self.prove();
+        self.review_removals(storage)?;
         let Some(held) = &self.held else { return Ok(()) };
         if held.floor.known.is_some() && self.is_caught_up() {
             return Ok(());

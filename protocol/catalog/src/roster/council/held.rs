@@ -17,7 +17,7 @@ use minicbor::{Decode, Encode};
 use super::Council;
 use crate::command::Ends;
 use crate::roster::floor::Floor;
-use crate::roster::{DecidedRoster, Phase, Roster};
+use crate::roster::{DecidedRoster, Entry, Phase, Roster};
 use crate::seen::Seen;
 use crate::storage::{Result, Storage, StorageError, Table, to_record};
 
@@ -107,7 +107,10 @@ impl Council {
                      docs/guide/RECOVERY.md, \"A lost or damaged database\""
                         .into()
                 }
-                None => "waiting to be admitted by the members found through gossip".into(),
+                None => match &self.postponed {
+                    Some(why) => format!("waiting to be admitted, and a member answers: {why}"),
+                    None => "waiting to be admitted by the members found through gossip".into(),
+                },
             });
         };
         let (roster, me) = (held.roster(), &self.config.node);
@@ -139,13 +142,34 @@ impl Council {
             self.caught_up_number() == held.floor.previous.number && self.is_bound(&held.floor.previous);
         match &held.floor.known {
             None if entitled => Ok(()),
-            None => Err(format!(
-                "waiting for the floor of roster {}: {} members have not confirmed it",
-                roster.number,
-                held.floor.missing().count()
-            )),
+            None => Err(self.floor_advice().unwrap_or_else(|| {
+                format!(
+                    "waiting for the floor of roster {}: {} members have not confirmed it",
+                    roster.number,
+                    held.floor.missing().count()
+                )
+            })),
             Some(_) => Err(format!("catching up with the writes before roster {}", roster.number)),
         }
+    }
+
+    /// The members that are down and without which the floor stays unknown, so that the roster cannot change.
+    pub(super) fn why_floor_stalls(&self) -> Option<String> {
+        let is_up = |id: &NodeId, entry: &Entry| self.presence.sees_live(id, entry);
+        let mut awaited = self.held.as_ref()?.floor.awaited(is_up);
+        // A member that runs with a new database is given up without an operator.
+        awaited.retain(|id| self.presence.reachable().all(|reachable| reachable != *id));
+        let names: Vec<&str> = awaited.iter().map(NodeId::as_str).collect();
+        let names = names.join(" or ");
+        (!awaited.is_empty()).then(|| {
+            format!("the last change of the roster waits for {names}, which may have the latest writes")
+        })
+    }
+
+    /// The same with its remedy.
+    pub(super) fn floor_advice(&self) -> Option<String> {
+        let remedy = "Start it, or name all members that are gone for good in one `kepler cluster forget`";
+        Some(format!("{}. {remedy}", self.why_floor_stalls()?))
     }
 
     /// Whether the roster held has this node's id.
@@ -297,6 +321,7 @@ pub(super) const ACCEPTOR: &[u8] = b"acceptor";
 pub(super) const FLOOR: &[u8] = b"floor";
 pub(super) const CONFIRMATION: &[u8] = b"confirmation";
 pub(super) const CAUGHT_UP: &[u8] = b"caught-up";
+pub(super) const REMOVALS: &[u8] = b"removals";
 pub(super) const MARK: &[u8] = b"mark";
 
 pub(super) fn load<T: for<'b> Decode<'b, ()>>(

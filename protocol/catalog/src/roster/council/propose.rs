@@ -27,10 +27,8 @@ use crate::storage::{Result, Storage};
 
 /// The most changes waiting to be proposed.
 pub(super) const MAX_WANTED: usize = 256;
-/// How long a join request stays pending unless it is repeated.
-pub(super) const JOIN_TRIES: Duration = Duration::from_secs(10);
-/// How long an operator's forget is retried.
-pub(super) const FORGET_TRIES: Duration = Duration::from_secs(60);
+/// How long a change of a member stays pending unless it is queued again.
+pub(super) const REPEAT_WITHIN: Duration = Duration::from_secs(10);
 /// How long an operator's change of the redundancy is proposed.
 pub const RECODE_TRIES: Duration = Duration::from_secs(20);
 /// The timeout of one Paxos attempt.
@@ -99,6 +97,12 @@ impl ProposalState {
         self.wanted.retain(|_, want| !want.change.is_granted_by(roster));
     }
 
+    /// Stops proposing the changes that `is_withdrawn` selects. An attempt in its second phase goes on.
+    pub(super) fn withdraw(&mut self, is_withdrawn: impl Fn(&Change) -> bool) {
+        self.wanted.retain(|_, want| !is_withdrawn(&want.change));
+        self.attempt.take_if(|attempt| !attempt.accepting && is_withdrawn(&attempt.change));
+    }
+
     /// The arrangement of the roster that follows from `change`.
     fn arrangement(&mut self, roster: &Roster, change: &Change) -> Arrangement {
         self.fitted.take_if(|fitted| fitted.base != roster.number || fitted.change != *change);
@@ -150,7 +154,7 @@ impl Council {
         }
     }
 
-    /// Queues the changes that this node observes: members that left or stayed silent, and its own changed entry.
+    /// Queues the changes that this node observes: members that left, are forgotten or stayed silent, and its own changed entry.
     fn queue_observed_changes(&mut self) {
         let Some(held) = &self.held else { return };
         let me = self.config.node;
@@ -158,6 +162,8 @@ impl Council {
         for (id, entry) in &held.roster().members {
             let reason = if self.presence.has_left(id, entry) {
                 Reason::Left
+            } else if self.removals.contains_key(id) {
+                Reason::Forgotten
             } else if self.presence.is_silent(self.now, id, entry)
                 && self.proposing.removes_silent(held.roster(), id)
             {
@@ -174,7 +180,7 @@ impl Council {
         let spread = (self.config.forget_after / 8).min(Duration::from_secs(2));
         for change in changes {
             if !self.proposing.wanted.contains_key(&change.node) {
-                self.queue_change(change, spread, JOIN_TRIES);
+                self.queue_change(change, spread, REPEAT_WITHIN);
             }
         }
     }
@@ -297,6 +303,12 @@ pub enum OperatorRefused {
          permanently lost"
     )]
     OthersDown(String),
+    /// There is nothing to cancel here.
+    #[error("no removal of {0} waits on this node: `kepler health` shows if one waits on another")]
+    NoRemoval(NodeId),
+    /// It is too late to cancel.
+    #[error("members have already voted to remove {0}: if it returns, it joins as a new member")]
+    RemovalVoted(NodeId),
     /// It is too early to leave; ask again.
     #[error("this node cannot leave yet: {0}")]
     NotYet(String),
@@ -306,31 +318,6 @@ pub enum OperatorRefused {
 }
 
 impl Council {
-    /// Proposes to remove a permanently lost member. Inner `Ok`: the vote is under way.
-    ///
-    /// # Errors
-    /// The storage failed.
-    pub fn forget(
-        &mut self,
-        storage: &mut dyn Storage,
-        now: Instant,
-        node: NodeId,
-    ) -> Result<Result<(), OperatorRefused>> {
-        self.advance(now);
-        let ready = self.standing().map_err(OperatorRefused::NotReady);
-        if let Err(refused) = ready.and_then(|()| self.check_gone(node)) {
-            return Ok(Err(refused));
-        }
-        // The current floor may be waiting for this member, and the next roster waits for that floor.
-        if let Some(held) = &mut self.held {
-            held.floor.give_up(node);
-        }
-        let change = Change::member(node, None, Reason::Forgotten);
-        self.queue_change(change, Duration::ZERO, FORGET_TRIES);
-        self.drive(storage)?;
-        Ok(Ok(()))
-    }
-
     /// An operator sets the redundancy. Inner `Ok`: the roster has it, or the vote is under way.
     ///
     /// # Errors
@@ -387,11 +374,12 @@ impl Council {
     /// The storage failed.
     pub fn resign(&mut self, storage: &mut dyn Storage, now: Instant) -> Result<()> {
         self.advance(now);
-        if !self.is_member() || !self.presence.leaving() {
+        // No other member knows of the removals that wait here.
+        if !self.is_member() || !self.presence.leaving() || !self.removals.is_empty() {
             return Ok(());
         }
         let change = Change::member(self.config.node, None, Reason::Left);
-        self.queue_change(change, Duration::ZERO, FORGET_TRIES);
+        self.queue_change(change, Duration::ZERO, REPEAT_WITHIN);
         self.drive(storage)
     }
 
@@ -437,7 +425,7 @@ impl Council {
             .ok_or(OperatorRefused::MajorityLeft { survivors, members })
     }
 
-    fn check_gone(&self, node: NodeId) -> Result<(), OperatorRefused> {
+    pub(super) fn check_gone(&self, node: NodeId) -> Result<(), OperatorRefused> {
         if !self.roster().is_some_and(|roster| roster.members.contains_key(&node)) {
             return Err(OperatorRefused::NotAMember(node));
         }
