@@ -171,7 +171,10 @@ async fn run_on(client: Client, output: &Output, command: Command) -> Result<()>
         Command::Cluster(args::Cluster::Leave { no_wait, fewer_copies, .. }) => {
             operate::leave(&client, output, !no_wait, fewer_copies).await
         }
-        Command::Cluster(args::Cluster::Forget { nodes, lost }) => {
+        Command::Cluster(args::Cluster::Forget { nodes, cancel: true, .. }) => {
+            operate::cancel_forget(&client, output, nodes).await
+        }
+        Command::Cluster(args::Cluster::Forget { nodes, lost, .. }) => {
             operate::forget(&client, output, &nodes, lost).await
         }
         Command::Cluster(args::Cluster::Release { dry_run, force }) => {

@@ -57,6 +57,9 @@ pub enum Cluster {
     /// majority of the members is permanently lost (`kepler health` reports it), list all of them with
     /// --lost, and the remaining members become the cluster. Data that only the lost members held is gone,
     /// and one that returns joins as a new node.
+    ///
+    /// If the removal has to wait, the command says why and exits with 5. The node keeps the request until it
+    /// is done or cancelled, or the member returns.
     #[command(after_help = "Examples:
   kepler cluster forget node-c
   kepler cluster forget --lost node-b node-c")]
@@ -67,6 +70,9 @@ pub enum Cluster {
         /// A majority is permanently lost: make the remaining members the cluster.
         #[arg(long)]
         lost: bool,
+        /// Cancel a removal that waits. Send this to the node that accepted it.
+        #[arg(long, conflicts_with = "lost")]
+        cancel: bool,
     },
     /// Free the space of chunks that no file names.
     ///

@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use anyhow::Result;
 use kepler_protocol::api::endpoint::{
-    ControlRepair, ControlScrub, DiscardRecord, FollowEvents, ForgetNode, GetCluster, GetStatus,
-    LeaveCluster, ListDisks, PlanRelease, ReleaseChunks,
+    CancelForget, ControlRepair, ControlScrub, DiscardRecord, FollowEvents, ForgetNode, GetCluster,
+    GetStatus, LeaveCluster, ListDisks, PlanRelease, ReleaseChunks,
 };
 use kepler_protocol::api::{
     Accepted, BANDWIDTH_MBPS, Cluster, DiskState, Event, NodeDisks, RepairRequest, ScrubRequest, Status,
@@ -63,6 +63,14 @@ pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bo
         Err(error) if nodes.len() > 1 && error.status() == Some(400) => None,
         accepted => Some(accepted?),
     };
+    if let Some(answer) = together.as_ref().and_then(|accepted| accepted.nodes.first())
+        && let Some(cause) = &answer.detail
+    {
+        anyhow::bail!(Failure::Unavailable(format!(
+            "the removal is not done yet: {cause}. {} keeps trying: `kepler health` says what to do, and --cancel ends it",
+            answer.node
+        )));
+    }
     for node in nodes {
         let what = format!("{node} is being removed; `kepler cluster ring` shows the roster");
         match &together {
@@ -71,6 +79,11 @@ pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bo
         }
     }
     Ok(())
+}
+
+/// Cancels removals that still wait.
+pub async fn cancel_forget(client: &Client, output: &Output, nodes: Vec<NodeId>) -> Result<()> {
+    report(output, &client.call(CancelForget { node: nodes }).send().await?, "removal cancelled")
 }
 
 /// Releases the chunks that no file names. At a terminal it asks first.

@@ -9,9 +9,9 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use kepler_api as api;
 use kepler_api::endpoint::{
-    ChangeDisk, CheckLiveness, CheckReadiness, ControlRepair, ControlScrub, FollowEvents, ForgetNode,
-    GetCluster, GetHealth, GetMetrics, GetRecent, GetRedundancy, GetRing, GetStatus, LeaveCluster, ListDisks,
-    ListTasks, LocateFile, PlanRelease, ReleaseChunks, SetRedundancy, VerifyChunks,
+    CancelForget, ChangeDisk, CheckLiveness, CheckReadiness, ControlRepair, ControlScrub, FollowEvents,
+    ForgetNode, GetCluster, GetHealth, GetMetrics, GetRecent, GetRedundancy, GetRing, GetStatus,
+    LeaveCluster, ListDisks, ListTasks, LocateFile, PlanRelease, ReleaseChunks, SetRedundancy, VerifyChunks,
 };
 use kepler_api::{Event, Lagged};
 use kepler_service::EventStream;
@@ -145,6 +145,10 @@ pub(crate) async fn forget(call: Call, params: ForgetNode) -> Result<api::Accept
         return Err(Failure::bad_parameter(format!("name at most {MOST_FORGOTTEN} members")));
     }
     Ok(call.services.forget(nodes, params.lost).await?)
+}
+
+pub(crate) async fn cancel_forget(call: Call, params: CancelForget) -> Result<api::Accepted, Failure> {
+    Ok(call.services.cancel_forget(params.node.into_iter().collect()).await?)
 }
 
 pub(crate) async fn plan_release(call: Call, _: PlanRelease) -> Result<api::Release, Failure> {

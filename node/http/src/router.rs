@@ -122,6 +122,7 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle_json(cluster::change_disk),
         handle(cluster::leave),
         handle(cluster::forget),
+        handle(cluster::cancel_forget),
         handle(cluster::plan_release),
         handle(cluster::release),
         handle(cluster::redundancy),

@@ -348,6 +348,17 @@ impl Driver {
                 }
                 self.roster_status.send_modify(|status| status.lost = lost);
             }
+            Output::Removals(removals) => {
+                match &removals {
+                    Some(pending) => {
+                        info!(members = ?pending.members, cause = pending.cause, "removals wait")
+                    }
+                    None => info!(
+                        "no removal waits any more: each is done or cancelled, or its member has returned"
+                    ),
+                }
+                self.roster_status.send_modify(|status| status.removals = removals);
+            }
             Output::Roster(roster) => {
                 info!(number = roster.number, members = roster.members.len(), "roster adopted");
                 let _ = gossip.set_roster(roster.clone()).await;

@@ -26,6 +26,7 @@ use kepler_api as api;
 use kepler_base::tasks::Tasks;
 use kepler_base::telemetry::Metrics;
 use kepler_catalog::roster::Roster;
+use kepler_catalog::roster::council::PendingRemovals;
 use kepler_chunks::health;
 use kepler_net::{gossip, swarm};
 use kepler_store::Store;
@@ -98,6 +99,7 @@ pub struct RosterStatus {
     database: Option<DatabaseId>,
     /// The members that seem lost for good, if they leave no majority.
     lost: BTreeSet<NodeId>,
+    removals: Option<PendingRemovals>,
 }
 
 impl Default for RosterStatus {
@@ -111,6 +113,7 @@ impl Default for RosterStatus {
             caught_up: false,
             database: None,
             lost: BTreeSet::new(),
+            removals: None,
         }
     }
 }
@@ -149,6 +152,11 @@ impl RosterStatus {
     /// Whether what this node lists is all that there was when it last heard of the others.
     pub const fn was_caught_up(&self) -> bool {
         self.caught_up
+    }
+
+    /// The removals that an operator has requested on this node, and that are not done yet.
+    pub const fn removals(&self) -> Option<&PendingRemovals> {
+        self.removals.as_ref()
     }
 
     /// Where the node `me` stands, for health; `None` until its catalog is open.

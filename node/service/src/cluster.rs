@@ -60,6 +60,9 @@ use crate::{EventStream, OperatorError, ReadError, backups};
 /// How long a health check waits for members that are still comparing their inventories.
 const COMPARISON: Duration = Duration::from_secs(3);
 
+/// How long `forget` waits for the members' vote before it answers that the removal is pending.
+const REMOVED_WITHIN: Duration = Duration::from_secs(8);
+
 /// How long gossip has to report when it last heard each member.
 const HEARD_WITHIN: Duration = Duration::from_millis(500);
 
@@ -452,6 +455,7 @@ impl Cluster {
         }
         // In a task, so that a client that disconnects does not stop it between two members.
         let catalog = self.catalog.clone();
+        let named = nodes.clone();
         let forgetting = self.handles.tasks.spawn(async move {
             if lost {
                 return catalog.operate(Operator::ForgetLost(nodes)).await.map_err(not_followed);
@@ -459,6 +463,37 @@ impl Cluster {
             forget_each(&catalog, &nodes).await
         });
         forgetting.await??;
+        let detail = if lost { None } else { self.await_removal(&named).await? };
+        Ok(api::Accepted { nodes: vec![api::Answered { node: self.handles.me, accepted: true, detail }] })
+    }
+
+    /// Waits briefly until `nodes` are off the roster. Returns why they are not, if their removal is still pending.
+    async fn await_removal(&self, nodes: &BTreeSet<NodeId>) -> Result<Option<String>, OperatorError> {
+        let remaining = |status: &RosterStatus| -> BTreeSet<NodeId> {
+            let members = status.roster().into_iter().flat_map(|roster| roster.members.keys());
+            members.filter(|id| nodes.contains(id)).copied().collect()
+        };
+        let mut status = self.handles.roster_status.clone();
+        let removed = async { status.wait_for(|status| remaining(status).is_empty()).await.is_ok() };
+        if tokio::time::timeout(REMOVED_WITHIN, removed).await == Ok(true) {
+            return Ok(None);
+        }
+        let status = self.handles.roster_status.borrow();
+        let pending = status.removals();
+        let has_ended = |node: &NodeId| pending.is_none_or(|pending| !pending.members.contains(node));
+        match remaining(&status).into_iter().find(has_ended) {
+            Some(node) => Err(OperatorError::Conflict(format!(
+                "{node} was not removed: it has returned, or its removal was cancelled"
+            ))),
+            None => Ok(pending.map(|pending| pending.cause.clone())),
+        }
+    }
+
+    pub(crate) async fn cancel_forget(
+        &self,
+        nodes: BTreeSet<NodeId>,
+    ) -> Result<api::Accepted, OperatorError> {
+        self.catalog.operate(Operator::CancelForget(nodes)).await.map_err(not_followed)?;
         Ok(self.accepted())
     }
 

@@ -715,6 +715,12 @@ impl GuardedServices {
         self.services.cluster.forget(nodes, lost).await
     }
 
+    /// Cancels removals that wait on this node.
+    pub async fn cancel_forget(&self, nodes: BTreeSet<NodeId>) -> Result<api::Accepted, OperatorError> {
+        self.check_operator().await?;
+        self.services.cluster.cancel_forget(nodes).await
+    }
+
     /// What [`GuardedServices::release`] would give up.
     pub async fn plan_release(&self) -> Result<api::Release, OperatorError> {
         self.check_operator().await?;

@@ -172,7 +172,7 @@ operations! {
 
     CheckLiveness, CheckReadiness, GetMetrics, GetOpenApi, GetCluster, GetRing, GetStatus, GetHealth,
     ListTasks, GetRecent, FollowEvents, LocateFile, VerifyChunks, ControlScrub, ControlRepair, ListDisks,
-    ChangeDisk, LeaveCluster, ForgetNode, PlanRelease, ReleaseChunks, GetRedundancy, SetRedundancy,
+    ChangeDisk, LeaveCluster, ForgetNode, CancelForget, PlanRelease, ReleaseChunks, GetRedundancy, SetRedundancy,
     CreateInvitation, RevokeInvitations, GetHttps, EnableHttps, RenewHttps, DisableHttps, DiscardRecord,
     StartFollowing, StopFollowing,
 

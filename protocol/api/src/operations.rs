@@ -78,7 +78,7 @@ pub struct Answered {
     pub node: NodeId,
     /// Whether it accepted the command.
     pub accepted: bool,
-    /// If not, why.
+    /// Why it has not, or what an accepted command waits for.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub detail: Option<String>,
 }

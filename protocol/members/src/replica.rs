@@ -9,8 +9,8 @@ use std::time::Duration;
 
 use kepler_catalog as catalog;
 use kepler_catalog::roster::council;
-use kepler_catalog::roster::council::Council;
 pub use kepler_catalog::roster::council::OperatorRefused;
+use kepler_catalog::roster::council::{Council, PendingRemovals};
 use kepler_catalog::seen::Seen;
 use kepler_catalog::storage::{Result, Storage};
 use kepler_catalog::{Catalog, Step};
@@ -40,6 +40,7 @@ pub struct Replica {
     announced: Option<Announcement>,
     ready: Option<(Result<(), String>, bool)>,
     lost: BTreeSet<NodeId>,
+    removals: Option<PendingRemovals>,
     /// Whether this node was a roster member, and its seen dots: taken when it starts to leave, and again after
     /// removal.
     leaving: Option<(bool, Seen)>,
@@ -78,6 +79,7 @@ impl Replica {
             announced: None,
             ready: None,
             lost: BTreeSet::new(),
+            removals: None,
             leaving: None,
         };
         if let Some(roster) = replica.council.roster() {
@@ -234,6 +236,7 @@ impl Replica {
     ) -> Result<Result<(), OperatorRefused>> {
         Ok(match word {
             Operator::Forget(node) => self.council.forget(storage, now, node)?,
+            Operator::CancelForget(nodes) => self.council.cancel_forget(storage, now, &nodes)?,
             Operator::ForgetLost(lost) => self.council.forget_lost(storage, now, &lost)?,
             Operator::Recode(goal) => self.council.recode(storage, now, goal)?,
             Operator::Release(holds) => match self.council.standing() {
@@ -267,7 +270,7 @@ impl Replica {
                 let may = standing.and(self.catalog.is_shared(storage, &self.council.electorate(), seen)?);
                 if member && may.is_ok() {
                     self.council.resign(storage, now)?;
-                    Err(OperatorRefused::NotYet("the members have not removed it from the roster yet".into()))
+                    Err(OperatorRefused::NotYet(self.council.why_undecided()))
                 } else {
                     may.map_err(OperatorRefused::NotYet)
                 }
@@ -319,6 +322,11 @@ impl Replica {
             if !changed {
                 break;
             }
+        }
+        let removals = self.council.pending_removals();
+        if self.removals != removals {
+            self.removals.clone_from(&removals);
+            self.outputs.push_back(Output::Removals(removals));
         }
         while let Some(transmit) = self.catalog.poll_transmit() {
             self.outputs.extend(self.batches.add(now, transmit));

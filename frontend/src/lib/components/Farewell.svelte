@@ -58,7 +58,9 @@
 			if (refused) throw new Error(refused.detail ?? `${refused.node} refused the request`);
 			asked = true;
 			asking = null;
-			toasts.show(what === 'leave' ? `${member.id} is leaving` : `${member.id} is being removed from the roster`, 'good');
+			const cause = nodes[0]?.detail;
+			if (cause) toasts.show(`${member.id} is not removed yet: ${cause}`);
+			else toasts.show(what === 'leave' ? `${member.id} is leaving` : `${member.id} is being removed from the roster`, 'good');
 			await live.refresh();
 		} catch (e) {
 			error = explain(e);

@@ -145,6 +145,7 @@ does GET /v1/disks
 does POST /v1/disks {"action": "drain", "disk": "/a"}
 does POST /v1/cluster/leave
 does POST /v1/cluster/forget/node-b
+does DELETE /v1/cluster/forget/node-b
 does GET /v1/cluster/release
 does POST /v1/cluster/release?plan=a
 does PUT /v1/cluster/redundancy {"redundancy": "copies"}

@@ -205,7 +205,8 @@ endpoint! {
 endpoint! {
     /// Removes a member that will not return from the roster.
     ///
-    /// A removal that is not safe gets 409.
+    /// A removal that is not safe gets 409. If it has to wait, `detail` says why. This node then keeps the request until it
+    /// is done or cancelled, or the member returns.
     #[derive(Default)]
     pub struct ForgetNode {
         /// Up to 64 members, which are judged together.
@@ -217,6 +218,20 @@ endpoint! {
     audience: Audience::Cluster,
     status: 202,
     success: "The request is accepted, and the work continues in the background.",
+}
+
+endpoint! {
+    /// Cancels removals that wait on this node.
+    ///
+    /// If one of them does not, the response is 409, and none is cancelled.
+    #[derive(Default)]
+    pub struct CancelForget {
+        /// The members.
+        pub node: Vec<NodeId>,
+    }
+    Delete "/v1/cluster/forget/{node}": Nothing => Json<api::Accepted>,
+    audience: Audience::Cluster,
+    success: "The members stay on the roster.",
 }
 
 endpoint! {

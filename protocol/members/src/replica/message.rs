@@ -9,7 +9,7 @@ use kepler_catalog::command::{Command, CommandId, Outcome};
 use kepler_catalog::message::MAX_BATCH;
 use kepler_catalog::roster;
 use kepler_catalog::roster::Roster;
-use kepler_catalog::roster::council::{OperatorRefused, Peer};
+use kepler_catalog::roster::council::{OperatorRefused, Peer, PendingRemovals};
 use kepler_catalog::roster::recoding::Goal;
 use kepler_types::access::CallerId;
 use kepler_types::name::Name;
@@ -34,9 +34,11 @@ pub enum CallId {
 /// An operator's command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operator {
-    /// Proposes to remove a permanently lost member. `Ok` means that the vote is under way. [`Output::Roster`] reports
+    /// Requests the removal of a permanently lost member. `Ok` means that it is stored. [`Output::Roster`] reports
     /// the result.
     Forget(NodeId),
+    /// Cancels removals that still wait.
+    CancelForget(BTreeSet<NodeId>),
     /// Forces out members whose loss cost the majority. `Ok` means that this node has adopted a roster of the others.
     ForgetLost(BTreeSet<NodeId>),
     /// Allows garbage collection of the chunks under these [holds](catalog::hold). `Ok` means durable on this node.
@@ -137,6 +139,8 @@ pub enum Output {
     /// The members that seem permanently lost, if their loss costs the majority; otherwise empty. Sent on each change.
     /// The health report shows them, because only [`Operator::ForgetLost`] helps.
     MajorityLost(BTreeSet<NodeId>),
+    /// The removals that wait on this node. Sent on each change.
+    Removals(Option<PendingRemovals>),
     /// Send a request to a member.
     Request {
         /// The member.

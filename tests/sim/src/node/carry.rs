@@ -141,6 +141,7 @@ impl Node {
             | replica::Output::Conflict { .. }
             | replica::Output::Repaired(_)
             | replica::Output::Operated(..)
+            | replica::Output::Removals(_)
             | replica::Output::MajorityLost(_) => {}
         }
         Ok(())
