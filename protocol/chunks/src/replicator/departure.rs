@@ -106,7 +106,7 @@ enum State {
 pub struct Departure {
     me: NodeId,
     state: State,
-    /// Since when no node is on the ring, and this node is the one that would have to stay.
+    /// Since when all members are leaving, and this node is the one that would have to stay.
     deserted: Option<Instant>,
     patience: Duration,
 }
@@ -123,7 +123,7 @@ fn members_needed(fewer_copies: bool, roster: &Roster) -> usize {
 }
 
 impl Departure {
-    /// The state of a node that is not leaving. `patience` is how long the ring may be empty before a leaving node stays.
+    /// The state of a node that is not leaving. `patience` is how long all members may be leaving before one stays.
     pub const fn new(me: NodeId, patience: Duration) -> Self {
         Self { me, state: State::Stays, deserted: None, patience }
     }
@@ -283,10 +283,11 @@ impl Departure {
         told.into_iter().take(lacking).any(|id| *id == self.me)
     }
 
-    /// Whether the ring is empty, and this node must stay because it has the smallest id of the reachable leaving members.
+    /// Whether all members are leaving, and this node must stay because it has the smallest id. A member that is only
+    /// unreachable may return and take the data.
     fn is_deserted(&self, view: &View, roster: &Roster) -> bool {
         let leaves = |id: &&NodeId| view.member(id).is_some_and(|member| member.state == Member::Leaving);
-        view.ring().nodes().next().is_none() && roster.members.keys().find(leaves) == Some(&self.me)
+        roster.staying(view) == 0 && roster.members.keys().find(leaves) == Some(&self.me)
     }
 }
 
@@ -393,6 +394,18 @@ mod tests {
         assert_eq!(other.look(due, false, true, &nobody, Some(&roster)), None, "the other one does");
         assert_eq!(departure.look(due, true, true, &nobody, Some(&roster)), Some(Step::Stay(Stays::Alone)));
         assert!(departure.takes_copies());
+    }
+
+    #[test]
+    fn a_leave_outlasts_an_outage_of_the_members_that_stay() {
+        for second in [Member::Dead, Member::Leaving] {
+            let (mut departure, now) = departure("a");
+            let (view, roster) = cluster(&[Member::Leaving, second, Member::Dead]);
+            for now in [now, now + 3_600 * SECOND] {
+                assert_eq!(departure.look(now, false, true, &view, Some(&roster)), None);
+            }
+            assert!(departure.is_leaving());
+        }
     }
 
     #[test]
