@@ -28,6 +28,7 @@ use kepler_chunks::replicator::message::Question;
 use kepler_chunks::replicator::{Action, Input, Replicator};
 use kepler_net::swarm::{Inbound, Reply};
 use kepler_types::chunk::ChunkId;
+use kepler_types::time::Instant;
 use kepler_types::wire::Message;
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{mpsc, oneshot};
@@ -63,8 +64,8 @@ enum Command {
         answer: oneshot::Sender<Result<(), Stays>>,
     },
     Stay(oneshot::Sender<bool>),
-    /// Whether the catalog says that this node may leave.
-    MayLeave(bool),
+    /// Whether the catalog says that this node may leave, or why not.
+    MayLeave(Result<(), String>),
     Question(Inbound),
     Bad(ChunkId),
     Lost(ChunkId),
@@ -183,6 +184,8 @@ pub struct Driver {
     noted: Shared<BoxFuture<'static, ()>>,
     teller: Teller,
     departure: Departure,
+    /// Since when the catalog has not let this node leave, and its latest reason.
+    leave_refusal: Option<(Instant, String)>,
     /// Who told this node to leave and waits to be told whether it does.
     operators: Vec<oneshot::Sender<Result<(), Stays>>>,
     catalog: CatalogHandle,
@@ -239,6 +242,7 @@ impl Driver {
             noted: std::future::ready(()).boxed().shared(),
             teller: Teller::new(me, handles.events.clone(), &handles.metrics),
             departure: Departure::new(me, config.repair_delay),
+            leave_refusal: None,
             operators: Vec::new(),
             catalog,
             left,

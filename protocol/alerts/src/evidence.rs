@@ -6,10 +6,11 @@
 use kepler_api::{Health, NodeHealth, ProblemId, ProblemKind as Kind, TaskState};
 
 /// Problems whose subject is a member, or `member:part`, and which only that member can report.
-const SELF_REPORTED: [Kind; 11] = [
+const SELF_REPORTED: [Kind; 12] = [
     Kind::ADOPTED_DISK,
     Kind::CHUNKS_UNREADABLE,
     Kind::CLOCK,
+    Kind::COMMAND_WAITING,
     Kind::CORRUPTION,
     Kind::DATABASE_COPY,
     Kind::DISK,

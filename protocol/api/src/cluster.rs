@@ -578,3 +578,35 @@ pub struct Waiting {
     #[n(1)]
     pub until_secs: Option<u64>,
 }
+
+// Other members and the CLI recognize a pending command by these words, so they must not change.
+const LEAVE: &str = "its leave: ";
+const REMOVAL: &str = "the removal of ";
+
+impl Waiting {
+    /// The node's leave cannot go on.
+    pub fn leave(cause: &str) -> Self {
+        Self::truncated(format!("{LEAVE}{cause}"))
+    }
+
+    /// The node has accepted the removal of `member`, which is not done yet.
+    pub fn removal(member: NodeId, cause: &str) -> Self {
+        Self::truncated(format!("{REMOVAL}{member}: {cause}"))
+    }
+
+    /// The cause, if this is a [leave](Waiting::leave).
+    pub fn as_leave(&self) -> Option<&str> {
+        self.what.strip_prefix(LEAVE)
+    }
+
+    /// The member and the cause, if this is a [removal](Waiting::removal).
+    pub fn as_removal(&self) -> Option<(NodeId, &str)> {
+        let (member, cause) = self.what.strip_prefix(REMOVAL)?.split_once(": ")?;
+        Some((member.parse().ok()?, cause))
+    }
+
+    fn truncated(mut what: String) -> Self {
+        what.truncate(what.floor_char_boundary(256));
+        Self { what, until_secs: None }
+    }
+}

@@ -210,6 +210,8 @@ kinds! {
     MEMBER_KEPT = "member-kept";
     /// A member is joining or leaving.
     MEMBER_CHANGING = "member-changing";
+    /// An accepted leave or removal cannot go on.
+    COMMAND_WAITING = "command-waiting";
     /// The answering node is not admitted, or not ready.
     NOT_READY = "not-ready";
     /// Too few members can vote.

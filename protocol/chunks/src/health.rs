@@ -6,7 +6,7 @@
 //! | --- | --- |
 //! | `unavailable` | chunks without a reachable copy; names whose home replicas have no majority that can vote; no majority of the roster; the asked node is not admitted |
 //! | `at-risk` | chunks with one reachable copy where there should be more; a cluster of one that should keep several |
-//! | `degraded` | a member away, silent, not ready, or not compared with yet; an owner without its copy; fewer members than copies; one copy on several members; copies owed for long; a node that is full; a disk that is missing, has failed or has read errors; repair or scrub paused; a wrong clock; nodes on one machine without a common `ZONE`; members without a common API token; a background task or an alert that keeps failing |
+//! | `degraded` | a member away, silent, not ready, or not compared with yet; an owner without its copy; fewer members than copies; one copy on several members; copies owed for long; a node that is full; a disk that is missing, has failed or has read errors; repair or scrub paused; a leave or a removal that cannot go on; a wrong clock; nodes on one machine without a common `ZONE`; members without a common API token; a background task or an alert that keeps failing |
 //! | `ok` | none of it. Chunks that move after a join or a decommission are no fault |
 //!
 //! While chunks are coded, a [`margin`] of zero is `at-risk` too, and one below zero `unavailable`.
@@ -16,6 +16,7 @@
 
 mod awaited;
 mod background;
+mod commands;
 mod copies;
 mod disks;
 mod hosts;
@@ -121,6 +122,7 @@ pub fn judge(facts: Facts<'_>, mut nodes: Vec<NodeHealth>) -> Health {
         recovery::report(&facts, &nodes, &mut findings);
         report_voting(&facts, &nodes, &mut findings);
         report_presence(&facts, &nodes, &mut findings);
+        commands::report(&facts, &nodes, &mut findings);
         disks::report(&nodes, health.missing > 0, &mut findings);
         work::report(&facts, &nodes, &health, &mut findings);
         network::report(&facts, &nodes, health.missing > 0, &mut findings);

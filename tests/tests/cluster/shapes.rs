@@ -247,6 +247,24 @@ async fn six_machines_at_four_plus_two_list_and_write_with_two_off() -> Result<(
 }
 
 #[tokio::test(flavor = "multi_thread")]
+async fn with_two_of_five_off_a_join_and_a_forget_say_what_they_wait_for() -> Result<()> {
+    let mut cluster = Cluster::start_with(5, &with(&[("FORGET_AFTER_SECS", "3600")])).await?;
+    settle_roster(&cluster).await?;
+    cluster.nodes[3].kill();
+    cluster.nodes[4].kill();
+    cluster.prepare()?.start()?;
+    let [first, second] = [&cluster.nodes[0], &cluster.nodes[1]];
+    until_it_says(first, 5, "health", "waits for node-d or node-e").await?;
+    until_it_says(first, 5, "cluster forget node-e", "waits for node-d,").await?;
+    until_it_says(second, 5, "health", "`kepler cluster forget node-e --cancel` on node-a").await?;
+    run(second, 1, "cluster forget node-e --cancel").await?;
+    run(first, 0, "cluster forget node-e --cancel").await?;
+    run(first, 1, "cluster forget node-e --cancel").await?;
+    run(first, 0, "cluster forget node-d node-e").await?;
+    settle_roster(&cluster).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 async fn one_of_two_machines_lists_however_long_the_other_is_off() -> Result<()> {
     let mut cluster = Cluster::start_with(2, &with(&[("FORGET_AFTER_SECS", "10")])).await?;
     cluster.nodes[1].put("small/file", "saved").await?;

@@ -85,10 +85,25 @@ impl Driver {
             is_at_capacity: (room_left.is_some() && usage.is_some_and(|usage| usage.is_capped))
                 .then_some(true),
             awaited: health.awaited,
-            waiting: for_disks.into_iter().chain(health.waiting).take(16).collect(),
+            waiting: for_disks
+                .into_iter()
+                .chain(self.waiting_commands())
+                .chain(health.waiting)
+                .take(16)
+                .collect(),
             is_recount_blocked: self.worker.is_recount_blocked.load(Ordering::Relaxed),
             ..NodeHealth::idle(self.handles.me)
         }
+    }
+
+    /// The accepted leave and removals that cannot go on.
+    fn waiting_commands(&self) -> Vec<api::Waiting> {
+        let mut waiting = Vec::from_iter(self.why_leave_waits().as_deref().map(api::Waiting::leave));
+        if let Some(pending) = self.handles.roster_status.borrow().removals() {
+            waiting
+                .extend(pending.members.iter().map(|member| api::Waiting::removal(*member, &pending.cause)));
+        }
+        waiting
     }
 
     /// Why a disk that is out of use holds up repair, if one does.

@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kepler_api::{Event, Status};
 use kepler_chunks::replicator::departure::{Stays, Step};
-use kepler_members::replica::Operator;
+use kepler_members::replica::{Operator, OperatorRefused};
 use tokio::sync::oneshot;
 use tracing::{debug, info, warn};
 
@@ -13,6 +13,9 @@ use super::{Command, Driver};
 
 /// When noting that this node has left is tried again.
 const NOTE_AGAIN: Duration = Duration::from_secs(1);
+
+/// The catalog refuses every leave for a moment. After this long, that is a problem.
+const REFUSED_FOR_LONG: Duration = Duration::from_secs(10);
 
 impl Driver {
     /// An operator tells this node to leave. The answer comes once it is decided; none where it could not be noted.
@@ -44,7 +47,8 @@ impl Driver {
     }
 
     /// It owns nothing from now on.
-    pub(super) async fn leaves(&self) {
+    pub(super) async fn leaves(&mut self) {
+        self.leave_refusal = None;
         info!("leaving: handing off all chunks");
         self.set_refusing();
         let _ = self.handles.gossip.leave().await;
@@ -109,11 +113,9 @@ impl Driver {
         let (catalog, replicator) = (self.catalog.clone(), self.handle.clone());
         self.handles.tasks.spawn(async move {
             let may = match catalog.operate(Operator::Leave).await {
-                Ok(()) => true,
-                Err(Some(reason)) => {
-                    debug!(%reason, "not leaving yet");
-                    false
-                }
+                Ok(()) => Ok(()),
+                Err(Some(OperatorRefused::NotYet(reason))) => Err(reason),
+                Err(Some(refused)) => Err(refused.to_string()),
                 // The node stops.
                 Err(None) => return,
             };
@@ -121,8 +123,21 @@ impl Driver {
         });
     }
 
+    /// What holds up this node's leave, other than the handoff of its chunks.
+    pub(super) fn why_leave_waits(&self) -> Option<String> {
+        let (since, reason) = self.leave_refusal.as_ref()?;
+        let is_overdue = self.handles.store.now().since(*since) >= REFUSED_FOR_LONG;
+        (self.departure.is_leaving() && is_overdue).then(|| reason.clone())
+    }
+
     /// The catalog has answered.
-    pub(super) fn may_leave(&mut self, may: bool) {
+    pub(super) fn may_leave(&mut self, answer: Result<(), String>) {
+        let may = answer.is_ok();
+        let since = self.leave_refusal.take().map_or(self.handles.store.now(), |(since, _)| since);
+        if let Err(reason) = answer {
+            debug!(%reason, "not leaving yet");
+            self.leave_refusal = Some((since, reason));
+        }
         let drained = self.is_drained();
         if self.departure.answered(self.handles.store.now(), may, drained) == Some(Step::End) {
             self.end();

@@ -1,3 +1,4 @@
+mod commands;
 mod margin;
 mod problems;
 mod recovery;

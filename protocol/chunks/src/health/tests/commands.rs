@@ -1,0 +1,45 @@
+use kepler_api::Waiting;
+
+use super::*;
+
+fn waiting_commands(health: &Health) -> Vec<String> {
+    let problems = health.problems.iter().filter(|problem| problem.kind == ProblemKind::COMMAND_WAITING);
+    problems.map(HealthProblem::reason).collect()
+}
+
+#[test]
+fn a_waiting_removal_names_the_other_absent_member_and_the_node_to_tell() {
+    let health = health(5, &[3, 4], |index, node| {
+        if index == 1 {
+            node.waiting.push(Waiting::removal(id("n4"), "a cause"));
+        }
+    });
+    let expected = "n4 is not removed yet: a cause. Start or reconnect n3, or run `kepler cluster forget` on n1 for any \
+                    that is gone for good. To cancel, run `kepler cluster forget n4 --cancel` on n1";
+    assert_eq!(waiting_commands(&health), [expected]);
+}
+
+#[test]
+fn a_leave_is_a_problem_only_while_something_holds_it_up() {
+    let said = |change: fn(&mut [NodeHealth])| {
+        let roster = roster(4, 3);
+        let mut nodes: Vec<NodeHealth> = roster.members.keys().copied().map(NodeHealth::idle).collect();
+        nodes[0].surplus = 1;
+        change(&mut nodes);
+        let facts = Facts {
+            roster: Some(&roster),
+            states: &[(id("n0"), State::Leaving)].into(),
+            successors: &NOBODY,
+            standing: Ok(()),
+            keys_at_risk: None,
+            undecodable: &[],
+            keeps_history: false,
+        };
+        waiting_commands(&judge(facts, nodes)).concat()
+    };
+    assert_eq!(said(|_| {}), "");
+    assert!(said(|nodes| nodes[0].paused = true).contains("repair --resume"));
+    assert!(said(|nodes| nodes[1].answered = false).contains("Start or reconnect n1"));
+    assert!(said(|nodes| nodes[2].room_left = Some(0)).contains("no room on n2"));
+    assert!(said(|nodes| nodes[0].waiting.push(Waiting::leave(&"é".repeat(300)))).contains("yet: é"));
+}
