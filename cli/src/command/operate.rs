@@ -8,8 +8,8 @@ use kepler_protocol::api::endpoint::{
     GetStatus, LeaveCluster, ListDisks, PlanRelease, ReleaseChunks,
 };
 use kepler_protocol::api::{
-    Accepted, BANDWIDTH_MBPS, Cluster, DiskState, Event, NodeDisks, RepairRequest, ScrubRequest, Status,
-    describe_disk,
+    Accepted, BANDWIDTH_MBPS, Cluster, DiskState, Event, NodeDisks, NodeStatus, RepairRequest, ScrubRequest,
+    Status, Waiting, describe_disk,
 };
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::version::Dot;
@@ -26,7 +26,7 @@ const LOOK_EVERY: Duration = Duration::from_secs(1);
 /// Looks at the others, once the node has stopped, before they must know that it left.
 const FAREWELL_LOOKS: u32 = 30;
 
-/// Polls of the disks after a cancelled leave. A node cancels on the first failed access, but reports the disk only
+/// Polls of the disks after a leave has stopped. A node stops on the first failed access, but reports the disk only
 /// after its next check, about a second later.
 const DISK_LOOKS: u32 = 5;
 
@@ -179,7 +179,15 @@ async fn last_word(events: Option<LineReader<'_, Value>>, node: NodeId) -> Optio
 /// Shows the progress of a leave, and asks the members of `cluster` how it ended.
 async fn watch_leave(client: &Client, output: &Output, cluster: &Cluster, node: NodeId) -> Result<()> {
     let mut told = None;
+    let mut told_cause = None;
     while let Ok(status) = client.call(GetStatus).send().await {
+        let cause = why_leave_waits(&status);
+        if let Some(cause) = &cause
+            && told_cause.as_ref() != Some(cause)
+        {
+            output.note(&format!("the leave waits: {cause}"));
+        }
+        told_cause = cause;
         let left = status.healing.map(|healing| healing.surplus);
         if left.is_some() && told != left {
             told = left;
@@ -188,7 +196,14 @@ async fn watch_leave(client: &Client, output: &Output, cluster: &Cluster, node: 
         match state(client, node).await {
             Some(Status::Left) => return farewell(output, node),
             Some(Status::Alive) if told.is_some() => {
-                let why = disk_fault(client).await.unwrap_or_else(|| "see the node's log".to_owned());
+                let fault = disk_fault(client).await;
+                if let Some(cause) = why_leave_waits(&client.call(GetStatus).send().await?) {
+                    let why = fault.unwrap_or(cause);
+                    anyhow::bail!(
+                        "the leave of {node} is suspended, and goes on by itself unless you --cancel it; {why}"
+                    );
+                }
+                let why = fault.unwrap_or_else(|| "see the node's log".to_owned());
                 anyhow::bail!("{node} stays in the cluster: the leave was cancelled; {why}");
             }
             _ => {}
@@ -224,7 +239,11 @@ async fn watch_leave(client: &Client, output: &Output, cluster: &Cluster, node: 
         .into())
 }
 
-/// Describes a disk that the node cannot read, which cancels a leave.
+fn why_leave_waits(status: &NodeStatus) -> Option<String> {
+    status.healing.as_ref()?.waiting.iter().find_map(Waiting::as_leave).map(str::to_owned)
+}
+
+/// Describes a disk that the node cannot read, which stops a leave.
 async fn disk_fault(client: &Client) -> Option<String> {
     use DiskState::{Failed, Missing, Refused, Unlisted};
     for _ in 0..DISK_LOOKS {

@@ -227,9 +227,9 @@ async fn a_node_does_not_leave_without_one_of_its_disks() -> Result<()> {
     drop(plugged);
     await_disks(node, "the disk is missed", |disks| disks[1].state == DiskState::Missing).await?;
     let has_stayed = |members: Members| members.members.iter().all(|member| member.status == Status::Alive);
-    eventually("the leave is cancelled", async || node.json("/v1/cluster").await.is_ok_and(has_stayed))
+    eventually("the leave is suspended", async || node.json("/v1/cluster").await.is_ok_and(has_stayed))
         .await?;
-    eventually("the command ends", async || has_said("was cancelled")).await?;
+    eventually("the command ends", async || has_said("is suspended")).await?;
     ensure!(!leave.wait()?.success() && has_said("is missing"), "{}", std::fs::read_to_string(&log)?);
     let refused = operator.command(&["cluster", "leave"]).output()?;
     ensure!(!refused.status.success() && text(&refused.stderr).contains("disk forget"), "{refused:?}");
@@ -237,7 +237,7 @@ async fn a_node_does_not_leave_without_one_of_its_disks() -> Result<()> {
     let _plugged = Disk::bind(&real, &path)?;
     await_disks(node, "the disk is back", |disks| disks[1].state == DiskState::Ok).await?;
     operator.exits(0, &["repair", "--all", "--resume"])?;
-    operator.exits(0, &["cluster", "leave"])?;
+    crate::waits::until_exited(&mut cluster.nodes[0]).await?;
     cluster.nodes.remove(0);
     read_all(&cluster, &stored).await.map(drop)
 }

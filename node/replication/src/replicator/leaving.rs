@@ -61,9 +61,29 @@ impl Driver {
             // It would go on to leave after a restart, and may be told again.
             warn!(%error, "could not record that this node stays");
         }
+        self.own_share_again().await;
+    }
+
+    async fn own_share_again(&self) {
         self.set_refusing();
         let _ = self.catalog.operate(Operator::Stay).await;
         let _ = self.handles.gossip.stay().await;
+    }
+
+    /// Suspends the leave while a disk cannot be read, and resumes it afterwards. It stays recorded meanwhile.
+    async fn follow_disks(&mut self) {
+        if self.handles.store.disks().has_unreadable() {
+            if self.departure.suspend() {
+                warn!(why = %Stays::Disk, "the leave is suspended");
+                self.own_share_again().await;
+            }
+        } else if !self.handles.store.disks().awaits_scan() {
+            let view = self.handles.view.borrow().clone();
+            let Some(roster) = self.handles.roster_status.borrow().roster().cloned() else { return };
+            if self.departure.retry(self.handles.store.now(), &view, &roster) {
+                self.leaves().await;
+            }
+        }
     }
 
     /// The replicator knows only the chunks that are indexed.
@@ -78,6 +98,9 @@ impl Driver {
 
     /// Does what is to be done now, if this node leaves.
     pub(super) async fn look_whether_to_leave(&mut self) {
+        if self.departure.is_leaving() || self.departure.suspension().is_some() {
+            self.follow_disks().await;
+        }
         if !self.departure.is_leaving() && self.operators.is_empty() {
             return;
         }
@@ -85,13 +108,7 @@ impl Driver {
         let (now, drained) = (self.handles.store.now(), self.is_drained());
         let (view, ready) = (self.handles.view.borrow().clone(), roster_status.standing().is_ok());
         let mut told = Ok(());
-        // The chunks of a missing disk look as if they had been handed off.
-        let step = if self.handles.store.disks().has_unreadable() && self.departure.cancel() {
-            Some(Step::Stay(Stays::Disk))
-        } else {
-            self.departure.look(now, drained, ready, &view, roster_status.roster().map(AsRef::as_ref))
-        };
-        match step {
+        match self.departure.look(now, drained, ready, &view, roster_status.roster().map(AsRef::as_ref)) {
             None => {}
             Some(Step::Ask) => self.ask_to_leave(),
             Some(Step::End) => self.end(),
@@ -125,6 +142,9 @@ impl Driver {
 
     /// What holds up this node's leave, other than the handoff of its chunks.
     pub(super) fn why_leave_waits(&self) -> Option<String> {
+        if let Some(why) = self.departure.suspension() {
+            return Some(why.to_string());
+        }
         let (since, reason) = self.leave_refusal.as_ref()?;
         let is_overdue = self.handles.store.now().since(*since) >= REFUSED_FOR_LONG;
         (self.departure.is_leaving() && is_overdue).then(|| reason.clone())

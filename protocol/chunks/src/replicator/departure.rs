@@ -4,6 +4,9 @@
 //! lost. The node stops once it is drained and the other members have everything in its catalog. It polls until both hold. An
 //! operator may cancel the leave at any time before that.
 //!
+//! The chunks of an unreadable disk look as if they had been handed off. So the leave is suspended, and the node is an
+//! ordinary member, until its disks are back or given up. The leave is then judged like a new one.
+//!
 //! Any number of nodes may leave, because N is capped at the number of members. A leave that reduces the number of replicas
 //! needs the operator's confirmation. Nodes that start to leave concurrently do not see each other yet, so a node without
 //! that confirmation checks again after [`HEARD_WITHIN`]. Those with the smallest ids then stay, as many as N requires.
@@ -109,6 +112,10 @@ pub struct Departure {
     /// Since when all members are leaving, and this node is the one that would have to stay.
     deserted: Option<Instant>,
     patience: Duration,
+    /// Whether the operator has accepted fewer copies. A restart forgets it.
+    fewer_copies: bool,
+    /// Why an accepted leave is suspended.
+    suspension: Option<Stays>,
 }
 
 /// The members that are leaving or have left.
@@ -125,7 +132,7 @@ fn members_needed(fewer_copies: bool, roster: &Roster) -> usize {
 impl Departure {
     /// The state of a node that is not leaving. `patience` is how long all members may be leaving before one stays.
     pub const fn new(me: NodeId, patience: Duration) -> Self {
-        Self { me, state: State::Stays, deserted: None, patience }
+        Self { me, state: State::Stays, deserted: None, patience, fewer_copies: false, suspension: None }
     }
 
     /// Starts the leave that an operator requested. The call is idempotent. `fewer_copies` confirms that the number of
@@ -145,6 +152,8 @@ impl Departure {
         }
         self.keeps_redundancy(fewer_copies, view, roster)?;
         if self.state == State::Stays {
+            self.fewer_copies = fewer_copies;
+            self.suspension = None;
             self.state = match members_needed(fewer_copies, roster) {
                 0 => State::Drains,
                 _ => State::Told(now + HEARD_WITHIN, leaving(view), fewer_copies),
@@ -160,11 +169,34 @@ impl Departure {
 
     /// Cancels the leave. Returns `false` if the node has already left, or was not leaving.
     pub fn cancel(&mut self) -> bool {
-        let may = !matches!(self.state, State::Stays | State::Ends);
+        let may = self.suspension.take().is_some() || !matches!(self.state, State::Stays | State::Ends);
         if may {
             self.stay();
         }
         may
+    }
+
+    /// Suspends the leave because a disk cannot be read. Returns `false` if none was under way.
+    pub fn suspend(&mut self) -> bool {
+        let was_leaving = self.is_leaving() && self.cancel();
+        if was_leaving {
+            self.suspension = Some(Stays::Disk);
+        }
+        was_leaving
+    }
+
+    /// Why the leave is suspended, if it is.
+    pub const fn suspension(&self) -> Option<Stays> {
+        self.suspension
+    }
+
+    /// Starts a suspended leave again if it is still safe, and returns whether it did. All disks must be in use.
+    pub fn retry(&mut self, now: Instant, view: &View, roster: &Roster) -> bool {
+        if self.suspension.is_none() {
+            return false;
+        }
+        self.suspension = self.tell(now, self.fewer_copies, view, roster).err();
+        self.suspension.is_none()
     }
 
     fn stay(&mut self) {
@@ -406,6 +438,19 @@ mod tests {
             }
             assert!(departure.is_leaving());
         }
+    }
+
+    #[test]
+    fn a_suspended_leave_goes_on_once_it_is_safe_unless_it_was_cancelled() {
+        let (mut departure, now) = departure("a");
+        let (all_up, roster) = cluster(&[Member::Alive; 4]);
+        let (one_leaves, _) = cluster(&[Member::Alive, Member::Alive, Member::Alive, Member::Leaving]);
+        assert!(departure.suspend() && !departure.is_leaving());
+        assert!(!departure.retry(now, &one_leaves, &roster));
+        assert_eq!(departure.suspension(), Some(Stays::FewerCopies { copies: 2, wanted: 3 }));
+        assert!(departure.retry(now, &all_up, &roster) && departure.is_leaving());
+        assert!(departure.suspend() && departure.cancel());
+        assert!(!departure.retry(now, &all_up, &roster));
     }
 
     #[test]
