@@ -184,6 +184,7 @@ def operations(_):
     admin("POST /v1/disks", {"action": "drain", "disk": "/none"}, status=404)
     admin("POST /v1/cluster/leave", status=409)
     admin("POST /v1/cluster/forget/{node}", node="n1", status=409)
+    admin("DELETE /v1/cluster/forget/{node}", node="n1", status=409)
     admin("DELETE /v1/records/{version}", version="n1.0000000000000001.1", status=404)
 
 
@@ -193,6 +194,7 @@ def backups(_):
     finishes(admin("POST /v1/backup-restore", {"target": f"n1:{Path.cwd()}/usb/repo", "secrets": secrets}))
     admin("POST /v1/backups", {"name": "usb", "target": f"n1:{Path.cwd()}/usb/second", "secrets": secrets})
     admin("POST /v1/backups/{name}", {"task": "check"}, name="usb")
+    admin("PATCH /v1/backups/{name}", {"keep_daily": 1}, name="usb")
     admin("POST /v1/backup-cancel/{name}", name="usb")
     admin("GET /v1/backups")
     source = {"backup": f"n1:{Path.cwd()}/usb/repo", "secrets": secrets}

@@ -29,6 +29,7 @@ use kepler_chunks::replicator::{Action, Input, Replicator};
 use kepler_net::swarm::{Inbound, Reply};
 use kepler_store::{Store, WriteError};
 use kepler_types::chunk::ChunkId;
+use kepler_types::time::Instant;
 use kepler_types::wire::{Load, Message};
 use prometheus_client::metrics::counter::Counter;
 use tokio::sync::{mpsc, oneshot};
@@ -70,8 +71,8 @@ enum Command {
         answer: oneshot::Sender<Result<(), Stays>>,
     },
     Stay(oneshot::Sender<bool>),
-    /// Whether the catalog says that this node may leave.
-    MayLeave(bool),
+    /// Whether the catalog says that this node may leave, or why not.
+    MayLeave(Result<(), String>),
     Question(Inbound),
     Bad(ChunkId),
     Lost(ChunkId),
@@ -211,6 +212,8 @@ pub struct Driver {
     noted: Shared<BoxFuture<'static, ()>>,
     teller: Teller,
     departure: Departure,
+    /// Since when the catalog has not let this node leave, and its latest reason.
+    leave_refusal: Option<(Instant, String)>,
     /// Who told this node to leave and waits to be told whether it does.
     operators: Vec<oneshot::Sender<Result<(), Stays>>>,
     catalog: CatalogHandle,
@@ -267,6 +270,7 @@ impl Driver {
             noted: std::future::ready(()).boxed().shared(),
             teller: Teller::new(me, handles.events.clone(), &handles.metrics),
             departure: Departure::new(me, config.repair_delay),
+            leave_refusal: None,
             operators: Vec::new(),
             catalog,
             left,
@@ -311,6 +315,7 @@ impl Driver {
                 report = reports.recv() => match report {
                     Ok(Report::Incomplete(piece)) => self.machine.handle(self.handles.store.now(), Input::Review(piece)),
                     Ok(Report::Unreadable(piece)) => self.worker.look_again(piece),
+                    Ok(Report::Lost(piece)) => self.handle_lost(piece),
                     Err(_) => {}
                 },
                 Some(command) = self.inbox.recv() => self.command(command).await,
@@ -362,7 +367,7 @@ impl Driver {
 
     async fn command(&mut self, command: Command) {
         let now = self.handles.store.now();
-        if matches!(command, Command::Steer(..) | Command::Bad(_) | Command::Lost(_)) {
+        if matches!(command, Command::Steer(..) | Command::Bad(_)) {
             self.handles.store.holdings().disturb();
         }
         match command {
@@ -404,9 +409,14 @@ impl Driver {
             Command::Bad(id) => self.worker.look_again(id),
             Command::Lost(id) => {
                 let _ = self.handles.events.send(api::Event::Quarantined { cid: id.whole() });
-                self.machine.handle(now, Input::Lost(id));
+                self.handle_lost(id);
             }
         }
+    }
+
+    fn handle_lost(&mut self, piece: ChunkId) {
+        self.handles.store.holdings().disturb();
+        self.machine.handle(self.handles.store.now(), Input::Lost(piece));
     }
 
     /// Does what the machine wants done, and tells what it has to tell.

@@ -172,11 +172,11 @@ operations! {
 
     CheckLiveness, CheckReadiness, GetMetrics, GetOpenApi, GetCluster, GetRing, GetStatus, GetHealth,
     ListTasks, GetRecent, FollowEvents, LocateFile, VerifyChunks, ControlScrub, ControlRepair, ListDisks,
-    ChangeDisk, LeaveCluster, ForgetNode, PlanRelease, ReleaseChunks, GetRedundancy, SetRedundancy,
+    ChangeDisk, LeaveCluster, ForgetNode, CancelForget, PlanRelease, ReleaseChunks, GetRedundancy, SetRedundancy,
     CreateInvitation, RevokeInvitations, GetHttps, EnableHttps, RenewHttps, DisableHttps, DiscardRecord,
     StartFollowing, StopFollowing,
 
     CheckBackupTarget, ListBackupSnapshots, RestoreBackupSnapshot,
-    ListBackups, AddBackup, QueueBackupTask, CancelBackupTasks, RemoveBackup, RestoreBackup, ListAlerts, AddAlert, TestAlert,
-    RemoveAlert,
+    ListBackups, AddBackup, ChangeBackup, QueueBackupTask, CancelBackupTasks, RemoveBackup, RestoreBackup,
+    ListAlerts, AddAlert, TestAlert, RemoveAlert,
 }

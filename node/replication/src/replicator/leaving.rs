@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kepler_api::{Event, Status};
 use kepler_chunks::replicator::departure::{Stays, Step};
-use kepler_members::replica::Operator;
+use kepler_members::replica::{Operator, OperatorRefused};
 use tokio::sync::oneshot;
 use tracing::{debug, info, warn};
 
@@ -13,6 +13,9 @@ use super::{Command, Driver};
 
 /// When noting that this node has left is tried again.
 const NOTE_AGAIN: Duration = Duration::from_secs(1);
+
+/// The catalog refuses every leave for a moment. After this long, that is a problem.
+const REFUSED_FOR_LONG: Duration = Duration::from_secs(10);
 
 impl Driver {
     /// An operator tells this node to leave. The answer comes once it is decided; none where it could not be noted.
@@ -44,7 +47,8 @@ impl Driver {
     }
 
     /// It owns nothing from now on.
-    pub(super) async fn leaves(&self) {
+    pub(super) async fn leaves(&mut self) {
+        self.leave_refusal = None;
         info!("leaving: handing off all chunks");
         self.set_refusing();
         let _ = self.handles.gossip.leave().await;
@@ -57,9 +61,29 @@ impl Driver {
             // It would go on to leave after a restart, and may be told again.
             warn!(%error, "could not record that this node stays");
         }
+        self.own_share_again().await;
+    }
+
+    async fn own_share_again(&self) {
         self.set_refusing();
         let _ = self.catalog.operate(Operator::Stay).await;
         let _ = self.handles.gossip.stay().await;
+    }
+
+    /// Suspends the leave while a disk cannot be read, and resumes it afterwards. It stays recorded meanwhile.
+    async fn follow_disks(&mut self) {
+        if self.handles.store.disks().has_unreadable() {
+            if self.departure.suspend() {
+                warn!(why = %Stays::Disk, "the leave is suspended");
+                self.own_share_again().await;
+            }
+        } else if !self.handles.store.disks().awaits_scan() {
+            let view = self.handles.view.borrow().clone();
+            let Some(roster) = self.handles.roster_status.borrow().roster().cloned() else { return };
+            if self.departure.retry(self.handles.store.now(), &view, &roster) {
+                self.leaves().await;
+            }
+        }
     }
 
     /// The replicator knows only the chunks that are indexed.
@@ -74,6 +98,9 @@ impl Driver {
 
     /// Does what is to be done now, if this node leaves.
     pub(super) async fn look_whether_to_leave(&mut self) {
+        if self.departure.is_leaving() || self.departure.suspension().is_some() {
+            self.follow_disks().await;
+        }
         if !self.departure.is_leaving() && self.operators.is_empty() {
             return;
         }
@@ -81,13 +108,7 @@ impl Driver {
         let (now, drained) = (self.handles.store.now(), self.is_drained());
         let (view, ready) = (self.handles.view.borrow().clone(), roster_status.standing().is_ok());
         let mut told = Ok(());
-        // The chunks of a missing disk look as if they had been handed off.
-        let step = if self.handles.store.disks().has_unreadable() && self.departure.cancel() {
-            Some(Step::Stay(Stays::Disk))
-        } else {
-            self.departure.look(now, drained, ready, &view, roster_status.roster().map(AsRef::as_ref))
-        };
-        match step {
+        match self.departure.look(now, drained, ready, &view, roster_status.roster().map(AsRef::as_ref)) {
             None => {}
             Some(Step::Ask) => self.ask_to_leave(),
             Some(Step::End) => self.end(),
@@ -109,11 +130,9 @@ impl Driver {
         let (catalog, replicator) = (self.catalog.clone(), self.handle.clone());
         self.handles.tasks.spawn(async move {
             let may = match catalog.operate(Operator::Leave).await {
-                Ok(()) => true,
-                Err(Some(reason)) => {
-                    debug!(%reason, "not leaving yet");
-                    false
-                }
+                Ok(()) => Ok(()),
+                Err(Some(OperatorRefused::NotYet(reason))) => Err(reason),
+                Err(Some(refused)) => Err(refused.to_string()),
                 // The node stops.
                 Err(None) => return,
             };
@@ -121,8 +140,24 @@ impl Driver {
         });
     }
 
+    /// What holds up this node's leave, other than the handoff of its chunks.
+    pub(super) fn why_leave_waits(&self) -> Option<String> {
+        if let Some(why) = self.departure.suspension() {
+            return Some(why.to_string());
+        }
+        let (since, reason) = self.leave_refusal.as_ref()?;
+        let is_overdue = self.handles.store.now().since(*since) >= REFUSED_FOR_LONG;
+        (self.departure.is_leaving() && is_overdue).then(|| reason.clone())
+    }
+
     /// The catalog has answered.
-    pub(super) fn may_leave(&mut self, may: bool) {
+    pub(super) fn may_leave(&mut self, answer: Result<(), String>) {
+        let may = answer.is_ok();
+        let since = self.leave_refusal.take().map_or(self.handles.store.now(), |(since, _)| since);
+        if let Err(reason) = answer {
+            debug!(%reason, "not leaving yet");
+            self.leave_refusal = Some((since, reason));
+        }
         let drained = self.is_drained();
         if self.departure.answered(self.handles.store.now(), may, drained) == Some(Step::End) {
             self.end();

@@ -145,6 +145,7 @@ does GET /v1/disks
 does POST /v1/disks {"action": "drain", "disk": "/a"}
 does POST /v1/cluster/leave
 does POST /v1/cluster/forget/node-b
+does DELETE /v1/cluster/forget/node-b
 does GET /v1/cluster/release
 does POST /v1/cluster/release?plan=a
 does PUT /v1/cluster/redundancy {"redundancy": "copies"}
@@ -153,6 +154,7 @@ does DELETE /v1/invitations
 does GET /v1/backups
 does POST /v1/backups {"name": "a", "target": "node-a:/a", "secrets": {"password": "a"}}
 does POST /v1/backups/a {"task": "run"}
+does PATCH /v1/backups/a {"keep_daily": 1}
 does POST /v1/backup-cancel/a
 does DELETE /v1/backups/a
 does POST /v1/backup-restore {"target": "node-a:/a", "secrets": {"password": "a"}}

@@ -4,6 +4,9 @@
 //! lost. The node stops once it is drained and the other members have everything in its catalog. It polls until both hold. An
 //! operator may cancel the leave at any time before that.
 //!
+//! The chunks of an unreadable disk look as if they had been handed off. So the leave is suspended, and the node is an
+//! ordinary member, until its disks are back or given up. The leave is then judged like a new one.
+//!
 //! Any number of nodes may leave, because N is capped at the number of members. A leave that reduces the number of replicas
 //! needs the operator's confirmation. Nodes that start to leave concurrently do not see each other yet, so a node without
 //! that confirmation checks again after [`HEARD_WITHIN`]. Those with the smallest ids then stay, as many as N requires.
@@ -52,6 +55,9 @@ pub enum Stays {
          with `kepler cluster redundancy`. If the data fits there, confirm with `kepler cluster leave --fewer-copies`"
     )]
     Witness(NodeId),
+    /// All data would go to one of several members, whatever their sizes.
+    #[error("this node holds all data until a redundancy is chosen: run `kepler cluster redundancy` first")]
+    SoleHolder,
     /// A disk that cannot be read may hold the last copy of a chunk.
     #[error(
         "a disk of this node cannot be read, so its data cannot be handed off: see `kepler disk \
@@ -103,9 +109,13 @@ enum State {
 pub struct Departure {
     me: NodeId,
     state: State,
-    /// Since when no node is on the ring, and this node is the one that would have to stay.
+    /// Since when all members are leaving, and this node is the one that would have to stay.
     deserted: Option<Instant>,
     patience: Duration,
+    /// Whether the operator has accepted fewer copies. A restart forgets it.
+    fewer_copies: bool,
+    /// Why an accepted leave is suspended.
+    suspension: Option<Stays>,
 }
 
 /// The members that are leaving or have left.
@@ -120,9 +130,9 @@ fn members_needed(fewer_copies: bool, roster: &Roster) -> usize {
 }
 
 impl Departure {
-    /// The state of a node that is not leaving. `patience` is how long the ring may be empty before a leaving node stays.
+    /// The state of a node that is not leaving. `patience` is how long all members may be leaving before one stays.
     pub const fn new(me: NodeId, patience: Duration) -> Self {
-        Self { me, state: State::Stays, deserted: None, patience }
+        Self { me, state: State::Stays, deserted: None, patience, fewer_copies: false, suspension: None }
     }
 
     /// Starts the leave that an operator requested. The call is idempotent. `fewer_copies` confirms that the number of
@@ -142,6 +152,8 @@ impl Departure {
         }
         self.keeps_redundancy(fewer_copies, view, roster)?;
         if self.state == State::Stays {
+            self.fewer_copies = fewer_copies;
+            self.suspension = None;
             self.state = match members_needed(fewer_copies, roster) {
                 0 => State::Drains,
                 _ => State::Told(now + HEARD_WITHIN, leaving(view), fewer_copies),
@@ -157,11 +169,34 @@ impl Departure {
 
     /// Cancels the leave. Returns `false` if the node has already left, or was not leaving.
     pub fn cancel(&mut self) -> bool {
-        let may = !matches!(self.state, State::Stays | State::Ends);
+        let may = self.suspension.take().is_some() || !matches!(self.state, State::Stays | State::Ends);
         if may {
             self.stay();
         }
         may
+    }
+
+    /// Suspends the leave because a disk cannot be read. Returns `false` if none was under way.
+    pub fn suspend(&mut self) -> bool {
+        let was_leaving = self.is_leaving() && self.cancel();
+        if was_leaving {
+            self.suspension = Some(Stays::Disk);
+        }
+        was_leaving
+    }
+
+    /// Why the leave is suspended, if it is.
+    pub const fn suspension(&self) -> Option<Stays> {
+        self.suspension
+    }
+
+    /// Starts a suspended leave again if it is still safe, and returns whether it did. All disks must be in use.
+    pub fn retry(&mut self, now: Instant, view: &View, roster: &Roster) -> bool {
+        if self.suspension.is_none() {
+            return false;
+        }
+        self.suspension = self.tell(now, self.fewer_copies, view, roster).err();
+        self.suspension.is_none()
     }
 
     fn stay(&mut self) {
@@ -263,6 +298,8 @@ impl Departure {
         match roster.redundancy().scheme() {
             Some(scheme) if copies < scheme.width() => Err(Stays::Shards { scheme, staying: copies }),
             _ if !fewer_copies && copies < usize::from(wanted) => Err(Stays::FewerCopies { copies, wanted }),
+            _ if roster.sole_holder() == Some(self.me) && copies > 1 => Err(Stays::SoleHolder),
+            _ if roster.sole_holder().is_some() => Ok(()),
             _ if !fewer_copies && needs_witness => Err(Stays::Witness(witnesses[0])),
             _ => Ok(()),
         }
@@ -278,10 +315,11 @@ impl Departure {
         told.into_iter().take(lacking).any(|id| *id == self.me)
     }
 
-    /// Whether the ring is empty, and this node must stay because it has the smallest id of the reachable leaving members.
+    /// Whether all members are leaving, and this node must stay because it has the smallest id. A member that is only
+    /// unreachable may return and take the data.
     fn is_deserted(&self, view: &View, roster: &Roster) -> bool {
         let leaves = |id: &&NodeId| view.member(id).is_some_and(|member| member.state == Member::Leaving);
-        view.ring().nodes().next().is_none() && roster.members.keys().find(leaves) == Some(&self.me)
+        roster.staying(view) == 0 && roster.members.keys().find(leaves) == Some(&self.me)
     }
 }
 
@@ -388,6 +426,31 @@ mod tests {
         assert_eq!(other.look(due, false, true, &nobody, Some(&roster)), None, "the other one does");
         assert_eq!(departure.look(due, true, true, &nobody, Some(&roster)), Some(Step::Stay(Stays::Alone)));
         assert!(departure.takes_copies());
+    }
+
+    #[test]
+    fn a_leave_outlasts_an_outage_of_the_members_that_stay() {
+        for second in [Member::Dead, Member::Leaving] {
+            let (mut departure, now) = departure("a");
+            let (view, roster) = cluster(&[Member::Leaving, second, Member::Dead]);
+            for now in [now, now + 3_600 * SECOND] {
+                assert_eq!(departure.look(now, false, true, &view, Some(&roster)), None);
+            }
+            assert!(departure.is_leaving());
+        }
+    }
+
+    #[test]
+    fn a_suspended_leave_goes_on_once_it_is_safe_unless_it_was_cancelled() {
+        let (mut departure, now) = departure("a");
+        let (all_up, roster) = cluster(&[Member::Alive; 4]);
+        let (one_leaves, _) = cluster(&[Member::Alive, Member::Alive, Member::Alive, Member::Leaving]);
+        assert!(departure.suspend() && !departure.is_leaving());
+        assert!(!departure.retry(now, &one_leaves, &roster));
+        assert_eq!(departure.suspension(), Some(Stays::FewerCopies { copies: 2, wanted: 3 }));
+        assert!(departure.retry(now, &all_up, &roster) && departure.is_leaving());
+        assert!(departure.suspend() && departure.cancel());
+        assert!(!departure.retry(now, &all_up, &roster));
     }
 
     #[test]
