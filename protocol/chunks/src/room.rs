@@ -68,7 +68,11 @@ impl ClusterRoom {
 
     /// The bytes of large files that `roster` can store, including those that it has. `ring` is that of the roster.
     pub fn usable_bytes(&self, roster: &Roster, ring: &Ring) -> u64 {
-        let by_disks = Overhead::of(roster.copies(), roster.scheme_in_use()).capacity(self.sizes(roster));
+        let sizes = match roster.sole_holder() {
+            Some(holder) => vec![self.size(roster, &holder)],
+            None => self.sizes(roster),
+        };
+        let by_disks = Overhead::of(roster.copies(), roster.scheme_in_use()).capacity(sizes);
         fitting::usable_bytes_on(roster, ring).min(by_disks.unwrap_or(0))
     }
 

@@ -83,3 +83,11 @@ fn a_dead_member_with_the_only_copies_needs_no_room() {
     assert_eq!(room.missing_for_writes(&roster, &[id(0)].into()), None);
     assert!(missing_for_leave((roster, room), State::Alive) > 0);
 }
+
+#[test]
+fn members_beside_a_sole_holder_add_no_space() {
+    let (mut roster, room) = cluster(2, Goal::copies(1), 0, 70);
+    roster.arrangement.is_for_one_machine = true;
+    roster.arrangement.tokens.insert(id(1), 0);
+    assert_eq!(room.usable_bytes(&roster, &roster.ring()), 30 * GB);
+}
