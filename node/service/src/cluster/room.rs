@@ -38,10 +38,14 @@ impl Cluster {
         Ok(ClusterRoom::new(loads))
     }
 
-    /// Fails if the other members could take no writes without these.
+    /// Fails if the other members could take no writes without these, and those whose removal is waiting.
     pub(super) async fn check_dispensable(&self, nodes: &BTreeSet<NodeId>) -> Result<(), OperatorError> {
         let roster = self.recoder().roster()?;
-        let why = health::why_needed(&roster, nodes, &self.fresh_room().await?);
+        let mut gone = nodes.clone();
+        if let Some(waiting) = self.handles.roster_status.borrow().removals() {
+            gone.extend(&waiting.members);
+        }
+        let why = health::why_needed(&roster, &gone, &self.fresh_room().await?);
         why.map_or(Ok(()), |why| Err(OperatorError::Conflict(why)))
     }
 
