@@ -36,6 +36,7 @@ use kepler_chunks::health;
 use kepler_chunks::health::{Facts, Onsets};
 use kepler_members::replica::Operator;
 use kepler_replication::catalog::{CatalogHandle, CommandError};
+use kepler_replication::chunks::Chunks;
 use kepler_replication::{Handles, RosterStatus, replicator};
 use kepler_types::node_id::NodeId;
 use kepler_types::time;
@@ -122,6 +123,7 @@ impl ClusterServices {
 pub struct Cluster {
     handles: Handles,
     catalog: CatalogHandle,
+    chunks: Chunks,
     replicator: replicator::Handle,
     members: Arc<Members>,
     responder: Arc<Responder>,
@@ -142,11 +144,13 @@ pub struct Cluster {
 
 impl Cluster {
     fn new(storage: &Storage, people: &PeopleServices) -> Self {
-        let Storage { handles, catalog, replicator, members, responder, records, .. } = storage.clone();
+        let Storage { handles, catalog, chunks, replicator, members, responder, records, .. } =
+            storage.clone();
         Self {
             started: handles.store.now(),
             handles,
             catalog,
+            chunks,
             replicator,
             members,
             responder,
@@ -182,7 +186,8 @@ impl Cluster {
         } else {
             self.members.load_of(node, within).await
         };
-        if load.is_some() {
+        if let Some(Load { room, .. }) = load {
+            self.chunks.note_room(node, room);
             self.heard_from(node, load);
         }
         load.is_some()

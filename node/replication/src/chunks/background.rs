@@ -114,7 +114,7 @@ impl Chunks {
             return vec![None; ids.len()];
         }
         let mut sent = Vec::with_capacity(ids.len());
-        while sent.len() < ids.len() && !self.is_known_full(&to) {
+        while sent.len() < ids.len() && self.has_room_for_pack(&to) {
             let first = sent.len();
             let next = ids[first..].iter().take(MAX_PACKED).copied().collect();
             let _share = self.shared.background.take(MAX_PACK_BYTES as usize).await;

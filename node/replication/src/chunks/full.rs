@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use kepler_chunks::coding::is_codable;
+use kepler_net::swarm::MAX_PACK_BYTES;
 use kepler_store::DueRow;
 use kepler_types::chunk::{Chunk, ChunkId};
 use kepler_types::node_id::NodeId;
@@ -18,6 +19,21 @@ impl Chunks {
     /// Whether a full `node` may be offered a chunk again.
     pub(crate) fn is_probe_due(&self, node: &NodeId) -> bool {
         self.shared.full_nodes.lock().is_probe_due(self.handles.store.now(), node)
+    }
+
+    /// Notes how much room a member has reported.
+    pub fn note_room(&self, node: NodeId, room: Option<u64>) {
+        let mut nearly_full = self.shared.nearly_full.lock();
+        if room.is_some_and(|room| room < MAX_PACK_BYTES) {
+            nearly_full.insert(node);
+        } else {
+            nearly_full.remove(&node);
+        }
+    }
+
+    /// Whether a pack is worth sending. A node can refuse it only after all its bytes have arrived.
+    pub(super) fn has_room_for_pack(&self, node: &NodeId) -> bool {
+        !self.is_known_full(node) && !self.shared.nearly_full.lock().contains(node)
     }
 
     /// Notes that a member is alive again.
