@@ -2,7 +2,7 @@
 //! and the references that were lost with a database. Versions with [deferred references](kepler_catalog::deferred) are
 //! walked in the same way.
 
-use std::collections::VecDeque;
+use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
@@ -47,12 +47,22 @@ struct Needs<'a> {
     of: Option<(Name, Dot)>,
     /// The last manifest that could not be had, and whose it is: what it lists is left out.
     unreadable: Option<(Name, ChunkId)>,
+    /// The versions of the present page that have such a manifest.
+    incomplete: BTreeSet<Dot>,
 }
 
 impl<'a> Needs<'a> {
     fn new(worker: &'a Worker) -> Self {
         let (versions, below) = Default::default();
-        Self { worker, versions, next: Next::Survivors(None), below, of: None, unreadable: None }
+        Self {
+            worker,
+            versions,
+            next: Next::Survivors(None),
+            below,
+            of: None,
+            unreadable: None,
+            incomplete: BTreeSet::new(),
+        }
     }
 
     /// Some more chunks, each with the version that needs it; none at the end.
@@ -64,7 +74,10 @@ impl<'a> Needs<'a> {
                 if id.codec() == Codec::DagPb {
                     match self.worker.children(id).await {
                         Some(children) => self.below.extend(children),
-                        None => self.unreadable = Some((name.clone(), id)),
+                        None => {
+                            self.unreadable = Some((name.clone(), id));
+                            self.incomplete.insert(*dot);
+                        }
                     }
                 }
             } else if let Some(version) = self.versions.pop_front() {
@@ -102,6 +115,7 @@ impl<'a> Needs<'a> {
             }
             Next::Done => return Ok(false),
         }
+        self.incomplete.clear();
         Ok(true)
     }
 }
@@ -255,7 +269,7 @@ impl Worker {
         let mut after = None;
         let mut result = Ok(());
         loop {
-            let page = store.catalog().deferred(after, VERSIONS).await?;
+            let mut page = store.catalog().deferred(after, VERSIONS).await?;
             let Some((last, _)) = page.last() else { return result };
             after = Some(*last);
             let versions = page.iter().filter_map(|(_, version)| version.clone()).collect();
@@ -267,9 +281,12 @@ impl Worker {
                 }
                 self.handles.swarm.throttle().beside_clients(store.references().refer_all(some)).await?;
             }
-            match needs.unreadable {
-                Some((name, node)) => result = Err(RecountError::Unreadable { name, node }),
-                None => store.catalog().finish_deferred(page).await?,
+            page.retain(|(dot, _)| !needs.incomplete.contains(dot));
+            if !page.is_empty() {
+                store.catalog().finish_deferred(page).await?;
+            }
+            if let Some((name, node)) = needs.unreadable {
+                result = Err(RecountError::Unreadable { name, node });
             }
         }
     }
