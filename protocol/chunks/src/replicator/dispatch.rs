@@ -5,6 +5,7 @@
 //! Further requests get an empty reply or a refusal, on which the peer cannot act.
 
 use std::collections::BTreeMap;
+use std::time::Duration;
 
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
@@ -17,6 +18,9 @@ use super::{Action, ActionId, ActionOutcome, Event, Replicator, SendOutcome};
 
 /// The maximum number of peer requests that wait for the store.
 pub(super) const MAX_SERVING: usize = 1024;
+
+/// A node that is still blank after this long probably has no room. Its rounds then back off, since each makes its peers count.
+const FIRST_CHUNK_WITHIN: Duration = Duration::from_secs(120);
 
 /// The number of a batch of releases. Replies that belong to an earlier batch are ignored.
 pub(super) type Batch = u64;
@@ -165,7 +169,7 @@ impl Replicator {
             (Call::LeftOut, ActionOutcome::Page(page)) => self.survey_overflow(now, page),
             (Call::Resumed(list), ActionOutcome::Page(page)) => self.refill_queue(now, list, page),
             (Call::Look(token, items), ActionOutcome::Looked(holds)) => {
-                self.reply_with_holdings(token, &items, holds)
+                self.reply_with_holdings(now, token, &items, holds)
             }
             (Call::Promise(asker), ActionOutcome::Promised(given)) => self.reply_with_promises(asker, given),
             (Call::References(batch, chunks), ActionOutcome::References(references)) => {
@@ -303,9 +307,17 @@ impl Replicator {
     }
 
     /// Replies to a peer's inventory query with the result of the store's lookup.
-    pub(super) fn reply_with_holdings(&mut self, token: u64, items: &[Item], holds: Vec<Holds>) {
+    pub(super) fn reply_with_holdings(
+        &mut self,
+        now: Instant,
+        token: u64,
+        items: &[Item],
+        holds: Vec<Holds>,
+    ) {
         self.serving -= 1;
-        if holds.contains(&Holds::Lacks) {
+        let is_overdue = self.rounds.incomplete.is_some_and(|since| now.since(since) >= FIRST_CHUNK_WITHIN);
+        let stays_blank = self.pass.counted.kept == 0 && is_overdue;
+        if holds.contains(&Holds::Lacks) && !stays_blank {
             // The peer will send the missing chunks.
             self.rounds.progress();
         }
