@@ -33,7 +33,7 @@ refuses 'cannot exclude the whole store' kepler backup set usb --exclude /
 refuses 'from a second to a year' kepler backup set usb --every 400d
 kepler backup run usb
 eventually backup_has '.running.task == "run"'
-kepler backup set usb --exclude /home --keep-daily 2 --shared-bandwidth
+kepler backup set usb --exclude /home --shared-bandwidth --keep-daily 2
 eventually backup_has '.last.files == 3 and .running == null'
 backup_has '.options | .excludes == ["home/"] and .keep.daily == 2 and .keep.yearly == 3 and .bytes_per_second == null'
 kepler backup set usb --no-exclude --every 2d
