@@ -236,7 +236,10 @@ impl Replicator {
                 self.plan.remove(chunk, to);
                 return;
             }
-            SendOutcome::NoRoom => return self.plan.refused(chunk, to),
+            SendOutcome::NoRoom => {
+                self.rounds.lacked_room = true;
+                return self.plan.refused(chunk, to);
+            }
             SendOutcome::Failed => return self.plan.failed(now, chunk, to),
         };
         self.plan.copied(chunk, to);

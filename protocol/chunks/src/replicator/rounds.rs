@@ -117,6 +117,8 @@ pub(super) struct Rounds {
     pub(super) ended: bool,
     /// Whether this round left work unfinished.
     undone: bool,
+    /// Whether a receiver had no room since the last round began. The next round then does not reset the backoff.
+    pub(super) lacked_room: bool,
     /// Whether this round may have overlooked missing replicas.
     unsure: bool,
     /// Since when a complete round is outstanding; `None` once one has succeeded after the last change of the rings.
@@ -246,6 +248,7 @@ impl Rounds {
         let due = self.is_idle() && self.due() <= now;
         if due {
             self.last = now;
+            self.undone |= std::mem::take(&mut self.lacked_room);
             self.is_urgent = false;
             self.differing.clear();
             self.missed.clear();

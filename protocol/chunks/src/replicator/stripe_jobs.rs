@@ -307,6 +307,7 @@ impl Replicator {
                     self.events.push_back(Event::Moved { chunk: piece.whole(), to, bytes });
                 }
                 SendOutcome::NoRoom => {
+                    self.rounds.lacked_room = true;
                     self.mending.full.insert((to, self.rings.is_foreign(&piece, &to)), now + REFUSAL);
                 }
                 // If no target took its piece, the cause may be this one chunk, which must not hold up the others.
