@@ -188,15 +188,20 @@ pub fn why_no_room_to_leave(
 ) -> Option<String> {
     let missing = room.missing_for_leave(roster, view, node);
     let absent = roster.dead_members(view);
-    let remedy = if absent.is_empty() {
-        "Add a disk or a machine, purge files, or keep fewer copies with `kepler cluster redundancy`"
-            .to_owned()
-    } else {
-        format!("Start {} first", listed(&absent))
-    };
-    (missing > 0).then(|| {
-        format!("{node} stays: the other members lack about {} for its data. {remedy}", ByteSize(missing))
-    })
+    if missing == 0 {
+        return None;
+    }
+    if !absent.is_empty() {
+        return Some(format!(
+            "{node} stays: the running members lack the room for its data. Start {} first",
+            listed(&absent)
+        ));
+    }
+    Some(format!(
+        "{node} stays: the other members lack about {} for its data. Add a disk or a machine, purge files, or keep fewer \
+         copies with `kepler cluster redundancy`",
+        ByteSize(missing)
+    ))
 }
 
 /// The problem that `node` failed to read its catalog while it gathered the [`Facts`].

@@ -172,7 +172,7 @@ async fn an_outage_of_a_nearly_full_cluster_stops_no_writes_and_evicts_no_histor
 
     cluster.nodes[2].kill();
     let node = &cluster.nodes[0];
-    until_it_says(node, 1, "health", "node-a, node-b can still store new files. Start node-c").await?;
+    until_it_says(node, 1, "health", "free space on node-a, node-b. Start node-c").await?;
     let refusal = run(node, 1, "cluster forget node-c").await?;
     ensure!(refusal.contains("writes would stop: they lack about"), "{refusal}");
     write(&cluster, "during", (CAPACITY - fullest) as usize / 2 / SIZE, SIZE).await?;

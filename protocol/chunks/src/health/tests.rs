@@ -598,7 +598,7 @@ fn a_repair_that_lacks_room_names_its_size_and_the_machine_to_start() {
     let said = health.reasons.join("\n");
     assert!(
         said.contains(
-            "3.0 MiB for 6 chunks, and has stopped so that n0 can still store new files. Start n3,"
+            "3.0 MiB for 6 chunks, and has stopped because it may use only half of the free space on n0. Start n3,"
         ),
         "{said}"
     );

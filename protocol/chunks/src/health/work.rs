@@ -77,7 +77,7 @@ fn repair_without_room(nodes: &[NodeHealth], health: &Health) -> Option<HealthPr
         return None;
     }
     let text = format!(
-        "repair needs {} for {}, and has stopped so that {} can still store new files",
+        "repair needs {} for {}, and has stopped because it may use only half of the free space on {}",
         ByteSize(health.repair.lacking_bytes),
         count(health.under_replicated, "chunk"),
         listed(&limited),
