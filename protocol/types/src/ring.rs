@@ -168,22 +168,7 @@ impl Ring {
         if inner.zones >= n {
             return self.owners(key, n);
         }
-        let mut sizes = vec![0; self.len()];
-        inner.nodes.iter().filter(|node| node.tokens > 0).for_each(|node| sizes[node.zone as usize] += 1);
-        let mut picks: Vec<&Token> = Vec::with_capacity(n);
-        for per_zone in 1..=n {
-            let room = sizes.iter().map(|size: &usize| per_zone.min(*size)).sum::<usize>().min(n);
-            for token in inner.clockwise(key) {
-                if picks.len() == room {
-                    break;
-                }
-                let in_zone = picks.iter().filter(|pick| pick.zone == token.zone).count();
-                if in_zone < per_zone && picks.iter().all(|pick| pick.node != token.node) {
-                    picks.push(token);
-                }
-            }
-        }
-        let picks = picks.into_iter().map(|pick| pick.node).chain(inner.witnesses_for(key));
+        let picks = inner.spread_among(inner.clockwise(key), n).into_iter().chain(inner.witnesses_for(key));
         picks.take(n).map(|pick| inner.nodes[pick as usize].id).collect()
     }
 
@@ -240,23 +225,30 @@ impl Ring {
             let of_witness = lacking as f64 / inner.witnesses.len().max(1) as f64;
             return inner.nodes.iter().map(|node| if node.tokens > 0 { 1.0 } else { of_witness }).collect();
         }
-        let mut shares = vec![0.0; self.len()];
-        let mut previous = inner.tokens.last().map_or(0, |token| token.position);
-        // Neighbouring tokens of one node have the same owners.
-        for run in inner.tokens.chunk_by(|a, b| a.node == b.node) {
-            let key = run[run.len() - 1].position;
-            let arc = key.wrapping_sub(previous) as f64 / 2f64.powi(64);
-            if is_spread && inner.zones < n {
-                self.spread(key, n)
-                    .iter()
-                    .filter_map(|id| inner.position(id))
-                    .for_each(|at| shares[at] += arc);
-            } else {
-                self.with_owners(key, n, |picks| picks.iter().for_each(|at| shares[*at as usize] += arc));
+        // The walk goes counter-clockwise. The owners at a token are among its own node and the owners at the next token,
+        // so the work for a token does not depend on how far away a node with few tokens is.
+        let mut is_listed = vec![false; self.len()];
+        let is_first = |token: &&Token| !std::mem::replace(&mut is_listed[token.node as usize], true);
+        let mut nearest: Vec<&Token> = inner.tokens.iter().filter(is_first).collect();
+        let mut owners = vec![0; n];
+        let mut keys = vec![0_u128; self.len()];
+        for (index, token) in inner.tokens.iter().enumerate().rev() {
+            // Neighbouring tokens of one node have the same owners.
+            if index + 1 == inner.tokens.len() || inner.tokens[index + 1].node != token.node {
+                nearest.retain(|other| other.node != token.node);
+                nearest.insert(0, token);
+                if is_spread && inner.zones < n {
+                    owners = inner.spread_among(nearest.iter().copied(), n);
+                } else {
+                    inner.pick_among(nearest.iter().copied(), &mut owners);
+                }
+                nearest.retain(|other| owners.contains(&other.node));
             }
-            previous = key;
+            let previous = &inner.tokens[index.checked_sub(1).unwrap_or(inner.tokens.len() - 1)];
+            let arc = u128::from(token.position.wrapping_sub(previous.position));
+            owners.iter().for_each(|owner| keys[*owner as usize] += arc);
         }
-        shares
+        keys.into_iter().map(|keys| keys as f64 / 2f64.powi(64)).collect()
     }
 
     /// Every token, ascending, with its node.
@@ -380,10 +372,18 @@ impl Inner {
 
     /// Fills `picks`, which is not longer than there are nodes, with the indexes of the owners.
     fn pick_owners(&self, key: u64, picks: &mut [u32]) {
-        let wanted = picks.len().min(self.with_tokens());
+        let (with_tokens, rest) = picks.split_at_mut(picks.len().min(self.with_tokens()));
+        self.pick_among(self.clockwise(key), with_tokens);
+        if !rest.is_empty() {
+            rest.iter_mut().zip(self.witnesses_for(key)).for_each(|(pick, witness)| *pick = witness);
+        }
+    }
+
+    /// Fills `picks` with the first nodes of these tokens, those of distinct zones first.
+    fn pick_among<'a>(&self, clockwise: impl Iterator<Item = &'a Token> + Clone, picks: &mut [u32]) {
+        let wanted = picks.len();
         let mut found = 0;
         let of_distinct_zones = wanted.min(self.zones);
-        let clockwise = self.clockwise(key);
         for token in clockwise.clone() {
             if found == of_distinct_zones {
                 break;
@@ -403,12 +403,26 @@ impl Inner {
             }
         }
         assert_eq!(found, wanted, "a walk around the ring meets every node that has tokens");
-        if found == picks.len() {
-            return;
+    }
+
+    /// The first `n` nodes of these tokens, as [`Ring::spread`] chooses them; fewer if fewer have tokens.
+    fn spread_among<'a>(&self, clockwise: impl Iterator<Item = &'a Token> + Clone, n: usize) -> Vec<u32> {
+        let mut sizes = vec![0; self.nodes.len()];
+        self.nodes.iter().filter(|node| node.tokens > 0).for_each(|node| sizes[node.zone as usize] += 1);
+        let mut picks: Vec<&Token> = Vec::with_capacity(n);
+        for per_zone in 1..=n {
+            let room = sizes.iter().map(|size: &usize| per_zone.min(*size)).sum::<usize>().min(n);
+            for token in clockwise.clone() {
+                if picks.len() == room {
+                    break;
+                }
+                let in_zone = picks.iter().filter(|pick| pick.zone == token.zone).count();
+                if in_zone < per_zone && picks.iter().all(|pick| pick.node != token.node) {
+                    picks.push(token);
+                }
+            }
         }
-        for (pick, witness) in picks[found..].iter_mut().zip(self.witnesses_for(key)) {
-            *pick = witness;
-        }
+        picks.into_iter().map(|pick| pick.node).collect()
     }
 
     fn hash(&self) -> [u8; 32] {

@@ -377,6 +377,31 @@ fn a_witness_owns_a_key_only_while_the_others_are_too_few() {
     assert_eq!(witnesses_alone.owners(7, 2), ids);
 }
 
+proptest! {
+    #[test]
+    fn owned_shares_are_the_sums_of_the_arcs_that_each_node_owns(
+        members in prop::collection::vec((prop_oneof![1..4_u32, 4..40_u32], 0..4_usize), 2..9),
+        n in 1..8_usize,
+        is_spread: bool,
+    ) {
+        let ids: Vec<NodeId> = (0..members.len()).map(|at| id(&format!("n{at}"))).collect();
+        let fitted = ids.iter().zip(&members).map(|(id, (tokens, _))| (*id, *tokens)).collect();
+        let zones = [None, Some("a"), Some("b"), Some("c")];
+        let nodes = ids.iter().zip(&members).map(|(id, (_, zone))| WeightedNode { id: *id, zone: zones[*zone], capacity: 1 });
+        let ring = Ring::default().rebuild_fitted(1, &fitted, nodes);
+        let mut expected = BTreeMap::<NodeId, u128>::new();
+        let mut previous = ring.tokens().last().unwrap().0;
+        for (key, _) in ring.tokens() {
+            for owner in if is_spread { ring.spread(key, n) } else { ring.owners(key, n) } {
+                *expected.entry(owner).or_default() += u128::from(key.wrapping_sub(previous));
+            }
+            previous = key;
+        }
+        let expected: Vec<f64> = expected.into_values().map(|keys| keys as f64 / 2f64.powi(64)).collect();
+        prop_assert_eq!(ring.owned_shares(n, is_spread), expected);
+    }
+}
+
 #[test]
 fn owned_shares_match_the_owners_of_random_keys() {
     let (ring, ids) = with_tokens(&[2_000, 300, 40, 7, 0]);
