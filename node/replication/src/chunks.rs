@@ -27,7 +27,7 @@ mod reference_pages;
 mod send;
 mod wrong_shards;
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::{Arc, Weak};
 use std::time::Duration;
 
@@ -233,8 +233,6 @@ struct SharedState {
     located: HolderCache,
     references: Mutex<WaitingReferences>,
     full_nodes: Mutex<FullNodes>,
-    /// The members that have reported less room than one pack takes.
-    nearly_full: Mutex<BTreeSet<NodeId>>,
 }
 
 impl Chunks {
@@ -257,7 +255,6 @@ impl Chunks {
             located: HolderCache::default(),
             references: Mutex::default(),
             full_nodes: Mutex::new(FullNodes::default()),
-            nearly_full: Mutex::default(),
         };
         Self { handles: handles.clone(), shared: Arc::new(shared) }
     }

@@ -18,7 +18,11 @@ const REFUSAL_LASTS: Duration = Duration::from_secs(15 * 60);
 
 /// Decides which queued copies are worth sending.
 #[derive(Debug, Default)]
-pub struct FullNodes(BTreeMap<NodeId, Full>);
+pub struct FullNodes {
+    refusals: BTreeMap<NodeId, Full>,
+    /// The free bytes that each member has reported last.
+    rooms: BTreeMap<NodeId, u64>,
+}
 
 #[derive(Debug)]
 struct Full {
@@ -32,17 +36,22 @@ struct Full {
 impl FullNodes {
     /// Whether some chunks are held back from `node`.
     pub fn contains(&self, now: Instant, node: &NodeId) -> bool {
-        self.0.get(node).is_some_and(|full| now < full.expires)
+        self.refusals.get(node).is_some_and(|full| now < full.expires)
+    }
+
+    /// Whether `node` is likely to take so many `bytes`: it has refused nothing, and has not reported less room.
+    pub fn has_room_for(&self, now: Instant, node: &NodeId, bytes: u64) -> bool {
+        !self.contains(now, node) && self.rooms.get(node).is_none_or(|room| *room >= bytes)
     }
 
     /// Whether the pause after the last probe of `node` is over.
     pub fn is_probe_due(&self, now: Instant, node: &NodeId) -> bool {
-        self.0.get(node).is_none_or(|full| now >= full.next_probe)
+        self.refusals.get(node).is_none_or(|full| now >= full.next_probe)
     }
 
     /// Whether a chunk of so many `bytes` is to be sent now. If it goes as the probe, the next one waits.
     pub fn admit(&mut self, now: Instant, node: &NodeId, bytes: u64) -> bool {
-        let Some(full) = self.0.get_mut(node) else { return true };
+        let Some(full) = self.refusals.get_mut(node) else { return true };
         if bytes < full.refused_bytes || now >= full.expires {
             return true;
         }
@@ -56,25 +65,33 @@ impl FullNodes {
 
     /// The node had no room for a chunk of so many `bytes`.
     pub fn handle_refused(&mut self, now: Instant, node: NodeId, bytes: u64) {
-        self.0.retain(|_, full| now < full.expires);
+        self.refusals.retain(|_, full| now < full.expires);
         let expires = now + REFUSAL_LASTS;
         let first =
             Full { refused_bytes: bytes, expires, probes: 0, next_probe: now + PROBE_BACKOFF.delay(0) };
-        let full = self.0.entry(node).or_insert(first);
+        let full = self.refusals.entry(node).or_insert(first);
         full.refused_bytes = full.refused_bytes.min(bytes);
         full.expires = expires;
     }
 
     /// The node has stored a new chunk of so many `bytes`.
     pub fn handle_stored(&mut self, node: &NodeId, bytes: u64) {
-        if self.0.get(node).is_some_and(|full| bytes >= full.refused_bytes) {
-            self.0.remove(node);
+        if self.refusals.get(node).is_some_and(|full| bytes >= full.refused_bytes) {
+            self.refusals.remove(node);
         }
+    }
+
+    /// The node has reported its free bytes. An earlier release reports none.
+    pub fn handle_room(&mut self, node: NodeId, room: Option<u64>) {
+        match room {
+            Some(room) => self.rooms.insert(node, room),
+            None => self.rooms.remove(&node),
+        };
     }
 
     /// The node is back, perhaps with a larger disk.
     pub fn handle_returned(&mut self, node: &NodeId) {
-        self.0.remove(node);
+        self.refusals.remove(node);
     }
 }
 
@@ -99,6 +116,18 @@ mod tests {
         }
         assert_eq!(sent_at, [0, 2, 6, 14, 30, 60, 90]);
         assert!(!full.contains(second(90) + REFUSAL_LASTS, &node));
+    }
+
+    #[test]
+    fn a_node_has_room_unless_it_has_reported_less_or_refused() {
+        let node: NodeId = "pi".parse().unwrap();
+        let mut full = FullNodes::default();
+        for (room, has_room) in [(Some(99), false), (None, true), (Some(99), false), (Some(100), true)] {
+            full.handle_room(node, room);
+            assert_eq!(full.has_room_for(second(0), &node, 100), has_room, "{room:?}");
+        }
+        full.handle_refused(second(0), node, 100);
+        assert!(!full.has_room_for(second(0), &node, 100));
     }
 
     #[test]

@@ -23,17 +23,12 @@ impl Chunks {
 
     /// Notes how much room a member has reported.
     pub fn note_room(&self, node: NodeId, room: Option<u64>) {
-        let mut nearly_full = self.shared.nearly_full.lock();
-        if room.is_some_and(|room| room < MAX_PACK_BYTES) {
-            nearly_full.insert(node);
-        } else {
-            nearly_full.remove(&node);
-        }
+        self.shared.full_nodes.lock().handle_room(node, room);
     }
 
     /// Whether a pack is worth sending. A node can refuse it only after all its bytes have arrived.
     pub(super) fn has_room_for_pack(&self, node: &NodeId) -> bool {
-        !self.is_known_full(node) && !self.shared.nearly_full.lock().contains(node)
+        self.shared.full_nodes.lock().has_room_for(self.handles.store.now(), node, MAX_PACK_BYTES)
     }
 
     /// Notes that a member is alive again.
