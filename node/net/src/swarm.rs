@@ -8,8 +8,8 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `limits` | every bound and deadline, the slots that keep them, and what is counted |
-//! | `links`, `backlog` | the measured link to each peer; short queues below Yamux |
-//! | `transport`, `tls`, `gather`, `proof` | from a TCP socket to streams of a proved peer |
+//! | `links` | the measured link to each peer |
+//! | `transport`, `tls`, `ciphers`, `proof`, `mux` | from a TCP socket to streams of a proved peer |
 //! | `join` | what a new machine presents instead of that proof: its invitation |
 //! | `connection`, `link`, `addresses` | which peers may connect, where members are, opening and serving streams |
 //! | `relays`, `punching`, `paths` | reaching members behind NATs, and reporting how each member is reached |
@@ -26,18 +26,17 @@
 //! bytes were sent, drops what exceeds its stream limit, and answers codec errors by closing.
 
 mod addresses;
-mod backlog;
 mod calls;
 mod codec;
 mod connection;
 mod driver;
-mod gather;
 mod handle;
 mod join;
 mod limits;
 mod line;
 mod link;
 mod links;
+mod mux;
 mod paths;
 mod proof;
 mod punching;

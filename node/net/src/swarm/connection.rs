@@ -455,7 +455,7 @@ impl ConnectionHandler for Handler {
     }
 }
 
-/// Answers a stream that a peer opened, in a task of its own. Yamux bounds how many there are.
+/// Answers a stream that a peer opened, in a task of its own. The multiplexer bounds how many there are.
 fn serve(server: &Arc<Server>, stream: Stream, protocol: Protocol, peer: Peer) {
     // A stopping node finishes running exchanges and begins none, or it would never stop under load.
     if server.stop.is_cancelled() {

@@ -24,14 +24,6 @@ use super::{ChunkStore, Inbound, Open, Refusal};
 /// Bytes of a chunk that are handled at once, in bytes.
 pub(super) const PIECE_BYTES: usize = 256 << 10;
 
-/// The most streams on one Yamux connection. More would end the connection, so what a well-behaved
-/// peer opens stays far below: see [`Limits::chunks_per_peer`] and [`CALLS_PER_PEER`].
-pub(super) const MAX_STREAMS_PER_CONNECTION: usize = 1024;
-
-/// The most bytes that unread streams of one connection may hold: the 256 KiB that Yamux reserves for each, and 16 MiB by which
-/// their windows may grow together. A window grows only while its stream is read as fast as the round trip lets data come.
-pub(super) const MAX_CONNECTION_WINDOW: usize = MAX_STREAMS_PER_CONNECTION * (256 << 10) + (16 << 20);
-
 /// Chunks of background traffic that this node sends to or asks of one peer at once. They have turns of their own and so
 /// never wait before clients.
 pub(super) const BACKGROUND_PER_PEER: usize = 4;

@@ -29,15 +29,15 @@ use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade,
 use libp2p::identity::{Keypair, PeerId};
 use libp2p::tls::certificate;
 
-use super::gather::{Gather, HELD_BYTES};
 use super::join::JoinListener;
-use super::limits::{Counters, PIECE_BYTES};
+use super::limits::Counters;
+use super::mux::MAX_FRAME_BYTES;
 use super::proof::{self, ClusterKeys, DIALER, LISTENER, ProofError};
 
 const ALPN: &[u8] = b"libp2p";
 
-/// What TLS encrypts before it writes to the socket: the largest frame with its header.
-const WRITE_BUFFER_BYTES: usize = PIECE_BYTES + HELD_BYTES;
+/// What TLS encrypts before it writes to the socket: the largest frame, with room for its header.
+const WRITE_BUFFER_BYTES: usize = MAX_FRAME_BYTES as usize + (1 << 10);
 
 /// Why a peer was not let in.
 #[derive(Debug, thiserror::Error)]
@@ -115,7 +115,7 @@ impl Tls {
     async fn prove<C: AsyncRead + AsyncWrite + Unpin>(
         self,
         mut stream: TlsStream<C>,
-    ) -> Result<(PeerId, EncryptedStream<C>), TlsError> {
+    ) -> Result<(PeerId, TlsStream<C>), TlsError> {
         let peer = match stream.get_ref().1.peer_certificates() {
             Some([certificate]) => certificate::parse(certificate)?.peer_id(),
             _ => return Err(TlsError::NoCertificate),
@@ -138,7 +138,7 @@ impl Tls {
             TlsStream::Client(dialed) => dialed.get_mut().1.set_buffer_limit(Some(WRITE_BUFFER_BYTES)),
             TlsStream::Server(accepted) => accepted.get_mut().1.set_buffer_limit(Some(WRITE_BUFFER_BYTES)),
         }
-        Ok((peer, Gather::new(stream)))
+        Ok((peer, stream))
     }
 }
 
@@ -151,11 +151,8 @@ impl UpgradeInfo for Tls {
     }
 }
 
-/// An encrypted stream.
-pub(super) type EncryptedStream<C> = Gather<TlsStream<C>>;
-
 impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrade<C> for Tls {
-    type Output = (PeerId, EncryptedStream<C>);
+    type Output = (PeerId, TlsStream<C>);
     type Error = TlsError;
     type Future = BoxFuture<'static, Result<Self::Output, TlsError>>;
 
@@ -171,7 +168,7 @@ impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> InboundConnectionUpgrad
 }
 
 impl<C: AsyncRead + AsyncWrite + Send + Unpin + 'static> OutboundConnectionUpgrade<C> for Tls {
-    type Output = (PeerId, EncryptedStream<C>);
+    type Output = (PeerId, TlsStream<C>);
     type Error = TlsError;
     type Future = BoxFuture<'static, Result<Self::Output, TlsError>>;
 
@@ -307,10 +304,8 @@ mod tests {
         let (a, b) = pipe();
         let listener = ours(&them, &[[1; 32], [2; 32]]);
         let (dialed, heard) = tokio::join!(dialer.upgrade_outbound(a, ""), listener.upgrade_inbound(b, ""));
-        let ((peer, stream), (caller, _)) = (dialed.expect("it is let in"), heard.expect("it lets in"));
+        let ((peer, _), (caller, _)) = (dialed.expect("it is let in"), heard.expect("it lets in"));
         assert_eq!((peer, caller), (them.public().to_peer_id(), us.public().to_peer_id()));
-        let suite = stream.io.get_ref().1.negotiated_cipher_suite().expect("TLS is up");
-        assert_eq!(suite.suite(), rustls::CipherSuite::TLS13_AES_128_GCM_SHA256);
     }
 
     /// The handshake is that of the specification; what a stock peer lacks is the cluster key.
