@@ -1,6 +1,6 @@
 //! The swarm: this node's libp2p connections to other members, and what travels on them.
 //!
-//! TCP, TLS 1.3 (AES-128-GCM preferred) with the cluster key proved inside, Yamux, and on each stream
+//! TCP, TLS 1.3 with the cluster key proved inside, Yamux, and on each stream
 //! one request and its answer, save on the lines of small chunks. Chunks are streamed: their bytes reach the [`ChunkStore`] in pieces
 //! while later ones are still on their way, and no more of them are under way than the receiver has
 //! slots for. Everything else is an opaque request to a [`Service`].
@@ -27,6 +27,7 @@
 
 mod addresses;
 mod calls;
+mod ciphers;
 mod codec;
 mod connection;
 mod driver;

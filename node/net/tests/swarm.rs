@@ -275,12 +275,16 @@ async fn calls_reach_the_right_service_and_name_their_caller() {
 }
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
-async fn the_negotiated_cipher_is_aes_128_gcm() {
+async fn both_ends_report_the_negotiated_cipher() {
     let [a, b] = cluster([config("a"), config("b")]);
     assert_eq!(a.handle.stats().cipher_suite, None);
     assert!(a.handle.ping(b.id, SOON).await);
     for node in [&a, &b] {
-        assert_eq!(node.handle.stats().cipher_suite.as_deref(), Some("TLS13_AES_128_GCM_SHA256"));
+        let cipher = node.handle.stats().cipher_suite.unwrap();
+        assert!(
+            ["TLS13_AES_128_GCM_SHA256", "TLS13_CHACHA20_POLY1305_SHA256"].contains(&&*cipher),
+            "{cipher}"
+        );
     }
 }
 

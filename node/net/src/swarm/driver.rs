@@ -26,6 +26,7 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, info, warn};
 
 use super::addresses::{direct_ip, multiaddr, transfer_addr};
+use super::ciphers::AesSupport;
 use super::connection::Members;
 use super::handle::Handle;
 use super::join::{JoinCall, JoinListener};
@@ -133,8 +134,8 @@ pub fn start(
     let identity = Keypair::ed25519_from_bytes(identity).map_err(|e| tls_error(&e))?;
     let keys = ClusterKeys::new(cluster_keys);
     let counters = Arc::new(Counters::default());
-    let tls =
-        Tls::new(&identity, keys.clone(), counters.clone()).map_err(|e| tls_error(&*e))?.with_join(join);
+    let tls = Tls::new(&identity, keys.clone(), AesSupport::detect(), counters.clone());
+    let tls = tls.map_err(|e| tls_error(&*e))?.with_join(join);
     let me = identity.public().to_peer_id();
     let (circuit_transport, circuits) = relay::client::new(me);
     let transport = transport::build(tls, circuit_transport, counters.clone());

@@ -1,4 +1,4 @@
-//! TLS 1.3 by the libp2p specification, preferring AES-128-GCM, and the cluster key inside it.
+//! TLS 1.3 by the libp2p specification, with the fastest cipher, and the cluster key inside it.
 //!
 //! The handshake is wire-compatible with `/tls/1.0.0` of other libp2p implementations; the stock crate
 //! prefers ChaCha20 and cannot be told otherwise, which costs more than half of the throughput on a
@@ -16,7 +16,7 @@ use futures_rustls::rustls::client::Resumption;
 use futures_rustls::rustls::client::danger::{
     HandshakeSignatureValid, ServerCertVerified, ServerCertVerifier,
 };
-use futures_rustls::rustls::crypto::aws_lc_rs::{self, cipher_suite};
+use futures_rustls::rustls::crypto::aws_lc_rs;
 use futures_rustls::rustls::pki_types::{CertificateDer, ServerName, UnixTime};
 use futures_rustls::rustls::server::danger::{ClientCertVerified, ClientCertVerifier};
 use futures_rustls::rustls::sign::{CertifiedKey, SingleCertAndKey};
@@ -29,6 +29,7 @@ use libp2p::core::upgrade::{InboundConnectionUpgrade, OutboundConnectionUpgrade,
 use libp2p::identity::{Keypair, PeerId};
 use libp2p::tls::certificate;
 
+use super::ciphers::AesSupport;
 use super::join::JoinListener;
 use super::limits::Counters;
 use super::mux::MAX_FRAME_BYTES;
@@ -71,14 +72,11 @@ impl Tls {
     pub(super) fn new(
         identity: &Keypair,
         keys: ClusterKeys,
+        aes: AesSupport,
         counters: Arc<Counters>,
     ) -> Result<Self, Box<dyn std::error::Error>> {
         let mut provider = aws_lc_rs::default_provider();
-        provider.cipher_suites = vec![
-            cipher_suite::TLS13_AES_128_GCM_SHA256,
-            cipher_suite::TLS13_AES_256_GCM_SHA384,
-            cipher_suite::TLS13_CHACHA20_POLY1305_SHA256,
-        ];
+        provider.cipher_suites = aes.suites();
         let provider = Arc::new(provider);
 
         let (certificate, key) = certificate::generate(identity)?;
@@ -91,7 +89,7 @@ impl Tls {
             .with_client_cert_verifier(Arc::new(Verifier))
             .with_cert_resolver(resolver.clone());
         server.alpn_protocols = vec![ALPN.to_vec()];
-        server.ignore_client_order = true;
+        server.ignore_client_order = aes.overrules_dialer();
         server.send_tls13_tickets = 0;
 
         let mut client = ClientConfig::builder_with_provider(provider)
@@ -287,11 +285,33 @@ mod tests {
     }
 
     fn ours(identity: &Keypair, keys: &[[u8; 32]]) -> Tls {
-        Tls::new(identity, ClusterKeys::new(keys.to_vec()), Arc::default()).expect("the identity is sound")
+        with_aes(identity, keys, AesSupport::Present)
+    }
+
+    fn with_aes(identity: &Keypair, keys: &[[u8; 32]], aes: AesSupport) -> Tls {
+        Tls::new(identity, ClusterKeys::new(keys.to_vec()), aes, Arc::default())
+            .expect("the identity is sound")
     }
 
     #[tokio::test]
-    async fn both_ends_learn_whom_they_speak_to_and_agree_on_aes_128_gcm() {
+    async fn chacha_is_chosen_if_either_end_lacks_aes_instructions() {
+        let all = [AesSupport::Absent, AesSupport::Present, AesSupport::Avx2Only];
+        for ends in all.into_iter().flat_map(|dialer| all.map(|listener| [dialer, listener])) {
+            let [dialer, listener] = ends.map(|aes| with_aes(&Keypair::generate_ed25519(), &[], aes));
+            let counters = dialer.counters.clone();
+            let (a, b) = pipe();
+            tokio::try_join!(dialer.upgrade_outbound(a, ""), listener.upgrade_inbound(b, ""))
+                .expect("TLS is up");
+            let expected = match ends.contains(&AesSupport::Absent) {
+                true => "TLS13_CHACHA20_POLY1305_SHA256",
+                false => "TLS13_AES_128_GCM_SHA256",
+            };
+            assert_eq!(counters.read().cipher_suite.as_deref(), Some(expected), "{ends:?}");
+        }
+    }
+
+    #[tokio::test]
+    async fn both_ends_prove_the_cluster_key_and_learn_who_the_other_is() {
         let (us, them) = (Keypair::generate_ed25519(), Keypair::generate_ed25519());
         let (a, b) = pipe();
         let (dialer, listener) = (ours(&us, &[[1; 32]]), ours(&them, &[[2; 32], [1; 32]]));
