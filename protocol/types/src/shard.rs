@@ -11,6 +11,7 @@ use std::str::FromStr;
 use crc_fast::CrcAlgorithm::Crc64Nvme;
 use minicbor::{Decode, Encode};
 
+use crate::crc::Crc64;
 use crate::text::text_in_json;
 
 /// The bytes of a shard's trailer.
@@ -193,12 +194,21 @@ impl Shard {
 
     /// The trailer that follows `payload` in this shard of the chunk with this digest and size.
     pub fn trailer(self, digest: &[u8; 32], payload: &[u8], size: u64) -> [u8; TRAILER_BYTES] {
-        let mut crc = self.checksum(digest);
-        crc.update(payload);
-        crc.update(&size.to_le_bytes());
+        self.trailer_by_crc(digest, Crc64::of(payload), payload.len() as u64, size)
+    }
+
+    /// The same from the payload's CRC and length.
+    pub(crate) fn trailer_by_crc(
+        self,
+        digest: &[u8; 32],
+        payload_crc: u64,
+        payload_bytes: u64,
+        size: u64,
+    ) -> [u8; TRAILER_BYTES] {
+        let crc = Crc64::concatenate(self.checksum(digest).finalize(), payload_crc, payload_bytes);
         let mut trailer = [0; TRAILER_BYTES];
         trailer[..8].copy_from_slice(&size.to_le_bytes());
-        trailer[8..].copy_from_slice(&crc.finalize().to_le_bytes());
+        trailer[8..].copy_from_slice(&Crc64::append(crc, &size.to_le_bytes()).to_le_bytes());
         trailer
     }
 

@@ -25,28 +25,6 @@ pub(super) const BLOCK: usize = 64 << 10;
 /// Bytes that are read at a time, and checked while the processor still has them.
 const PIECE: u64 = 4 * BLOCK as u64;
 
-/// The polynomial of CRC-64/NVME. As in its checksums, the highest bit stands for x^0.
-const POLYNOMIAL: u64 = 0x9a6c_9329_ac4b_c9b5;
-
-/// x to the power of a block's bits. For a block b, crc(a ‖ b) = crc(a) · `BLOCK_SHIFT` + crc(b).
-const BLOCK_SHIFT: u64 = {
-    let (mut power, mut exponent) = (1 << 62, 1);
-    while exponent < 8 * BLOCK {
-        (power, exponent) = (multiply(power, power), 2 * exponent);
-    }
-    power
-};
-
-/// The product of two polynomials over GF(2), modulo [`POLYNOMIAL`].
-const fn multiply(mut left: u64, mut right: u64) -> u64 {
-    let mut product = 0;
-    while left != 0 {
-        product ^= (left >> 63) * right;
-        (left, right) = (left << 1, (right >> 1) ^ ((right & 1) * POLYNOMIAL));
-    }
-    product
-}
-
 /// Sums the blocks of bytes that come in pieces.
 #[derive(Default)]
 pub(super) struct BlockHasher {
@@ -77,7 +55,8 @@ impl BlockHasher {
             verifier.update(block);
             match before.zip(verifier.crc()) {
                 Some((before, after)) => {
-                    self.sums.extend((multiply(before, BLOCK_SHIFT) ^ after).to_le_bytes())
+                    // Concatenation adds the second CRC by XOR, so adding the whole's instead leaves the second.
+                    self.sums.extend(Crc64::concatenate(before, after, BLOCK as u64).to_le_bytes())
                 }
                 None => self.update(block),
             }
