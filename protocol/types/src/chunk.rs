@@ -28,6 +28,9 @@ pub const SMALL_BYTES: usize = 64 << 10;
 /// Manifest nodes stay far below it: 1,024 links take about 50 KiB.
 pub const MAX_CHUNK_BYTES: usize = 64 << 20;
 
+/// Bytes that are summed and then hashed, while they are in the CPU's cache.
+const HASHED_AT_ONCE: usize = 16 << 10;
+
 /// What a chunk's bytes are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
@@ -98,11 +101,30 @@ impl ChunkId {
         verifier.finish().is_ok()
     }
 
+    /// The id and the [checksum](Chunk::checksum) of the bytes of `slices`, in one pass over them.
+    pub(crate) fn with_checksum(codec: Codec, slices: &[Bytes]) -> (Self, u64) {
+        let mut crc = crc_fast::Digest::new(Crc64Nvme);
+        let mut hash = digest::Context::new(&SHA256);
+        for block in slices.iter().flat_map(|slice| slice.chunks(HASHED_AT_ONCE)) {
+            // Before hashing, so that a bit that flips in memory at any later time fails the checksum.
+            crc.update(block);
+            hash.update(block);
+        }
+        let id = Self::from_digest(codec, hash.finish().as_ref().try_into().expect("a SHA-256 has 32 bytes"));
+        (id, id.checksum(crc))
+    }
+
     /// Completes a [checksum](Chunk::checksum) from the CRC of the chunk's bytes.
     fn checksum(&self, mut crc: crc_fast::Digest) -> u64 {
-        crc.update(&[self.codec as u8]);
-        crc.update(&self.digest);
+        crc.update(&self.checksum_suffix());
         crc.finalize()
+    }
+
+    /// What a [checksum](Chunk::checksum) covers after the chunk's bytes.
+    pub(crate) fn checksum_suffix(&self) -> [u8; 33] {
+        let mut suffix = [self.codec as u8; 33];
+        suffix[1..].copy_from_slice(&self.digest);
+        suffix
     }
 
     /// Parses the text of a chunk's or a shard's id. [`FromStr`] accepts only the former.
@@ -258,11 +280,13 @@ impl Chunk {
 
     /// Like [`Chunk::new`], with a [checksum](Chunk::checksum).
     pub fn with_checksum(codec: Codec, bytes: Bytes) -> Self {
-        // Before hashing, so that a bit that flips in memory at any later time fails the checksum.
-        let mut crc = crc_fast::Digest::new(Crc64Nvme);
-        crc.update(&bytes);
-        let id = ChunkId::of(codec, &bytes);
-        Self { id, bytes, checksum: Some(id.checksum(crc)) }
+        let (id, checksum) = ChunkId::with_checksum(codec, std::slice::from_ref(&bytes));
+        Self { id, bytes, checksum: Some(checksum) }
+    }
+
+    /// For bytes that are known to match `id`.
+    pub(crate) const fn from_verified(id: ChunkId, bytes: Bytes, checksum: Option<u64>) -> Self {
+        Self { id, bytes, checksum }
     }
 
     /// Makes a shard of the chunk `whole`, which has `size` bytes, by appending the trailer to its payload.

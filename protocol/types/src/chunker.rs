@@ -121,6 +121,10 @@ impl Leaf {
         joined.freeze()
     }
 
+    pub(crate) fn into_pieces(self) -> Vec<Bytes> {
+        self.pieces
+    }
+
     /// The chunk, with a checksum for its copies. Joining and hashing 4 MiB takes 2 ms with SHA extensions and 20 ms without.
     pub fn into_chunk(self) -> Chunk {
         Chunk::with_checksum(Codec::Raw, self.into_bytes())

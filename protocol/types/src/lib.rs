@@ -7,6 +7,7 @@
 //! | [`name`], [`node_id`], [`identity`] | validated names of files and nodes; the random ids of clusters and databases |
 //! | [`time`], [`backoff`] | monotonic instants and wall-clock times, which the caller supplies; the delays between retries |
 //! | [`chunk`], [`chunker`], [`shard`] | bytes and their CIDs; cutting a file; erasure coding schemes and the format of a shard |
+//! | [`sliced`] | a chunk or shard that stays in the buffers in which it arrived |
 //! | [`manifest`], [`holes`] | the DAG that lists a file's chunks, and the chunks of a byte range; the ranges that a damaged file lacks |
 //! | [`version`], [`attributes`], [`sums`] | which version supersedes which; a file's metadata and S3 checksums |
 //! | [`file_meta`] | the kind, mode and modification time that attributes store |
@@ -47,6 +48,7 @@ pub mod quota;
 pub mod record;
 pub mod ring;
 pub mod shard;
+pub mod sliced;
 pub mod sums;
 pub mod text;
 pub mod time;
