@@ -31,6 +31,7 @@ use kepler_base::clock::{wall_clock, wall_millis};
 use kepler_base::entry::Entry;
 use kepler_types::chunk::{Chunk, ChunkId, SMALL_BYTES};
 use kepler_types::shard::{Scheme, Shard};
+use kepler_types::sliced::SlicedChunk;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
 use rusqlite::{Connection, Row, params};
@@ -225,6 +226,17 @@ impl StoredChunks {
         self.put_all(vec![entry]).await.pop().expect("one answer for each")
     }
 
+    /// Like [`StoredChunks::put`]. A large chunk is written from its slices.
+    ///
+    /// # Errors
+    /// The same.
+    pub async fn put_sliced(&self, chunk: SlicedChunk, dots: &[Dot]) -> Result<(), WriteError> {
+        if chunk.size() <= SMALL_BYTES {
+            return self.put(chunk.join(), dots).await;
+        }
+        self.put_file(chunk, dots.to_vec(), false).await
+    }
+
     /// Stores several chunks, the small ones in one transaction. Returns a result for each, in order.
     pub async fn put_all(&self, entries: Vec<Entry>) -> Vec<Result<(), WriteError>> {
         let packed = match self.pack_all(&entries).await {
@@ -235,7 +247,9 @@ impl StoredChunks {
         for (entry, packed) in entries.into_iter().zip(packed) {
             stored.push(match packed {
                 PackOutcome::Done => Ok(()),
-                PackOutcome::NeedsFile => self.put_file(entry).await,
+                PackOutcome::NeedsFile => {
+                    self.put_file(entry.chunk.into(), entry.dots, entry.recovered).await
+                }
                 PackOutcome::Refused(error) => Err(error),
                 PackOutcome::NeedsCheck => unreachable!("its sealed copy was checked"),
             });
@@ -325,8 +339,8 @@ impl StoredChunks {
     }
 
     /// Stores a chunk as a file of its own.
-    async fn put_file(&self, Entry { chunk, dots, recovered }: Entry) -> Result<(), WriteError> {
-        let (id, size) = (chunk.id(), chunk.bytes().len() as u64);
+    async fn put_file(&self, chunk: SlicedChunk, dots: Vec<Dot>, recovered: bool) -> Result<(), WriteError> {
+        let (id, size) = (chunk.id(), chunk.size() as u64);
         let is_cached = dots.first().is_none_or(|dot| self.caching.admit(*dot, size));
         let store = self.clone();
         let write = move || -> Result<DurableFile, WriteError> {
@@ -342,7 +356,9 @@ impl StoredChunks {
                 if !is_cached {
                     sink.leave_uncached();
                 }
-                sink.write(&[chunk.bytes()])?;
+                // A bit may have flipped in memory since the chunk was hashed or coded.
+                sink.expect_checksum(chunk.checksum());
+                sink.write(chunk.slices())?;
                 store.blobs.finish(sink)
             })
         };

@@ -35,6 +35,7 @@ use std::time::{Duration, Instant};
 use bytes::Bytes;
 use kepler_api::DiskId;
 use kepler_types::chunk::{Chunk, ChunkId, SMALL_BYTES};
+use kepler_types::sliced::SlicedChunk;
 use prometheus_client::metrics::histogram::Histogram;
 use rusqlite::{Connection, params};
 use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
@@ -356,7 +357,7 @@ impl Blobs {
     }
 
     /// Whether the chunk's file has exactly its bytes. An unreadable one does not.
-    pub fn is_same_file(&self, chunk: &Chunk, disk: DiskId) -> bool {
+    pub fn is_same_file(&self, chunk: &SlicedChunk, disk: DiskId) -> bool {
         let Ok(Some((layout, _turn))) = self.disks.enter(disk) else { return false };
         files::is_same(&layout, chunk).unwrap_or(false)
     }

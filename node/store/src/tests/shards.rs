@@ -3,7 +3,9 @@
 use kepler_chunks::coding::codec;
 use kepler_chunks::coding::stripe::Piece;
 use kepler_chunks::replicator::holding::{Note, digest_of};
-use kepler_types::shard::{Redundancy, Scheme};
+use kepler_types::crc::Crc64;
+use kepler_types::shard::{self, Redundancy, Scheme};
+use kepler_types::sliced::SlicedChunk;
 
 use super::*;
 
@@ -18,6 +20,20 @@ fn stripe() -> [Chunk; 3] {
 
 fn piece(of: &Chunk, dots: &[Dot]) -> Piece {
     Piece { shard: of.id().shard(), references: digest_of(dots), kept: !dots.is_empty() }
+}
+
+#[tokio::test]
+async fn a_shard_whose_bit_has_flipped_in_memory_is_not_stored() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path());
+    let [whole, filed, _] = stripe();
+    let mut payload = shard::split(filed.bytes()).unwrap().0.to_vec();
+    let crc = Crc64::of(&payload);
+    payload[5] ^= 1;
+    let flipped = SlicedChunk::from(whole).seal_shard(filed.id().shard().unwrap(), vec![payload.into()], crc);
+    let stored = store.chunks().put_sliced(flipped, &[dot(1)]).await;
+    assert!(matches!(stored, Err(WriteError::Corrupt(_))), "{stored:?}");
+    assert!(!file_of(dir.path(), &filed).exists());
 }
 
 #[tokio::test]

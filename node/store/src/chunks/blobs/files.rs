@@ -15,6 +15,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use kepler_api::DiskId;
 use kepler_types::chunk::{Chunk, ChunkId, MAX_CHUNK_BYTES, Verifier};
+use kepler_types::sliced::SlicedChunk;
 
 use super::blocks::{BlockHasher, read_at};
 use super::direct::Appender;
@@ -26,6 +27,9 @@ use crate::layout::{Layout, if_there, sync_folder};
 
 /// A folder is listed where it holds at least so many of the chunks looked for; else each is looked up.
 const LIST_FOLDER_FROM: usize = 4;
+
+/// Bytes of a file that are read and compared at a time.
+const COMPARED_AT_ONCE: usize = 256 << 10;
 
 /// Tells temporary files of one process apart.
 static COUNTER: AtomicU64 = AtomicU64::new(0);
@@ -112,9 +116,10 @@ impl Sink {
         })
     }
 
-    /// Checks the bytes by the sender's checksum instead of hashing them. It has no effect after the first byte.
+    /// Checks the bytes by this checksum, or a shard's by its trailer. That costs no more than summing their blocks. It has no
+    /// effect after the first byte.
     pub fn expect_checksum(&mut self, checksum: Option<u64>) {
-        if self.written == 0 && checksum.is_some() {
+        if self.written == 0 && (checksum.is_some() || self.id.shard().is_some()) {
             self.verifier = Some(Verifier::new(self.id, self.expected, checksum));
         }
     }
@@ -229,19 +234,20 @@ pub(super) fn read_path(path: &Path, id: ChunkId, size: u64) -> Result<Chunk, Re
 }
 
 /// Whether the chunk's file has exactly these bytes.
-pub(super) fn is_same(layout: &Layout, chunk: &Chunk) -> io::Result<bool> {
-    let Some(file) = if_there(File::open(layout.chunk(&chunk.id())))? else { return Ok(false) };
-    let mut expected = chunk.bytes().as_ref();
-    let mut piece = vec![0; expected.len().clamp(1, 256 << 10)];
-    let mut file = file.take(expected.len() as u64 + 1);
-    loop {
-        let read = file.read(&mut piece)?;
-        let Some(rest) = expected.strip_prefix(&piece[..read]) else { return Ok(false) };
-        expected = rest;
-        if read == 0 {
-            return Ok(expected.is_empty());
+pub(super) fn is_same(layout: &Layout, chunk: &SlicedChunk) -> io::Result<bool> {
+    let Some(mut file) = if_there(File::open(layout.chunk(&chunk.id())))? else { return Ok(false) };
+    if file.metadata()?.len() != chunk.size() as u64 {
+        return Ok(false);
+    }
+    let mut buffer = vec![0; COMPARED_AT_ONCE];
+    for expected in chunk.slices().iter().flat_map(|slice| slice.chunks(COMPARED_AT_ONCE)) {
+        let found = &mut buffer[..expected.len()];
+        file.read_exact(found)?;
+        if found != expected {
+            return Ok(false);
         }
     }
+    Ok(true)
 }
 
 /// Those of `ids` whose file exists.
