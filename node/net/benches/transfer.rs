@@ -221,6 +221,9 @@ async fn send() {
         }
     }
     let sample_id = sample(4 * MIB, 0).id();
+    let whole = swarm::Part { size: 4 * MIB as u64, skip: 0, take: 4 * MIB as u64 };
+    let fetch = |_| async move { drop(handle.fetch_part(to, sample_id, whole).await.unwrap()) };
+    bench.run("fetch 4 MiB, not hashed, 4 at once", 256, 4 * MIB, 4, fetch).await;
     bench
         .run("fetch 4 MiB, verified, 8 at once", 256, 4 * MIB, 8, |_| async move {
             assert_eq!(handle.fetch(to, sample_id, None).await.unwrap().id(), sample_id);

@@ -386,6 +386,52 @@ async fn a_pack_of_too_many_or_too_large_chunks_is_refused() {
     assert_eq!(b.store.receives.load(Ordering::SeqCst), 0);
 }
 
+/// Forwards connections to `target`, and flips one bit of the first that has carried a MiB. Returns its port.
+fn flipping_proxy(target: SocketAddr, has_flipped: Arc<AtomicBool>) -> u16 {
+    let forward = |mut from: TcpStream, mut to: TcpStream, has_flipped: Arc<AtomicBool>| {
+        std::thread::spawn(move || {
+            let (mut buffer, mut carried) = (vec![0; 1 << 16], 0);
+            while let Ok(read @ 1..) = from.read(&mut buffer) {
+                carried += read;
+                if carried > MIB && !has_flipped.swap(true, Ordering::SeqCst) {
+                    buffer[read / 2] ^= 1;
+                }
+                if to.write_all(&buffer[..read]).is_err() {
+                    break;
+                }
+            }
+            let _ = to.shutdown(std::net::Shutdown::Both);
+        })
+    };
+    let listener = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    let port = listener.local_addr().unwrap().port();
+    std::thread::spawn(move || {
+        for dialer in listener.incoming().map(Result::unwrap) {
+            let Ok(target) = TcpStream::connect(target) else { return };
+            forward(dialer.try_clone().unwrap(), target.try_clone().unwrap(), has_flipped.clone());
+            forward(target, dialer, has_flipped.clone());
+        }
+    });
+    port
+}
+
+/// A part has no checksum of its own on the link, so only TLS can refuse it.
+#[tokio::test(flavor = "multi_thread", worker_threads = 2)]
+async fn a_flipped_bit_on_the_link_is_refused_and_the_part_comes_again() {
+    let [a, b] = cluster([config("a"), config("b")]);
+    let has_flipped = Arc::new(AtomicBool::new(false));
+    let mut behind_proxy = b.member(State::Alive);
+    behind_proxy.metadata.transfer_port = flipping_proxy(b.addr, has_flipped.clone());
+    a.see(vec![a.member(State::Alive), behind_proxy]);
+    let chunk = chunk(3 * MIB, 1);
+    b.store.chunks.lock().unwrap().insert(chunk.id(), chunk.bytes().clone());
+
+    let part = swarm::Part { size: 3 * MIB as u64, skip: 0, take: 2 * MIB as u64 };
+    let pieces = a.handle.fetch_part(b.id, chunk.id(), part).await.unwrap();
+    assert!(has_flipped.load(Ordering::SeqCst));
+    assert!(pieces.concat() == chunk.bytes()[..2 * MIB]);
+}
+
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_peer_that_sends_other_bytes_is_caught() {
     let [a, b] = cluster([config("a"), config("b")]);

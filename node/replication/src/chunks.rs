@@ -45,6 +45,7 @@ use kepler_store as store;
 use kepler_types::chunk::{Chunk, ChunkId, SMALL_BYTES};
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Redundancy, Scheme};
+use kepler_types::sliced::SlicedChunk;
 use kepler_types::time::Instant;
 use kepler_types::view::View;
 use kepler_types::wire::Message as _;
@@ -78,7 +79,7 @@ const STRAGGLING_BYTES: usize = 16 << 20;
 /// Bytes of chunks on their way to whom they are owed, over all targets.
 const BACKGROUND_BYTES: usize = 16 << 20;
 
-/// Bytes of chunks that are encoded or decoded at once for clients. They are in memory twice meanwhile.
+/// Bytes of chunks that are encoded or decoded at once for clients. They may be in memory twice meanwhile.
 const CODING_BYTES: usize = 16 << 20;
 
 /// Reports that wait for the replicator; further ones replace the oldest.
@@ -180,7 +181,7 @@ impl RetrievedLeaf {
 #[derive(Clone, Debug)]
 pub enum Source {
     /// The bytes.
-    Chunk(Chunk),
+    Chunk(SlicedChunk),
     /// Only the id: bytes are fetched if a target lacks them.
     Id(ChunkId),
 }

@@ -15,6 +15,7 @@ use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use kepler_chunks::throttle::Pace;
 use kepler_types::chunk::{Chunk, ChunkId, MAX_CHUNK_BYTES};
 use kepler_types::node_id::NodeId;
+use kepler_types::sliced::SlicedChunk;
 use kepler_types::version::Dot;
 use minicbor::{Decode, Encode};
 
@@ -263,8 +264,8 @@ pub(super) struct Offer {
 }
 
 impl Offer {
-    pub(super) fn new(chunk: &Chunk, dots: &[Dot], how: How) -> Self {
-        let (id, size, dots) = (chunk.id(), chunk.bytes().len() as u64, dots.to_vec());
+    pub(super) fn new(chunk: &SlicedChunk, dots: &[Dot], how: How) -> Self {
+        let (id, size, dots) = (chunk.id(), chunk.size() as u64, dots.to_vec());
         Self {
             id,
             size,

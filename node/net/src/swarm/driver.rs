@@ -142,8 +142,7 @@ pub fn start(
 
     let (inbound_sender, inbound) = mpsc::channel(INBOUND_QUEUE);
     let stop = CancellationToken::new();
-    let server =
-        Arc::new(Server::new(limits.clone(), chunks, inbound_sender, counters.clone(), stop.clone()));
+    let server = Arc::new(Server::new(limits.clone(), chunks, inbound_sender, counters, stop));
     // Both ends may open as many as they like to have, at the same time.
     let per_peer = u32::try_from(limits.connections_per_peer.saturating_mul(2)).unwrap_or(u32::MAX);
     let connection_limits = ConnectionLimits::default()
@@ -183,7 +182,7 @@ pub fn start(
         node,
         swarm,
         listeners,
-        server,
+        server: server.clone(),
         commands: command_receiver,
         view,
         keys: keys.clone(),
@@ -192,7 +191,7 @@ pub fn start(
         announced: None,
     };
     let driver = tokio::spawn(driver.run());
-    let handle = Handle::new(node, commands, limits, counters, keys, stop, driver);
+    let handle = Handle::new(node, commands, &server, keys, driver);
     info!(%node, %addr, peer = %me, "listening for other nodes");
     Ok((handle, inbound, addr))
 }

@@ -17,6 +17,7 @@ use kepler_types::level::{Level, REFER_BY_LINE};
 use kepler_types::link::Direction;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Scheme, Shard};
+use kepler_types::sliced::SlicedChunk;
 use kepler_types::version::Dot;
 use libp2p::swarm::Stream;
 use parking_lot::Mutex;
@@ -25,7 +26,9 @@ use tokio::task::JoinHandle;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
-use super::limits::{BACKGROUND_PER_PEER, CALLS_PER_PEER, CONNECT, Counters, Limits, Stats, semaphore};
+use super::limits::{
+    BACKGROUND_PER_PEER, CALLS_PER_PEER, CONNECT, Counters, Limits, Pieces, Server, Stats, semaphore,
+};
 use super::line::{self, LINE_BYTES, LINE_DOTS, LINE_IDS, Line, Question, shards};
 use super::links::{Link, Links};
 use super::proof::ClusterKeys;
@@ -48,6 +51,7 @@ struct Inner {
     commands: mpsc::Sender<Open>,
     limits: Limits,
     counters: Arc<Counters>,
+    pieces: Pieces,
     keys: ClusterKeys,
     turns: Mutex<BTreeMap<NodeId, Turns>>,
     lines: Mutex<BTreeMap<(NodeId, LineKind), Line>>,
@@ -97,16 +101,26 @@ impl Handle {
     pub(super) fn new(
         node: NodeId,
         commands: mpsc::Sender<Open>,
-        limits: Limits,
-        counters: Arc<Counters>,
+        server: &Server,
         keys: ClusterKeys,
-        stop: CancellationToken,
         driver: JoinHandle<()>,
     ) -> Self {
         let (turns, lines) = (Mutex::default(), Mutex::default());
         // How it ended: there is nobody left to tell.
         let driver = driver.map(drop).boxed().shared();
-        Self { inner: Arc::new(Inner { node, commands, limits, counters, keys, turns, lines, stop, driver }) }
+        let inner = Inner {
+            node,
+            commands,
+            limits: server.limits.clone(),
+            counters: server.counters.clone(),
+            pieces: server.pieces.clone(),
+            keys,
+            turns,
+            lines,
+            stop: server.stop.clone(),
+            driver,
+        };
+        Self { inner: Arc::new(inner) }
     }
 
     /// The bound on background traffic, which gives way to clients.
@@ -168,8 +182,13 @@ impl Handle {
     /// # Errors
     /// See [`PeerError`]; after [`PeerError::Unreachable`] and [`PeerError::TimedOut`] the
     /// peer may have stored it all the same.
-    pub async fn push(&self, to: NodeId, chunk: Chunk, dots: &[Dot]) -> Result<(), PeerError> {
-        self.push_as(to, &chunk, dots, How::default()).await.map(drop)
+    pub async fn push(
+        &self,
+        to: NodeId,
+        chunk: impl Into<SlicedChunk>,
+        dots: &[Dot],
+    ) -> Result<(), PeerError> {
+        self.push_as(to, &chunk.into(), dots, How::default()).await.map(drop)
     }
 
     /// The same where a client does not wait for it, or more is to be said: see [`How`]. Says whether bytes were sent.
@@ -179,12 +198,12 @@ impl Handle {
     pub async fn push_as(
         &self,
         to: NodeId,
-        chunk: &Chunk,
+        chunk: &SlicedChunk,
         dots: &[Dot],
         how: How,
     ) -> Result<bool, PeerError> {
         let hop = &self.hop(to);
-        let (bytes, background) = (chunk.bytes().len() as u64, how.pace.is_some());
+        let (bytes, background) = (chunk.size() as u64, how.pace.is_some());
         // A line has no pace, and says nothing of lost references.
         let by_line = bytes <= LINE_BYTES as u64 && !background && !how.recovered;
         let mut sent = false;
@@ -244,13 +263,24 @@ impl Handle {
         self.transfer(from, pace.is_some(), |stream| transfer::fetch(stream, id, pace, hop)).await
     }
 
-    /// Gets a part of a chunk from a member, which checks it by the sums of its blocks.
+    /// Gets a shard for a client from a member, verified, in pieces that can go to the client as they are.
     ///
     /// # Errors
     /// See [`PeerError`].
-    pub async fn fetch_part(&self, from: NodeId, id: ChunkId, part: Part) -> Result<Bytes, PeerError> {
+    pub async fn fetch_shard(&self, from: NodeId, id: ChunkId) -> Result<SlicedChunk, PeerError> {
         let hop = &self.hop(from);
-        self.transfer(from, false, |stream| transfer::fetch_part(stream, id, part, hop)).await
+        let pool = &self.inner.pieces;
+        self.transfer(from, false, |stream| transfer::fetch_shard(stream, id, pool, hop)).await
+    }
+
+    /// Gets a part of a chunk in pieces from a member, which checks it by the sums of its blocks.
+    ///
+    /// # Errors
+    /// See [`PeerError`].
+    pub async fn fetch_part(&self, from: NodeId, id: ChunkId, part: Part) -> Result<Vec<Bytes>, PeerError> {
+        let hop = &self.hop(from);
+        let pool = &self.inner.pieces;
+        self.transfer(from, false, |stream| transfer::fetch_part(stream, id, part, pool, hop)).await
     }
 
     /// Has a member fetch a chunk from `source` and put it on its disk, with at most [`MAX_DOTS`] references.
@@ -260,7 +290,7 @@ impl Handle {
     pub async fn pull(
         &self,
         to: NodeId,
-        chunk: &Chunk,
+        chunk: &SlicedChunk,
         dots: &[Dot],
         source: NodeId,
     ) -> Result<(), PeerError> {
@@ -464,10 +494,10 @@ impl Handle {
         &self,
         to: NodeId,
         link: &Link,
-        chunk: &Chunk,
+        chunk: &SlicedChunk,
         dots: &[Dot],
     ) -> Result<(), PeerError> {
-        let (turns, bytes) = (self.turns(to), chunk.bytes().len());
+        let (turns, bytes) = (self.turns(to), chunk.size());
         let pushing = async {
             let _turn = turn(turns.small_chunks).await;
             let room = turns.shared_line.try_acquire_many(bytes as u32);

@@ -252,7 +252,7 @@ pub(super) struct Pieces {
 }
 
 impl Pieces {
-    fn new(most: usize) -> Self {
+    pub(super) fn new(most: usize) -> Self {
         Self { idle: Arc::default(), most }
     }
 

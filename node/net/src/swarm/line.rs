@@ -31,7 +31,8 @@ use std::time::Duration;
 use bytes::{Buf, Bytes, BytesMut};
 use futures::future::{Either, select};
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite};
-use kepler_types::chunk::{Chunk, ChunkId};
+use kepler_types::chunk::ChunkId;
+use kepler_types::sliced::SlicedChunk;
 use kepler_types::version::Dot;
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
@@ -93,9 +94,9 @@ impl Question {
     }
 
     /// A chunk of at most [`LINE_BYTES`] with at most [`LINE_DOTS`] references.
-    pub(super) fn push(chunk: &Chunk, dots: &[Dot]) -> Self {
+    pub(super) fn push(chunk: &SlicedChunk, dots: &[Dot]) -> Self {
         let offer = encode(&Offer::new(chunk, dots, How::default()));
-        Self { service: PUSH, head: offer.into(), tail: chunk.bytes().clone() }
+        Self { service: PUSH, head: offer.into(), tail: chunk.to_bytes() }
     }
 
     /// At most [`MAX_REFERENCES`] references.

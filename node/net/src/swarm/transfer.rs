@@ -27,9 +27,10 @@ use std::time::Duration;
 use bytes::Bytes;
 use futures::{AsyncRead, AsyncReadExt, AsyncWrite, AsyncWriteExt};
 use kepler_chunks::throttle::Pace;
-use kepler_types::chunk::{Chunk, ChunkId, MAX_CHUNK_BYTES, SMALL_BYTES};
+use kepler_types::chunk::{Chunk, ChunkId, Corrupt, MAX_CHUNK_BYTES, SMALL_BYTES};
 use kepler_types::link::Direction;
 use kepler_types::node_id::NodeId;
+use kepler_types::sliced::{ArrivingChunk, SlicedChunk};
 use kepler_types::version::Dot;
 pub(super) use pack::push_pack;
 pub use pack::{MAX_PACK_BYTES, MAX_PACKED};
@@ -41,7 +42,7 @@ use super::codec::{
     Adopt, Fetch, HeldRequest, How, Offer, Part, Refer, Reply, Request, StreamError, converse, read_message,
     unless_stalled, within, write_message,
 };
-use super::limits::{Counters, Limits, Server};
+use super::limits::{Counters, Limits, PIECE_BYTES, Pieces, Server};
 use super::links::{Flow, Link};
 use super::{ChunkSink, PeerError, Refusal};
 
@@ -86,7 +87,7 @@ impl<'a> Hop<'a> {
 /// Sends a chunk, if the peer lacks it, with at most [`MAX_DOTS`] references; says whether bytes went.
 pub(super) async fn push(
     mut io: impl AsyncRead + AsyncWrite + Unpin,
-    chunk: &Chunk,
+    chunk: &SlicedChunk,
     dots: &[Dot],
     how: How,
     hop: &Hop<'_>,
@@ -96,7 +97,7 @@ pub(super) async fn push(
         Reply::Send => {}
         other => return Err(other.into_error()),
     }
-    match send(io, chunk.bytes(), how.pace, hop).await? {
+    match send(io, chunk.slices(), how.pace, hop).await? {
         Reply::Stored => Ok(true),
         other => Err(other.into_error()),
     }
@@ -156,22 +157,67 @@ pub(super) async fn fetch(
     }
 }
 
-/// Gets a part of a chunk, which the peer has checked. If the peer sends the whole chunk instead, that is verified here.
+/// Gets a shard for a client, in pieces that are verified as they arrive.
+pub(super) async fn fetch_shard(
+    mut io: impl AsyncRead + AsyncWrite + Unpin,
+    id: ChunkId,
+    pool: &Pieces,
+    hop: &Hop<'_>,
+) -> Result<SlicedChunk, PeerError> {
+    let size =
+        match ask(&mut io, Request::Fetch(Fetch { id, background: false, part: None }), hop.limits).await? {
+            Reply::Found(size) if size <= MAX_CHUNK_BYTES as u64 => size,
+            Reply::Found(_) => return Err(PeerError::Corrupt),
+            other => return Err(other.into_error()),
+        };
+    let mut shard = ArrivingChunk::new(id, size);
+    read_pieces(&mut io, size as usize, pool, hop, |piece| shard.push(piece)).await?;
+    shard.finish().map_err(refuse_corrupt)
+}
+
+/// Gets a part of a chunk in pieces, which the peer has checked. If the peer sends the whole chunk instead, that is verified here.
 pub(super) async fn fetch_part(
     mut io: impl AsyncRead + AsyncWrite + Unpin,
     id: ChunkId,
     part: Part,
+    pool: &Pieces,
     hop: &Hop<'_>,
-) -> Result<Bytes, PeerError> {
+) -> Result<Vec<Bytes>, PeerError> {
     match ask(&mut io, Request::Fetch(Fetch { id, background: false, part: Some(part) }), hop.limits).await? {
         Reply::Part if part.range().is_some() => {
-            Ok(read_chunk(&mut io, part.take as usize, None, hop).await?)
+            let mut pieces = Vec::new();
+            read_pieces(&mut io, part.take as usize, pool, hop, |piece| pieces.push(piece)).await?;
+            Ok(pieces)
         }
         Reply::Found(size) => {
-            part.of(&read_verified(io, id, size, None, hop).await?).ok_or(PeerError::Corrupt)
+            let chunk = read_verified(io, id, size, None, hop).await?;
+            Ok(vec![part.of(&chunk).ok_or(PeerError::Corrupt)?])
         }
         other => Err(other.into_error()),
     }
+}
+
+/// Reads `size` bytes into buffers that can go to a client as they are. Those of the pool need no clearing.
+async fn read_pieces(
+    io: &mut (impl AsyncRead + AsyncWrite + Unpin),
+    size: usize,
+    pool: &Pieces,
+    hop: &Hop<'_>,
+    mut take: impl FnMut(Bytes),
+) -> Result<(), StreamError> {
+    let mut intake = Intake::new(hop, size as u64, None, false);
+    for _ in 0..size / PIECE_BYTES {
+        let mut piece = pool.take();
+        intake.fill(io, &mut piece).await?;
+        take(pool.freeze(piece, PIECE_BYTES));
+    }
+    // Memory budgets count the length of a piece, so a short one gets a buffer of its own size.
+    let mut rest = vec![0; size % PIECE_BYTES];
+    if !rest.is_empty() {
+        intake.fill(io, &mut rest).await?;
+        take(rest.into());
+    }
+    Ok(())
 }
 
 /// Reads the chunk whose size the peer has announced, and verifies it.
@@ -193,10 +239,12 @@ async fn read_verified(
         let verify = tokio::task::spawn_blocking(move || Chunk::verify(id, bytes));
         verify.await.map_err(|e| PeerError::Unreachable(format!("verify a chunk: {e}")))?
     };
-    verified.map_err(|corrupt| {
-        debug!(error = %corrupt, "a peer sent bytes that do not match the requested chunk");
-        PeerError::Corrupt
-    })
+    verified.map_err(refuse_corrupt)
+}
+
+fn refuse_corrupt(corrupt: Corrupt) -> PeerError {
+    debug!(error = %corrupt, "a peer sent bytes that do not match the requested chunk");
+    PeerError::Corrupt
 }
 
 /// Asks, and waits for the first answer.
@@ -214,13 +262,13 @@ async fn ask(
 /// Sends the bytes that the peer waits for, and returns its answer.
 async fn send(
     io: impl AsyncRead + AsyncWrite + Unpin,
-    bytes: &[u8],
+    slices: &[Bytes],
     pace: Option<Pace>,
     hop: &Hop<'_>,
 ) -> Result<Reply, StreamError> {
     let (mut reader, mut writer) = io.split();
-    let flow = hop.link.flow(Direction::Send, bytes.len() as u64);
-    let sending = write_chunk(&mut writer, bytes, pace, hop, &flow, hop.limits.stall);
+    let flow = hop.link.flow(Direction::Send, slices.iter().map(|slice| slice.len() as u64).sum());
+    let sending = write_chunk(&mut writer, slices, pace, hop, &flow, hop.limits.stall);
     let answer = async {
         loop {
             match read_message(&mut reader, MAX_REPLY_BYTES).await? {
@@ -239,30 +287,28 @@ async fn send(
 /// Writes bytes of chunks as fast as their pace allows, in frames that suit the link, unless that stalls for `patience`.
 async fn write_chunk(
     io: &mut (impl AsyncWrite + Unpin),
-    mut bytes: &[u8],
+    slices: &[Bytes],
     pace: Option<Pace>,
     hop: &Hop<'_>,
     flow: &Flow<'_>,
     patience: Duration,
 ) -> Result<(), StreamError> {
-    while !bytes.is_empty() {
-        let most = hop.limits.piece(pace).min(hop.link.measured().frame_bytes() as usize);
-        let (frame, rest) = bytes.split_at(most.min(bytes.len()));
-        if pace.is_some() {
-            hop.link.pace(frame.len(), hop.limits.throttle.cap()).await;
+    for slice in slices {
+        let mut bytes = &slice[..];
+        while !bytes.is_empty() {
+            let most = hop.limits.piece(pace).min(hop.link.measured().frame_bytes() as usize);
+            let (frame, rest) = bytes.split_at(most.min(bytes.len()));
+            if pace.is_some() {
+                hop.link.pace(frame.len(), hop.limits.throttle.cap()).await;
+            }
+            hop.limits.pass(frame.len(), pace).await;
+            unless_stalled(patience, flow.stalled(patience), io.write_all(frame)).await?;
+            flow.advance(frame.len());
+            hop.counters.chunk_bytes_out.fetch_add(frame.len() as u64, Ordering::Relaxed);
+            bytes = rest;
         }
-        hop.limits.pass(frame.len(), pace).await;
-        let writing = async {
-            io.write_all(frame).await?;
-            // Background traffic leaves as evenly as it was let through.
-            if pace.is_some() || rest.is_empty() { io.flush().await } else { Ok(()) }
-        };
-        unless_stalled(patience, flow.stalled(patience), writing).await?;
-        flow.advance(frame.len());
-        hop.counters.chunk_bytes_out.fetch_add(frame.len() as u64, Ordering::Relaxed);
-        bytes = rest;
     }
-    Ok(())
+    within(patience, io.flush()).await
 }
 
 /// Reads the bytes of one transfer, however slowly they come.
@@ -456,9 +502,7 @@ async fn give(
     within(limits.stall, write_message(io, &reply)).await?;
     let flow = hop.link.flow(Direction::Send, size as u64);
     // Progress shows here only as window updates, which are far apart on a slow link. The reader sees a stall sooner.
-    for piece in pieces {
-        write_chunk(io, &piece, background.then_some(Pace::Full), &hop, &flow, limits.answer).await?;
-    }
+    write_chunk(io, &pieces, background.then_some(Pace::Full), &hop, &flow, limits.answer).await?;
     drop(slot);
     // The reader ends the stream when it has everything, which completes the measurement.
     if size > SMALL_BYTES && tokio::time::timeout(limits.stall, io.read(&mut [0])).await.is_ok() {

@@ -244,7 +244,7 @@ impl Chunks {
         how: How,
     ) -> Result<u64, PeerError> {
         let started = self.handles.store.now();
-        let sent = self.handles.swarm.push_as(to, chunk, dots, how).await;
+        let sent = self.handles.swarm.push_as(to, &chunk.clone().into(), dots, how).await;
         match &sent {
             Ok(true) => self.note_stored(to, chunk),
             Err(PeerError::Refused(Refusal::DiskFull)) => self.note_refused(to, chunk),

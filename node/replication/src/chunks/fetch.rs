@@ -5,17 +5,18 @@ use kepler_chunks::retrieval::Answer;
 use kepler_chunks::throttle::Pace;
 use kepler_net::swarm::{Part, PeerError};
 use kepler_store::{ReadError, Unreadable};
-use kepler_types::chunk::{Chunk, ChunkId};
+use kepler_types::chunk::ChunkId;
 use kepler_types::link::Link;
 use kepler_types::node_id::NodeId;
+use kepler_types::sliced::SlicedChunk;
 use tracing::{debug, warn};
 
 use super::{Chunks, LeafBytes, Report};
 
 /// The result of a request for a piece.
 pub(super) enum Reply {
-    Whole(Chunk),
-    Part(LeafBytes),
+    Whole(SlicedChunk),
+    Part(Vec<LeafBytes>),
     /// This node's piece was corrupt, and has just been set aside.
     Quarantined,
     Nothing(Answer),
@@ -28,10 +29,10 @@ impl Chunks {
         if let Some(Part { size, skip, take }) = part.filter(|_| id.shard().is_some())
             && let Some(pieces) = store.chunks().read_part(id, size, skip..skip + take).await
         {
-            return Reply::Part(LeafBytes::Pieces(pieces));
+            return Reply::Part(vec![LeafBytes::Pieces(pieces)]);
         }
         match store.chunks().read(id).await {
-            Ok(piece) => return Reply::Whole(piece),
+            Ok(piece) => return Reply::Whole(piece.into()),
             Err(ReadError::Missing(_)) => match store.references().is_lost(id).await {
                 Ok(false) => return Reply::Nothing(Answer::Missing),
                 // The files of an absent disk may return with it.
@@ -65,11 +66,17 @@ impl Chunks {
     ) -> Reply {
         let (swarm, started) = (&self.handles.swarm, self.handles.store.now());
         let fetched = match part {
-            Some(part) => swarm
-                .fetch_part(peer, id, part)
-                .await
-                .map(|bytes| (bytes.len(), Reply::Part(LeafBytes::InChunk(bytes)))),
-            None => swarm.fetch(peer, id, pace).await.map(|piece| (piece.bytes().len(), Reply::Whole(piece))),
+            Some(part) => swarm.fetch_part(peer, id, part).await.map(|pieces| {
+                (part.take as usize, Reply::Part(pieces.into_iter().map(LeafBytes::InChunk).collect()))
+            }),
+            None => {
+                let piece = if id.shard().is_some() && pace.is_none() {
+                    swarm.fetch_shard(peer, id).await
+                } else {
+                    swarm.fetch(peer, id, pace).await.map(SlicedChunk::from)
+                };
+                piece.map(|piece| (piece.size(), Reply::Whole(piece)))
+            }
         };
         let purpose = if pace.is_some() { Purpose::Background } else { Purpose::Client };
         let error = match fetched {

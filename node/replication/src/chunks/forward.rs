@@ -7,9 +7,9 @@ use kepler_api::LinkPath;
 use kepler_chunks::forwarding;
 use kepler_chunks::forwarding::{Chain, Target};
 use kepler_net::swarm::{PeerError, Refusal, Ticket};
-use kepler_types::chunk::Chunk;
 use kepler_types::link::Direction;
 use kepler_types::node_id::NodeId;
+use kepler_types::sliced::SlicedChunk;
 use kepler_types::version::Dot;
 use tokio::sync::watch;
 use tracing::debug;
@@ -37,9 +37,7 @@ impl Chunks {
     /// The roles of those `targets` that form a chain. The others get their copies directly.
     pub(super) fn chain(&self, source: &Source, targets: &[NodeId]) -> BTreeMap<NodeId, Role> {
         let bytes = match source {
-            Source::Chunk(chunk) if chunk.bytes().len() as u64 >= forwarding::MIN_BYTES => {
-                chunk.bytes().len() as u64
-            }
+            Source::Chunk(chunk) if chunk.size() as u64 >= forwarding::MIN_BYTES => chunk.size() as u64,
             _ => return BTreeMap::new(),
         };
         let swarm = &self.handles.swarm;
@@ -81,15 +79,14 @@ impl Chunks {
         &self,
         source: NodeId,
         follower: NodeId,
-        chunk: &Chunk,
+        chunk: &SlicedChunk,
         dots: &[Dot],
         first_hop: Duration,
     ) -> bool {
         let swarm = &self.handles.swarm;
         let links = swarm.links();
         let _only_copy = self.sending(follower, chunk.id()).try_lock_owned();
-        let patience =
-            forwarding::patience(chunk.bytes().len() as u64, first_hop, &links.to(source).measured());
+        let patience = forwarding::patience(chunk.size() as u64, first_hop, &links.to(source).measured());
         let pulled = tokio::time::timeout(patience, swarm.pull(follower, chunk, dots, source)).await;
         let Err(error) = pulled.unwrap_or(Err(PeerError::TimedOut)) else { return true };
         debug!(peer = %follower, %source, chunk = %chunk.id(), %error, "forwarding failed; sending the copy directly");

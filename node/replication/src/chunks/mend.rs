@@ -13,6 +13,7 @@ use kepler_store::{ChunkReferences, Entry, ReadError, WriteError};
 use kepler_types::chunk::{Chunk, ChunkId};
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::Scheme;
+use kepler_types::sliced::SlicedChunk;
 use kepler_types::version::Dot;
 use tracing::{debug, error, warn};
 
@@ -164,7 +165,8 @@ impl Chunks {
             }
         };
         let Some(shard) = piece.shard() else { return vec![chunk] };
-        encode(chunk, shard.scheme()).await.unwrap_or_default()
+        let shards = encode(chunk.into(), shard.scheme()).await.unwrap_or_default();
+        shards.into_iter().map(SlicedChunk::join).collect()
     }
 
     /// Stores a piece with its references on a peer or on this node.
@@ -203,9 +205,9 @@ fn is_lack_of_room(error: &anyhow::Error) -> bool {
 }
 
 /// The test-decoded shards of a chunk, by index. A failure is logged.
-pub(super) async fn encode(chunk: Chunk, scheme: Scheme) -> Option<Vec<Chunk>> {
+pub(super) async fn encode(chunk: SlicedChunk, scheme: Scheme) -> Option<Vec<SlicedChunk>> {
     let id = chunk.id();
-    match tokio::task::spawn_blocking(move || codec::encode_checked(&chunk, scheme)).await {
+    match tokio::task::spawn_blocking(move || codec::encode_sliced(&chunk, scheme)).await {
         Ok(Ok(shards)) => return Some(shards),
         Ok(Err(error)) => error!(chunk = %id, %error, "new shards are corrupt: check this machine's memory"),
         Err(error) => warn!(chunk = %id, %error, "coding was interrupted"),

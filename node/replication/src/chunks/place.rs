@@ -1,7 +1,7 @@
 //! Writes a chunk as shards or copies. [`ChunkWrite`] decides what each node is sent and when that is enough; this file
 //! encodes, starts the requests, and reports how they progress.
 //!
-//! The whole chunk is dropped once it is encoded, so an upload holds only its shards. A fallback to copies decodes it again.
+//! Data shards are slices of the chunk, so an upload holds only the chunk and its parity.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,7 +11,6 @@ use futures::future::{BoxFuture, Either, join_all};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use kepler_api::{Durability, LinkInfo};
-use kepler_chunks::coding::codec;
 use kepler_chunks::replicator::SendOutcome;
 use kepler_chunks::throttle::Pace;
 use kepler_chunks::write::{Answer, ChunkWrite, Failure, Request, Step, Terms};
@@ -20,6 +19,7 @@ use kepler_types::chunk::{Chunk, ChunkId, SMALL_BYTES};
 use kepler_types::link::{Direction, Link};
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::Shard;
+use kepler_types::sliced::SlicedChunk;
 use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 use parking_lot::Mutex;
@@ -46,9 +46,8 @@ struct ActiveWrite<'a> {
     terms: Terms,
     machine: ChunkWrite,
     started: Instant,
-    /// The chunk; only its id while `shards` has its bytes.
     source: Source,
-    shards: Vec<Chunk>,
+    shards: Vec<SlicedChunk>,
     /// The memory for a stored chunk that had to be fetched; an upload has its own.
     share: Option<Share>,
     /// The pieces that are on their way.
@@ -100,7 +99,7 @@ impl Chunks {
             return false;
         };
         for dot in dots {
-            let is_placed = match chunk.cloned().map(Source::Chunk) {
+            let is_placed = match chunk.map(|chunk| Source::Chunk(chunk.clone().into())) {
                 Some(source) => self.write(source, size, *dot, Durability::Quorum, None).await.is_ok(),
                 None => self.refer_owed(id, scheme, *dot).await,
             };
@@ -151,7 +150,7 @@ impl ActiveWrite<'_> {
         loop {
             match chunks.with_cluster(|cluster| self.machine.poll(cluster)) {
                 Step::Send(requests) => self.send(requests).await?,
-                Step::FallBack(late) => Box::pin(self.fall_back(late)).await?,
+                Step::FallBack(late) => self.fall_back(late),
                 Step::Wait(due) => {
                     let ended = chunks.until(due, self.work.next()).await;
                     self.report_progress();
@@ -204,7 +203,8 @@ impl ActiveWrite<'_> {
         self.pending.insert(node, phase.clone());
         let task = self.chunks.handles.tasks.spawn(async move {
             if is_background && let Source::Chunk(shard) = &piece {
-                let sent = Box::pin(chunks.store_piece(node, shard, &[dot], false, Pace::Full)).await;
+                let shard = shard.clone().join();
+                let sent = Box::pin(chunks.store_piece(node, &shard, &[dot], false, Pace::Full)).await;
                 return Ok(if matches!(sent, SendOutcome::Stored(_)) {
                     Answer::Stored
                 } else {
@@ -222,36 +222,31 @@ impl ActiveWrite<'_> {
     }
 
     /// One shard. The first call fetches the chunk if necessary, and encodes it.
-    async fn shard(&mut self, shard: Shard) -> Result<Chunk, Unavailable> {
+    async fn shard(&mut self, shard: Shard) -> Result<SlicedChunk, Unavailable> {
         let (chunks, id, size) = (self.chunks, self.id, self.terms.leaf_size);
         if self.shards.is_empty() {
-            let chunk = match std::mem::replace(&mut self.source, Source::Id(id)) {
-                Source::Chunk(chunk) => chunk,
+            let chunk = match &self.source {
+                Source::Chunk(chunk) => chunk.clone(),
                 Source::Id(_) => {
                     self.share =
                         Some(chunks.upload_share(size.unwrap_or(0) as usize, Durability::Quorum).await);
-                    chunks.fetch_sized(id, size, None).await?
+                    chunks.fetch_sized(id, size, None).await?.into()
                 }
             };
-            let _share = chunks.shared.coding.take(chunk.bytes().len()).await;
+            self.source = Source::Chunk(chunk.clone());
+            let _share = chunks.shared.coding.take(chunk.size()).await;
             self.shards = encode(chunk, shard.scheme()).await.ok_or(Unavailable { id, nowhere: false })?;
         }
         Ok(self.shards[shard.index()].clone())
     }
 
-    /// Gives up the shards that are on their way to peers, and gets the whole chunk back.
-    async fn fall_back(&mut self, late: Vec<NodeId>) -> Result<(), Unavailable> {
-        let (id, links) = (self.id, self.chunks.handles.swarm.links());
-        debug!(chunk = %id, "storing a chunk as copies, because not all owners took their shards");
+    /// Gives up the shards that are on their way to peers.
+    fn fall_back(&mut self, late: Vec<NodeId>) {
+        let links = self.chunks.handles.swarm.links();
+        debug!(chunk = %self.id, "storing a chunk as copies, because not all owners took their shards");
         late.into_iter().for_each(|peer| links.to(peer).record(Link::handle_late_shard));
-        (self.work, self.pending, self.local_failure) = Default::default();
-        if let Some(shard) = self.shards.first().and_then(|shard| shard.id().shard()) {
-            self.shards.truncate(shard.scheme().data());
-            let chunk = self.chunks.decode(std::mem::take(&mut self.shards), codec::decode).await;
-            self.source = Source::Chunk(chunk.ok_or(Unavailable { id, nowhere: false })?);
-        }
+        (self.work, self.pending, self.local_failure, self.shards) = Default::default();
         self.started = links.now();
-        Ok(())
     }
 
     fn report_progress(&mut self) {
@@ -292,7 +287,7 @@ impl ActiveWrite<'_> {
     fn finish_stragglers(self) {
         let Self { chunks, mut work, mut pending, .. } = self;
         let (Source::Chunk(chunk), Some(due)) = (self.source, self.machine.stragglers_due()) else { return };
-        let (bytes, links) = (chunk.bytes().len(), chunks.handles.swarm.links());
+        let (bytes, links) = (chunk.size(), chunks.handles.swarm.links());
         pending.remove(&chunks.me());
         let begun =
             pending.iter().filter(|(_, phase)| bytes <= SMALL_BYTES || *phase.lock() == Phase::Sending);
@@ -335,7 +330,7 @@ impl ActiveWrite<'_> {
     /// Describes the links on which a large chunk moved and then stopped, although their peers are still members in good
     /// standing. `None` if there is none: then the peers are down, not slow.
     fn stalled_links(&self) -> Option<String> {
-        if !matches!(&self.source, Source::Chunk(chunk) if chunk.bytes().len() > SMALL_BYTES) {
+        if !matches!(&self.source, Source::Chunk(chunk) if chunk.size() > SMALL_BYTES) {
             return None;
         }
         let (view, links) = (self.chunks.view(), self.chunks.handles.swarm.links());

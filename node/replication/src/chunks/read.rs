@@ -10,7 +10,6 @@ use futures::future::BoxFuture;
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use kepler_chunks::coding::codec;
-use kepler_chunks::coding::codec::DecodeError;
 use kepler_chunks::retrieval::{
     Answer, Holder, ReadTarget, Request, Retrieval, Step, lacks_shards, piece_bytes,
 };
@@ -21,7 +20,7 @@ use kepler_types::chunk::{Chunk, ChunkId, Codec, SMALL_BYTES};
 use kepler_types::link::{Direction, Link};
 use kepler_types::manifest::LeafRead;
 use kepler_types::node_id::NodeId;
-use kepler_types::shard;
+use kepler_types::sliced::{self, SlicedChunk};
 use kepler_types::version::Dot;
 use tracing::warn;
 
@@ -149,15 +148,17 @@ impl Chunks {
             .boxed()
     }
 
-    /// Runs `decode` on a blocking thread, within the memory for coding. A failure is logged.
-    pub(super) async fn decode<T: Send + 'static>(
-        &self,
-        shards: Vec<Chunk>,
-        decode: impl FnOnce(&[Chunk]) -> Result<T, DecodeError> + Send + 'static,
-    ) -> Option<T> {
+    /// Decodes a chunk or a part of it on a blocking thread, within the memory for coding. A failure is logged.
+    async fn decode(&self, shards: Vec<SlicedChunk>, part: Option<Range<u64>>) -> Option<RetrievedLeaf> {
         let id = shards.first()?.id().whole();
-        let _share = self.shared.coding.take(shards.iter().map(|shard| shard.bytes().len()).sum()).await;
-        let decoded = tokio::task::spawn_blocking(move || decode(&shards)).await.ok()?;
+        let _share = self.shared.coding.take(shards.iter().map(SlicedChunk::size).sum()).await;
+        let decode = move || match part {
+            Some(part) => codec::decode_part(&shards, part)
+                .map(|slices| RetrievedLeaf::Parts(slices.into_iter().map(LeafBytes::InChunk).collect())),
+            None => codec::decode(&Vec::from_iter(shards.into_iter().map(SlicedChunk::join)))
+                .map(RetrievedLeaf::Whole),
+        };
+        let decoded = tokio::task::spawn_blocking(decode).await.ok()?;
         decoded.inspect_err(|error| warn!(chunk = %id, %error, "could not decode a chunk")).ok()
     }
 }
@@ -173,9 +174,10 @@ impl ActiveRead<'_> {
                 }
                 Step::Join(ranges) => {
                     let parts = ranges.into_iter().map(|(number, range)| self.part(number, range));
-                    break parts.collect::<Option<_>>().map(RetrievedLeaf::Parts);
+                    let parts: Option<Vec<Vec<LeafBytes>>> = parts.collect();
+                    break parts.map(|parts| RetrievedLeaf::Parts(parts.into_iter().flatten().collect()));
                 }
-                Step::Take(number) => break self.whole(number).map(RetrievedLeaf::Whole),
+                Step::Take(number) => break self.whole(number).map(|copy| RetrievedLeaf::Whole(copy.join())),
                 Step::Decode(numbers) => {
                     if let Some(decoded) = self.decode(numbers).await {
                         break Some(decoded);
@@ -266,37 +268,31 @@ impl ActiveRead<'_> {
 
     /// `None` if one of the shards is wrong. The machine then chooses others.
     async fn decode(&mut self, numbers: Vec<usize>) -> Option<RetrievedLeaf> {
-        let shards: Vec<Chunk> = numbers.iter().filter_map(|number| self.whole(*number)).collect();
-        let part = self.machine.wanted().part.clone();
-        let decoding = self.chunks.decode(shards.clone(), |shards| {
-            let Some(part) = part else { return codec::decode(shards).map(RetrievedLeaf::Whole) };
-            Ok(RetrievedLeaf::Parts(
-                codec::decode_part(shards, part)?.into_iter().map(LeafBytes::InChunk).collect(),
-            ))
-        });
-        let decoded = decoding.await;
+        let shards: Vec<SlicedChunk> = numbers.iter().filter_map(|number| self.whole(*number)).collect();
+        let decoded = self.chunks.decode(shards.clone(), self.machine.wanted().part.clone()).await;
         if decoded.is_none() {
             self.machine
                 .handle_undecodable(shards[0].id().shard().expect("only shards are decoded").scheme());
             for (number, shard) in numbers.into_iter().zip(shards) {
-                self.suspects.insert(number, (self.machine.holder_of(number).0, shard));
+                self.suspects.insert(number, (self.machine.holder_of(number).0, shard.join()));
             }
         }
         decoded
     }
 
-    fn part(&mut self, number: usize, range: Range<u64>) -> Option<LeafBytes> {
+    fn part(&mut self, number: usize, range: Range<u64>) -> Option<Vec<LeafBytes>> {
         match self.replies.remove(&number)? {
             Reply::Part(part) => Some(part),
             // The range lies within the piece, which fits the expected size.
             Reply::Whole(piece) => {
-                Some(LeafBytes::InChunk(piece.bytes().slice(range.start as usize..range.end as usize)))
+                let slices = sliced::cut(piece.slices(), range.start as usize..range.end as usize);
+                Some(slices.into_iter().map(LeafBytes::InChunk).collect())
             }
             Reply::Quarantined | Reply::Nothing(_) => None,
         }
     }
 
-    fn whole(&self, number: usize) -> Option<Chunk> {
+    fn whole(&self, number: usize) -> Option<SlicedChunk> {
         if let Reply::Whole(piece) = self.replies.get(&number)? { Some(piece.clone()) } else { None }
     }
 
@@ -332,8 +328,7 @@ impl ActiveRead<'_> {
 }
 
 /// Whether a piece is one of a chunk of `size` bytes.
-fn fits(piece: &Chunk, size: u64) -> bool {
-    let (shard, bytes) = (piece.id().shard(), piece.bytes());
-    bytes.len() as u64 == piece_bytes(shard, size)
-        && (shard.is_none() || shard::split(bytes).is_some_and(|(_, whole)| whole == size))
+fn fits(piece: &SlicedChunk, size: u64) -> bool {
+    let shard = piece.id().shard();
+    piece.size() as u64 == piece_bytes(shard, size) && (shard.is_none() || piece.whole_size() == Some(size))
 }

@@ -5,10 +5,11 @@ use std::time::Duration;
 use kepler_base::telemetry::{Direction, Purpose};
 use kepler_chunks::replicator::SendOutcome;
 use kepler_net::swarm::{PeerError, Ticket};
-use kepler_types::chunk::{Chunk, ChunkId, SMALL_BYTES};
+use kepler_types::chunk::{ChunkId, SMALL_BYTES};
 use kepler_types::link;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Scheme, Shard};
+use kepler_types::sliced::SlicedChunk;
 use kepler_types::version::Dot;
 use parking_lot::Mutex;
 
@@ -76,11 +77,11 @@ impl Chunks {
                 *phase.lock() = Phase::Fetching;
                 let chunk = Box::pin(self.fetch(id, None)).await?;
                 *phase.lock() = Phase::Waiting;
-                chunk
+                chunk.into()
             }
         };
         if is_here {
-            return Ok(store.chunks().put(chunk, dots).await?);
+            return Ok(store.chunks().put_sliced(chunk, dots).await?);
         }
         match role {
             Some(Role::Source(ticket, stored)) => {
@@ -99,7 +100,7 @@ impl Chunks {
             }
             None => {}
         }
-        let ticket = swarm.links().to(target).enqueue(link::Direction::Send, chunk.bytes().len() as u64);
+        let ticket = swarm.links().to(target).enqueue(link::Direction::Send, chunk.size() as u64);
         self.send_directly(target, chunk, dots, ticket, phase).await?;
         Ok(())
     }
@@ -108,13 +109,13 @@ impl Chunks {
     async fn send_directly(
         &self,
         target: NodeId,
-        chunk: Chunk,
+        chunk: SlicedChunk,
         dots: &[Dot],
         mut ticket: Ticket,
         phase: &Mutex<Phase>,
     ) -> Result<Duration, PeerError> {
         let Handles { store, swarm, .. } = &self.handles;
-        let bytes = chunk.bytes().len();
+        let bytes = chunk.size();
         ticket.admit().await;
         *phase.lock() = Phase::Sending;
         // A client never waits for the lock: its holder may be throttled.

@@ -102,5 +102,6 @@ impl Chunks {
 /// The shard of a chunk that `id` names; `None` if that is no shard.
 async fn shard_of(chunk: &Chunk, id: ChunkId) -> Option<Chunk> {
     let shard = id.shard()?;
-    encode(chunk.clone(), shard.scheme()).await?.into_iter().nth(shard.index())
+    let shards = encode(chunk.clone().into(), shard.scheme()).await?;
+    Some(shards.into_iter().nth(shard.index())?.join())
 }

@@ -109,7 +109,7 @@ impl Repairer<'_> {
         let dot = version.dot;
         let id = chunk.id();
         let size = chunk.bytes().len();
-        let source = Source::Chunk(chunk);
+        let source = Source::Chunk(chunk.into());
         let _share = chunks.upload_share(size, Durability::Quorum).await;
         let placed = match id.codec() {
             Codec::Raw => chunks.place_leaf(source, size, dot, Durability::Quorum, PLACEMENT_DEADLINE).await,

@@ -5,15 +5,16 @@
 //!
 //! These functions take milliseconds, so async callers run them on a blocking thread.
 
+mod encoding;
 pub mod fold;
 
 use std::ops::Range;
 use std::sync::LazyLock;
 
 use bytes::Bytes;
-use kepler_types::chunk::{Chunk, ChunkId, Corrupt, MAX_CHUNK_BYTES, Verifier};
-use kepler_types::shard;
+use kepler_types::chunk::{Chunk, ChunkId, Corrupt, MAX_CHUNK_BYTES};
 use kepler_types::shard::{Scheme, Shard, TRAILER_BYTES};
+use kepler_types::sliced::{self, SlicedChunk};
 use rusty_erasure::kernel::Kernels;
 use rusty_erasure::{Coder, Matrix};
 
@@ -38,62 +39,23 @@ pub enum DecodeError {
     Corrupt(#[from] Corrupt),
 }
 
-/// All shards of a whole chunk, by index.
+/// All shards of a whole chunk, by index, each in one buffer. For tests and tools.
+///
+/// # Panics
+/// Where [`encode_sliced`] fails.
 pub fn encode(chunk: &Chunk, scheme: Scheme) -> Vec<Chunk> {
-    debug_assert!(chunk.id().shard().is_none(), "a shard is not coded again");
-    let (bytes, coder) = (chunk.bytes().as_ref(), coder(scheme, *KERNELS));
-    let size = bytes.len() as u64;
-    let length = scheme.payload_bytes(size) as usize;
-    let mut payloads: Vec<Vec<u8>> =
-        scheme.shards().map(|_| Vec::with_capacity(length + TRAILER_BYTES)).collect();
-    let (data, parity) = payloads.split_at_mut(scheme.data());
-    let mut buffer = vec![0; parity.len() * BLOCK];
-    for start in (0..length).step_by(BLOCK) {
-        let end = length.min(start + BLOCK);
-        for (index, payload) in data.iter_mut().enumerate() {
-            let [from, to] = [start, end].map(|at| bytes.len().min(index * length + at));
-            payload.extend_from_slice(&bytes[from..to]);
-            payload.resize(end, 0);
-        }
-        let sources: Vec<&[u8]> = data.iter().map(|payload| &payload[start..]).collect();
-        let mut blocks: Vec<&mut [u8]> = buffer.chunks_mut(end - start).take(parity.len()).collect();
-        coder.encode(&sources, &mut blocks).expect("k and m blocks of one length");
-        parity.iter_mut().zip(blocks).for_each(|(payload, block)| payload.extend_from_slice(block));
-    }
-    debug_assert!(payloads.iter().all(|payload| payload.len() == length), "shards differ in length");
-    scheme.shards().zip(payloads).map(|(shard, bytes)| Chunk::seal(chunk.id(), size, shard, bytes)).collect()
+    let shards = encode_sliced(&chunk.clone().into(), scheme).expect("the memory and the CPU are sound");
+    shards.into_iter().map(SlicedChunk::join).collect()
 }
 
-/// Like [`encode`], for shards that will be stored. Clients read shards without hashing them, so a bit that flipped in memory
-/// before a shard was sealed has to be caught here.
+/// All shards of a whole chunk, by index. The data shards are slices of the chunk, and no copies.
+///
+/// Clients read shards without hashing them, so a bit that flips in memory before a shard is sealed has to be caught here.
 ///
 /// # Errors
 /// The shards do not give the chunk, so the memory or the CPU is faulty.
-pub fn encode_checked(chunk: &Chunk, scheme: Scheme) -> Result<Vec<Chunk>, DecodeError> {
-    let shards = encode(chunk, scheme);
-    check(chunk, &shards)?;
-    Ok(shards)
-}
-
-/// Checks the data shards against the chunk's [checksum](Chunk::checksum), or without one its CID. Then rebuilds the first m of
-/// them from the other shards, which takes all parity.
-fn check(chunk: &Chunk, shards: &[Chunk]) -> Result<(), DecodeError> {
-    let mut all = Payloads::of(shards)?;
-    let mut left = chunk.bytes().len();
-    let mut verifier = Verifier::new(chunk.id(), left as u64, chunk.checksum());
-    for payload in all.by_index.iter().flatten() {
-        let data = &payload[..left.min(payload.len())];
-        verifier.update(data);
-        left -= data.len();
-    }
-    verifier.finish()?;
-    let first: Vec<Bytes> = all.by_index[..all.scheme.parity()].iter_mut().filter_map(Option::take).collect();
-    let mut is_same = true;
-    for (index, payload) in first.iter().enumerate() {
-        let mut expected = payload.chunks(BLOCK);
-        all.rebuild(index, 0..all.length, |block| is_same &= expected.next() == Some(block));
-    }
-    if is_same { Ok(()) } else { Err(Corrupt { expected: chunk.id() }.into()) }
+pub fn encode_sliced(chunk: &SlicedChunk, scheme: Scheme) -> Result<Vec<SlicedChunk>, Corrupt> {
+    encoding::encode(chunk, scheme, *KERNELS)
 }
 
 /// The chunk of at least k distinct shards in any order, verified against its CID. Data shards are preferred, because they
@@ -102,11 +64,12 @@ fn check(chunk: &Chunk, shards: &[Chunk]) -> Result<(), DecodeError> {
 /// # Errors
 /// See [`DecodeError`].
 pub fn decode(shards: &[Chunk]) -> Result<Chunk, DecodeError> {
-    let all = Payloads::of(shards)?;
+    let shards: Vec<SlicedChunk> = shards.iter().cloned().map(SlicedChunk::from).collect();
+    let all = Payloads::of(&shards)?;
     let mut bytes = Vec::with_capacity(all.scheme.data() * all.length);
     for index in 0..all.scheme.data() {
         match &all.by_index[index] {
-            Some(payload) => bytes.extend_from_slice(payload),
+            Some(payload) => payload.iter().for_each(|slice| bytes.extend_from_slice(slice)),
             None => all.rebuild(index, 0..all.length, |block| bytes.extend_from_slice(block)),
         }
     }
@@ -119,7 +82,7 @@ pub fn decode(shards: &[Chunk]) -> Result<Chunk, DecodeError> {
 ///
 /// # Errors
 /// See [`DecodeError`]. A part that ends after the chunk is [`DecodeError::Mismatched`].
-pub fn decode_part(shards: &[Chunk], part: Range<u64>) -> Result<Vec<Bytes>, DecodeError> {
+pub fn decode_part(shards: &[SlicedChunk], part: Range<u64>) -> Result<Vec<Bytes>, DecodeError> {
     let all = Payloads::of(shards)?;
     if part.end > all.size {
         return Err(DecodeError::Mismatched);
@@ -127,13 +90,13 @@ pub fn decode_part(shards: &[Chunk], part: Range<u64>) -> Result<Vec<Bytes>, Dec
     let read = |(shard, range): (Shard, Range<u64>)| {
         let range = range.start as usize..range.end as usize;
         if let Some(payload) = &all.by_index[shard.index()] {
-            return payload.slice(range);
+            return sliced::cut(payload, range);
         }
         let mut bytes = Vec::with_capacity(range.len());
         all.rebuild(shard.index(), range, |block| bytes.extend_from_slice(block));
-        bytes.into()
+        vec![bytes.into()]
     };
-    Ok(all.scheme.spans(all.size, part).map(read).collect())
+    Ok(all.scheme.spans(all.size, part).flat_map(read).collect())
 }
 
 /// The payloads of at least k shards of one chunk.
@@ -144,26 +107,26 @@ struct Payloads {
     size: u64,
     /// The size of each payload.
     length: usize,
-    by_index: Vec<Option<Bytes>>,
+    /// The slices of each payload.
+    by_index: Vec<Option<Vec<Bytes>>>,
 }
 
 impl Payloads {
-    fn of(shards: &[Chunk]) -> Result<Self, DecodeError> {
+    fn of(shards: &[SlicedChunk]) -> Result<Self, DecodeError> {
         let first = shards.first().ok_or(DecodeError::TooFew)?;
         let (id, scheme) = (first.id().whole(), first.id().shard().ok_or(DecodeError::Mismatched)?.scheme());
-        let size = shard::split(first.bytes()).map(|(_, size)| size);
-        let size = size.filter(|size| *size <= MAX_CHUNK_BYTES as u64).ok_or(DecodeError::Mismatched)?;
+        let size = first
+            .whole_size()
+            .filter(|size| *size <= MAX_CHUNK_BYTES as u64)
+            .ok_or(DecodeError::Mismatched)?;
         let length = scheme.payload_bytes(size) as usize;
         let mut by_index = vec![None; scheme.width()];
         for piece in shards {
             let shard =
                 piece.id().shard().filter(|shard| shard.scheme() == scheme && piece.id().whole() == id);
-            match (shard, shard::split(piece.bytes())) {
-                (Some(shard), Some((payload, of))) if of == size && payload.len() == length => {
-                    by_index[shard.index()] = Some(piece.bytes().slice(..length));
-                }
-                _ => return Err(DecodeError::Mismatched),
-            }
+            let fits = piece.whole_size() == Some(size) && piece.size() == length + TRAILER_BYTES;
+            let shard = shard.filter(|_| fits).ok_or(DecodeError::Mismatched)?;
+            by_index[shard.index()] = Some(sliced::cut(piece.slices(), 0..length));
         }
         if by_index.iter().flatten().count() < scheme.data() {
             return Err(DecodeError::TooFew);
@@ -179,8 +142,10 @@ impl Payloads {
             coder.decode_plan(&present, &[index]).expect("any k rows of a Cauchy code are independent");
         for start in range.clone().step_by(BLOCK) {
             let end = range.end.min(start + BLOCK);
-            let sources: Vec<Option<&[u8]>> =
-                self.by_index.iter().map(|payload| Some(&payload.as_ref()?[start..end])).collect();
+            let block_of = |payload: &Vec<Bytes>| sliced::join(&sliced::cut(payload, start..end));
+            let row: Vec<Option<Bytes>> =
+                self.by_index.iter().map(|payload| payload.as_ref().map(block_of)).collect();
+            let sources: Vec<Option<&[u8]>> = row.iter().map(Option::as_deref).collect();
             let block = &mut buffer[..end - start];
             coder.recover_with(&plan, &sources, &mut [&mut *block]).expect("blocks of one length");
             take(block);
@@ -212,7 +177,7 @@ fn verified_kernels(simd: Kernels) -> Kernels {
 #[cfg(test)]
 mod tests {
     use kepler_types::chunk::Codec;
-    use kepler_types::shard::Redundancy;
+    use kepler_types::shard::{self, Redundancy};
     use sha2::{Digest as _, Sha256};
 
     use super::*;
@@ -221,6 +186,13 @@ mod tests {
     fn sample(size: usize) -> Chunk {
         let bytes = (0..size as u32).map(|at| (at.wrapping_mul(2_654_435_761) >> 24) as u8);
         Chunk::new(Codec::Raw, bytes.collect())
+    }
+
+    /// The shard in slices that no block is aligned to.
+    fn in_slices(shard: &Chunk) -> SlicedChunk {
+        let mut arriving = sliced::ArrivingChunk::new(shard.id(), shard.bytes().len() as u64);
+        shard.bytes().chunks(4_129).for_each(|slice| arriving.push(shard.bytes().slice_ref(slice)));
+        arriving.finish().unwrap()
     }
 
     fn payload(shard: &Chunk) -> &[u8] {
@@ -257,29 +229,14 @@ mod tests {
     }
 
     #[test]
-    fn a_bit_that_flips_before_any_shard_is_sealed_is_caught() {
-        let plain = sample(1_001);
-        for chunk in [Chunk::with_checksum(Codec::Raw, plain.bytes().clone()), plain] {
-            for shard in Scheme::ALL.into_iter().flat_map(Scheme::shards) {
-                let mut shards = encode(&chunk, shard.scheme());
-                assert_eq!(check(&chunk, &shards), Ok(()));
-                let mut flipped = payload(&shards[shard.index()]).to_vec();
-                flipped[5] ^= 1;
-                shards[shard.index()] = Chunk::seal(chunk.id(), 1_001, shard, flipped);
-                assert!(matches!(check(&chunk, &shards), Err(DecodeError::Corrupt(_))), "{shard:?}");
-            }
-        }
-    }
-
-    #[test]
     fn any_part_is_decoded_from_any_k_neighbouring_shards() {
         for scheme in Scheme::ALL {
             let size = scheme.data() * (BLOCK + 100) - 7;
             let (chunk, edge) = (sample(size), scheme.payload_bytes(size as u64) as usize);
             let shards = encode(&chunk, scheme);
             for first in 0..scheme.width() {
-                let some: Vec<Chunk> =
-                    shards.iter().cycle().skip(first).take(scheme.data()).cloned().collect();
+                let some: Vec<SlicedChunk> =
+                    shards.iter().cycle().skip(first).take(scheme.data()).map(in_slices).collect();
                 for part in [0..size, 0..1, 3..edge, edge - 1..edge + 1, edge + 9..size, size - 1..size, 9..9]
                 {
                     let bytes = decode_part(&some, part.start as u64..part.end as u64).unwrap().concat();
@@ -311,7 +268,7 @@ mod tests {
             let row = scheme.data() * BLOCK;
             for size in [0, 1, 63, 64, 65, 513, row - 1, row, row + 1, 2 * row + 4_099] {
                 let chunk = sample(size);
-                let shards = encode_checked(&chunk, scheme).unwrap();
+                let shards = encode(&chunk, scheme);
                 for (shard, stored) in scheme.shards().zip(&shards) {
                     assert!(chunk.id().piece(Some(shard)).matches(stored.bytes()));
                     assert_eq!(stored.bytes().len() as u64, scheme.shard_bytes(size as u64));

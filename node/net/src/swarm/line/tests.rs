@@ -2,6 +2,7 @@
 
 use futures::executor::block_on;
 use futures::io::Cursor;
+use kepler_types::chunk::Chunk;
 use proptest::prelude::*;
 
 use super::*;
@@ -59,7 +60,7 @@ fn no_offer_on_a_line_harms_a_node_or_stores_other_bytes() {
     let chunk = Chunk::new(kepler_types::chunk::Codec::Raw, Bytes::from_static(b"kepler"));
     let origin = kepler_types::version::Origin { node: "a".parse().expect("an id"), generation: 1 };
     let pushed = |chunk: &Chunk, dots: usize| {
-        let question = Question::push(chunk, &vec![Dot { origin, sequence: 1 }; dots]);
+        let question = Question::push(&chunk.clone().into(), &vec![Dot { origin, sequence: 1 }; dots]);
         [&question.head[..], &question.tail].concat()
     };
     let take = |bytes: &[u8]| runtime.block_on(take(Bytes::copy_from_slice(bytes), &server));

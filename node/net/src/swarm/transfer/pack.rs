@@ -28,7 +28,9 @@ pub(in crate::swarm) async fn push_pack(
     hop: &Hop<'_>,
 ) -> Result<Vec<Option<u64>>, PeerError> {
     let pace = Some(pace);
-    let offer = |one: &Entry| Offer::new(&one.chunk, &one.dots, How { pace, recovered: one.recovered });
+    let offer = |one: &Entry| {
+        Offer::new(&one.chunk.clone().into(), &one.dots, How { pace, recovered: one.recovered })
+    };
     let present = match ask(&mut io, Request::Pack(pack.iter().map(offer).collect()), hop.limits).await? {
         Reply::Present(present) if present.len() == pack.len() => present,
         other => return Err(other.into_error()),
@@ -38,7 +40,7 @@ pub(in crate::swarm) async fn push_pack(
     }
     let wanted = pack.iter().zip(&present).filter(|(_, present)| !**present);
     let bytes: Vec<&[u8]> = wanted.map(|(one, _)| one.chunk.bytes().as_ref()).collect();
-    let stored = match send(io, &bytes.concat(), pace, hop).await? {
+    let stored = match send(io, &[bytes.concat().into()], pace, hop).await? {
         Reply::Present(stored) if stored.len() == pack.len() => stored,
         other => return Err(other.into_error()),
     };

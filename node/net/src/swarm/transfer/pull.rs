@@ -8,9 +8,10 @@ use std::time::Duration;
 
 use futures::{AsyncRead, AsyncReadExt as _, AsyncWrite};
 use kepler_api::LinkPath;
-use kepler_types::chunk::{Chunk, MAX_CHUNK_BYTES};
+use kepler_types::chunk::MAX_CHUNK_BYTES;
 use kepler_types::link::Direction;
 use kepler_types::node_id::NodeId;
+use kepler_types::sliced::SlicedChunk;
 use kepler_types::version::Dot;
 use tokio::sync::oneshot;
 use tracing::debug;
@@ -23,13 +24,13 @@ use crate::swarm::{Lane, Open, PeerError, Protocol, Refusal};
 /// Has the peer fetch a chunk from `source` and store it. It fails after `silence` without progress.
 pub(in crate::swarm) async fn pull(
     mut io: impl AsyncRead + AsyncWrite + Unpin,
-    chunk: &Chunk,
+    chunk: &SlicedChunk,
     dots: &[Dot],
     source: NodeId,
     silence: Duration,
     hop: &Hop<'_>,
 ) -> Result<(), PeerError> {
-    let request = Pull { id: chunk.id(), size: chunk.bytes().len() as u64, dots: dots.to_vec(), source };
+    let request = Pull { id: chunk.id(), size: chunk.size() as u64, dots: dots.to_vec(), source };
     within(silence, write_message(&mut io, &Request::Pull(request))).await?;
     let flow = hop.link.flow(Direction::Send, 0);
     loop {

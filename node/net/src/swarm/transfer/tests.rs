@@ -132,7 +132,7 @@ async fn only_a_chunk_that_was_cut_here_is_offered_with_a_checksum() {
     server.limits = Limits::default();
     let cut = Chunk::with_checksum(Codec::Raw, Bytes::from_static(b"kepler"));
     let read_back = Chunk::verify(cut.id(), cut.bytes().clone()).expect("it is intact");
-    for chunk in [&cut, &read_back] {
+    for chunk in &[cut.clone(), read_back].map(SlicedChunk::from) {
         let ((io, theirs), hop) = (pipe(), Hop::of(peer(), &server));
         let (_, pushed) =
             tokio::join!(serve(theirs, peer(), &server), push(io, chunk, &[], How::default(), &hop));
@@ -275,23 +275,67 @@ async fn a_giver_cannot_make_us_take_more_less_or_other_than_we_asked() {
 async fn a_part_is_cut_from_the_whole_chunk_that_an_earlier_release_sends() {
     let (id, part) = (ChunkId::of(Codec::Raw, b"kepler"), Part { size: 6, skip: 1, take: 2 });
     let answers = [
-        (Reply::Part, "ep", Ok(Bytes::from("ep"))),
-        (Reply::Found(6), "kepler", Ok(Bytes::from("ep"))),
+        (Reply::Part, "ep", Ok(vec![Bytes::from("ep")])),
+        (Reply::Found(6), "kepler", Ok(vec![Bytes::from("ep")])),
         (Reply::Found(6), "keples", Err(PeerError::Corrupt)),
     ];
     for (reply, bytes, expected) in answers {
         let (io, mut theirs) = pipe();
         theirs.write_all(&[&encode(&reply), bytes.as_bytes()].concat()).await.expect("it is buffered");
         let (limits, counters) = (Limits::default(), Counters::default());
-        assert_eq!(fetch_part(io, id, part, &Hop::new(peer(), &limits, &counters)).await, expected);
+        let hop = Hop::new(peer(), &limits, &counters);
+        assert_eq!(fetch_part(io, id, part, &Pieces::new(1), &hop).await, expected);
     }
+}
+
+#[tokio::test]
+async fn a_shard_is_verified_as_its_pieces_arrive() {
+    let shard = kepler_types::shard::Scheme::TwoPlusOne.shard(0).expect("it has three");
+    let shard = Chunk::seal(ChunkId::of(Codec::Raw, b"kepler"), 1, shard, vec![7; PIECE_BYTES + 64]);
+    let mut flipped = shard.bytes().to_vec();
+    flipped[9] ^= 1;
+    let size = flipped.len() as u64;
+    for (size, bytes, expected) in [
+        (size, shard.bytes().to_vec(), Ok(shard.clone())),
+        (size, flipped, Err(PeerError::Corrupt)),
+        (MAX_CHUNK_BYTES as u64 + 1, Vec::new(), Err(PeerError::Corrupt)),
+    ] {
+        let (io, mut theirs) = pipe();
+        theirs.write_all(&[encode(&Reply::Found(size)), bytes].concat()).await.expect("it is buffered");
+        let (limits, counters) = (Limits::default(), Counters::default());
+        let fetched =
+            fetch_shard(io, shard.id(), &Pieces::new(1), &Hop::new(peer(), &limits, &counters)).await;
+        assert_eq!(fetched.map(SlicedChunk::join), expected);
+    }
+}
+
+#[tokio::test]
+async fn a_part_arrives_in_pieces_whose_buffers_are_used_again() {
+    let (id, pool) = (ChunkId::of(Codec::Raw, b"kepler"), Pieces::new(2));
+    let (limits, counters) = (Limits::default(), Counters::default());
+    let hop = Hop::new(peer(), &limits, &counters);
+    let mut buffers = std::collections::BTreeSet::new();
+    // Occupies any memory that the pool has given back.
+    let mut others = Vec::new();
+    for (size, modulus) in [(2 * PIECE_BYTES + 9, 251), (2 * PIECE_BYTES, 241)] {
+        let bytes: Vec<u8> = (0..size).map(|at| (at % modulus) as u8).collect();
+        let (io, mut theirs) = pipe();
+        theirs.write_all(&[encode(&Reply::Part), bytes.clone()].concat()).await.expect("it is buffered");
+        let part = Part { size: size as u64, skip: 0, take: size as u64 };
+        let pieces = fetch_part(io, id, part, &pool, &hop).await.expect("all of it comes");
+        assert!(pieces.concat() == bytes);
+        assert!(pieces.iter().map(Bytes::len).eq(bytes.chunks(PIECE_BYTES).map(<[u8]>::len)));
+        buffers.extend(pieces.into_iter().take(2).map(|piece| piece.as_ptr().addr()));
+        others.push(Pieces::new(0).take());
+    }
+    assert_eq!(buffers.len(), 2);
 }
 
 #[tokio::test]
 async fn a_pull_from_a_source_that_cannot_be_reached_is_not_acknowledged() {
     let (server, store) = server();
     let (io, theirs) = pipe();
-    let (chunk, limits) = (Chunk::new(Codec::Raw, Bytes::from("kepler")), Limits::default());
+    let (chunk, limits) = (Chunk::new(Codec::Raw, Bytes::from("kepler")).into(), Limits::default());
     let hop = Hop::new(peer(), &limits, &server.counters);
     let pulling = pull(io, &chunk, &[], peer(), limits.stall, &hop);
     let (served, pulled) = tokio::join!(serve(theirs, peer(), &server), pulling);

@@ -20,6 +20,7 @@ use kepler_types::chunk::{Chunk, ChunkId, SMALL_BYTES};
 use kepler_types::chunker::Leaf;
 use kepler_types::manifest::{Builder, Finished, Node};
 use kepler_types::name::Name;
+use kepler_types::sliced::SlicedChunk;
 use kepler_types::time::Instant;
 use kepler_types::version::{Content, Dot, Moved};
 use tokio::sync::Notify;
@@ -261,11 +262,11 @@ impl OpenWrite {
         AbortOnDropHandle::new(self.backend.handles.tasks.spawn(async move {
             let _share = share;
             let chunk = if leaf.len() <= HASH_INLINE_BYTES {
-                leaf.into_chunk()
+                SlicedChunk::hash(leaf)
             } else {
-                tokio::task::spawn_blocking(move || leaf.into_chunk()).await?
+                tokio::task::spawn_blocking(move || SlicedChunk::hash(leaf)).await?
             };
-            let size = chunk.bytes().len();
+            let size = chunk.size();
             let placing =
                 backend.chunks.place_leaf(Source::Chunk(chunk), size, dot, durability, PLACEMENT_DEADLINE);
             Ok(vec![(placing.await?, size)])
@@ -291,7 +292,8 @@ impl OpenWrite {
             }
         }
         let (dot, within) = (self.dot.dot, self.time_left());
-        let placed = self.backend.chunks.place(Source::Chunk(node), dot, self.durability, within).await?;
+        let placed =
+            self.backend.chunks.place(Source::Chunk(node.into()), dot, self.durability, within).await?;
         self.note_placed(&placed).await
     }
 

@@ -196,6 +196,10 @@ impl Pieces {
                             None => self.originals.fetch(&part.original, leaf.id).await?,
                         };
                         self.bytes = leaf.slice(&chunk).map_err(ReadError::from)?;
+                        if leaf.take < leaf.size {
+                            // A slice would keep the whole chunk in memory until the new leaf is placed.
+                            self.bytes = Bytes::copy_from_slice(&self.bytes);
+                        }
                         self.last_read = Some(chunk);
                     }
                     None => drop(self.rest.pop_front()),

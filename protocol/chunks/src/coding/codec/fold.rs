@@ -31,9 +31,9 @@ fn agree_in(scheme: Scheme, id: ChunkId, folds: &[(Shard, ShardFold)]) -> bool {
     for (shard, fold) in folds.iter().filter(|(shard, _)| shard.scheme() == scheme) {
         let fold: &[u8] = fold.as_slice();
         if let Some(twin) = &known.by_index[shard.index()] {
-            is_same &= twin[..] == *fold;
+            is_same &= twin.concat() == fold;
         } else if known.by_index.iter().flatten().count() < scheme.data() {
-            known.by_index[shard.index()] = Some(Bytes::copy_from_slice(fold));
+            known.by_index[shard.index()] = Some(vec![Bytes::copy_from_slice(fold)]);
         } else {
             known.rebuild(shard.index(), 0..FOLD_BYTES, |expected| is_same &= expected == fold);
         }
