@@ -1,6 +1,7 @@
 //! Feeds arbitrary frames to the multiplexer, while its streams are opened, read, written and dropped.
 #![no_main]
 
+#[allow(dead_code, reason = "the target plays only a listener")]
 #[path = "../../../node/net/src/swarm"]
 mod swarm {
     pub mod mux;
