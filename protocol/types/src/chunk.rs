@@ -28,9 +28,6 @@ pub const SMALL_BYTES: usize = 64 << 10;
 /// Manifest nodes stay far below it: 1,024 links take about 50 KiB.
 pub const MAX_CHUNK_BYTES: usize = 64 << 20;
 
-/// Bytes that are summed and then hashed, while they are in the CPU's cache.
-const HASHED_AT_ONCE: usize = 16 << 10;
-
 /// What a chunk's bytes are.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
@@ -101,15 +98,14 @@ impl ChunkId {
         verifier.finish().is_ok()
     }
 
-    /// The id and the [checksum](Chunk::checksum) of the bytes of `slices`, in one pass over them.
+    /// The id and the [checksum](Chunk::checksum) of the bytes of `slices`.
     pub(crate) fn with_checksum(codec: Codec, slices: &[Bytes]) -> (Self, u64) {
         let mut crc = crc_fast::Digest::new(Crc64Nvme);
+        // Before hashing, so that a bit that flips in memory at any later time fails the checksum. It is a pass of its own:
+        // alternating with the CRC's AVX-512 code makes the hash a quarter slower on a Xeon.
+        slices.iter().for_each(|slice| crc.update(slice));
         let mut hash = digest::Context::new(&SHA256);
-        for block in slices.iter().flat_map(|slice| slice.chunks(HASHED_AT_ONCE)) {
-            // Before hashing, so that a bit that flips in memory at any later time fails the checksum.
-            crc.update(block);
-            hash.update(block);
-        }
+        slices.iter().for_each(|slice| hash.update(slice));
         let id = Self::from_digest(codec, hash.finish().as_ref().try_into().expect("a SHA-256 has 32 bytes"));
         (id, id.checksum(crc))
     }
