@@ -2,7 +2,8 @@
 //!
 //! No file is written before the whole page has arrived and is valid. The writes then run together, and so share commits.
 
-use std::collections::BTreeSet;
+mod format;
+
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -20,7 +21,7 @@ use tracing::Instrument as _;
 use crate::error::Failure;
 use crate::files::refuse_partial;
 use crate::url::version_of;
-use crate::{Call, body, headers, json_body};
+use crate::{Call, body, headers};
 
 /// Pages that a listener holds in memory at once.
 const PAGES_AT_ONCE: usize = 16;
@@ -30,8 +31,6 @@ const SLOT_WITHIN: Duration = Duration::from_secs(5);
 
 /// Files of all pages that are written at once.
 const WRITES_AT_ONCE: usize = 2 * MAX_PAGE_FILES;
-
-const EXAMPLE: &str = r#"[{"name": "a", "size": 5}]"#;
 
 /// Bounds the memory of a listener's pages.
 pub(crate) struct PageSlots {
@@ -85,34 +84,11 @@ async fn write(services: &GuardedServices, request: WriteRequest) -> FileOutcome
 }
 
 fn parse(page: &[u8], durability: Durability) -> Result<Vec<WriteRequest>, Failure> {
-    let mut parts = page.splitn(2, |byte| *byte == b'\n');
-    let files: Vec<PagedFile> = json_body::parse(parts.next().unwrap_or_default(), EXAMPLE)?;
-    let mut contents = parts.next().unwrap_or_default();
-    check_index(&files, contents.len())?;
-    let writes = files.into_iter().map(|file| {
-        let (content, rest) = contents.split_at(file.size);
-        contents = rest;
+    let writes = format::split(page)?.into_iter().map(|(file, content)| {
         // A copy, because a chunk that waits for a slow replica must not keep the whole page in memory.
         request(file, Bytes::copy_from_slice(content), durability)
     });
     writes.collect()
-}
-
-fn check_index(files: &[PagedFile], content_bytes: usize) -> Result<(), Failure> {
-    if files.len() > MAX_PAGE_FILES {
-        return Err(Failure::bad_parameter(format!("a page has at most {MAX_PAGE_FILES} files")));
-    }
-    let mut names = BTreeSet::new();
-    if let Some(repeated) = files.iter().find(|file| !names.insert(&file.name)) {
-        return Err(Failure::bad_parameter(format!("the page lists {} twice", repeated.name)));
-    }
-    let listed = files.iter().map(|file| file.size).fold(0, usize::saturating_add);
-    if listed != content_bytes {
-        return Err(Failure::bad_parameter(format!(
-            "the sizes add up to {listed} bytes, but {content_bytes} follow the first line"
-        )));
-    }
-    Ok(())
 }
 
 fn request(file: PagedFile, content: Bytes, durability: Durability) -> Result<WriteRequest, Failure> {
