@@ -184,6 +184,13 @@ mod tests {
     }
 
     #[test]
+    fn more_answers_than_a_batch_can_have_are_refused() {
+        let answers = |count| Response::Batch(vec![catalog::Response::Voted; count]).to_bytes();
+        assert!(Response::from_bytes(&answers(MAX_BATCH)).is_ok());
+        assert!(Response::from_bytes(&answers(MAX_BATCH + 1)).is_err());
+    }
+
+    #[test]
     fn an_earlier_release_gets_single_requests_and_reads_do_not_wait_for_writes() {
         let push = catalog::Request::Push(Push { roster: None, versions: vec![] });
         let mixed = vec![read("a"), push, read("b")];

@@ -18,7 +18,7 @@ use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
 use kepler_types::view::View;
 use kepler_types::wire::{Message, Unreachable};
-use minicbor::{Decode, Encode};
+use minicbor::{Decode, Decoder, Encode, decode};
 
 use crate::swim::Announcement;
 
@@ -207,7 +207,7 @@ pub enum Request {
     Council(#[n(0)] roster::message::Request),
     /// About a page of names: at most [`MAX_BATCH`] requests. Since [`BATCHES`](kepler_types::level::BATCHES).
     #[n(2)]
-    Batch(#[n(0)] Vec<catalog::message::Request>),
+    Batch(#[cbor(n(0), decode_with = "decode_batch")] Vec<catalog::message::Request>),
 }
 
 impl Request {
@@ -233,7 +233,22 @@ pub enum Response {
     Council(#[n(0)] roster::message::Response),
     /// The answers to the first requests of a batch, as many as fit.
     #[n(2)]
-    Batch(#[n(0)] Vec<catalog::message::Response>),
+    Batch(#[cbor(n(0), decode_with = "decode_batch")] Vec<catalog::message::Response>),
+}
+
+/// Rejects an overlong batch while decoding it, because an answer can take over 60 times its encoded size in memory.
+fn decode_batch<'b, C, T: Decode<'b, C>>(
+    decoder: &mut Decoder<'b>,
+    context: &mut C,
+) -> Result<Vec<T>, decode::Error> {
+    let mut batch = Vec::new();
+    for item in decoder.array_iter_with(context)? {
+        if batch.len() == MAX_BATCH {
+            return Err(decode::Error::message("the batch is too long"));
+        }
+        batch.push(item?);
+    }
+    Ok(batch)
 }
 
 impl Message for Request {
