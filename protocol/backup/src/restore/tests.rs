@@ -104,6 +104,17 @@ impl Target {
 
     /// Writes a snapshot whose files contain their own names.
     fn snapshot(&self, names: &[String], time: u64, parent: Option<Id>) -> Id {
+        self.snapshot_with_sizes(names, time, parent, |name| name.len() as u64)
+    }
+
+    /// Like [`Target::snapshot`], with the size that the trees claim for each file.
+    fn snapshot_with_sizes(
+        &self,
+        names: &[String],
+        time: u64,
+        parent: Option<Id>,
+        size: fn(&str) -> u64,
+    ) -> Id {
         let repository = self.repository();
         let time = UnixMillis(time);
         let mut trees = Trees::new(usize::MAX);
@@ -113,7 +124,7 @@ impl Target {
             trees.add(
                 &name.parse().unwrap(),
                 Role::Head,
-                file(0o644, time.to_string(), name.len() as u64, vec![id]),
+                file(0o644, time.to_string(), size(name), vec![id]),
             );
         }
         let tree = trees.finish(b"settings".into(), time);
@@ -202,6 +213,17 @@ fn the_read_ahead_is_parallel_and_bounded() {
         assert_eq!(fetched.id, Id([number; 32]));
         assert_eq!(fetched.sealed.len(), bytes.len());
     }
+}
+
+#[test]
+fn the_sizes_that_trees_claim_do_not_overflow_the_walk() {
+    let target = Target::default();
+    target.snapshot_with_sizes(&["a".to_owned(), "b".to_owned()], NOW, None, |_| u64::MAX);
+    let repository = target.repository();
+    let mut reading = target.run(SnapshotReader::open(&repository, SnapshotSelector::Newest)).unwrap();
+    assert!(target.run(reading.next()).unwrap().is_some());
+    assert!(target.run(reading.next()).unwrap().is_some());
+    assert!(target.run(reading.next()).unwrap().is_none());
 }
 
 #[test]

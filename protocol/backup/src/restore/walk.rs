@@ -160,7 +160,7 @@ impl Walk {
     async fn take_names(&mut self, blobs: &mut Blobs<'_>, nodes: &mut Vec<Node>) -> Result<Rc<str>> {
         let Some(list) = nodes.pop_if(|node| node.name == NAMES) else { return Ok(Rc::default()) };
         if let Some(tally) = &mut self.tally {
-            tally.lists += list.size;
+            tally.lists = tally.lists.saturating_add(list.size);
         }
         match list.content.as_deref() {
             Some([id]) if nodes.iter().any(|node| Details::of(node).is_none()) => {
@@ -176,7 +176,7 @@ impl Walk {
     /// `None` if the node is not selected.
     fn file(&mut self, placed: NodeAtPath) -> Option<WalkItem> {
         if let Some(tally) = &mut self.tally {
-            tally.versions += placed.node.size;
+            tally.versions = tally.versions.saturating_add(placed.node.size);
         }
         let details = Details::of(&placed.node);
         let (original, role) = match &placed.names {
@@ -212,7 +212,7 @@ impl Tally {
             return Ok(None);
         }
         let settings = blobs.trees(self.settings.as_slice()).await?.into_iter().flatten().flatten();
-        if missing == self.lists + settings.map(|node| node.size).sum::<u64>() {
+        if missing == settings.map(|node| node.size).fold(self.lists, u64::saturating_add) {
             return Ok(None);
         }
         let problem = format!(

@@ -233,8 +233,8 @@ impl<'a, 'r> Files<'a, 'r> {
     }
 
     fn has_room_for(&self, size: u64) -> bool {
-        let bytes: u64 = self.writes.iter().map(|write| write.size).sum();
-        self.writes.len() <= 1 || self.writes.len() < WRITES_AT_ONCE && bytes + size <= WRITE_BYTES
+        let bytes = self.writes.iter().map(|write| write.size).fold(size, u64::saturating_add);
+        self.writes.len() <= 1 || self.writes.len() < WRITES_AT_ONCE && bytes <= WRITE_BYTES
     }
 
     fn begin_write(&self, file: &File, precondition: Precondition, body: Body) -> Write {

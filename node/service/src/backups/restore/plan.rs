@@ -110,7 +110,7 @@ pub async fn announce(
         snapshot,
         files: survey.files,
         bytes: survey.bytes,
-        needed_bytes: survey.new_bytes + if request.replace { survey.other_bytes } else { 0 },
+        needed_bytes: survey.new_bytes.saturating_add(if request.replace { survey.other_bytes } else { 0 }),
         free_bytes: space_with(&next).map(|space| space.free),
         redundancy: next.redundancy(),
         copies: next.copies(),
@@ -151,13 +151,13 @@ impl Survey {
             // The restore itself reports what it cannot read.
             let Ok(file) = next else { continue };
             survey.files += u64::from(!file.name.is_folder());
-            survey.bytes += file.size;
+            survey.bytes = survey.bytes.saturating_add(file.size);
             let head =
                 if is_empty { None } else { backups.names.local_head(&file.name).await.map_err(failed)? };
             match head {
-                None => survey.new_bytes += file.size,
+                None => survey.new_bytes = survey.new_bytes.saturating_add(file.size),
                 Some(head) if has_same_root(reading, &head, &file) => {}
-                Some(_) => survey.other_bytes += file.size,
+                Some(_) => survey.other_bytes = survey.other_bytes.saturating_add(file.size),
             }
             survey.last = Some(file.name);
         }
