@@ -3,7 +3,7 @@
 //! A request passes these steps:
 //!
 //! 1. `hosts` finds its bucket and key, and `query` its parameters.
-//! 2. `signature` has `s3s` verify its head. A browser form is verified by `form` instead. `access` finds the caller.
+//! 2. `signature` verifies its head. A browser form is verified by `form` instead. `access` finds the caller.
 //! 3. `operations` finds the operation, and refuses every header and parameter that it would otherwise ignore.
 //!    `document` does the same for an XML body.
 //! 4. `s3s` parses what is left and hands it to `calls`, which calls one of the modules below.

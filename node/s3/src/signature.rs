@@ -1,9 +1,10 @@
-//! Verifies the signature of a request's head with `s3s`, and refuses what a signature would not cover. `s3s` never gets the
-//! body.
+//! Verifies the signature of a request's head, and refuses what a signature would not cover. `s3s` verifies version 4, and
+//! never gets the body.
+
+pub mod version2;
 
 use std::sync::Arc;
 
-use kepler_base::clock::wall_clock;
 use s3s::auth::{Credentials, S3Auth, SecretKey};
 use s3s::config::{S3Config, StaticConfigProvider};
 use s3s::route::S3Route;
@@ -19,7 +20,7 @@ use crate::error::Refusal;
 use crate::hosts::Target;
 use crate::query::Query;
 use crate::signing::SignatureChain;
-use crate::{conditions, sums};
+use crate::sums;
 
 /// The longest life of a presigned URL, as on AWS.
 const MAX_PRESIGNED_SECS: u64 = 7 * 86_400;
@@ -63,9 +64,7 @@ fn scheme(headers: &HeaderMap, query: &Query) -> S3Result<Scheme> {
         (None, false, false) => return Ok(Scheme::Unsigned),
         // Version 2 covers every `x-amz-*` header.
         (None, false, true) => return Ok(Scheme::Version2),
-        (Some(text), false, false) if text.starts_with("AWS ") => {
-            return check_date(headers).map(|()| Scheme::Version2);
-        }
+        (Some(text), false, false) if text.starts_with("AWS ") => return Ok(Scheme::Version2),
         (Some(text), false, false) => {
             text.split_once("SignedHeaders=").and_then(|(_, rest)| rest.split([',', ' ']).next())
         }
@@ -82,16 +81,6 @@ fn scheme(headers: &HeaderMap, query: &Query) -> S3Result<Scheme> {
         Some(name) => Err(s3_error!(AccessDenied, "The header {name} is not covered by the signature.")),
         None => Ok(Scheme::Version4),
     }
-}
-
-/// `s3s` does not check the date of a version 2 signature, so a recorded request would stay valid.
-fn check_date(headers: &HeaderMap) -> S3Result<()> {
-    let text = header(headers, "x-amz-date").or_else(|| header(headers, "date")).unwrap_or_default();
-    let now = wall_clock().0 / 1000;
-    if conditions::seconds(text).is_some_and(|date| date.abs_diff(now) > MAX_SKEW_SECS.into()) {
-        return Err(s3_error!(RequestTimeTooSkewed, "The client's clock is off by more than 15 minutes."));
-    }
-    Ok(())
 }
 
 /// Verifies signatures. `s3s` takes one secret per access key, so there is a service for each of [`OPEN_SECRETS`].
@@ -140,7 +129,12 @@ impl Verifier {
         if scheme == Scheme::Unsigned {
             return Ok((None, payload));
         }
-        let signer = self.find_signer(head, target, scheme).await?;
+        let signer = if scheme == Scheme::Version2 {
+            let credentials = version2::verify(&self.doorkeeper, head, target).await?;
+            Signer { credentials, region: String::new() }
+        } else {
+            self.find_signer(head).await?
+        };
         let payload = if is_framed { unframe(&head.headers, &signer, payload)? } else { payload };
         if is_sdk_presigned {
             sums::drop_placeholder(&mut head.headers);
@@ -148,31 +142,14 @@ impl Verifier {
         Ok((Some(signer.credentials), payload))
     }
 
-    /// Tries each secret and each spelling of the URL that the client may have signed.
-    async fn find_signer(&self, head: &Parts, target: &Target, scheme: Scheme) -> Result<Signer, Refusal> {
-        let mut uris = vec![head.uri.clone()];
-        if scheme == Scheme::Version2 {
-            // Version 2 always signs the path style, and botocore adds a slash to a bucket's.
-            let slashes = if target.bucket_alone().is_some() { &["", "/"][..] } else { &[""] };
-            let query = head.uri.query().unwrap_or_default();
-            uris = slashes
-                .iter()
-                .filter_map(|end| format!("{}{end}?{query}", target.path).parse().ok())
-                .collect();
+    /// Verifies a version 4 signature with each secret that the client may have used.
+    async fn find_signer(&self, head: &Parts) -> Result<Signer, Refusal> {
+        let [first, second] = &self.services;
+        let mut answer = call(first, head).await?;
+        if answer.status() == StatusCode::FORBIDDEN && !self.doorkeeper.control.has_tokens() {
+            answer = call(second, head).await?;
         }
-        let secrets = if self.doorkeeper.control.has_tokens() { 1 } else { self.services.len() };
-        let mut refusal = Refusal::from(s3_error!(InvalidURI, "The URL is too long."));
-        for service in &self.services[..secrets] {
-            for uri in &uris {
-                let mut answer = call(service, head, uri.clone()).await?;
-                match answer.extensions_mut().remove::<Signer>() {
-                    Some(signer) => return Ok(signer),
-                    None if answer.status() == StatusCode::FORBIDDEN => refusal = answer.into(),
-                    None => return Err(answer.into()),
-                }
-            }
-        }
-        Err(refusal)
+        answer.extensions_mut().remove::<Signer>().ok_or_else(|| answer.into())
     }
 }
 
@@ -198,10 +175,10 @@ fn unframe(headers: &HeaderMap, signer: &Signer, payload: Payload) -> S3Result<P
     Ok(Payload { body, length: Some(length), trailers: Some(trailers) })
 }
 
-async fn call(service: &S3Service, head: &Parts, uri: Uri) -> Result<HttpResponse, Refusal> {
+async fn call(service: &S3Service, head: &Parts) -> Result<HttpResponse, Refusal> {
     let mut request = Request::new(s3s::Body::empty());
     *request.method_mut() = head.method.clone();
-    *request.uri_mut() = uri;
+    *request.uri_mut() = head.uri.clone();
     *request.headers_mut() = head.headers.clone();
     service.call(request).await.map_err(Refusal::internal)
 }
@@ -279,12 +256,5 @@ mod tests {
         assert_eq!(found(presigned, &[("authorization", covering), source]), None);
         assert_eq!(found(presigned, &[("authorization", "AWS junk"), source]), None);
         assert_eq!(found("X-Amz-Signature=0&X-Amz-SignedHeaders=host&X-Amz-Expires=999999", &[]), None);
-    }
-
-    #[test]
-    fn a_version_2_signature_expires() {
-        let at = |date: &str| found("", &[("authorization", "AWS root:0"), ("date", date)]);
-        assert_eq!(at(&httpdate::fmt_http_date(std::time::SystemTime::now())), Some(Scheme::Version2));
-        assert_eq!(at("Tue, 27 Mar 2007 19:36:42 +0000"), None);
     }
 }

@@ -11,8 +11,8 @@ use s3s::{S3Result, s3_error};
 
 use super::fields::Fields;
 use crate::access::{Doorkeeper, OPEN_SECRETS};
+use crate::signature::version2;
 use crate::signing::signing_key;
-use crate::sums::base64;
 
 /// Fields that the policy need not mention.
 const EXEMPT: [&str; 6] = ["awsaccesskeyid", "bucket", "policy", "signature", "submit", "x-amz-signature"];
@@ -40,10 +40,7 @@ pub async fn authenticate(doorkeeper: &Doorkeeper, fields: &Fields) -> S3Result<
         let secret = doorkeeper.secret(access_key, open_secret).await?;
         let expected = match scope {
             Some(scope) => hex::encode(hmac::sign(&signing_key(&secret, scope), policy.as_bytes())),
-            None => {
-                let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret.as_bytes());
-                base64(hmac::sign(&key, policy.as_bytes()).as_ref())
-            }
+            None => version2::sign(&secret, policy.as_bytes()),
         };
         if is_same(&expected, signature) {
             return Ok(Credentials { access_key: access_key.to_owned(), secret_key: secret.into() });
