@@ -3,9 +3,12 @@
 //! Elements that the sweep would not carry out, such as transitions, are refused by the table of operations.
 
 use std::collections::BTreeSet;
+use std::mem;
 
 use kepler_http::headers::http_date;
-use kepler_records::history::lifecycle::{Expiration, Filter, Lifecycle, MAX_RULES, Noncurrent, Rule};
+use kepler_records::history::lifecycle::{
+    Expiration, Filter, Lifecycle, MAX_RULES, Noncurrent, Rule, RuleForm,
+};
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Content;
 use s3s::dto::{
@@ -124,6 +127,7 @@ fn positive(element: &str, number: i32) -> S3Result<u32> {
 }
 
 fn rule(xml: LifecycleRule) -> S3Result<Rule> {
+    let form = sent_form(&xml);
     let id = xml.id.unwrap_or_default();
     if id.chars().count() > MAX_ID_CHARS {
         return Err(s3_error!(InvalidArgument, "The ID of a rule has at most {MAX_ID_CHARS} characters."));
@@ -144,6 +148,7 @@ fn rule(xml: LifecycleRule) -> S3Result<Rule> {
         expired_delete_markers,
         noncurrent: xml.noncurrent_version_expiration.map(noncurrent).transpose()?,
         abort_uploads_days: abort.map(|days| positive("DaysAfterInitiation", days)).transpose()?,
+        form: Some(form),
     };
     let Filter { tags, larger_than, smaller_than, .. } = &rule.filter;
     let needs_object = !tags.is_empty() || larger_than.is_some() || smaller_than.is_some();
@@ -156,6 +161,21 @@ fn rule(xml: LifecycleRule) -> S3Result<Rule> {
         return Err(s3_error!(InvalidRequest, "A rule needs at least one action."));
     }
     Ok(rule)
+}
+
+fn sent_form(xml: &LifecycleRule) -> RuleForm {
+    let filter = xml.filter.as_ref();
+    let and = filter.and_then(|filter| filter.and.as_ref());
+    let expiration = xml.expiration.as_ref();
+    RuleForm {
+        has_rule_prefix: xml.prefix.is_some(),
+        has_filter: filter.is_some(),
+        has_and: and.is_some(),
+        has_filter_prefix: filter.is_some_and(|filter| filter.prefix.is_some())
+            || and.is_some_and(|and| and.prefix.is_some()),
+        has_marker_flag: expiration
+            .is_some_and(|expiration| expiration.expired_object_delete_marker.is_some()),
+    }
 }
 
 /// When current versions expire, and whether expired delete markers are removed.
@@ -206,28 +226,34 @@ fn filter(old_prefix: Option<String>, xml: LifecycleRuleFilter) -> S3Result<Filt
     if larger_than.zip(smaller_than).is_some_and(|(larger, smaller)| larger >= smaller) {
         return Err(s3_error!(InvalidArgument, "ObjectSizeGreaterThan must be below ObjectSizeLessThan."));
     }
-    let tags = TagSet::of_object(xml.tag.into_iter().chain(and.tags.into_iter().flatten()).collect())?;
-    Ok(Filter { prefix, tags: tags.into_pairs(), larger_than, smaller_than })
+    let tags: Vec<Tag> = xml.tag.into_iter().chain(and.tags.into_iter().flatten()).collect();
+    TagSet::of_object(tags.clone())?;
+    // A `TagSet` would lose their order.
+    let tags = tags.into_iter().map(|tag| (tag.key.unwrap_or_default(), tag.value.unwrap_or_default()));
+    Ok(Filter { prefix, tags: tags.collect(), larger_than, smaller_than })
 }
 
-fn to_xml(rule: Rule) -> LifecycleRule {
+fn to_xml(mut rule: Rule) -> LifecycleRule {
+    let form = rule.form.unwrap_or_else(|| usual_form(&rule));
     let status = if rule.enabled { ExpirationStatus::ENABLED } else { ExpirationStatus::DISABLED };
-    let expiration = match rule.expiration {
-        Some(Expiration::Days(days)) => {
-            Some(LifecycleExpiration { days: Some(days as i32), ..Default::default() })
-        }
-        Some(Expiration::Date(date)) => {
-            Some(LifecycleExpiration { date: Some(names::timestamp(date)), ..Default::default() })
-        }
-        None => rule
-            .expired_delete_markers
-            .then(|| LifecycleExpiration { expired_object_delete_marker: Some(true), ..Default::default() }),
-    };
+    let mut expiration = LifecycleExpiration::default();
+    match rule.expiration {
+        Some(Expiration::Days(days)) => expiration.days = Some(days as i32),
+        Some(Expiration::Date(date)) => expiration.date = Some(names::timestamp(date)),
+        None => {}
+    }
+    if form.has_marker_flag {
+        expiration.expired_object_delete_marker = Some(rule.expired_delete_markers);
+    }
+    let has_expiration = rule.expiration.is_some() || form.has_marker_flag;
+    // Of two `Prefix` elements one is empty, and the filter gets the other.
+    let rule_prefix = if form.has_filter_prefix { String::new() } else { mem::take(&mut rule.filter.prefix) };
     LifecycleRule {
         id: Some(rule.id),
         status: ExpirationStatus::from_static(status),
-        filter: Some(filter_to_xml(rule.filter)),
-        expiration,
+        prefix: form.has_rule_prefix.then_some(rule_prefix),
+        filter: form.has_filter.then(|| filter_to_xml(rule.filter, form)),
+        expiration: has_expiration.then_some(expiration),
         noncurrent_version_expiration: rule.noncurrent.map(|Noncurrent { days, keep_newer }| {
             NoncurrentVersionExpiration {
                 noncurrent_days: (days > 0).then_some(days as i32),
@@ -238,20 +264,31 @@ fn to_xml(rule: Rule) -> LifecycleRule {
             .abort_uploads_days
             .map(|days| AbortIncompleteMultipartUpload { days_after_initiation: Some(days as i32) }),
         noncurrent_version_transitions: None,
-        prefix: None,
         transitions: None,
     }
 }
 
-/// Several conditions go inside `And`, and a single one must not.
-fn filter_to_xml(Filter { prefix, tags, larger_than, smaller_than }: Filter) -> LifecycleRuleFilter {
+/// The form for a rule that was stored without one. Several conditions go inside `And`, and a single one does not.
+fn usual_form(rule: &Rule) -> RuleForm {
+    let Filter { prefix, tags, larger_than, smaller_than } = &rule.filter;
     let others = tags.len() + larger_than.iter().count() + smaller_than.iter().count();
-    let prefix = Some(prefix).filter(|prefix| !prefix.is_empty() || others == 0);
+    let has_filter_prefix = !prefix.is_empty() || others == 0;
+    RuleForm {
+        has_rule_prefix: false,
+        has_filter: true,
+        has_and: others + usize::from(has_filter_prefix) > 1,
+        has_filter_prefix,
+        has_marker_flag: rule.expired_delete_markers,
+    }
+}
+
+fn filter_to_xml(filter: Filter, form: RuleForm) -> LifecycleRuleFilter {
+    let prefix = form.has_filter_prefix.then_some(filter.prefix);
     let mut tags: Vec<Tag> =
-        tags.into_iter().map(|(key, value)| Tag { key: Some(key), value: Some(value) }).collect();
-    let [object_size_greater_than, object_size_less_than] =
-        [larger_than, smaller_than].map(|size| size.map(|size| size as i64));
-    if others + prefix.iter().count() == 1 {
+        filter.tags.into_iter().map(|(key, value)| Tag { key: Some(key), value: Some(value) }).collect();
+    let object_size_greater_than = filter.larger_than.map(|size| size as i64);
+    let object_size_less_than = filter.smaller_than.map(|size| size as i64);
+    if !form.has_and {
         return LifecycleRuleFilter {
             and: None,
             object_size_greater_than,
@@ -267,4 +304,21 @@ fn filter_to_xml(Filter { prefix, tags, larger_than, smaller_than }: Filter) -> 
         tags: Some(tags),
     };
     LifecycleRuleFilter { and: Some(and), ..LifecycleRuleFilter::default() }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_rule_of_an_earlier_release_has_and_only_around_several_conditions() {
+        let returned = |prefix: &str, larger_than| {
+            let filter = Filter { prefix: prefix.to_owned(), larger_than, ..Filter::default() };
+            to_xml(Rule { filter, ..Rule::default() }).filter.unwrap()
+        };
+        assert_eq!(returned("", None).prefix.as_deref(), Some(""));
+        assert_eq!(returned("logs/", None).prefix.as_deref(), Some("logs/"));
+        assert_eq!(returned("", Some(5)).object_size_greater_than, Some(5));
+        assert_eq!(returned("logs/", Some(5)).and.unwrap().prefix.as_deref(), Some("logs/"));
+    }
 }

@@ -88,10 +88,6 @@ impl TagSet {
         self.0.len()
     }
 
-    pub fn into_pairs(self) -> Vec<(String, String)> {
-        self.0.into_iter().collect()
-    }
-
     pub fn into_xml(self) -> Vec<Tag> {
         self.0.into_iter().map(|(key, value)| Tag { key: Some(key), value: Some(value) }).collect()
     }

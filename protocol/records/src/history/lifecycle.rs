@@ -67,6 +67,30 @@ pub struct Rule {
     /// After how many days an unfinished upload is aborted.
     #[n(6)]
     pub abort_uploads_days: Option<u32>,
+    /// How the client wrote it. `None` if an earlier release stored it.
+    #[n(7)]
+    pub form: Option<RuleForm>,
+}
+
+/// Which optional elements the XML of a rule had. They change nothing, but Terraform fails unless it reads them back.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct RuleForm {
+    /// A `Prefix` outside the filter, as older clients send it.
+    #[n(0)]
+    pub has_rule_prefix: bool,
+    /// A `Filter`, which may be empty.
+    #[n(1)]
+    pub has_filter: bool,
+    /// An `And` in the filter, which may have a single condition.
+    #[n(2)]
+    pub has_and: bool,
+    /// A `Prefix` in the filter, which may be empty.
+    #[n(3)]
+    pub has_filter_prefix: bool,
+    /// An `ExpiredObjectDeleteMarker`, which may be false.
+    #[n(4)]
+    pub has_marker_flag: bool,
 }
 
 /// Selects objects. All its parts must match.
