@@ -5,7 +5,9 @@ use kepler_catalog::command::Consistency;
 use kepler_http::headers::http_date;
 use kepler_records::history::object_version::{Entry, VersionId, Versioning};
 use kepler_types::name::Name;
-use s3s::dto::{BucketVersioningStatus, GetBucketVersioningOutput, MFADelete, VersioningConfiguration};
+use s3s::dto::{
+    BucketVersioningStatus, GetBucketVersioningOutput, MFADelete, MFADeleteStatus, VersioningConfiguration,
+};
 use s3s::{S3Error, S3ErrorCode, S3Result, s3_error};
 use warp::http::{HeaderMap, HeaderValue, header};
 
@@ -95,16 +97,20 @@ pub fn at_marker(mut error: S3Error, marker: &Entry) -> S3Error {
 }
 
 pub async fn get(asker: &Asker, bucket: &str) -> S3Result<GetBucketVersioningOutput> {
-    let status = buckets::settings(asker, bucket).await?.versioning.map(|versioning| {
+    let settings = buckets::settings(asker, bucket).await?;
+    let status = settings.versioning.map(|versioning| {
         BucketVersioningStatus::from_static(match versioning.is_suspended {
             true => BucketVersioningStatus::SUSPENDED,
             false => BucketVersioningStatus::ENABLED,
         })
     });
-    Ok(GetBucketVersioningOutput { status, mfa_delete: None })
+    let mfa_delete =
+        settings.is_mfa_delete_set.then(|| MFADeleteStatus::from_static(MFADeleteStatus::DISABLED));
+    Ok(GetBucketVersioningOutput { status, mfa_delete })
 }
 
 pub async fn set(asker: &Asker, bucket: &str, configuration: VersioningConfiguration) -> S3Result<()> {
+    let sets_mfa_delete = configuration.mfa_delete.is_some();
     if configuration.mfa_delete.is_some_and(|mfa| mfa.as_str() != MFADelete::DISABLED) {
         return Err(s3_error!(NotImplemented, "MFA delete is not implemented."));
     }
@@ -115,5 +121,9 @@ pub async fn set(asker: &Asker, bucket: &str, configuration: VersioningConfigura
     };
     // An earlier `since` is kept.
     let versioning = Some(Versioning { since: wall_clock(), is_suspended });
-    buckets::change_settings(asker, bucket, move |settings| settings.versioning = versioning).await
+    buckets::change_settings(asker, bucket, move |settings| {
+        settings.versioning = versioning;
+        settings.is_mfa_delete_set |= sets_mfa_delete;
+    })
+    .await
 }

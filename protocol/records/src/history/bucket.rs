@@ -22,6 +22,10 @@ pub struct Bucket {
     /// `None` unless object lock is enabled.
     #[n(1)]
     pub lock: Option<LockSettings>,
+    /// Whether a client has set MFA delete to disabled. It is never enabled, so this is only read back.
+    #[n(2)]
+    #[cbor(default, skip_if = "std::ops::Not::not")]
+    pub is_mfa_delete_set: bool,
 }
 
 impl Record for Bucket {
