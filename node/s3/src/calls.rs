@@ -169,11 +169,11 @@ calls! {
         delete_bucket_cors(DeleteBucketCorsInput) -> DeleteBucketCorsOutput: cors::set(asker, &input.bucket, None).await?;
         put_bucket_policy(PutBucketPolicyInput) -> PutBucketPolicyOutput: {
             buckets::demand_synced(asker, &input.bucket).await?;
-            policy::set(asker, &input.bucket, policy::parse(&input.bucket, &input.policy)?).await?
+            policy::set(asker, &input.bucket, Some(&input.policy)).await?
         };
         delete_bucket_policy(DeleteBucketPolicyInput) -> DeleteBucketPolicyOutput: {
             buckets::demand_synced(asker, &input.bucket).await?;
-            policy::set(asker, &input.bucket, policy::Policy::default()).await?
+            policy::set(asker, &input.bucket, None).await?
         };
         put_bucket_tagging(PutBucketTaggingInput) -> PutBucketTaggingOutput:
             tagging::set_on_bucket(asker, &input.bucket, input.tagging.tag_set).await?;

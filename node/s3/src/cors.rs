@@ -49,8 +49,9 @@ pub async fn set(asker: &Asker, bucket: &str, rules: Option<CORSConfiguration>) 
     let edit = |attributes: &mut Attributes| {
         attributes.remove(RULES);
         let inserted = json.clone().map_or(Ok(()), |json| attributes.insert(RULES, json));
-        inserted
-            .map_err(|_| s3_error!(InvalidRequest, "A bucket's CORS rules and tags are limited to 8 KiB."))
+        inserted.map_err(|_| {
+            s3_error!(InvalidRequest, "A bucket's CORS rules, tags and policy are limited to 8 KiB.")
+        })
     };
     buckets::change(asker, bucket, edit).await
 }

@@ -1,20 +1,28 @@
-//! Bucket policies that allow public reads. A policy is not stored: it becomes a public key, and is read back from the grants
-//! of `anyone`, so S3 and `kepler key` always agree. A limit on retentions becomes a setting of object lock.
+//! Bucket policies that allow public reads. A policy becomes a public key, and its limit on retentions a setting of object
+//! lock. Its text grants nothing, and is returned only while it describes those, so S3 and `kepler key` always agree.
 
 mod json;
 
 use kepler_api::{KeyInfo, NewKey};
 use kepler_types::access::{Grant, KeyKind, Right};
+use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
 use s3s::{S3Result, s3_error};
 
-pub use self::json::{Policy, parse};
+use self::json::Policy;
+pub use self::json::parse;
 use crate::access::Asker;
-use crate::error::{read_error, write_error};
-use crate::{names, settings};
+use crate::error::{read_error, too_much, write_error};
+use crate::{buckets, names, settings};
 
 /// The name of the keys that policies create.
 const KEY_NAME: &str = "S3 bucket policy";
+
+/// The attribute of the bucket's folder marker that holds the text of its policy.
+const TEXT: &str = "policy";
+
+/// The longest text that is kept. It shares the marker's attributes with the CORS rules and tags.
+const MAX_TEXT_BYTES: usize = 4 << 10;
 
 /// The part of a grant that lets its holder read in `folder`.
 fn reads_in(folder: &Name, grant: &Grant) -> Option<Grant> {
@@ -75,11 +83,39 @@ pub async fn get(asker: &Asker, bucket: &str) -> S3Result<String> {
     if policy == Policy::default() {
         return Err(s3_error!(NoSuchBucketPolicy, "Nothing in this bucket is public."));
     }
+    let attributes = buckets::attributes(asker, bucket).await?;
+    if let Some(text) = attributes.get(TEXT).and_then(|text| str::from_utf8(text).ok())
+        && parse(bucket, text).is_ok_and(|sent| sent.is_equivalent(&policy))
+    {
+        return Ok(text.to_owned());
+    }
     Ok(json::format(bucket, &policy))
 }
 
+/// Replaces or removes the policy of a bucket.
+pub async fn set(asker: &Asker, bucket: &str, text: Option<&str>) -> S3Result<()> {
+    let policy = text.map(|text| parse(bucket, text)).transpose()?;
+    apply(asker, bucket, policy.unwrap_or_default()).await?;
+    // The policy is in force, and must be even if the bucket is full. Without its text, `get` writes an equivalent one.
+    if let Err(error) = keep_text(asker, bucket, text.filter(|text| text.len() <= MAX_TEXT_BYTES)).await {
+        tracing::warn!(bucket, %error, "the text of a bucket policy was not stored");
+    }
+    Ok(())
+}
+
+async fn keep_text(asker: &Asker, bucket: &str, text: Option<&str>) -> S3Result<()> {
+    if buckets::attributes(asker, bucket).await?.get(TEXT) == text.map(str::as_bytes) {
+        return Ok(());
+    }
+    let edit = |attributes: &mut Attributes| {
+        attributes.remove(TEXT);
+        text.map_or(Ok(()), |text| attributes.insert(TEXT, text).map_err(too_much))
+    };
+    buckets::change(asker, bucket, edit).await
+}
+
 /// Makes `grants` the only public read access to a bucket, and sets or removes its limit on retentions.
-pub async fn set(asker: &Asker, bucket: &str, Policy { grants, max_retention_days }: Policy) -> S3Result<()> {
+async fn apply(asker: &Asker, bucket: &str, Policy { grants, max_retention_days }: Policy) -> S3Result<()> {
     let folder = names::folder(bucket)?;
     if !asker.caller.may_all(Right::Admin, folder.as_str()) {
         return Err(s3_error!(AccessDenied, "Changing a bucket's policy needs admin access to the bucket."));

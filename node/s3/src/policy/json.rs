@@ -21,6 +21,19 @@ pub struct Policy {
     pub max_retention_days: Option<u32>,
 }
 
+impl Policy {
+    /// Whether both allow the same, however their grants are ordered or overlap.
+    pub fn is_equivalent(&self, other: &Self) -> bool {
+        self.max_retention_days == other.max_retention_days
+            && self.allows_all_of(other)
+            && other.allows_all_of(self)
+    }
+
+    fn allows_all_of(&self, other: &Self) -> bool {
+        other.grants.iter().all(|theirs| self.grants.iter().any(|ours| covers(ours, theirs)))
+    }
+}
+
 fn malformed(cause: impl std::fmt::Display) -> S3Error {
     s3_error!(MalformedPolicy, "The policy is malformed: {cause}.")
 }
