@@ -20,7 +20,10 @@ use warp::http::{Method, StatusCode, Version};
 use crate::Config;
 use crate::error::Failure;
 use crate::forwarded::ForwardedRequest;
-use crate::routes::Resource;
+use crate::routes::{Resource, is_drive};
+
+/// How the origins of browser extensions begin.
+const EXTENSION_SCHEMES: [&str; 3] = ["chrome-extension://", "moz-extension://", "safari-web-extension://"];
 
 /// The two ends of a connection.
 #[derive(Clone, Copy, Debug)]
@@ -51,7 +54,7 @@ pub struct Arrival {
 /// Which page had a browser send a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Initiator {
-    /// No page, or one of this node. The S3 port has no pages and trusts all.
+    /// No page, one of this node, or a browser extension that signs in to WebDAV. The S3 port has no pages and trusts all.
     Trusted,
     /// A link or an embedded element of another site.
     ForeignLink,
@@ -91,7 +94,7 @@ pub fn check(
         }
         None => sent,
     };
-    let initiator = initiator(&head.headers, host.as_ref(), is_https, config);
+    let initiator = initiator(head, host.as_ref(), is_https, config);
     let arrival = Arrival { client, is_known_host, is_https, is_at_home, initiator };
     plain_http(head, resource, host.as_ref(), (ends, arrival), config)?;
     Ok(arrival)
@@ -175,9 +178,17 @@ fn forwarded_host(text: &str) -> Result<(Authority, HeaderValue), Failure> {
     parsed.ok_or_else(|| Failure::bad_parameter("the proxy sent a malformed X-Forwarded-Host header"))
 }
 
-fn has_bearer_token(headers: &HeaderMap) -> bool {
-    let scheme = headers.get(header::AUTHORIZATION).and_then(|value| value.as_bytes().get(..7));
-    scheme.is_some_and(|scheme| scheme.eq_ignore_ascii_case(b"bearer "))
+/// Whether the `Authorization` header begins with this scheme, which includes the blank after it.
+fn has_scheme(headers: &HeaderMap, scheme: &str) -> bool {
+    let sent = value(headers, "authorization").get(..scheme.len());
+    sent.is_some_and(|sent| sent.eq_ignore_ascii_case(scheme.as_bytes()))
+}
+
+/// Whether a browser extension sends a WebDAV request with a password. A web page cannot claim such an origin.
+fn is_extension_on_drive(head: &Parts) -> bool {
+    let origin = value(&head.headers, "origin");
+    let is_extension = EXTENSION_SCHEMES.iter().any(|scheme| origin.starts_with(scheme.as_bytes()));
+    is_extension && is_drive(head.uri.path()) && has_scheme(&head.headers, "basic ")
 }
 
 /// The authority a request is for: of its target where that is absolute, else of its `Host`.
@@ -207,13 +218,17 @@ fn host(head: &Parts) -> Result<Option<Authority>, Failure> {
     }
 }
 
-fn initiator(headers: &HeaderMap, host: Option<&Authority>, is_https: bool, config: &Config) -> Initiator {
+fn initiator(head: &Parts, host: Option<&Authority>, is_https: bool, config: &Config) -> Initiator {
     if config.only_s3 {
         return Initiator::Trusted;
     }
+    let headers = &head.headers;
     // No other origin can attach a token without a preflight, so it is this node's page, whatever a proxy did to `Host`.
-    let has_token = config.access.has_tokens() && has_bearer_token(headers);
-    if !has_token && !is_own_origin(headers, host, is_https, &config.public_urls) {
+    let has_token = config.access.has_tokens() && has_scheme(headers, "bearer ");
+    if !has_token
+        && !is_extension_on_drive(head)
+        && !is_own_origin(headers, host, is_https, &config.public_urls)
+    {
         return Initiator::ForeignOrigin;
     }
     match value(headers, "sec-fetch-site") {
