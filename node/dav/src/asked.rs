@@ -5,13 +5,21 @@ use dav_server::fs::FsError;
 use kepler_http::routes::{DRIVE, is_drive};
 use kepler_records::lock::is_within;
 use kepler_types::access::Right;
+use percent_encoding::{AsciiSet, CONTROLS, NON_ALPHANUMERIC, percent_encode};
 use warp::http::header::{self, HeaderMap, HeaderValue};
 use warp::http::request::Parts;
 use warp::http::uri::Authority;
 use warp::http::{Method, StatusCode, Uri};
 
-use crate::conditions;
 use crate::tree::{StoreItem, Tree};
+use crate::{conditions, depth};
+
+/// What is escaped in the paths of an answer.
+const RESERVED: &AsciiSet =
+    &NON_ALPHANUMERIC.remove(b'-').remove(b'_').remove(b'.').remove(b'~').remove(b'/');
+
+/// What no URL may contain, besides bytes beyond ASCII. Clients such as git-annex and Joplin send them all the same.
+const ILLEGAL: &AsciiSet = &CONTROLS.add(b' ').add(b'"').add(b'<').add(b'>').add(b'`').add(b'{').add(b'}');
 
 /// How long a body must be that comes without `Content-Length`, where the client says so in a way of its own. The library would look
 /// only once the file is stored, so it does not get to see that.
@@ -37,11 +45,23 @@ fn place(path: &str) -> Option<String> {
     is_drive(text).then(|| text[DRIVE.len()..].trim_matches('/').to_owned())
 }
 
+/// The address of a place on the drive.
+pub(crate) fn href(place: &str, is_folder: bool) -> String {
+    let slash = if is_folder && !place.is_empty() { "/" } else { "" };
+    format!("{DRIVE}/{}{slash}", percent_encode(place.as_bytes(), RESERVED))
+}
+
+/// Parses a URL in which the client may have left characters unescaped.
+fn lenient_uri(sent: &[u8]) -> Result<Uri, StatusCode> {
+    percent_encode(sent, ILLEGAL).to_string().parse().map_err(|_| StatusCode::BAD_REQUEST)
+}
+
 /// Turns away what would do harm, and tells `tree` what the library does not.
 ///
 /// # Errors
 /// How the request is answered instead.
 pub(crate) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, StatusCode> {
+    head.uri = lenient_uri(head.uri.path().as_bytes())?;
     let from = place(head.uri.path()).ok_or(StatusCode::BAD_REQUEST)?;
     conditions::check(&mut head.headers)?;
     if conditions::has_date(&head.headers)
@@ -50,8 +70,6 @@ pub(crate) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
     {
         conditions::evaluate(&mut head.headers, &version)?;
     }
-    // With this header the library would list a whole tree for `Depth: infinity`.
-    head.headers.remove("x-litmus");
     let said = |name: &str| head.headers.get(name).and_then(|value| value.to_str().ok());
     tree.path.clone_from(&from);
     tree.unchanged = said("if-match").is_some() || said("if").is_some();
@@ -71,6 +89,8 @@ pub(crate) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
             return Err(StatusCode::FORBIDDEN);
         }
         let source = look(tree, &from, head.uri.path()).await?;
+        let is_folder = matches!(source, Some(StoreItem::Folder(_)));
+        depth::check(head.method.as_str(), is_folder, &mut head.headers)?;
         let there = look(tree, &to, path.as_str()).await?;
         let replaces_folder = source.is_some() && matches!(there, Some(StoreItem::Folder(_))) && !tree.keeps;
         look_before(tree, (&from, source), (&to, there), moves)?;
@@ -81,11 +101,16 @@ pub(crate) async fn look_at(mut head: Parts, tree: &mut Tree) -> Result<Parts, S
         let path = HeaderValue::from_str(path.as_str()).map_err(|_| StatusCode::BAD_REQUEST)?;
         head.headers.insert("destination", path);
     }
-    // The library would delete what the caller may, and then say that it may not.
-    if head.method == Method::DELETE
-        && let Some(StoreItem::Folder(_)) = look(tree, &from, head.uri.path()).await?
-    {
-        check_deletable(tree, &from).await?;
+    if head.method == Method::DELETE {
+        let is_folder = matches!(look(tree, &from, head.uri.path()).await?, Some(StoreItem::Folder(_)));
+        depth::check("DELETE", is_folder, &mut head.headers)?;
+        // The library would delete what the caller may, and then say that it may not.
+        if is_folder {
+            check_deletable(tree, &from).await?;
+        }
+    }
+    if head.method == "LOCK" {
+        depth::check("LOCK", true, &mut head.headers)?;
     }
     if moves || head.method == Method::DELETE {
         tree.keep_parent().await;
@@ -150,8 +175,12 @@ fn look_before(
 
 /// The path that `Destination` names, which must be at this node.
 fn destination(headers: &HeaderMap) -> Result<String, StatusCode> {
-    let said = headers.get("destination").and_then(|value| value.to_str().ok());
-    let uri: Uri = said.and_then(|said| said.parse().ok()).ok_or(StatusCode::BAD_REQUEST)?;
+    let sent = headers.get("destination").ok_or(StatusCode::BAD_REQUEST)?.as_bytes();
+    // Either is probably an unescaped part of a name. Cutting the name there would replace another file.
+    if sent.contains(&b'?') || sent.contains(&b'#') {
+        return Err(StatusCode::BAD_REQUEST);
+    }
+    let uri = lenient_uri(sent)?;
     let host = headers.get(header::HOST).and_then(|host| host.to_str().ok()?.parse::<Authority>().ok());
     // Some name whoever asks too, or a port that goes without saying.
     let is_ours = |named: &str| host.as_ref().is_some_and(|host| host.host().eq_ignore_ascii_case(named));

@@ -15,6 +15,7 @@ use crate::{entry, mtime};
 /// # Errors
 /// 400.
 pub(crate) fn check(headers: &mut HeaderMap) -> Result<(), StatusCode> {
+    complete_resource_tags(headers);
     let all = |name: &str| -> Option<Vec<&str>> {
         headers.get_all(name).iter().map(|value| value.to_str().ok()).collect()
     };
@@ -39,6 +40,15 @@ pub(crate) fn check(headers: &mut HeaderMap) -> Result<(), StatusCode> {
         headers.remove(header::RANGE);
     }
     Ok(())
+}
+
+/// Turns the paths in an `If` header into URLs. RFC 4918 allows both, and the library reads only URLs, whose host it ignores.
+fn complete_resource_tags(headers: &mut HeaderMap) {
+    let Some(lists) = headers.get_mut("if") else { return };
+    if let Ok(text) = lists.to_str() {
+        let completed = text.replace("</", "<http://localhost/");
+        *lists = HeaderValue::try_from(completed).expect("its parts come from a header");
+    }
 }
 
 /// Removes the `W/` from the tags of `If-None-Match`. RFC 9110 (section 13.1.2) compares them weakly, and the library does not.

@@ -31,11 +31,6 @@ impl Property {
     pub fn is(&self, prop: &DavProp) -> bool {
         self.name == prop.name && self.namespace == prop.namespace
     }
-
-    pub fn shown(self, with_value: bool) -> DavProp {
-        let Self { name, namespace, prefix, xml } = self;
-        DavProp { name, prefix, namespace, xml: xml.filter(|_| with_value) }
-    }
 }
 
 fn attribute<'a>(version: &'a Version, key: &str) -> Option<&'a [u8]> {
@@ -160,6 +155,8 @@ impl DavMetaData for Metadata {
 pub(crate) struct Entry {
     pub name: String,
     pub metadata: Metadata,
+    /// The properties that clients have set.
+    pub custom: Vec<Property>,
 }
 
 impl DavDirEntry for Entry {

@@ -6,7 +6,7 @@ use dav_server::fs::{
     OpenOptions, ReadDirMeta,
 };
 use futures::future::BoxFuture;
-use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _, stream};
+use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use kepler_api::Durability;
 use kepler_catalog::command::Precondition;
 use kepler_records::lock::{Scope, is_within};
@@ -18,9 +18,8 @@ use warp::http::StatusCode;
 
 use crate::entry::Property;
 use crate::file::{FileReader, FileWriter};
-use crate::mtime;
-use crate::tree::space::DriveSpace;
 use crate::tree::{StoreItem, Tree, folder, parsed, text};
+use crate::{mtime, xml_body};
 
 impl DavFileSystem for Tree {
     fn open<'a>(&'a self, path: &'a DavPath, options: OpenOptions) -> FsFuture<'a, Box<dyn DavFile>> {
@@ -69,35 +68,14 @@ impl DavFileSystem for Tree {
         _: ReadDirMeta,
     ) -> FsFuture<'a, FsStream<Box<dyn DavDirEntry>>> {
         async move {
-            let text = text(path)?;
-            let prefix = if text.is_empty() { text } else { format!("{text}/") };
-            let pages = stream::try_unfold((self.clone(), Some(None)), move |(tree, after)| {
-                let prefix = prefix.clone();
-                async move {
-                    let Some(after) = after else { return Ok(None) };
-                    let (entries, next) = tree.list(&prefix, after).await?;
-                    let entries =
-                        entries.into_iter().map(|entry| Ok(Box::new(entry) as Box<dyn DavDirEntry>));
-                    FsResult::Ok(Some((stream::iter(entries), (tree, next.map(Some)))))
-                }
-            });
-            Ok(pages.try_flatten().boxed() as FsStream<Box<dyn DavDirEntry>>)
+            let entries = self.entries(&text(path)?).map_ok(|entry| Box::new(entry) as Box<dyn DavDirEntry>);
+            Ok(entries.boxed() as FsStream<Box<dyn DavDirEntry>>)
         }
         .boxed()
     }
 
     fn metadata<'a>(&'a self, path: &'a DavPath) -> FsFuture<'a, Box<dyn DavMetaData>> {
-        async move {
-            let mut metadata = self.see(path).await?.metadata();
-            if metadata.is_folder
-                && self.asks_for_space
-                && let Ok(space) = self.space().await
-            {
-                metadata.size = self.shown_space.get_or_init(|| space).used;
-            }
-            Ok(Box::new(metadata) as Box<dyn DavMetaData>)
-        }
-        .boxed()
+        async move { Ok(Box::new(self.see(path).await?.metadata()) as Box<dyn DavMetaData>) }.boxed()
     }
 
     fn create_dir<'a>(&'a self, path: &'a DavPath) -> FsFuture<'a, ()> {
@@ -167,23 +145,6 @@ impl DavFileSystem for Tree {
         std::future::ready(text(path).is_ok_and(|text| !text.is_empty())).boxed()
     }
 
-    fn get_props<'a>(&'a self, path: &'a DavPath, with_values: bool) -> FsFuture<'a, Vec<DavProp>> {
-        async move {
-            let kept = self.properties(path).await?;
-            Ok(kept.iter().map(|property| property.clone().shown(with_values)).collect())
-        }
-        .boxed()
-    }
-
-    fn get_prop<'a>(&'a self, path: &'a DavPath, prop: DavProp) -> FsFuture<'a, Vec<u8>> {
-        async move {
-            let kept = self.properties(path).await?;
-            let found = kept.iter().find(|property| property.is(&prop));
-            found.and_then(|property| property.xml.clone()).ok_or(FsError::NotFound)
-        }
-        .boxed()
-    }
-
     fn patch_props<'a>(
         &'a self,
         path: &'a DavPath,
@@ -199,6 +160,7 @@ impl DavFileSystem for Tree {
                     done.push((StatusCode::OK, original));
                     continue;
                 }
+                let prop = if is_set { prop } else { xml_body::unmask_removal(prop) };
                 kept.retain(|property| !property.is(&prop));
                 let DavProp { name, prefix, namespace, xml } = prop.clone();
                 if is_set {
@@ -208,18 +170,6 @@ impl DavFileSystem for Tree {
             }
             self.keep(found, &text, &kept).await?;
             Ok(done)
-        }
-        .boxed()
-    }
-
-    fn get_quota(&self) -> FsFuture<'_, (u64, Option<u64>)> {
-        async move {
-            if let Some(DriveSpace { used, free }) = self.shown_space.get().copied() {
-                return Ok((used, Some(used + free)));
-            }
-            let DriveSpace { used, free } = self.space().await?;
-            // The library takes what is used off the total only at the top.
-            Ok((used, Some(if self.path.is_empty() { used + free } else { free })))
         }
         .boxed()
     }

@@ -5,7 +5,8 @@
 //!
 //! | module | owns |
 //! | --- | --- |
-//! | `asked`, `conditions`, `xml_body`, `digests`, `mtime` | checking a request's headers and body |
+//! | `asked`, `conditions`, `depth`, `xml_body`, `digests`, `mtime` | checking a request's headers and body |
+//! | `propfind` | listings, which do not use the library |
 //! | `filesystem`, `tree`, `entry`, `file` | the file system that the library works on |
 //! | `locks` | the library's lock system, on the cluster's locks |
 //!
@@ -13,12 +14,14 @@
 
 mod asked;
 mod conditions;
+mod depth;
 mod digests;
 mod entry;
 mod file;
 mod filesystem;
 mod locks;
 mod mtime;
+mod propfind;
 mod tree;
 mod xml_body;
 
@@ -32,7 +35,7 @@ use bytes::Bytes;
 use dav_server::DavHandler;
 use dav_server::fs::FsError;
 use futures::future::BoxFuture;
-use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
+use futures::{Stream, TryStreamExt as _, stream};
 use http_body_util::StreamBody;
 use hyper::body::{Frame, Incoming};
 use kepler_http::AuthenticatedRequest;
@@ -40,8 +43,7 @@ use kepler_http::body::{PIECE, Upload};
 use kepler_http::error::Failure;
 use kepler_http::files::KEPLER_CONSISTENCY;
 use kepler_http::routes::DRIVE;
-use kepler_service::{Body, Freshness, GuardedServices, ReadError, WriteError};
-use kepler_types::access::Caller;
+use kepler_service::{Body, Freshness, ReadError, WriteError};
 use parking_lot::Mutex;
 use sync_wrapper::SyncWrapper;
 use warp::http::request::Parts;
@@ -51,10 +53,26 @@ use warp::reply::{Reply as _, Response};
 use self::asked::{look_at, measure};
 use self::locks::LockedPaths;
 use self::tree::Tree;
-use self::xml_body::Wishes;
 
-/// Bytes of a listing that are produced before its status is sent, so that a failure among them is a plain 503.
-const HELD_BACK: usize = 1 << 20;
+/// The methods of the drive. Office opens a file read-only unless its folder allows writing, so every path names all.
+const METHODS: [&str; 13] = [
+    "OPTIONS",
+    "GET",
+    "HEAD",
+    "PUT",
+    "PATCH",
+    "DELETE",
+    "PROPFIND",
+    "PROPPATCH",
+    "MKCOL",
+    "COPY",
+    "MOVE",
+    "LOCK",
+    "UNLOCK",
+];
+
+/// The body of a `GET` of a folder.
+const FOLDER_NOTICE: &str = "This is a folder. Open it with a WebDAV client.\n";
 
 /// Whether a request is `OPTIONS /`. Windows sends it, without a password, before it maps any path of a server.
 pub fn is_discovery(head: &Parts) -> bool {
@@ -75,74 +93,76 @@ pub fn respond(asked: AuthenticatedRequest, head: Parts, body: Incoming) -> BoxF
     Box::pin(receive(asked, head, body))
 }
 
-/// Takes a request's body, which is a file or a small XML document.
-async fn receive(asked: AuthenticatedRequest, mut head: Parts, body: Incoming) -> Response {
-    let AuthenticatedRequest { shared, caller, services, gone, .. } = asked;
-    let writes = matches!(head.method, Method::PUT | Method::PATCH);
-    let slot = match writes.then(|| shared.upload_slot()).transpose() {
-        Ok(slot) => slot,
-        Err(failure) => return failure.into_response(),
+/// Answers a request, and adds the headers that all answers have.
+async fn receive(asked: AuthenticatedRequest, head: Parts, body: Incoming) -> Response {
+    let mut tree = Tree::new(Arc::clone(&asked.services), asked.caller.clone());
+    tree.freshness = match head.method.as_str() {
+        "GET" | "HEAD" => Freshness::Local,
+        "PROPFIND" | "OPTIONS" => Freshness::Acknowledged,
+        _ => Freshness::Majority,
     };
+    let has_read_locally = Arc::clone(&tree.has_read_locally);
+    let mut response = dispatch(asked, tree, head, body).await.unwrap_or_else(Failure::into_response);
+    let headers = response.headers_mut();
+    if has_read_locally.load(Ordering::Relaxed) {
+        headers.insert(KEPLER_CONSISTENCY, HeaderValue::from_static("local"));
+    }
+    // What is stored is data, and never a page of this node.
+    let sandbox = HeaderValue::from_static("sandbox; default-src 'none'");
+    headers.insert(header::CONTENT_SECURITY_POLICY, sandbox);
+    response
+}
+
+/// Takes a request's body, which is a file or a small XML document.
+async fn dispatch(
+    asked: AuthenticatedRequest,
+    mut tree: Tree,
+    mut head: Parts,
+    body: Incoming,
+) -> Result<Response, Failure> {
+    let AuthenticatedRequest { shared, gone, .. } = asked;
+    let writes = matches!(head.method, Method::PUT | Method::PATCH);
+    let slot = writes.then(|| shared.upload_slot()).transpose()?;
     let pieces = http_body_util::BodyDataStream::new(body);
     let mut body = Upload::new(shared, pieces, &head.headers, gone);
     if writes {
         match measure(&mut head) {
             Ok(length) => body.announced = body.announced.or(length),
-            Err(status) => return warp::reply::with_status("", status).into_response(),
+            Err(status) => return Ok(status.into_response()),
         }
-        return store(services, &caller, head, body.into_body(slot))
-            .await
-            .unwrap_or_else(Failure::into_response);
+        return store(tree, head, body.into_body(slot)).await;
     }
-    match body.collect(xml_body::MAX_BYTES).await.and_then(|xml| xml_body::prepare(&head, xml)) {
-        Ok((xml, wishes)) => {
-            let body = stream::iter((!xml.is_empty()).then(|| Ok(Bytes::from(xml))));
-            answer(services, &caller, head, Box::pin(body), wishes).await
-        }
-        Err(failure) => failure.into_response(),
+    let xml = body.collect(xml_body::MAX_BYTES).await?;
+    if head.method == "PROPFIND" {
+        return propfind::answer(tree, head, &xml).await;
     }
+    let (xml, mtime) = xml_body::prepare(&head, xml)?;
+    tree.mtime = mtime;
+    let body = stream::iter((!xml.is_empty()).then(|| Ok(Bytes::from(xml))));
+    Ok(answer(tree, head, Box::pin(body)).await)
 }
 
 /// Answers a `PUT` or `PATCH`.
-async fn store(
-    services: Arc<GuardedServices>,
-    caller: &Caller,
-    head: Parts,
-    body: Body,
-) -> Result<Response, Failure> {
-    let mtime = mtime::of_upload(&head.headers)?;
+async fn store(mut tree: Tree, head: Parts, body: Body) -> Result<Response, Failure> {
+    tree.mtime = mtime::of_upload(&head.headers)?;
     let (body, verdict) = digests::verify(&head.headers, body)?;
-    let response = answer(services, caller, head, body, Wishes { mtime, space: false }).await;
+    let response = answer(tree, head, body).await;
     verdict.failure().map_or(Ok(response), Err)
 }
 
-/// Hands a request to the library.
-async fn answer(
-    services: Arc<GuardedServices>,
-    caller: &Caller,
-    head: Parts,
-    body: Body,
-    Wishes { mtime, space }: Wishes,
-) -> Response {
-    let (trouble, method) = (Trouble::default(), head.method.clone());
-    let mut tree = Tree::new(services, caller.clone(), trouble.clone());
-    tree.mtime = mtime;
-    tree.asks_for_space = space && head.headers.get("depth").is_some_and(|depth| depth == "0");
-    tree.freshness = match method.as_str() {
-        "GET" | "HEAD" => Freshness::Local,
-        "PROPFIND" | "OPTIONS" => Freshness::Acknowledged,
-        _ => Freshness::Majority,
-    };
-    let has_read_locally = tree.has_read_locally.clone();
+/// Hands a request to the library, and corrects its answer.
+async fn answer(mut tree: Tree, head: Parts, body: Body) -> Response {
+    let trouble = tree.trouble.clone();
+    let method = head.method.clone();
+    let sets_mtime = tree.mtime.is_some();
     let (status, mut headers, body) = match look_at(head, &mut tree).await {
         Err(status) => (status, HeaderMap::new(), dav_server::body::Body::empty()),
         Ok(head) => {
-            let locks = LockedPaths::new(tree.clone());
             let handler = DavHandler::builder()
                 .strip_prefix(DRIVE)
+                .principal(tree.caller.id.to_string())
+                .locksystem(Box::new(LockedPaths::new(tree.clone())))
                 .filesystem(Box::new(tree))
-                .locksystem(Box::new(locks))
-                .principal(caller.id.to_string())
                 .read_buf_size(PIECE)
                 .build_handler();
             let body = StreamBody::new(body.map_ok(Frame::data));
@@ -155,46 +175,34 @@ async fn answer(
             }
         }
     };
-    if mtime.is_some() && matches!(status, StatusCode::CREATED | StatusCode::NO_CONTENT) {
+    // The library redirects or refuses only the read of a folder. Clients send it to find out whether the folder exists.
+    let reads = matches!(method, Method::GET | Method::HEAD);
+    if reads && matches!(status, StatusCode::FOUND | StatusCode::METHOD_NOT_ALLOWED) {
+        return FOLDER_NOTICE.into_response();
+    }
+    if sets_mtime && matches!(status, StatusCode::CREATED | StatusCode::NO_CONTENT) {
         headers.insert(mtime::HEADER, HeaderValue::from_static("accepted"));
     }
-    if has_read_locally.load(Ordering::Relaxed) {
-        headers.insert(KEPLER_CONSISTENCY, HeaderValue::from_static("local"));
+    if method == Method::OPTIONS {
+        headers.insert(header::ALLOW, methods_except(None));
+    } else if status == StatusCode::METHOD_NOT_ALLOWED {
+        headers.insert(header::ALLOW, methods_except(Some(method.as_str())));
     }
-    // A listing that lacks names must not look whole: a client would delete its own copies of them.
-    let whole = (status == StatusCode::MULTI_STATUS).then(|| trouble.clone());
-    let (mut pieces, mut first) = (Pieces { body: SyncWrapper::new(body), whole }.fuse(), Vec::new());
-    if status == StatusCode::MULTI_STATUS && method == "PROPFIND" {
-        while first.len() < HELD_BACK {
-            match pieces.next().await {
-                Some(Ok(piece)) => first.extend_from_slice(&piece),
-                Some(Err(_)) => return unlisted(),
-                None => break,
-            }
-        }
-    }
-    let first = stream::iter((!first.is_empty()).then(|| Ok(Bytes::from(first))));
-    let mut response = warp::reply::stream(first.chain(pieces)).into_response();
-    *response.headers_mut() = headers;
     let refused = status.is_client_error() || status.is_server_error();
-    *response.status_mut() = trouble.get().filter(|_| refused).unwrap_or(status);
-    let headers = response.headers_mut();
     if refused && trouble.get() == Some(StatusCode::SERVICE_UNAVAILABLE) {
         headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
     }
-    // What is stored is data, and never a page of this node.
-    let sandbox = HeaderValue::from_static("sandbox; default-src 'none'");
-    headers.insert(header::CONTENT_SECURITY_POLICY, sandbox);
+    let whole = (status == StatusCode::MULTI_STATUS).then(|| trouble.clone());
+    let mut response = warp::reply::stream(Pieces { body: SyncWrapper::new(body), whole }).into_response();
+    *response.headers_mut() = headers;
+    *response.status_mut() = trouble.get().filter(|_| refused).unwrap_or(status);
     response
 }
 
-/// The answer to a listing that could not be completed.
-fn unlisted() -> Response {
-    let detail =
-        "the folder cannot be listed completely, because too few nodes answer: retry when more are up";
-    Failure::new(StatusCode::SERVICE_UNAVAILABLE, "no-quorum", detail)
-        .with_header(header::RETRY_AFTER, "1")
-        .into_response()
+/// The value of an `Allow` header.
+fn methods_except(refused: Option<&str>) -> HeaderValue {
+    let allowed: Vec<&str> = METHODS.into_iter().filter(|method| Some(*method) != refused).collect();
+    HeaderValue::try_from(allowed.join(", ")).expect("methods are ASCII")
 }
 
 /// The body of an answer, which several threads may know: warp asks for that, and only one ever reads it.
@@ -211,7 +219,7 @@ impl Stream for Pieces {
         let next = Pin::new(self.body.get_mut()).poll_next(context);
         let unavailable = |trouble: &mut Trouble| trouble.get() == Some(StatusCode::SERVICE_UNAVAILABLE);
         if next.is_ready() && self.whole.take_if(unavailable).is_some() {
-            return Poll::Ready(Some(Err(io::Error::other("a WebDAV listing is incomplete"))));
+            return Poll::Ready(Some(Err(io::Error::other("a WebDAV request is incomplete"))));
         }
         next
     }

@@ -1,7 +1,6 @@
 //! Locks as the library asks for them.
 
 use std::fmt;
-use std::sync::Arc;
 use std::time::{Duration, UNIX_EPOCH};
 
 use dav_server::davpath::DavPath;
@@ -12,12 +11,12 @@ use kepler_base::clock::wall_clock;
 use kepler_http::routes::DRIVE;
 use kepler_records::lock;
 use kepler_records::lock::{Lock, Scope};
-use kepler_service::{ReadError, WriteError};
+use kepler_service::WriteError;
 use kepler_types::time::UnixMillis;
-use parking_lot::Mutex;
 use warp::http::StatusCode;
 use xmltree::{Element, Namespace};
 
+use crate::asked::href;
 use crate::tree::{StoreItem, Tree, text};
 
 /// The longest that a lock stands before it is asked for again.
@@ -26,15 +25,10 @@ const LONGEST: Duration = Duration::from_secs(3600);
 /// The most bytes that are kept of what a client says of itself: all locks in a folder share their room.
 const LONGEST_OWNER: usize = 512;
 
-/// A folder at the top, and the locks in it.
-type Below = (String, Vec<Lock>);
-
 /// The locks as one caller may use them.
 #[derive(Clone)]
 pub(crate) struct LockedPaths {
     tree: Tree,
-    /// The locks below a folder at the top, once they were asked for by who lists what is in it.
-    seen: Arc<Mutex<Option<Below>>>,
 }
 
 impl fmt::Debug for LockedPaths {
@@ -51,7 +45,7 @@ fn ends(timeout: Option<Duration>) -> UnixMillis {
 /// A lock as the library has them.
 fn shown(lock: Lock) -> Option<DavLock> {
     let Lock { token, path, holder, owner, ends, shared, deep } = lock;
-    let mut path = DavPath::new(&url(&path)).ok()?;
+    let mut path = DavPath::new(&href(&path, false)).ok()?;
     path.set_prefix(DRIVE).ok()?;
     let timeout_at = UNIX_EPOCH + Duration::from_millis(ends.0);
     Some(DavLock {
@@ -76,15 +70,9 @@ fn written(owner: &Element) -> Option<String> {
     String::from_utf8(xml).ok().filter(|xml| xml.len() <= LONGEST_OWNER)
 }
 
-/// A path as the library parses it.
-fn url(path: &str) -> String {
-    format!("{DRIVE}/{}", percent_encoding::utf8_percent_encode(path, percent_encoding::NON_ALPHANUMERIC))
-        .replace("%2F", "/")
-}
-
 impl LockedPaths {
     pub fn new(tree: Tree) -> Self {
-        Self { tree, seen: Arc::default() }
+        Self { tree }
     }
 
     /// The lock that forbids writing a path, or with `removes` deleting or replacing it.
@@ -118,23 +106,6 @@ impl LockedPaths {
 
     fn failed(&self, error: WriteError) {
         self.tree.trouble.unwritten(error);
-    }
-
-    /// All locks beside a path, as they were when the request first asked.
-    async fn beside(&self, path: &str) -> Vec<Lock> {
-        let top = path.split('/').next().unwrap_or_default();
-        if let Some((of, locks)) = &*self.seen.lock()
-            && of == top
-        {
-            return locks.clone();
-        }
-        let locks = match self.tree.services.locks(top).await {
-            // A listing does not depend on the locks. Writes do, and fail.
-            Err(ReadError::Undecodable(_)) => Vec::new(),
-            locks => locks.map_err(|error| self.tree.trouble.unread(error)).unwrap_or_default(),
-        };
-        *self.seen.lock() = Some((top.to_owned(), locks.clone()));
-        locks
     }
 
     /// What stands in for a lock that cannot be told: the answer is that it is locked.
@@ -244,14 +215,9 @@ impl DavLockSystem for LockedPaths {
         .boxed()
     }
 
-    fn discover(&self, path: &DavPath) -> LsFuture<'_, Vec<DavLock>> {
-        let path = text(path);
-        async move {
-            let Ok(path) = path else { return Vec::new() };
-            let locks = self.beside(&path).await;
-            locks.into_iter().filter(|lock| lock.holds_for(&path)).filter_map(shown).collect()
-        }
-        .boxed()
+    /// Only the library's `PROPFIND` calls this, and `propfind` answers in its place.
+    fn discover(&self, _: &DavPath) -> LsFuture<'_, Vec<DavLock>> {
+        std::future::ready(Vec::new()).boxed()
     }
 
     fn delete(&self, path: &DavPath) -> LsFuture<'_, Result<(), ()>> {

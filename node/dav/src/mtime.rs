@@ -5,17 +5,16 @@ use jiff::fmt::rfc2822::DateTimeParser;
 use kepler_http::error::Failure;
 use kepler_types::file_meta::Time;
 use warp::http::HeaderMap;
-use xmltree::{Element, Namespace};
+use xmltree::Element;
+
+use crate::xml_body::{DAV, MICROSOFT, empty_element};
 
 /// The header of ownCloud's clients and rclone: seconds since 1970.
 pub(crate) const HEADER: &str = "x-oc-mtime";
 
 /// The properties that set the time, with their namespaces.
-const PROPERTIES: [(&str, &str); 3] = [
-    ("Win32LastModifiedTime", "urn:schemas-microsoft-com:"),
-    ("getlastmodified", "DAV:"),
-    ("lastmodified", "DAV:"),
-];
+const PROPERTIES: [(&str, &str); 3] =
+    [("Win32LastModifiedTime", MICROSOFT), ("getlastmodified", DAV), ("lastmodified", DAV)];
 
 /// The library refuses those properties, or drops them and reports success. In this namespace it passes them on.
 const MASK: &str = "urn:keplerfs:mtime";
@@ -61,10 +60,7 @@ pub(crate) fn mask(property: &mut Element) -> Result<Option<Time>, Failure> {
         return Ok(None);
     }
     let time = property.get_text().and_then(|text| parse(&text)).ok_or_else(|| malformed(&property.name))?;
-    let mut namespaces = Namespace::empty();
-    namespaces.put("mtime", MASK);
-    let (prefix, namespace) = (Some("mtime".to_owned()), Some(MASK.to_owned()));
-    *property = Element { prefix, namespace, namespaces: Some(namespaces), ..Element::new(&property.name) };
+    *property = empty_element(MASK, &property.name);
     Ok(Some(time))
 }
 
@@ -73,7 +69,7 @@ pub(crate) fn unmask(property: &DavProp) -> Option<DavProp> {
     let is_masked =
         |(name, _): &(&str, &str)| property.name == *name && property.namespace.as_deref() == Some(MASK);
     let (name, namespace) = PROPERTIES.into_iter().find(is_masked)?;
-    let prefix = if namespace == "DAV:" { "D" } else { "Z" };
+    let prefix = if namespace == DAV { "D" } else { "Z" };
     Some(DavProp {
         name: name.to_owned(),
         prefix: Some(prefix.to_owned()),

@@ -2,12 +2,12 @@
 
 pub(crate) mod space;
 
-use std::collections::BTreeMap;
+use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, Ordering};
-use std::sync::{Arc, OnceLock};
 
 use dav_server::davpath::DavPath;
 use dav_server::fs::{FsError, FsResult};
+use futures::stream::BoxStream;
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_api::{Durability, FolderLine};
 use kepler_catalog::command::{Consistency, Precondition};
@@ -27,7 +27,6 @@ use kepler_types::version::{Dot, Version};
 use parking_lot::Mutex;
 use warp::http::StatusCode;
 
-use self::space::DriveSpace;
 use crate::Trouble;
 use crate::entry::{Entry, Metadata, PROPERTIES, Property, properties, set, set_meta, set_mtime, unchanged};
 
@@ -92,16 +91,10 @@ pub(crate) struct Tree {
     pub uploads: bool,
     /// The modification time that the request sets.
     pub mtime: Option<Time>,
-    /// The request asks for the space of one folder, and not of its entries.
-    pub asks_for_space: bool,
-    /// That space. Below the top, the library reports a folder's size as its used space.
-    pub shown_space: Arc<OnceLock<DriveSpace>>,
     /// How current the request's lookups have to be.
     pub freshness: Freshness,
     /// Set once something was read without a majority.
     pub has_read_locally: Arc<AtomicBool>,
-    /// The clients' own properties of the last page that was listed. The library asks for them once for each requested property.
-    noted: Arc<Mutex<BTreeMap<String, Arc<[Property]>>>>,
 }
 
 /// The path without a slash at either end.
@@ -119,27 +112,23 @@ pub(crate) fn folder(text: &str) -> FsResult<Name> {
 }
 
 impl Tree {
-    pub fn new(services: Arc<GuardedServices>, caller: Caller, trouble: Trouble) -> Self {
+    pub fn new(services: Arc<GuardedServices>, caller: Caller) -> Self {
         let submitted = SubmittedLocks { holder: caller.id.to_string(), tokens: String::new() };
-        let (first, replaced, noted) = (Arc::default(), None, Arc::default());
         Self {
             services,
             caller,
-            trouble,
+            trouble: Trouble::default(),
             path: String::new(),
             unchanged: false,
-            asks_for_space: false,
-            shown_space: Arc::default(),
-            first,
+            first: Arc::default(),
             keeps: false,
-            replaced,
+            replaced: None,
             clears: false,
             submitted,
             uploads: false,
             mtime: None,
             freshness: Freshness::Majority,
             has_read_locally: Arc::default(),
-            noted,
         }
     }
 
@@ -198,8 +187,22 @@ impl Tree {
         }
     }
 
+    /// The entries of a folder, which are read a page at a time.
+    pub fn entries(&self, path: &str) -> BoxStream<'static, FsResult<Entry>> {
+        let prefix = if path.is_empty() { String::new() } else { format!("{path}/") };
+        let pages = stream::try_unfold((self.clone(), Some(None)), move |(tree, after)| {
+            let prefix = prefix.clone();
+            async move {
+                let Some(after) = after else { return Ok(None) };
+                let (entries, next) = tree.list(&prefix, after).await?;
+                FsResult::Ok(Some((stream::iter(entries).map(Ok), (tree, next.map(Some)))))
+            }
+        });
+        pages.try_flatten().boxed()
+    }
+
     /// A page of the folder whose names begin with `prefix`, and the name after which the next page begins.
-    pub async fn list(&self, prefix: &str, after: Option<String>) -> FsResult<(Vec<Entry>, Option<String>)> {
+    async fn list(&self, prefix: &str, after: Option<String>) -> FsResult<(Vec<Entry>, Option<String>)> {
         let page = self.complete_page(prefix, after).await?;
         let folders = stream::iter(page.prefixes).map(|path| async move {
             let marker = match path.parse() {
@@ -214,13 +217,11 @@ impl Tree {
             .files
             .into_iter()
             .map(|LiveName { head, .. }| (head.name.to_string(), StoreItem::File(head)));
-        let (mut entries, mut noted) = (Vec::new(), BTreeMap::new());
+        let mut entries = Vec::new();
         for (path, found) in files.filter(|(path, _)| path != prefix).chain(folders) {
             let name = path[prefix.len()..].trim_end_matches('/').to_owned();
-            noted.insert(path, found.properties().into());
-            entries.push(Entry { name, metadata: found.metadata() });
+            entries.push(Entry { name, metadata: found.metadata(), custom: found.properties() });
         }
-        *self.noted.lock() = noted;
         Ok((entries, page.next))
     }
 
@@ -408,17 +409,5 @@ impl Tree {
             sums: None,
         };
         self.services.write(request).await.map(drop).map_err(|error| self.trouble.unwritten(error))
-    }
-
-    /// The clients' own properties of what is at a path.
-    pub async fn properties(&self, path: &DavPath) -> FsResult<Arc<[Property]>> {
-        let key = text(path)? + if path.is_collection() { "/" } else { "" };
-        let listed = self.noted.lock().get(&key).cloned();
-        if let Some(listed) = listed {
-            return Ok(listed);
-        }
-        let properties: Arc<[Property]> = self.see(path).await?.properties().into();
-        self.noted.lock().insert(key, Arc::clone(&properties));
-        Ok(properties)
     }
 }

@@ -1,18 +1,28 @@
 //! XML request bodies: their limits, and what is changed in them before the library reads them.
 //!
-//! The library builds a tree recursively, gives every element a copy of all namespaces in scope, and repeats each requested property
-//! for each file. Within these limits a request costs a few megabytes at most, and its answer grows linearly with the files listed.
+//! The parser builds a tree recursively and gives every element a copy of all namespaces in scope, and a listing repeats each
+//! requested property for each file. Within these limits a request costs a few megabytes at most, and its answer grows linearly
+//! with the files listed.
 
-use std::collections::HashSet;
-
+use dav_server::fs::DavProp;
 use kepler_http::error::Failure;
 use kepler_http::routes::DRIVE;
 use kepler_types::file_meta::Time;
 use warp::http::request::Parts;
 use xml::reader::{ParserConfig, XmlEvent};
-use xmltree::{Element, XMLNode};
+use xmltree::{Element, Namespace, XMLNode};
 
 use crate::mtime;
+
+/// The namespace of WebDAV's own elements.
+pub(crate) const DAV: &str = "DAV:";
+
+/// The namespace of Windows' file attributes and times.
+pub(crate) const MICROSOFT: &str = "urn:schemas-microsoft-com:";
+
+/// The library reports the removal of `displayname` or `getcontentlanguage` as done, and keeps them. In this namespace it
+/// passes the removal on.
+const REMOVAL_MASK: &str = "urn:keplerfs:removal";
 
 /// The most bytes of a body that is no file.
 pub(crate) const MAX_BYTES: usize = 64 << 10;
@@ -32,52 +42,67 @@ const MAX_NAMESPACES: usize = 64;
 /// The most bytes of their prefixes and URIs together.
 const MAX_NAMESPACE_BYTES: usize = 4 << 10;
 
-/// What a request asks for that the library does not do by itself.
-#[derive(Clone, Copy, Default)]
-pub(crate) struct Wishes {
-    /// The modification time that it sets.
-    pub mtime: Option<Time>,
-    /// Whether it reads the used or the available space.
-    pub space: bool,
-}
-
-/// Checks the body of a request, and returns what the library is to read.
+/// Parses a body that is within the limits.
 ///
 /// # Errors
 /// 400: it is malformed or beyond a limit.
-pub(crate) fn prepare(head: &Parts, body: Vec<u8>) -> Result<(Vec<u8>, Wishes), Failure> {
-    let method = head.method.as_str();
+pub(crate) fn parse(body: &[u8]) -> Result<Element, Failure> {
+    check(body).map_err(|fault| Failure::bad_parameter(format!("the XML {fault}")))?;
+    Element::parse(body).map_err(Failure::internal)
+}
+
+/// Checks the body of a request. Returns what the library is to read, and the modification time that the request sets.
+///
+/// # Errors
+/// 400: it is malformed or beyond a limit.
+pub(crate) fn prepare(head: &Parts, body: Vec<u8>) -> Result<(Vec<u8>, Option<Time>), Failure> {
     // The library parses no other bodies.
-    if body.is_empty() || !matches!(method, "PROPFIND" | "PROPPATCH" | "LOCK") {
-        return Ok((body, Wishes::default()));
+    if body.is_empty() || !matches!(head.method.as_str(), "PROPPATCH" | "LOCK") {
+        return Ok((body, None));
     }
-    check(&body).map_err(|fault| Failure::bad_parameter(format!("the XML {fault}")))?;
-    let mut root = Element::parse(&body[..]).map_err(Failure::internal)?;
-    let (mut is_changed, mut time) = (false, None);
-    let mut space = false;
-    match method {
-        "PROPFIND" => {
-            for list in children(&mut root) {
-                space |= ask_for_type_with_space(list);
-                is_changed |= keep_names_once(list) || space;
-            }
-        }
-        // The top has no marker that could hold a time.
-        "PROPPATCH" if head.uri.path().trim_end_matches('/') != DRIVE => {
-            let lists = children(&mut root).filter(|update| update.name == "set").flat_map(children);
-            for property in lists.filter(|list| list.name == "prop").flat_map(children) {
-                time = mtime::mask(property)?.or(time);
-            }
-        }
-        _ => {}
+    let mut root = parse(&body)?;
+    // The top has no marker that could hold a property.
+    if head.method == "LOCK" || head.uri.path().trim_end_matches('/') == DRIVE {
+        return Ok((body, None));
     }
-    let wishes = Wishes { mtime: time, space };
-    if !is_changed && time.is_none() {
-        return Ok((body, wishes));
+    let mut time = None;
+    for property in updated_properties(&mut root, "set") {
+        time = mtime::mask(property)?.or(time);
+    }
+    let mut is_changed = time.is_some();
+    for property in updated_properties(&mut root, "remove") {
+        let is_writable = matches!(property.name.as_str(), "displayname" | "getcontentlanguage");
+        if is_writable && property.namespace.as_deref() == Some(DAV) {
+            *property = empty_element(REMOVAL_MASK, &property.name);
+            is_changed = true;
+        }
+    }
+    if !is_changed {
+        return Ok((body, None));
     }
     let mut changed = Vec::new();
     root.write(&mut changed).map_err(|_| Failure::bad_parameter("the XML cannot be written as UTF-8"))?;
-    Ok((changed, wishes))
+    Ok((changed, time))
+}
+
+/// A removed property under the name that the client sent.
+pub(crate) fn unmask_removal(property: DavProp) -> DavProp {
+    if property.namespace.as_deref() != Some(REMOVAL_MASK) {
+        return property;
+    }
+    DavProp { prefix: Some("D".to_owned()), namespace: Some(DAV.to_owned()), ..property }
+}
+
+/// An element that declares its own namespace.
+pub(crate) fn empty_element(namespace: &str, name: &str) -> Element {
+    let mut namespaces = Namespace::empty();
+    namespaces.put("kepler", namespace);
+    Element {
+        prefix: Some("kepler".to_owned()),
+        namespace: Some(namespace.to_owned()),
+        namespaces: Some(namespaces),
+        ..Element::new(name)
+    }
 }
 
 /// Reads a document with the library's parser, but without keeping anything. The error completes "the XML ...".
@@ -126,28 +151,13 @@ fn children(element: &mut Element) -> impl Iterator<Item = &mut Element> {
     element.children.iter_mut().filter_map(XMLNode::as_mut_element)
 }
 
-/// Adds `resourcetype` to a list that asks for space, and returns whether it did. The library leaves out a property without a
-/// value, and a response without any property is malformed.
-fn ask_for_type_with_space(list: &mut Element) -> bool {
-    let space = children(list).find(|property| property.name.starts_with("quota-")).cloned();
-    let Some(mut property) = space else { return false };
-    "resourcetype".clone_into(&mut property.name);
-    list.children.push(XMLNode::Element(property));
-    true
-}
-
-/// Reduces a list of requested properties to their names, each once. Returns whether that changed it.
-fn keep_names_once(list: &mut Element) -> bool {
-    let (mut seen, mut is_changed) = (HashSet::new(), false);
-    list.children.retain_mut(|child| {
-        let Some(property) = child.as_mut_element() else { return true };
-        let is_new = seen.insert((property.namespace.clone(), property.name.clone()));
-        is_changed |= !is_new || !property.children.is_empty() || !property.attributes.is_empty();
-        property.children.clear();
-        property.attributes.clear();
-        is_new
-    });
-    is_changed
+/// The properties in the `set` or the `remove` instructions of a `PROPPATCH`.
+fn updated_properties<'a>(
+    root: &'a mut Element,
+    instruction: &'a str,
+) -> impl Iterator<Item = &'a mut Element> {
+    let lists = children(root).filter(move |update| update.name == instruction).flat_map(children);
+    lists.filter(|list| list.name == "prop").flat_map(children)
 }
 
 #[cfg(test)]
