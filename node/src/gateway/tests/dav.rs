@@ -11,10 +11,10 @@ const IN_1990: &str = "Mon, 01 Jan 1990 00:00:00 GMT";
 
 const FIND: &str = "<?xml version='1.0'?><!-- all --><D:propfind xmlns:D='DAV:'><D:prop><D:getetag/><D:getlastmodified/>\
                     <D:resourcetype/><D:lockdiscovery/><colour xmlns='urn:x'/></D:prop></D:propfind>";
-const LOCK: &str = "<lockinfo xmlns='DAV:'><lockscope><shared/></lockscope><locktype><write/></locktype>\
+pub const LOCK: &str = "<lockinfo xmlns='DAV:'><lockscope><shared/></lockscope><locktype><write/></locktype>\
                     <owner><href>me</href></owner></lockinfo>";
 
-fn update(properties: &str) -> String {
+pub fn update(properties: &str) -> String {
     format!(
         "<D:propertyupdate xmlns:D='DAV:' xmlns:Z='urn:schemas-microsoft-com:'><D:set><D:prop>{properties}</D:prop></D:set></D:propertyupdate>"
     )
@@ -25,12 +25,12 @@ fn seeds(quick: u64) -> u64 {
     if std::env::var_os("FULL").is_some_and(|full| full == "1") { 100 * quick } else { quick }
 }
 
-async fn ask(gateway: &Gateway, request: &str, headers: &[&str], body: impl AsRef<[u8]>) -> Answer {
+pub async fn ask(gateway: &Gateway, request: &str, headers: &[&str], body: impl AsRef<[u8]>) -> Answer {
     let headers: String = headers.iter().map(|header| format!("\r\n{header}")).collect();
     gateway.send(&format!("{request} HTTP/1.1{headers}"), body).await
 }
 
-fn text(answer: &Answer) -> &str {
+pub fn text(answer: &Answer) -> &str {
     std::str::from_utf8(&answer.body).unwrap()
 }
 
@@ -225,8 +225,6 @@ async fn an_answer_is_no_larger_than_the_files_and_properties_that_it_lists() {
         format!("{}<resourcetype>{}</resourcetype>", "<supportedlock/>".repeat(400), "x".repeat(50_000));
     let often = ask(&gateway, "PROPFIND /dav/d/", &["Depth: 1"], find(&often)).await;
     assert_eq!((often.status, text(&often)), (207, text(&once)));
-    let tree = ask(&gateway, "PROPFIND /dav/", &["Depth: infinity", "X-Litmus: x"], "").await;
-    assert!(text(&tree).contains("propfind-finite-depth"));
 
     let namespaces: String = (0..3_500).map(|n| format!(" xmlns:a{n}='u'")).collect();
     let refused = ask(&gateway, "PROPFIND /dav/", &[], format!("<propfind{namespaces}/>")).await;
