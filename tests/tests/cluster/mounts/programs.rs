@@ -115,3 +115,15 @@ async fn a_line_of_fstab_mounts_a_folder_with_a_key_for_that_alone() -> Result<(
 async fn davfs2_and_rclone_mount_the_store_by_webdav() -> Result<()> {
     run("webdav", "mount.davfs", false).await
 }
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "part of `make conformance`"]
+async fn dvc_pushes_and_pulls_by_webdav() -> Result<()> {
+    run("dvc", "dvc", false).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
+#[ignore = "part of `make conformance`"]
+async fn git_annex_copies_exports_and_gets_by_webdav() -> Result<()> {
+    run("annex", "git-annex", false).await
+}
