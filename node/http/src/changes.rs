@@ -18,7 +18,7 @@ use crate::{Call, ListenerState, pollers, slot, url};
 /// The longest wait. Reverse proxies commonly give up after a minute.
 const MAX_WAIT_SECS: u64 = 55;
 
-pub(crate) async fn get(call: Call, params: GetChanges) -> Result<WithHeaders<api::Changes>, Failure> {
+pub(crate) async fn get(call: Call, params: GetChanges) -> Result<WithHeaders<api::ChangePage>, Failure> {
     let wait = params.wait.unwrap_or(0).min(MAX_WAIT_SECS);
     let query = ChangeQuery {
         prefix: params.prefix.unwrap_or_default(),
@@ -44,7 +44,7 @@ pub(crate) async fn get(call: Call, params: GetChanges) -> Result<WithHeaders<ap
             shared.stop.run_until_cancelled(tokio::time::sleep(Duration::from_secs(wait))).await;
         }
     };
-    let FeedPage { changes, cursor, more, consistency, chunk_size } =
+    let FeedPage { changes, cursor, more, consistency, chunk_size, moving, shared_folders } =
         call.services.changes(query, timeout).await?;
     // A public folder may have been closed during the wait.
     if !is_known && shared.config.access.anyone().is_none() {
@@ -54,14 +54,29 @@ pub(crate) async fn get(call: Call, params: GetChanges) -> Result<WithHeaders<ap
         }
     }
     let shows_writers = call.caller.knows_cluster;
-    let changes = api::Changes {
+    let moved = changes.iter().filter_map(|change| moved_folder(change, &call.caller)).collect();
+    let mut page = api::ChangePage::from(api::Changes {
         changes: changes.into_iter().map(|change| describe(change, shows_writers)).collect(),
         cursor: cursor.to_string(),
         more,
         complete: scope.is_none(),
         chunk_bytes: chunk_size as u64,
-    };
-    Ok(with_consistency(changes, consistency).and(KEPLER_SCOPE, scope))
+    });
+    page.moving = moving.into_iter().collect();
+    page.moved = moved;
+    page.shared_folders = shared_folders;
+    Ok(with_consistency(page, consistency).and(KEPLER_SCOPE, scope))
+}
+
+/// The move of a folder's marker, if the caller may know its new name.
+fn moved_folder(change: &FeedChange, caller: &Caller) -> Option<api::MovedFolder> {
+    let tombstone = change.tombstone.as_ref()?;
+    let to = &tombstone.moved.as_ref()?.name;
+    if !change.name.is_folder() || !caller.may_list(to) {
+        return None;
+    }
+    let versions = tombstone.context.iter().map(ToString::to_string).collect();
+    Some(api::MovedFolder::new(change.name.clone(), to.clone(), versions))
 }
 
 async fn take_slot(

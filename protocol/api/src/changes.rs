@@ -1,5 +1,7 @@
 //! The shapes of the change feed.
 
+use std::collections::BTreeMap;
+
 use kepler_types::access::{Caller, CallerId, Right};
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::name::Name;
@@ -21,7 +23,52 @@ pub fn scope_digest(caller: &Caller, prefix: &str) -> Option<String> {
     Some(ChunkId::of(Codec::Raw, caller.reads_below(prefix).join("\n").as_bytes()).to_string())
 }
 
-/// One page of `GET /v1/changes`.
+/// The response to `GET /v1/changes`: the changed names, and what happens to whole folders.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(rename = "Changes")]
+#[non_exhaustive]
+pub struct ChangePage {
+    /// The names.
+    #[serde(flatten)]
+    pub names: Changes,
+    /// The folders that names are leaving or entering, because a move or a recursive delete is running. A waiting request
+    /// does not end when that has finished.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub moving: Vec<String>,
+    /// The folders of this page whose markers were moved to a name that the caller may list.
+    #[serde(skip_serializing_if = "Vec::is_empty", default)]
+    pub moved: Vec<MovedFolder>,
+    /// The present names of the home and the shared folders of the caller's user, by ids that a rename does not change.
+    #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
+    pub shared_folders: BTreeMap<String, Name>,
+}
+
+impl From<Changes> for ChangePage {
+    fn from(names: Changes) -> Self {
+        Self { names, moving: Vec::new(), moved: Vec::new(), shared_folders: BTreeMap::new() }
+    }
+}
+
+/// A folder that has got another name. Its files are still arriving while it is in `moving`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct MovedFolder {
+    /// The old name.
+    pub from: Name,
+    /// The new name.
+    pub to: Name,
+    /// The version tokens of the old name that the move has ended. They tell the folder from others that had this name.
+    pub versions: Vec<String>,
+}
+
+impl MovedFolder {
+    /// The move from one name to another that has ended these versions.
+    pub const fn new(from: Name, to: Name, versions: Vec<String>) -> Self {
+        Self { from, to, versions }
+    }
+}
+
+/// The names of one page of `GET /v1/changes`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Changes {
     /// The names that changed after the request's cursor, each once, in the order of their last change.

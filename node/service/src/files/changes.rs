@@ -3,6 +3,7 @@
 //! Each node has a log of its own, and a cursor is a position in one of them. A node that gets another member's cursor, as
 //! happens behind a load balancer, reads that member's log. It waits by itself, so that no call between members is held open.
 
+use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
 use std::num::ParseIntError;
 use std::pin::pin;
@@ -13,7 +14,8 @@ use std::time::Duration;
 use kepler_api::Event;
 use kepler_api::wire::{Answer, FeedChange, FeedChanges, FeedPosition, FeedQuery, Question};
 use kepler_catalog::command::Consistency;
-use kepler_types::access::Grant;
+use kepler_records::folder::{FolderWork, JobRecord};
+use kepler_types::access::{Caller, Grant, Right};
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::name::Name;
 use kepler_types::node_id::NodeId;
@@ -21,7 +23,7 @@ use tokio::sync::broadcast;
 
 use crate::ReadError;
 use crate::storage::change_log::{ChangeLog, filter};
-use crate::storage::{Members, Storage};
+use crate::storage::{Members, Records, Storage};
 
 /// How long another member has to catch up and read a page.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
@@ -92,6 +94,10 @@ pub struct FeedPage {
     pub consistency: Consistency,
     /// `CHUNK_SIZE_MB`, in bytes.
     pub chunk_size: usize,
+    /// As [`kepler_api::ChangePage::moving`].
+    pub moving: BTreeSet<String>,
+    /// As [`kepler_api::ChangePage::shared_folders`].
+    pub shared_folders: BTreeMap<String, Name>,
 }
 
 /// Why the feed was not read.
@@ -115,14 +121,15 @@ pub struct Feed {
     me: NodeId,
     log: ChangeLog,
     members: Arc<Members>,
+    records: Records,
     events: broadcast::Sender<Event>,
     chunk_size: usize,
 }
 
 impl Feed {
     pub(crate) fn new(storage: &Storage) -> Self {
-        let Storage { config, handles, change_log: log, members, .. } = storage.clone();
-        Self { me: handles.me, log, members, events: handles.events, chunk_size: config.chunk_size }
+        let Storage { config, handles, change_log: log, members, records, .. } = storage.clone();
+        Self { me: handles.me, log, members, records, events: handles.events, chunk_size: config.chunk_size }
     }
 
     /// The next page of the names that `grants` allow to list. While there are none, it waits until `timeout` ends.
@@ -142,13 +149,23 @@ impl Feed {
         loop {
             // Before the read, so that no write falls between the two.
             let events = self.events.subscribe();
+            // A job that the page shows in part was running before the read, or is running after it.
+            let mut moving = self.moving_folders(&query).await?;
             let FeedChanges { changes, cursor, more, has_caught_up } = self.read_log(node, &query).await?;
             if has_caught_up {
                 consistency = Consistency::Majority;
             }
             if !may_wait || more || !changes.is_empty() {
-                let cursor = ChangeCursor { hint: hint_of(node), position: cursor };
-                return Ok(FeedPage { changes, cursor, more, consistency, chunk_size: self.chunk_size });
+                moving.extend(self.moving_folders(&query).await?);
+                return Ok(FeedPage {
+                    changes,
+                    cursor: ChangeCursor { hint: hint_of(node), position: cursor },
+                    more,
+                    consistency,
+                    chunk_size: self.chunk_size,
+                    moving,
+                    shared_folders: BTreeMap::new(),
+                });
             }
             query.cursor = Some(cursor);
             query.catches_up = false;
@@ -164,6 +181,21 @@ impl Feed {
     /// Forgets old changes.
     pub async fn sweep(&self) -> Result<(), ReadError> {
         Ok(self.log.store.catalog().trim_changes().await?)
+    }
+
+    /// The folders of the running moves and deletes, as far as the query covers them.
+    async fn moving_folders(&self, query: &FeedQuery) -> Result<BTreeSet<String>, ReadError> {
+        let mut folders = BTreeSet::new();
+        for job in Box::pin(self.records.scan::<JobRecord>()).await?.records {
+            let work = job.value.work;
+            if matches!(work, FolderWork::Copy { .. }) {
+                continue;
+            }
+            for folder in [work.from()].into_iter().chain(work.to()) {
+                folders.extend(covered_parts(folder.as_str(), query));
+            }
+        }
+        Ok(folders)
     }
 
     /// The member whose log a cursor is in. If two members share a hint, the cursor's tag refuses the wrong one.
@@ -187,6 +219,22 @@ impl Feed {
     }
 }
 
+/// The parts of a folder that have the query's prefix, and that its grants allow to list.
+fn covered_parts(folder: &str, query: &FeedQuery) -> Vec<String> {
+    let inner = if folder.starts_with(&query.prefix) {
+        folder
+    } else if query.prefix.starts_with(folder) {
+        &query.prefix
+    } else {
+        return Vec::new();
+    };
+    let caller = Caller { grants: query.grants.clone(), ..Caller::root() };
+    if caller.may_all(Right::Read, inner) {
+        return vec![inner.to_owned()];
+    }
+    caller.reads_below(inner).into_iter().map(str::to_owned).collect()
+}
+
 fn hint_of(node: NodeId) -> u64 {
     1 + ChunkId::of(Codec::Raw, node.as_str().as_bytes()).key() % MAX_HINT
 }
@@ -203,6 +251,21 @@ async fn next_write(mut events: broadcast::Receiver<Event>, is_wanted: impl Fn(&
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn a_moving_folder_is_shown_only_as_far_as_the_caller_may_list_it() {
+        let parts = |folder: &str, prefix: &str| {
+            let grants = vec![Grant { right: Right::Read, on: "work/team/".to_owned() }];
+            let query =
+                FeedQuery { prefix: prefix.to_owned(), grants, cursor: None, limit: 1, catches_up: false };
+            covered_parts(folder, &query)
+        };
+        assert_eq!(parts("work/team/plans/", ""), ["work/team/plans/"]);
+        assert_eq!(parts("work/", ""), ["work/team/"]);
+        assert_eq!(parts("work/", "work/team/plans/"), ["work/team/plans/"]);
+        assert!(parts("work/salaries/", "").is_empty());
+        assert!(parts("work/team/plans/", "work/team/notes/").is_empty());
+    }
 
     #[test]
     fn cursors_of_this_and_of_earlier_releases_are_read_by_both() {

@@ -1,6 +1,9 @@
 //! The change feed, limited to what the caller may list.
 
+use std::collections::BTreeMap;
+
 use kepler_catalog::history::PastVersion;
+use kepler_types::name::Name;
 
 use super::GuardedServices;
 use crate::{ChangeQuery, FeedError, FeedPage, ReadError, Select};
@@ -18,7 +21,19 @@ impl GuardedServices {
         if Box::pin(self.reaches_earlier_folder(&page)).await? {
             return Err(FeedError::CursorGone);
         }
-        Ok(page)
+        Ok(FeedPage { shared_folders: Box::pin(self.own_folder_names()).await?, ..page })
+    }
+
+    /// The names of the user's home and shared folders in which the caller has a permission, by their ids.
+    async fn own_folder_names(&self) -> Result<BTreeMap<String, Name>, ReadError> {
+        let Some(person) = self.person().await? else { return Ok(BTreeMap::new()) };
+        let mut names = BTreeMap::new();
+        for (folder, _) in person.folders() {
+            if folder.exists() && self.caller.touches(folder.name().as_str()) {
+                names.insert(folder.id.to_string(), folder.name().clone());
+            }
+        }
+        Ok(names)
     }
 
     /// Whether a page has a name that was deleted before the caller's history of it begins. Leaving that out would let a sync

@@ -169,7 +169,7 @@ endpoint! {
         #[error = BAD_LIMIT]
         pub limit: Option<usize>,
     }
-    Get "/v1/changes": Nothing => Json<api::Changes>,
+    Get "/v1/changes": Nothing => Json<api::ChangePage>,
     headers: &[SYNC_REPORT],
     success: "The current state of the changed names, and the next cursor.",
 }
