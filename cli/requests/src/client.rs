@@ -24,7 +24,7 @@ mod sending;
 mod tls;
 mod watchdog;
 
-use std::sync::Arc;
+use std::sync::{Arc, Once};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
@@ -44,7 +44,7 @@ use crate::address;
 use crate::bandwidth::{Limiter, Rate};
 use crate::failure::Failure;
 use crate::login::{Login, LoginOptions};
-use crate::notice::Listener;
+use crate::notice::{Listener, Notice};
 
 /// How long a node may send nothing of a response, or accept nothing of an upload, unless it is exchanging data with other
 /// nodes.
@@ -74,6 +74,8 @@ pub struct Client {
     pub as_of: Option<Arc<Past>>,
     /// See [`Client::warning_on`].
     pub listener: Listener,
+    /// Done once the listener has got [`Notice::Outdated`].
+    outdated_notice: Arc<Once>,
 }
 
 impl Client {
@@ -113,6 +115,7 @@ impl Client {
             limiter: None,
             as_of: None,
             listener: Arc::new(|_| {}),
+            outdated_notice: Arc::new(Once::new()),
         })
     }
 
@@ -152,6 +155,13 @@ impl Client {
     /// The same client, which passes its notices to `listener`.
     pub fn warning_on(self, listener: Listener) -> Self {
         Self { listener, ..self }
+    }
+
+    /// Warns once, if a response says that no majority has confirmed it.
+    pub fn warn_if_outdated(&self, headers: &reqwest::header::HeaderMap) {
+        if headers.get("kepler-consistency").is_some_and(|word| word == "local") {
+            self.outdated_notice.call_once(|| (self.listener)(&Notice::Outdated));
+        }
     }
 
     /// The same client, with all its uploads and downloads together limited to `rate`.

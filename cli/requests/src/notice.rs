@@ -28,4 +28,9 @@ pub enum Notice {
         /// Why the manifest is not available.
         problem: String,
     },
+    /// The node has answered from its own catalog.
+    #[error(
+        "the node cannot reach a majority of the cluster, so names and contents may be outdated; see `kepler status`"
+    )]
+    Outdated,
 }

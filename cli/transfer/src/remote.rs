@@ -110,6 +110,10 @@ pub async fn look_up(client: &Client, name: &Name, version: Option<&str>) -> Res
     if let Some(problem) = headers.get("kepler-inexact").and_then(|value| value.to_str().ok()) {
         client.warn_inexact(&Inexact { name: name.clone(), problem: problem.to_owned() });
     }
+    // A version never changes.
+    if version.is_none() {
+        client.warn_if_outdated(&headers);
+    }
     Remote::from_headers(name, &headers)
 }
 

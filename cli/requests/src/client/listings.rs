@@ -44,6 +44,7 @@ impl Client {
         };
         let (headers, page) = self.call(list).send_for_headers().await?;
         page.inexact.iter().for_each(|inexact| self.warn_inexact(inexact));
+        self.warn_if_outdated(&headers);
         Ok((page, has_majority(&headers)))
     }
 
