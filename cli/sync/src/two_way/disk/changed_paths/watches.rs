@@ -2,11 +2,13 @@
 //!
 //! Linux needs a watch for each folder, out of a number that all programs of a user share. So only the folders that a scan
 //! enters get one. On other systems, the watch of the top folder covers all.
+//!
+//! A network share reports only this machine's own changes, so it is both watched and polled.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 
-use kepler_local::platform::names;
+use kepler_local::platform::{files, mounts, names};
 use notify::{ErrorKind, RecommendedWatcher, RecursiveMode, Watcher as _};
 use parking_lot::{Mutex, MutexGuard};
 
@@ -14,6 +16,9 @@ const IS_RECURSIVE: bool = !cfg!(target_os = "linux");
 
 /// The name of the top folder among the unwatched ones.
 const TOP: &str = "./";
+
+/// Its name if it is on a network share. A watch that succeeds does not remove this entry.
+const SHARE: &str = ".";
 
 /// The thread that delivers events locks `watched`, and the watcher waits for that thread. So `watched` is never held during
 /// a call of the watcher.
@@ -67,6 +72,13 @@ impl Watches {
             Ok(watcher) => {
                 *self.watcher.lock() = Some(watcher);
                 self.watch("", root);
+                if let Some(kind) =
+                    root.metadata().ok().and_then(|found| mounts::network_type(files::device(&found)))
+                {
+                    let why =
+                        format!("its file system ({kind}) does not report the changes of other machines");
+                    self.unwatched.lock().insert(SHARE.to_owned(), why);
+                }
             }
             Err(error) => drop(self.unwatched.lock().insert(TOP.to_owned(), reason(error))),
         }
@@ -88,10 +100,11 @@ impl Watches {
     /// The paths of the folders that cannot be watched. One that is gone is returned for the last time.
     pub(super) fn to_poll(&self, root: &Path) -> Vec<String> {
         let mut unwatched = self.unwatched.lock();
+        let is_top = |path: &str| path == TOP || path == SHARE;
         let paths =
-            unwatched.keys().map(|path| if path == TOP { String::new() } else { path.clone() }).collect();
+            unwatched.keys().map(|path| if is_top(path) { String::new() } else { path.clone() }).collect();
         unwatched.retain(|path, _| {
-            path == TOP || names::below(root, path.as_bytes()).is_ok_and(|place| place.is_dir())
+            is_top(path) || names::below(root, path.as_bytes()).is_ok_and(|place| place.is_dir())
         });
         paths
     }
