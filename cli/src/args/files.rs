@@ -21,6 +21,9 @@ pub struct Put {
     /// Upload folders and their contents.
     #[arg(short, long)]
     pub recursive: bool,
+    /// Leave out what the .keplerignore files in the folders list.
+    #[arg(long)]
+    pub keplerignore: bool,
     /// Print only errors.
     #[arg(short, long)]
     pub quiet: bool,

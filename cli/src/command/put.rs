@@ -2,11 +2,12 @@
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
-use std::path::Path;
+use std::path::{MAIN_SEPARATOR, Path};
 
 use anyhow::{Context as _, Result};
 use futures::StreamExt as _;
 use indicatif::ProgressBar;
+use kepler_folder_sync::ignore_files::{self, IgnoreFiles};
 use kepler_local::boundary::Boundary;
 use kepler_local::platform::{HAS_LINKS, names, wildcards};
 use kepler_protocol::api::{Receipt, Replicas};
@@ -16,9 +17,10 @@ use kepler_requests::{Cause, Client, Failure};
 use kepler_terminal::confirm::{Confirm, Policy, require_yes};
 use kepler_terminal::output::{Output, count, list, size};
 use kepler_terminal::report::{LINES, Report, ends_all};
+use kepler_terminal::warnings::{Warning, Warnings};
 use kepler_transfer::upload::{self, Condition, PAGED_UPLOADS, Pages, Reuse, Source, Upload};
 use kepler_transfer::{TRANSFERS, head_of};
-use walkdir::WalkDir;
+use walkdir::{DirEntry, WalkDir};
 
 use super::target::{explain_no_clobber, is_folder};
 use crate::args::Put;
@@ -34,6 +36,7 @@ struct Job {
 struct Jobs {
     jobs: Vec<Job>,
     bad: Vec<anyhow::Error>,
+    warnings: Warnings,
 }
 
 /// Stores files and prints a line for each.
@@ -44,7 +47,10 @@ pub async fn run(client: &Client, output: &Output, mut put: Put) -> Result<()> {
     let confirm = Confirm::new(put.replace, output.is_json());
     expand_sources(&mut put.paths);
     resolve_target(client, &confirm, &mut put).await?;
-    let Jobs { mut jobs, mut bad } = jobs(output, &put)?;
+    let Jobs { mut jobs, mut bad, warnings } = jobs(output, &put)?;
+    if !put.quiet {
+        warnings.note(output);
+    }
     let client = &client.limited(put.transfer.bwlimit);
     if jobs.len() + bad.len() == 1 {
         let Some(job) = jobs.pop() else { return bad.pop().map_or(Ok(()), Err) };
@@ -233,7 +239,11 @@ fn jobs(output: &Output, put: &Put) -> Result<Jobs> {
         let name = if into { under(prefix, &base_name(path)?) } else { target.to_owned() };
         if metadata.is_dir() {
             let boundary = Boundary::new(path, put.transfer.one_file_system);
-            walk(output, path, name.trim_end_matches('/'), boundary, &mut found);
+            let rules = put.keplerignore.then(|| IgnoreFiles::new(false));
+            walk(output, path, name.trim_end_matches('/'), boundary, rules.as_ref(), &mut found);
+            for (rules, problem) in rules.iter().flat_map(IgnoreFiles::problems) {
+                output.note(&format!("warning: {rules}: {problem}"));
+            }
         } else {
             found.jobs.push(Job { source: Source::File(path.to_owned()), name: parse(&name)? });
         }
@@ -249,7 +259,14 @@ fn jobs(output: &Output, put: &Put) -> Result<Jobs> {
 }
 
 /// Every file below a folder. Links are followed on Unix; what is neither file nor folder is left out, loudly.
-fn walk(output: &Output, folder: &Path, root: &str, mut boundary: Boundary, found: &mut Jobs) {
+fn walk(
+    output: &Output,
+    folder: &Path,
+    root: &str,
+    mut boundary: Boundary,
+    rules: Option<&IgnoreFiles>,
+    found: &mut Jobs,
+) {
     let mut entries = WalkDir::new(folder).follow_links(HAS_LINKS).sort_by_file_name().into_iter();
     while let Some(entry) = entries.next() {
         // A mount whose process has died shows as an error.
@@ -280,7 +297,19 @@ fn walk(output: &Output, folder: &Path, root: &str, mut boundary: Boundary, foun
             }
         };
         let path = entry.path();
-        if entry.file_type().is_file() {
+        let is_ignored = match rules {
+            Some(rules) => is_ignored(rules, folder, &entry),
+            None => Ok(false),
+        };
+        if !matches!(is_ignored, Ok(false)) {
+            found.bad.extend(is_ignored.err());
+            if entry.file_type().is_dir() {
+                entries.skip_current_dir();
+            }
+        } else if entry.file_type().is_file() {
+            if rules.is_none() && entry.file_name() == ignore_files::NAME {
+                found.warnings.add(Warning::UnusedIgnoreFile, &path.display().to_string());
+            }
             match name_below(root, folder, path) {
                 Ok(name) => found.jobs.push(Job { name, source: Source::File(path.to_owned()) }),
                 Err(error) => found.bad.push(error),
@@ -289,6 +318,23 @@ fn walk(output: &Output, folder: &Path, root: &str, mut boundary: Boundary, foun
             output.note(&format!("skipped {}: neither a file nor a folder", path.display()));
         }
     }
+}
+
+/// Whether the rules so far leave out an entry below `top`. Otherwise a folder's own rules are added to them.
+fn is_ignored(rules: &IgnoreFiles, top: &Path, entry: &DirEntry) -> Result<bool> {
+    let place = entry.path();
+    let path = String::from_utf8_lossy(place.strip_prefix(top)?.as_os_str().as_encoded_bytes())
+        .replace(MAIN_SEPARATOR, "/");
+    let is_folder = entry.file_type().is_dir();
+    if !path.is_empty() && rules.ignores(&path, is_folder) {
+        return Ok(true);
+    }
+    if is_folder {
+        let folder = if path.is_empty() { path } else { format!("{path}/") };
+        let has = |name: &str| place.join(name).symlink_metadata().is_ok();
+        rules.enter(&folder, place, has).with_context(|| place.display().to_string())?;
+    }
+    Ok(false)
 }
 
 /// The name of a file below `folder`, which becomes `root`.
@@ -375,6 +421,7 @@ mod tests {
         let put = Put {
             paths,
             recursive,
+            keplerignore: false,
             quiet: false,
             durability: Durability::default(),
             if_match: None,

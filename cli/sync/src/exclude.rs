@@ -33,7 +33,7 @@ const WILDCARDS: [char; 3] = ['*', '?', '['];
 pub struct Filter {
     /// In the order in which they were given.
     rules: Vec<Rule>,
-    /// For the paths that no rule matches. Only a two-way sync has them.
+    /// For the paths that no rule matches. A one-way sync has them only with `--keplerignore`.
     pub ignore_files: Option<Arc<IgnoreFiles>>,
 }
 

@@ -38,6 +38,9 @@ pub struct Sync {
     /// What is left out.
     #[command(flatten)]
     pub rules: Rules,
+    /// Neither copy nor delete what the local folder's .keplerignore files list. A two-way sync always does this.
+    #[arg(long, conflicts_with = "control")]
+    pub keplerignore: bool,
     /// Print only errors.
     #[arg(short, long)]
     pub quiet: bool,

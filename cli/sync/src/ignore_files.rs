@@ -66,6 +66,7 @@ pub fn is_ignore_file(path: &str) -> bool {
 }
 
 impl IgnoreFiles {
+    /// No rules yet, other than the built-in ones for clutter.
     pub fn new(skips_clutter: bool) -> Self {
         let clutter = if skips_clutter { CLUTTER } else { "" };
         Self { by_folder: RwLock::default(), clutter: IgnoreFile::parse(clutter.into()).rules }
@@ -94,6 +95,9 @@ impl IgnoreFiles {
     }
 
     /// Takes the rules of `folder`, which is at `place`. `has` tells whether it holds a name; a subfolder's ends in a slash.
+    ///
+    /// # Errors
+    /// The folder's file cannot be read, or there are too many rules.
     pub fn enter(&self, folder: &str, place: &Path, has: impl Fn(&str) -> bool) -> io::Result<()> {
         let bytes = if has(NAME) { read(&place.join(NAME))? } else { None };
         let mut by_folder = self.by_folder.write();

@@ -10,7 +10,7 @@ mod exclude;
 pub mod flags;
 mod focus;
 mod guards;
-mod ignore_files;
+pub mod ignore_files;
 mod local;
 mod merge;
 mod pairing;
@@ -22,6 +22,7 @@ mod two_way;
 
 use std::path::Path;
 use std::pin::pin;
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use futures::{Stream, StreamExt as _};
@@ -41,6 +42,7 @@ use kepler_transfer::upload::{PAGED_UPLOADS, Pages};
 use serde::Serialize;
 use tokio::sync::Semaphore;
 
+use self::ignore_files::IgnoreFiles;
 use self::merge::{Action, Options};
 use self::pairing::ClusterPairing;
 use self::pull::Pull;
@@ -92,12 +94,18 @@ pub async fn run(client: &Client, output: &Output, sync: Sync) -> Result<()> {
         let found = std::fs::metadata(local).with_context(|| format!("read {}", local.display()))?;
         anyhow::ensure!(found.is_dir(), "{} is not a folder", local.display());
     }
-    let filter = two_way::sparing_state(filter, local)?;
+    let mut filter = two_way::sparing_state(filter, local)?;
+    if sync.keplerignore {
+        filter.ignore_files = Some(Arc::new(IgnoreFiles::new(false)));
+    }
     let pairing = ClusterPairing::new(client, local, &prefix).await?;
     let warnings = Warnings::default();
     let boundary = || Boundary::new(local, sync.transfer.one_file_system);
     let (pairing, warnings, prefix) = (&pairing, &warnings, prefix.as_str());
     let mut trees = Trees { client, local, prefix, push, filter, boundary: boundary(), pairing, warnings };
+    for (rules, problem) in trees.read_ignore_files().await {
+        output.note(&format!("warning: {rules}: {problem}"));
+    }
     let Sync { delete, max_delete, checksum, update, .. } = sync;
     let mut options = Options { delete, max_delete, checksum, update, prefix: prefix.to_owned() };
     let too_many = if delete { guards::check(&trees, output, &sync, &mut options).await? } else { None };

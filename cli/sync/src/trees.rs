@@ -1,7 +1,7 @@
 //! The two sides of a sync, read and merged into a stream of actions.
 
 use std::cell::Cell;
-use std::collections::VecDeque;
+use std::collections::{BTreeMap, VecDeque};
 use std::path::Path;
 use std::pin::{Pin, pin};
 
@@ -19,6 +19,7 @@ use super::merge::{Action, Merge, NextSide, Options};
 use super::pairing::ClusterPairing;
 use super::{local, remote};
 use crate::exclude::Filter;
+use crate::ignore_files::is_ignore_file;
 
 type Items<'a> = LocalBoxStream<'a, Result<Item>>;
 
@@ -50,6 +51,15 @@ pub struct Survey {
 }
 
 impl Trees<'_> {
+    /// Reads the local ignore files, if the filter uses them, and returns their problems. The store's listing may be ahead of
+    /// the local walk, and must not pass a name that is ignored.
+    pub async fn read_ignore_files(&self) -> BTreeMap<String, String> {
+        let Some(files) = &self.filter.ignore_files else { return BTreeMap::new() };
+        let mut items = local::walk(self.local.to_owned(), self.filter.clone(), self.boundary.clone());
+        while items.recv().await.is_some() {}
+        files.problems()
+    }
+
     /// Reads both sides and yields what has to be done, while reading.
     pub fn actions(&self, options: Options) -> impl Stream<Item = Result<Action>> + '_ {
         let (source, target) = self.read(options.delete);
@@ -99,13 +109,22 @@ impl Trees<'_> {
     fn read(&self, delete: bool) -> (Items<'_>, Items<'_>) {
         let on_disk = if self.push || self.local.exists() {
             let mut items = local::walk(self.local.to_owned(), self.filter.clone(), self.boundary.clone());
-            futures::stream::poll_fn(move |context| items.poll_recv(context)).map(Ok).boxed_local()
+            self.warnings.clear(Warning::UnusedIgnoreFile);
+            let items = futures::stream::poll_fn(move |context| items.poll_recv(context));
+            items.inspect(|item| self.warn_of_ignore_file(item)).map(Ok).boxed_local()
         } else {
             // A dry run does not create the target.
             futures::stream::empty().boxed_local()
         };
         // A local file is deleted only if a majority of the nodes confirms that the store lacks it.
         if self.push { (on_disk, self.stored(false)) } else { (self.stored(delete), on_disk) }
+    }
+
+    fn warn_of_ignore_file(&self, item: &Item) {
+        let is_unused = self.push && self.filter.ignore_files.is_none();
+        if is_unused && item.text().is_ok_and(is_ignore_file) {
+            self.warnings.add(Warning::UnusedIgnoreFile, &item.name());
+        }
     }
 
     fn stored(&self, needs_majority: bool) -> Items<'_> {

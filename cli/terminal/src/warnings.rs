@@ -35,6 +35,8 @@ pub enum Warning {
     ModeNotSet,
     /// The node could not tell whether the stored file is damaged.
     NotChecked,
+    /// It is a `.keplerignore` whose rules were not applied.
+    UnusedIgnoreFile,
 }
 
 /// The warnings of one command.
@@ -109,6 +111,9 @@ fn describe(warning: Warning, names: &Names) -> String {
         ),
         Warning::ReplacedNewer => {
             format!("warning: older files replace newer ones: {list}; --update keeps the newer file")
+        }
+        Warning::UnusedIgnoreFile => {
+            format!("warning: the files that {list} lists are uploaded too; --keplerignore leaves them out")
         }
         Warning::HardLink => format!("warning: hard links become separate files: {list}"),
         Warning::ExtendedAttributes => format!("warning: extended attributes and ACLs are not kept: {list}"),
