@@ -1,8 +1,8 @@
 //! What a client tells the planner beside the entries that differ.
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::collections::BTreeSet;
 
+use crate::entry::Entry;
 use crate::trees::Content;
 
 /// What the planner needs to know of the whole folder.
@@ -23,18 +23,14 @@ pub struct Folder<'a> {
     pub may_move: &'a dyn Fn(&str) -> bool,
     /// The paths and sizes of the local files that are still being hashed.
     pub unhashed: &'a [(&'a str, u64)],
-    /// As [`Scheduler::moving_folders`](crate::Scheduler::moving_folders).
-    pub moving: &'a [&'a BTreeMap<String, Content>],
+    /// The [ids](crate::Local::folder_id) of the local folders that the store is moving, for this client or for another.
+    pub moving: &'a BTreeSet<String>,
+    /// The local files that have failed to be sent or may not be stored, and are [still unsent](Entry::is_unsent).
+    pub unsent: &'a [Entry],
     /// How many names in this folder both the store and the base have.
     pub names_left: &'a dyn Fn(&str) -> u64,
-    /// Whether the disk has this folder.
-    pub is_on_disk: &'a dyn Fn(&str) -> bool,
-    /// Whether the client keeps running, and so sees the first moment of a move.
-    pub is_watched: bool,
     /// What the store says of the [vanished](crate::vanished) files.
     pub departure: Departure,
-    /// The time since any fixed moment.
-    pub now: Duration,
 }
 
 /// How files have left the store's folder. If that folder itself was renamed, the feed shows only deletes.

@@ -114,13 +114,6 @@ pub enum Step {
         /// The index of that folder's entry.
         from: usize,
     },
-    /// Move the stored version to [`Task::target`](crate::Task::target), since the move of its folder has left it behind.
-    Follow {
-        /// The index of the old folder's entry.
-        from: usize,
-        /// The index of the new folder's entry.
-        to: usize,
-    },
     /// Give the stored path a conflict name: see [`Entry::is_in_the_way`].
     MoveAside,
     /// Delete the markers of the stored folder that has this file's name. It holds no file.
@@ -181,6 +174,8 @@ pub enum Outcome {
     Changed,
     /// The store no longer has the version that was wanted back.
     Lost,
+    /// The base version is still in the [old folder](Entry::base_folder), so the local file has to be sent again.
+    LeftBehind,
 }
 
 /// The user's answer to a pause.
@@ -247,6 +242,38 @@ impl Entry {
         self.base.as_ref()?.old_path.as_deref()
     }
 
+    /// The store's folder in which [`Entry::base_version`] was written, if the synchronized folder was renamed since.
+    pub fn base_folder(&self) -> Option<&str> {
+        self.base.as_ref()?.old_folder.as_deref()
+    }
+
+    /// The [id](Local::folder_id) of the local folder that was synchronized under this path, or is being moved there.
+    pub fn synchronized_folder_id(&self) -> Option<&str> {
+        let inherited = self.base_before_move.as_ref().map(|carried| &carried.base);
+        self.base.as_ref().or(inherited)?.folder_id.as_deref()
+    }
+
+    /// Whether the disk has a file here that the store is not known to have had.
+    pub fn is_unsent(&self) -> bool {
+        let content = self.local_content();
+        !self.is_folder()
+            && content.is_some()
+            && content != self.remote_content()
+            && content != self.base_content()
+    }
+
+    /// The synchronized folder was renamed in the store, where it was `old_folder`. The base then applies to the new name.
+    pub fn follow_folder(&mut self, old_folder: &str) {
+        self.remote = None;
+        self.is_held = false;
+        self.has_departed = false;
+        let inherited = self.base_before_move.take().map(|carried| carried.base);
+        let Some(mut base) = self.base.take().or(inherited) else { return };
+        base.old_folder.get_or_insert_with(|| old_folder.to_owned());
+        base.trust = Trust::Unchecked;
+        self.inherit(MovedBase { base, proof: Proof::Given, from: self.path.clone(), folder: None });
+    }
+
     /// The condition for a write to this name.
     pub fn expect(&self) -> Expect {
         if Bug::Unconditional.is_planted() {
@@ -279,6 +306,19 @@ impl Entry {
         })
     }
 
+    /// Takes the result of a scan.
+    pub fn note_scan(&mut self, found: Option<Local>) {
+        let is_implied = self.local.as_ref().is_some_and(|local| local.is_implied);
+        self.local = found.map(|local| Local { is_implied, ..local });
+    }
+
+    /// Notes a folder that the sync has made, because the store has a name in it.
+    pub fn note_implied_folder(&mut self, made: Local) {
+        if self.remote.is_none() && self.base.is_none() {
+            self.local = Some(Local { is_implied: true, ..made });
+        }
+    }
+
     /// Takes the state from a listing after a gap in the feed.
     pub fn relist(&mut self, remote: Option<Remote>) {
         self.base.take_if(|_| Bug::ForgetsBase.is_planted());
@@ -294,6 +334,7 @@ impl Entry {
 
     /// A rule excludes the path. If it is included again, both sides are merged and nothing is deleted.
     pub fn exclude(&mut self) {
+        self.disinherit();
         self.finish(Outcome::Gone);
     }
 
@@ -365,14 +406,7 @@ impl Entry {
     pub fn reconcile(&mut self) -> bool {
         let before = self.clone();
         let local_mode = self.local.as_ref().and_then(|local| local.mode);
-        if let Some(fetched) = self.fetched.take()
-            && self.local_content() == Some(&fetched.content)
-        {
-            self.rebase(Some(Base { local_mode, ..*fetched }));
-        }
-        if let Some(carried) = self.base_before_move.take() {
-            self.take_over(*carried);
-        }
+        self.recognize_own_steps();
         let is_void = |content: Option<&Content>| content.is_none_or(Content::is_empty_file);
         if !is_void(self.local_content()) || !is_void(self.remote_content()) {
             self.wanted_back = None;
@@ -410,11 +444,27 @@ impl Entry {
         if !self.is_missing_in_store() {
             self.has_departed = false;
         }
+        self.adopt_local_folder();
         *self != before
     }
 
+    /// The part of [`Entry::reconcile`] that takes no change of the store into the base. Returns whether the entry changed.
+    pub(crate) fn recognize_own_steps(&mut self) -> bool {
+        let has_steps = self.fetched.is_some() || self.base_before_move.is_some();
+        let local_mode = self.local.as_ref().and_then(|local| local.mode);
+        if let Some(fetched) = self.fetched.take()
+            && self.local_content() == Some(&fetched.content)
+        {
+            self.rebase(Some(Base { local_mode, ..*fetched }));
+        }
+        if let Some(carried) = self.base_before_move.take() {
+            self.take_over(*carried);
+        }
+        has_steps
+    }
+
     /// Notes a step before it is taken, so that its effect is recognized after a crash or a lost answer. The old name
-    /// of a move begins [`Step::DeleteRemote`].
+    /// of a move begins [`Step::DeleteRemote`], although the disk may have a new file there.
     pub(crate) fn begin(&mut self, step: Step) {
         // A path that takes a step of its own no longer waits for the move of its folder.
         if self.awaited_move().is_some() {
@@ -422,7 +472,7 @@ impl Entry {
         }
         match step {
             Step::Upload | Step::Move { .. } | Step::DeleteRemote if !Bug::ForgetsSent.is_planted() => {
-                let content = self.local_content().cloned();
+                let content = if step == Step::DeleteRemote { None } else { self.local_content().cloned() };
                 self.sent.retain(|sent| *sent != content);
                 self.sent.push(content);
                 self.sent.drain(..self.sent.len().saturating_sub(MAX_SENT));
@@ -443,6 +493,10 @@ impl Entry {
 
     /// What this path passes on if `step` moves its folder to `folder`. `moved` is what the store has at its new path.
     pub(crate) fn moved_base(&self, step: Step, folder: &str, moved: Option<&Remote>) -> Option<MovedBase> {
+        if self.local.is_none() && self.may_be_removed {
+            // The user has not deleted it, so there is no delete to pass on.
+            return None;
+        }
         let proof = match step {
             Step::MoveFolder { .. } => Proof::Stored(self.remote_content().cloned()),
             _ if self.local.is_some() => Proof::OnDisk,
@@ -477,12 +531,12 @@ impl Entry {
         (carried.proof == Proof::OnDisk).then_some(carried.from.as_str())
     }
 
-    /// The old path and the new folder, if a move in the store was begun and has not reached this path.
-    pub(crate) fn awaited_move(&self) -> Option<(&str, &str)> {
+    /// The old path, if a move in the store was begun and has not reached this path.
+    pub(crate) fn awaited_move(&self) -> Option<&str> {
         let MovedBase { proof, from, folder, .. } = self.base_before_move.as_deref()?;
         let is_awaited =
             matches!(proof, Proof::Stored(Some(_))) && self.remote.is_none() && self.base.is_none();
-        is_awaited.then_some((from.as_str(), folder.as_deref()?))
+        (is_awaited && folder.is_some()).then_some(from.as_str())
     }
 
     pub(crate) fn inherit(&mut self, carried: MovedBase) {
@@ -528,10 +582,15 @@ impl Entry {
                 local.content = stored.content.clone();
                 let base = Base { trust, ..Base::of(&stored, local.mode) };
                 self.rebase(Some(base));
+                self.adopt_local_folder();
             }
-            Outcome::Moved { version, from } => {
-                self.rebase(from.base.map(|base| Base { version, trust, old_path: None, ..base }))
-            }
+            Outcome::Moved { version, from } => self.rebase(from.base.map(|base| Base {
+                version,
+                trust,
+                old_path: None,
+                old_folder: None,
+                ..base
+            })),
             Outcome::Applied(local) => {
                 // A merged mode counts as a local change, which is sent next.
                 let stored_mode = self.remote.as_ref().and_then(|remote| remote.mode);
@@ -539,6 +598,7 @@ impl Entry {
                 let local_mode = if is_merged { stored_mode } else { local.mode };
                 self.rebase(self.remote.as_ref().map(|remote| Base::of(remote, local_mode)));
                 self.local = Some(local);
+                self.adopt_local_folder();
             }
             Outcome::SameBytes => {
                 if let Some((local, remote)) = self.local.as_mut().zip(self.remote.as_ref()) {
@@ -551,6 +611,7 @@ impl Entry {
             }
             Outcome::Split { .. } | Outcome::Changed => {}
             Outcome::Lost => self.wanted_back = None,
+            Outcome::LeftBehind => self.rebase(None),
         }
     }
 
@@ -642,6 +703,7 @@ impl Entry {
             base.version.clone_from(&remote.version);
             base.trust = Trust::Confirmed;
             base.old_path = None;
+            base.old_folder = None;
         }
         self.rebase(Some(base));
     }
@@ -649,6 +711,37 @@ impl Entry {
     /// Whether the user has removed a synchronized path from the disk, and this sync has not acted on that yet.
     pub(crate) fn is_deleted_by_user(&self) -> bool {
         self.local.is_none() && self.base.is_some() && !self.may_be_removed && self.sent.is_empty()
+    }
+
+    /// Whether the disk still has the folder that was synchronized here, and this client is not moving it.
+    pub(crate) fn is_synchronized_folder(&self) -> bool {
+        self.is_folder()
+            && self.local.is_some()
+            && self.base.is_some()
+            && !self.sent.contains(&None)
+            && !self.is_replaced_folder()
+    }
+
+    /// Whether the local folder is another one than that which was synchronized here.
+    pub fn is_replaced_folder(&self) -> bool {
+        self.local_folder_id().zip(self.synchronized_folder_id()).is_some_and(|(now, before)| now != before)
+    }
+
+    pub(crate) fn local_folder_id(&self) -> Option<&str> {
+        self.local.as_ref()?.folder_id.as_deref()
+    }
+
+    /// Whether the store still has the base version under this path.
+    pub(crate) fn has_stayed(&self) -> bool {
+        self.base.is_some() && !self.has_remote_change()
+    }
+
+    /// Whether the store has a write of this client that no earlier read of the feed has shown.
+    pub(crate) fn is_late_save(&self) -> bool {
+        if self.has_stayed() {
+            return self.trust() == Trust::Unchecked;
+        }
+        self.unanswered().any(|sent| Some(sent) == self.remote_content())
     }
 
     /// Whether a synchronized path is still on the disk, but no longer in the store.
@@ -670,6 +763,14 @@ impl Entry {
 
     fn has_remote_change(&self) -> bool {
         self.remote.as_ref().map(|remote| remote.version.as_str()) != self.base_version()
+    }
+
+    /// Notes that the local folder is the one that is synchronized here.
+    fn adopt_local_folder(&mut self) {
+        if let Some((base, local)) = self.base.as_mut().zip(self.local.as_mut()) {
+            base.folder_id.clone_from(&local.folder_id);
+            local.is_implied = false;
+        }
     }
 
     fn rebase(&mut self, base: Option<Base>) {

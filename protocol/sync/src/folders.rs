@@ -1,4 +1,5 @@
-//! Recognizes a renamed folder, on either side, by the files that it still has.
+//! Recognizes a renamed local folder by its id. A disk without ids, or a feed without moves, leaves only the files that a
+//! folder still has.
 //!
 //! The other side then renames the folder as a whole. So it keeps its history policy in the store, its excluded files on a
 //! disk, and the changes that were made in it meanwhile.
@@ -7,6 +8,8 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 
 use crate::entry::Entry;
+use crate::moves::Moves;
+use crate::planted::Bug;
 use crate::trees::{Content, Trust};
 
 /// How many files of a folder are tried to find its new name.
@@ -60,11 +63,19 @@ pub struct Rename {
 ///
 /// One side may have deleted a file while the other renamed its folder. Both then lack the old name. Its base is kept while
 /// either side has an equal new file, so that the delete can follow the folder.
-pub fn reconcile(entries: &mut [Entry]) -> Vec<usize> {
+///
+/// The entries of a folder that is about to be renamed keep their bases, although a new folder may have its old name.
+pub fn reconcile(entries: &mut [Entry], moves: &Moves) -> Vec<usize> {
     let mut changed = forget_failed_renames(entries);
     let is_gone = |entry: &Entry| entry.is_deleted_by_user() && entry.remote.is_none();
-    let due = (0..entries.len()).filter(|at| pending_source(entries, *at).is_none());
-    let (gone, others): (Vec<_>, Vec<_>) = due.partition(|at| is_gone(&entries[*at]));
+    let renamed_here: BTreeSet<usize> = renames_by_id(entries).iter().map(|rename| rename.from).collect();
+    let is_due = |at: &usize| {
+        !entries[*at].is_unread && !renamed_here.contains(at) && pending_source(entries, *at).is_none()
+    };
+    let (renamed, due): (Vec<_>, Vec<_>) =
+        (0..entries.len()).filter(is_due).partition(|at| moves.awaits_rename(&entries[*at].path));
+    changed.extend(renamed.into_iter().filter(|at| entries[*at].recognize_own_steps()));
+    let (gone, others): (Vec<_>, Vec<_>) = due.into_iter().partition(|at| is_gone(&entries[*at]));
     changed.extend(others.into_iter().filter(|at| entries[*at].reconcile()));
     if gone.is_empty() {
         return changed;
@@ -80,10 +91,18 @@ pub fn reconcile(entries: &mut [Entry]) -> Vec<usize> {
     changed
 }
 
+/// The folders that may be renamed as a whole. Their settled entries have to be reconciled and planned too.
+pub fn folders_to_plan(entries: &[Entry], moves: &Moves) -> Vec<String> {
+    let sources = renames_by_id(entries).into_iter().map(|rename| &entries[rename.from]);
+    // A folder that has left the disk has no settled entries.
+    let renamed_here = sources.filter(|old| old.local.is_some()).map(|old| old.path.as_str());
+    renamed_here.chain(moves.due().map(|(from, _)| from)).map(str::to_owned).collect()
+}
+
 /// The index of the stored path that this client's move of a folder may still bring to the entry `heir`. The node's job
 /// outlives a client that was killed, so the entry keeps its `base_before_move` meanwhile.
-pub fn pending_source(entries: &[Entry], heir: usize) -> Option<usize> {
-    let (from, _) = entries[heir].awaited_move()?;
+fn pending_source(entries: &[Entry], heir: usize) -> Option<usize> {
+    let from = entries[heir].awaited_move()?;
     find(entries, from).filter(|at| entries[*at].remote.is_some() && entries[*at].local.is_none())
 }
 
@@ -97,8 +116,29 @@ fn forget_failed_renames(entries: &mut [Entry]) -> Vec<usize> {
     failed
 }
 
-/// The folders that were renamed on `side`. `is_possible` gets the old and the new path.
-pub fn renames(entries: &[Entry], side: Side, is_possible: impl Fn(&str, &str) -> bool) -> Vec<Rename> {
+/// The stored folders that the disk has under a new path, outer ones first.
+pub fn renames_by_id(entries: &[Entry]) -> Vec<Rename> {
+    if Bug::IgnoresFolderIds.is_planted() {
+        return Vec::new();
+    }
+    let created = entries.iter().enumerate().filter(|(_, entry)| Side::Local.has_created(entry));
+    let by_id: BTreeMap<&str, usize> =
+        created.filter_map(|(at, entry)| Some((entry.local_folder_id()?, at))).collect();
+    let rename = |(from, old): (usize, &Entry)| {
+        let has_left = old.local.is_none() || old.is_replaced_folder();
+        let to = *by_id.get(old.synchronized_folder_id()?)?;
+        let is_stored = old.remote.is_some() && old.base_version().is_some();
+        (has_left && is_stored && !overlap(&old.path, &entries[to].path)).then_some(Rename { from, to })
+    };
+    entries.iter().enumerate().filter_map(rename).collect()
+}
+
+/// The folders that were renamed on `side`, judged by their files. `is_possible` gets the old and the new path.
+pub fn renames_by_files(
+    entries: &[Entry],
+    side: Side,
+    is_possible: impl Fn(&str, &str) -> bool,
+) -> Vec<Rename> {
     let is_gone =
         |entry: &Entry| entry.is_folder() && side.has_removed(entry) && side.other().content(entry).is_some();
     if !entries.iter().any(is_gone) {
@@ -139,6 +179,12 @@ pub fn below(entries: &[Entry], folder: &str) -> Range<usize> {
 /// The indexes of the folders on the way to `path` that have an entry, the outermost first.
 pub fn above(entries: &[Entry], path: &str) -> impl Iterator<Item = usize> {
     path.match_indices('/').filter_map(|(end, _)| find(entries, &path[..=end]))
+}
+
+/// The folders on the way to `path`, the outermost first, and then the path itself.
+pub fn lineage(path: &str) -> impl Iterator<Item = &str> {
+    let folders = path.trim_end_matches('/').match_indices('/').map(|(end, _)| &path[..=end]);
+    folders.chain([path])
 }
 
 /// The index of a path's entry.
@@ -182,6 +228,7 @@ fn file_name(path: &str) -> &str {
     path.trim_end_matches('/').rsplit('/').next().unwrap_or(path)
 }
 
-fn overlap(one: &str, other: &str) -> bool {
+/// Whether one of two folders is the other, or lies inside it.
+pub fn overlap(one: &str, other: &str) -> bool {
     one.starts_with(other) || other.starts_with(one)
 }

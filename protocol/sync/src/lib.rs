@@ -4,7 +4,7 @@
 //!
 //! 1. Scan the folder, and read the change feed to its end. Only the feed and listings change the remote tree.
 //! 2. [`Entry::reconcile`] each entry that is not settled, and [`plan()`] them. Leave out the paths whose local state is
-//!    unknown, and those that are [`Busy`].
+//!    unknown, those that are [`Busy`] or that the store [is moving](Moves::holds).
 //! 3. For each task that the [`Scheduler`] starts, make [`Task::begin`] durable, act, and record [`Task::finish`]. A task must
 //!    fail if its side is no longer as its entry says. The next round may begin while tasks run, but no result is recorded
 //!    between its first and its second step.
@@ -14,7 +14,8 @@
 //! | `trees` | what each tree holds of a path |
 //! | `entry` | the next step of one path, and its bookkeeping |
 //! | `plan`, `folders` | the order of steps and when to pause and ask the user; renamed folders |
-//! | `context`, `moves` | what the planner knows of the whole folder; folders that the store is still moving |
+//! | `context`, `moves` | what the planner knows of the whole folder; folders that the store moves |
+//! | `successors` | deletes that wait for a file that cannot be sent |
 //! | `schedule`, `task` | when each step starts; the steps that have started |
 //! | `pace` | when a changed file is ready to be sent |
 //! | `save` | which concurrent versions their own writer has replaced |
@@ -35,6 +36,7 @@ mod plan;
 mod planted;
 mod save;
 mod schedule;
+mod successors;
 mod task;
 mod torn;
 mod trees;
@@ -45,13 +47,14 @@ mod tests;
 pub use self::answer::apply_answer;
 pub use self::context::{Departure, Folder};
 pub use self::entry::{Answer, Entry, Expect, Outcome, Step};
-pub use self::folders::reconcile;
+pub use self::folders::{folders_to_plan, reconcile};
 pub use self::guards::{Origin, enters_subfolder, has_late_writes};
 pub use self::moves::Moves;
 pub use self::pace::Pace;
 pub use self::plan::{Action, DELETION_WINDOW, Pause, Phase, Plan, Question, is_git_object, plan, vanished};
 pub use self::save::Save;
 pub use self::schedule::{Busy, Scheduler, transfer_size};
+pub use self::successors::Successors;
 pub use self::task::{Entries, Task};
 pub use self::torn::EarlierSave;
 pub use self::trees::{Content, Local, Remote};

@@ -10,9 +10,10 @@ use serde::{Deserialize, Serialize};
 
 use crate::context::{Departure, Folder};
 use crate::entry::{Entry, Step};
-use crate::folders::{Rename, Side, above, renames, within};
-use crate::moves::{Moves, Reason};
+use crate::folders::{Rename, Side, above, overlap, renames_by_files, renames_by_id, within};
+use crate::moves::Moves;
 use crate::planted::Bug;
+use crate::successors::Successors;
 use crate::trees::{Content, Trust};
 
 /// The period over which deletions add up.
@@ -23,9 +24,6 @@ const MANY: u64 = 1_000;
 
 /// From this many on, deleting half of the folder needs an answer.
 const SEVERAL: u64 = 20;
-
-/// How long files that were moved out of the folder wait for further ones to follow.
-const NEXT_DEPARTURE_WITHIN: Duration = Duration::from_secs(5);
 
 /// What to do next.
 #[derive(Debug, Default, PartialEq, Eq)]
@@ -111,21 +109,19 @@ impl Phase {
 }
 
 /// Plans reconciled entries, which are sorted by path.
-pub fn plan(entries: &[Entry], folder: &Folder<'_>, moves: &mut Moves) -> Plan {
+pub fn plan(entries: &[Entry], folder: &Folder<'_>, moves: &Moves, successors: &mut Successors) -> Plan {
     debug_assert!(entries.is_sorted_by_key(|entry| &entry.path));
     let mut steps: Vec<_> = entries.iter().map(Entry::step).collect();
+    moves.plan(entries, &mut steps);
+    match_folders_by_id(entries, &mut steps, folder, moves);
     let (doubted, unchecked): (Vec<_>, Vec<_>) =
         having(&steps, Step::CheckHistory).partition(|at| entries[*at].trust() == Trust::Doubted);
     let torn = hold_torn_files(entries, &mut steps);
-    moves.begin_plan(folder.now);
     if !unchecked.is_empty() {
-        moves.hold(entries, &mut steps, folder);
         // The checks decide what was renamed or deleted. Only an edit is certain until then.
         for (at, (step, entry)) in steps.iter_mut().zip(entries).enumerate() {
             let is_edit = *step == Some(Step::Upload) && entry.remote.is_some() && !entry.empties(*step);
-            if unchecked.binary_search(&at).is_ok() {
-                *step = Some(Step::CheckHistory);
-            } else if !is_edit {
+            if !is_edit && unchecked.binary_search(&at).is_err() {
                 *step = None;
             }
         }
@@ -134,15 +130,15 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>, moves: &mut Moves) -> Plan {
     // Only an empty folder is ever removed, which is not worth a question.
     let is_unexplained = doubted.iter().any(|at| !entries[*at].is_folder());
     doubted.iter().for_each(|at| steps[*at] = (!is_unexplained).then_some(Step::DeleteLocal));
-    moves.hold(entries, &mut steps, folder);
-    match_folders(entries, &mut steps, folder);
-    await_running_moves(entries, &mut steps, folder);
-    let folder_gone = hold_departures(entries, &mut steps, folder, moves);
+    match_folders_by_files(entries, &mut steps, folder, moves);
+    let folder_gone = hold_departures(entries, &mut steps, folder);
     await_hashes(entries, &mut steps, folder.unhashed);
     prefer_files_to_empty_folders(entries, &mut steps, folder);
+    remove_unneeded_folders(entries, &mut steps, folder);
     keep_needed_folders(entries, &mut steps);
     match_renames(entries, &mut steps, folder);
     let mut actions = order(entries, &steps, folder);
+    successors.hold(entries, &mut actions, folder.unsent, moves);
     let mass_deletion = hold_mass_deletion(entries, &mut actions, folder);
     let unexplained = is_unexplained.then_some(Question { pause: Pause::Unexplained, held: doubted });
     Plan { actions, question: unexplained.or(folder_gone).or(mass_deletion).or(torn) }
@@ -160,14 +156,9 @@ pub fn vanished(entries: &[Entry]) -> Vec<&Entry> {
     files
 }
 
-/// Holds back the local deletes while the synchronized folder itself may be moving, and asks once most of it has left.
+/// Holds back the local deletes and asks, if most files have left with the synchronized folder itself.
 /// Edits of the files that have left wait too: moving the folder back would overwrite them in the store.
-fn hold_departures(
-    entries: &[Entry],
-    steps: &mut [Option<Step>],
-    folder: &Folder<'_>,
-    moves: &mut Moves,
-) -> Option<Question> {
+fn hold_departures(entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<'_>) -> Option<Question> {
     let is_affected = |at: &usize| {
         let entry = &entries[*at];
         matches!(steps[*at], Some(Step::DeleteLocal | Step::Upload))
@@ -189,13 +180,12 @@ fn hold_departures(
     }
     let left = (folder.names_left)("");
     let is_moved = folder.departure == Departure::MovedOut;
-    let waits = is_moved && left > 0 && moves.waits(Reason::IsSource, "", left, NEXT_DEPARTURE_WITHIN);
     let is_gone = left == 0 || is_moved && vanished > left;
-    if !waits && !is_gone {
+    if !is_gone || held.is_empty() {
         return None;
     }
     held.iter().for_each(|at| steps[*at] = None);
-    if waits || held.is_empty() { None } else { Some(Question { pause: Pause::FolderGone, held }) }
+    Some(Question { pause: Pause::FolderGone, held })
 }
 
 /// Keeps files that look damaged from replacing their stored versions.
@@ -239,47 +229,70 @@ pub fn is_git_object(path: &str) -> bool {
     path.starts_with(".git/objects/") || path.contains("/.git/objects/")
 }
 
-/// Replaces the steps in a renamed folder by one move. What else has changed in it is planned in the next round.
-fn match_folders(entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<'_>) {
-    let is_free = |to: &str| !(folder.is_stored)(to) && !is_below_stored_file(entries, to);
-    let sent = renames(entries, Side::Local, |from, to| (folder.may_move)(from) && is_free(to));
-    // While names remain in the old folder, it was not moved as a whole, or its move is still under way.
-    let received =
-        renames(entries, Side::Remote, |from, _| (folder.may_move)(from) && (folder.names_left)(from) == 0);
-    let moves = sent.into_iter().map(|rename| (Step::MoveFolder { from: rename.from }, rename));
-    let renames = received.into_iter().map(|rename| (Step::RenameFolder { from: rename.from }, rename));
-    let mut is_taken = vec![false; entries.len()];
-    for (step, Rename { from, to }) in moves.chain(renames) {
-        let affected = || within(entries, from).chain(within(entries, to));
-        let is_waiting = steps[to].is_none();
-        if is_waiting || affected().any(|at| is_taken[at]) {
+/// Replaces the steps in a renamed local folder by one move. What else has changed in it is planned in the next round.
+fn match_folders_by_id(entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<'_>, moves: &Moves) {
+    for (at, new) in entries.iter().enumerate().filter(|(_, entry)| Side::Local.has_created(entry)) {
+        // It was renamed while the store is moving it. Once that move has ended, this is an ordinary rename.
+        if new.local_folder_id().is_some_and(|id| folder.moving.contains(id)) {
+            steps[within(entries, at)].fill(None);
+        }
+    }
+    let mut planned: Vec<Rename> = Vec::new();
+    let mut waiting = Vec::new();
+    for Rename { from, to } in renames_by_id(entries) {
+        let paths = [entries[from].path.as_str(), entries[to].path.as_str()];
+        if !is_movable(entries, paths[0], paths[1], folder) {
             continue;
         }
-        for at in affected() {
-            is_taken[at] = true;
-            steps[at] = None;
+        let mut taken = planned.iter().flat_map(|other| [other.from, other.to]);
+        let is_taken = taken.any(|at| paths.iter().any(|path| overlap(path, &entries[at].path)));
+        if is_taken || steps[to].is_none() || paths.iter().any(|path| moves.touches(path)) {
+            waiting.extend([from, to]);
+        } else {
+            planned.push(Rename { from, to });
         }
-        steps[to] = Some(step);
+    }
+    for at in planned.iter().flat_map(|rename| [rename.from, rename.to]).chain(waiting) {
+        steps[within(entries, at)].fill(None);
+    }
+    for Rename { from, to } in planned {
+        steps[to] = Some(Step::MoveFolder { from });
     }
 }
 
-/// Holds back a folder that was renamed again while the store is moving it. Once that move has ended, it is an ordinary rename.
-fn await_running_moves(entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<'_>) {
-    for files in folder.moving {
-        for (at, new) in entries.iter().enumerate() {
-            if steps[at] != Some(Step::Upload) || !new.is_folder() || !Side::Local.has_created(new) {
-                continue;
-            }
-            let is_moving = |entry: &&Entry| {
-                files
-                    .get(&entry.path[new.path.len()..])
-                    .is_some_and(|file| entry.local_content() == Some(file))
-            };
-            if 2 * entries[within(entries, at)].iter().filter(is_moving).count() >= files.len() {
-                steps[within(entries, at)].fill(None);
-            }
-        }
+/// The same for the folders of either side that only their files identify.
+fn match_folders_by_files(entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<'_>, moves: &Moves) {
+    let is_at_rest = |from: &str, to: &str| !moves.touches(from) && !moves.touches(to);
+    let sent = renames_by_files(entries, Side::Local, |from, to| {
+        is_at_rest(from, to) && is_movable(entries, from, to, folder)
+    });
+    // While names remain in the old folder, it was not moved as a whole.
+    let received = renames_by_files(entries, Side::Remote, |from, to| {
+        is_at_rest(from, to) && (folder.may_move)(from) && (folder.names_left)(from) == 0
+    });
+    let sent = sent.into_iter().map(|rename| (Step::MoveFolder { from: rename.from }, rename));
+    let received = received.into_iter().map(|rename| (Step::RenameFolder { from: rename.from }, rename));
+    let mut taken: Vec<usize> = Vec::new();
+    for (to, step) in steps.iter().enumerate() {
+        taken.extend(step.and_then(Step::source).into_iter().flat_map(|from| [from, to]));
     }
+    for (step, Rename { from, to }) in sent.chain(received) {
+        let is_taken =
+            |at: usize| taken.iter().any(|other| overlap(&entries[*other].path, &entries[at].path));
+        let is_waiting = steps[from].is_none() || steps[to].is_none();
+        if is_waiting || is_taken(from) || is_taken(to) {
+            continue;
+        }
+        steps[within(entries, from)].fill(None);
+        steps[within(entries, to)].fill(None);
+        steps[to] = Some(step);
+        taken.extend([from, to]);
+    }
+}
+
+/// Whether the store can move a folder as a whole.
+fn is_movable(entries: &[Entry], from: &str, to: &str, folder: &Folder<'_>) -> bool {
+    (folder.may_move)(from) && !(folder.is_stored)(to) && !is_below_stored_file(entries, to)
 }
 
 /// Holds back the delete of a file that may turn out to be renamed, since one of its size is still being hashed. If its folder
@@ -324,6 +337,17 @@ fn prefer_files_to_empty_folders(entries: &[Entry], steps: &mut [Option<Step>], 
         let namesake = format!("{}/", entry.path);
         if (folder.is_stored)(&namesake) && !(folder.has_stored_files)(&namesake) {
             *step = Some(Step::ClearName);
+        }
+    }
+}
+
+/// Removes the folders that the sync has made for downloads, if the store no longer has anything in them. One that the user has
+/// saved a file in is kept by [`keep_needed_folders`].
+fn remove_unneeded_folders(entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<'_>) {
+    for (entry, step) in entries.iter().zip(steps).filter(|(_, step)| **step == Some(Step::Upload)) {
+        let is_implied = entry.local.as_ref().is_some_and(|local| local.is_implied);
+        if is_implied && !(folder.is_stored)(&entry.path) && !Bug::StoresOwnFolders.is_planted() {
+            *step = Some(Step::DeleteLocal);
         }
     }
 }
@@ -400,7 +424,7 @@ const fn phase(step: Step, is_folder: bool) -> Phase {
             | Step::Revive,
             _,
         )
-        | (Step::MoveFolder { .. } | Step::RenameFolder { .. } | Step::Follow { .. }, _) => Phase::Prepare,
+        | (Step::MoveFolder { .. } | Step::RenameFolder { .. }, _) => Phase::Prepare,
         (Step::DeleteLocal, true) => Phase::RemoveFolders,
         (Step::Move { .. } | Step::DeleteLocal, _) => Phase::Remove,
         (Step::Download, true) => Phase::MakeFolders,

@@ -29,6 +29,15 @@ pub enum Bug {
     IgnoresMoves,
     /// A save that was sent after its folder's move began stays under the old name.
     LeavesSavesBehind,
+    /// A renamed folder is recognized only by its files.
+    IgnoresFolderIds,
+    /// A folder that the sync has made for a download counts as the user's.
+    StoresOwnFolders,
+    /// A file is deleted although its successor could not be sent.
+    DeletesBeforeSuccessor,
+    /// A file where the user may not write is no failure.
+    #[cfg(test)]
+    SkipsUnsentFiles,
     /// New files wait until the move of another folder has ended.
     MoveHoldsSaves,
     /// Small and large transfers share a lane.

@@ -6,7 +6,8 @@
 //! - The phases before the transfers run one after another. Only the upload of an edited file does not wait for them.
 //!   A folder's move in the store holds up only the transfers of its own plan.
 //! - Transfers run in lanes by size, so that a large file never holds up a small one.
-//! - A delete in the store waits for the new files that appeared with it. One of them may be the same file, edited.
+//! - A delete in the store waits for the uploads that appeared with it. One of them may be the same file, edited. If one
+//!   fails, the next plan decides on the delete.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -37,7 +38,7 @@ pub struct Scheduler {
     transfers: [VecDeque<Action>; LANES.len()],
     /// The actions after the transfers, by the round in which they appeared.
     last: BTreeMap<u64, VecDeque<Action>>,
-    /// For each round, how many of its new files have yet to be uploaded.
+    /// For each round, how many of its files have yet to be uploaded.
     arriving: BTreeMap<u64, usize>,
     /// The started tasks, by the paths of their entries.
     started: BTreeMap<String, StartedTask>,
@@ -48,11 +49,12 @@ struct StartedTask {
     phase: Phase,
     lane: usize,
     is_running: bool,
-    is_arrival: bool,
+    /// Whether it is the upload of a file, and has not succeeded.
+    is_arriving: bool,
     /// For the move of a folder in the store, the round that planned it.
     moves_since: Option<u64>,
-    /// As [`Task::moved_files`].
-    moved_files: BTreeMap<String, Content>,
+    /// As [`Task::moved_folder_ids`].
+    moved_folder_ids: Vec<String>,
 }
 
 /// The paths of the tasks whose results are not recorded yet.
@@ -81,7 +83,8 @@ impl Busy {
 }
 
 impl Scheduler {
-    /// Replaces the queue by a new plan. `unready` are new local files that are not planned yet, as they are still being written.
+    /// Replaces the queue by a new plan. `unready` are local files that are not planned yet, as they are still being written
+    /// or their folder is moving.
     ///
     /// Returns the busy paths that are in the way of a folder's move. The caller should cancel their tasks and plan again.
     pub fn replan(&mut self, entries: Vec<Entry>, actions: Vec<Action>, unready: &[&str]) -> Vec<String> {
@@ -92,7 +95,7 @@ impl Scheduler {
         self.since =
             pending.map(|path| (path.to_owned(), before.get(path).copied().unwrap_or(self.round))).collect();
         self.clear_queue();
-        let still_arriving = self.started.iter().filter(|(_, task)| task.is_arrival && task.is_running);
+        let still_arriving = self.started.iter().filter(|(_, task)| task.is_arriving);
         for path in still_arriving.map(|(path, _)| path.as_str()).chain(unready.iter().copied()) {
             *self.arriving.entry(self.since[path]).or_default() += 1;
         }
@@ -157,11 +160,12 @@ impl Scheduler {
         tasks
     }
 
-    /// Notes that a task has ended, with any result. Its paths stay busy.
-    pub fn stopped(&mut self, task: &Task) {
+    /// Notes that a task has ended. Its paths stay busy.
+    pub fn stopped(&mut self, task: &Task, has_succeeded: bool) {
         let Some(started) = self.started.get_mut(&task.entry.path) else { return };
-        if std::mem::take(&mut started.is_running)
-            && started.is_arrival
+        started.is_running = false;
+        if has_succeeded
+            && std::mem::take(&mut started.is_arriving)
             && let Some(count) =
                 self.since.get(&task.entry.path).and_then(|since| self.arriving.get_mut(since))
         {
@@ -171,8 +175,11 @@ impl Scheduler {
 
     /// Notes that a task's result is recorded. Both sides must be read again before its paths are planned.
     pub fn recorded(&mut self, task: &Task) {
-        self.stopped(task);
         self.started.remove(&task.entry.path);
+        if matches!(task.step, Step::MoveFolder { .. } | Step::RenameFolder { .. }) {
+            // No plan has had the folder's new files yet, which these deletes may have to wait for.
+            self.last.clear();
+        }
         for path in task.paths() {
             self.busy.paths.remove(path);
             self.busy.trees.remove(path);
@@ -186,15 +193,9 @@ impl Scheduler {
         is_phase_over || self.started.values().all(|task| !task.is_running)
     }
 
-    /// Whether the move of a folder is queued or under way.
-    pub fn is_moving_folder(&self) -> bool {
-        !self.busy.trees.is_empty()
-            || self.first.iter().any(|action| matches!(action.step, Step::MoveFolder { .. }))
-    }
-
-    /// For each folder that a task is moving in the store, its files by their paths within it.
-    pub fn moving_folders(&self) -> Vec<&BTreeMap<String, Content>> {
-        self.started.values().map(|task| &task.moved_files).filter(|files| !files.is_empty()).collect()
+    /// The ids of the local folders that tasks are moving in the store.
+    pub fn moving_folder_ids(&self) -> BTreeSet<String> {
+        self.started.values().flat_map(|task| &task.moved_folder_ids).cloned().collect()
     }
 
     /// Forgets the queue and all tasks, as after a crash.
@@ -262,9 +263,9 @@ impl Scheduler {
             phase: action.phase,
             lane: lane(&task.entry, action),
             is_running: true,
-            is_arrival: is_arrival(&task.entry, action.step),
+            is_arriving: is_arrival(&task.entry, action.step),
             moves_since: matches!(action.step, Step::MoveFolder { .. }).then_some(self.round),
-            moved_files: task.moved_files(),
+            moved_folder_ids: task.moved_folder_ids(),
         };
         debug_assert!(!task.paths().any(|path| self.busy.covers(path)), "{task:?} is planned twice");
         self.started.insert(task.entry.path.clone(), started);
@@ -297,7 +298,7 @@ fn is_edit(entry: &Entry, step: Step) -> bool {
     step == Step::Upload && entry.remote.is_some()
 }
 
-/// Whether a step brings a new file to the store.
+/// Whether a step brings a file to the store.
 fn is_arrival(entry: &Entry, step: Step) -> bool {
-    step == Step::Upload && entry.remote.is_none() && !entry.is_folder()
+    step == Step::Upload && !entry.is_folder()
 }

@@ -1,11 +1,9 @@
 //! A step that has been started, and its bookkeeping in the client's state.
 
-use std::collections::BTreeMap;
-
 use crate::entry::{Entry, MovedBase, Outcome, Step};
 use crate::folders::{find, within};
 use crate::plan::{Action, Phase};
-use crate::trees::Content;
+use crate::planted::Bug;
 
 /// The entries that a client stores.
 pub trait Entries {
@@ -28,8 +26,6 @@ pub struct Task {
     pub entry: Entry,
     /// The old name of a move.
     pub from: Option<Entry>,
-    /// The new path for [`Step::Follow`].
-    pub target: Option<String>,
     /// When it runs.
     pub phase: Phase,
     /// As [`Action::is_loss`].
@@ -50,18 +46,18 @@ impl Task {
         let mut vacated = Vec::from_iter(from.clone());
         if let Step::MoveFolder { from } | Step::RenameFolder { from } = action.step {
             vacated = entries[within(entries, from)].to_vec();
+            if matches!(action.step, Step::RenameFolder { .. }) && !Bug::LeavesSavesBehind.is_planted() {
+                // These keep their bases, so that the next plan moves them.
+                vacated.retain(|old| !old.is_late_save());
+            }
             for old in &vacated {
                 let path = format!("{}{}", entry.path, &old.path[entries[from].path.len()..]);
                 let moved = find(entries, &path).and_then(|at| entries[at].remote.as_ref());
                 heirs.extend(old.moved_base(action.step, &entry.path, moved).map(|carried| (path, carried)));
             }
         }
-        let target = match action.step {
-            Step::Follow { from, to } => Some(entry.path.replacen(&entries[from].path, &entries[to].path, 1)),
-            _ => None,
-        };
         let Action { step, phase, is_loss, is_deletion, .. } = action;
-        Self { step, entry, from, target, phase, is_loss, is_deletion, heirs, vacated }
+        Self { step, entry, from, phase, is_loss, is_deletion, heirs, vacated }
     }
 
     /// The paths that it changes. A folder's move also changes everything inside them.
@@ -69,13 +65,12 @@ impl Task {
         [&self.entry].into_iter().chain(&self.from).map(|entry| entry.path.as_str())
     }
 
-    /// For the move of a folder in the store, its files by their paths within it.
-    pub(crate) fn moved_files(&self) -> BTreeMap<String, Content> {
-        let (Step::MoveFolder { .. }, Some(from)) = (self.step, &self.from) else { return BTreeMap::new() };
-        let files = self.vacated.iter().filter(|old| !old.is_folder());
-        files
-            .filter_map(|old| Some((old.path[from.path.len()..].to_owned(), old.base_content()?.clone())))
-            .collect()
+    /// For the move of a folder in the store, its id and those of the folders in it.
+    pub(crate) fn moved_folder_ids(&self) -> Vec<String> {
+        if !matches!(self.step, Step::MoveFolder { .. }) {
+            return Vec::new();
+        }
+        self.vacated.iter().filter_map(Entry::synchronized_folder_id).map(str::to_owned).collect()
     }
 
     /// Notes the step. This must be durable before the step is taken.

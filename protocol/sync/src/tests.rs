@@ -7,8 +7,7 @@ mod store;
 mod user;
 mod world;
 
-use std::collections::BTreeMap;
-use std::time::Duration;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kepler_types::chunk::ChunkId;
 
@@ -46,11 +45,16 @@ fn entry(path: &str, [base, here, there]: [u64; 3]) -> Entry {
 }
 
 fn actions(entries: &[Entry], files: u64, recent_deletions: u64) -> Option<Vec<Action>> {
-    let Plan { actions, question } = plan(entries, &folder(files, recent_deletions), &mut Moves::default());
+    let Plan { actions, question } = plan_without_moves(entries, &folder(files, recent_deletions));
     question.is_none().then_some(actions)
 }
 
+fn plan_without_moves(entries: &[Entry], folder: &Folder<'_>) -> Plan {
+    plan(entries, folder, &Moves::default(), &mut Successors::default())
+}
+
 fn folder(files: u64, recent_deletions: u64) -> Folder<'static> {
+    static NO_IDS: BTreeSet<String> = BTreeSet::new();
     Folder {
         files,
         recent_deletions,
@@ -60,12 +64,10 @@ fn folder(files: u64, recent_deletions: u64) -> Folder<'static> {
         has_stored_files: &|_| false,
         may_move: &|_| true,
         unhashed: &[],
-        moving: &[],
+        moving: &NO_IDS,
+        unsent: &[],
         names_left: &|_| 0,
-        is_on_disk: &|_| true,
-        is_watched: false,
         departure: Departure::Ordinary,
-        now: Duration::ZERO,
     }
 }
 
@@ -84,7 +86,10 @@ fn the_invariants_hold_in_the_simulation() {
 
 #[test]
 fn the_simulation_finds_each_planted_bug() {
-    use world::Violation::{Conflict, HalfWritten, HeldUp, LeftBehind, Lost, RemovedByRestore, Resurrected};
+    use world::Violation::{
+        Conflict, DeletedEarly, FalselyUpToDate, HalfWritten, HeldUp, LeftBehind, Lost, NotMovedWhole,
+        RemovedByRestore, Resurrected,
+    };
     for (bug, violation) in [
         (Bug::Unconditional, Lost),
         (Bug::DeleteWins, Lost),
@@ -105,6 +110,10 @@ fn the_simulation_finds_each_planted_bug() {
         (Bug::MoveHoldsSaves, HeldUp),
         (Bug::IgnoresMoves, LeftBehind),
         (Bug::LeavesSavesBehind, LeftBehind),
+        (Bug::IgnoresFolderIds, NotMovedWhole),
+        (Bug::StoresOwnFolders, Resurrected),
+        (Bug::DeletesBeforeSuccessor, DeletedEarly),
+        (Bug::SkipsUnsentFiles, FalselyUpToDate),
     ] {
         PLANTED.set(Some(bug));
         let seed = (0..5_000)
@@ -221,8 +230,7 @@ fn an_unanswered_write_beyond_the_cap_becomes_a_conflict() {
 fn a_file_that_may_be_renamed_is_not_deleted_before_its_new_name_is_hashed() {
     let entries = [("gone", [2, 0, 2]), ("new/", [0, 9, 0]), ("old/", [9, 0, 9]), ("old/f", [1, 0, 1])];
     let entries = entries.map(|(path, sides)| entry(path, sides));
-    let planned =
-        plan(&entries, &Folder { unhashed: &[("new/f", 1)], ..folder(2, 0) }, &mut Moves::default());
+    let planned = plan_without_moves(&entries, &Folder { unhashed: &[("new/f", 1)], ..folder(2, 0) });
     assert_eq!(Vec::from_iter(planned.actions.iter().map(|action| action.entry)), [0]);
 }
 
@@ -235,7 +243,7 @@ fn a_file_that_took_the_new_name_before_an_interrupted_rename_is_no_edit() {
     let Ok(()) = task.begin(&mut state);
     let mut entries = Vec::from_iter(state.into_values());
     entries[1].local = Some(local(&file(2)));
-    reconcile(&mut entries);
+    reconcile(&mut entries, &Moves::default());
     assert_eq!(entries[1].step(), Some(Step::KeepBoth));
 }
 

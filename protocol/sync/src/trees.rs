@@ -45,12 +45,27 @@ pub struct Local {
     /// As [`EarlierSave::looks_torn`](crate::EarlierSave::looks_torn).
     #[serde(skip_serializing_if = "std::ops::Not::not", default)]
     pub looks_torn: bool,
+    /// What tells a folder from all others, and stays when it is renamed. Not every disk has that.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub folder_id: Option<String>,
+    /// Whether the sync has made this folder for a download, and has not stored it since.
+    #[serde(skip_serializing_if = "std::ops::Not::not", default)]
+    pub is_implied: bool,
 }
 
 impl Local {
     /// A path of which nothing more is known.
     pub const fn new(content: Content, mode: Option<u32>, stamp: String) -> Self {
-        Self { content, mode, stamp, recent_cid: None, recent_checksum: None, looks_torn: false }
+        Self {
+            content,
+            mode,
+            stamp,
+            recent_cid: None,
+            recent_checksum: None,
+            looks_torn: false,
+            folder_id: None,
+            is_implied: false,
+        }
     }
 }
 
@@ -80,12 +95,27 @@ pub struct Base {
     /// The path that has `version` in its history, if the base was inherited in a folder's move.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub old_path: Option<String>,
+    /// The store's folder in which `version` was written, if the synchronized folder itself was renamed since.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub old_folder: Option<String>,
+    /// The [`Local::folder_id`] of the folder that was synchronized under this path.
+    #[serde(skip_serializing_if = "Option::is_none", default)]
+    pub folder_id: Option<String>,
 }
 
 impl Base {
     pub fn of(remote: &Remote, local_mode: Option<u32>) -> Self {
         let Remote { content, mode, version, .. } = remote.clone();
-        Self { content, version, local_mode, remote_mode: mode, trust: Trust::Confirmed, old_path: None }
+        Self {
+            content,
+            version,
+            local_mode,
+            remote_mode: mode,
+            trust: Trust::Confirmed,
+            old_path: None,
+            old_folder: None,
+            folder_id: None,
+        }
     }
 
     pub const fn take_modes_of(&mut self, other: &Self) {

@@ -7,12 +7,12 @@ use std::time::Duration;
 use fastrand::Rng;
 
 use super::disk::{Disk, parents};
-use super::local;
 use super::store::Store;
 use crate::planted::Bug;
 use crate::{
-    Answer, Content, Entries, Entry, Folder, Moves, Origin, Outcome, Pace, Pause, Plan, Question, Scheduler,
-    Step, Task, apply_answer, enters_subfolder, has_late_writes, plan, reconcile, transfer_size,
+    Answer, Content, Entries, Entry, Folder, Local, Moves, Origin, Outcome, Pace, Pause, Plan, Question,
+    Scheduler, Step, Successors, Task, apply_answer, enters_subfolder, folders_to_plan, has_late_writes,
+    plan, reconcile, transfer_size,
 };
 
 type State = BTreeMap<String, Entry>;
@@ -41,7 +41,6 @@ pub struct Client {
     pub is_offline: bool,
     /// Whether its questions get no answer, and its large transfers and moves of folders never end.
     pub is_stalled: bool,
-    pub is_watching: bool,
     pub has_paused: bool,
     /// The paths for which an event arrived. A folder stands for everything in it.
     pub hints: BTreeSet<String>,
@@ -53,13 +52,20 @@ pub struct Client {
     /// The paths and versions that this run has deleted.
     deleted: Vec<(String, String)>,
     pub moves: Moves,
-    /// The time of the last round.
-    now: Duration,
+    successors: Successors,
+    /// A folder in which its user may neither list nor write.
+    pub forbidden: Option<String>,
+    /// The names of the shared folders at the last read of the feed.
+    shared_folders: Vec<String>,
+    /// The uploads that the store has refused. They are not tried again in this run.
+    refused: BTreeSet<String>,
+    /// The files that the last scan has put off.
+    waiting: BTreeSet<String>,
     running: Vec<Task>,
     /// The results that are not recorded yet.
     ended: Vec<(Task, TaskResult)>,
     /// The folders whose move has failed.
-    unmovable: BTreeSet<String>,
+    pub unmovable: BTreeSet<String>,
 }
 
 impl Client {
@@ -67,7 +73,7 @@ impl Client {
     pub fn restart(&mut self) {
         self.scheduler.clear();
         self.pace = Pace::default();
-        self.moves = Moves::default();
+        self.refused.clear();
         self.running.clear();
         self.ended.clear();
         self.unmovable.clear();
@@ -86,6 +92,8 @@ impl Client {
         if made.mismatch(&self.origin).is_some() {
             self.state.clear();
             self.cursor = None;
+            self.moves = Moves::default();
+            self.successors = Successors::default();
         }
     }
 
@@ -100,50 +108,35 @@ impl Client {
         !self.ended.is_empty() || self.scheduler.pending().next().is_some()
     }
 
+    /// Whether its status would be "up to date".
+    pub fn says_up_to_date(&self) -> bool {
+        let is_pending =
+            |entry: &Entry| !entry.is_folder() && !self.is_forbidden(&entry.path) && !entry.is_settled();
+        let has_failures = !self.unsent_files().is_empty() && !Bug::SkipsUnsentFiles.is_planted();
+        !self.has_work() && self.waiting.is_empty() && !has_failures && !self.state.values().any(is_pending)
+    }
+
+    /// Whether the feed has a reason for a round.
+    pub fn has_news(&self, store: &Store) -> bool {
+        let changes = store.changes(self.cursor);
+        store.moving != self.moves.running
+            || changes.is_none_or(|paths| paths.iter().any(|path| !self.moves.holds(path)))
+    }
+
     /// Reads both sides and plans, while earlier tasks go on. A question gets `answer`.
     pub fn begin_round(&mut self, store: &Store, now: Duration, answer: Answer) {
-        self.now = now;
         self.bring_back_late_writes();
-        let waiting = self.scan(now);
+        self.waiting = self.scan(now);
         self.read_feed(store);
-        let is_stored = |folder: &str| store.has_folder(folder);
-        let is_ready =
-            |entry: &&Entry| !self.scheduler.busy().covers(&entry.path) && !waiting.contains(&entry.path);
-        let mut entries: Vec<_> = self.state.values().filter(is_ready).cloned().collect();
-        for at in reconcile(&mut entries) {
-            self.state.insert(entries[at].path.clone(), entries[at].clone());
-        }
-        entries.retain_mut(|entry| {
-            entry.is_in_the_way = entry.remote.is_some() && is_stored(&format!("{}/", entry.path));
-            !entry.is_settled()
-        });
-        for path in self.moves.saves_to_plan(&entries).iter().chain(&waiting) {
-            if let Err(at) = entries.binary_search_by(|entry| entry.path.cmp(path))
-                && let Some(entry) = self.state.get(path)
-                && !self.scheduler.busy().covers(path)
-            {
-                entries.insert(at, entry.clone());
-                entries[at].is_unread = waiting.contains(path);
+        let (entries, Plan { mut actions, question }) = loop {
+            let entries = self.reconcile(store);
+            if let Some(planned) = self.plan(&entries, store) {
+                break (entries, planned);
             }
-        }
-        let synchronized =
-            || self.state.values().filter(|entry| entry.remote.is_some() && entry.base_version().is_some());
-        let folder = Folder {
-            names_left: &|folder| {
-                synchronized().filter(|entry| entry.path.starts_with(folder)).count() as u64
-            },
-            is_on_disk: &|folder| self.state.get(folder).is_some_and(|entry| entry.local.is_some()),
-            moving: &self.scheduler.moving_folders(),
-            is_watched: self.is_watching,
-            now,
-            is_stored: &is_stored,
-            has_stored_files: &|folder| {
-                store.names.keys().any(|path| path.starts_with(folder) && !path.ends_with('/'))
-            },
-            may_move: &|folder| !self.unmovable.contains(folder),
-            ..super::folder(self.state.len() as u64, 0)
         };
-        let Plan { actions, question } = plan(&entries, &folder, &mut self.moves);
+        actions.retain(|action| {
+            action.step != Step::Upload || !self.refused.contains(&entries[action.entry].path)
+        });
         if let Some(Question { pause, held }) = question {
             self.has_paused = true;
             let held: Vec<_> = held.iter().map(|at| entries[*at].path.clone()).collect();
@@ -154,12 +147,71 @@ impl Client {
                 let Ok(_) = apply_answer(&mut self.state, answer, &held, std::mem::take(&mut self.deleted));
             }
         }
-        let unready: Vec<&str> = waiting.iter().map(String::as_str).collect();
+        let unready: Vec<&str> = self.waiting.iter().map(String::as_str).collect();
         let in_the_way = self.scheduler.replan(entries, actions, &unready);
         for task in self.running.extract_if(.., |task| in_the_way.contains(&task.entry.path)) {
-            self.scheduler.stopped(&task);
+            self.scheduler.stopped(&task, false);
             self.ended.push((task, TaskResult::Unknown));
         }
+    }
+
+    /// The entries to plan.
+    fn reconcile(&mut self, store: &Store) -> Vec<Entry> {
+        let is_free =
+            |entry: &&Entry| !self.scheduler.busy().covers(&entry.path) && !self.moves.holds(&entry.path);
+        let mut entries: Vec<_> = self.state.values().filter(is_free).cloned().collect();
+        for entry in &mut entries {
+            entry.is_unread = self.waiting.contains(&entry.path) || self.is_forbidden(&entry.path);
+        }
+        let whole = folders_to_plan(&entries, &self.moves);
+        for at in reconcile(&mut entries, &self.moves) {
+            let mut changed = entries[at].clone();
+            changed.is_unread = false;
+            self.state.insert(changed.path.clone(), changed);
+        }
+        entries.retain_mut(|entry| {
+            entry.is_in_the_way = entry.remote.is_some() && store.has_folder(&format!("{}/", entry.path));
+            let is_passenger = self.waiting.contains(&entry.path)
+                || whole.iter().any(|folder| entry.path.starts_with(folder));
+            is_passenger || !entry.is_unread && !entry.is_settled()
+        });
+        entries
+    }
+
+    /// `None` if the entries have to be reconciled again.
+    fn plan(&mut self, entries: &[Entry], store: &Store) -> Option<Plan> {
+        let synchronized =
+            || self.state.values().filter(|entry| entry.remote.is_some() && entry.base_version().is_some());
+        let folder = Folder {
+            names_left: &|folder| {
+                synchronized().filter(|entry| entry.path.starts_with(folder)).count() as u64
+            },
+            moving: &self.scheduler.moving_folder_ids(),
+            unsent: &self.unsent_files(),
+            is_stored: &|folder| store.has_folder(folder),
+            has_stored_files: &|folder| {
+                store.names.keys().any(|path| path.starts_with(folder) && !path.ends_with('/'))
+            },
+            may_move: &|folder| !self.unmovable.contains(folder),
+            ..super::folder(self.state.len() as u64, 0)
+        };
+        if self.moves.forget_impossible(entries, &folder) {
+            return None;
+        }
+        Some(plan(entries, &folder, &self.moves, &mut self.successors))
+    }
+
+    fn unsent_files(&self) -> Vec<Entry> {
+        let has_failed = |path: &String| {
+            self.is_forbidden(path)
+                || self.refused.contains(path)
+                || self.successors.unsent().any(|it| it == path)
+        };
+        self.state.values().filter(|entry| entry.is_unsent() && has_failed(&entry.path)).cloned().collect()
+    }
+
+    fn is_forbidden(&self, path: &str) -> bool {
+        self.forbidden.as_ref().is_some_and(|folder| path.starts_with(folder))
     }
 
     /// Runs one round, and all tasks that can end.
@@ -191,7 +243,7 @@ impl Client {
             Step::MoveFolder { .. } => self.move_folder(&task, store, rng),
             _ => self.perform(&task, store, rng).map_or(TaskResult::Refused, TaskResult::Done),
         };
-        self.scheduler.stopped(&task);
+        self.scheduler.stopped(&task, matches!(ending, TaskResult::Done(_)));
         self.ended.push((task, ending));
         true
     }
@@ -230,7 +282,7 @@ impl Client {
                 waiting.insert(path);
             } else {
                 self.flush(found.as_ref());
-                let Ok(()) = self.state.update(&path, |entry| entry.local = found.as_ref().map(local));
+                let Ok(()) = self.state.update(&path, |entry| entry.note_scan(self.disk.local(&path)));
             }
         }
         waiting
@@ -253,6 +305,20 @@ impl Client {
     }
 
     fn read_feed(&mut self, store: &Store) {
+        self.moves.running.clone_from(&store.moving);
+        for (from, to, version) in store.moved_since(self.cursor) {
+            self.moves.redirect(from, to);
+            if let Some(old) = self.state.get(from).filter(|old| old.base_version() == Some(version)) {
+                self.moves.note_rename(old, to);
+            }
+        }
+        let known = std::mem::replace(&mut self.shared_folders, store.shared_folders.clone());
+        for (from, to) in known.iter().zip(&store.shared_folders).filter(|(from, to)| from != to) {
+            // A member may no longer list the old name, and so lists everything again.
+            self.forbidden = Some(from.clone());
+            self.cursor = None;
+            self.moves.note_rename(&self.state[from], to);
+        }
         let changed = store.changes(self.cursor).unwrap_or_else(|| {
             self.state.values_mut().for_each(|entry| entry.relist(store.head(&entry.path)));
             store.names.keys().cloned().collect()
@@ -274,12 +340,9 @@ impl Client {
             if !matches!(ending, TaskResult::Done(_)) {
                 self.unmovable.extend(moved_folder.map(|from| from.path.clone()));
             }
-            if let TaskResult::Done(outcome) = &ending {
-                self.moves.note(&task.entry.path, outcome, self.now);
-                if task.is_loss {
-                    self.deleted
-                        .extend(task.entry.base_version().map(|it| (task.entry.path.clone(), it.to_owned())));
-                }
+            if matches!(ending, TaskResult::Done(_)) && task.is_loss {
+                self.deleted
+                    .extend(task.entry.base_version().map(|it| (task.entry.path.clone(), it.to_owned())));
             }
             let Ok(()) = match ending {
                 TaskResult::Done(outcome) => task.finish(&mut self.state, outcome),
@@ -291,8 +354,12 @@ impl Client {
 
     /// The store moves a folder name by name, and may stop halfway.
     fn move_folder(&self, task: &Task, store: &mut Store, rng: &mut Rng) -> TaskResult {
-        let from = &task.from.as_ref().unwrap().path;
-        if self.disk.get(from).is_some() {
+        let old = task.from.as_ref().unwrap();
+        let from = &old.path;
+        let is_back = |found: Local| {
+            found.folder_id.is_none() || found.folder_id.as_deref() == old.synchronized_folder_id()
+        };
+        if self.disk.local(from).is_some_and(is_back) {
             return TaskResult::Refused;
         }
         let mut inside: Vec<_> = store.names.keys().filter(|path| path.starts_with(from)).cloned().collect();
@@ -307,27 +374,32 @@ impl Client {
         if store.has_folder(from) { TaskResult::Unknown } else { TaskResult::Done(Outcome::Changed) }
     }
 
+    /// Makes the missing folders above a path.
+    fn make_parents(&mut self, path: &str) {
+        for folder in parents(path) {
+            if self.disk.get(folder).is_some() || self.disk.is_blocked(folder) {
+                continue;
+            }
+            self.disk.put(folder, Content::Folder);
+            self.hints.insert(folder.to_owned());
+            let made = self.disk.local(folder).unwrap();
+            let Ok(()) = self.state.update(folder, |entry| entry.note_implied_folder(made));
+        }
+    }
+
     fn perform(&mut self, task: &Task, store: &mut Store, rng: &mut Rng) -> Option<Outcome> {
         let entry = &task.entry;
         let path = entry.path.as_str();
         let is_current = store.head(path) == entry.remote;
         let from = task.from.as_ref().unwrap_or(entry);
         if matches!(task.step, Step::Download | Step::RenameFolder { .. }) {
-            // Missing folders are made, and then look new.
-            self.hints
-                .extend(parents(path).filter(|folder| self.disk.get(folder).is_none()).map(str::to_owned));
+            self.make_parents(path);
         }
         match task.step {
             Step::CheckHistory => Some(Outcome::Ended(store.ended.contains(entry.base_version()?))),
             Step::SplitConflicts => {
                 store.split(path, rng);
                 Some(Outcome::Split { has_copies: true })
-            }
-            Step::Follow { .. } => {
-                if is_current {
-                    store.rename(path, task.target.as_ref()?, rng);
-                }
-                Some(Outcome::Changed)
             }
             Step::Revive if is_current => {
                 let Some(content) = store.contents.get(entry.wanted_back()?).cloned() else {
@@ -352,9 +424,13 @@ impl Client {
             Step::RenameFolder { .. } => self.disk.rename_folder(&from.path, path).map(|()| Outcome::Changed),
             Step::Download if entry.is_folder() && !self.disk.is_blocked(path) => {
                 self.disk.put(path, Content::Folder);
-                Some(Outcome::Applied(local(&Content::Folder)))
+                self.disk.local(path).map(Outcome::Applied)
             }
             _ if self.disk.get(path) != entry.local_content() => None,
+            Step::Upload if store.is_full && !entry.is_folder() => {
+                self.refused.insert(path.to_owned());
+                None
+            }
             Step::Upload | Step::DeleteRemote if store.meets(path, &entry.expect()) => {
                 Some(store.write(path, entry.local_content(), rng).map_or(Outcome::Gone, Outcome::Stored))
             }
@@ -378,7 +454,7 @@ impl Client {
                 self.disk.trash.extend(old.map(|old| (old.clone(), old)));
                 self.disk.unflushed.insert(content.clone());
                 self.flush(Some(content));
-                Some(Outcome::Applied(local(content)))
+                self.disk.local(path).map(Outcome::Applied)
             }
             Step::DeleteLocal
                 if self.disk.names.keys().any(|name| parents(name).any(|folder| folder == path)) =>

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use crate::Content;
+use crate::{Content, Local};
 
 /// No two saves have the same content, so a file's content stands for its inode.
 #[derive(Default)]
@@ -20,6 +20,11 @@ pub struct Disk {
     pub trash: Vec<(Content, Content)>,
     /// The subfolder that has a sync of its own.
     pub nested: Option<String>,
+    /// Whether it shows the ids of its folders.
+    pub has_ids: bool,
+    /// The id of the last folder under each path.
+    ids: BTreeMap<String, u64>,
+    last_id: u64,
 }
 
 /// The folders that contain a path, the outermost first.
@@ -30,6 +35,12 @@ pub fn parents(path: &str) -> impl Iterator<Item = &str> {
 impl Disk {
     pub fn get(&self, path: &str) -> Option<&Content> {
         self.names.get(path)
+    }
+
+    /// What a scan finds.
+    pub fn local(&self, path: &str) -> Option<Local> {
+        let folder_id = if self.has_ids { self.ids.get(path).map(u64::to_string) } else { None };
+        Some(Local { folder_id, ..super::local(self.get(path)?) })
     }
 
     /// Whether the disk has the name in another spelling.
@@ -50,6 +61,12 @@ impl Disk {
 
     /// Creates or replaces a name, and makes its folders. Returns what it held.
     pub fn put(&mut self, path: &str, content: Content) -> Option<Content> {
+        for folder in parents(path).chain([path]).filter(|part| part.ends_with('/')) {
+            if !self.names.contains_key(folder) {
+                self.last_id += 1;
+                self.ids.insert(folder.to_owned(), self.last_id);
+            }
+        }
         self.names.extend(parents(path).map(|folder| (folder.to_owned(), Content::Folder)));
         self.names.insert(path.to_owned(), content)
     }
@@ -65,8 +82,11 @@ impl Disk {
         if self.get(to).is_some() || self.is_blocked(to) || to.starts_with(from) {
             return None;
         }
+        let ids = self.ids.clone();
         for (path, content) in self.remove_tree(from) {
-            self.put(&format!("{to}{}", &path[from.len()..]), content);
+            let new = format!("{to}{}", &path[from.len()..]);
+            self.put(&new, content);
+            self.ids.extend(ids.get(&path).map(|id| (new, *id)));
         }
         Some(())
     }

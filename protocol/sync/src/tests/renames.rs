@@ -6,29 +6,29 @@ fn entries(sides: &[(&str, [u64; 3])]) -> Vec<Entry> {
     sides.iter().map(|(path, sides)| entry(path, *sides)).collect()
 }
 
-fn steps<'a>(entries: &'a [Entry], folder: &Folder<'_>, moves: &mut Moves) -> Vec<(&'a str, Step)> {
-    let actions = plan(entries, folder, moves).actions;
+fn steps<'a>(entries: &'a [Entry], folder: &Folder<'_>) -> Vec<(&'a str, Step)> {
+    let actions = plan_without_moves(entries, folder).actions;
     actions.iter().map(|action| (entries[action.entry].path.as_str(), action.step)).collect()
 }
 
 #[test]
 fn an_edit_in_a_departed_folder_waits_for_its_own_file_or_an_answer() {
     let mut entries = entries(&[("a", [1, 1, 0]), ("edited", [2, 3, 0]), ("new", [0, 4, 0])]);
-    let moves = &mut Moves::default();
-    let question = plan(&entries, &Folder { departure: Departure::MovedOut, ..folder(2, 0) }, moves).question;
+    let question =
+        plan_without_moves(&entries, &Folder { departure: Departure::MovedOut, ..folder(2, 0) }).question;
     assert_eq!(question, Some(Question { pause: Pause::FolderGone, held: vec![0, 1] }));
     entries[..2].iter_mut().for_each(Entry::hold_as_departed);
     entries[0].remote = Some(remote(&file(1), 11));
-    reconcile(&mut entries);
-    assert_eq!(steps(&entries, &folder(2, 0), moves), [("new", Step::Upload)]);
+    reconcile(&mut entries, &Moves::default());
+    assert_eq!(steps(&entries, &folder(2, 0)), [("new", Step::Upload)]);
     for answer in [None, Some(Answer::Keep), Some(Answer::Apply)] {
         let mut entries = entries.clone();
         match answer {
             Some(answer) => entries[1].answer(answer),
             None => entries[1].remote = Some(remote(&file(2), 12)),
         }
-        reconcile(&mut entries);
-        assert_eq!(steps(&entries, &folder(2, 0), moves), [("edited", Step::Upload), ("new", Step::Upload)]);
+        reconcile(&mut entries, &Moves::default());
+        assert_eq!(steps(&entries, &folder(2, 0)), [("edited", Step::Upload), ("new", Step::Upload)]);
     }
 }
 
@@ -48,27 +48,17 @@ fn renamed_here() -> Vec<Entry> {
 }
 
 #[test]
-fn changes_after_a_crash_wait_for_the_move_that_the_node_is_still_running() {
+fn changes_after_a_crash_apply_to_the_files_that_the_node_has_moved_since() {
     let (_, state) = begin(&renamed_here());
     let mut entries = Vec::from_iter(state.into_values());
     entries[4].local = None;
     entries[5].local = Some(local(&file(3)));
-    let move_name = |entries: &mut [Entry], at: usize| {
+    reconcile(&mut entries, &Moves::default());
+    for at in 0..3 {
         entries[at + 3].remote = entries[at].remote.take().map(|old| remote(&old.content, 20));
-        reconcile(entries);
-    };
-    let after = |secs| Folder { is_stored: &|_| true, now: Duration::from_secs(secs), ..folder(9, 0) };
-    let moves = &mut Moves::default();
-    move_name(&mut entries, 0);
-    assert_eq!(steps(&entries, &after(0), moves), []);
-    move_name(&mut entries, 1);
-    assert_eq!(steps(&entries, &after(10), moves), [("e/a", Step::DeleteRemote)]);
-    assert!(
-        steps(&entries, &after(20), moves).contains(&("e/b", Step::Upload)),
-        "a stalled move is given up"
-    );
-    move_name(&mut entries, 2);
-    assert_eq!(steps(&entries, &after(21), moves), [("e/b", Step::Upload), ("e/a", Step::DeleteRemote)]);
+    }
+    reconcile(&mut entries, &Moves::default());
+    assert_eq!(steps(&entries, &folder(9, 0)), [("e/b", Step::Upload), ("e/a", Step::DeleteRemote)]);
 }
 
 #[test]
@@ -87,32 +77,69 @@ fn an_unanswered_save_follows_its_folder_unless_another_user_has_changed_the_fil
     }
 }
 
-#[test]
-fn a_folder_that_is_renamed_again_waits_for_its_first_move() {
-    let mut scheduler = Scheduler::default();
-    scheduler.replan(renamed_here(), actions(&renamed_here(), 2, 0).unwrap(), &[]);
-    let tasks = scheduler.start();
-    let entries = entries(&[("g/", [0, 9, 0]), ("g/a", [0, 1, 0]), ("h/", [0, 9, 0]), ("h/a", [0, 3, 0])]);
-    let folder = Folder { moving: &scheduler.moving_folders(), ..folder(2, 0) };
-    assert_eq!(
-        steps(&entries, &folder, &mut Moves::default()),
-        [("h/", Step::Upload), ("h/a", Step::Upload)]
-    );
-    scheduler.recorded(&tasks[0]);
-    assert!(scheduler.moving_folders().is_empty());
+/// A folder with this id on the disk, and with a base that has the other.
+fn folder_entry(path: &str, base_id: Option<&str>, local_id: Option<&str>) -> Entry {
+    let with_id = |id: &str| Local { folder_id: Some(id.to_owned()), ..local(&Content::Folder) };
+    let mut entry = Entry::new(path.to_owned());
+    entry.local = base_id.map(with_id);
+    entry.remote = base_id.map(|_| remote(&Content::Folder, 1));
+    entry.reconcile();
+    entry.local = local_id.map(with_id);
+    entry
 }
 
 #[test]
-fn many_saves_that_a_move_has_left_behind_follow_it_soon() {
-    let mut entries =
-        entries(&[("d/", [9, 9, 0]), ("d/a", [1, 1, 0]), ("e/", [0, 0, 9]), ("e/a", [0, 0, 1])]);
-    let moves = &mut Moves::default();
-    for id in (10..30).rev() {
-        entries.insert(1, entry(&format!("d/{id}"), [id; 3]));
-        moves.note(&entries[1].path, &Outcome::Stored(remote(&file(id), id)), Duration::ZERO);
+fn an_empty_folder_is_moved_whole_and_waits_if_it_is_renamed_again_meanwhile() {
+    let renamed = vec![folder_entry("d/", Some("7"), None), folder_entry("e/", None, Some("7"))];
+    assert_eq!(steps(&renamed, &folder(0, 0)), [("e/", Step::MoveFolder { from: 0 })]);
+    let mut scheduler = Scheduler::default();
+    scheduler.replan(renamed.clone(), actions(&renamed, 0, 0).unwrap(), &[]);
+    let tasks = scheduler.start();
+    let entries = [folder_entry("g/", None, Some("7")), folder_entry("h/", None, Some("8"))];
+    let folder = Folder { moving: &scheduler.moving_folder_ids(), ..folder(0, 0) };
+    assert_eq!(steps(&entries, &folder), [("h/", Step::Upload)]);
+    scheduler.recorded(&tasks[0]);
+    assert!(scheduler.moving_folder_ids().is_empty());
+}
+
+#[test]
+fn a_copy_under_the_old_name_is_stored_again_after_an_unanswered_move() {
+    let entries = [
+        folder_entry("d/", Some("7"), Some("8")),
+        entry("d/a", [1, 1, 1]),
+        folder_entry("e/", None, Some("7")),
+        entry("e/a", [0, 1, 0]),
+    ];
+    assert_eq!(folders_to_plan(&entries, &Moves::default()), ["d/"]);
+    let (_, mut state) = begin(&entries);
+    let copy = state.get_mut("d/a").unwrap();
+    copy.remote = None;
+    copy.reconcile();
+    assert_eq!(copy.step(), Some(Step::Upload));
+}
+
+#[test]
+fn a_folder_follows_two_moves_in_one_step_unless_they_have_left_a_file_behind() {
+    for (left_behind, is_followed) in [(0, true), (2, false)] {
+        let entries = entries(&[("a/", [9, 9, 0]), ("a/f", [2, 2, left_behind]), ("c/", [0, 0, 9])]);
+        let mut moves = Moves::default();
+        moves.note_rename(&entries[0], "b/");
+        moves.redirect("b/", "c/");
+        assert_eq!(moves.forget_impossible(&entries, &folder(1, 0)), !is_followed);
+        let actions = plan(&entries, &folder(1, 0), &moves, &mut Successors::default()).actions;
+        assert_eq!(actions[0].step == Step::RenameFolder { from: 0 }, is_followed);
     }
-    let after = |secs| Folder { names_left: &|_| 20, now: Duration::from_secs(secs), ..folder(21, 0) };
-    assert_eq!(steps(&entries, &after(0), moves), []);
-    let planned = steps(&entries, &after(2), moves);
-    assert_eq!(planned.iter().filter(|(_, step)| matches!(step, Step::Follow { .. })).count(), 20);
+}
+
+#[test]
+fn a_base_applies_to_the_new_name_of_the_synchronized_folder() {
+    for (here, there, step) in [(3, 1, Step::Upload), (0, 1, Step::DeleteRemote), (1, 0, Step::CheckHistory)]
+    {
+        let mut entry = entry("a", [1, here, 1]);
+        entry.follow_folder("old/");
+        entry.relist((there > 0).then(|| remote(&file(there), 20)));
+        entry.reconcile();
+        assert_eq!(entry.step(), Some(step));
+        assert_eq!(entry.base_folder().is_some(), step == Step::CheckHistory);
+    }
 }

@@ -19,6 +19,16 @@ pub struct Store {
     held: BTreeSet<Content>,
     /// The content of each version that history has.
     pub contents: BTreeMap<String, Content>,
+    /// The folders of a running move.
+    pub moving: BTreeSet<String>,
+    /// For the cursor of each moved marker, its new name and the version that has ended.
+    moved: BTreeMap<u64, (String, String)>,
+    /// Whether it is of an earlier release, whose feed has no moves.
+    pub hides_moves: bool,
+    /// Whether its quota refuses every upload of a file.
+    pub is_full: bool,
+    /// The present name of each shared folder, by id.
+    pub shared_folders: Vec<String>,
 }
 
 impl Store {
@@ -46,6 +56,9 @@ impl Store {
             return None;
         }
         self.write(from, None, rng);
+        if from.ends_with('/') && !self.hides_moves {
+            self.moved.insert(self.cursor()?, (to.to_owned(), head.version));
+        }
         self.write(to, Some(&head.content), rng)
     }
 
@@ -93,6 +106,13 @@ impl Store {
     pub fn changes(&self, cursor: Option<u64>) -> Option<Vec<String>> {
         let at = self.log.iter().position(|(known, _)| Some(*known) == cursor)?;
         Some(self.log[at + 1..].iter().map(|(_, path)| path.clone()).collect())
+    }
+
+    /// The markers that were moved after a valid cursor: the old name, the new name, and the version that has ended.
+    pub fn moved_since(&self, cursor: Option<u64>) -> Vec<(&str, &str, &str)> {
+        let later = self.log.iter().skip_while(|(known, _)| Some(*known) != cursor).skip(1);
+        let moved = later.filter_map(|(cursor, from)| Some((from, self.moved.get(cursor)?)));
+        moved.map(|(from, (to, version))| (from.as_str(), to.as_str(), version.as_str())).collect()
     }
 
     fn set(&mut self, path: &str, versions: Vec<Remote>, rng: &mut Rng) {

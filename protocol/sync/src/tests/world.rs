@@ -45,8 +45,14 @@ pub enum Violation {
     HeldUp,
     /// A save during its folder's move did not end up in the new folder.
     LeftBehind,
-    /// A client read the feed too often during a folder's move.
-    TooManyReads,
+    /// A client planned too often during a folder's move.
+    TooManyRounds,
+    /// A client said "up to date", although the store lacks one of its files.
+    FalselyUpToDate,
+    /// A file left the store before its successor had arrived.
+    DeletedEarly,
+    /// A renamed folder reached the other side file by file, which loses its members and its excluded files.
+    NotMovedWhole,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -103,10 +109,11 @@ pub fn run(seed: u64) -> Result<(), Violation> {
     };
     // A real log is never empty.
     world.store.expire(&mut world.rng);
+    world.store.hides_moves = world.rng.u32(..4) == 0;
     world.backup = world.store.clone();
     world.clients[world.rng.usize(..3)].disk.folds_case = true;
     for client in &mut world.clients {
-        client.is_watching = world.rng.bool();
+        client.disk.has_ids = world.rng.u32(..4) > 0;
     }
     for _ in 0..world.rng.usize(20..600) {
         world.step()?;
@@ -119,6 +126,17 @@ pub fn run(seed: u64) -> Result<(), Violation> {
 
 fn ensure(holds: bool, violation: Violation) -> Result<(), Violation> {
     if holds { Ok(()) } else { Err(violation) }
+}
+
+/// Checks the status of a client that has just read both sides in full.
+fn check_status(client: &Client, store: &Store) -> Result<(), Violation> {
+    let is_stored = |(path, content): (&String, &Content)| {
+        let is_nested = client.disk.nested.as_ref().is_some_and(|folder| path.starts_with(folder));
+        *content == Content::Folder
+            || is_nested
+            || store.head(path).is_some_and(|head| head.content == *content)
+    };
+    ensure(!client.says_up_to_date() || client.disk.names.iter().all(is_stored), Violation::FalselyUpToDate)
 }
 
 impl World {
@@ -173,7 +191,11 @@ impl World {
             _ if user.client.is_offline => user.client.halt(),
             _ if !event.is_multiple_of(6) && user.client.work(store, user.rng) => {}
             _ => {
+                let scans_everything = user.client.hints.contains("");
                 user.client.begin_round(store, *now, answer);
+                if scans_everything {
+                    check_status(user.client, store)?;
+                }
                 let known = user.client.state.values().filter_map(|entry| entry.remote.clone());
                 let listed = store.names.keys().filter_map(|path| store.head(path));
                 ensure(known.eq(listed), Violation::FeedDiffers)?;
@@ -199,11 +221,7 @@ impl World {
                 ensure(!client.has_work(), Violation::Diverged)?;
             }
             let is_quiet = before.0 == store.cursor() && clients.iter().map(|it| &it.state).eq(&before.1);
-            let next_look = clients.iter().filter_map(|client| client.moves.next_look()).max();
-            if is_quiet && next_look.is_some() {
-                self.now += REST;
-            }
-            quiet_rounds = if is_quiet && next_look.is_none() { quiet_rounds + 1 } else { 0 };
+            quiet_rounds = if is_quiet { quiet_rounds + 1 } else { 0 };
             if quiet_rounds == 2 {
                 break;
             }

@@ -1,9 +1,8 @@
 //! Situations that random edits of a few names do not reach. Each begins with clients that agree.
 
 use std::collections::BTreeMap;
-use std::time::Duration;
 
-use super::{Answer, Client, Content, Store, Violation, World, ensure};
+use super::{Answer, Client, Content, Store, Violation, World, check_status, ensure};
 use kepler_types::chunk::{ChunkId, Codec};
 
 impl World {
@@ -15,6 +14,10 @@ impl World {
             2 => self.save_beside_stalled_work(),
             3..6 => self.save_during_move(),
             6 => self.replace_implied_folder(),
+            7..9 => self.move_where_nothing_is_stored(),
+            9 => self.rename_shared_folder(),
+            10 => self.reuse_name_of_renamed_folder(),
+            11 => self.delete_folder_during_download(),
             _ => Ok(()),
         }
     }
@@ -89,44 +92,137 @@ impl World {
     fn save_during_move(&mut self) -> Result<(), Violation> {
         const FILES: usize = 24;
         self.add_files("old/", FILES)?;
-        if self.rng.bool() {
-            // Otherwise all files are its own recent saves, and it finishes a slow move itself.
-            self.clients[0].restart();
-        }
-        self.clients[0].is_watching = true;
+        self.store.hides_moves = false;
         // Like the real job, it moves only the versions that it saw at its start, and the first few in any order.
         let mut job: Vec<_> =
             self.store.names.clone().into_iter().filter(|(path, _)| path.starts_with("old/")).collect();
         self.rng.shuffle(&mut job[..3]);
-        let pause = Duration::from_millis(1 << self.rng.u32(..14));
         let mut saves = BTreeMap::new();
-        let mut reads = 0;
-        for (done, (path, versions)) in job.into_iter().enumerate() {
-            if self.rng.u32(..5) == 0 && self.clients[0].disk.get("old/").is_some() {
+        // The client has not heard of the move yet, and the move has not seen this save.
+        let number = self.rng.usize(..2 * FILES);
+        saves.insert(format!("new/{number}"), self.save(&format!("old/{number}"), 1));
+        self.run_first_client(Answer::Apply);
+        self.store.moving = ["old/", "new/"].map(str::to_owned).into();
+        let mut rounds = 0;
+        for (path, versions) in job {
+            if self.rng.u32(..5) == 0 {
                 let number = self.rng.usize(..2 * FILES);
                 saves.insert(format!("new/{number}"), self.save(&format!("old/{number}"), 1));
                 self.run_first_client(Answer::Apply);
             }
+            if self.rng.u32(..10) == 0 {
+                self.clients[0].restart();
+            }
             if self.store.names.get(&path) == Some(&versions) {
                 self.store.rename(&path, &path.replacen("old", "new", 1), &mut self.rng);
             }
-            if done >= 2 {
-                self.now += pause;
-            }
-            let moves = &self.clients[0].moves;
-            if !moves.pauses_feed() || moves.next_look() <= Some(self.now) {
-                reads += usize::from(self.store.has_folder("old/"));
+            if self.clients[0].has_news(&self.store) {
+                rounds += 1;
                 self.run_first_client(Answer::Apply);
             }
         }
-        for _ in 0..4 {
-            self.run_first_client(Answer::Apply);
-        }
+        self.store.moving.clear();
         self.settle(3, Answer::Apply)?;
         let have_followed =
             saves.iter().all(|(path, content)| self.clients[1].disk.get(path) == Some(content));
         ensure(have_followed && !self.store.has_folder("old/"), Violation::LeftBehind)?;
-        ensure(reads <= 16, Violation::TooManyReads)
+        ensure(rounds <= 1, Violation::TooManyRounds)
+    }
+
+    /// A user moves a file where they may not write, or renames and edits it while the quota is full.
+    fn move_where_nothing_is_stored(&mut self) -> Result<(), Violation> {
+        let paths = self.add_files("photos/", 3)?;
+        let (moved, unwanted) = (&paths[0], &paths[1]);
+        self.store.is_full = self.rng.bool();
+        self.clients[0].forbidden = if self.store.is_full { None } else { Some("top/".to_owned()) };
+        let content = self.clients[0].disk.names[moved].clone();
+        if self.store.is_full || self.rng.bool() {
+            self.save("top/successor", 1);
+        } else {
+            // A copy is made first, and the original is deleted later.
+            self.clients[0].disk.put("top/successor", content);
+            self.run_first_client(Answer::Apply);
+            check_status(&self.clients[0], &self.store)?;
+        }
+        self.clients[0].disk.names.remove(moved);
+        for _ in 0..4 {
+            self.run_first_client(Answer::Apply);
+            check_status(&self.clients[0], &self.store)?;
+            ensure(self.store.head(moved).is_some(), Violation::DeletedEarly)?;
+            if self.rng.bool() {
+                self.clients[0].restart();
+            }
+        }
+        // The second round knows that the upload has failed.
+        for _ in 0..2 {
+            self.run_first_client(Answer::Apply);
+        }
+        self.clients[0].disk.names.remove(unwanted);
+        self.run_first_client(Answer::Apply);
+        ensure(self.store.head(unwanted).is_none(), Violation::HeldUp)?;
+        self.store.is_full = false;
+        self.clients[0].forbidden = None;
+        self.settle(3, Answer::Apply)?;
+        ensure(self.store.head(moved).is_none(), Violation::Resurrected)
+    }
+
+    /// An admin renames a shared folder, and a member then saves a file in the old local folder.
+    fn rename_shared_folder(&mut self) -> Result<(), Violation> {
+        self.store.shared_folders.push("family/".to_owned());
+        self.add_files("family/", 4)?;
+        self.store.shared_folders[0] = "household/".to_owned();
+        self.store.hides_moves = true;
+        self.store.moving.insert("household/".to_owned());
+        let mut saves = BTreeMap::new();
+        for path in
+            Vec::from_iter(self.store.names.keys().filter(|path| path.starts_with("family/")).cloned())
+        {
+            self.store.rename(&path, &path.replacen("family", "household", 1), &mut self.rng);
+            let number = self.rng.usize(..8);
+            saves.insert(format!("household/{number}"), self.save(&format!("family/{number}"), 1));
+            if self.rng.bool() {
+                self.run_first_client(Answer::Apply);
+                check_status(&self.clients[0], &self.store)?;
+            }
+        }
+        self.store.moving.clear();
+        self.settle(3, Answer::Apply)?;
+        let has_followed =
+            |(path, content): (&String, &Content)| self.clients[1].disk.get(path) == Some(content);
+        ensure(saves.iter().all(has_followed), Violation::LeftBehind)
+    }
+
+    /// A user renames a folder, edits all its files, and makes a new folder of the old name. Another user edits a file meanwhile.
+    fn reuse_name_of_renamed_folder(&mut self) -> Result<(), Violation> {
+        self.store.hides_moves = false;
+        self.clients[0].disk.has_ids = true;
+        self.add_files("trip/", 2)?;
+        let edit = self.save("trip/notes", 1);
+        self.clients[0].disk.names.remove("trip/notes");
+        self.clients[1].disk.put("trip/notes", edit.clone());
+        self.clients[0].disk.rename_folder("trip/", "last year/");
+        self.save("last year/0", 1);
+        self.save("last year/1", 1);
+        let surprise = self.save("trip/0", 1);
+        for _ in 0..3 {
+            self.run_first_client(Answer::Apply);
+        }
+        // The move may stop halfway, and the rest then goes file by file.
+        let is_whole = self.clients[0].unmovable.is_empty();
+        self.settle(3, Answer::Apply)?;
+        let disk = &self.clients[2].disk;
+        ensure(disk.get("trip/0") == Some(&surprise), Violation::Lost)?;
+        ensure(!is_whole || disk.get("last year/notes") == Some(&edit), Violation::NotMovedWhole)
+    }
+
+    /// A folder without a marker is deleted in the store, after a client has made it for a download.
+    fn delete_folder_during_download(&mut self) -> Result<(), Violation> {
+        self.store.write("tour/day/photo", Some(&super::file(1)), &mut self.rng);
+        self.clients[0].begin_round(&self.store, self.now, Answer::Apply);
+        self.store.write("tour/day/photo", None, &mut self.rng);
+        while self.clients[0].work(&mut self.store, &mut self.rng) {}
+        self.settle(3, Answer::Apply)?;
+        ensure(!self.store.has_folder("tour/"), Violation::Resurrected)
     }
 
     /// A writer replaces a folder by a file, while another client stores the marker of a folder that it made for a download.

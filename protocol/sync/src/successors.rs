@@ -1,0 +1,86 @@
+//! Keeps a file in the store while its successor cannot be sent.
+//!
+//! A user may move a file to a place that they cannot write, or rename and edit it while the quota is full. The sync sees a
+//! delete and a new file. So a delete waits for each unsent file that has its content, and for each new file that first failed
+//! while the delete was pending. An earlier failure holds up no other delete, which lets the user make room.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use serde::{Deserialize, Serialize};
+
+use crate::entry::Entry;
+use crate::folders::lineage;
+use crate::moves::Moves;
+use crate::plan::{Action, Phase};
+use crate::planted::Bug;
+use crate::trees::Content;
+
+/// The files that cannot be sent, and the deletes that wait for them. A client stores this after each plan.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub struct Successors {
+    /// Counts the plans in which a file first failed.
+    generation: u64,
+    /// The generation in which each unsent file first failed.
+    unsent: BTreeMap<String, u64>,
+    /// The last generation before each waiting delete appeared.
+    deletes: BTreeMap<String, u64>,
+}
+
+impl Successors {
+    /// The files that were unsent at the last plan. They still count after a restart, before they have failed again.
+    pub fn unsent(&self) -> impl Iterator<Item = &String> {
+        self.unsent.keys()
+    }
+
+    /// The paths whose deletion waits.
+    pub fn waiting_deletes(&self) -> impl Iterator<Item = &String> {
+        self.deletes.keys()
+    }
+
+    /// Takes the deletes that have to wait out of `actions`, with those of the folders above them.
+    pub(crate) fn hold(
+        &mut self,
+        entries: &[Entry],
+        actions: &mut Vec<Action>,
+        unsent: &[Entry],
+        moves: &Moves,
+    ) {
+        if Bug::DeletesBeforeSuccessor.is_planted() {
+            return;
+        }
+        let before = self.generation;
+        self.note_unsent(unsent);
+        let new_files = unsent.iter().filter(|entry| entry.base_version().is_none());
+        let newest = new_files.map(|entry| self.unsent[&entry.path]).max().unwrap_or_default();
+        let contents: BTreeSet<&Content> = unsent.iter().filter_map(Entry::local_content).collect();
+        let mut earlier = std::mem::take(&mut self.deletes);
+        // The plan lacks the entries of these.
+        self.deletes.extend(earlier.extract_if(.., |path, _| moves.holds(path)));
+        for entry in entries.iter().filter(|entry| is_pending_delete(entry)) {
+            let since = earlier.get(&entry.path).copied().unwrap_or(before);
+            if newest > since || entry.remote_content().is_some_and(|content| contents.contains(content)) {
+                self.deletes.insert(entry.path.clone(), since);
+            }
+        }
+        let held: BTreeSet<&str> = self.deletes.keys().flat_map(|path| lineage(path)).collect();
+        actions.retain(|action| {
+            let is_delete = matches!(action.phase, Phase::Discard | Phase::DiscardMarkers);
+            !(is_delete && held.contains(entries[action.entry].path.as_str()))
+        });
+    }
+
+    fn note_unsent(&mut self, unsent: &[Entry]) {
+        let known = std::mem::take(&mut self.unsent);
+        if unsent.iter().any(|entry| !known.contains_key(&entry.path)) {
+            self.generation += 1;
+        }
+        for Entry { path, .. } in unsent {
+            self.unsent.insert(path.clone(), known.get(path).copied().unwrap_or(self.generation));
+        }
+    }
+}
+
+fn is_pending_delete(entry: &Entry) -> bool {
+    !entry.is_folder() && entry.local.is_none() && entry.has_stayed()
+}
