@@ -63,6 +63,12 @@ pub fn identity(of: &Metadata) -> Option<String> {
     Some(format!("{} {}.{}", of.ino(), of.ctime(), of.ctime_nsec()))
 }
 
+/// The inode and birth time of a folder, which no rename changes. An inode alone would not do, since ext4 reuses it at once.
+pub fn folder_id(of: &Metadata) -> Option<String> {
+    let born = of.created().ok()?.duration_since(std::time::UNIX_EPOCH).ok()?;
+    (!born.is_zero()).then(|| format!("{}@{}", of.ino(), born.as_nanos()))
+}
+
 /// Differs after any change to the file at `path`, even one that keeps its size and modification time.
 pub fn change_mark(_path: &Path, found: &Metadata) -> Option<String> {
     identity(found)

@@ -47,6 +47,10 @@ pub const fn identity(_: &Metadata) -> Option<String> {
     None
 }
 
+pub const fn folder_id(_: &Metadata) -> Option<String> {
+    None
+}
+
 /// NTFS has a change time. FAT has none, and reports a constant or the modification time.
 pub fn change_mark(path: &Path, _: &Metadata) -> Option<String> {
     super::kernel::change_time(path).ok().map(|time| time.to_string())

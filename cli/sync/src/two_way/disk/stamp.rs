@@ -10,11 +10,11 @@ use kepler_local::platform::files;
 use kepler_sync::{Content, Local};
 use kepler_transfer::upload::snapshot::RECENT_SECS;
 
-/// Size and modification time, then a slash and what a rename or `chmod` changes.
+/// Size and modification time, then a slash and what a rename or `chmod` changes. A folder has only its mode and its id.
 pub fn of(place: &Path, found: &Metadata) -> String {
     let mode = files::mode(found).unwrap_or_default();
     if found.is_dir() {
-        return format!("/{mode:o}");
+        return format!("/{mode:o} {}", files::folder_id(found).unwrap_or_default());
     }
     format!("{}/{mode:o} {}", size_and_time(found), files::change_mark(place, found).unwrap_or_default())
 }
@@ -24,7 +24,8 @@ fn size_and_time(found: &Metadata) -> String {
 }
 
 pub fn local(content: Content, found: &Metadata, stamp: String) -> Local {
-    Local::new(content, Item::local(Vec::new(), found, None).mode, stamp)
+    let folder_id = if found.is_dir() { files::folder_id(found) } else { None };
+    Local { folder_id, ..Local::new(content, Item::local(Vec::new(), found, None).mode, stamp) }
 }
 
 /// Fails if the file has changed since it had `stamp`.
