@@ -1,4 +1,4 @@
-//! The desktop notifications of `--watch`: for a question, for conflicts, and for what ends the sync.
+//! The desktop notifications of `--watch`: for a question, for files that keep failing, for conflicts, and for what ends the sync.
 
 use std::time::{Duration, Instant};
 
@@ -14,6 +14,12 @@ const NOTIFIED: &str = "notified";
 
 /// The shortest time between two notifications of conflicts.
 const CONFLICTS_EVERY: Duration = Duration::from_secs(60);
+
+/// The key of the number of failed files that was last shown.
+const NOTIFIED_FAILURES: &str = "notified_failures";
+
+/// The shortest time between two notifications of failed files.
+const FAILURES_EVERY: Duration = Duration::from_secs(600);
 
 /// The most notifications that are being shown at a time.
 const MAX_SHOWING: usize = 4;
@@ -34,6 +40,13 @@ impl Conflicts {
     }
 }
 
+/// The files that have failed.
+pub struct FailedFiles {
+    pub count: usize,
+    /// The path and the reason of one that will not succeed by itself.
+    pub lasting: Option<String>,
+}
+
 pub struct Notices<'a> {
     home: &'a Home,
     state: &'a State,
@@ -41,13 +54,22 @@ pub struct Notices<'a> {
     /// The title of the lasting problem that was last shown; empty if there is none.
     notified: String,
     conflicts_shown_at: Option<Instant>,
+    failures_shown_at: Option<Instant>,
     showing: JoinSet<()>,
 }
 
 impl<'a> Notices<'a> {
     pub fn new(home: &'a Home, state: &'a State, output: &Output) -> Self {
         let notified = state.get(NOTIFIED).ok().flatten().unwrap_or_default();
-        Self { home, state, output: *output, notified, conflicts_shown_at: None, showing: JoinSet::new() }
+        Self {
+            home,
+            state,
+            output: *output,
+            notified,
+            conflicts_shown_at: None,
+            failures_shown_at: None,
+            showing: JoinSet::new(),
+        }
     }
 
     /// Shows what is new after a round that has not failed.
@@ -63,6 +85,29 @@ impl<'a> Notices<'a> {
             self.show("Sync conflict", &format!("both versions of {first}{others} are kept"));
             self.conflicts_shown_at = Some(Instant::now());
         }
+    }
+
+    /// Shows lasting failures once, and again if they have become more. Only an idle sync knows that they have become fewer.
+    pub fn failures(&mut self, FailedFiles { count: number, lasting }: FailedFiles, is_idle: bool) {
+        let mut shown: usize = self.state.get(NOTIFIED_FAILURES).ok().flatten().unwrap_or_default();
+        if is_idle {
+            shown = shown.min(number);
+        }
+        let is_due = shown == 0 || self.failures_shown_at.is_none_or(|at| at.elapsed() >= FAILURES_EVERY);
+        if let Some(first) = lasting
+            && number > shown
+            && is_due
+        {
+            let others = match number as u64 - 1 {
+                0 => String::new(),
+                others => format!(" ({} failed too)", count(others, "other file")),
+            };
+            self.show("Some files are not synchronized", &format!("{first}{others}"));
+            self.failures_shown_at = Some(Instant::now());
+            shown = number;
+        }
+        // If this fails, the notification is shown again.
+        let _ = self.state.set(NOTIFIED_FAILURES, &shown);
     }
 
     /// Shows why the sync ends, if only the user can end that. Waits until all notifications are out.

@@ -5,7 +5,7 @@ use std::mem::discriminant;
 use std::time::{Duration, Instant};
 
 use kepler_local::platform::names::NameTaken;
-use kepler_requests::Cause;
+use kepler_requests::{Cause, ErrorExt as _};
 use kepler_sync::{Action, Busy, Entry, Step, Task};
 
 /// How long a deleted file may still seem to exist under another spelling. FUSE caches names for a second.
@@ -25,6 +25,8 @@ struct FailedStep {
     attempt: String,
     message: String,
     is_name_taken: bool,
+    /// Whether the store has refused it for a permission or a quota, which will not pass by itself.
+    is_refused: bool,
     /// A failover, a lost race, or a name that a delete may have freed gets one more attempt.
     is_due: bool,
 }
@@ -33,6 +35,14 @@ impl Failures {
     /// Their paths and messages.
     pub fn iter(&self) -> impl Iterator<Item = (&String, &String)> {
         self.by_path.iter().map(|(path, failed)| (path, &failed.message))
+    }
+
+    /// The first path that the store has refused for a permission or a quota, and the message.
+    pub fn first_refusal(&self) -> Option<(&String, &String)> {
+        self.by_path
+            .iter()
+            .find(|(_, failed)| failed.is_refused)
+            .map(|(path, failed)| (path, &failed.message))
     }
 
     pub fn clear(&mut self) {
@@ -95,6 +105,7 @@ impl Failures {
             attempt: attempt(&task.entry, task.step),
             message: format!("{error:#}"),
             is_name_taken,
+            is_refused: matches!(error.status(), Some(403 | 507)),
             is_due: is_first && may_pass,
         };
         self.by_path.insert(task.entry.path.clone(), failed);
