@@ -2,14 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches, ValueEnum};
+use clap::{Arg, ArgAction, ArgMatches, Args, Command, FromArgMatches};
+use kepler_requests::Failure;
+use kepler_sync::Answer;
 use kepler_terminal::flags::{Durability, Transfer};
 
 /// The arguments of `kepler sync`.
 #[derive(Args, Debug)]
 pub struct Sync {
     /// The folder to copy from.
-    #[arg(required_unless_present = "list", conflicts_with = "list")]
+    #[arg(required_unless_present_any = ["list", "resume"], conflicts_with = "list")]
     pub source: Option<String>,
     /// The folder to update. A two-way sync remembers it.
     #[arg(required_unless_present_any = ["control", "two_way"], conflicts_with = "control")]
@@ -65,13 +67,14 @@ pub struct Sync {
     /// Show pending files, conflicts, skipped names and pauses of the local folder SOURCE.
     #[arg(long, help_heading = TWO_WAY, group = "control", conflicts_with_all = ONE_WAY)]
     pub status: bool,
-    /// Answer a pause of the local folder SOURCE.
+    /// Undo --pause for the local folder SOURCE. With an ANSWER, answer the sync's question: `keep` copies the files back to
+    /// the side that lacks them, and `apply` deletes or replaces them.
     #[arg(long, help_heading = TWO_WAY, group = "control", conflicts_with_all = ONE_WAY, value_name = "ANSWER")]
-    pub resume: Option<Resume>,
-    /// Stop synchronizing the local folder SOURCE until --unpause.
+    pub resume: Option<Option<String>>,
+    /// Stop synchronizing the local folder SOURCE until --resume.
     #[arg(long, help_heading = TWO_WAY, group = "control", conflicts_with_all = ONE_WAY)]
     pub pause: bool,
-    /// Undo --pause for the local folder SOURCE.
+    /// The same as --resume without an answer.
     #[arg(long, help_heading = TWO_WAY, group = "control", conflicts_with_all = ONE_WAY)]
     pub unpause: bool,
     /// List your synchronized folders on this machine.
@@ -84,6 +87,26 @@ impl Sync {
     pub const fn is_control(&self) -> bool {
         self.uninstall || self.status || self.resume.is_some() || self.pause || self.unpause || self.list
     }
+
+    /// What `--resume` asks for. Without an answer, the parser has taken the folder for the flag's value.
+    pub(crate) fn resumption(&self) -> Result<Option<Resumption<'_>>, Failure> {
+        let Some(value) = &self.resume else { return Ok(None) };
+        let answer = match value.as_deref() {
+            Some("keep") => Some(Answer::Keep),
+            Some("apply") => Some(Answer::Apply),
+            _ => None,
+        };
+        let folder = match (value.as_deref().filter(|_| answer.is_none()), self.source.as_deref()) {
+            (Some(folder), None) | (None, Some(folder)) => folder,
+            (Some(value), Some(_)) => {
+                return Err(Failure::Usage(format!(
+                    "invalid answer {value:?} for --resume: give keep or apply"
+                )));
+            }
+            (None, None) => return Err(Failure::Usage("--resume needs the local folder".to_owned())),
+        };
+        Ok(Some(Resumption { folder, answer }))
+    }
 }
 
 const TWO_WAY: &str = "Two-way sync";
@@ -91,13 +114,11 @@ const TWO_WAY: &str = "Two-way sync";
 /// The flags that only a one-way sync has.
 const ONE_WAY: [&str; 5] = ["checksum", "update", "delete", "max_delete", "force"];
 
-/// The answer to a pause.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, ValueEnum)]
-pub enum Resume {
-    /// Copy the files back to the side that lacks them.
-    Keep,
-    /// Delete or replace the files.
-    Apply,
+/// The arguments of `--resume`.
+pub(crate) struct Resumption<'a> {
+    pub folder: &'a str,
+    /// `None` ends a pause.
+    pub answer: Option<Answer>,
 }
 
 /// The include and exclude flags in the order of the command line, which a derived parser would lose.

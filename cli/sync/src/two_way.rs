@@ -33,14 +33,15 @@ use kepler_requests::{Client, Failure};
 use kepler_terminal::output::Output;
 use kepler_terminal::report::Report;
 use kepler_transfer::stage::is_partial;
+use serde_json::json;
 
-use self::feed::store_folder;
+use self::feed::{FolderRenamed, store_folder};
 use self::session::{dry_run, install, once, watch};
 use self::state::{Home, Settings, State, home, origin};
 use self::status::{log, pause};
 use super::focus::lineage;
 use crate::exclude::{Filter, Pattern};
-use crate::flags::Sync;
+use crate::flags::{Resumption, Sync};
 use crate::ignore_files::IgnoreFiles;
 use crate::pairing::cluster_id;
 
@@ -51,6 +52,8 @@ struct Config {
     prefix: String,
     /// The prefix as it was given, if it stands for one in the user's home.
     given_prefix: Option<String>,
+    /// The prefix that the folder remembers, if the store has renamed that to `prefix`.
+    renamed_from: Option<String>,
     /// The rules of the command line, if it has any. They replace those that the folder remembers.
     rules: Option<Vec<Pattern>>,
     /// Empty until [`Config::for_folder`].
@@ -132,7 +135,8 @@ pub async fn run(
     let rules = if sync.rules.0.is_empty() { None } else { Some(Filter::new(&sync.rules.0)?.patterns()) };
     let home = Home::of(local)?;
     let prefix = store_folder::choose(client, output, &home, given).await?;
-    let config = Config {
+    let mut config = Config {
+        renamed_from: store_folder::old_name(client, &home, &prefix).await?,
         given_prefix: given.filter(|given| *given != prefix).map(str::to_owned),
         prefix,
         rules,
@@ -143,30 +147,37 @@ pub async fn run(
         quiet: sync.quiet,
         watches: sync.watch,
     };
-    if sync.dry_run {
-        return dry_run::run(client, output, local, &config.for_folder(local)?).await;
-    }
     if sync.watch
         && !sync.install
         && let Ok(path) = log::path(&home)
     {
         tokio::spawn(log::keep(path));
     }
-    let attempt = || async {
-        if sync.install {
-            install::install(client, output, sync, local, &config.for_folder(local)?).await
-        } else if sync.watch {
-            watch::run(client, output, local, &config).await
-        } else {
-            once::run(client, output, local, &config.for_folder(local)?).await
-        }
-    };
-    match Box::pin(attempt()).await {
-        Err(error) if State::is_damage(&error) => {
+    let mut has_started_over = false;
+    loop {
+        let Err(error) = Box::pin(attempt(client, output, sync, local, &config)).await else { return Ok(()) };
+        if let Some(renamed) = error.downcast_ref::<FolderRenamed>() {
+            output.warn(&json!({ "type": "problem", "message": renamed.to_string() }), &renamed.to_string());
+            config.renamed_from = Settings::load(&home)?.folder;
+            config.prefix.clone_from(&renamed.to);
+        } else if State::is_damage(&error) && !sync.dry_run && !has_started_over {
             drop(origin::start_over(&Home::lock(local)?, "is damaged", output)?);
-            Box::pin(attempt()).await
+            has_started_over = true;
+        } else {
+            return Err(error);
         }
-        ended => ended,
+    }
+}
+
+async fn attempt(client: &Client, output: &Output, sync: &Sync, local: &Path, config: &Config) -> Result<()> {
+    if sync.dry_run {
+        dry_run::run(client, output, local, &config.for_folder(local)?).await
+    } else if sync.install {
+        install::install(client, output, sync, local, &config.for_folder(local)?).await
+    } else if sync.watch {
+        watch::run(client, output, local, config).await
+    } else {
+        once::run(client, output, local, &config.for_folder(local)?).await
     }
 }
 
@@ -197,12 +208,20 @@ pub fn sparing_state(filter: Filter, local: &Path) -> Result<Filter> {
 /// # Errors
 /// The folder is not synchronized, or not in the state that the flag needs.
 pub async fn control(output: &Output, sync: &Sync) -> Result<()> {
+    if let Some(Resumption { folder, answer }) = sync.resumption()? {
+        return match answer {
+            Some(answer) => status::answer(output, Path::new(folder), answer),
+            None => status::resume(output, Path::new(folder)),
+        };
+    }
     let Some(local) = sync.source.as_deref().map(Path::new) else { return status::list(output) };
-    match sync.resume {
-        Some(answer) => status::resume(output, local, answer),
-        None if sync.uninstall => install::uninstall(output, local),
-        None if sync.pause => pause::begin(output, local).await,
-        None if sync.unpause => pause::end(output, local),
-        None => status::show(output, local),
+    if sync.uninstall {
+        install::uninstall(output, local)
+    } else if sync.pause {
+        pause::begin(output, local).await
+    } else if sync.unpause {
+        pause::end(output, local)
+    } else {
+        status::show(output, local)
     }
 }

@@ -8,14 +8,13 @@
 //! | `scan`, `stamp`, `hashing` | the local tree; whether a file is unchanged; its CID |
 //! | `changed_paths`, `deferred_paths` | the paths that the next scan looks at; those that a scan has put off |
 //! | `trash`, `unflushed`, `abilities` | replaced and deleted files; making changes durable; what the disk can hold |
-//! | `excluded_files`, `recently_created` | files that a rename must not expose; files that may be deleted without a question |
+//! | `excluded_files` | files that a rename must not expose |
 
 mod abilities;
 mod changed_paths;
 mod deferred_paths;
 pub mod excluded_files;
 pub mod hashing;
-mod recently_created;
 mod scan;
 pub mod stamp;
 mod trash;
@@ -33,14 +32,13 @@ use anyhow::{Context as _, Result, ensure};
 use kepler_local::paths::{join, split};
 use kepler_local::platform::folder::Folder;
 use kepler_local::platform::names::{self, NameTaken};
-use kepler_local::platform::open_files;
-use kepler_sync::Entry;
+use kepler_local::platform::{files, open_files};
+use kepler_sync::{Content, Entry};
 use unicode_normalization::UnicodeNormalization as _;
 
 pub use self::abilities::Abilities;
 pub use self::changed_paths::Hints;
 pub use self::deferred_paths::DeferredPaths;
-pub use self::recently_created::RecentlyCreatedFiles;
 pub use self::scan::{Scan, UnknownPaths};
 pub use self::trash::Trash;
 pub use self::trash::late_writes::LateWrites;
@@ -114,7 +112,9 @@ impl<'a> Disk<'a> {
         for parent in lineage(path).filter(|parent| *parent != path) {
             let name = local_name(parent)?;
             if self.state.stamp(parent)?.is_none() {
-                self.make(&folder, parent)?;
+                if self.make(&folder, parent)? {
+                    self.note_implied_folder(parent)?;
+                }
                 self.hints.add(parent);
             }
             folder = folder.enter(&name).inspect_err(|_| self.hints.add(parent))?;
@@ -124,24 +124,35 @@ impl<'a> Disk<'a> {
         Ok(place)
     }
 
-    /// Creates the folder `path` in `parent`, unless it exists in this very spelling.
-    pub fn make(&self, parent: &Folder, path: &str) -> Result<()> {
+    /// Creates the folder `path` in `parent`, unless it exists in this very spelling. Returns whether it is new.
+    pub fn make(&self, parent: &Folder, path: &str) -> Result<bool> {
         let name = local_name(path)?;
         match parent.make(&name) {
             Err(error) if error.kind() == ErrorKind::AlreadyExists => {
                 ensure!(parent.enter(&name).is_ok(), NameTaken)
             }
-            made => return Ok(made?),
+            made => return Ok(made.map(|()| true)?),
         }
         if is_listed(parent, &name)? {
-            return Ok(());
+            return Ok(false);
         }
         let twin = self.deleted_twin(path)?.ok_or(NameTaken)?;
         self.hints.add(&twin);
         // Some file systems ignore a rename that changes only the case.
         let between = OsString::from(id_of(path.as_ref()));
         parent.move_to(&local_name(&twin)?, parent, &between, false)?;
-        Ok(parent.move_to(&between, parent, &name, false)?)
+        parent.move_to(&between, parent, &name, false)?;
+        Ok(false)
+    }
+
+    /// Records a folder that was made for a download, so that it is not taken for a new folder of the user.
+    fn note_implied_folder(&self, path: &str) -> Result<()> {
+        self.note_metadata_change(path)?;
+        let place = self.path(path)?;
+        let found = place.symlink_metadata()?;
+        let made = stamp::local(Content::Folder, &found, stamp::of(&place, &found));
+        let made = Abilities::of(self.state)?.mask(made);
+        self.state.update(path, |entry| entry.note_implied_folder(made))
     }
 
     /// The old spelling of a folder that another machine has renamed, if only excluded files keep it from being removed.
@@ -208,6 +219,15 @@ impl<'a> Disk<'a> {
             }
         }
         anyhow::bail!("it was created again during the sync")
+    }
+
+    /// Fails unless the folder that was synchronized under this path has left it. Another one may have its name.
+    pub fn check_folder_has_left(&self, old: &Entry) -> Result<()> {
+        let id = self.path(&old.path)?.symlink_metadata().ok().and_then(|found| files::folder_id(&found));
+        match id.as_deref().zip(old.synchronized_folder_id()) {
+            Some((now, before)) if now != before => self.home.check(),
+            _ => self.check_absent(&old.path),
+        }
     }
 
     /// Makes the changes durable. Otherwise a power cut could undo a download, which would then look like a deletion.

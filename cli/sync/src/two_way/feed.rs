@@ -6,7 +6,8 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `store_folder`, `access`, `protected_folders` | which folder it is; what the key may do there; the folders that it may not remove |
-//! | `history`, `folder_rename` | whether a version has ended; whether the whole folder was renamed |
+//! | `moves`, `folder_rename` | the folders that the feed shows as moved; whether history shows the whole folder as renamed |
+//! | `history` | whether a version has ended |
 //! | `approvals`, `device_report` | answers that are shared with other machines; the sync's report on itself |
 
 mod access;
@@ -14,18 +15,20 @@ pub mod approvals;
 mod device_report;
 mod folder_rename;
 pub mod history;
+pub mod moves;
 pub mod protected_folders;
 pub mod store_folder;
 
-use std::collections::HashSet;
+use std::collections::{BTreeSet, HashSet};
 use std::pin::pin;
+use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use futures::TryStreamExt as _;
 use kepler_local::item::{Item, Kind};
-use kepler_protocol::api::{Changes, FileEntry, Listing};
+use kepler_protocol::api::{ChangePage, FileEntry, Listing};
 use kepler_protocol::name::Name;
-use kepler_requests::{Client, ErrorExt as _, Failure, ScopedPage, files, paged};
+use kepler_requests::{Cause, Client, ErrorExt as _, Failure, ScopedPage, files, paged};
 use kepler_sync::{Content, Remote};
 use kepler_transfer::look_up;
 
@@ -34,10 +37,17 @@ use self::access::{Scope, not_listable};
 pub use self::approvals::Announcer;
 pub use self::device_report::Device;
 pub use self::folder_rename::Departures;
-use super::state::{CHUNK_BYTES, State};
+pub use self::moves::FolderRenamed;
+use super::state::{CHUNK_BYTES, FOLDER, State};
 
 const CURSOR: &str = "cursor";
 const SCOPE: &str = "scope";
+
+/// The key of the folders that have left the scope.
+const LOST_FOLDERS: &str = "lost_folders";
+
+/// Between two reads of the feed during a move. The end of a move does not end a request that waits.
+const MOVE_POLL: Duration = Duration::from_millis(500);
 
 /// How many listings in a row may be followed by a refused cursor, or by a change of permissions.
 const MAX_LISTINGS: usize = 3;
@@ -62,6 +72,25 @@ pub fn stored_scope(state: &State) -> Result<Scope> {
     Ok(state.get(SCOPE)?.unwrap_or_default())
 }
 
+/// The folders that the key could list once, and no longer can.
+pub fn lost_folders(state: &State) -> Result<BTreeSet<String>> {
+    Ok(state.get(LOST_FOLDERS)?.unwrap_or_default())
+}
+
+/// Records the store's folder. If it was renamed, it is listed again, and every base applies to the new name.
+pub fn set_folder(state: &State, prefix: &str) -> Result<()> {
+    let transaction = state.begin()?;
+    if let Some(old) = state.get::<String>(FOLDER)?.filter(|old| old != prefix) {
+        state.remove(CURSOR)?;
+        moves::forget_shared_folders(state)?;
+        for path in state.all(|_| true)? {
+            state.update(&path, |entry| entry.follow_folder(&old))?;
+        }
+    }
+    state.set(FOLDER, &prefix)?;
+    Ok(transaction.commit()?)
+}
+
 /// Fails if the folder's name is that of a file. No disk could hold both.
 pub async fn check_is_no_file(client: &Client, prefix: &str) -> Result<()> {
     let Ok(name) = prefix.trim_end_matches('/').parse::<Name>() else { return Ok(()) };
@@ -75,8 +104,19 @@ impl Feed<'_> {
     pub async fn chunk_bytes(&self) -> Result<u64> {
         match self.state.get(CHUNK_BYTES)? {
             Some(bytes) => Ok(bytes),
-            None => Ok(self.page(None).await?.page.chunk_bytes),
+            None => Ok(self.page(None).await?.page.names.chunk_bytes),
         }
+    }
+
+    /// Asks what the key may do. If it may list nothing, the error says whether the folder was renamed.
+    pub async fn access(&self) -> Result<Access> {
+        let access = Access::of(self.client, self.prefix).await;
+        if access.as_ref().is_err_and(|error| Cause::of(error) == Cause::Usage)
+            && let Ok(answer) = self.client.sync_changes(self.prefix, None, false, None).await
+        {
+            self.check_not_renamed(&answer.page)?;
+        }
+        access
     }
 
     /// Reads every write that was acknowledged before this call. It updates `access` if the key's permissions have changed.
@@ -93,7 +133,7 @@ impl Feed<'_> {
                            or give their own addresses and not a load balancer's";
                 }
                 Err(error) if error.is::<ScopeChanged>() => {
-                    *access = Access::of(self.client, self.prefix).await?;
+                    *access = self.access().await?;
                     why = "the nodes do not agree on this key's permissions yet";
                 }
                 read => return read,
@@ -102,15 +142,34 @@ impl Feed<'_> {
         Err(Failure::Unavailable(why.to_owned()).into())
     }
 
-    /// Waits until the store has changes, the node is cut off, or the key's permissions have changed.
-    pub async fn wait(&self) -> Result<()> {
+    /// Waits until the store has changes outside the moving folders, a move has ended, the node is cut off, or the key's
+    /// permissions have changed. It fails if a move changes nothing for `patience`.
+    pub async fn wait(&self, patience: Duration) -> Result<()> {
         let mut cursor: Option<String> = self.state.get(CURSOR)?;
         let expected = stored_scope(self.state)?.digest;
+        let moves = moves::load(self.state)?;
+        let is_held =
+            |name: &Name| name.as_str().strip_prefix(self.prefix).is_some_and(|path| moves.holds(path));
+        let mut progress_at = Instant::now();
         loop {
-            let ScopedPage { page, has_majority, scope } = self.request(cursor.as_deref(), true).await?;
-            let is_same_scope = scope == expected && page.complete == expected.is_none();
-            if !page.changes.is_empty() || !has_majority || !is_same_scope {
+            let answer = self.request(cursor.as_deref(), moves.running.is_empty()).await?;
+            let is_same_move = moves.running == moves::running(self.prefix, &answer.page).collect();
+            let page = answer.page.names;
+            let is_same_scope = answer.scope == expected && page.complete == expected.is_none();
+            let has_changes = page.changes.iter().any(|change| !is_held(&change.name));
+            if has_changes || !is_same_move || !answer.has_majority || !is_same_scope {
                 return Ok(());
+            }
+            if !page.changes.is_empty() {
+                progress_at = Instant::now();
+            }
+            if let Some(folder) = moves.running.first().filter(|_| !page.more) {
+                ensure!(
+                    progress_at.elapsed() < patience,
+                    "the store is still moving or deleting kepler:{}{folder}: run the sync again later",
+                    self.prefix
+                );
+                tokio::time::sleep(MOVE_POLL).await;
             }
             cursor = Some(page.cursor);
         }
@@ -129,6 +188,8 @@ impl Feed<'_> {
         };
         loop {
             let page = self.page_in(scope, Some(&cursor)).await?;
+            moves::note(self.state, self.prefix, scope, &page)?;
+            let page = page.names;
             for change in &page.changes {
                 let Some(path) = self.path(&change.name)? else { continue };
                 self.state.update(path, |entry| {
@@ -147,7 +208,7 @@ impl Feed<'_> {
 
     /// Replaces the remote tree within `scope`, and returns a cursor from before the listing.
     async fn list(&self, scope: &Scope) -> Result<String> {
-        let cursor = self.page_in(scope, None).await?.cursor;
+        let cursor = self.page_in(scope, None).await?.names.cursor;
         self.enter(scope)?;
         let mut listing = pin!(files(paged(|after| self.listing_in(scope, after))));
         let mut listed = HashSet::new();
@@ -176,6 +237,12 @@ impl Feed<'_> {
                 }
             })?;
         }
+        let mut lost = lost_folders(self.state)?;
+        lost.extend(before.parts().cloned());
+        lost.retain(|path| {
+            !scope.contains(path) && self.state.stamp(path).is_ok_and(|stamp| stamp.is_some())
+        });
+        self.state.set(LOST_FOLDERS, &lost)?;
         self.state.set(SCOPE, scope)
     }
 
@@ -186,15 +253,20 @@ impl Feed<'_> {
         Ok(answer.page)
     }
 
-    async fn page_in(&self, scope: &Scope, cursor: Option<&str>) -> Result<Changes> {
+    async fn page_in(&self, scope: &Scope, cursor: Option<&str>) -> Result<ChangePage> {
         let answer = self.page(cursor).await?;
+        self.check_not_renamed(&answer.page)?;
         // A node of an earlier release does not say which part of the folder a page covers.
-        ensure!(answer.page.complete || answer.scope.is_some(), not_listable(self.prefix));
+        ensure!(answer.page.names.complete || answer.scope.is_some(), not_listable(self.prefix));
         ensure!(answer.scope == scope.digest, ScopeChanged);
         Ok(answer.page)
     }
 
-    async fn page(&self, cursor: Option<&str>) -> Result<ScopedPage<Changes>> {
+    fn check_not_renamed(&self, page: &ChangePage) -> Result<()> {
+        moves::own_rename(self.state, self.prefix, page)?.map_or(Ok(()), |renamed| Err(renamed.into()))
+    }
+
+    async fn page(&self, cursor: Option<&str>) -> Result<ScopedPage<ChangePage>> {
         for _ in 0..MAX_ATTEMPTS {
             match self.request(cursor, false).await {
                 Ok(answer) if !answer.has_majority => {}
@@ -208,7 +280,7 @@ impl Feed<'_> {
         Err(Failure::Partial.into())
     }
 
-    async fn request(&self, cursor: Option<&str>, wait: bool) -> Result<ScopedPage<Changes>> {
+    async fn request(&self, cursor: Option<&str>, wait: bool) -> Result<ScopedPage<ChangePage>> {
         self.client.sync_changes(self.prefix, cursor, wait, self.device.next_report().as_ref()).await
     }
 

@@ -13,26 +13,28 @@ mod reader;
 mod signals;
 pub mod watch;
 
-use std::cell::Cell;
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
-use std::rc::Rc;
 use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
 use kepler_local::platform::memory;
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::{Cause, Client};
-use kepler_sync::{Action, Content, Entry, Moves, Pause, Plan, Step, Task, is_git_object, plan};
+use kepler_sync::{
+    Action, Content, Departure, Entry, Pause, Plan, Step, Successors, Task, is_git_object, plan,
+};
 use kepler_terminal::report::Report;
 use tokio::time::{Instant, sleep, sleep_until};
 
 use self::locked_folder::Folder;
 use self::reader::Reader;
 use super::Config;
-use super::disk::{Abilities, Disk, LateWrites, RecentlyCreatedFiles, Trash};
-use super::feed::{Announcer, Departures, approvals, protected_folders};
-use super::status::{self, Condition, Conflicts, Progress, Sample, Status, question, step_lines};
+use super::disk::{Abilities, Disk, LateWrites, Trash};
+use super::feed::{Announcer, Departures, approvals, moves, protected_folders};
+use super::status::{
+    self, Condition, Conflicts, FailedFiles, Progress, Sample, Status, question, step_lines,
+};
 use super::transfers::{Failures, FinishedTask, Healer, INCOMING, TaskResult, Work};
 use crate::ignore_files::{self, is_ignore_file};
 
@@ -45,6 +47,9 @@ const MAX_UNREAD: Duration = Duration::from_secs(30);
 /// How often the progress of long transfers is recorded.
 const PROGRESS_EVERY: Duration = Duration::from_secs(2);
 
+/// The key of the [`Successors`] in the state.
+const SUCCESSORS: &str = "successors";
+
 pub struct Session<'a> {
     folder: &'a Folder,
     config: &'a Config,
@@ -55,18 +60,18 @@ pub struct Session<'a> {
     healer: Healer,
     announcer: Announcer,
     is_healing: bool,
-    /// `None` until the first pass has ended, since the files that it finds may be of any age.
-    young: Option<RecentlyCreatedFiles>,
+    /// Whether a new file is known to have just appeared. Those of a first pass may be of any age.
+    sees_arrivals: bool,
+    /// Whether a pass has ended in this run.
+    has_passed: bool,
     /// The text of the open question.
     question: Option<String>,
-    moves: Moves,
+    successors: Successors,
+    /// The deletes that wait for a file that cannot be sent, with the reasons.
+    waiting_deletes: BTreeMap<String, String>,
     departures: Departures,
     /// The shared folders that are fetched again, until the user is told.
     kept_folders: Vec<String>,
-    /// The moment from which `moves` counts time.
-    epoch: Instant,
-    /// As [`Moves::pauses_feed`], for a wait that was set up before the plan.
-    is_feed_paused: Rc<Cell<bool>>,
     started_at: UnixMillis,
     progress: Progress,
     pub new_conflicts: Conflicts,
@@ -85,13 +90,13 @@ impl<'a> Session<'a> {
             healer: Healer::default(),
             announcer: Announcer::default(),
             is_healing: false,
-            young: None,
+            sees_arrivals: status::was_idle_lately(&folder.state),
+            has_passed: false,
             question: None,
-            moves: Moves::default(),
+            successors: folder.state.get(SUCCESSORS)?.unwrap_or_default(),
+            waiting_deletes: BTreeMap::new(),
             departures: Departures::default(),
             kept_folders: Vec::new(),
-            epoch: Instant::now(),
-            is_feed_paused: Rc::default(),
             started_at: SystemTime::now().into(),
             progress: Progress::default(),
             new_conflicts: Conflicts::default(),
@@ -104,7 +109,7 @@ impl<'a> Session<'a> {
     /// Reads both sides, plans, and works until nothing is left or `news` ends. Records the result for `--status`.
     ///
     /// [`Condition::Working`] means that another round is due at once. After any other result, one is due at
-    /// [`Session::next_look`].
+    /// [`Session::next_look`], or when the [store has changed](Session::store_changed).
     pub async fn round(
         &mut self,
         report: &mut Report<'_>,
@@ -141,11 +146,14 @@ impl<'a> Session<'a> {
         self.record(report).map(drop)
     }
 
-    /// Waits until the store has changes. During a folder's move, [`Session::next_look`] takes its place.
+    /// Waits until the store has changes that no running move holds back, or such a move has ended.
     pub fn store_changed(&self) -> impl Future<Output = Result<()>> + use<'a> {
-        let changed = self.reader.store_changed();
-        let is_paused = Rc::clone(&self.is_feed_paused);
-        async move { if is_paused.get() { std::future::pending().await } else { changed.await } }
+        self.reader.store_changed()
+    }
+
+    /// Whether changes wait for a move in the store.
+    pub const fn awaits_move(&self) -> bool {
+        self.reader.awaits_move
     }
 
     /// Waits until a program has written to a file in the trash.
@@ -155,12 +163,7 @@ impl<'a> Session<'a> {
 
     /// When a path that was put off has to be looked at again.
     pub fn next_look(&self) -> Option<Instant> {
-        self.reader
-            .waiting
-            .next_look()
-            .into_iter()
-            .chain(self.moves.next_look().map(|at| self.epoch + at))
-            .min()
+        self.reader.waiting.next_look()
     }
 
     /// Whether tasks are running or queued.
@@ -192,9 +195,20 @@ impl<'a> Session<'a> {
     pub fn failures(&self) -> impl Iterator<Item = (&String, &String)> {
         self.failed
             .iter()
+            .chain(&self.reader.inaccessible)
             .chain(&self.reader.unknown.unreadable)
             .chain(&self.late_writes.failed)
             .chain(&self.announcer.failed)
+    }
+
+    /// The failures, for a notification. Unless they `have_lasted`, only a refusal is known to stay.
+    pub fn failed_files(&self, have_lasted: bool) -> FailedFiles {
+        let refusal = self.failed.first_refusal().or(self.reader.inaccessible.first_key_value());
+        let lasting = if have_lasted { refusal.or(self.failures().next()) } else { refusal };
+        FailedFiles {
+            count: self.failures().count(),
+            lasting: lasting.map(|(path, why)| format!("{path}: {why}")),
+        }
     }
 
     pub fn skipped(&self) -> impl Iterator<Item = (&String, &String)> {
@@ -203,6 +217,8 @@ impl<'a> Session<'a> {
             .skipped
             .iter()
             .chain(&self.reader.unfit)
+            .chain(&self.reader.unshared)
+            .chain(&self.waiting_deletes)
             .chain(&self.reader.bad_rules)
             .chain(&self.announcer.refused)
     }
@@ -236,11 +252,10 @@ impl<'a> Session<'a> {
         let running = self.running_entries()?;
         self.progress.plan(&entries, &actions, &running);
         await_ignore_files(&entries, &mut actions, &running);
-        let unready: Vec<&str> = self.reader.waiting.files().map(String::as_str).collect();
+        let held = self.held_new_files()?;
+        let unready: Vec<&str> = self.reader.waiting.files().chain(&held).map(String::as_str).collect();
         let in_the_way = self.work.scheduler.replan(entries, actions, &unready);
         self.work.cancel(&in_the_way);
-        self.moves.note_own_move(self.config.watches && self.work.scheduler.is_moving_folder());
-        self.is_feed_paused.set(self.moves.pauses_feed());
         let earliest = Instant::now() + (began.elapsed() * WORK_FACTOR).min(MAX_UNREAD);
         let next_look = self.next_look();
         let until = async {
@@ -273,7 +288,7 @@ impl<'a> Session<'a> {
 
     /// Whether more work is certain to follow, although no task can start now.
     fn is_pass_unfinished(&self) -> bool {
-        !self.reader.waiting.hashing.is_idle() || self.moves.next_look().is_some()
+        !self.reader.waiting.hashing.is_idle() || self.awaits_move()
     }
 
     async fn read(&mut self) -> Result<Client> {
@@ -318,8 +333,9 @@ impl<'a> Session<'a> {
             }
         }
         let Plan { mut actions, question } = planned;
-        let way_back = self.departures.way_back(self.config);
-        self.question = question::ask(state, home, &entries, question.as_ref(), &way_back)?;
+        let remedy = self.departures.remedy(self.config, &home.root);
+        self.question = question::ask(state, home, &entries, question.as_ref(), &remedy)?;
+        self.note_waiting_deletes()?;
         // A folder that the store only implies is made here, and then looks new.
         let is_marker = |action: &Action| action.step == Step::Upload && entries[action.entry].is_folder();
         actions.retain(|action| !is_marker(action) || self.reader.may_write(&entries[action.entry].path));
@@ -328,6 +344,16 @@ impl<'a> Session<'a> {
     }
 
     async fn plan_entries(&mut self, client: &Client) -> Result<(Vec<Entry>, Plan)> {
+        loop {
+            let entries = self.differing_entries(client).await?;
+            let departure = self.work.beside(self.departures.find(client, self.config, &entries)).await?;
+            if let Some(planned) = self.try_to_plan(&entries, departure)? {
+                return Ok((entries, planned));
+            }
+        }
+    }
+
+    async fn differing_entries(&mut self, client: &Client) -> Result<Vec<Entry>> {
         let state = &self.folder.state;
         let busy = self.work.scheduler.busy();
         let mut entries = self.reader.reconcile(busy)?;
@@ -347,8 +373,18 @@ impl<'a> Session<'a> {
             protected_folders::keep(state, &folder, &mut entries)?;
             self.kept_folders.push(folder);
         }
-        self.add_passengers(&mut entries)?;
-        let departure = self.work.beside(self.departures.find(client, self.config, &entries)).await?;
+        self.add_unread_files(&mut entries)?;
+        Ok(entries)
+    }
+
+    /// `None` if the disk cannot follow a folder's move, so that its entries have to be reconciled again.
+    fn try_to_plan(&mut self, entries: &[Entry], departure: Departure) -> Result<Option<Plan>> {
+        let state = &self.folder.state;
+        let mut moving = self.work.scheduler.moving_folder_ids();
+        for path in &self.reader.moves.running {
+            moving.extend(state.entry(path)?.synchronized_folder_id().map(str::to_owned));
+        }
+        let unsent = self.unsent_files()?;
         // Counting reads the whole table, and only deletions need it.
         let is_void = |content: Option<&Content>| content.is_none_or(Content::is_empty_file);
         let may_delete = |entry: &Entry| {
@@ -365,36 +401,67 @@ impl<'a> Session<'a> {
                 Content::File { cid, .. } => matches!(state.settled_file_with(*cid), Ok(Some(_))),
                 _ => false,
             },
-            is_young: &|path| self.young.as_ref().is_some_and(|young| young.contains(path)),
+            is_young: &|path| state.is_young(path).unwrap_or(false),
             is_stored: &|folder| state.is_stored(folder).unwrap_or(true),
             has_stored_files: &|folder| {
                 !state.stored_in(folder).is_ok_and(|paths| paths.iter().all(|path| path.ends_with('/')))
             },
             may_move: &|folder| !self.failed.has_refused_move(folder),
             unhashed: &unhashed,
-            moving: &self.work.scheduler.moving_folders(),
+            moving: &moving,
+            unsent: &unsent,
             departure,
             names_left: &|folder| state.synchronized_names(folder).unwrap_or(u64::MAX),
-            is_on_disk: &|folder| !matches!(state.stamp(folder), Ok(None)),
-            is_watched: self.config.watches,
-            now: self.epoch.elapsed(),
         };
-        let planned = plan(&entries, &folder, &mut self.moves);
-        Ok((entries, planned))
+        if self.reader.moves.forget_impossible(entries, &folder) {
+            moves::save(state, &self.reader.moves)?;
+            return Ok(None);
+        }
+        Ok(Some(plan(entries, &folder, &self.reader.moves, &mut self.successors)))
     }
 
-    /// Adds the entries that have no step of their own, but go with their folder if it is renamed.
-    fn add_passengers(&self, entries: &mut Vec<Entry>) -> Result<()> {
+    /// The local files that have failed, in this run or an earlier one, and that the store still lacks.
+    fn unsent_files(&self) -> Result<Vec<Entry>> {
+        let paths: BTreeSet<&String> =
+            self.failures().map(|(path, _)| path).chain(self.successors.unsent()).collect();
+        let mut unsent = Vec::new();
+        for path in paths.into_iter().filter(|path| !self.config.excludes(path)) {
+            let entry = self.folder.state.entry(path)?;
+            let is_new_and_unread =
+                entry.base_version().is_none() && self.reader.unknown.unreadable.contains_key(path);
+            if entry.is_unsent() || is_new_and_unread {
+                unsent.push(entry);
+            }
+        }
+        Ok(unsent)
+    }
+
+    /// Stores which deletes the last plan has held back.
+    fn note_waiting_deletes(&mut self) -> Result<()> {
+        let why = "it stays in the store until the files that failed are sent or removed, as one of them may be this file";
+        self.waiting_deletes =
+            self.successors.waiting_deletes().map(|path| (path.clone(), why.to_owned())).collect();
+        self.folder.state.set(SUCCESSORS, &self.successors)
+    }
+
+    /// The new local files that wait for a move in the store.
+    fn held_new_files(&self) -> Result<Vec<String>> {
+        if !self.awaits_move() {
+            return Ok(Vec::new());
+        }
+        self.folder.state.new_local_files(|path| self.reader.moves.holds(path))
+    }
+
+    /// Adds the files that a scan has put off. They have no step of their own, but go with their folder if it is renamed.
+    fn add_unread_files(&self, entries: &mut Vec<Entry>) -> Result<()> {
         if !entries.iter().any(|entry| entry.is_folder() && entry.base_version().is_some()) {
             return Ok(());
         }
-        let waiting = &self.reader.waiting;
-        for path in self.moves.saves_to_plan(entries).iter().chain(waiting.files()) {
+        for path in self.reader.waiting.files() {
             let Err(at) = entries.binary_search_by(|entry| entry.path.cmp(path)) else { continue };
             let mut entry = self.folder.state.entry(path)?;
-            entry.is_unread = waiting.covers(path);
-            let is_passive = entry.is_unread || entry.is_settled();
-            if is_passive && !entry.is_empty() && !self.work.scheduler.busy().covers(path) {
+            entry.is_unread = true;
+            if !entry.is_empty() && !self.work.scheduler.busy().covers(path) {
                 entries.insert(at, entry);
             }
         }
@@ -486,7 +553,6 @@ impl<'a> Session<'a> {
             match ending {
                 TaskResult::Done(outcome) => {
                     self.note(&task)?;
-                    self.moves.note(&task.entry.path, &outcome, self.epoch.elapsed());
                     self.progress.complete(&task);
                     self.progress.observe(report.bar.position());
                     if step_lines::is_conflict(&task, &outcome) {
@@ -510,7 +576,7 @@ impl<'a> Session<'a> {
     }
 
     /// Notes what a completed task means for later questions.
-    fn note(&mut self, task: &Task) -> Result<()> {
+    fn note(&self, task: &Task) -> Result<()> {
         let entry = &task.entry;
         if let Some(version) = entry.base_version()
             && task.is_loss
@@ -520,12 +586,12 @@ impl<'a> Session<'a> {
         if task.is_deletion && !is_git_object(&entry.path) {
             self.folder.state.count_deletion(&entry.path)?;
         }
-        if let Some(young) = &mut self.young
+        if self.sees_arrivals
             && matches!(task.step, Step::Upload | Step::Download)
             && entry.base_version().is_none()
             && !entry.is_kept()
         {
-            young.add(&entry.path);
+            self.folder.state.note_arrival(&entry.path)?;
         }
         Ok(())
     }
@@ -539,9 +605,11 @@ impl<'a> Session<'a> {
             let _ = std::fs::remove_dir_all(home.path(INCOMING));
         }
         if self.config.watches {
-            self.young.get_or_insert_default().expire();
+            self.sees_arrivals = true;
+            self.has_passed = true;
             memory::release_freed();
         }
+        state.forget_old_arrivals()?;
         state.forget_unused_aliases()?;
         Trash::new(home, state).expire()
     }
@@ -579,10 +647,11 @@ impl<'a> Session<'a> {
             failed,
             skipped,
             unwatched,
+            moving: Sample::of(self.reader.moves.running.iter().filter(|_| self.awaits_move())),
             started_at: Some(self.started_at),
             last_contact: self.reader.last_contact,
             progress: self.progress,
-            first_pass_done: self.young.is_some(),
+            first_pass_done: self.has_passed,
         };
         status.save(state)
     }

@@ -49,7 +49,9 @@ const SCHEMA: &str = "
     COMMIT;";
 
 /// Tables that states of earlier releases lack. Those releases ignore them.
-const ADDITIONS: &str = "CREATE TABLE IF NOT EXISTS deleted_versions (path TEXT PRIMARY KEY, version TEXT NOT NULL, at INTEGER NOT NULL);";
+const ADDITIONS: &str = "
+    CREATE TABLE IF NOT EXISTS deleted_versions (path TEXT PRIMARY KEY, version TEXT NOT NULL, at INTEGER NOT NULL);
+    CREATE TABLE IF NOT EXISTS arrivals (path TEXT PRIMARY KEY, at INTEGER NOT NULL) WITHOUT ROWID;";
 
 /// The keys of the folder in the store, and of the store's chunk size.
 pub const FOLDER: &str = "folder";
@@ -151,6 +153,10 @@ impl State {
         self.execute(sql, [key, &serde_json::to_string(value)?])
     }
 
+    pub fn remove(&self, key: &str) -> Result<()> {
+        self.execute("DELETE FROM meta WHERE key = ?1", [key])
+    }
+
     /// Tells this database from those of other machines.
     pub fn random_id(&self) -> Result<String> {
         self.get("id")?.context("the state of the sync has no id")
@@ -222,6 +228,18 @@ impl State {
         self.paths("SELECT path FROM entries WHERE NOT is_settled ORDER BY path", [], keep)
     }
 
+    /// The paths that `keep` accepts among the local files that were never synchronized.
+    pub fn new_local_files(&self, keep: impl Fn(&str) -> bool) -> Result<Vec<String>> {
+        let sql = "SELECT path FROM entries WHERE NOT is_settled AND NOT has_base AND cid IS NOT NULL";
+        self.paths(sql, [], keep)
+    }
+
+    /// A folder's path and all paths in it, in order.
+    pub fn all_in(&self, folder: &str) -> Result<Vec<String>> {
+        let sql = "SELECT path FROM entries WHERE path >= ?1 || '/' AND path < ?1 || '0' ORDER BY path";
+        self.paths(sql, [folder.trim_end_matches('/')], |_| true)
+    }
+
     /// The paths that `keep` accepts.
     pub fn all(&self, keep: impl Fn(&str) -> bool) -> Result<Vec<String>> {
         self.paths("SELECT path FROM entries ORDER BY path", [], keep)
@@ -279,6 +297,22 @@ impl State {
     pub fn settled_files(&self, after: &str, limit: usize) -> Result<Vec<String>> {
         let sql = "SELECT path FROM entries WHERE path > ?1 AND is_settled AND cid IS NOT NULL ORDER BY path LIMIT ?2";
         self.paths(sql, params![after, limit as i64], |_| true)
+    }
+
+    /// Notes that a file has just appeared. Deleting it within the window is no accident, but the end of a temporary file.
+    pub fn note_arrival(&self, path: &str) -> Result<()> {
+        self.execute("REPLACE INTO arrivals VALUES (?1, unixepoch())", [path])
+    }
+
+    /// Whether a file has appeared within the window.
+    pub fn is_young(&self, path: &str) -> Result<bool> {
+        let sql = "SELECT 1 FROM arrivals WHERE path = ?1 AND abs(unixepoch() - at) <= ?2";
+        Ok(self.one(sql, params![path, DELETION_WINDOW.as_secs().cast_signed()])?.unwrap_or(false))
+    }
+
+    pub fn forget_old_arrivals(&self) -> Result<()> {
+        let window = [DELETION_WINDOW.as_secs().cast_signed()];
+        self.execute("DELETE FROM arrivals WHERE abs(unixepoch() - at) > ?1", window)
     }
 
     /// Notes that the sync has deleted or emptied this version of a file, so that it can be brought back.

@@ -2,7 +2,7 @@
 //!
 //! | module | owns |
 //! | --- | --- |
-//! | `question`, `pause` | changes that look like an accident; `--pause` and `--unpause` |
+//! | `question`, `pause` | changes that look like an accident; `--pause` and its end |
 //! | `progress`, `step_lines` | how far the sync has come; the line that it prints for each step |
 //! | `notifications`, `log` | desktop notifications; the log of an installed sync |
 
@@ -14,23 +14,23 @@ pub mod question;
 pub mod step_lines;
 
 use std::path::{Path, PathBuf};
+use std::time::SystemTime;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Context as _, Result, bail, ensure};
 use kepler_local::platform::autostart;
 use kepler_local::replace::{Readers, replace};
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::Failure;
-use kepler_sync::Answer;
+use kepler_sync::{Answer, DELETION_WINDOW};
 use kepler_terminal::output::{Output, count, size};
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
-pub use self::notifications::{Conflicts, Notices};
+pub use self::notifications::{Conflicts, FailedFiles, Notices};
 pub use self::pause::{PauseError, unless_paused};
 pub use self::progress::Progress;
 use self::question::HELD;
 use super::state::{ANSWER, FOLDER, Home, MissingStateError, State};
-use crate::flags::Resume;
 
 const STATUS: &str = "status";
 
@@ -60,6 +60,9 @@ pub struct Status {
     /// The folders that are scanned every minute, because they cannot be watched.
     #[serde(default)]
     pub unwatched: Sample,
+    /// The folders whose changes wait, because the store is moving or deleting them.
+    #[serde(default)]
+    pub moving: Sample,
     /// When the sync opened the folder.
     pub started_at: Option<UnixMillis>,
     /// When it last read the store's changes to their end.
@@ -211,15 +214,32 @@ pub fn last_contact(state: &State) -> Option<UnixMillis> {
     state.get::<Status>(STATUS).ok()??.last_contact
 }
 
+/// Whether the last run did what it could within the deletion window. Any file that is new now has appeared since.
+pub fn was_idle_lately(state: &State) -> bool {
+    let now = UnixMillis::from(SystemTime::now());
+    let is_recent = |time: UnixMillis| u128::from(now.0.abs_diff(time.0)) < DELETION_WINDOW.as_millis();
+    is_idle(state).unwrap_or(false) && last_contact(state).is_some_and(is_recent)
+}
+
 /// Whether the last pass did what it could.
 pub fn is_idle(state: &State) -> Result<bool> {
     Ok(state.get::<Status>(STATUS)?.is_some_and(|status| status.condition == Condition::Idle))
 }
 
-/// `--resume`
-pub fn resume(output: &Output, local: &Path, resume: Resume) -> Result<()> {
+/// `--resume` without an answer. It ends `--pause`, and never answers a question.
+pub fn resume(output: &Output, local: &Path) -> Result<()> {
     let home = Home::of(local)?;
-    let answer = if resume == Resume::Keep { Answer::Keep } else { Answer::Apply };
+    if pause::check(&home).is_ok()
+        && let Condition::Paused(question) = Summary::of(&home)?.status.condition
+    {
+        bail!(Failure::Usage(format!("the sync waits for an answer: {question}")));
+    }
+    pause::end(output, local)
+}
+
+/// `--resume` with an answer.
+pub fn answer(output: &Output, local: &Path, answer: Answer) -> Result<()> {
+    let home = Home::of(local)?;
     match open(&home) {
         Err(error) if error.is::<MissingStateError>() && answer == Answer::Keep => home.forget()?,
         state => {
@@ -280,7 +300,7 @@ fn read(state: &State) -> Result<(Status, Vec<String>)> {
 
 fn describe(summary: &Summary) -> String {
     let Summary { folder, running, log, status, held, conflicts, .. } = summary;
-    let Status { pending, failed, skipped, unwatched, last_contact, .. } = status;
+    let Status { pending, failed, skipped, unwatched, moving, last_contact, .. } = status;
     let mut lines = Vec::new();
     if let Some(folder) = folder {
         let age = if *running || summary.is_suspended { "" } else { "; this is the state of its last run" };
@@ -292,6 +312,7 @@ fn describe(summary: &Summary) -> String {
     let waiting = if held.count > 0 { ("waiting for an answer", held) } else { ("pending", pending) };
     for (title, Sample { count, first }) in [
         waiting,
+        ("waiting until the store has moved or deleted", moving),
         ("failed", failed),
         ("conflicts", conflicts),
         ("skipped", skipped),

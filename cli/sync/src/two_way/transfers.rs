@@ -19,7 +19,7 @@ use std::pin::pin;
 use std::rc::Rc;
 use std::time::Duration;
 
-use anyhow::{Context as _, Result};
+use anyhow::Result;
 use futures::future::{AbortHandle, LocalBoxFuture, abortable, ready};
 use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
@@ -196,7 +196,7 @@ impl<'a> Work<'a> {
     }
 
     fn note(&mut self, ended: FinishedTask) {
-        self.scheduler.stopped(&ended.task);
+        self.scheduler.stopped(&ended.task, matches!(ended.ending, TaskResult::Done(_)));
         self.cancellers.remove(&ended.task.entry.path);
         self.record_at.get_or_insert_with(|| Instant::now() + RECORD_WITHIN);
         self.ended.push(ended);
@@ -269,9 +269,6 @@ async fn perform(sender: &Sender<'_>, strays: &Strays, task: &Task) -> Result<Op
         Step::Upload => sender.upload(entry).await?,
         Step::Move { .. } => sender.unanswered.watch(None, sender.rename(from, entry)).await?,
         Step::MoveFolder { .. } => sender.unanswered.watch(None, sender.move_folder(from, entry)).await?,
-        Step::Follow { .. } => {
-            sender.follow(entry, task.target.as_deref().context("it has no new name")?).await?
-        }
         Step::MoveAside => sender.move_aside(entry).await?,
         Step::ClearName => sender.clear_name(entry).await?,
         Step::Revive => sender.revive(entry).await?,

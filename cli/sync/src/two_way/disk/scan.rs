@@ -38,9 +38,9 @@ const COMMIT_EVERY: Duration = Duration::from_secs(10);
 /// The paths whose local state is unknown, with the reasons.
 #[derive(Default)]
 pub struct UnknownPaths {
-    /// Those that cannot be synchronized.
+    /// Those that a sync leaves alone, such as pipes and mount points.
     pub skipped: BTreeMap<String, String>,
-    /// Those that are tried again.
+    /// Those that have failed, and are tried again.
     pub unreadable: BTreeMap<String, String>,
     /// Keeps the folders that a scan enters from becoming unknown, by watching them.
     pub hints: Arc<Hints>,
@@ -103,7 +103,7 @@ impl Scan<'_> {
                     state.update(&path, Entry::exclude)?;
                     self.unwatch(&path);
                 } else if !self.unknown.covers(&path) && state.stamp(&path)?.is_some() {
-                    state.update(&path, |entry| entry.local = None)?;
+                    state.update(&path, |entry| entry.note_scan(None))?;
                     self.unwatch(&path);
                     has_losses = true;
                     // The state may come from a system that allows other names.
@@ -166,14 +166,14 @@ impl Scan<'_> {
             }
             (Kind::Special, _) => (&mut self.unknown.skipped, "neither a file nor a folder".to_owned()),
             (_, Err(error)) => {
-                (&mut self.unknown.skipped, format!("its name cannot be stored: {}", error.root_cause()))
+                (&mut self.unknown.unreadable, format!("its name cannot be stored: {}", error.root_cause()))
             }
             (_, Ok(_)) => match self.read(&path).await {
                 Ok(None) => return Ok(()),
                 Ok(Some(local)) => {
                     let local = Abilities::of(self.state)?.mask(local);
                     unflushed.add(&names::below(self.root, path.as_bytes())?);
-                    return self.state.update(&path, |entry| entry.local = Some(local));
+                    return self.state.update(&path, |entry| entry.note_scan(Some(local)));
                 }
                 Err(error) => (&mut self.unknown.unreadable, format!("{error:#}")),
             },

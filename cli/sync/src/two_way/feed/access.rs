@@ -51,6 +51,15 @@ impl Access {
         self.caller.may_all(Right::Write, &self.prefix) || writes.any(|it| it.on.starts_with(&self.prefix))
     }
 
+    /// Why a local file outside the scope is not sent, and what to do.
+    pub fn why_not_stored(&self) -> String {
+        let why = "you may not store files here, so it exists only on this machine";
+        match self.scope.parts().find(|part| part.ends_with('/') && self.may_write(part)) {
+            Some(folder) => format!("{why}: move it into one of your folders, such as {folder}"),
+            None => format!("{why}: move it out of this folder, or exclude it"),
+        }
+    }
+
     pub fn may_write(&self, path: &str) -> bool {
         let name = format!("{}{path}", self.prefix);
         self.caller.may_all(Right::Write, &name)
@@ -59,6 +68,11 @@ impl Access {
 }
 
 impl Scope {
+    /// The folders and files, unless it is the whole folder.
+    pub fn parts(&self) -> impl Iterator<Item = &String> {
+        self.parts.iter()
+    }
+
     /// Whether the key may list this path. Of any other, the store's state is unknown.
     pub fn contains(&self, path: &str) -> bool {
         let covers = |part: &String| path == part || part.ends_with('/') && path.starts_with(part);

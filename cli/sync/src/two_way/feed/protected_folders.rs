@@ -11,7 +11,11 @@ use crate::two_way::state::State;
 
 /// The paths of those folders.
 pub async fn missing(client: &Client, prefix: &str, entries: &[Entry]) -> Result<Vec<String>> {
-    let removed = || entries.iter().filter(|entry| entry.is_folder() && is_removed_here(entry));
+    let removed = || {
+        entries
+            .iter()
+            .filter(|entry| entry.is_folder() && (is_removed_here(entry) || entry.is_replaced_folder()))
+    };
     if removed().next().is_none() {
         return Ok(Vec::new());
     }

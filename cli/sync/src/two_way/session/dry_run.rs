@@ -65,8 +65,8 @@ fn print(entries: &[Entry], action: Action, report: &mut Report<'_>) -> Result<(
             let line = json!({ "type": "moved", "from": from, "name": name });
             report.done(0, &line, |_| format!("would move {from} to {name}"))
         }
-        // Only the results of earlier steps lead to these.
-        Step::Follow { .. } | Step::ClearName => Ok(()),
+        // Only the results of earlier steps lead to this.
+        Step::ClearName => Ok(()),
         Step::KeepBoth | Step::SplitConflicts | Step::MoveAside | Step::CheckHistory => {
             let line = json!({ "type": "conflict", "name": name });
             report.line(&line, |_| format!("would keep both versions of {name}, if they differ"))

@@ -43,7 +43,7 @@ pub async fn install(
     Access::of(&Client::new(&saved)?, &config.prefix).await?;
     if Home::of(local)?.is_running() {
         let home = Home::of(local)?;
-        Settings::load(&home)?.check_folder(&home, &config.prefix)?;
+        Settings::load(&home)?.check_folder(&home, config)?;
     } else {
         // What would stop the sync is reported here, where the user sees it.
         Folder::open(local, config, output)?.pair(client, config).await?;

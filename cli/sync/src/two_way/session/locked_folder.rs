@@ -12,8 +12,8 @@ use serde_json::json;
 use crate::pairing::cluster_id;
 use crate::two_way::Config;
 use crate::two_way::disk::{Disk, Hints};
-use crate::two_way::feed::check_is_no_file;
-use crate::two_way::state::{FOLDER, Home, Settings, State, id_of, origin};
+use crate::two_way::feed::{check_is_no_file, set_folder};
+use crate::two_way::state::{Home, Settings, State, id_of, origin};
 use crate::two_way::status::pause;
 
 pub struct Folder {
@@ -30,7 +30,7 @@ impl Folder {
         pause::check(&Home::of(local)?)?;
         let home = Home::lock(local)?;
         let mut settings = Settings::load(&home)?;
-        settings.check_folder(&home, &config.prefix)?;
+        settings.check_folder(&home, config)?;
         let mut state = State::open(&home.database())?;
         if let Some(why) = why_unfit(&state, &home, &mut settings, config)? {
             drop(state);
@@ -56,7 +56,7 @@ impl Folder {
     pub fn rehearsal(local: &Path, config: &Config, scratch: &Path, output: &Output) -> Result<Self> {
         let real = Home::of(local)?;
         let mut settings = Settings::load(&real)?;
-        settings.check_folder(&real, &config.prefix)?;
+        settings.check_folder(&real, config)?;
         let home = real.rehearsal(scratch)?;
         if real.has_state()? {
             let copy = || {
@@ -97,9 +97,9 @@ impl Folder {
             )));
         }
         settings.cluster = settings.cluster.or(cluster);
-        settings.folder = Some(config.prefix.clone());
+        settings.set_folder(&config.prefix);
         settings.save(&self.home)?;
-        self.state.set(FOLDER, &config.prefix)
+        set_folder(&self.state, &config.prefix)
     }
 
     pub fn disk(&self) -> Disk<'_> {

@@ -13,6 +13,7 @@ use super::locked_folder::Folder;
 use super::signals::Signals;
 use crate::Change;
 use crate::two_way::Config;
+use crate::two_way::feed::FolderRenamed;
 use crate::two_way::status::{Condition, unless_paused};
 
 /// The most rounds with changes. A conflict after a new listing takes five.
@@ -29,6 +30,10 @@ pub async fn run(client: &Client, output: &Output, local: &Path, config: &Config
         Ok(passed) => passed,
         Err(stopped) => return session.stop(&mut report).await.and(Err(stopped)),
     };
+    if passed.as_ref().is_err_and(|error| error.is::<FolderRenamed>()) {
+        report.end_quietly();
+        return passed.map(drop);
+    }
     report_problems(&session, &mut report)?;
     let error = match passed {
         Ok(Condition::Idle) => return report.finish(),
@@ -55,14 +60,9 @@ async fn passes(session: &mut Session<'_>, report: &mut Report<'_>) -> Result<Co
     let mut rounds = 0;
     while rounds < MAX_ROUNDS {
         match session.round(report, pending()).await {
-            Ok(Condition::Working) => {
-                rounds += usize::from(!session.is_healing() && session.next_look().is_none())
-            }
-            Ok(condition) => match session.next_look() {
-                // The store is still moving a folder.
-                Some(at) => tokio::time::sleep_until(at).await,
-                None => return Ok(condition),
-            },
+            Ok(Condition::Working) => rounds += usize::from(!session.is_healing() && !session.awaits_move()),
+            Ok(_) if session.awaits_move() => session.store_changed().await?,
+            Ok(condition) => return Ok(condition),
             Err(error) if Cause::of(&error) == Cause::Unavailable && outages + 1 < session.node_count() => {
                 outages += 1
             }

@@ -1,26 +1,29 @@
 //! The first half of a round: reads both sides, and finds the entries that differ.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::path::Path;
 use std::sync::Arc;
-use std::time::SystemTime;
+use std::time::{Duration, SystemTime};
 
 use anyhow::{Result, ensure};
 use kepler_local::paths::LONGEST_PART;
 use kepler_local::platform::{HAS_LINKS, names};
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::Client;
-use kepler_sync::{Busy, Content, Entry};
+use kepler_sync::{Busy, Content, Entry, Moves, folders_to_plan};
 
 use super::locked_folder::Folder;
 use crate::ignore_files::is_ignore_file;
 use crate::two_way::disk::{DeferredPaths, Scan, UnknownPaths, excluded_files};
-use crate::two_way::feed::{Access, Device, Feed, stored_scope};
+use crate::two_way::feed::{Access, Device, Feed, lost_folders, moves, stored_scope};
 use crate::two_way::state::known_nodes;
 use crate::two_way::{Config, status};
 
 /// The most scans of a round.
 const MAX_SCANS: usize = 10;
+
+/// How long a single run waits for a move in the store that makes no progress.
+const MOVE_PATIENCE: Duration = Duration::from_secs(60);
 
 pub struct Reader<'a> {
     folder: &'a Folder,
@@ -37,8 +40,16 @@ pub struct Reader<'a> {
     pub device: Arc<Device>,
     pub unknown: UnknownPaths,
     pub waiting: DeferredPaths,
-    /// Stored names that this system cannot hold, and local files that the key has no access to, with the reasons.
+    /// Stored names that this system cannot hold, with the reasons.
     pub unfit: BTreeMap<String, String>,
+    /// The local files that are new or changed where the key has no access, with the reasons.
+    pub inaccessible: BTreeMap<String, String>,
+    /// The local folders that the key no longer has access to, with the reasons.
+    pub unshared: BTreeMap<String, String>,
+    /// The moves in the store, as of the last read of the feed.
+    pub moves: Moves,
+    /// Whether changes wait for one of them.
+    pub awaits_move: bool,
     /// The rules in ignore files that cannot be used, with the reasons.
     pub bad_rules: BTreeMap<String, String>,
     /// When the feed was last read to its end.
@@ -61,6 +72,10 @@ impl<'a> Reader<'a> {
             unknown: UnknownPaths::default(),
             waiting: DeferredPaths::new(config.watches),
             unfit: BTreeMap::new(),
+            inaccessible: BTreeMap::new(),
+            unshared: BTreeMap::new(),
+            moves: Moves::default(),
+            awaits_move: false,
             bad_rules: BTreeMap::new(),
             last_contact: status::last_contact(&folder.state),
             is_in_contact: false,
@@ -93,13 +108,14 @@ impl<'a> Reader<'a> {
         let mut access = match &self.access {
             Some(access) if access.is_full() => access.clone(),
             // A user can be given further permissions.
-            _ => Access::of(self.worker.as_ref().unwrap_or(&self.client), &self.config.prefix).await?,
+            _ => self.feed(self.worker.as_ref().unwrap_or(&self.client)).access().await?,
         };
         let client = self.connect().await?;
         if !was_in_contact {
             self.folder.pair(&client, self.config).await?;
         }
         self.feed(&client).catch_up(&mut access).await?;
+        self.moves = moves::load(&self.folder.state)?;
         self.is_in_contact = true;
         self.last_contact = Some(SystemTime::now().into());
         self.is_read_only = !access.writes_anywhere();
@@ -122,9 +138,10 @@ impl<'a> Reader<'a> {
         let client = self.client.clone();
         let Self { folder, config, .. } = *self;
         let device = self.device.clone();
+        let patience = if config.watches { Duration::MAX } else { MOVE_PATIENCE };
         async move {
             Feed { client: &client, prefix: &config.prefix, state: &folder.state, device: &device }
-                .wait()
+                .wait(patience)
                 .await
         }
     }
@@ -134,9 +151,16 @@ impl<'a> Reader<'a> {
         let state = &self.folder.state;
         self.unfit.clear();
         let transaction = state.begin()?;
-        let paths = self.unsettled()?.into_iter().filter(|path| !busy.covers(path));
-        let mut found = paths.map(|path| state.entry(&path)).collect::<Result<Vec<_>>>()?;
-        for at in kepler_sync::reconcile(&mut found) {
+        let (held, paths): (Vec<_>, Vec<_>) = self
+            .unsettled()?
+            .into_iter()
+            .filter(|path| !busy.covers(path))
+            .partition(|path| self.moves.holds(path));
+        self.awaits_move = !held.is_empty();
+        let mut found = paths.iter().map(|path| state.entry(path)).collect::<Result<Vec<_>>>()?;
+        let whole_folders = folders_to_plan(&found, &self.moves);
+        self.add_passengers(&mut found, &whole_folders, busy)?;
+        for at in kepler_sync::reconcile(&mut found, &self.moves) {
             state.put(&found[at])?;
         }
         let mut entries = Vec::new();
@@ -145,12 +169,32 @@ impl<'a> Reader<'a> {
             let entry = if self.may_write(&path) { entry } else { entry.for_reader() };
             match check_fit(&entry).and_then(|()| self.check_hides_nothing(&entry)) {
                 Err(why) => self.unfit.extend([(path, why.to_string())]),
+                Ok(()) if whole_folders.iter().any(|folder| path.starts_with(folder)) => entries.push(entry),
                 Ok(()) => entries.extend((!entry.is_settled()).then_some(entry)),
             }
         }
         transaction.commit()?;
         self.note_inaccessible()?;
         Ok(entries)
+    }
+
+    /// Adds the other entries of the folders that may be renamed. They get no steps of their own.
+    fn add_passengers(&self, entries: &mut Vec<Entry>, folders: &[String], busy: &Busy) -> Result<()> {
+        let state = &self.folder.state;
+        let mut paths = BTreeSet::new();
+        for folder in folders {
+            paths.extend(state.all_in(folder)?);
+        }
+        paths.retain(|path| {
+            !busy.covers(path) && entries.binary_search_by(|entry| entry.path.cmp(path)).is_err()
+        });
+        for path in paths {
+            let mut entry = state.entry(&path)?;
+            entry.is_unread = true;
+            entries.push(entry);
+        }
+        entries.sort_by(|one, other| one.path.cmp(&other.path));
+        Ok(())
     }
 
     /// Fails for an ignore file that was deleted in the store, if it still hides files here.
@@ -165,15 +209,25 @@ impl<'a> Reader<'a> {
         Ok(())
     }
 
-    /// Notes the local files that are new or have changed where the key may not list.
+    /// Notes what the disk has where the key may not list. A folder that is about to get its new name does not count.
     fn note_inaccessible(&mut self) -> Result<()> {
+        let Some(access) = &self.access else { return Ok(()) };
         let state = &self.folder.state;
-        let scope = stored_scope(state)?;
-        let is_outside =
-            |path: &str| !(scope.contains(path) || path.ends_with('/') || self.config.excludes(path));
+        let is_outside = |path: &str| {
+            !access.scope.contains(path) && !self.config.excludes(path) && !self.moves.awaits_rename(path)
+        };
+        let why = access.why_not_stored();
+        self.inaccessible.clear();
         for path in state.unsettled(is_outside)? {
-            if state.stamp(&path)?.is_some() {
-                self.unfit.insert(path, "this key has no access to that name in the store".to_owned());
+            if state.entry(&path)?.is_unsent() {
+                self.inaccessible.insert(path, why.clone());
+            }
+        }
+        self.unshared.clear();
+        for path in lost_folders(state)? {
+            if is_outside(&path) && state.stamp(&path)?.is_some() {
+                let why = "it is no longer shared with you, so this copy is not synchronized";
+                self.unshared.insert(path, why.to_owned());
             }
         }
         Ok(())

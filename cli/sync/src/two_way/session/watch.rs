@@ -18,6 +18,7 @@ use super::Session;
 use super::locked_folder::Folder;
 use super::signals::Signals;
 use crate::two_way::Config;
+use crate::two_way::feed::FolderRenamed;
 use crate::two_way::state::{ANSWER, MissingStateError, State};
 use crate::two_way::status::{Condition, Notices, PauseError, unless_paused};
 
@@ -38,6 +39,9 @@ const MAX_ROUND_DELAY: Duration = Duration::from_secs(30);
 
 /// The pause before files that failed are tried again.
 const FILE_BACKOFF: Backoff = Backoff::new(TICK, Duration::from_secs(300));
+
+/// After this many retries, which take about a minute, the user is notified of a failure of any kind.
+const LASTING_AFTER: u32 = 6;
 
 /// Runs until the key is refused or the program is stopped.
 pub async fn run(client: &Client, output: &Output, local: &Path, config: &Config) -> Result<()> {
@@ -115,6 +119,10 @@ impl Watch<'_> {
             timers.set(session)?;
             let question = session.question().map(str::to_owned);
             notices.after_round(question.as_deref(), &mut session.new_conflicts);
+            notices.failures(
+                session.failed_files(timers.retries >= LASTING_AFTER),
+                condition != Condition::Working,
+            );
             if condition != Condition::Working {
                 let until = session.next_look().map_or(timers.next(), |look| look.min(timers.next()));
                 self::news(folder, session.store_changed(), session.trash_changed(), until).await;
@@ -243,6 +251,7 @@ async fn news(
 
 fn is_final(error: &anyhow::Error) -> bool {
     error.is::<MissingStateError>()
+        || error.is::<FolderRenamed>()
         || State::is_damage(error)
         || error.status() == Some(401)
         || Cause::of(error) == Cause::Usage

@@ -13,8 +13,12 @@ use serde::{Deserialize, Serialize};
 use super::home::Home;
 use super::{FOLDER, State};
 use crate::exclude::Pattern;
+use crate::two_way::Config;
 
 const FILE: &str = "settings.json";
+
+/// How many earlier names of the store's folder are remembered.
+const MAX_FORMER_FOLDERS: usize = 64;
 
 #[derive(Clone, Default, Serialize, Deserialize)]
 #[serde(default)]
@@ -23,6 +27,9 @@ pub struct Settings {
     pub folder: Option<String>,
     /// The prefix that was given at the set-up, if `folder` is the one of that name in the user's home.
     pub given_folder: Option<String>,
+    /// The earlier names of `folder`, the latest last. Scripts and installed syncs still give them.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub former_folders: Vec<String>,
     /// `None` if no node has told.
     pub cluster: Option<String>,
     pub rules: Vec<Pattern>,
@@ -49,6 +56,7 @@ impl Settings {
         if !has_state {
             settings.folder = None;
             settings.given_folder = None;
+            settings.former_folders.clear();
             settings.cluster = None;
         } else if settings.folder.is_none() {
             // Earlier releases kept it only in the database. If that is damaged, opening it for the sync says so.
@@ -69,14 +77,42 @@ impl Settings {
             .with_context(|| format!("write {}", path.display()))
     }
 
+    /// Sets the store's folder. If it had another name so far, that one is remembered.
+    pub fn set_folder(&mut self, prefix: &str) {
+        self.former_folders.extend(self.folder.replace(prefix.to_owned()));
+        self.former_folders.retain(|former| former != prefix);
+        if self.former_folders.len() > MAX_FORMER_FOLDERS {
+            // An installed sync gives the first.
+            self.former_folders.remove(1);
+        }
+    }
+
     /// Fails if the folder is synchronized with another folder of the store.
-    pub fn check_folder(&self, home: &Home, prefix: &str) -> Result<()> {
-        let Some(known) = self.folder.as_ref().filter(|known| *known != prefix) else { return Ok(()) };
+    pub fn check_folder(&self, home: &Home, config: &Config) -> Result<()> {
+        let is_other =
+            |known: &&String| **known != config.prefix && Some(*known) != config.renamed_from.as_ref();
+        let Some(known) = self.folder.as_ref().filter(is_other) else { return Ok(()) };
         let root = home.root.display();
         bail!(Failure::Usage(format!(
             "{root} is synchronized with kepler:{known}; to merge it with another folder, remove {} and run \
              `kepler sync --resume keep \"{root}\"`",
             home.database().display()
         )))
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn beyond_the_cap_the_first_and_the_latest_names_are_remembered() {
+        let mut settings = Settings::default();
+        for number in 0..=MAX_FORMER_FOLDERS + 1 {
+            settings.set_folder(&format!("{number}/"));
+            settings.set_folder(&format!("{number}/"));
+        }
+        assert_eq!(settings.former_folders.len(), MAX_FORMER_FOLDERS);
+        assert_eq!(settings.former_folders[..2], ["0/", "2/"]);
     }
 }

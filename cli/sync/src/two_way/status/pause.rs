@@ -1,4 +1,4 @@
-//! `--pause` and `--unpause`. A paused sync releases its folder, and `--watch` opens it again once the pause has ended.
+//! `--pause` and its end. A paused sync releases its folder, and `--watch` opens it again once the pause has ended.
 
 use std::fs;
 use std::path::Path;
@@ -22,7 +22,7 @@ const TICK: Duration = Duration::from_secs(1);
 const MAX_WAIT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, thiserror::Error)]
-#[error("paused: --pause was given; run `kepler sync --unpause \"{0}\"` to continue")]
+#[error("paused: --pause was given; run `kepler sync --resume \"{0}\"` to continue")]
 pub struct PauseError(String);
 
 /// Fails with [`PauseError`] if the user has paused the folder.
@@ -58,11 +58,11 @@ pub async fn begin(output: &Output, local: &Path) -> Result<()> {
     };
     let why = "the pause is recorded, but the running sync has not stopped; an earlier release does not know --pause";
     timeout(MAX_WAIT, stopped).await.ok().context(why)?;
-    let text = format!("paused until you run `kepler sync --unpause \"{}\"`", local.display());
+    let text = format!("paused until you run `kepler sync --resume \"{}\"`", local.display());
     output.print(&json!({ "paused": true }), |_| text)
 }
 
-/// `--unpause`
+/// Ends the pause.
 pub fn end(output: &Output, local: &Path) -> Result<()> {
     let home = Home::of(local)?;
     home.require_state()?;

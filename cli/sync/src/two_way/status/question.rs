@@ -13,13 +13,13 @@ use crate::two_way::state::{ANSWER, Home, State};
 /// The key of the paths that the open question is about.
 pub const HELD: &str = "held";
 
-/// Records the open question, if there is one, and returns its text. `way_back` undoes a rename of the folder.
+/// Records the open question, if there is one, and returns its text. `remedy` says how to follow or undo a rename of the folder.
 pub fn ask(
     state: &State,
     home: &Home,
     entries: &[Entry],
     question: Option<&Question>,
-    way_back: &str,
+    remedy: &str,
 ) -> Result<Option<String>> {
     let held = question.iter().flat_map(|question| &question.held);
     let held: Vec<&str> = held.map(|at| entries[*at].path.as_str()).collect();
@@ -38,7 +38,7 @@ pub fn ask(
     }
     transaction.commit()?;
     let Some(question) = question else { return Ok(None) };
-    Ok(Some(describe(question.pause, &held, state.deletions()?.len(), home, way_back)))
+    Ok(Some(describe(question.pause, &held, state.deletions()?.len(), home, remedy)))
 }
 
 /// Applies the answer that `--resume` has left, if there is one. Returns the paths and stored versions whose deletion it
@@ -91,7 +91,7 @@ fn is_incoming(entry: &Entry) -> bool {
 }
 
 /// `done` is the number of deletions that were carried out before the question.
-fn describe(pause: Pause, held: &[&str], done: usize, home: &Home, way_back: &str) -> String {
+fn describe(pause: Pause, held: &[&str], done: usize, home: &Home, remedy: &str) -> String {
     let files = count(held.iter().filter(|path| !path.ends_with('/')).count() as u64, "file");
     let (what, keep, apply) = match pause {
         Pause::Unexplained => (
@@ -103,9 +103,7 @@ fn describe(pause: Pause, held: &[&str], done: usize, home: &Home, way_back: &st
             "accept the store's state",
         ),
         Pause::FolderGone => (
-            format!(
-                "the folder seems to be renamed or moved in the store, with {files} (`{way_back}` undoes that)"
-            ),
+            format!("the folder seems to be renamed or moved in the store, with {files} ({remedy})"),
             "store the files under the old name again",
             "delete the unchanged ones here",
         ),

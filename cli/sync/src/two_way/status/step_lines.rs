@@ -46,11 +46,7 @@ pub fn print(task: &Task, outcome: &Outcome, report: &mut Report<'_>) -> Result<
             })
         }
         _ if is_conflict(task, outcome) => conflict(name, report),
-        Step::KeepBoth
-        | Step::SplitConflicts
-        | Step::MoveAside
-        | Step::CheckHistory
-        | Step::Follow { .. } => Ok(()),
+        Step::KeepBoth | Step::SplitConflicts | Step::MoveAside | Step::CheckHistory => Ok(()),
     }
 }
 

@@ -79,7 +79,7 @@ impl Sender<'_> {
 
     /// Moves a folder with everything that the store has in it, including its history policy.
     pub async fn move_folder(&self, from: &Entry, to: &Entry) -> Result<Outcome> {
-        self.disk.check_absent(&from.path)?;
+        self.disk.check_folder_has_left(from)?;
         self.run_folder_job(&from.path, &to.path).await?;
         // The job leaves behind what other machines have saved since it began.
         let left = self.client.scoped_listing(self.config.name(&from.path)?.as_str(), None).await?.page.files;
@@ -87,16 +87,6 @@ impl Sender<'_> {
             self.run_folder_job(&from.path, &to.path).await?;
         }
         Ok(Outcome::Changed)
-    }
-
-    /// Moves a save to where its folder has gone.
-    pub async fn follow(&self, entry: &Entry, target: &str) -> Result<Outcome> {
-        let remote = entry.remote.as_ref().context("it has no stored version")?;
-        match self.move_version(&entry.path, &remote.version, target).await {
-            // The folder's move has reached it after all, or it has to stay where it is.
-            Err(error) if matches!(error.status(), Some(400 | 403 | 404 | 409 | 412)) => Ok(Outcome::Changed),
-            moved => moved.map(|_| Outcome::Changed),
-        }
     }
 
     async fn run_folder_job(&self, from: &str, to: &str) -> Result<()> {
@@ -198,8 +188,12 @@ impl Sender<'_> {
 
     pub async fn check_history(&self, entry: &Entry) -> Result<Outcome> {
         let base = entry.base_version().context("it has no stored version")?;
-        let name = self.config.name(entry.base_path().unwrap_or(&entry.path))?;
+        let folder = entry.base_folder().unwrap_or(&self.config.prefix);
+        let name = format!("{folder}{}", entry.base_path().unwrap_or(&entry.path)).parse()?;
         match history::has_ended(self.client, &name, base).await {
+            Err(error) if error.is::<history::StillCurrent>() && entry.base_folder().is_some() => {
+                Ok(Outcome::LeftBehind)
+            }
             // The store has lost the move of its folder.
             Err(error) if error.is::<history::StillCurrent>() && entry.base_path().is_some() => {
                 Ok(Outcome::Ended(false))

@@ -1,0 +1,95 @@
+//! Takes what a page of the feed says of whole folders into the state.
+
+use std::collections::BTreeMap;
+
+use anyhow::Result;
+use kepler_protocol::api::ChangePage;
+use kepler_protocol::name::Name;
+use kepler_sync::Moves;
+
+use super::access::Scope;
+use crate::two_way::state::State;
+
+/// The key of the [`Moves`].
+const MOVES: &str = "moves";
+
+/// The key of the last known names of the user's shared folders, by their ids.
+const SHARED_FOLDERS: &str = "shared_folders";
+
+/// The synchronized folder is a shared one, or lies in one, and that has a new name.
+#[derive(Debug, thiserror::Error)]
+#[error("kepler:{from} was renamed, so the sync continues with kepler:{to}")]
+pub struct FolderRenamed {
+    from: String,
+    pub to: String,
+}
+
+pub fn load(state: &State) -> Result<Moves> {
+    Ok(state.get(MOVES)?.unwrap_or_default())
+}
+
+pub fn save(state: &State, moves: &Moves) -> Result<()> {
+    state.set(MOVES, moves)
+}
+
+pub(super) fn forget_shared_folders(state: &State) -> Result<()> {
+    state.remove(SHARED_FOLDERS)
+}
+
+/// The rename of the synchronized folder itself, if a page shows one.
+pub(super) fn own_rename(state: &State, prefix: &str, page: &ChangePage) -> Result<Option<FolderRenamed>> {
+    let renames = shared_renames(state, page)?.into_iter();
+    let around = renames.filter(|(from, _)| prefix.starts_with(from.as_str()));
+    Ok(around.max().map(|(from, to)| FolderRenamed {
+        from: prefix.to_owned(),
+        to: format!("{to}{}", &prefix[from.as_str().len()..]),
+    }))
+}
+
+/// The paths of the folders that a running move or delete is changing.
+pub(super) fn running(prefix: &str, page: &ChangePage) -> impl Iterator<Item = String> {
+    page.moving.iter().filter_map(move |folder| folder.strip_prefix(prefix)).map(str::to_owned)
+}
+
+/// Records the moves of a page. This must happen before its changes are applied.
+pub(super) fn note(state: &State, prefix: &str, scope: &Scope, page: &ChangePage) -> Result<()> {
+    let mut moves = load(state)?;
+    moves.running = running(prefix, page).collect();
+    for (from, to) in shared_renames(state, page)? {
+        let Some((from, to)) = paths(prefix, &from, &to) else { continue };
+        moves.redirect(from, to);
+        moves.note_rename(&state.entry(from)?, to);
+        if !scope.contains(from) {
+            // No page will show that these names have ended.
+            for path in state.all_in(from)? {
+                state.update(&path, |entry| entry.relist(None))?;
+            }
+        }
+    }
+    for moved in &page.moved {
+        let Some((from, to)) = paths(prefix, &moved.from, &moved.to) else { continue };
+        moves.redirect(from, to);
+        let old = state.entry(from)?;
+        if moved.versions.iter().any(|version| old.base_version() == Some(version)) {
+            moves.note_rename(&old, to);
+        }
+    }
+    // A node of an earlier release names no folder.
+    if !page.shared_folders.is_empty() {
+        state.set(SHARED_FOLDERS, &page.shared_folders)?;
+    }
+    save(state, &moves)
+}
+
+/// The old and the new names of the shared folders that were renamed since the last page.
+fn shared_renames(state: &State, page: &ChangePage) -> Result<Vec<(Name, Name)>> {
+    let known: BTreeMap<String, Name> = state.get(SHARED_FOLDERS)?.unwrap_or_default();
+    let names = known.into_iter().filter_map(|(id, old)| Some((old, page.shared_folders.get(&id)?.clone())));
+    Ok(names.filter(|(old, new)| old != new).collect())
+}
+
+/// The paths of a move within the synchronized folder.
+fn paths<'a>(prefix: &str, from: &'a Name, to: &'a Name) -> Option<(&'a str, &'a str)> {
+    let path = |name: &'a Name| name.as_str().strip_prefix(prefix).filter(|path| !path.is_empty());
+    path(from).zip(path(to))
+}
