@@ -64,8 +64,8 @@ ok 'revoking names the folders that stay shared'
 
 ben sync --quiet --two-way family kepler:Family
 kepler mv Family/ Ours
-refuses 'renamed or unshared' ben sync --two-way family kepler:Family
-ok 'a sync of a former name suggests the cause'
+tells 'continues with kepler:Ours/' ben sync --two-way family kepler:Family
+ok 'a sync follows its folder to the new name'
 
 tells 'Ours/ has no quota' kepler access Ours/ --home-of anna
 ok 'a new home without a quota is pointed out'

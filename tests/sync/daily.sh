@@ -47,10 +47,10 @@ ok 'a running sync follows its ignore files, and is listed'
 
 kepler sync --pause b
 echo ours >'b/<note>' && echo theirs >'a/<note>' && once a
-refuses --unpause kepler sync --status b
-refuses --unpause once b
+refuses --resume kepler sync --status b
+refuses --resume once b
 holds 'b/<note>' ours
-kepler sync --unpause b
+kepler sync --resume b
 eventually grep 'Sync conflict .*&lt;note&gt;' notified
 ok 'a paused sync waits, and a conflict is announced'
 
@@ -58,9 +58,12 @@ seq 40 | split --lines 1 - a/x && once a
 has_all() { cat b/x* | cmp - <(seq 40); }
 eventually has_all
 kepler sync --pause b
+age b
 rm b/x*
 kepler sync --unpause b
 eventually grep 'needs your answer' notified
+refuses 'waits for an answer' kepler sync --resume b
+refuses 'give keep or apply' kepler sync --resume yes b
 admin kepler key revoke "${key%%.*}"
 echo text >b/revoked
 if wait "$(cat b.pid)"; then fail 'a revoked key is no error'; fi

@@ -8,6 +8,7 @@ Each line has a fault and a pattern for "METHOD PATH":
 429, 503    refuses it as a busy node does
 hold        waits until the line is removed, and creates the file `held` meanwhile
 unanimous   hides concurrent versions
+moving      says in the feed that shared/old/ is moving to shared/new/
 """
 
 import json
@@ -53,6 +54,9 @@ class Proxy(BaseHTTPRequestHandler):
         if fault == "unanimous":
             body = body.replace(b'"conflicts":1', b'"conflicts":0')
             dropped.add("kepler-conflicts")
+        if "moving" in (fault, self.fault()) and answer.status == 200:
+            body = json.dumps({**json.loads(body), "moving": ["shared/new/", "shared/old/"]}).encode()
+            dropped.add("content-length")
         self.send_response_only(answer.status)
         for name, value in answer.getheaders():
             if name.lower() not in dropped:

@@ -29,6 +29,15 @@ unfollow() {
   done
 }
 
+# age FOLDER...: makes the files that a sync has seen appear count as old, so that deleting many causes a question.
+age() {
+  demand python3
+  for folder; do
+    python3 -c 'import sqlite3, sys
+with sqlite3.connect(sys.argv[1], timeout=10) as state: state.execute("UPDATE arrivals SET at = at - 3600")' "$folder/.kepler/state.db"
+  done
+}
+
 # agree FOLDER FOLDER: whether both have the same names and contents.
 agree() { diff --recursive --no-dereference --exclude .kepler "$1" "$2"; }
 

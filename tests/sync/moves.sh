@@ -34,23 +34,29 @@ rm -f held
 echo 'hold PUT /v1/files/shared/old/' >faults
 echo raced >b/old/raced
 eventually rm held
+echo 'moving GET /v1/changes' >>faults
 move ''
 passes 2
 move a
-: >faults
+echo 'moving GET /v1/changes' >faults
+eventually is_stored old/raced raced
 echo edited >b/old/a && echo new >b/old/new
 passes 3
 move b
+says b 'waiting until the store has moved'
+unfollow b
+proxied follow b
 passes 4
 move c
+: >faults
 eventually is_stored new/a edited
 eventually is_stored new/new new
-is_stored new/raced raced
+eventually is_stored new/raced raced
 unfollow b
 once a
 has a 'new new/a new/b new/c new/new new/raced other'
 holds b/new/.DS_Store private
-ok "saves during a folder's move follow it, and other saves do not wait for it"
+ok "saves during a folder's move follow it, also across a restart, and other saves do not wait for it"
 
 mkdir -p b/name/inner && once b
 echo text >a/name && once a b
@@ -88,6 +94,19 @@ has f 'a b c newa newb newc newd'
 holds f/a saved
 ok 'an edit waits until the synchronized folder is back, also if its old name is in use again'
 
+store=kepler:shared/before
+mkdir i && seq 3 | split --lines 1 --suffix-length 1 - i/ && once i
+kepler mv shared/before shared/after
+echo saved >i/a && rm i/b && kepler rm shared/after/c
+refuses "'kepler:shared/after'\` follows it" once i
+refuses 'is synchronized with' kepler sync --two-way i kepler:shared/first
+kepler sync --two-way i kepler:shared/after --quiet
+once i
+store=kepler:shared/after once j
+has i a
+agree i j
+ok 'the sync accepts the new name of its folder, and applies the changes of both sides'
+
 store=kepler:shared/twice
 mkdir -p g/one && seq 3 | split --lines 1 --suffix-length 1 - g/one/ && once g
 mv g/one g/two
@@ -103,3 +122,27 @@ unfollow g
 once h
 has h 'other three three/a three/b three/c'
 ok 'a folder that is renamed again during its move is moved again'
+
+store=kepler:shared/feed
+mkdir -p k/many && seq 200 | split --lines 1 - k/many/ && once k
+cursor=$(api /v1/changes | jq --raw-output .cursor)
+api "/v1/changes?cursor=$cursor&wait=55" >first.json &
+kepler mv shared/feed/many shared/feed/moved
+wait $!
+jq --exit-status '(.changes | length) == 402 or .moving == ["shared/feed/many/", "shared/feed/moved/"]' first.json >/dev/null
+api "/v1/changes?cursor=$cursor" |
+  jq --exit-status '.moving == null and [.moved[] | .from, .to] == ["shared/feed/many/", "shared/feed/moved/"]' >/dev/null
+key=$(key_for shared/feed/many/)
+KEPLER_TOKEN=$key api "/v1/changes?cursor=$cursor" | jq --exit-status '.moved == null' >/dev/null
+ok 'the feed marks a move that it shows in part, and names the target only to those who may list it'
+
+head -c 3M /dev/urandom | kepler put --quiet - shared/feed/trip/day/film
+follow k --bwlimit 1M
+eventually test -d k/trip/day
+kepler rm -rf shared/feed/trip
+eventually test ! -e k/trip
+unfollow k
+once k
+[ ! -e k/trip ]
+[ "$(api '/v1/files?prefix=shared/feed/trip' | jq '.files | length')" = 0 ]
+ok 'a folder that is deleted during a download stays deleted'
