@@ -1,5 +1,6 @@
 //! One file, link or folder, as programs on this machine see it.
 
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -25,8 +26,9 @@ pub struct Stat {
     /// Permission bits.
     pub mode: u32,
     pub mtime: SystemTime,
-    /// This and `atime` are not kept in the store, and begin as `mtime`.
+    /// When its version was written, unless it was changed here since. Unlike `mtime`, no writer can set it.
     pub ctime: SystemTime,
+    /// It is not kept in the store, and begins as `mtime`.
     pub atime: SystemTime,
 }
 
@@ -53,10 +55,14 @@ impl Stat {
             }
         };
         let mtime = item.mtime.map_or(SystemTime::UNIX_EPOCH, SystemTime::from);
-        Self { kind, size, mode: item.mode.unwrap_or(mode), mtime, ctime: mtime, atime: mtime }
+        let ctime = match found {
+            StoreItem::File(entry) | StoreItem::Folder(Some(entry)) => entry.created_at.into(),
+            StoreItem::Folder(None) => mtime,
+        };
+        Self { kind, size, mode: item.mode.unwrap_or(mode), mtime, ctime, atime: mtime }
     }
 
-    /// Its bytes, or the names in it, have changed.
+    /// Its bytes have changed.
     pub fn touch(&mut self) {
         let now = SystemTime::now();
         (self.mtime, self.ctime) = (now, now);
@@ -120,6 +126,13 @@ impl Inode {
             problem: None,
             spool,
         }
+    }
+
+    /// These bytes are in its spool now.
+    pub fn note_written(&mut self, range: Range<u64>) {
+        self.stat.touch();
+        self.is_unflushed = true;
+        self.unwritten.remove(range);
     }
 
     /// Whether a program is in the middle of writing it.

@@ -10,10 +10,10 @@ use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::{Duration, SystemTime};
 
 use fuser::{
-    BsdFileFlags, Errno, FileHandle, FileType, Filesystem, FopenFlags, Generation, INodeNo, InitFlags,
-    KernelConfig, LockOwner, OpenAccMode, OpenFlags, RenameFlags, ReplyAttr, ReplyCreate, ReplyData,
-    ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite, Request, TimeOrNow,
-    WriteFlags,
+    BsdFileFlags, CopyFileRangeFlags, Errno, FileHandle, FileType, Filesystem, FopenFlags, Generation,
+    INodeNo, InitFlags, KernelConfig, LockOwner, OpenAccMode, OpenFlags, Owner, RenameFlags, ReplyAttr,
+    ReplyCreate, ReplyData, ReplyDirectoryPlus, ReplyEmpty, ReplyEntry, ReplyOpen, ReplyStatfs, ReplyWrite,
+    Request, TimeOrNow, WriteFlags,
 };
 use futures::FutureExt as _;
 use parking_lot::Mutex;
@@ -37,6 +37,8 @@ enum OpenHandle {
     File {
         /// The thread that opened it for writing, or last wrote to it; `None` if it is only read.
         writer: Option<u32>,
+        /// It was opened with `O_SYNC` or `O_DSYNC`.
+        is_sync: bool,
         run: Run,
     },
     Folder(Arc<tokio::sync::Mutex<Listing>>),
@@ -49,6 +51,8 @@ pub struct Kernel {
     drive: Arc<Drive>,
     runtime: Handle,
     handles: Arc<Handles>,
+    /// Every write is published before it returns.
+    is_sync: bool,
 }
 
 #[derive(Default)]
@@ -75,8 +79,8 @@ impl Handles {
 
 impl Kernel {
     /// Answers by what `drive` does, in tasks of `runtime`.
-    pub fn new(drive: Arc<Drive>, runtime: Handle) -> Self {
-        Self { drive, runtime, handles: Arc::default() }
+    pub fn new(drive: Arc<Drive>, runtime: Handle, is_sync: bool) -> Self {
+        Self { drive, runtime, handles: Arc::default(), is_sync }
     }
 
     /// Answers at once what waits for nothing, as most reads and writes do: to wake another thread would take longer. The rest
@@ -96,6 +100,10 @@ impl Kernel {
             replies::entry(reply, made.await.map(|made| (made, FRESH)));
         });
     }
+}
+
+fn has_flag(flags: i32, flag: OFlags) -> bool {
+    flags.cast_unsigned() & flag.bits() != 0
 }
 
 impl Filesystem for Kernel {
@@ -140,6 +148,7 @@ impl Filesystem for Kernel {
         _: Option<SystemTime>,
         _: Option<SystemTime>,
         _: Option<BsdFileFlags>,
+        _: bool,
         reply: ReplyAttr,
     ) {
         let (user, group) = self.drive.owner;
@@ -171,6 +180,7 @@ impl Filesystem for Kernel {
         mode: u32,
         _: u32,
         _: u32,
+        _: Owner,
         reply: ReplyEntry,
     ) {
         if !rustix::fs::FileType::from_raw_mode(mode).is_file() {
@@ -179,11 +189,28 @@ impl Filesystem for Kernel {
         self.make(parent, name, Stat::new(FileType::RegularFile, mode), None, reply);
     }
 
-    fn mkdir(&self, _: &Request, parent: INodeNo, name: &OsStr, mode: u32, _: u32, reply: ReplyEntry) {
+    fn mkdir(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        mode: u32,
+        _: u32,
+        _: Owner,
+        reply: ReplyEntry,
+    ) {
         self.make(parent, name, Stat::new(FileType::Directory, mode), None, reply);
     }
 
-    fn symlink(&self, _: &Request, parent: INodeNo, name: &OsStr, target: &Path, reply: ReplyEntry) {
+    fn symlink(
+        &self,
+        _: &Request,
+        parent: INodeNo,
+        name: &OsStr,
+        target: &Path,
+        _: Owner,
+        reply: ReplyEntry,
+    ) {
         let target = target.as_os_str().as_bytes().to_vec();
         self.make(parent, name, Stat::new(FileType::Symlink, 0o777), Some(target), reply);
     }
@@ -210,6 +237,7 @@ impl Filesystem for Kernel {
         new_parent: INodeNo,
         to: &OsStr,
         flags: RenameFlags,
+        _: Option<Owner>,
         reply: ReplyEmpty,
     ) {
         if flags.intersects(!RenameFlags::RENAME_NOREPLACE) {
@@ -222,7 +250,7 @@ impl Filesystem for Kernel {
         });
     }
 
-    fn open(&self, request: &Request, number: INodeNo, flags: OpenFlags, reply: ReplyOpen) {
+    fn open(&self, request: &Request, number: INodeNo, flags: OpenFlags, _: bool, reply: ReplyOpen) {
         let writes = flags.acc_mode() != OpenAccMode::O_RDONLY;
         if number.0 == STATUS {
             return match serde_json::to_vec(&self.drive.status()) {
@@ -236,11 +264,13 @@ impl Filesystem for Kernel {
         // Saves a request for each close; kernels before FUSE 7.35 ignore it.
         how.set(FopenFlags::FOPEN_NOFLUSH, !writes);
         let (thread, handles) = (request.pid(), Arc::clone(&self.handles));
+        let is_sync = has_flag(flags.0, OFlags::SYNC);
         self.run(|drive| async move {
             match drive.open(number.0, thread, writes).await {
                 Ok(is_cache_right) => {
                     how.set(FopenFlags::FOPEN_KEEP_CACHE, is_cache_right);
-                    let opened = OpenHandle::File { writer: writes.then_some(thread), run: Run::default() };
+                    let opened =
+                        OpenHandle::File { writer: writes.then_some(thread), is_sync, run: Run::default() };
                     reply.opened(handles.add(opened), how);
                 }
                 Err(error) => reply.error(error),
@@ -256,14 +286,17 @@ impl Filesystem for Kernel {
         mode: u32,
         _: u32,
         flags: i32,
+        _: bool,
+        _: Owner,
         reply: ReplyCreate,
     ) {
-        let (name, exclusive) = (text(name), flags.cast_unsigned() & OFlags::EXCL.bits() != 0);
+        let (name, exclusive) = (text(name), has_flag(flags, OFlags::EXCL));
+        let is_sync = has_flag(flags, OFlags::SYNC);
         let (writer, handles) = (Some(request.pid()), Arc::clone(&self.handles));
         self.run(|drive| async move {
             match async { drive.create(parent.0, &name?, mode, exclusive).await }.await {
                 Ok(new) => {
-                    let handle = handles.add(OpenHandle::File { writer, run: Run::default() });
+                    let handle = handles.add(OpenHandle::File { writer, is_sync, run: Run::default() });
                     reply.created(&FRESH, &new, Generation(0), handle, FopenFlags::empty());
                 }
                 Err(error) => reply.error(error),
@@ -316,6 +349,46 @@ impl Filesystem for Kernel {
         self.run(|drive| async move {
             match drive.write(number.0, offset, &bytes).await {
                 Ok(()) => reply.written(u32::try_from(bytes.len()).unwrap_or(u32::MAX)),
+                Err(error) => reply.error(error),
+            }
+        });
+    }
+
+    fn copy_file_range(
+        &self,
+        request: &Request,
+        from: INodeNo,
+        _: FileHandle,
+        from_offset: u64,
+        to: INodeNo,
+        handle: FileHandle,
+        to_offset: u64,
+        length: u64,
+        _: CopyFileRangeFlags,
+        reply: ReplyWrite,
+    ) {
+        if from_offset != to_offset {
+            // Unlike `ENOSYS`, this does not keep the kernel from asking again.
+            return reply.error(Errno::EOPNOTSUPP);
+        }
+        // The kernel syncs after a write, but not after a copy.
+        let mut must_sync = self.is_sync;
+        if let Some(OpenHandle::File { writer: Some(writer), is_sync, .. }) =
+            self.handles.open.lock().get_mut(&handle.0)
+        {
+            *writer = request.pid();
+            must_sync |= *is_sync;
+        }
+        self.run(|drive| async move {
+            let copy = async {
+                let copied = drive.copy(from.0, to.0, to_offset, length).await?;
+                if must_sync {
+                    drive.flush(to.0).await?;
+                }
+                Ok(copied)
+            };
+            match copy.await {
+                Ok(copied) => reply.written(copied),
                 Err(error) => reply.error(error),
             }
         });

@@ -7,6 +7,7 @@
 //! | `publish`, `descriptors` | what was written, on its way into the store, and when it goes |
 //! | `waiting`, `unfinished`, `socket` | what did not get there, and how `--status` learns of it |
 //! | `tree`, `inode`, `numbers`, `locks` | what is known here, by number and by path |
+//! | `folder_times`, `feed` | when the names in a folder last changed, here or elsewhere |
 //! | `spool`, `ranges`, `state` | what was written, on this disk |
 //! | `reader`, `cache` | what is read |
 //! | `store`, `retry`, `deadline` | requests to the nodes |
@@ -19,6 +20,8 @@ mod cache;
 mod deadline;
 mod descriptors;
 mod drive;
+mod feed;
+mod folder_times;
 mod inode;
 mod kernel;
 mod listing;
@@ -41,6 +44,8 @@ mod tree;
 mod unfinished;
 mod waiting;
 
+use std::io::ErrorKind;
+use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
 use std::sync::Arc;
@@ -58,6 +63,7 @@ use tokio::sync::oneshot;
 
 use self::cache::Cache;
 use self::drive::Drive;
+use self::feed::Feed;
 use self::kernel::Kernel;
 use self::reader::Reader;
 pub use self::socket::ask as ask_status;
@@ -115,18 +121,29 @@ pub async fn serve(
     stop: impl Future<Output = ()>,
 ) -> Result<Vec<PendingFile>> {
     let _alone = state::lock(&options.state).await?;
-    let drive = Arc::new(open(client, &options).await?);
+    let drive = Arc::new(open(client.clone(), &options).await?);
+    // The past does not change.
+    let mut feed = client.as_of.is_none().then(|| Feed::resume(Arc::clone(&drive), client, &options.state));
+    if let Some(feed) = &mut feed
+        && !options.is_offline
+    {
+        feed.catch_up().await;
+    }
     // Each file that is being written has a descriptor here. Without more, programs are told that there are too many.
     let most = getrlimit(Resource::Nofile).maximum;
     let _ = setrlimit(Resource::Nofile, Rlimit { current: most, maximum: most });
     // Each question is answered on its own, also where one hashes for long.
     let runtime =
         tokio::runtime::Builder::new_multi_thread().enable_all().build().context("start threads")?;
-    let ended = run(&drive, runtime.handle(), at, &options, mounted, stop).await;
+    let ended = run(&drive, runtime.handle(), at, &options, feed.as_mut(), mounted, stop).await;
     if !options.read_only {
         let last = Arc::clone(&drive);
         let _ =
             tokio::time::timeout(LAST, runtime.spawn(async move { last.publish_waiting(true).await })).await;
+    }
+    // The next mount would take this one's last changes for those of others.
+    if let Some(feed) = &mut feed {
+        feed.catch_up().await;
     }
     let _ = tokio::time::timeout(LAST, drive.reader.finish_caching()).await;
     // Whatever is still being sent lets go of its spool.
@@ -178,6 +195,7 @@ async fn run(
     runtime: &Handle,
     at: &Path,
     options: &Options,
+    feed: Option<&mut Feed>,
     mounted: impl FnOnce(),
     stop: impl Future<Output = ()>,
 ) -> Result<()> {
@@ -196,8 +214,8 @@ async fn run(
     ];
     // Without it `--status` reads the status file.
     let listener = socket::listen(&options.state).ok();
-    let session =
-        Session::new(Kernel::new(Arc::clone(drive), runtime.clone()), at, &config).with_context(|| {
+    let session = Session::new(Kernel::new(Arc::clone(drive), runtime.clone(), options.sync), at, &config)
+        .with_context(|| {
             format!(
                 "mount at {}: check that it is an empty folder that you own, and that the package \
                  fuse3 is installed",
@@ -207,15 +225,24 @@ async fn run(
     let (ended, over) = oneshot::channel();
     std::thread::Builder::new().name("kernel".into()).spawn(move || ended.send(session.run()))?;
     // From now on the kernel knows that name.
-    tokio::fs::metadata(at.join(STATUS_NAME)).await.context("check the new mount")?;
+    let device = tokio::fs::metadata(at.join(STATUS_NAME)).await.context("check the new mount")?.dev();
     mounted();
     if !options.read_only {
         runtime.spawn(tend(Arc::clone(drive)));
     }
     tokio::select! {
         ended = over => ended.context("the mount ended unexpectedly")?.context("serve the mount"),
-        () = stop => unmount(at),
+        () = stop => unmount_own(at, device).await,
         () = socket::serve(listener, drive) => Ok(()),
+        () = follow(feed) => Ok(()),
+    }
+}
+
+/// Never ends.
+async fn follow(feed: Option<&mut Feed>) {
+    match feed {
+        Some(feed) => feed.follow().await,
+        None => std::future::pending().await,
     }
 }
 
@@ -226,6 +253,15 @@ async fn tend(drive: Arc<Drive>) {
         // They stay noted.
         let _ = drive.deadlines.background(drive.store.sweep()).await;
         tokio::time::sleep(AGAIN).await;
+    }
+}
+
+/// Unmounts `at` if it is still the mount with this device number. After a lazy unmount, it is whatever lay beneath.
+async fn unmount_own(at: &Path, device: u64) -> Result<()> {
+    match tokio::time::timeout(LAST, tokio::fs::metadata(at.join(STATUS_NAME))).await {
+        Ok(Ok(status)) if status.dev() != device => Ok(()),
+        Ok(Err(error)) if error.kind() == ErrorKind::NotFound => Ok(()),
+        _ => unmount(at),
     }
 }
 

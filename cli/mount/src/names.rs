@@ -70,7 +70,7 @@ impl Drive {
 
     fn enter(&self, parent: u64, path: &str, base: Option<Entry>, stat: Stat) -> Result<FileAttr, Errno> {
         let tree = &mut *self.tree.lock();
-        tree.get(parent)?.stat.touch();
+        tree.touch_folder(parent)?;
         let number = tree.insert(path, base, stat);
         self.tell(tree, number)
     }
@@ -143,7 +143,7 @@ impl Drive {
         }
         let mut tree = self.tree.lock();
         tree.remove(path);
-        tree.get(parent).map(|parent| parent.stat.touch())
+        tree.touch_folder(parent)
     }
 
     /// Removes the marker of a folder in which nothing is.
@@ -192,7 +192,7 @@ impl Drive {
             tree.confirm(&to, arrived.as_ref());
         }
         tree.get(number)?.stat.ctime = std::time::SystemTime::now();
-        tree.get(old.0).map(|parent| parent.stat.touch())
+        tree.touch_folder(old.0)
     }
 
     async fn rename_folder(&self, from: &str, to: &str, replace: bool) -> Result<(), Errno> {

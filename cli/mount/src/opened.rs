@@ -19,6 +19,9 @@ use super::tree::{STATUS, TOP};
 /// While so many files could not be published, no further one is written.
 const MOST_FAILED: usize = 256;
 
+/// The most bytes of one copy. The answer has 32 bits, and programs go on after a short one.
+const MOST_COPIED: u64 = 1 << 30;
+
 /// What is changed of a file beside its bytes.
 #[derive(Clone, Copy, Default)]
 pub struct Change {
@@ -85,7 +88,7 @@ impl Drive {
                 self.tree.lock().get(number).map(|inode| (inode.stat.size, inode.base.clone()))?;
             let range = offset.min(size)..offset.saturating_add(length.into()).min(size);
             match &*spool {
-                Some(spool) => (spool.parts(range)?, base),
+                Some(spool) => (spool.parts(range)?, spool.origin.clone().or(base)),
                 None => (vec![Part::InBase(range)], base),
             }
         };
@@ -108,11 +111,7 @@ impl Drive {
     /// `ENOSPC` and the like, of this disk.
     pub async fn write(&self, number: u64, offset: u64, bytes: &[u8]) -> Result<(), Errno> {
         let range = offset..offset.saturating_add(bytes.len() as u64);
-        let note = |inode: &mut Inode| {
-            inode.stat.touch();
-            inode.is_unflushed = true;
-            inode.unwritten.remove(range.clone());
-        };
+        let note = |inode: &mut Inode| inode.note_written(range.clone());
         let written = self.edit(number, |spool| spool.write(offset, bytes), note).await;
         if let Err(error) = written {
             let mut tree = self.tree.lock();
@@ -121,6 +120,28 @@ impl Drive {
             (inode.write_error, inode.has_refused) = (error, true);
         }
         written
+    }
+
+    /// Copies bytes of a stored file to the same offset of a new one, without reading them. Returns how many.
+    ///
+    /// # Errors
+    /// `EOPNOTSUPP` for any other copy, which the kernel then makes by reading and writing.
+    pub async fn copy(&self, from: u64, to: u64, offset: u64, length: u64) -> Result<u32, Errno> {
+        let origin = {
+            let mut tree = self.tree.lock();
+            if tree.is_dirty(from) {
+                return Err(Errno::EOPNOTSUPP);
+            }
+            tree.get(from)?.base.clone().ok_or(Errno::EOPNOTSUPP)?
+        };
+        let length = length.min(origin.size.saturating_sub(offset)).min(MOST_COPIED);
+        if length == 0 {
+            return Ok(0);
+        }
+        let range = offset..offset + length;
+        let note = |inode: &mut Inode| inode.note_written(range.clone());
+        self.edit(to, |spool| spool.append_from(origin, range.clone()), note).await?;
+        Ok(length as u32)
     }
 
     /// Changes a file's spool and, if that succeeds, its inode.
@@ -237,6 +258,7 @@ impl Drive {
         let mut tree = self.tree.lock();
         let inode = tree.get(number)?;
         (inode.stat, inode.base) = (stat, Some(written));
+        tree.note_marker_written(path);
         Ok(())
     }
 }

@@ -19,7 +19,7 @@ use super::inode::Stat;
 use super::reader::Pattern;
 use super::retry::{errno, is_outdated};
 use super::spool::Spool;
-use super::store::{Content, Draft, Entry, StoreItem};
+use super::store::{Content, Draft, Entry, OriginGone, StoreItem};
 
 /// Places that a node writes in one request.
 const MOST_PLACES: usize = 1000;
@@ -133,7 +133,10 @@ impl Drive {
         let label = format!("{now} {:.4}", random_id());
         let mut beside = conflict_path(&path, &label, self.store.longest_path());
         let (unchanged, mut copy, mut lost) = (spool.unchanged(), None, Vec::new());
-        if let Some(base) = base.filter(|_| !unchanged.is_empty()) {
+        if let Some(base) = base
+            && !unchanged.is_empty()
+            && spool.origin.is_none()
+        {
             match self.store.copy(&base, self.name(&beside)?).await {
                 Ok(entry) => copy = Some(entry),
                 // The key may not name chunks, or some are gone.
@@ -155,6 +158,11 @@ impl Drive {
     }
 
     async fn send(&self, number: u64, spool: &mut Spool) -> Result<Entry> {
+        if let Some(origin) = spool.origin.clone()
+            && let Some(entry) = self.send_copy(number, spool, &origin).await?
+        {
+            return Ok(entry);
+        }
         let (path, base, stat) = self.describe(number)?;
         if let Some(base) = &base {
             // So much of the base is sent too that the places are not too many, the smallest gaps first.
@@ -167,6 +175,26 @@ impl Drive {
         let content = Content::Changed(&file, spool.changed().iter().collect());
         let draft = Draft { name, base, size: spool.size(), attributes, content };
         self.store.write(draft, &mut spool.attempts).await
+    }
+
+    /// Has a node copy `origin`. If the copy was changed, or the store no longer has that version by its name, this fetches the
+    /// bytes into the spool instead, and returns `None`.
+    async fn send_copy(&self, number: u64, spool: &mut Spool, origin: &Entry) -> Result<Option<Entry>> {
+        if spool.changed().is_empty() {
+            let (path, base, stat) = self.describe(number)?;
+            let name = self.name(&path)?;
+            let attributes = stat.attributes(base.as_ref())?;
+            let draft =
+                Draft { name, base, size: spool.size(), attributes, content: Content::StartOf(origin) };
+            match self.store.write(draft, &mut spool.attempts).await {
+                Err(error) if error.is::<OriginGone>() => {}
+                written => return written.map(Some),
+            }
+        }
+        let lost = self.fill(spool, origin, spool.unchanged(), false).await?;
+        ensure!(lost.is_empty(), "it is a copy of {}, which has been deleted and collected", origin.name);
+        spool.origin = None;
+        Ok(None)
     }
 
     /// Copies parts of the base into the spool. Returns those that cannot be read because the base has been collected.

@@ -3,6 +3,8 @@
 //! All other bytes are those of the *base*, the version that was opened. Invariant: each byte of the file is either among the
 //! changed ones, and in the spool, or that of the base: what is cut off and comes again counts as changed.
 //!
+//! In a copy that `copy_file_range` has made, the *origin* takes the place of the base for those bytes.
+//!
 //! A spool ends with its mount, unless it was *kept*: then a record beside it says what it was then. Of what is written later, a crash
 //! leaves some or none, as on a disk.
 
@@ -11,6 +13,7 @@ use std::io;
 use std::ops::Range;
 use std::os::unix::fs::FileExt as _;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use anyhow::{Context as _, Result};
 use bytes::Bytes;
@@ -20,7 +23,7 @@ use serde::{Deserialize, Serialize};
 
 use super::ranges::Ranges;
 use super::state;
-use super::store::Attempts;
+use super::store::{Attempts, Entry};
 
 /// The ending of a record.
 const RECORD: &str = "json";
@@ -33,6 +36,8 @@ pub struct Spool {
     size: u64,
     changed: Ranges,
     is_kept: bool,
+    /// The version of another file that has its unchanged bytes, at the same offsets.
+    pub origin: Option<Entry>,
     /// What was tried to publish it.
     pub attempts: Attempts,
 }
@@ -43,6 +48,8 @@ pub struct Record {
     /// Below the top of the mount.
     pub path: String,
     pub base: Option<FileEntry>,
+    #[serde(default)]
+    pub origin: Option<FileEntry>,
     pub mode: u32,
     pub mtime: String,
     pub size: u64,
@@ -72,6 +79,7 @@ impl Spool {
             size,
             changed: Ranges::default(),
             is_kept: false,
+            origin: None,
             attempts: Attempts::default(),
         };
         // ext4 writes a file that was truncated to 0 to the disk when it is closed, even if it was empty before. A spool is
@@ -93,7 +101,11 @@ impl Spool {
             record.changed.iter().cloned().for_each(|range| changed.add(range));
             changed.cut(record.size);
             let attempts = record.attempts.clone();
-            kept.push((Self { path, file, size: record.size, changed, is_kept: true, attempts }, record));
+            let origin = record.origin.clone().map(Arc::new);
+            kept.push((
+                Self { path, file, size: record.size, changed, is_kept: true, origin, attempts },
+                record,
+            ));
         }
         Ok(kept)
     }
@@ -168,12 +180,30 @@ impl Spool {
         Ok(())
     }
 
+    /// Appends a range of `origin` without its bytes.
+    ///
+    /// # Errors
+    /// `EOPNOTSUPP` unless the range begins at the end of this file, and that is empty or a copy of the same content so far.
+    pub fn append_from(&mut self, origin: Entry, range: Range<u64>) -> io::Result<()> {
+        let continues = self.size == 0 || self.origin.as_ref().is_some_and(|own| own.cid == origin.cid);
+        if range.start != self.size || !continues {
+            return Err(rustix::io::Errno::OPNOTSUPP.into());
+        }
+        self.file.set_len(range.end)?;
+        self.size = range.end;
+        self.origin = Some(origin);
+        Ok(())
+    }
+
     /// Cuts the file, or makes it longer by zeros.
     pub fn resize(&mut self, size: u64) -> io::Result<()> {
         if size < self.size {
             self.unkeep()?;
         }
         self.file.set_len(size)?;
+        if size == 0 {
+            self.origin = None;
+        }
         self.changed.cut(size);
         self.changed.add(self.size..size);
         self.size = size;

@@ -2,6 +2,7 @@
 //! deletes and renames.
 
 mod change;
+mod own_changes;
 mod strays;
 mod write;
 
@@ -21,8 +22,9 @@ use kepler_requests::{Client, ErrorExt as _, Failure};
 pub use kepler_transfer::attempts::Attempts;
 use parking_lot::Mutex;
 
+use self::own_changes::OwnChanges;
 use self::strays::Strays;
-pub use self::write::{Content, Draft};
+pub use self::write::{Content, Draft, OriginGone};
 use super::deadline;
 use super::retry::{Retry, errno};
 
@@ -67,6 +69,7 @@ pub struct Store {
     /// What names in the folder begin with.
     pub top: String,
     strays: Strays,
+    pub own_changes: OwnChanges,
     /// No program writes what it has concluded from an old answer, so a node that is cut off may give one.
     is_read_only: bool,
     /// When no node knew all names last.
@@ -80,7 +83,8 @@ impl Store {
     /// That is damaged.
     pub fn new(client: Client, top: String, state: &Path, is_read_only: bool) -> Result<Self> {
         let strays = Strays::load(state.join("strays.json"))?;
-        Ok(Self { client, top, strays, is_read_only, partial_at: Mutex::default() })
+        let own_changes = OwnChanges::default();
+        Ok(Self { client, top, strays, own_changes, is_read_only, partial_at: Mutex::default() })
     }
 
     /// The most bytes of a path.

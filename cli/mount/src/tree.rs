@@ -4,10 +4,12 @@
 //! inode change only through this kernel, whose page cache is therefore never wrong.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
+use std::time::SystemTime;
 
 use fuser::{Errno, FileType};
 use kepler_local::paths::is_within;
 
+use super::folder_times::{FolderTimes, TICK};
 use super::inode::{Inode, Stat};
 use super::numbers::Numbers;
 use super::store::{Entry, StoreItem, has_same_bytes};
@@ -29,13 +31,15 @@ pub struct Tree {
     dirty: BTreeSet<u64>,
     unused: Numbers,
     changes: u64,
+    times: FolderTimes,
 }
 
 impl Tree {
     /// Only the top.
     pub fn new() -> Self {
         let (inodes, numbers, dirty) = Default::default();
-        let mut tree = Self { inodes, numbers, dirty, unused: Numbers::after(STATUS), changes: 0 };
+        let times = FolderTimes::new(SystemTime::UNIX_EPOCH);
+        let mut tree = Self { inodes, numbers, dirty, unused: Numbers::after(STATUS), changes: 0, times };
         for (number, path, kind, mode) in
             [(TOP, "", FileType::Directory, 0o755), (STATUS, STATUS_NAME, FileType::RegularFile, 0o400)]
         {
@@ -89,7 +93,9 @@ impl Tree {
         let inode = self.inodes.get_mut(&number)?;
         match (inode.found(), found) {
             (Some(StoreItem::File(known)), Some(StoreItem::File(now))) if has_same_bytes(&known, now) => {
-                if known.attributes != now.attributes {
+                // A version under another name is the same file, which was moved here.
+                let is_rewritten = known.name == now.name && known.etag != now.etag;
+                if is_rewritten || known.attributes != now.attributes {
                     inode.stat = Stat::of(&StoreItem::File(now.clone()));
                 }
                 inode.base = Some(now.clone());
@@ -98,6 +104,7 @@ impl Tree {
                 // When names in it were last changed here is not in its marker.
                 if known.as_ref().map(|known| &known.attributes) != now.as_ref().map(|now| &now.attributes) {
                     inode.stat = Stat::of(found);
+                    self.times.apply(path, now.as_ref(), &mut inode.stat);
                 }
                 inode.base.clone_from(now);
             }
@@ -112,12 +119,69 @@ impl Tree {
     /// The inode of what the store has at a path now.
     pub fn learn(&mut self, path: &str, found: &StoreItem) -> u64 {
         self.confirm(path, Some(found)).unwrap_or_else(|| {
+            let mut stat = Stat::of(found);
             let base = match found {
                 StoreItem::File(entry) => Some(entry.clone()),
-                StoreItem::Folder(marker) => marker.clone(),
+                StoreItem::Folder(marker) => {
+                    self.times.apply(path, marker.as_ref(), &mut stat);
+                    marker.clone()
+                }
             };
-            self.insert(path, base, Stat::of(found))
+            self.insert(path, base, stat)
         })
+    }
+
+    /// The times of folders, for the next mount.
+    pub const fn folder_times(&self) -> &FolderTimes {
+        &self.times
+    }
+
+    /// Takes over those of the last mount, before any folder is looked up.
+    pub fn set_folder_times(&mut self, times: FolderTimes) {
+        self.times = times;
+        if let Some(top) = self.inodes.get_mut(&TOP) {
+            self.times.apply("", None, &mut top.stat);
+        }
+    }
+
+    /// A name was added to a folder here, or removed from it.
+    ///
+    /// # Errors
+    /// As [`Tree::get`].
+    pub fn touch_folder(&mut self, number: u64) -> Result<(), Errno> {
+        let folder = self.inodes.get_mut(&number).ok_or(Errno::ESTALE)?;
+        let now = SystemTime::now();
+        let at = folder.path.as_ref().map_or(now, |path| self.times.note(path, now));
+        folder.stat.mtime = at;
+        folder.stat.ctime = at;
+        Ok(())
+    }
+
+    /// A folder's marker was written here, with the time that it shows.
+    pub fn note_marker_written(&mut self, path: &str) {
+        self.times.forget(path);
+    }
+
+    /// Another client has changed a name in a folder, or below it.
+    pub fn note_foreign_change(&mut self, path: &str, at: SystemTime) {
+        let folder = self.numbers.get(path).and_then(|number| self.inodes.get_mut(number));
+        let Some(folder) = folder.filter(|inode| inode.stat.kind == FileType::Directory) else {
+            self.times.note(path, at);
+            return;
+        };
+        if folder.base.as_ref().is_none_or(|marker| at > marker.created_at.into()) {
+            self.times.note(path, at.max(folder.stat.ctime + TICK));
+            self.times.apply(path, folder.base.as_ref(), &mut folder.stat);
+        }
+    }
+
+    /// Other clients may have changed any folder.
+    pub fn note_missed_changes(&mut self, at: SystemTime) {
+        self.times.note_missed(at);
+        for folder in self.inodes.values_mut().filter(|inode| inode.stat.kind == FileType::Directory) {
+            folder.stat.mtime = at;
+            folder.stat.ctime = at;
+        }
     }
 
     /// Another machine has changed what is at a path. What is open goes on as it was, and keeps the path for its conflict copy.
@@ -129,6 +193,7 @@ impl Tree {
 
     /// What is at a path was deleted here. What is open goes on without one.
     pub fn remove(&mut self, path: &str) {
+        self.times.forget(path);
         if let Some(inode) = self.displace(path) {
             inode.path = None;
         }

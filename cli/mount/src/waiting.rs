@@ -89,6 +89,7 @@ impl Drive {
             Some(Record {
                 path: inode.path.clone()?,
                 base: inode.base.as_deref().cloned(),
+                origin: spool.origin.as_deref().cloned(),
                 size: spool.size(),
                 mode: inode.stat.mode,
                 mtime: Time::nearest(inode.stat.mtime).to_string(),

@@ -4,17 +4,20 @@ use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, symlink};
 use std::path::Path;
+use std::process::Command;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{PATIENCE, full_or};
+use kepler_tests::cluster::{Cluster, PATIENCE, full_or};
 use kepler_tests::mount::Mount;
 use kepler_tests::situations::for_member;
 
+mod copies;
 mod faults;
 mod programs;
 mod requests;
 mod sizes;
+mod times;
 mod unfinished;
 
 /// Tries until it holds: others' changes are seen after a second.
@@ -74,6 +77,29 @@ async fn programs_work_on_a_mount_as_on_a_disk() -> Result<()> {
     let refused = fs::write(mount.path("x"), "x").map_err(|error| error.kind());
     ensure!(refused == Err(ErrorKind::ReadOnlyFilesystem), "{refused:?}");
     mount.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn the_end_of_a_mount_leaves_the_volume_beneath_it() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let mut mount = Mount::prepare()?;
+    let top = mount.path("");
+    let run = |program: &str, arguments: &[&str]| -> Result<()> {
+        ensure!(Command::new(program).args(arguments).arg(&top).status()?.success(), "{program} failed");
+        Ok(())
+    };
+    run("mount", &["-t", "tmpfs", "volume"])?;
+    fs::write(top.join("beneath"), "")?;
+    mount.start(&cluster.nodes[0].url(), &[])?;
+    ensure!(mount.unmount()? && top.join("beneath").exists(), "after an unmount");
+
+    // An open folder keeps the process alive after a lazy unmount.
+    mount.start(&cluster.nodes[0].url(), &[])?;
+    let open = File::open(&top)?;
+    run("umount", &["--lazy"])?;
+    ensure!(mount.stop()? && top.join("beneath").exists(), "after SIGTERM");
+    drop(open);
+    run("umount", &[])
 }
 
 /// The file is compared with one in memory after each step, which is written, cut and closed at random, while the node that serves

@@ -12,6 +12,7 @@ use kepler_protocol::name::Name;
 use kepler_requests::{Condition, ErrorExt as _, Failure};
 use kepler_transfer::attempts::is_outdated;
 
+use super::own_changes::ChangeKind;
 use super::write::entry_of;
 use super::{Entry, LONGEST_NAME, PAGE, Store, is_same};
 use crate::deadline;
@@ -30,6 +31,7 @@ impl Store {
     /// # Errors
     /// The store refuses it, or nobody answers.
     pub async fn delete(&self, name: &Name, known: Option<Entry>) -> Result<bool> {
+        let _deleting = self.own_changes.begin(ChangeKind::Delete, name);
         let (mut head, mut retry, mut races) = (known, Retry::default(), 0);
         if head.is_none() {
             head = self.entry(name).await?;
@@ -66,6 +68,8 @@ impl Store {
     /// # Errors
     /// There is no such file, one is in the way, it has conflicts, or nobody answers.
     pub async fn rename(&self, from: &Name, to: &Name, replace: bool) -> Result<Entry> {
+        let _leaving = self.own_changes.begin(ChangeKind::Delete, from);
+        let _arriving = self.own_changes.begin(ChangeKind::Write, to);
         let (mut retry, mut races, mut tried) = (Retry::default(), 0, None::<Entry>);
         let arrived = loop {
             let (here, there) = tokio::try_join!(self.entry(from), self.entry(to))?;
@@ -132,6 +136,8 @@ impl Store {
     /// # Errors
     /// Something stayed where it was, or nobody answers.
     pub async fn rename_folder(&self, from: Name, to: Name) -> Result<()> {
+        let _leaving = self.own_changes.begin(ChangeKind::Within, &from);
+        let _arriving = self.own_changes.begin(ChangeKind::Within, &to);
         let request = FolderRequest { from, to, overwrite: false };
         let rename = || async {
             let mut failed = None;

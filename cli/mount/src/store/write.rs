@@ -9,8 +9,10 @@ use std::time::Duration;
 
 use anyhow::{Error, Result, anyhow};
 use indicatif::ProgressBar;
-use kepler_protocol::api::endpoint::{CopyBody, CopyFile, CreateFolder};
-use kepler_protocol::api::{CopyRequest, Durability, FileEntry, NewFolder, Receipt, VersionInfo};
+use kepler_protocol::api::endpoint::{ComposeFile, CopyBody, CopyFile, CreateFolder};
+use kepler_protocol::api::{
+    ComposePiece, ComposeRequest, CopyRequest, Durability, FileEntry, NewFolder, Receipt, VersionInfo,
+};
 use kepler_protocol::attributes::Attributes;
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::name::Name;
@@ -19,12 +21,21 @@ use kepler_transfer::Remote;
 use kepler_transfer::attempts::{Attempts, Base, Channel, SuccessfulWrite, Write, is_outdated};
 use kepler_transfer::upload::{Change, LARGE, Request, Source, Upload, content_type};
 
+use super::own_changes::ChangeKind;
 use super::{Entry, Store};
 use crate::deadline;
 use crate::retry::{self, Retry};
 
 /// The lowest rate, in bytes per second, at which sending a body does not count as waiting.
 const SLOWEST: u64 = 32 << 10;
+
+/// The same for a copy that a node makes.
+const SLOWEST_COPY: u64 = 16 << 20;
+
+/// The version of a [`Content::StartOf`] was moved, replaced or deleted.
+#[derive(Debug, thiserror::Error)]
+#[error("the file that was copied is gone")]
+pub struct OriginGone;
 
 /// A version that is to be written.
 pub struct Draft<'a> {
@@ -45,6 +56,8 @@ pub enum Content<'a> {
     Changed(&'a Path, Vec<Range<u64>>),
     /// The store has them under this root CID.
     Stored(ChunkId),
+    /// They are the first bytes of this version, or all of them.
+    StartOf(&'a FileEntry),
 }
 
 impl Store {
@@ -53,6 +66,7 @@ impl Store {
     /// # Errors
     /// One that [`is_outdated`] if another client has written the name; or the store refuses it, or no node answers.
     pub async fn write(&self, draft: Draft<'_>, attempts: &mut Attempts) -> Result<Entry> {
+        let _writing = self.own_changes.begin(ChangeKind::Write, &draft.name);
         let base = Base::Content(draft.base.as_ref().map(|base| Box::new(Remote::listed(base))));
         let mut write = Write { base, attributes: draft.attributes.clone(), marked_size: Some(draft.size) };
         let mut writer = Writer { store: self, draft: &draft, retry: Retry::default() };
@@ -172,6 +186,30 @@ impl Writer<'_> {
             receipt => receipt,
         }
     }
+
+    /// Names the origin and not its CID, which only a key for the whole store may do.
+    async fn compose(&self, write: &Write, origin: &FileEntry) -> Result<Receipt> {
+        let Draft { name, size, .. } = self.draft;
+        let piece = ComposePiece::Stored {
+            from: origin.name.clone(),
+            version: Some(origin.etag.trim_matches('"').to_owned()),
+            offset: 0,
+            length: Some(*size),
+        };
+        let request = ComposeRequest {
+            to: name.clone(),
+            pieces: vec![piece],
+            content_type: media_type(write, name),
+            attributes: write.attributes.clone(),
+            durability: Durability::default(),
+        };
+        let call = self.store.client.call_with(ComposeFile, &request).condition(&write.condition());
+        match deadline::limit(Duration::from_secs(size / SLOWEST_COPY), call.send()).await {
+            // It would be taken for another client's write of the new name.
+            Err(error) if error.status() == Some(404) => Err(OriginGone.into()),
+            receipt => receipt,
+        }
+    }
 }
 
 impl Channel for Writer<'_> {
@@ -187,6 +225,7 @@ impl Channel for Writer<'_> {
                 deadline::limit(Duration::ZERO, self.upload(write, Source::NOTHING, Change::Whole)).await
             }
             Content::Changed(file, ranges) => self.upload_ranges(write, file, ranges).await,
+            Content::StartOf(origin) => self.compose(write, origin).await,
             Content::Stored(root) => deadline::limit(Duration::ZERO, self.copy(write, *root)).await,
         };
         if sent.as_ref().err().is_none_or(is_outdated) {
@@ -208,7 +247,7 @@ impl Channel for Writer<'_> {
     }
 
     fn effect(error: &Error) -> Effect {
-        retry::effect(error)
+        if error.is::<OriginGone>() { Effect::NotApplied } else { retry::effect(error) }
     }
 }
 

@@ -12,9 +12,10 @@ use kepler_tests::relay::Relay;
 /// How long the kernel trusts a lookup, and a little more.
 const EXPIRY: Duration = Duration::from_millis(1100);
 
-/// The requests about files since the last call, without the probes that a slow answer causes.
+/// The requests about files since the last call, without the change feed and the probes that a slow answer causes.
 fn take(relay: &Relay) -> Vec<String> {
-    relay.take_heads().into_iter().filter(|head| !head.starts_with("GET /healthz")).collect()
+    let is_background = |head: &str| head.starts_with("GET /healthz") || head.starts_with("GET /v1/changes");
+    relay.take_heads().into_iter().filter(|head| !is_background(head)).collect()
 }
 
 fn count(requests: &[String], start: &str) -> usize {

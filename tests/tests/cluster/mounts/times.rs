@@ -1,0 +1,73 @@
+//! The times by which backup programs and media servers decide what to read again.
+
+use std::fs::{self, File};
+use std::os::unix::fs::MetadataExt as _;
+use std::time::{Duration, SystemTime};
+
+use anyhow::{Result, ensure};
+use kepler_tests::cluster::Cluster;
+use kepler_tests::mount::Mount;
+use kepler_tests::situations::for_member;
+
+use super::soon;
+
+fn modified(mount: &Mount, name: &str) -> SystemTime {
+    fs::metadata(mount.path(name)).and_then(|found| found.modified()).expect(name)
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_new_version_with_the_same_size_and_mtime_has_another_ctime() -> Result<()> {
+    let cluster = for_member(1).await?;
+    let node = &cluster.nodes[0];
+    let writer = Mount::of_member(node, &node.url(), &[])?;
+    let reader = Mount::of_member(node, &node.url(), &["--read-only"])?;
+    let mut changed = Vec::new();
+    for text in ["one", "two"] {
+        fs::write(writer.path("file"), text)?;
+        File::open(writer.path("file"))?.set_modified(SystemTime::UNIX_EPOCH)?;
+        ensure!(fs::read_to_string(reader.path("file"))? == text);
+        let found = fs::metadata(reader.path("file"))?;
+        ensure!(found.mtime() == 0);
+        changed.push((found.ctime(), found.ctime_nsec()));
+    }
+    ensure!(changed[0] < changed[1], "{changed:?}");
+    writer.end()?;
+    reader.end()
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_folders_time_moves_with_its_names_and_outlasts_the_mount() -> Result<()> {
+    let cluster = Cluster::start(1).await?;
+    let node = &cluster.nodes[0];
+    node.put("films/one", "1").await?;
+    node.put("music/one", "1").await?;
+    let mut mount = Mount::new(&node.url(), &[])?;
+    let music = modified(&mount, "music");
+
+    // As tar unpacks a folder.
+    let unpacked = SystemTime::UNIX_EPOCH + Duration::from_secs(1_000);
+    fs::create_dir_all(mount.path("unpacked/inner"))?;
+    fs::write(mount.path("unpacked/inner/file"), "")?;
+    for folder in ["unpacked", "unpacked/inner"] {
+        File::open(mount.path(folder))?.set_modified(unpacked)?;
+    }
+
+    // No program lists the folder meanwhile.
+    let before = modified(&mount, "films");
+    node.put("films/new/two", "2").await?;
+    soon("a new name moves the time", || modified(&mount, "films") > before)?;
+    let before = modified(&mount, "films");
+    node.client().delete(node.file_url("films/one")).send().await?.error_for_status()?;
+    soon("a delete moves the time", || modified(&mount, "films") > before)?;
+    ensure!(modified(&mount, "unpacked") == unpacked, "the mount took its own change for another's");
+
+    let before = modified(&mount, "films");
+    let inner = modified(&mount, "films/new");
+    ensure!(mount.unmount()?);
+    node.put("films/three", "3").await?;
+    mount.start(&node.url(), &[])?;
+    soon("a change between two mounts moves the time", || modified(&mount, "films") > before)?;
+    ensure!(modified(&mount, "films/new") == inner && modified(&mount, "music") == music);
+    ensure!(modified(&mount, "unpacked") == unpacked && modified(&mount, "unpacked/inner") == unpacked);
+    mount.end()
+}
