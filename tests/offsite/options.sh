@@ -36,8 +36,9 @@ eventually backup_has '.running.task == "run"'
 kepler backup set usb --exclude /home --shared-bandwidth --keep-daily 2
 eventually backup_has '.last.files == 3 and .running == null'
 backup_has '.options | .excludes == ["home/"] and .keep.daily == 2 and .keep.yearly == 3 and .bytes_per_second == null'
-kepler backup set usb --no-exclude --every 2d
-backup_has '.options.excludes == [] and .options.keep.daily == 2 and .every_secs == 172800'
+refuses 'from 0 to 100' kepler backup set usb --sample 101
+kepler backup set usb --no-exclude --every 2d --sample 5%
+backup_has '.options.excludes == [] and .options.keep.daily == 2 and .options.sample_percent == 5 and .every_secs == 172800'
 ok 'settings change in place, also for the run that is under way'
 
 kepler backup remove usb

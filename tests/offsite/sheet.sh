@@ -46,7 +46,9 @@ cluster 1
 kepler sync --quiet home kepler:home
 eventually curl --fail --silent http://127.0.0.1:3009/readyz
 export AWS_ACCESS_KEY_ID=root AWS_SECRET_ACCESS_KEY=$api_token
-AWS_DEFAULT_REGION=attic kepler backup add cloud s3:http://127.0.0.1:3009/bucket --password-file password >bucket-sheet
+AWS_DEFAULT_REGION=attic kepler backup add cloud s3:http://127.0.0.1:3009/bucket --password-file password \
+  --sample 5 >bucket-sheet 2>said
+grep '5 % of the repository each month: 50 GB for each TB' said
 kepler backup run cloud --wait
 kepler --url http://127.0.0.1:3009 key create --read bucket/ --json >reader
 AWS_ACCESS_KEY_ID=$(jq --raw-output .id reader)

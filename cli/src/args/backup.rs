@@ -112,6 +112,9 @@ pub struct AddBackup {
     /// Limit its traffic to this many MB/s, 0.1 to 1000000 [default: share the limit of repair].
     #[arg(long, value_name = "MBPS", value_parser = bytes_per_second)]
     pub bandwidth: Option<u64>,
+    /// Download this percentage of the repository each month to check it, 0 to 100 [default: 30].
+    #[arg(long, value_name = "PERCENT", value_parser = percent)]
+    pub sample: Option<u8>,
     /// Continue the repository of another cluster without restoring it. Its snapshots stay, but are no longer the latest.
     #[arg(long)]
     pub take_over: bool,
@@ -129,6 +132,7 @@ impl AddBackup {
             yearly: self.keep_yearly,
         };
         options.bytes_per_second = self.bandwidth;
+        options.sample_percent = self.sample;
         options.take_over = self.take_over;
         options
     }
@@ -164,6 +168,9 @@ pub struct BackupSettings {
     /// Share the bandwidth limit of repair again.
     #[arg(long, conflicts_with = "bandwidth")]
     shared_bandwidth: bool,
+    /// Download this percentage of the repository each month to check it, 0 to 100.
+    #[arg(long, value_name = "PERCENT", value_parser = percent)]
+    sample: Option<u8>,
 }
 
 impl BackupSettings {
@@ -179,6 +186,7 @@ impl BackupSettings {
         change.keep_monthly = self.keep_monthly;
         change.keep_yearly = self.keep_yearly;
         change.bytes_per_second = if self.shared_bandwidth { Some(0) } else { self.bandwidth };
+        change.sample_percent = self.sample;
         change
     }
 }
@@ -222,6 +230,13 @@ fn bytes_per_second(text: &str) -> Result<u64, &'static str> {
     match text.trim().trim_end_matches("MB/s").trim_end().parse::<f64>() {
         Ok(mbps) if BANDWIDTH_MBPS.contains(&mbps) => Ok((mbps * 1e6) as u64),
         _ => Err("expected megabytes a second, from 0.1 to 1000000; 10 Mbit/s is 1.25"),
+    }
+}
+
+fn percent(text: &str) -> Result<u8, &'static str> {
+    match text.trim().trim_end_matches('%').trim_end().parse() {
+        Ok(percent @ 0..=100) => Ok(percent),
+        _ => Err("expected a whole number from 0 to 100"),
     }
 }
 

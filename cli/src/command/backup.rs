@@ -66,8 +66,9 @@ pub async fn run(client: &Client, output: &Output, command: Backup) -> Result<()
 
 async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
     let options = flags.options();
-    let AddBackup { name, target, password_file, every, append_only, .. } = flags;
+    let AddBackup { name, target, password_file, every, append_only, sample, .. } = flags;
     let s3 = secrets::credentials(&target)?;
+    let is_bucket = s3.is_some();
     // Fail before a person writes a password down, if the cluster cannot be asked.
     status::find(client, None).await?;
     let password = match &password_file {
@@ -79,19 +80,31 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
     };
     let (secrets, every_secs) = (BackupSecrets { password, s3 }, every.map(|every| every.as_secs()));
     let new = NewBackup { name: name.clone(), target, secrets, every_secs, append_only };
-    let added =
-        match client.call_with(endpoint::AddBackup, &BackupSetup { backup: new, options }).send().await {
-            Err(error) if format!("{error:#}").contains("unknown field `options`") => {
-                bail!(
-                    "this node's release has no --exclude, --keep-…, --bandwidth or --take-over: upgrade it"
-                )
-            }
-            added => added?,
-        };
+    let added = match client
+        .call_with(endpoint::AddBackup, &BackupSetup { backup: new, options })
+        .send()
+        .await
+    {
+        Err(error) if format!("{error:#}").contains("unknown field `options`") => {
+            bail!(
+                "this node's release has no --exclude, --keep-…, --bandwidth, --sample or --take-over: upgrade it"
+            )
+        }
+        added => added?,
+    };
+    // A node of 0.3.0 ignores an option that it does not know.
+    if added.options.sample_percent != sample {
+        remove(client, &name).await?;
+        bail!("this node's release has no --sample: upgrade it");
+    }
     for warning in &added.warnings {
         output.note(warning);
     }
-    match wait(client, output, added, BackupTask::Open).await {
+    let opened = wait(client, output, added, BackupTask::Open).await;
+    if is_bucket && let Ok(backup) = &opened {
+        output.note(&sample_traffic(backup));
+    }
+    match opened {
         Ok(backup) => output.print(&backup, |backup| {
             let sheet = password_file.map(|file| {
                 secrets::sheet(
@@ -111,6 +124,17 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
             Err(error.context("the backup was not added"))
         }
     }
+}
+
+/// What the checks of a backup download, which a provider may bill.
+fn sample_traffic(backup: &BackupInfo) -> String {
+    let percent = u32::from(backup.options.monthly_sample_percent());
+    format!(
+        "to find damage, runs download up to {percent} % of the repository each month: {} GB for each TB. If your provider \
+         bills downloads, change that with `kepler backup set {} --sample PERCENT`",
+        percent * 10,
+        backup.name
+    )
 }
 
 async fn set(client: &Client, output: &Output, name: String, change: &BackupChange) -> Result<()> {

@@ -38,9 +38,17 @@ pub struct BackupOptions {
     /// Continue the repository of another cluster without having restored it.
     #[n(3)]
     pub take_over: bool,
+    /// The percentage of the repository that runs read back in 30 days, from 0 to 100. The default is 30.
+    #[n(4)]
+    pub sample_percent: Option<u8>,
 }
 
 impl BackupOptions {
+    /// The percentage of the repository that runs read back in 30 days.
+    pub fn monthly_sample_percent(&self) -> u8 {
+        self.sample_percent.unwrap_or(30)
+    }
+
     /// Whether nothing is set.
     pub fn is_default(&self) -> bool {
         *self == Self::default()
@@ -66,6 +74,9 @@ pub struct BackupChange {
     pub keep_yearly: Option<u16>,
     /// A bandwidth limit of its own. With 0, it shares that of repair.
     pub bytes_per_second: Option<u64>,
+    /// The percentage of the repository that runs read back in 30 days, from 0 to 100.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub sample_percent: Option<u8>,
 }
 
 /// For how many periods the newest snapshot is kept. All snapshots of the last 24 hours are kept too.

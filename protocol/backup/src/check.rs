@@ -1,10 +1,12 @@
-//! Reads a repository back: all of it on request, and a rotating sample in each run.
+//! Reads a repository back: all of it on request, and a rotating sample in the runs.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::Duration;
 
 use kepler_types::time::UnixMillis;
 use minicbor::{Decode, Encode};
 
+use crate::age;
 use crate::format::documents::{IndexFile, IndexedPack};
 use crate::format::{Id, pack};
 use crate::io::{Error, Folder, Result};
@@ -12,9 +14,16 @@ use crate::repository::Repository;
 use crate::repository::index::Index;
 use crate::repository::lock::{HeldLock, with_lock};
 use crate::repository::snapshots::Snapshots;
+use crate::run::Plan;
 
 /// The most corrupt packs that are remembered. With more, the repository [is broken](Damage::is_broken).
 pub const MAX_CORRUPT: usize = 64;
+
+/// The time in which runs read back [`Plan::sample_percent`] of the repository.
+const SAMPLE_PERIOD: Duration = Duration::from_hours(30 * 24);
+
+/// The most time that one run makes up for, since its snapshot waits for the sample.
+const MAX_SAMPLE_BACKLOG: Duration = Duration::from_hours(7 * 24);
 
 /// What to do if a repository [has lost its snapshots](Damage::has_lost_snapshots).
 pub(crate) const LOST_SNAPSHOTS: &str = "earlier snapshots have vanished from the target: `restic recover` finds their \
@@ -36,9 +45,7 @@ pub struct Damage {
     /// Whether there is damage beyond the `corrupt` packs, such as a lost index file. Only a clean check ends that.
     #[n(3)]
     pub is_broken: bool,
-    /// The sample that all attempts at the current run share.
-    #[n(4)]
-    pub sample: Option<Sample>,
+    // Earlier releases use the index 4.
     /// The first snapshot or index file that cannot be read, with the way to repair it.
     #[n(5)]
     pub bad_file: Option<String>,
@@ -46,18 +53,29 @@ pub struct Damage {
     #[n(6)]
     #[cbor(default, skip_if = "std::ops::Not::not")]
     pub has_lost_snapshots: bool,
+    /// How much the next sample may read; `None` before the first.
+    #[n(7)]
+    pub allowance: Option<SampleAllowance>,
 }
 
-/// The packs that one run reads back.
+/// The bytes that samples may read. They accrue with time, so frequent runs read no more than rare ones.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct Sample {
-    /// How many are still to be read.
+pub struct SampleAllowance {
     #[n(0)]
-    pub left: usize,
-    /// The time of the run's first attempt.
+    bytes: u64,
     #[n(1)]
-    pub began_at: UnixMillis,
+    accrued_at: UnixMillis,
+}
+
+impl SampleAllowance {
+    fn accrue(&mut self, repository_bytes: u64, percent: u8, now: UnixMillis) {
+        let elapsed = age(self.accrued_at, now).min(MAX_SAMPLE_BACKLOG);
+        let per_period = u128::from(repository_bytes) * u128::from(percent) / 100;
+        let accrued = per_period * elapsed.as_millis() / SAMPLE_PERIOD.as_millis();
+        self.bytes = self.bytes.saturating_add(accrued as u64).min(repository_bytes);
+        self.accrued_at = now;
+    }
 }
 
 impl Damage {
@@ -171,17 +189,35 @@ fn has_snapshot(snapshots: &Snapshots, short: &str) -> bool {
     ids.flatten().any(|id| id.short() == short)
 }
 
-/// Verifies the next hundredth of `packs`, or what earlier attempts have left of it. Returns whether those are intact.
-pub(crate) async fn sample(lock: &HeldLock<'_>, packs: &[Id], damage: &mut Damage) -> Result<bool> {
-    let packs: BTreeSet<Id> = packs.iter().copied().collect();
-    let whole = Sample { left: packs.len().div_ceil(100), began_at: lock.repository.io.now() };
-    let mut sample = *damage.sample.get_or_insert(whole);
-    let after = damage.sampled;
+/// Verifies the next packs, as far as the allowance goes. Returns whether those are intact.
+pub(crate) async fn sample(
+    lock: &HeldLock<'_>,
+    index: &Index<'_>,
+    plan: Plan<'_>,
+    damage: &mut Damage,
+) -> Result<bool> {
+    if plan.sample_percent == 0 {
+        damage.allowance = None;
+        return Ok(true);
+    }
+    let sizes: BTreeMap<Id, u64> =
+        index.packs.iter().filter_map(|id| Some((*id, index.stored.get(id)?.size))).collect();
+    let mut allowance = damage.allowance.unwrap_or(SampleAllowance { bytes: 0, accrued_at: plan.time });
+    // Retries share the allowance of the first attempt, so that the sample ends even on a bad line.
+    if !plan.is_retry {
+        allowance.accrue(sizes.values().sum(), plan.sample_percent, plan.time);
+    }
+    damage.allowance = Some(allowance);
+    let last = damage.sampled;
+    let later = sizes.iter().filter(|(id, _)| Some(**id) > last);
     let mut are_intact = true;
-    for &id in packs.iter().filter(|pack| Some(**pack) > after).chain(&packs).take(sample.left) {
+    for (&id, &size) in later.chain(&sizes).take(sizes.len()) {
+        if size > allowance.bytes {
+            break;
+        }
         // A read that fails counts too. A line that never lasts for a whole pack would otherwise stop every run here.
-        sample.left -= 1;
-        damage.sample = Some(sample);
+        allowance.bytes -= size;
+        damage.allowance = Some(allowance);
         are_intact &= !is_found_damaged(lock, id, damage).await?;
         damage.sampled = Some(id);
     }

@@ -7,12 +7,11 @@ use std::collections::{BTreeSet, VecDeque};
 use async_trait::async_trait;
 use bytes::Bytes;
 use futures::future::LocalBoxFuture;
-use kepler_api::{BackupSnapshot, DAY, SkippedFile};
+use kepler_api::{BackupSnapshot, SkippedFile};
 use kepler_types::chunk::ChunkId;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
 
-use crate::age;
 use crate::check::{Damage, is_found_damaged, sample};
 use crate::entry::Entry;
 use crate::format::Id;
@@ -71,6 +70,8 @@ pub struct Plan<'a> {
     pub expects_snapshots: bool,
     /// Whether a member of an earlier release may have to restore the snapshot.
     pub has_old_readers: bool,
+    /// The percentage of the repository that runs read back in 30 days.
+    pub sample_percent: u8,
 }
 
 impl Plan<'_> {
@@ -94,7 +95,7 @@ impl Plan<'_> {
     }
 }
 
-/// Backs up `source`, and reads back a hundredth of the packs. Chunks of damaged or missing packs are sent again.
+/// Backs up `source`, and reads back a sample of the packs. Chunks of damaged or missing packs are sent again.
 ///
 /// # Errors
 /// No snapshot was written. An unreadable file is no error: it makes the snapshot incomplete.
@@ -111,7 +112,7 @@ pub async fn run(
         plan.check_succession(&snapshots, &repository.client.cluster)?;
         let mut index = Index::load(repository, &damage.corrupt).await?;
         // This comes first, so that the snapshot relies on no pack that the sample finds corrupt.
-        if !sample(lock, &index.packs, damage).await? {
+        if !sample(lock, &index, plan, damage).await? {
             drop(index);
             index = Index::load(repository, &damage.corrupt).await?;
         }
@@ -136,10 +137,7 @@ pub async fn run(
             lock.renew().await?;
         }
         let tree = run.store_rest(source, damage).await?;
-        let report = run.save_snapshot(tree, plan, &snapshots).await?;
-        // An incomplete run is repeated soon, and those repeats share a sample for a day.
-        damage.sample.take_if(|it| report.skipped == 0 || age(it.began_at, repository.io.now()) >= DAY);
-        Ok(report)
+        run.save_snapshot(tree, plan, &snapshots).await
     })
     .await
 }

@@ -83,6 +83,7 @@ impl Backup {
         if let Some(limit) = change.bytes_per_second {
             self.options.bytes_per_second = (limit > 0).then_some(limit);
         }
+        self.options.sample_percent = change.sample_percent.or(self.options.sample_percent);
         self
     }
 

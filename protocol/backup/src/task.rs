@@ -44,6 +44,7 @@ impl Task<'_> {
             excludes: &options.excludes,
             may_take_over: options.take_over || self.is_restored || last.is_some(),
             has_old_readers: self.has_old_readers,
+            sample_percent: options.monthly_sample_percent(),
             expects_snapshots: last.is_some(),
             is_retry: self.state.failure(BackupTask::Run).is_some(),
         };

@@ -70,6 +70,9 @@ fn options(options: &BackupOptions) -> Vec<String> {
         ));
     }
     lines.extend(options.bytes_per_second.map(|limit| format!("limited to {} MB/s", limit as f64 / 1e6)));
+    lines.extend(
+        options.sample_percent.map(|percent| format!("checks {percent} % of the repository a month")),
+    );
     lines
 }
 

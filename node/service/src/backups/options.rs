@@ -5,6 +5,7 @@ use std::time::Duration;
 use kepler_api::{BackupOptions, BackupRetention, DAY};
 use kepler_base::throttle::MIN_CAP;
 use kepler_records::history::Folder;
+use kepler_types::level::{self, Level};
 
 const MAX_EXCLUDES: usize = 64;
 
@@ -16,6 +17,9 @@ pub(super) fn checked(mut options: BackupOptions, is_append_only: bool) -> Resul
     if options.bytes_per_second.is_some_and(|limit| limit < MIN_CAP) {
         return Err(format!("the bandwidth limit must be at least {MIN_CAP} bytes a second"));
     }
+    if options.monthly_sample_percent() > 100 {
+        return Err("the sample must be from 0 to 100 percent".to_owned());
+    }
     if is_append_only && options.keep != BackupRetention::default() {
         return Err("an append-only backup is never pruned, so it takes no retention".to_owned());
     }
@@ -23,6 +27,17 @@ pub(super) fn checked(mut options: BackupOptions, is_append_only: bool) -> Resul
     options.excludes.sort();
     options.excludes.dedup();
     Ok(options)
+}
+
+/// The level from which every member obeys these options.
+pub(super) fn level_of(options: &BackupOptions) -> Level {
+    if options.sample_percent.is_some() {
+        level::BACKUP_CHANGES
+    } else if options.is_default() {
+        level::BACKUPS
+    } else {
+        level::BACKUP_OPTIONS
+    }
 }
 
 /// Checks the time between two runs.
@@ -58,6 +73,15 @@ mod tests {
         assert_eq!(excludes(&["a/b", "/a/b/", "kepler:a/b", "a/b/*", "a/b/**"]).unwrap(), ["a/b/"]);
         for refused in [&[""][..], &["/"], &["a/../b"], &["a"; MAX_EXCLUDES + 1]] {
             assert!(excludes(refused).is_err(), "{refused:?}");
+        }
+    }
+
+    #[test]
+    fn a_sample_is_at_most_the_whole_repository() {
+        for (percent, is_valid) in [(0, true), (100, true), (101, false)] {
+            let mut options = BackupOptions::default();
+            options.sample_percent = Some(percent);
+            assert_eq!(checked(options, true).is_ok(), is_valid, "{percent}");
         }
     }
 

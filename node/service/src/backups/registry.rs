@@ -41,9 +41,7 @@ impl Backups {
             return Err(AdminError::Invalid(ReadError::NotAMember(node).to_string()));
         }
         // A member of an earlier release would run the backup without its options.
-        self.names
-            .requires(if options.is_default() { level::BACKUPS } else { level::BACKUP_OPTIONS })
-            .await?;
+        self.names.requires(options::level_of(&options)).await?;
         self.past.sync_with_majority().await?;
         let (others, target) = (self.records.scan::<Backup>().await?.records, target.to_string());
         if let Some(other) = others.iter().find(|other| other.key == name || other.value.target == target) {

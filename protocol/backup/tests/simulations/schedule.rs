@@ -142,3 +142,38 @@ fn the_loss_of_all_snapshots_is_a_problem_and_holds_prunes_until_a_check() {
     home.live(DAY * 3, |_| false);
     assert!(home.stored() < PACK);
 }
+
+/// The percentage of the stored bytes that five days of runs read back.
+fn percent_sampled(every: Duration, percent: Option<u8>) -> usize {
+    let mut home = settled(1, every, 60);
+    home.backup.append_only = true;
+    home.backup.options.sample_percent = percent;
+    home.line.read_back.take();
+    home.live(DAY * 5 + HOUR, |_| false);
+    let target = home.world.target.borrow();
+    let read: usize = home.line.read_back.take().iter().map(|path| target[path].0.len()).sum();
+    read * 100 / home.stored()
+}
+
+#[test]
+fn the_sample_follows_the_time_and_the_setting_and_not_the_runs() {
+    for every in [HOUR * 4, DAY] {
+        let read = percent_sampled(every, None);
+        assert!((2..=5).contains(&read), "{read} % with a run every {every:?}");
+    }
+    let read = percent_sampled(DAY, Some(100));
+    assert!((13..=17).contains(&read), "{read} %");
+    assert_eq!(percent_sampled(DAY, Some(0)), 0);
+}
+
+#[test]
+fn the_sample_finds_a_rotten_pack_and_the_run_replaces_it() {
+    let mut home = settled(1, DAY, 3);
+    home.backup.options.sample_percent = Some(100);
+    let mut target = home.world.target.borrow_mut();
+    let (bytes, _) = target.values_mut().max_by_key(|(bytes, _)| bytes.len()).unwrap();
+    *bytes = vec![0; bytes.len()].into();
+    drop(target);
+    assert!(home.live(DAY * 40, |state| state.replaced_packs > 0));
+    assert!(block_on(home.world.restore(None)).unwrap() == home.files);
+}
