@@ -23,11 +23,24 @@ refuses badauth kepler https status
 eventually health_says 'dynamic DNS name is not being updated'
 [ "$(grep -c /update requests)" = 1 ] || fail "a refused update was repeated"
 
+# An answer that is not known to mean a success is a doubt.
+echo 'addresses unchanged' >provider/update
+refuses ipv4=auto kepler https follow "$url" --nodes n1
+eventually health_says 'dynamic DNS name may not lead to a node'
+kepler https follow "$url&ipv4=auto" --nodes n1
+
+# keepalived's probe passes only for a node that listens on all addresses.
+probe=$(sed -n 's/^ *script "\(.*\)"/\1/p' "$root/examples/keepalived.conf")
+probe_node() { sh -fc "${probe/:3000/:300$1}"; }
+eventually probe_node 1
+
 resolve 127.0.0.1
 ADVERTISE_ADDR=$name start 2
 has_two_members() { api GET cluster | jq --exit-status '.roster.members | length == 2'; }
 eventually has_two_members
 eventually answers 200 'readyz?writes=true&other=1'
+eventually curl --fail --silent 'http://127.0.0.1:3002/readyz?writes=true'
+! probe_node 2 || fail "a node that only its own machine reaches would hold the shared address"
 answers 400 'readyz?writes=yes'
 refuses 'must not move' kepler https enable "$name" --directory https://127.0.0.1:14000/dir
 crash 2

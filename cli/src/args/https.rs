@@ -20,7 +20,7 @@ pub enum Https {
         #[command(flatten)]
         authority: Authority,
     },
-    /// Show the certificate and dynamic DNS; exits with 1 if an order or update failed.
+    /// Show the certificate and dynamic DNS; exits with 1 if an order or update failed, or an update is in doubt.
     Status,
     /// Get a new certificate with a new private key now.
     ///
@@ -31,8 +31,9 @@ pub enum Https {
     Disable,
     /// Keep a dynamic DNS name pointed at a live node, for a cluster in several homes.
     ///
-    /// The first listed node that is alive and reaches a majority calls the provider's update URL. The provider takes the
-    /// address from that request. Turn off other updaters of the name, such as a router's.
+    /// The first listed node that is alive and reaches a majority calls the provider's update URL, over IPv4 if the
+    /// provider has it. The provider takes the address from that request. Turn off other updaters of the name, such as a
+    /// router's. Exits with 1 unless the provider reports a success or the name resolves to that node.
     #[command(after_help = "Examples:
   kepler https follow 'https://dns.example.org/update?token=SECRET' --nodes nas,attic
   kepler https follow - --nodes nas,attic < update-url.txt")]
@@ -42,7 +43,7 @@ pub enum Https {
         /// The nodes that the name may lead to, separated by commas, the preferred one first.
         #[arg(long, required = true, value_delimiter = ',')]
         nodes: Vec<NodeId>,
-        /// How often the update is repeated, from 5m to 30d.
+        /// How often the update is repeated unless the name is known to be right, from 5m to 30d.
         #[arg(long, value_name = "TIME", default_value = "1h", value_parser = kepler_protocol::typed::duration)]
         every: Duration,
     },

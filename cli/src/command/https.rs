@@ -128,16 +128,18 @@ fn describe_follow(follow: &FollowStatus) -> Vec<String> {
     let nodes: Vec<&str> = follow.nodes.iter().map(NodeId::as_str).collect();
     let mut lines = vec![format!("Dynamic DNS at {} follows {}.", follow.provider, nodes.join(", then "))];
     if let Some((holder, at)) = follow.holder.zip(follow.updated_at) {
-        lines.push(format!("The name was pointed at {holder} at {}.", at.to_seconds_string()));
+        let at = at.to_seconds_string();
+        lines.push(match follow.problem {
+            None => format!("The name was pointed at {holder} at {at}."),
+            Some(_) => format!("The provider last accepted an update from {holder} at {at}."),
+        });
     }
     if follow.is_updating {
         lines.push("An update is under way.".to_owned());
     }
     if let Some(problem) = &follow.problem {
-        lines.push(format!("The name is not being updated: {problem}"));
-        lines.push(
-            "The nodes retry with growing pauses. `kepler https follow` tries again at once.".to_owned(),
-        );
+        lines.push(format!("The name may not lead to a live node: {problem}"));
+        lines.push("The nodes keep trying. `kepler https follow` tries again at once.".to_owned());
     }
     lines
 }

@@ -47,7 +47,8 @@ pub struct NewFollow {
     pub url: String,
     /// The nodes that the name may lead to, the preferred one first.
     pub nodes: Vec<NodeId>,
-    /// How often the update is repeated, from 5 minutes to 30 days. The default is an hour.
+    /// How often the update is repeated unless the name is known to be right, from 5 minutes to 30 days. The default is an
+    /// hour.
     pub every_secs: Option<u64>,
 }
 
@@ -58,7 +59,7 @@ pub struct FollowStatus {
     pub provider: String,
     /// The nodes that the name may lead to, the preferred one first.
     pub nodes: Vec<NodeId>,
-    /// How often the update is repeated.
+    /// How often the update is repeated unless the name is known to be right.
     pub every_secs: u64,
     /// The node whose update last succeeded.
     pub holder: Option<NodeId>,
@@ -66,6 +67,6 @@ pub struct FollowStatus {
     pub updated_at: Option<UnixMillis>,
     /// Whether the first update is still to come, or one is under way. False while there is a problem.
     pub is_updating: bool,
-    /// Why the name is not being updated.
+    /// Why the name is not being updated, or why the last update is in doubt.
     pub problem: Option<String>,
 }

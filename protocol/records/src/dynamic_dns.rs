@@ -3,12 +3,17 @@
 //! A node stores its [`DynamicDnsRecord::claim`] with a majority before it calls, so a node that is cut off never takes the name.
 //! An update counts as failed until it succeeds, so a node that crashes in a loop backs off too.
 //!
+//! Providers block a name whose address is sent again and again. So the holder looks the name up, and repeats its update only
+//! rarely while the name is right.
+//!
 //! No decision reads a wall clock. Each node measures the pauses from when it first saw the latest update.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
 use kepler_api::FollowStatus;
 use kepler_types::backoff::Backoff;
+use kepler_types::invitation::is_private;
 use kepler_types::level::{self, Level};
 use kepler_types::node_id::NodeId;
 use kepler_types::record::{Cbor, Record, Singleton};
@@ -35,6 +40,12 @@ const COOL_DOWN: Duration = Duration::from_secs(5 * 60);
 const MAX_OPTIONAL_BURST: u32 = 5;
 const MAX_BURST: u32 = 10;
 
+/// How often a name that is right is updated. Providers delete names that have had no update for a month.
+const REFRESH_EVERY: Duration = Duration::from_hours(7 * 24);
+
+/// The shortest period after the provider has called an update needless.
+const NEEDLESS_PAUSE: Duration = Duration::from_hours(24);
+
 /// What an admin has set.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
@@ -48,7 +59,7 @@ pub struct FollowSettings {
     /// The nodes that may hold the name, the preferred one first. Empty while updates are off.
     #[n(2)]
     pub nodes: Vec<NodeId>,
-    /// How often the holder repeats its update.
+    /// How often the holder repeats its update, unless it knows that the name is right.
     #[n(3)]
     pub every_secs: u64,
 }
@@ -66,6 +77,41 @@ pub struct UpdateFailure {
     /// The provider's `Retry-After`, or 0.
     #[n(2)]
     pub retry_after_secs: u64,
+}
+
+/// An update that the provider has not rejected.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub struct AcceptedUpdate {
+    /// Why the name may still not lead to the caller: one line, without the secrets of the URL.
+    pub doubt: Option<String>,
+    /// Whether the provider answered `nochg`, which it counts as abuse if it is repeated.
+    pub was_needless: bool,
+}
+
+/// Where the name leads, as far as a node can tell.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum NameTarget {
+    /// To this node.
+    Here,
+    /// To another address.
+    Elsewhere,
+    /// The name does not resolve, or the node does not know its public address.
+    Unknown,
+}
+
+impl NameTarget {
+    /// Compares the addresses of the name with those at which a node serves clients.
+    ///
+    /// Private addresses prove nothing: a home's resolver may answer with one, and a node has one behind a NAT.
+    pub fn of(resolved: &[IpAddr], own: &[IpAddr]) -> Self {
+        let public = || resolved.iter().filter(|address| !is_private(**address));
+        if public().any(|address| own.contains(address)) {
+            return Self::Here;
+        }
+        let is_comparable =
+            |address: &IpAddr| own.iter().any(|own| !is_private(*own) && own.is_ipv4() == address.is_ipv4());
+        if public().any(is_comparable) { Self::Elsewhere } else { Self::Unknown }
+    }
 }
 
 /// The settings of dynamic DNS, and the state of its updates.
@@ -97,6 +143,13 @@ pub struct DynamicDnsRecord {
     /// Whether an earlier update may have reached the provider after the latest one.
     #[n(8)]
     is_overtaken: bool,
+    /// Of the holder's last update, until the name resolves to the holder.
+    #[n(9)]
+    doubt: Option<String>,
+    /// See [`AcceptedUpdate::was_needless`].
+    #[n(10)]
+    #[cbor(default, skip_if = "std::ops::Not::not")]
+    was_needless: bool,
 }
 
 impl Record for DynamicDnsRecord {
@@ -115,12 +168,24 @@ pub struct Claimant {
     seen_at: Instant,
     /// Whether its public address may have changed since its last update.
     pub may_have_moved: bool,
+    /// The result of its last lookup since the latest update.
+    target: NameTarget,
+    /// Whether any of those lookups has found the name right.
+    was_right: bool,
 }
 
 impl Claimant {
     /// A node that has just started.
     pub const fn new(node: NodeId) -> Self {
-        Self { node, majority_since: None, seen_update: None, seen_at: Instant::ZERO, may_have_moved: true }
+        Self {
+            node,
+            majority_since: None,
+            seen_update: None,
+            seen_at: Instant::ZERO,
+            may_have_moved: true,
+            target: NameTarget::Unknown,
+            was_right: false,
+        }
     }
 
     /// Notes the current state. Call it before each [`DynamicDnsRecord::claim`].
@@ -128,6 +193,8 @@ impl Claimant {
         if self.seen_update != following.update {
             self.seen_update = following.update;
             self.seen_at = now;
+            self.target = NameTarget::Unknown;
+            self.was_right = false;
         }
         if has_majority {
             self.majority_since.get_or_insert(now);
@@ -135,6 +202,17 @@ impl Claimant {
             self.majority_since = None;
             // A home that reconnects often gets a new address.
             self.may_have_moved = true;
+        }
+    }
+
+    /// Notes where the name leads while this node holds it.
+    pub fn observe_name(&mut self, target: NameTarget) {
+        self.target = target;
+        match target {
+            NameTarget::Here => self.was_right = true,
+            // Before the name was right once, a resolver may only have cached the old address.
+            NameTarget::Elsewhere => self.may_have_moved |= std::mem::take(&mut self.was_right),
+            NameTarget::Unknown => {}
         }
     }
 }
@@ -153,13 +231,27 @@ impl DynamicDnsRecord {
         !self.settings.nodes.is_empty()
     }
 
+    /// Whether the latest update was that of `node`, and was accepted.
+    pub fn is_held_by(&self, node: NodeId) -> bool {
+        self.attempts == 0 && self.holder == Some(node)
+    }
+
+    /// Whether the last accepted update is in doubt, and no later one has failed.
+    pub const fn is_in_doubt(&self) -> bool {
+        self.doubt.is_some() && self.failure.is_none()
+    }
+
+    /// The record after the holder has found that the name resolves to it.
+    #[must_use]
+    pub fn confirmed(&self) -> Self {
+        Self { doubt: None, ..self.clone() }
+    }
+
     /// The record that begins the update `id`, if it is this node's turn. It may replace only this very record.
     pub fn claim(&self, id: u64, claimant: &Claimant, alive: &[NodeId], now: Instant) -> Option<Self> {
         let quiet = now.since(claimant.seen_at);
         let steady = now.since(claimant.majority_since?);
-        let is_scheduled = self.attempts == 0
-            && self.holder == Some(claimant.node)
-            && quiet.as_secs() >= self.settings.every_secs;
+        let is_scheduled = self.is_held_by(claimant.node) && quiet >= self.period(claimant);
         if !is_scheduled && quiet < self.pause_for(claimant, steady, alive)? {
             return None;
         }
@@ -182,13 +274,21 @@ impl DynamicDnsRecord {
 
     /// Records how the update `id` of `node` ended. Recording it again changes nothing.
     #[must_use]
-    pub fn finish(mut self, id: u64, node: NodeId, result: Result<UnixMillis, UpdateFailure>) -> Self {
+    pub fn finish(
+        mut self,
+        id: u64,
+        node: NodeId,
+        at: UnixMillis,
+        result: Result<AcceptedUpdate, UpdateFailure>,
+    ) -> Self {
         if self.update != Some(id) {
             self.is_overtaken = true;
             return self;
         }
         match result {
-            Ok(at) => {
+            Ok(AcceptedUpdate { doubt, was_needless }) => {
+                self.doubt = doubt;
+                self.was_needless = was_needless;
                 self.holder = Some(node);
                 self.updated_at = Some(at);
                 self.attempts = 0;
@@ -209,7 +309,7 @@ impl DynamicDnsRecord {
             (_, None) => Some("none of the listed nodes is alive".to_owned()),
             (Some(failure), _) => Some(failure.reason.clone()),
             (None, _) if self.attempts > 2 => Some("the last updates were interrupted".to_owned()),
-            (None, _) => None,
+            (None, _) => self.doubt.clone(),
         };
         self.is_on().then(|| FollowStatus {
             provider: self.settings.provider.clone(),
@@ -220,6 +320,19 @@ impl DynamicDnsRecord {
             is_updating: problem.is_none() && (self.holder.is_none() || self.attempts > 0),
             problem,
         })
+    }
+
+    /// How long after its last update the holder repeats it.
+    fn period(&self, claimant: &Claimant) -> Duration {
+        let every = Duration::from_secs(self.settings.every_secs);
+        // A repeat is also what gives a preferred node that has failed its next chance.
+        if claimant.target == NameTarget::Here && self.failed_nodes.is_empty() {
+            every.max(REFRESH_EVERY)
+        } else if self.was_needless {
+            every.max(NEEDLESS_PAUSE)
+        } else {
+            every
+        }
     }
 
     /// How long after the latest update a node makes an unscheduled one; `None` if it has no reason to.

@@ -345,6 +345,7 @@ impl Driver {
             }
             SwarmEvent::ConnectionClosed { peer_id, connection_id, cause, .. } => {
                 self.lost_pings.remove(&connection_id);
+                self.server.counters.paths.set_observed(connection_id, None);
                 let cause = cause.map(|c| c.to_string());
                 debug!(peer = %peer_id, cause = cause.as_deref().unwrap_or("closed"), "disconnected");
             }
@@ -388,6 +389,7 @@ impl Driver {
 
     /// A member says from which address it sees this node. One that is not this machine's belongs to a NAT.
     fn on_observed(&mut self, by: PeerId, connection: ConnectionId, addr: &Multiaddr) {
+        self.server.counters.paths.set_observed(connection, direct_ip(addr));
         let Some(ip) = direct_ip(addr).filter(|ip| !interfaces::is_local(*ip)) else { return };
         let members = &mut self.swarm.behaviour_mut().members;
         members.observed(by, connection, ip);

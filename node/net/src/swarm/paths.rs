@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use kepler_api::LinkPath;
 use kepler_types::node_id::NodeId;
+use libp2p::swarm::ConnectionId;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 
@@ -22,6 +23,7 @@ pub struct Paths {
     links: Mutex<BTreeMap<NodeId, Remote>>,
     relays: watch::Sender<Vec<u64>>,
     moves: AtomicU64,
+    seen_at: Mutex<BTreeMap<ConnectionId, IpAddr>>,
 }
 
 impl Paths {
@@ -48,6 +50,19 @@ impl Paths {
     /// How often a member has seen this node's public address change.
     pub fn moves(&self) -> u64 {
         self.moves.load(Ordering::Relaxed)
+    }
+
+    /// The addresses at which the members that are connected now see this node.
+    pub fn observed_addresses(&self) -> Vec<IpAddr> {
+        self.seen_at.lock().values().copied().collect()
+    }
+
+    pub(super) fn set_observed(&self, connection: ConnectionId, ip: Option<IpAddr>) {
+        let mut seen_at = self.seen_at.lock();
+        match ip {
+            Some(ip) => seen_at.insert(connection, ip),
+            None => seen_at.remove(&connection),
+        };
     }
 
     pub(super) fn note_move(&self) {

@@ -13,11 +13,13 @@ use kepler_api::{FollowStatus, HealthProblem, HealthStatus, NewFollow, ProblemKi
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_offsite::webhook::{self, dynamic_dns};
-use kepler_records::dynamic_dns::{Claimant, DynamicDnsRecord, FollowSettings, UpdateFailure};
+use kepler_records::dynamic_dns::{
+    AcceptedUpdate, Claimant, DynamicDnsRecord, FollowSettings, NameTarget, UpdateFailure,
+};
 use kepler_replication::Handles;
 use kepler_types::node_id::NodeId;
 use kepler_types::record::Singleton;
-use kepler_types::time::UnixMillis;
+use kepler_types::time::{Instant, UnixMillis};
 use tracing::{info, warn};
 
 use crate::common::steps::step_after;
@@ -26,6 +28,7 @@ use crate::storage::{Names, Procedures, Records, Storage};
 use crate::{AdminError, ReadError, WriteError, random};
 
 const LOOK_EVERY: Duration = Duration::from_secs(2);
+const RESOLVE_EVERY: Duration = Duration::from_secs(60);
 const MAX_NODES: usize = 16;
 const PERIOD_SECS: RangeInclusive<u64> = 300..=30 * 86_400;
 const DEFAULT_PERIOD_SECS: u64 = 3600;
@@ -36,12 +39,13 @@ pub(crate) struct DynamicDns {
     records: Records,
     procedures: Arc<Procedures>,
     keys: Arc<Keys>,
+    http_bind: IpAddr,
 }
 
 impl DynamicDns {
     pub(super) fn new(storage: &Storage, keys: Arc<Keys>) -> Self {
-        let Storage { handles, names, records, procedures, .. } = storage.clone();
-        Self { handles, names, records, procedures, keys }
+        let Storage { handles, names, records, procedures, config, .. } = storage.clone();
+        Self { handles, names, records, procedures, keys, http_bind: config.http_bind }
     }
 
     /// Replaces the settings. `https_name` is that of automatic https.
@@ -90,8 +94,29 @@ impl DynamicDns {
             location: None,
             unrecorded: None,
             is_listed: false,
+            resolved_at: None,
             dns: self,
         }
+    }
+
+    /// The update URL, as this node calls it.
+    async fn url(&self, following: &DynamicDnsRecord) -> Result<String, WriteError> {
+        let template = self.keys.unseal(&following.settings.sealed_url).await?;
+        Ok(dynamic_dns::url_for(&String::from_utf8_lossy(&template), self.handles.me))
+    }
+
+    /// Looks up the name that `url` updates.
+    async fn target_of(&self, url: &str) -> NameTarget {
+        let resolved = dynamic_dns::resolve_name(url).await;
+        let mut own = self.handles.swarm.paths().observed_addresses();
+        // The address of a node that is announced by a name may come from this very lookup.
+        if let Some(member) = self.handles.view.borrow().member(&self.handles.me)
+            && member.metadata.host.is_none()
+        {
+            own.push(member.metadata.addr);
+        }
+        own.retain(|address| dynamic_dns::serves(self.http_bind, *address));
+        NameTarget::of(&resolved, &own)
     }
 
     fn check_nodes(&self, nodes: &[NodeId]) -> Result<()> {
@@ -130,7 +155,7 @@ impl DynamicDns {
 fn provider(url: &str) -> Result<String> {
     ensure!(
         !url.contains(['{', '<']),
-        "the only placeholder is {{node}}: leave out the address, so that the provider takes it from the request"
+        "the only placeholder is {{node}}: the provider must take the address from the request, as with `ipv4=auto` at dynv6 and without the parameter elsewhere"
     );
     ensure!(!url.contains('#'), "nothing after a # would be sent: write it as %23");
     webhook::server(url).context("the update URL must be an http or https URL of at most 2,048 characters")
@@ -141,10 +166,15 @@ pub async fn status(handles: &Handles, records: &Records) -> Result<Option<Follo
     Ok(read(records).await?.status(&alive(handles)))
 }
 
-/// A problem for health, while the name is not being updated.
+/// A problem for health, while the name is not being updated or its last update is in doubt.
 pub async fn problem(handles: &Handles, records: &Records) -> Result<Option<HealthProblem>, ReadError> {
-    let cause = status(handles, records).await?.and_then(|status| status.problem);
-    let text = "the dynamic DNS name is not being updated";
+    let following = read(records).await?;
+    let cause = following.status(&alive(handles)).and_then(|status| status.problem);
+    let text = if following.is_in_doubt() {
+        "the dynamic DNS name may not lead to a node"
+    } else {
+        "the dynamic DNS name is not being updated"
+    };
     let problem = HealthProblem::new(ProblemKind::DYNAMIC_DNS, HealthStatus::Degraded, text);
     Ok(cause
         .map(|cause| problem.caused_by(&cause).remedy("fix the cause, then run `kepler https follow` again")))
@@ -174,7 +204,8 @@ struct Location {
 #[derive(Clone)]
 struct EndedUpdate {
     id: u64,
-    result: Result<UnixMillis, UpdateFailure>,
+    at: UnixMillis,
+    result: Result<AcceptedUpdate, UpdateFailure>,
 }
 
 struct Updater {
@@ -184,6 +215,7 @@ struct Updater {
     /// It is kept through a partition, because the next holder has to learn of an update that came late.
     unrecorded: Option<EndedUpdate>,
     is_listed: bool,
+    resolved_at: Option<Instant>,
 }
 
 impl Worker for Updater {
@@ -211,12 +243,13 @@ impl Updater {
         if self.unrecorded.is_some() {
             return self.record().await;
         }
-        let DynamicDns { handles, keys, procedures, .. } = &*self.dns;
+        self.check_name(&following).await?;
+        let DynamicDns { handles, procedures, http_bind, .. } = &*self.dns;
         let id = u64::from_be_bytes(random::bytes()?);
         let Some(claimed) = following.claim(id, &self.claimant, &alive(handles), handles.store.now()) else {
             return Ok(());
         };
-        let template = keys.unseal(&following.settings.sealed_url).await?;
+        let url = self.dns.url(&following).await?;
         let claim = move |stored: Option<DynamicDnsRecord>| {
             [&following, &claimed].contains(&&stored?).then(|| claimed.clone())
         };
@@ -224,14 +257,44 @@ impl Updater {
             return Ok(());
         }
         self.claimant.may_have_moved = false;
-        let url = dynamic_dns::url_for(&String::from_utf8_lossy(&template), handles.me);
-        let result = dynamic_dns::update(&url).await.map(|()| wall_clock());
+        self.resolved_at = None;
+        let mut result = dynamic_dns::update(&url, *http_bind).await;
+        if let Ok(accepted) = &mut result
+            && accepted.doubt.is_some()
+            && self.dns.target_of(&url).await == NameTarget::Here
+        {
+            accepted.doubt = None;
+        }
         match &result {
+            Ok(AcceptedUpdate { doubt: Some(doubt), .. }) => {
+                warn!(doubt, "the dynamic DNS name may not lead to this node");
+            }
             Ok(_) => info!("pointed the dynamic DNS name at this node"),
             Err(failure) => warn!(error = failure.reason, "could not update the dynamic DNS name"),
         }
-        self.unrecorded = Some(EndedUpdate { id, result });
+        self.unrecorded = Some(EndedUpdate { id, at: wall_clock(), result });
         self.record().await
+    }
+
+    /// As the holder, looks the name up from time to time, and ends a doubt once it is right.
+    async fn check_name(&mut self, following: &DynamicDnsRecord) -> Result<(), WriteError> {
+        let now = self.dns.handles.store.now();
+        let is_due = self.resolved_at.is_none_or(|at| now.since(at) >= RESOLVE_EVERY);
+        if !is_due || !following.is_held_by(self.dns.handles.me) {
+            return Ok(());
+        }
+        self.resolved_at = Some(now);
+        let target = self.dns.target_of(&self.dns.url(following).await?).await;
+        self.claimant.observe_name(target);
+        if target == NameTarget::Here && following.is_in_doubt() {
+            let doubted = following.clone();
+            let confirm = move |stored: Option<DynamicDnsRecord>| {
+                let confirmed = doubted.confirmed();
+                [&doubted, &confirmed].contains(&&stored?).then_some(confirmed)
+            };
+            self.dns.procedures.change(Singleton, confirm).await?;
+        }
+        Ok(())
     }
 
     fn observe(&mut self, following: &DynamicDnsRecord) {
@@ -249,9 +312,9 @@ impl Updater {
     }
 
     async fn record(&mut self) -> Result<(), WriteError> {
-        let Some(EndedUpdate { id, result }) = self.unrecorded.clone() else { return Ok(()) };
+        let Some(EndedUpdate { id, at, result }) = self.unrecorded.clone() else { return Ok(()) };
         let me = self.dns.handles.me;
-        let finish = move |stored: Option<DynamicDnsRecord>| Some(stored?.finish(id, me, result.clone()));
+        let finish = move |stored: Option<DynamicDnsRecord>| Some(stored?.finish(id, me, at, result.clone()));
         self.dns.procedures.change(Singleton, finish).await?;
         self.unrecorded = None;
         Ok(())

@@ -1,5 +1,6 @@
 //! The settings of the services, and their fixed caps. The caps are parameters so that tests can exceed them.
 
+use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::Duration;
 
@@ -14,6 +15,8 @@ pub struct Config {
     pub thumbnail_cache_bytes: u64,
     /// `BACKUP_DIRS`.
     pub backup_dirs: Vec<PathBuf>,
+    /// `HTTP_BIND_ADDR`.
+    pub http_bind: IpAddr,
     /// `FORGET_AFTER_SECS`.
     pub forget_after: Duration,
     /// `CHUNK_SIZE_MB`, in bytes.

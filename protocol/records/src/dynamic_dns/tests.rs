@@ -19,6 +19,10 @@ struct Homes {
     /// The nodes whose updates end with `failure`.
     failing: &'static str,
     failure: UpdateFailure,
+    /// How all other updates end.
+    answer: AcceptedUpdate,
+    /// What the holder's lookups find.
+    target: NameTarget,
 }
 
 impl Homes {
@@ -34,6 +38,8 @@ impl Homes {
             now: Instant::ZERO,
             failing: "",
             failure: failure(false, 0),
+            answer: AcceptedUpdate::default(),
+            target: NameTarget::Unknown,
         }
     }
 
@@ -47,13 +53,16 @@ impl Homes {
                 let me = claimant.node;
                 let alive = if majority.contains(&me) { majority.clone() } else { vec![me] };
                 claimant.observe(&self.record, alive.len() > 1, self.now);
+                if self.record.is_held_by(me) {
+                    claimant.observe_name(self.target);
+                }
                 let id = self.record.update.map_or(0, |last| last + 1);
                 let Some(claimed) = self.record.claim(id, claimant, &alive, self.now) else { continue };
                 claimant.may_have_moved = false;
                 let fails = self.failing.contains(me.as_str());
-                let result = if fails { Err(self.failure.clone()) } else { Ok(UnixMillis(0)) };
-                self.record = claimed.finish(id, me, result.clone());
-                assert_eq!(self.record.clone().finish(id, me, result), self.record);
+                let result = if fails { Err(self.failure.clone()) } else { Ok(self.answer.clone()) };
+                self.record = claimed.finish(id, me, UnixMillis(0), result.clone());
+                assert_eq!(self.record.clone().finish(id, me, UnixMillis(0), result), self.record);
                 calls.push_str(me.as_str());
             }
             self.now += step;
@@ -69,6 +78,46 @@ impl Homes {
 #[test]
 fn the_first_node_updates_once_in_each_period() {
     assert_eq!(Homes::new().run(DAY, "abc"), "a".repeat(24));
+}
+
+#[test]
+fn a_name_that_is_right_is_updated_weekly_and_at_once_when_it_is_lost() {
+    let mut homes = Homes { target: NameTarget::Here, ..Homes::new() };
+    assert_eq!(homes.run(8 * DAY, "abc"), "aa");
+    homes.target = NameTarget::Elsewhere;
+    assert_eq!(homes.run(600, "abc"), "a");
+}
+
+#[test]
+fn an_update_that_the_provider_calls_needless_is_repeated_daily() {
+    let mut homes = Homes::new();
+    homes.answer.was_needless = true;
+    assert_eq!(homes.run(2 * DAY, "abc"), "aa");
+    assert_eq!(homes.run(60, "bc"), "b", "a takeover does not wait");
+}
+
+#[test]
+fn a_doubt_is_a_problem_until_the_name_resolves_to_the_holder() {
+    let mut homes = Homes::new();
+    homes.answer.doubt = Some("an unknown answer".to_owned());
+    assert_eq!(homes.run(600, "abc"), "a");
+    assert_eq!(homes.problem('a').unwrap(), "an unknown answer");
+    homes.record = homes.record.confirmed();
+    assert_eq!(homes.problem('a'), None);
+}
+
+#[test]
+fn only_public_addresses_of_one_family_are_compared() {
+    let parse = |list: &str| list.split_whitespace().map(|ip| ip.parse().unwrap()).collect::<Vec<IpAddr>>();
+    for (resolved, own, expected) in [
+        ("192.0.2.1", "10.0.0.2 192.0.2.1", NameTarget::Here),
+        ("192.0.2.9", "192.0.2.1", NameTarget::Elsewhere),
+        ("192.0.2.1", "10.0.0.2 2001:db8::1", NameTarget::Unknown),
+        ("10.0.0.2", "10.0.0.2 192.0.2.1", NameTarget::Unknown),
+        ("", "192.0.2.1", NameTarget::Unknown),
+    ] {
+        assert_eq!(NameTarget::of(&parse(resolved), &parse(own)), expected, "{resolved} and {own}");
+    }
 }
 
 #[test]
@@ -97,7 +146,7 @@ fn the_holder_corrects_an_update_that_arrived_late() {
     homes.record = homes.record.claim(7, &homes.claimants[0], &[node('a')], homes.now).unwrap();
     assert_eq!(homes.run(20, "bc"), "", "the update of a may be under way");
     assert_eq!(homes.run(600, "bc"), "b");
-    homes.record = homes.record.finish(7, node('a'), Ok(UnixMillis(0)));
+    homes.record = homes.record.finish(7, node('a'), UnixMillis(0), Ok(AcceptedUpdate::default()));
     assert_eq!(homes.run(600, "bc"), "b");
 }
 
