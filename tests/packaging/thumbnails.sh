@@ -41,6 +41,14 @@ doctor() { "$built/kepler" --url $url doctor; }
 counted() { grep -qxF "kepler_thumbnails_total{outcome=\"$1\"} $2" <(curl -fsS $url/metrics); }
 eventually counted skipped 1
 
+# Like a libheif without its HEVC plugin, this program starts and writes no image.
+ln -s "$(type -P false)" bin/heif-convert
+doctor_says() { grep -qE "$1" <(doctor); }
+eventually doctor_says 'cannot decode a sample|cannot be confined'
+doctor_says 'libheif-plugin-libde265' || skip Landlock
+rm bin/heif-convert
+ok "a node names a decoder that does not work"
+
 for pair in video.mp4:ffmpeg photo.heic:heif-convert page.pdf:pdftoppm; do
   file=${pair%:*} program=${pair#*:}
   [[ $(thumbnail "$file") == 422* && $(<answer) == *no-thumbnail* && $(<answer) == *"$program"* ]] || fail "$file: $(<answer)"
@@ -61,7 +69,7 @@ done
 counted cached $((${#files[@]} + 1)) || fail "thumbnails are not cached"
 ok "it makes and caches thumbnails of video, HEIC, PDF and large JPEGs without a restart"
 
-grep -qE '^ok +thumbnails' <(doctor) || fail "$(doctor)"
+eventually doctor_says '^ok +thumbnails'
 heif-enc -q 20 -o IMG_1.HEIC photo.jpg >/dev/null
 curl -fsS -o /dev/null -T IMG_1.HEIC $url/v1/files/
 eventually counted prepared 1

@@ -66,6 +66,13 @@ impl Excerpt {
         Ok(excerpt)
     }
 
+    /// A whole file that is in memory.
+    pub(crate) fn of(bytes: &[u8]) -> io::Result<Self> {
+        let file = memory_file()?;
+        file.write_all_at(bytes, 0)?;
+        Ok(Self { file, copied: bytes.len() as u64 })
+    }
+
     async fn copy<S, R, E>(&mut self, range: Range<u64>, read: impl Fn(Range<u64>) -> S) -> Result<(), E>
     where
         S: Stream<Item = Result<Bytes, R>> + Unpin,

@@ -177,7 +177,7 @@ impl Responder {
             Some(api::Unclaimed { counting: true, ..api::Unclaimed::default() })
         });
         health.standing = self.roster_status.borrow().report(&self.me);
-        health.host = Some(self.own_host());
+        health.host = Some(self.own_host().await);
         health.slow_commit_ms =
             self.store.meters().commit_times.lock().slow().map(|took| took.as_millis() as u64);
         let view = self.view.borrow().clone();
@@ -204,7 +204,8 @@ impl Responder {
         Some(forms)
     }
 
-    fn own_host(&self) -> HostStatus {
+    async fn own_host(&self) -> HostStatus {
+        let missing_decoders = Some(missing_decoders().await);
         let file_system = self.store.space().file_system();
         HostStatus {
             clock: wall_clock(),
@@ -212,7 +213,7 @@ impl Responder {
             file_system_warning: file_system.warning(),
             open_files_limit: machine::open_files_limit(),
             kernel: machine::kernel(),
-            missing_decoders: Some(missing_decoders()),
+            missing_decoders,
             tokens: self.token_fingerprints.lock().clone(),
             ..HostStatus::default()
         }
@@ -270,7 +271,11 @@ impl Responder {
 }
 
 /// The kinds of files that this node makes no thumbnails of.
-fn missing_decoders() -> Vec<MissingDecoder> {
+async fn missing_decoders() -> Vec<MissingDecoder> {
+    /// On a busy machine, the next report has the result.
+    const SAMPLE_WITHIN: Duration = Duration::from_millis(500);
+    let sample = tokio::task::spawn_blocking(|| Sandbox::default().render_sample());
+    let _ = tokio::time::timeout(SAMPLE_WITHIN, sample).await;
     let describe =
         |UnsupportedKinds { kinds, cause, fix }| MissingDecoder { kinds: kinds.to_owned(), cause, fix };
     Sandbox::default().unrendered().into_iter().map(describe).collect()
