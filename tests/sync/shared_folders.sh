@@ -61,3 +61,9 @@ says bens 'no longer shared'
 echo unsent >bens/anna/rome/photo
 ben refuses 'exists only on this machine' once bens
 ok 'a folder that is no longer shared is reported, and a save in it fails'
+
+kepler access anna/trip/ --read ben
+scanner=$(api /v1/keys --json '{"grants": [{"right": "add", "on": "anna/"}]}' | jq --raw-output '"\(.id).\(.secret)"')
+api /v1/changes | jq --exit-status '[.shared_folders[]] | index("anna/") != null' >/dev/null
+if KEPLER_TOKEN=$scanner api /v1/changes 2>&1 | grep -e anna/ -e ours; then fail 'the feed names a folder to a key that may not list'; fi
+ok 'the feed names no shared folder that the key may not list'

@@ -24,13 +24,16 @@ impl GuardedServices {
         Ok(FeedPage { shared_folders: Box::pin(self.own_folder_names()).await?, ..page })
     }
 
-    /// The names of the user's home and shared folders in which the caller has a permission, by their ids.
+    /// The names of the user's home and shared folders in which the caller may list something, by their ids.
     async fn own_folder_names(&self) -> Result<BTreeMap<String, Name>, ReadError> {
         let Some(person) = self.person().await? else { return Ok(BTreeMap::new()) };
         let mut names = BTreeMap::new();
         for (folder, _) in person.folders() {
-            if folder.exists() && self.caller.touches(folder.name().as_str()) {
-                names.insert(folder.id.to_string(), folder.name().clone());
+            let name = folder.name();
+            let is_listable =
+                self.caller.may_list(name) || !self.caller.reads_below(name.as_str()).is_empty();
+            if folder.exists() && is_listable {
+                names.insert(folder.id.to_string(), name.clone());
             }
         }
         Ok(names)
