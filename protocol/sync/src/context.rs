@@ -27,6 +27,8 @@ pub struct Folder<'a> {
     pub moving: &'a BTreeSet<String>,
     /// The local files that have failed to be sent or may not be stored, and are [still unsent](Entry::is_unsent).
     pub unsent: &'a [Entry],
+    /// The entries of the tasks that are under way.
+    pub running: &'a [Entry],
     /// How many names in this folder both the store and the base have.
     pub names_left: &'a dyn Fn(&str) -> u64,
     /// What the store says of the [vanished](crate::vanished) files.

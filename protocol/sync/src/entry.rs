@@ -713,13 +713,9 @@ impl Entry {
         self.local.is_none() && self.base.is_some() && !self.may_be_removed && self.sent.is_empty()
     }
 
-    /// Whether the disk still has the folder that was synchronized here, and this client is not moving it.
+    /// Whether this is a synchronized folder on the disk, which this client is not moving.
     pub(crate) fn is_synchronized_folder(&self) -> bool {
-        self.is_folder()
-            && self.local.is_some()
-            && self.base.is_some()
-            && !self.sent.contains(&None)
-            && !self.is_replaced_folder()
+        self.is_folder() && self.local.is_some() && self.base.is_some() && !self.sent.contains(&None)
     }
 
     /// Whether the local folder is another one than that which was synchronized here.

@@ -35,13 +35,18 @@ impl Moves {
         }
     }
 
-    /// Notes any folder's move in the store. It may take the target of an earlier move along.
-    pub fn redirect(&mut self, from: &str, to: &str) {
+    /// Notes the old and new paths of folders that have moved at once. They may take the targets of earlier moves along.
+    pub fn redirect(&mut self, moved: &[(&str, &str)]) {
         for new in self.renamed.values_mut() {
-            if let Some(rest) = new.strip_prefix(from) {
-                *new = format!("{to}{rest}");
+            if let Some((from, to)) = moved.iter().filter(|(from, _)| new.starts_with(from)).max() {
+                *new = format!("{to}{}", &new[from.len()..]);
             }
         }
+    }
+
+    /// Whether a local folder has yet to be renamed.
+    pub fn has_renames(&self) -> bool {
+        !self.renamed.is_empty()
     }
 
     /// Whether a running move may still change this path. The client leaves it out of its plans.
@@ -65,10 +70,16 @@ impl Moves {
         !impossible.is_empty()
     }
 
-    /// The old and new paths of the renames that wait for no running move, inner folders before outer ones.
+    /// The old and new paths of the renames that wait for no other move, inner folders before outer ones.
     pub(crate) fn due(&self) -> impl Iterator<Item = (&str, &str)> {
         let all = self.renamed.iter().rev().map(|(from, to)| (from.as_str(), to.as_str()));
-        all.filter(|(from, to)| !self.touches(from) && !self.touches(to))
+        all.filter(|(from, to)| !self.touches(from) && !self.touches(to) && !self.is_about_to_be_freed(to))
+    }
+
+    /// Whether another rename will take the local folder away from this path. Renames that form a circle cannot.
+    fn is_about_to_be_freed(&self, path: &str) -> bool {
+        let chain = std::iter::successors(self.renamed.get(path), |new| self.renamed.get(*new));
+        (1..=self.renamed.len()).contains(&chain.take(self.renamed.len() + 1).count())
     }
 
     /// Whether a running move may change anything in this folder.
@@ -96,7 +107,11 @@ impl Moves {
 fn rename(entries: &[Entry], old: &str, new: &str) -> Option<Rename> {
     let from = find(entries, old)?;
     let to = find(entries, new)?;
+    let id = entries[from].synchronized_folder_id();
+    let was_renamed_here =
+        entries[from].is_replaced_folder() && entries.iter().any(|entry| entry.local_folder_id() == id);
     let is_possible = entries[from].is_synchronized_folder()
+        && !was_renamed_here
         && Side::Remote.has_created(&entries[to])
         && !overlap(old, new)
         && entries[within(entries, from)].iter().all(|entry| !entry.has_stayed() || entry.is_late_save());

@@ -138,7 +138,7 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>, moves: &Moves, successors: &
     keep_needed_folders(entries, &mut steps);
     match_renames(entries, &mut steps, folder);
     let mut actions = order(entries, &steps, folder);
-    successors.hold(entries, &mut actions, folder.unsent, moves);
+    successors.hold(entries, &mut actions, folder, moves);
     let mass_deletion = hold_mass_deletion(entries, &mut actions, folder);
     let unexplained = is_unexplained.then_some(Question { pause: Pause::Unexplained, held: doubted });
     Plan { actions, question: unexplained.or(folder_gone).or(mass_deletion).or(torn) }

@@ -127,6 +127,10 @@ impl Scheduler {
                 _ => self.first.push_back(action),
             }
         }
+        if !in_the_way.is_empty() {
+            // The plan has no steps for that folder's new files, which these deletes may have to wait for.
+            self.last.clear();
+        }
         for queue in &mut self.transfers {
             // What the user has just saved goes before a backlog.
             queue.make_contiguous().sort_by_cached_key(|action| {

@@ -1,13 +1,14 @@
 //! Keeps a file in the store while its successor cannot be sent.
 //!
 //! A user may move a file to a place that they cannot write, or rename and edit it while the quota is full. The sync sees a
-//! delete and a new file. So a delete waits for each unsent file that has its content, and for each new file that first failed
+//! delete and a new file. So a delete waits for each unsent file that has its content, and for each file that first failed
 //! while the delete was pending. An earlier failure holds up no other delete, which lets the user make room.
 
 use std::collections::{BTreeMap, BTreeSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::context::Folder;
 use crate::entry::Entry;
 use crate::folders::lineage;
 use crate::moves::Moves;
@@ -43,17 +44,18 @@ impl Successors {
         &mut self,
         entries: &[Entry],
         actions: &mut Vec<Action>,
-        unsent: &[Entry],
+        folder: &Folder<'_>,
         moves: &Moves,
     ) {
         if Bug::DeletesBeforeSuccessor.is_planted() {
             return;
         }
         let before = self.generation;
-        self.note_unsent(unsent);
-        let new_files = unsent.iter().filter(|entry| entry.base_version().is_none());
-        let newest = new_files.map(|entry| self.unsent[&entry.path]).max().unwrap_or_default();
-        let contents: BTreeSet<&Content> = unsent.iter().filter_map(Entry::local_content).collect();
+        self.note_unsent(folder.unsent);
+        let newest = self.unsent.values().copied().max().unwrap_or_default();
+        let unsent = folder.unsent.iter().chain(folder.running).filter(|entry| entry.is_unsent());
+        let mut contents: BTreeSet<&Content> = unsent.filter_map(Entry::local_content).collect();
+        contents.retain(|content| !content.is_empty_file());
         let mut earlier = std::mem::take(&mut self.deletes);
         // The plan lacks the entries of these.
         self.deletes.extend(earlier.extract_if(.., |path, _| moves.holds(path)));

@@ -66,6 +66,7 @@ fn folder(files: u64, recent_deletions: u64) -> Folder<'static> {
         unhashed: &[],
         moving: &NO_IDS,
         unsent: &[],
+        running: &[],
         names_left: &|_| 0,
         departure: Departure::Ordinary,
     }

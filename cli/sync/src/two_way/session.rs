@@ -385,6 +385,7 @@ impl<'a> Session<'a> {
             moving.extend(state.entry(path)?.synchronized_folder_id().map(str::to_owned));
         }
         let unsent = self.unsent_files()?;
+        let running = self.running_entries()?;
         // Counting reads the whole table, and only deletions need it.
         let is_void = |content: Option<&Content>| content.is_none_or(Content::is_empty_file);
         let may_delete = |entry: &Entry| {
@@ -410,6 +411,7 @@ impl<'a> Session<'a> {
             unhashed: &unhashed,
             moving: &moving,
             unsent: &unsent,
+            running: &running,
             departure,
             names_left: &|folder| state.synchronized_names(folder).unwrap_or(u64::MAX),
         };
@@ -438,7 +440,7 @@ impl<'a> Session<'a> {
 
     /// Stores which deletes the last plan has held back.
     fn note_waiting_deletes(&mut self) -> Result<()> {
-        let why = "it stays in the store until the files that failed are sent or removed, as one of them may be this file";
+        let why = "it stays in the store, since a file that is not sent yet may be its successor; `kepler rm` deletes it now";
         self.waiting_deletes =
             self.successors.waiting_deletes().map(|path| (path.clone(), why.to_owned())).collect();
         self.folder.state.set(SUCCESSORS, &self.successors)
@@ -449,7 +451,8 @@ impl<'a> Session<'a> {
         if !self.awaits_move() {
             return Ok(Vec::new());
         }
-        self.folder.state.new_local_files(|path| self.reader.moves.holds(path))
+        let moves = &self.reader.moves;
+        self.folder.state.new_local_files(|path| moves.holds(path) || moves.awaits_rename(path))
     }
 
     /// Adds the files that a scan has put off. They have no step of their own, but go with their folder if it is renamed.

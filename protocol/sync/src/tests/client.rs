@@ -307,7 +307,7 @@ impl Client {
     fn read_feed(&mut self, store: &Store) {
         self.moves.running.clone_from(&store.moving);
         for (from, to, version) in store.moved_since(self.cursor) {
-            self.moves.redirect(from, to);
+            self.moves.redirect(&[(from, to)]);
             if let Some(old) = self.state.get(from).filter(|old| old.base_version() == Some(version)) {
                 self.moves.note_rename(old, to);
             }

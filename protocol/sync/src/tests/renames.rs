@@ -124,7 +124,7 @@ fn a_folder_follows_two_moves_in_one_step_unless_they_have_left_a_file_behind() 
         let entries = entries(&[("a/", [9, 9, 0]), ("a/f", [2, 2, left_behind]), ("c/", [0, 0, 9])]);
         let mut moves = Moves::default();
         moves.note_rename(&entries[0], "b/");
-        moves.redirect("b/", "c/");
+        moves.redirect(&[("b/", "c/")]);
         assert_eq!(moves.forget_impossible(&entries, &folder(1, 0)), !is_followed);
         let actions = plan(&entries, &folder(1, 0), &moves, &mut Successors::default()).actions;
         assert_eq!(actions[0].step == Step::RenameFolder { from: 0 }, is_followed);
@@ -142,4 +142,23 @@ fn a_base_applies_to_the_new_name_of_the_synchronized_folder() {
         assert_eq!(entry.step(), Some(step));
         assert_eq!(entry.base_folder().is_some(), step == Step::CheckHistory);
     }
+}
+
+#[test]
+fn a_folder_takes_the_name_of_another_after_that_was_renamed_but_two_do_not_swap() {
+    let entries = entries(&[("next/", [8, 8, 0]), ("old/", [0, 0, 7]), ("trip/", [9, 9, 6])]);
+    for (new_name_of_trip, is_followed) in [("old/", true), ("next/", false)] {
+        let mut moves = Moves::default();
+        moves.note_rename(&entries[0], "trip/");
+        moves.note_rename(&entries[2], new_name_of_trip);
+        assert_eq!(moves.forget_impossible(&entries, &folder(0, 0)), !is_followed);
+        assert_eq!(moves.awaits_rename("next/"), is_followed);
+    }
+}
+
+#[test]
+fn a_delete_waits_for_the_running_upload_of_its_copy() {
+    let deleted = entries(&[("original", [1, 0, 1]), ("other", [2, 0, 2])]);
+    let folder = Folder { running: &entries(&[("copy", [0, 1, 0])]), ..folder(9, 0) };
+    assert_eq!(steps(&deleted, &folder), [("other", Step::DeleteRemote)]);
 }

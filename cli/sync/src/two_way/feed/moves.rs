@@ -51,13 +51,36 @@ pub(super) fn running(prefix: &str, page: &ChangePage) -> impl Iterator<Item = S
     page.moving.iter().filter_map(move |folder| folder.strip_prefix(prefix)).map(str::to_owned)
 }
 
-/// Records the moves of a page. This must happen before its changes are applied.
+/// Records the moves of a page.
 pub(super) fn note(state: &State, prefix: &str, scope: &Scope, page: &ChangePage) -> Result<()> {
     let mut moves = load(state)?;
     moves.running = running(prefix, page).collect();
-    for (from, to) in shared_renames(state, page)? {
-        let Some((from, to)) = paths(prefix, &from, &to) else { continue };
-        moves.redirect(from, to);
+    for moved in &page.moved {
+        let Some((from, to)) = paths(prefix, &moved.from, &moved.to) else { continue };
+        moves.redirect(&[(from, to)]);
+        let old = state.entry(from)?;
+        if moved.versions.iter().any(|version| old.base_version() == Some(version)) {
+            moves.note_rename(&old, to);
+        }
+    }
+    // These names are the present ones, which no earlier move may redirect. A node of an earlier release sends none.
+    if !page.names.more && !page.shared_folders.is_empty() {
+        let renames = shared_renames(state, page)?;
+        let renames: Vec<_> = renames.iter().filter_map(|(from, to)| paths(prefix, from, to)).collect();
+        note_shared_renames(state, scope, &renames, &mut moves)?;
+        state.set(SHARED_FOLDERS, &page.shared_folders)?;
+    }
+    save(state, &moves)
+}
+
+fn note_shared_renames(
+    state: &State,
+    scope: &Scope,
+    renames: &[(&str, &str)],
+    moves: &mut Moves,
+) -> Result<()> {
+    moves.redirect(renames);
+    for (from, to) in renames {
         moves.note_rename(&state.entry(from)?, to);
         if !scope.contains(from) {
             // No page will show that these names have ended.
@@ -66,19 +89,7 @@ pub(super) fn note(state: &State, prefix: &str, scope: &Scope, page: &ChangePage
             }
         }
     }
-    for moved in &page.moved {
-        let Some((from, to)) = paths(prefix, &moved.from, &moved.to) else { continue };
-        moves.redirect(from, to);
-        let old = state.entry(from)?;
-        if moved.versions.iter().any(|version| old.base_version() == Some(version)) {
-            moves.note_rename(&old, to);
-        }
-    }
-    // A node of an earlier release names no folder.
-    if !page.shared_folders.is_empty() {
-        state.set(SHARED_FOLDERS, &page.shared_folders)?;
-    }
-    save(state, &moves)
+    Ok(())
 }
 
 /// The old and the new names of the shared folders that were renamed since the last page.

@@ -60,7 +60,7 @@ async fn passes(session: &mut Session<'_>, report: &mut Report<'_>) -> Result<Co
     let mut rounds = 0;
     while rounds < MAX_ROUNDS {
         match session.round(report, pending()).await {
-            Ok(Condition::Working) => rounds += usize::from(!session.is_healing() && !session.awaits_move()),
+            Ok(Condition::Working) => rounds += usize::from(!session.is_healing()),
             Ok(_) if session.awaits_move() => session.store_changed().await?,
             Ok(condition) => return Ok(condition),
             Err(error) if Cause::of(&error) == Cause::Unavailable && outages + 1 < session.node_count() => {

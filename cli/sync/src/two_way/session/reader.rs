@@ -156,7 +156,7 @@ impl<'a> Reader<'a> {
             .into_iter()
             .filter(|path| !busy.covers(path))
             .partition(|path| self.moves.holds(path));
-        self.awaits_move = !held.is_empty();
+        self.awaits_move = !held.is_empty() || self.moves.has_renames() && !self.moves.running.is_empty();
         let mut found = paths.iter().map(|path| state.entry(path)).collect::<Result<Vec<_>>>()?;
         let whole_folders = folders_to_plan(&found, &self.moves);
         self.add_passengers(&mut found, &whole_folders, busy)?;
@@ -200,7 +200,7 @@ impl<'a> Reader<'a> {
     /// Fails for an ignore file that was deleted in the store, if it still hides files here.
     fn check_hides_nothing(&self, entry: &Entry) -> Result<()> {
         let is_deleted = entry.remote.is_none() && entry.local.is_some() && entry.base_version().is_some();
-        if is_deleted && is_ignore_file(&entry.path) {
+        if is_deleted && !entry.is_unsent() && is_ignore_file(&entry.path) {
             ensure!(
                 !excluded_files::by_deleting(&self.folder.home.root, self.config, &entry.path)?,
                 "it was deleted in the store, but still hides files here: delete it to synchronize them"
