@@ -11,6 +11,8 @@ connect() {
 }
 
 prepare() {
+  # DVC does not create the folder of its remote.
+  mkdir dvc
   dvc config --global core.analytics false
   dvc config --global core.check_update false
   mkdir -p "$disk/first/data/sub folder"
