@@ -6,6 +6,7 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `asked`, `conditions`, `depth`, `xml_body`, `digests`, `mtime` | checking a request's headers and body |
+//! | `namespaces` | the XML namespaces of properties |
 //! | `propfind` | listings, which do not use the library |
 //! | `filesystem`, `tree`, `entry`, `file` | the file system that the library works on |
 //! | `locks` | the library's lock system, on the cluster's locks |
@@ -21,6 +22,7 @@ mod file;
 mod filesystem;
 mod locks;
 mod mtime;
+mod namespaces;
 mod propfind;
 mod tree;
 mod xml_body;

@@ -7,7 +7,7 @@ use kepler_types::file_meta::Time;
 use warp::http::HeaderMap;
 use xmltree::Element;
 
-use crate::xml_body::{DAV, MICROSOFT, empty_element};
+use crate::namespaces::{DAV, MICROSOFT, empty_element};
 
 /// The header of ownCloud's clients and rclone: seconds since 1970.
 pub(crate) const HEADER: &str = "x-oc-mtime";

@@ -10,15 +10,10 @@ use kepler_http::routes::DRIVE;
 use kepler_types::file_meta::Time;
 use warp::http::request::Parts;
 use xml::reader::{ParserConfig, XmlEvent};
-use xmltree::{Element, Namespace, XMLNode};
+use xmltree::{Element, XMLNode};
 
 use crate::mtime;
-
-/// The namespace of WebDAV's own elements.
-pub(crate) const DAV: &str = "DAV:";
-
-/// The namespace of Windows' file attributes and times.
-pub(crate) const MICROSOFT: &str = "urn:schemas-microsoft-com:";
+use crate::namespaces::{DAV, empty_element};
 
 /// The library reports the removal of `displayname` or `getcontentlanguage` as done, and keeps them. In this namespace it
 /// passes the removal on.
@@ -91,18 +86,6 @@ pub(crate) fn unmask_removal(property: DavProp) -> DavProp {
         return property;
     }
     DavProp { prefix: Some("D".to_owned()), namespace: Some(DAV.to_owned()), ..property }
-}
-
-/// An element that declares its own namespace.
-pub(crate) fn empty_element(namespace: &str, name: &str) -> Element {
-    let mut namespaces = Namespace::empty();
-    namespaces.put("kepler", namespace);
-    Element {
-        prefix: Some("kepler".to_owned()),
-        namespace: Some(namespace.to_owned()),
-        namespaces: Some(namespaces),
-        ..Element::new(name)
-    }
 }
 
 /// Reads a document with the library's parser, but without keeping anything. The error completes "the XML ...".

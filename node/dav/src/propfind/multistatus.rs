@@ -17,8 +17,8 @@ use xmltree::{Element, EmitterConfig};
 use super::selection::{PropertyName, Selection, SelectionKind};
 use crate::asked::href;
 use crate::entry::{Metadata, Property};
+use crate::namespaces::{DAV, MICROSOFT};
 use crate::tree::space::DriveSpace;
-use crate::xml_body::{DAV, MICROSOFT};
 
 pub(super) const END: &str = "</D:multistatus>";
 

@@ -3,7 +3,8 @@
 use kepler_http::error::Failure;
 use xmltree::{Element, XMLNode};
 
-use crate::xml_body::{self, DAV};
+use crate::namespaces::DAV;
+use crate::xml_body;
 
 /// The name of a property. Its namespace is empty if it has none.
 #[derive(Clone, Debug, PartialEq, Eq)]
