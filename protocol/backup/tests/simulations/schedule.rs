@@ -149,9 +149,13 @@ fn percent_sampled(every: Duration, percent: Option<u8>) -> usize {
     home.backup.append_only = true;
     home.backup.options.sample_percent = percent;
     home.line.read_back.take();
+    // Each run also reads back the small pack that it has just written.
+    let old_packs = home.world.paths(Folder::Data);
     home.live(DAY * 5 + HOUR, |_| false);
     let target = home.world.target.borrow();
-    let read: usize = home.line.read_back.take().iter().map(|path| target[path].0.len()).sum();
+    let mut sampled = home.line.read_back.take();
+    sampled.retain(|path| old_packs.contains(path));
+    let read: usize = sampled.iter().map(|path| target[path].0.len()).sum();
     read * 100 / home.stored()
 }
 
