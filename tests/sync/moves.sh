@@ -97,8 +97,10 @@ ok 'an edit waits until the synchronized folder is back, also if its old name is
 store=kepler:shared/before
 mkdir i && seq 3 | split --lines 1 --suffix-length 1 - i/ && once i
 kepler mv shared/before shared/after
-echo saved >i/a && rm i/b && kepler rm shared/after/c
+echo saved >i/a && kepler rm shared/after/c
 refuses "'kepler:shared/after'\` follows it" once i
+rm i/b
+refuses 'seems to be renamed' once i
 refuses 'is synchronized with' kepler sync --two-way i kepler:shared/first
 kepler sync --two-way i kepler:shared/after --quiet
 once i

@@ -77,7 +77,8 @@ pub fn reconcile(entries: &mut [Entry], moves: &Moves) -> Vec<usize> {
     changed.extend(renamed.into_iter().filter(|at| entries[*at].recognize_own_steps()));
     let (gone, others): (Vec<_>, Vec<_>) = due.into_iter().partition(|at| is_gone(&entries[*at]));
     changed.extend(others.into_iter().filter(|at| entries[*at].reconcile()));
-    if gone.is_empty() {
+    // The user may yet have the sync follow its renamed folder, and the deletes then follow too.
+    if gone.is_empty() || entries.iter().any(|entry| entry.has_departed) {
         return changed;
     }
     let mut created = BTreeSet::new();

@@ -25,14 +25,16 @@ pub struct Moves {
 
 impl Moves {
     /// Notes that the store has renamed the folder `old`, as this client has synchronized it, to `to`.
+    ///
+    /// A folder that stays inside a renamed one goes with that. The feed may show the two in any order.
     pub fn note_rename(&mut self, old: &Entry, to: &str) {
-        let is_part_of_known_rename = lineage(&old.path).any(|outer| {
-            let new = self.renamed.get(outer);
-            new.is_some_and(|new| to.strip_prefix(new.as_str()) == old.path.strip_prefix(outer))
-        });
-        if old.is_synchronized_folder() && !is_part_of_known_rename {
-            self.renamed.insert(old.path.clone(), to.to_owned());
+        let mut outer_targets =
+            lineage(&old.path).filter(|outer| *outer != old.path).filter_map(|outer| self.renamed.get(outer));
+        if !old.is_synchronized_folder() || outer_targets.any(|new| to.starts_with(new.as_str())) {
+            return;
         }
+        self.renamed.retain(|inner, new| !(inner.starts_with(&old.path) && new.starts_with(to)));
+        self.renamed.insert(old.path.clone(), to.to_owned());
     }
 
     /// Notes the old and new paths of folders that have moved at once. They may take the targets of earlier moves along.

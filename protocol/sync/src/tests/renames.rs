@@ -162,3 +162,20 @@ fn a_delete_waits_for_the_running_upload_of_its_copy() {
     let folder = Folder { running: &entries(&[("copy", [0, 1, 0])]), ..folder(9, 0) };
     assert_eq!(steps(&deleted, &folder), [("other", Step::DeleteRemote)]);
 }
+
+#[test]
+fn a_subfolder_goes_with_its_folder_whichever_the_feed_shows_first() {
+    let entries =
+        entries(&[("a/", [9, 9, 0]), ("a/sub/", [8, 8, 0]), ("b/", [0, 0, 9]), ("b/sub/", [0, 0, 8])]);
+    for order in [[0, 1], [1, 0]] {
+        let mut moves = Moves::default();
+        for at in order {
+            moves.note_rename(&entries[at], &entries[at + 2].path);
+        }
+        let actions = plan(&entries, &folder(0, 0), &moves, &mut Successors::default()).actions;
+        assert_eq!(
+            Vec::from_iter(actions.iter().map(|action| action.step)),
+            [Step::RenameFolder { from: 0 }]
+        );
+    }
+}
