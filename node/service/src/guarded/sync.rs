@@ -20,11 +20,31 @@ impl GuardedServices {
 
     /// What became of a version of a name. A version of any other name is unknown.
     pub async fn fate(&self, name: &Name, version: Dot) -> Result<api::Fate, ReadError> {
-        self.check_read(name)?;
+        if let Err(error) = self.check_read(name)
+            && !Box::pin(self.reads_under_new_name(name)).await?
+        {
+            return Err(error);
+        }
         if !self.caller.sees_history() {
             return Ok(api::Fate::Unknown);
         }
         self.services.names.fate(name, version).await
+    }
+
+    /// Whether a name was in a shared folder that has been renamed, and the caller may read it there. A sync that follows the
+    /// folder still has versions of the old name.
+    async fn reads_under_new_name(&self, name: &Name) -> Result<bool, ReadError> {
+        let Some(person) = self.person().await? else { return Ok(false) };
+        for (folder, _) in person.folders().filter(|(folder, _)| folder.exists()) {
+            for rest in folder.former.iter().filter_map(|span| name.as_str().strip_prefix(span.name.as_str()))
+            {
+                let new = format!("{}{rest}", folder.name()).parse::<Name>();
+                if new.is_ok_and(|new| self.caller.may(Right::Read, &new)) {
+                    return Ok(true);
+                }
+            }
+        }
+        Ok(false)
     }
 
     /// Records that a user has approved deleting or emptying these versions.

@@ -17,8 +17,8 @@ pub struct StillCurrent;
 /// Whether `version` of `name` was replaced, moved or deleted.
 pub async fn has_ended(client: &Client, name: &Name, version: &str) -> Result<bool> {
     let fate = match client.call(GetFate { name: name.clone(), version: version.to_owned() }).send().await {
-        // The name is in a shared folder that was renamed, or the node is of an earlier release.
-        Err(error) if matches!(error.status(), Some(403 | 404)) => Fate::Unknown,
+        // The node is of an earlier release.
+        Err(error) if error.status() == Some(404) => Fate::Unknown,
         answer => answer?.fate,
     };
     match fate {
