@@ -300,8 +300,10 @@ impl State {
     }
 
     /// Notes that a file has just appeared. Deleting it within the window is no accident, but the end of a temporary file.
+    /// An old file that has only come back stays old.
     pub fn note_arrival(&self, path: &str) -> Result<()> {
-        self.execute("REPLACE INTO arrivals VALUES (?1, unixepoch())", [path])
+        let sql = "REPLACE INTO arrivals SELECT ?1, unixepoch() WHERE ?1 NOT IN (SELECT path FROM deletions)";
+        self.execute(sql, [path])
     }
 
     /// Whether a file has appeared within the window.
