@@ -23,7 +23,9 @@ ben sync --quiet --two-way laptop kepler:
 mv laptop/Family laptop/ben/
 family_returns
 mv laptop/Family laptop/Renamed
-family_returns
+refuses 'Family/ is fetched again' ben sync --two-way laptop kepler:
+lists 'files?prefix=Family/' 'Family/a Family/sub/b'
+rm -r laptop/Renamed
 rm -r laptop/Family
 family_returns
 rm -r laptop/Family/sub

@@ -63,8 +63,8 @@ ok 'an edit and a delete follow a folder that the other side renamed'
 
 rm a/three && echo private >a/debug.log && mkfifo a/pipe && touch a/$'line\nbreak'
 for name in .kepler/state.db "$(printf %0300d 0)"; do echo text | kepler put --quiet - "shared/$name"; done
-kepler sync --two-way a $store --exclude three --exclude '*.log' --bwlimit 1M
-says a 'skipped: 3'
+refuses 'its name cannot be stored' kepler sync --two-way a $store --exclude three --exclude '*.log' --bwlimit 1M
+says a 'skipped: 2'
 refuses 'debug.log' kepler stat shared/debug.log
 rm a/pipe a/line* && kepler rm "shared/$name"
 kepler sync --two-way a --exclude '!'

@@ -34,9 +34,9 @@ holds all/anna/mine anna/mine
 holds all/films/old/one films/old/one
 [ "$(cd all && echo *)" = 'anna films shared' ]
 echo new >all/anna/new && echo stray >all/stray
-once all
+refuses 'stray: you may not store files here' once all
 kepler stat anna/new
-says all 'stray: this key has no access'
+rm all/stray
 ok 'a member synchronizes her home and her shared folders, and is told of a file outside them'
 
 follow all

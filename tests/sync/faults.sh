@@ -47,6 +47,7 @@ done
 # approve STATUS: deletes most files in `a`, and approves that while the proxy answers approvals with STATUS.
 approve() {
   seq 20 | split --lines 1 - a/x && once a b
+  age a b
   rm a/x*
   refuses paused once a
   kepler sync --resume apply a
