@@ -14,12 +14,11 @@ use crate::repository::Repository;
 use crate::repository::index::Index;
 use crate::repository::lock::{HeldLock, with_lock};
 use crate::repository::snapshots::Snapshots;
-use crate::run::Plan;
 
 /// The most corrupt packs that are remembered. With more, the repository [is broken](Damage::is_broken).
 pub const MAX_CORRUPT: usize = 64;
 
-/// The time in which runs read back [`Plan::sample_percent`] of the repository.
+/// The time in which runs read back [`SampleRequest::percent`] of the repository.
 const SAMPLE_PERIOD: Duration = Duration::from_hours(30 * 24);
 
 /// The most time that one run makes up for, since its snapshot waits for the sample.
@@ -56,6 +55,17 @@ pub struct Damage {
     /// How much the next sample may read; `None` before the first.
     #[n(7)]
     pub allowance: Option<SampleAllowance>,
+}
+
+/// What a run knows of its sample.
+#[derive(Clone, Copy)]
+pub(crate) struct SampleRequest {
+    /// The percentage of the repository that is read in a [`SAMPLE_PERIOD`].
+    pub percent: u8,
+    /// The time of the run.
+    pub time: UnixMillis,
+    /// Whether an earlier attempt at the run has failed.
+    pub is_retry: bool,
 }
 
 /// The bytes that samples may read. They accrue with time, so frequent runs read no more than rare ones.
@@ -193,19 +203,19 @@ fn has_snapshot(snapshots: &Snapshots, short: &str) -> bool {
 pub(crate) async fn sample(
     lock: &HeldLock<'_>,
     index: &Index<'_>,
-    plan: Plan<'_>,
+    request: SampleRequest,
     damage: &mut Damage,
 ) -> Result<bool> {
-    if plan.sample_percent == 0 {
+    if request.percent == 0 {
         damage.allowance = None;
         return Ok(true);
     }
     let sizes: BTreeMap<Id, u64> =
         index.packs.iter().filter_map(|id| Some((*id, index.stored.get(id)?.size))).collect();
-    let mut allowance = damage.allowance.unwrap_or(SampleAllowance { bytes: 0, accrued_at: plan.time });
+    let mut allowance = damage.allowance.unwrap_or(SampleAllowance { bytes: 0, accrued_at: request.time });
     // Retries share the allowance of the first attempt, so that the sample ends even on a bad line.
-    if !plan.is_retry {
-        allowance.accrue(sizes.values().sum(), plan.sample_percent, plan.time);
+    if !request.is_retry {
+        allowance.accrue(sizes.values().sum(), request.percent, request.time);
     }
     damage.allowance = Some(allowance);
     let last = damage.sampled;

@@ -12,7 +12,7 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
 
-use crate::check::{Damage, is_found_damaged, sample};
+use crate::check::{Damage, SampleRequest, is_found_damaged, sample};
 use crate::entry::Entry;
 use crate::format::Id;
 use crate::format::body::BlobBody;
@@ -112,7 +112,9 @@ pub async fn run(
         plan.check_succession(&snapshots, &repository.client.cluster)?;
         let mut index = Index::load(repository, &damage.corrupt).await?;
         // This comes first, so that the snapshot relies on no pack that the sample finds corrupt.
-        if !sample(lock, &index, plan, damage).await? {
+        let request =
+            SampleRequest { percent: plan.sample_percent, time: plan.time, is_retry: plan.is_retry };
+        if !sample(lock, &index, request, damage).await? {
             drop(index);
             index = Index::load(repository, &damage.corrupt).await?;
         }
