@@ -99,6 +99,10 @@ pub fn sign(secret: &str, text: &[u8]) -> String {
 fn in_query<'a>(query: &'a Query, signature: &'a str, now: u64) -> S3Result<ClaimedSignature<'a>> {
     let malformed =
         || s3_error!(InvalidRequest, "A presigned URL needs AWSAccessKeyId, and Expires in seconds.");
+    // The signature does not cover these, so any holder of an upload's URL could add them.
+    if let Some(name) = query.names().find(|name| matches!(*name, "retention" | "legal-hold")) {
+        return Err(s3_error!(AccessDenied, "A presigned URL for ?{name} needs Signature Version 4."));
+    }
     let access_key = query.get("AWSAccessKeyId").ok_or_else(malformed)?;
     let time = query.get("Expires").ok_or_else(malformed)?;
     let expires: u64 = time.parse().map_err(|_| malformed())?;
@@ -186,6 +190,14 @@ mod tests {
         let query = Query::parse(Some("versionId=a%20b&prefix=p&acl&acl"));
         let text = text_to_sign(&head("PUT", &headers), "9", "/b/k", &query);
         assert_eq!(text, b"PUT\n\na/b\n9\nx-amz-acl:c\nx-amz-meta-b:1,2\n/b/k?acl&acl&versionId=a b");
+    }
+
+    #[test]
+    fn a_presigned_url_cannot_be_turned_into_one_that_locks_its_object() {
+        for name in ["retention", "legal-hold"] {
+            let query = Query::parse(Some(&format!("AWSAccessKeyId=key&Expires=100&{name}")));
+            assert!(in_query(&query, "0", 99).is_err(), "{name}");
+        }
     }
 
     #[test]
