@@ -1,8 +1,8 @@
 //! Keeps a file in the store while its successor cannot be sent.
 //!
 //! A user may move a file to a place that they cannot write, or rename and edit it while the quota is full. The sync sees a
-//! delete and a new file. So a delete waits for each unsent file that has its content, and for each file that first failed
-//! while the delete was pending. An earlier failure holds up no other delete, which lets the user make room.
+//! delete and a new file. So a delete waits for each unsent file that has its content, and for each new file that first failed
+//! while the delete was pending. An earlier failure, or that of an edit, holds up no other delete. So the user can make room.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -52,7 +52,8 @@ impl Successors {
         }
         let before = self.generation;
         self.note_unsent(folder.unsent);
-        let newest = self.unsent.values().copied().max().unwrap_or_default();
+        let new_files = folder.unsent.iter().filter(|entry| entry.base_version().is_none());
+        let newest = new_files.map(|entry| self.unsent[&entry.path]).max().unwrap_or_default();
         let unsent = folder.unsent.iter().chain(folder.running).filter(|entry| entry.is_unsent());
         let mut contents: BTreeSet<&Content> = unsent.filter_map(Entry::local_content).collect();
         contents.retain(|content| !content.is_empty_file());
