@@ -104,6 +104,8 @@ pub struct Inode {
     pub is_unflushed: bool,
     /// Why it could not be published, if that was tried.
     pub problem: Option<String>,
+    /// The path of its spool's origin, if it may have one. Reading that from the spool would wait for an upload.
+    pub copied_from: Option<String>,
     /// What is not published yet. Whoever publishes holds this, and so has readers and writers wait.
     pub spool: Arc<tokio::sync::Mutex<Option<Spool>>>,
 }
@@ -124,6 +126,7 @@ impl Inode {
             write_error: Errno::EIO,
             is_unflushed: false,
             problem: None,
+            copied_from: None,
             spool,
         }
     }

@@ -91,6 +91,7 @@ impl Drive {
     pub async fn delete(&self, parent: u64, name: &str) -> Result<(), Errno> {
         let ([path], _held) = self.hold_child(Access::Exclusive, parent, name).await?;
         self.before_leaving(parent, &path).await?;
+        self.detach_copies(&path).await.map_err(errno)?;
         let (number, base) = {
             let tree = self.tree.lock();
             (tree.number(&path), tree.base(&path))
@@ -178,6 +179,8 @@ impl Drive {
         }
         // It may have become a conflict copy.
         let from = self.path(number)?;
+        self.detach_copies(&from).await.map_err(errno)?;
+        self.detach_copies(&to).await.map_err(errno)?;
         let arrived = if self.stat(number)?.kind == FileType::Directory {
             self.rename_folder(&from, &to, replace).await?;
             None

@@ -14,7 +14,8 @@ use super::inode::{Inode, Stat};
 use super::reader::Pattern;
 use super::retry::{errno, is_outdated};
 use super::spool::{Part, Spool};
-use super::tree::{STATUS, TOP};
+use super::store::Entry;
+use super::tree::{STATUS, TOP, Tree};
 
 /// While so many files could not be published, no further one is written.
 const MOST_FAILED: usize = 256;
@@ -127,21 +128,38 @@ impl Drive {
     /// # Errors
     /// `EOPNOTSUPP` for any other copy, which the kernel then makes by reading and writing.
     pub async fn copy(&self, from: u64, to: u64, offset: u64, length: u64) -> Result<u32, Errno> {
-        let origin = {
-            let mut tree = self.tree.lock();
-            if tree.is_dirty(from) {
-                return Err(Errno::EOPNOTSUPP);
-            }
-            tree.get(from)?.base.clone().ok_or(Errno::EOPNOTSUPP)?
-        };
+        // A delete or a move of the source waits for this lock, and then finds the copy.
+        let ([path], _held) = self.hold(from).await.map_err(|_| Errno::EOPNOTSUPP)?;
+        let origin = self.origin_at(&self.tree.lock(), from, &path).ok_or(Errno::EOPNOTSUPP)?;
         let length = length.min(origin.size.saturating_sub(offset)).min(MOST_COPIED);
         if length == 0 {
             return Ok(0);
         }
         let range = offset..offset + length;
+        let append = |spool: &mut Spool| {
+            let mut tree = self.tree.lock();
+            // The source may have been written while this call waited for the spool.
+            if self.origin_at(&tree, from, &path).is_none_or(|now| now.etag != origin.etag) {
+                return Err(rustix::io::Errno::OPNOTSUPP.into());
+            }
+            spool.append_from(origin, range.clone())?;
+            if let Ok(inode) = tree.get(to) {
+                inode.copied_from = Some(path);
+            }
+            Ok(())
+        };
         let note = |inode: &mut Inode| inode.note_written(range.clone());
-        self.edit(to, |spool| spool.append_from(origin, range.clone()), note).await?;
+        self.edit(to, append, note).await?;
         Ok(length as u32)
+    }
+
+    /// The stored version of a file, unless it has unpublished changes or is known to have left its name.
+    fn origin_at(&self, tree: &Tree, number: u64, path: &str) -> Option<Entry> {
+        if tree.is_dirty(number) || tree.number(path) != Some(number) {
+            return None;
+        }
+        let name = self.store.name(path).ok()?;
+        tree.base(path).filter(|base| base.name == name)
     }
 
     /// Changes a file's spool and, if that succeeds, its inode.

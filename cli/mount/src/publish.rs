@@ -6,7 +6,7 @@
 use std::ops::Range;
 use std::time::Instant;
 
-use anyhow::{Result, anyhow, ensure};
+use anyhow::{Context as _, Result, anyhow, ensure};
 use fuser::Errno;
 use kepler_local::paths::conflict_path;
 use kepler_protocol::name::Name;
@@ -19,7 +19,7 @@ use super::inode::Stat;
 use super::reader::Pattern;
 use super::retry::{errno, is_outdated};
 use super::spool::Spool;
-use super::store::{Content, Draft, Entry, OriginGone, StoreItem};
+use super::store::{Attempts, Content, Draft, Entry, OriginGone, StoreItem};
 
 /// Places that a node writes in one request.
 const MOST_PLACES: usize = 1000;
@@ -36,9 +36,9 @@ pub enum When {
     Finished,
 }
 
-/// Bytes of the version that was opened are needed, and garbage collection has removed them.
+/// Bytes of the version that was opened or copied are needed, and the store no longer has them.
 #[derive(Debug, thiserror::Error)]
-#[error("the version that was opened has been replaced and collected")]
+#[error("the version that was opened or copied has been replaced and collected")]
 struct BaseCollected;
 
 impl Drive {
@@ -70,6 +70,11 @@ impl Drive {
 
     /// Publishes a file whose path the caller holds.
     pub(super) async fn publish(&self, number: u64, when: When) -> Result<(), Errno> {
+        // No call holds two spools, so this comes first.
+        let detached = match self.path(number) {
+            Ok(path) => self.detach_copies(&path).await,
+            Err(_) => Ok(()),
+        };
         let mut slot = self.spool(number).await?;
         let Some(spool) = &mut *slot else { return Ok(()) };
         let (failed_write, is_being_written) =
@@ -78,7 +83,11 @@ impl Drive {
         if when == When::Finished && is_being_written {
             return Ok(());
         }
-        let (mut sent, mut is_whole) = (self.send(number, spool).await, true);
+        let mut sent = match detached {
+            Ok(()) => self.send(number, spool).await,
+            Err(error) => Err(error),
+        };
+        let mut is_whole = true;
         if sent.as_ref().is_err_and(|error| is_outdated(error) || error.is::<BaseCollected>()) {
             sent = async {
                 is_whole = self.step_aside(number, spool).await?;
@@ -106,6 +115,27 @@ impl Drive {
         }
     }
 
+    /// Fetches the bytes of the unpublished copies of `path`, or of files in it. Call it before that name is deleted, moved or
+    /// written, because a key without history cannot read the copied version afterwards.
+    pub(super) async fn detach_copies(&self, path: &str) -> Result<()> {
+        let copies = self.tree.lock().copies_of(path);
+        for number in copies {
+            let Ok(mut slot) = self.spool(number).await else { continue };
+            let Some(spool) = slot.as_mut().filter(|spool| spool.origin.is_some()) else { continue };
+            let problem = match self.tree.lock().get(number) {
+                Ok(inode) if inode.failed_write().is_none() => inode.problem.clone(),
+                _ => continue,
+            };
+            // Bytes that are lost already are reported when the copy is published.
+            self.fetch_origin(spool).await.context("fetch the bytes of an unpublished copy")?;
+            if let Some(problem) = problem {
+                // Its record still names the origin.
+                self.keep(number, spool, &problem);
+            }
+        }
+        Ok(())
+    }
+
     /// The path of a file, what it is based on, and what it is now.
     fn describe(&self, number: u64) -> Result<(String, Option<Entry>, Stat)> {
         let mut tree = self.tree.lock();
@@ -120,9 +150,10 @@ impl Drive {
         self.store.name(path).map_err(|_| anyhow!("{path:?} is not a valid name"))
     }
 
-    /// Makes a file a conflict copy, because another client has written its name. Returns whether the copy is whole.
+    /// Makes a file a conflict copy, because another client has written its name or removed its origin. Returns whether the
+    /// copy is whole.
     ///
-    /// If the version that was opened has been collected, the unchanged bytes that are not in the cache are lost. The copy then has
+    /// If the version that was opened or copied is gone, the unchanged bytes that are not in the cache are lost. The copy then has
     /// zeros in their place, and its name says that it is incomplete.
     async fn step_aside(&self, number: u64, spool: &mut Spool) -> Result<bool> {
         let (path, base, _) = self.describe(number)?;
@@ -133,9 +164,12 @@ impl Drive {
         let label = format!("{now} {:.4}", random_id());
         let mut beside = conflict_path(&path, &label, self.store.longest_path());
         let (unchanged, mut copy, mut lost) = (spool.unchanged(), None, Vec::new());
-        if let Some(base) = base
+        if let Some(origin) = spool.origin.clone() {
+            if !self.store.has_version(&origin).await? {
+                lost = self.fetch_origin(spool).await?;
+            }
+        } else if let Some(base) = base
             && !unchanged.is_empty()
-            && spool.origin.is_none()
         {
             match self.store.copy(&base, self.name(&beside)?).await {
                 Ok(entry) => copy = Some(entry),
@@ -146,6 +180,10 @@ impl Drive {
         let is_whole = lost.is_empty();
         if !is_whole {
             beside = conflict_path(&path, &format!("{label} incomplete"), self.store.longest_path());
+            if spool.origin.take().is_some() {
+                // An unanswered attempt may have stored the whole copy, which must not be deleted as a stray.
+                spool.attempts = Attempts::default();
+            }
         }
         self.store.abandon(&self.name(&path)?, &mut spool.attempts);
         lost.into_iter().for_each(|range| spool.replace_by_zeros(range));
@@ -191,10 +229,18 @@ impl Drive {
                 written => return written.map(Some),
             }
         }
-        let lost = self.fill(spool, origin, spool.unchanged(), false).await?;
-        ensure!(lost.is_empty(), "it is a copy of {}, which has been deleted and collected", origin.name);
-        spool.origin = None;
+        ensure!(self.fetch_origin(spool).await?.is_empty(), BaseCollected);
         Ok(None)
+    }
+
+    /// Fetches the bytes that a copy has in its origin, and returns the lost ranges. With none, it needs no origin any more.
+    async fn fetch_origin(&self, spool: &mut Spool) -> Result<Vec<Range<u64>>> {
+        let Some(origin) = spool.origin.clone() else { return Ok(Vec::new()) };
+        let lost = self.fill(spool, &origin, spool.unchanged(), false).await?;
+        if lost.is_empty() {
+            spool.origin = None;
+        }
+        Ok(lost)
     }
 
     /// Copies parts of the base into the spool. Returns those that cannot be read because the base has been collected.

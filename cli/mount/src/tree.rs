@@ -264,7 +264,16 @@ impl Tree {
         })
     }
 
-    /// Those of them that are at a path, or in it.
+    /// The unpublished copies of the file at a path, or of files in it. A deleted copy counts while it is open for writing.
+    pub fn copies_of(&self, path: &str) -> Vec<u64> {
+        let is_copy = |inode: &Inode| {
+            let is_needed = inode.path.is_some() || inode.writers > 0;
+            is_needed && inode.copied_from.as_ref().is_some_and(|origin| is_within(origin, path))
+        };
+        self.dirty.iter().copied().filter(|number| self.inodes.get(number).is_some_and(is_copy)).collect()
+    }
+
+    /// The files that wait at a path, or in it.
     pub fn waiting_within(&self, path: &str) -> Vec<u64> {
         self.waiting().filter(|(_, own, _)| is_within(own, path)).map(|(number, ..)| number).collect()
     }

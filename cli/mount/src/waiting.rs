@@ -132,6 +132,9 @@ impl Drive {
             let number = tree.insert(&path, base.map(Arc::new), stat);
             tree.mark_dirty(number);
             if let Ok(inode) = tree.get(number) {
+                let origin = spool.origin.as_ref().map(|origin| origin.name.as_str());
+                inode.copied_from =
+                    origin.and_then(|name| name.strip_prefix(&self.store.top)).map(str::to_owned);
                 (inode.spool, inode.problem) = (Arc::new(Some(spool).into()), problem);
             }
         }
