@@ -28,6 +28,10 @@ use super::store::{Attempts, Entry};
 /// The ending of a record.
 const RECORD: &str = "json";
 
+/// The name of [`Record::changed`] in the record of a copy. Version 0.3.0 would ignore the origin and publish wrong bytes, but
+/// it refuses a record without `changed`, and leaves it in place.
+const CHANGED_IN_COPY: &str = "changed_in_copy";
+
 /// The changes of one file.
 pub struct Spool {
     path: PathBuf,
@@ -55,6 +59,7 @@ pub struct Record {
     pub size: u64,
     /// Why it was not published.
     pub problem: Option<String>,
+    #[serde(alias = "changed_in_copy")]
     pub changed: Vec<Range<u64>>,
     pub attempts: Attempts,
 }
@@ -119,7 +124,14 @@ impl Spool {
     /// Has it outlive this process, and a power cut.
     pub fn keep(&mut self, record: &Record) -> io::Result<()> {
         self.file.sync_all()?;
-        state::save(&self.path.with_extension(RECORD), record)?;
+        let mut json = serde_json::to_value(record)?;
+        if record.origin.is_some()
+            && let Some(fields) = json.as_object_mut()
+            && let Some(changed) = fields.remove("changed")
+        {
+            fields.insert(CHANGED_IN_COPY.to_owned(), changed);
+        }
+        state::save(&self.path.with_extension(RECORD), &json)?;
         self.is_kept = true;
         Ok(())
     }
@@ -246,8 +258,23 @@ fn spools(folder: &Path) -> io::Result<Vec<PathBuf>> {
 }
 
 #[cfg(test)]
-mod tests {
+pub mod tests {
+    use kepler_protocol::chunk::{ChunkId, Codec};
+
     use super::*;
+
+    /// A stored file.
+    pub fn entry(name: &str, size: u64) -> FileEntry {
+        let json = serde_json::json!({
+            "name": name,
+            "cid": ChunkId::of(Codec::Raw, b""),
+            "size": size,
+            "conflicts": 0,
+            "created_at": "2026-01-01T00:00:00Z",
+            "etag": "\"1\"",
+        });
+        serde_json::from_value(json).expect("an entry")
+    }
 
     /// Against a file in memory, as `fsx` does it on the mount.
     #[test]
@@ -279,6 +306,33 @@ mod tests {
             }
         }
         assert_eq!(fs::read_dir(place.path())?.count(), 0, "none was kept");
+        Ok(())
+    }
+
+    #[test]
+    fn only_the_record_of_a_copy_lacks_a_field_that_0_3_0_requires() -> Result<()> {
+        for origin in [None, Some(entry("film", 9))] {
+            let place = tempfile::tempdir()?;
+            let mut spool = Spool::new(place.path(), 9)?;
+            let record = Record {
+                path: "copy".to_owned(),
+                base: None,
+                origin,
+                mode: 0o644,
+                mtime: String::new(),
+                size: 9,
+                problem: None,
+                changed: vec![1..2, 4..6],
+                attempts: Attempts::default(),
+            };
+            spool.keep(&record)?;
+            let json: serde_json::Value =
+                serde_json::from_slice(&fs::read(spool.path.with_extension(RECORD))?)?;
+            assert_eq!(json.get("changed").is_none(), record.origin.is_some());
+            let (_, read) = Spool::kept(place.path())?.remove(0);
+            assert_eq!(read.changed, record.changed);
+            assert_eq!(read.origin, record.origin);
+        }
         Ok(())
     }
 }
