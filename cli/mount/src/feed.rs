@@ -3,7 +3,7 @@
 //! No call waits for it, and nothing else relies on it.
 
 use std::collections::BTreeMap;
-use std::path::{Path, PathBuf};
+use std::path::PathBuf;
 use std::sync::Arc;
 use std::time::{Duration, Instant, SystemTime};
 
@@ -14,6 +14,7 @@ use kepler_requests::{Client, ErrorExt as _};
 use serde::{Deserialize, Serialize};
 use tokio::time::timeout;
 
+use super::Options;
 use super::drive::Drive;
 use super::folder_times::FolderTimes;
 use super::state;
@@ -35,38 +36,73 @@ const SAVE_EVERY: Duration = Duration::from_secs(60);
 struct SavedFeed {
     top: String,
     cursor: Option<String>,
+    scope: Option<String>,
     times: FolderTimes,
 }
 
-/// A mount's position in the feed.
+/// How far the feed was read.
+#[derive(Default)]
+struct FeedPosition {
+    cursor: Option<String>,
+    /// The digest of what the key may list. The feed does not report names that enter or leave it.
+    scope: Option<String>,
+    /// Whether the cursor was answered to this mount. A saved one gets no patience, or short mounts would never give it up.
+    is_confirmed: bool,
+    refused_since: Option<Instant>,
+}
+
+impl FeedPosition {
+    /// Notes that a node has refused the cursor. Returns whether it was given up.
+    fn note_refusal(&mut self, now: Instant) -> bool {
+        let since = *self.refused_since.get_or_insert(now);
+        if self.is_confirmed && now.duration_since(since) < CURSOR_PATIENCE {
+            return false;
+        }
+        self.cursor.take().is_some()
+    }
+
+    /// Moves to the end of a page. Returns whether the page continues the last one, so that no change was missed.
+    fn advance(&mut self, cursor: String, scope: Option<String>) -> bool {
+        let continues = self.cursor.is_some() && self.scope == scope;
+        *self = Self { cursor: Some(cursor), scope, is_confirmed: true, refused_since: None };
+        continues
+    }
+}
+
+/// A mount's reader of the feed.
 pub struct Feed {
     drive: Arc<Drive>,
     client: Client,
     file: PathBuf,
-    cursor: Option<String>,
-    refused_since: Option<Instant>,
+    position: FeedPosition,
+    /// Whether no program has seen a time at this mount point yet.
+    is_first_request: bool,
     saved_at: Instant,
     has_unsaved_changes: bool,
 }
 
 impl Feed {
     /// Continues where the last mount of this folder ended, and gives `drive` its times.
-    pub fn resume(drive: Arc<Drive>, mut client: Client, state: &Path) -> Self {
+    pub fn resume(drive: Arc<Drive>, mut client: Client, options: &Options) -> Self {
         // A wait that fails must not turn the programs' requests to another node.
         client.nodes = client.nodes.detached();
-        let file = state.join("folder-times.json");
+        let file = options.state.join("folder-times.json");
         let saved = state::load::<SavedFeed>(&file).ok().flatten();
-        let (cursor, times) = match saved {
-            Some(saved) if saved.top == drive.store.top => (saved.cursor, saved.times),
-            _ => (None, FolderTimes::new(SystemTime::now())),
+        let saved = saved.filter(|saved| saved.top == drive.store.top);
+        let is_first_request = saved.is_none() && !options.is_offline;
+        let (position, times) = match saved {
+            Some(SavedFeed { cursor, scope, times, .. }) => {
+                (FeedPosition { cursor, scope, ..FeedPosition::default() }, times)
+            }
+            None => (FeedPosition::default(), FolderTimes::new(SystemTime::now())),
         };
         drive.tree.lock().set_folder_times(times);
         Self {
             drive,
             client,
             file,
-            cursor,
-            refused_since: None,
+            position,
+            is_first_request,
             saved_at: Instant::now(),
             has_unsaved_changes: false,
         }
@@ -101,18 +137,18 @@ impl Feed {
     async fn read_page(&mut self, may_wait: bool) -> Result<bool> {
         let store = &self.drive.store;
         let asked = Instant::now();
-        let gives_up = self.refused_since.is_some_and(|since| since.elapsed() >= CURSOR_PATIENCE);
-        let cursor = if gives_up { None } else { self.cursor.as_deref() };
-        let page = match self.client.changes(&store.top, cursor, may_wait).await {
-            Ok((page, _)) => page,
+        let is_first_request = std::mem::take(&mut self.is_first_request);
+        let cursor = self.position.cursor.as_deref();
+        let answer = match self.client.sync_changes(&store.top, cursor, may_wait, None).await {
+            Ok(answer) => answer,
             Err(error) => {
-                if error.status() == Some(410) {
-                    self.refused_since.get_or_insert(asked);
-                }
-                return Err(error);
+                let gives_up = error.status() == Some(410) && self.position.note_refusal(asked);
+                return if gives_up { Ok(true) } else { Err(error) };
             }
         };
-        if gives_up {
+        let page = answer.page.names;
+        let continues = self.position.advance(page.cursor, answer.scope);
+        if !continues && !is_first_request {
             self.drive.tree.lock().note_missed_changes(SystemTime::now());
         }
         let foreign = page.changes.iter().filter(|change| !store.own_changes.has(change));
@@ -122,15 +158,18 @@ impl Feed {
         if !page.more {
             store.own_changes.forget_before(asked);
         }
-        self.has_unsaved_changes |= gives_up || !page.changes.is_empty();
-        self.refused_since = None;
-        self.cursor = Some(page.cursor);
+        self.has_unsaved_changes |= !continues || !page.changes.is_empty();
         Ok(page.more)
     }
 
     fn save(&mut self) {
         let times = self.drive.tree.lock().folder_times().clone();
-        let saved = SavedFeed { top: self.drive.store.top.clone(), cursor: self.cursor.clone(), times };
+        let saved = SavedFeed {
+            top: self.drive.store.top.clone(),
+            cursor: self.position.cursor.clone(),
+            scope: self.position.scope.clone(),
+            times,
+        };
         self.has_unsaved_changes = state::save(&self.file, &saved).is_err();
         self.saved_at = Instant::now();
     }
@@ -153,4 +192,32 @@ fn changed_folders<'a>(
         }
     }
     folders
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn saved() -> FeedPosition {
+        FeedPosition { cursor: Some("1".to_owned()), ..FeedPosition::default() }
+    }
+
+    #[test]
+    fn a_refused_cursor_is_given_up_at_once_only_if_it_was_saved() {
+        let now = Instant::now();
+        let mut position = saved();
+        assert!(position.note_refusal(now));
+        assert!(!position.advance("2".to_owned(), None), "changes were missed");
+        assert!(!position.note_refusal(now));
+        assert!(position.note_refusal(now + CURSOR_PATIENCE));
+    }
+
+    #[test]
+    fn changes_are_missed_without_a_cursor_and_when_the_scope_changes() {
+        assert!(!FeedPosition::default().advance("1".to_owned(), None));
+        let mut position = saved();
+        assert!(position.advance("2".to_owned(), None));
+        assert!(!position.advance("3".to_owned(), Some("wider".to_owned())));
+        assert!(position.advance("4".to_owned(), Some("wider".to_owned())));
+    }
 }

@@ -123,7 +123,7 @@ pub async fn serve(
     let _alone = state::lock(&options.state).await?;
     let drive = Arc::new(open(client.clone(), &options).await?);
     // The past does not change.
-    let mut feed = client.as_of.is_none().then(|| Feed::resume(Arc::clone(&drive), client, &options.state));
+    let mut feed = client.as_of.is_none().then(|| Feed::resume(Arc::clone(&drive), client, &options));
     if let Some(feed) = &mut feed
         && !options.is_offline
     {
