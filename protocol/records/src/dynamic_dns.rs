@@ -43,7 +43,10 @@ const MAX_BURST: u32 = 10;
 /// How often a name that is right is updated. Providers delete names that have had no update for a month.
 const REFRESH_EVERY: Duration = Duration::from_hours(7 * 24);
 
-/// The shortest period after the provider has called an update needless.
+/// The [`FollowSettings::every_secs`] of an admin who has chosen none.
+pub const DEFAULT_PERIOD_SECS: u64 = 3600;
+
+/// Replaces the default period after the provider has called an update needless.
 const NEEDLESS_PAUSE: Duration = Duration::from_hours(24);
 
 /// What an admin has set.
@@ -325,11 +328,12 @@ impl DynamicDnsRecord {
     /// How long after its last update the holder repeats it.
     fn period(&self, claimant: &Claimant) -> Duration {
         let every = Duration::from_secs(self.settings.every_secs);
+        let is_default = self.settings.every_secs == DEFAULT_PERIOD_SECS;
         // A repeat is also what gives a preferred node that has failed its next chance.
         if claimant.target == NameTarget::Here && self.failed_nodes.is_empty() {
             every.max(REFRESH_EVERY)
-        } else if self.was_needless {
-            every.max(NEEDLESS_PAUSE)
+        } else if self.was_needless && is_default && claimant.target != NameTarget::Elsewhere {
+            NEEDLESS_PAUSE
         } else {
             every
         }

@@ -14,7 +14,8 @@ use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_offsite::webhook::{self, dynamic_dns};
 use kepler_records::dynamic_dns::{
-    AcceptedUpdate, Claimant, DynamicDnsRecord, FollowSettings, NameTarget, UpdateFailure,
+    AcceptedUpdate, Claimant, DEFAULT_PERIOD_SECS, DynamicDnsRecord, FollowSettings, NameTarget,
+    UpdateFailure,
 };
 use kepler_replication::Handles;
 use kepler_types::node_id::NodeId;
@@ -31,7 +32,6 @@ const LOOK_EVERY: Duration = Duration::from_secs(2);
 const RESOLVE_EVERY: Duration = Duration::from_secs(60);
 const MAX_NODES: usize = 16;
 const PERIOD_SECS: RangeInclusive<u64> = 300..=30 * 86_400;
-const DEFAULT_PERIOD_SECS: u64 = 3600;
 
 pub(crate) struct DynamicDns {
     handles: Handles,

@@ -97,6 +97,18 @@ fn an_update_that_the_provider_calls_needless_is_repeated_daily() {
 }
 
 #[test]
+fn a_needless_update_delays_neither_a_wrong_name_nor_a_chosen_period() {
+    let mut homes = Homes { target: NameTarget::Elsewhere, ..Homes::new() };
+    homes.answer.was_needless = true;
+    assert_eq!(homes.run(3 * HOUR, "abc"), "aaa");
+
+    let mut homes = Homes::new();
+    homes.answer.was_needless = true;
+    homes.record.settings.every_secs = HOUR / 2;
+    assert_eq!(homes.run(2 * HOUR, "abc"), "aaaa");
+}
+
+#[test]
 fn a_doubt_is_a_problem_until_the_name_resolves_to_the_holder() {
     let mut homes = Homes::new();
     homes.answer.doubt = Some("an unknown answer".to_owned());
