@@ -181,8 +181,15 @@ fn meaning(body: &str, url: &Url) -> ProviderVerdict {
     if body.starts_with(UNCHANGED) && url.query_pairs().any(|(_, value)| value == "auto") {
         return ProviderVerdict::Updated;
     }
-    // There is a line for each name.
-    without_markup(&body).lines().map(meaning_of_line).max().unwrap_or(ProviderVerdict::Unknown)
+    meaning_of_lines(&without_markup(&body))
+}
+
+/// There is a line for each name. A success must begin in the first, since any long page has a line that looks like one.
+fn meaning_of_lines(text: &str) -> ProviderVerdict {
+    let mut verdicts = text.lines().filter(|line| !line.trim().is_empty()).map(meaning_of_line);
+    let first = verdicts.next().unwrap_or(ProviderVerdict::Unknown);
+    let worst = verdicts.fold(first, ProviderVerdict::max);
+    if first == ProviderVerdict::Unknown && worst < ProviderVerdict::Failed { first } else { worst }
 }
 
 fn meaning_of_json(json: &Value) -> ProviderVerdict {
@@ -231,6 +238,10 @@ mod tests {
             (r#"{"id": 7}"#, Unknown),
             ("addresses unchanged", Unknown),
             ("addresses updated", Updated),
+            ("<html>\n<h1>My blog</h1>\n<p>Updated on Monday</p>\n</html>", Unknown),
+            ("Welcome\nnochg", Unknown),
+            ("Welcome\nbadauth", Refused),
+            ("<html>\n<body>\nOK\n</body></html>", Updated),
             ("good", Updated),
             ("OK\n192.0.2.1\n\nNOCHANGE", Updated),
             ("ERROR: Address 192.0.2.1 has not changed.", Updated),
