@@ -22,7 +22,7 @@ pub const MAX_CORRUPT: usize = 64;
 const SAMPLE_PERIOD: Duration = Duration::from_hours(30 * 24);
 
 /// The most time that one run makes up for, since its snapshot waits for the sample.
-const MAX_SAMPLE_BACKLOG: Duration = Duration::from_hours(7 * 24);
+const MAX_SAMPLE_BACKLOG: Duration = SAMPLE_PERIOD;
 
 /// What to do if a repository [has lost its snapshots](Damage::has_lost_snapshots).
 pub(crate) const LOST_SNAPSHOTS: &str = "earlier snapshots have vanished from the target: `restic recover` finds their \
@@ -267,4 +267,18 @@ async fn is_intact(lock: &HeldLock<'_>, IndexedPack { id, blobs }: &IndexedPack)
         pack::verify(key, blob.id, blob.uncompressed_length.is_some(), sealed)
     };
     Ok(Id::of(&bytes) == *id && blobs.iter().all(|blob| open(blob).is_some()))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_monthly_run_reads_the_whole_share_and_a_later_one_no_more() {
+        for (days, expected) in [(10, 100), (30, 300), (90, 300)] {
+            let mut allowance = SampleAllowance { bytes: 0, accrued_at: UnixMillis(0) };
+            allowance.accrue(1000, 30, UnixMillis(days * 86_400_000));
+            assert_eq!(allowance.bytes, expected, "after {days} days");
+        }
+    }
 }
