@@ -189,6 +189,7 @@ impl Drive {
         lost.into_iter().for_each(|range| spool.replace_by_zeros(range));
         let mut tree = self.tree.lock();
         tree.relocate(number, &beside);
+        tree.touch_folder_of(&beside);
         if let Ok(inode) = tree.get(number) {
             (inode.base, inode.set_aside) = (copy, Some(Instant::now()));
         }

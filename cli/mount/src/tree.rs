@@ -7,7 +7,7 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::SystemTime;
 
 use fuser::{Errno, FileType};
-use kepler_local::paths::is_within;
+use kepler_local::paths::{is_within, split};
 
 use super::folder_times::{FolderTimes, TICK};
 use super::inode::{Inode, Stat};
@@ -155,6 +155,15 @@ impl Tree {
         folder.stat.mtime = at;
         folder.stat.ctime = at;
         Ok(())
+    }
+
+    /// The same for the folder that contains `path`, which may have no inode.
+    pub fn touch_folder_of(&mut self, path: &str) {
+        let (folder, _) = split(path);
+        let is_touched = self.number(folder).is_some_and(|number| self.touch_folder(number).is_ok());
+        if !is_touched {
+            self.times.note(folder, SystemTime::now());
+        }
     }
 
     /// A folder's marker was written here, with the time that it shows.
@@ -336,5 +345,18 @@ mod tests {
         assert_eq!(tell(tree, "f"), new);
         tree.forget(TOP, 9);
         assert!(tree.get(TOP).is_ok());
+    }
+
+    #[test]
+    fn a_new_name_moves_the_time_of_its_folder_with_or_without_an_inode() {
+        let tree = &mut Tree::new();
+        tell(tree, "known");
+        tree.touch_folder_of("known/file");
+        tree.touch_folder_of("unknown/file");
+        for (path, has_moved) in [("known", true), ("unknown", true), ("other", false)] {
+            let number = tell(tree, path);
+            let mtime = tree.get(number).expect("it was just learnt").stat.mtime;
+            assert_eq!(mtime > SystemTime::UNIX_EPOCH, has_moved, "{path}");
+        }
     }
 }

@@ -31,7 +31,7 @@ impl Store {
     /// # Errors
     /// The store refuses it, or nobody answers.
     pub async fn delete(&self, name: &Name, known: Option<Entry>) -> Result<bool> {
-        let _deleting = self.own_changes.begin(ChangeKind::Delete, name);
+        let deleting = self.own_changes.begin(ChangeKind::Delete, name);
         let (mut head, mut retry, mut races) = (known, Retry::default(), 0);
         if head.is_none() {
             head = self.entry(name).await?;
@@ -44,6 +44,9 @@ impl Store {
             }
             // After an attempt that may have been done, another file is one that somebody has made since.
             head = self.entry(name).await?.filter(|now| !retry.is_unsure || is_same(now, meant));
+        }
+        if head.is_some() {
+            deleting.succeed();
         }
         self.strays.end(name);
         Ok(head.is_some() || retry.is_unsure)
@@ -68,8 +71,8 @@ impl Store {
     /// # Errors
     /// There is no such file, one is in the way, it has conflicts, or nobody answers.
     pub async fn rename(&self, from: &Name, to: &Name, replace: bool) -> Result<Entry> {
-        let _leaving = self.own_changes.begin(ChangeKind::Delete, from);
-        let _arriving = self.own_changes.begin(ChangeKind::Write, to);
+        let leaving = self.own_changes.begin(ChangeKind::Delete, from);
+        let arriving = self.own_changes.begin(ChangeKind::Write, to);
         let (mut retry, mut races, mut tried) = (Retry::default(), 0, None::<Entry>);
         let arrived = loop {
             let (here, there) = tokio::try_join!(self.entry(from), self.entry(to))?;
@@ -106,6 +109,8 @@ impl Store {
             }
             tried = Some(here);
         };
+        leaving.succeed();
+        arriving.succeed();
         self.strays.end(from);
         Ok(arrived)
     }
@@ -136,8 +141,8 @@ impl Store {
     /// # Errors
     /// Something stayed where it was, or nobody answers.
     pub async fn rename_folder(&self, from: Name, to: Name) -> Result<()> {
-        let _leaving = self.own_changes.begin(ChangeKind::Within, &from);
-        let _arriving = self.own_changes.begin(ChangeKind::Within, &to);
+        let leaving = self.own_changes.begin(ChangeKind::Within, &from);
+        let arriving = self.own_changes.begin(ChangeKind::Within, &to);
         let request = FolderRequest { from, to, overwrite: false };
         let rename = || async {
             let mut failed = None;
@@ -170,6 +175,8 @@ impl Store {
             Err(error) if retry.is_unsure && error.status() == Some(404) => {}
             failed => ensure!(failed? == 0, "{} was only partly moved", request.from),
         }
+        leaving.succeed();
+        arriving.succeed();
         self.strays.end(&request.from);
         Ok(())
     }

@@ -24,9 +24,12 @@ pub enum ChangeKind {
 pub struct OwnChanges(Mutex<HashMap<(ChangeKind, String), Option<Instant>>>);
 
 /// A change that is under way until this is dropped. The feed may report it before its own answer arrives.
+///
+/// It is forgotten unless it has [succeeded](Self::succeed), because a refusal often means that another client changed the name.
 pub struct RunningChange<'a> {
     all: &'a OwnChanges,
     key: (ChangeKind, String),
+    has_succeeded: bool,
 }
 
 impl OwnChanges {
@@ -38,7 +41,7 @@ impl OwnChanges {
             changes.clear();
         }
         changes.insert(key.clone(), None);
-        RunningChange { all: self, key }
+        RunningChange { all: self, key, has_succeeded: false }
     }
 
     /// Whether this mount has made a change that the feed reports.
@@ -56,10 +59,37 @@ impl OwnChanges {
     }
 }
 
+impl RunningChange<'_> {
+    /// Ends a change that the store has applied.
+    pub fn succeed(mut self) {
+        self.has_succeeded = true;
+    }
+}
+
 impl Drop for RunningChange<'_> {
     fn drop(&mut self) {
-        if let Some(ended) = self.all.0.lock().get_mut(&self.key) {
+        let mut changes = self.all.0.lock();
+        if !self.has_succeeded {
+            changes.remove(&self.key);
+        } else if let Some(ended) = changes.get_mut(&self.key) {
             *ended = Some(Instant::now());
         }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_refused_change_hides_no_change_of_another_client() {
+        let change: ChangedName = serde_json::from_str(r#"{"name": "file"}"#).expect("a delete");
+        let own = OwnChanges::default();
+        let refused = own.begin(ChangeKind::Delete, &change.name);
+        assert!(own.has(&change));
+        drop(refused);
+        assert!(!own.has(&change));
+        own.begin(ChangeKind::Delete, &change.name).succeed();
+        assert!(own.has(&change));
     }
 }

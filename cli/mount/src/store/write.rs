@@ -66,11 +66,12 @@ impl Store {
     /// # Errors
     /// One that [`is_outdated`] if another client has written the name; or the store refuses it, or no node answers.
     pub async fn write(&self, draft: Draft<'_>, attempts: &mut Attempts) -> Result<Entry> {
-        let _writing = self.own_changes.begin(ChangeKind::Write, &draft.name);
+        let writing = self.own_changes.begin(ChangeKind::Write, &draft.name);
         let base = Base::Content(draft.base.as_ref().map(|base| Box::new(Remote::listed(base))));
         let mut write = Write { base, attributes: draft.attributes.clone(), marked_size: Some(draft.size) };
         let mut writer = Writer { store: self, draft: &draft, retry: Retry::default() };
         let SuccessfulWrite { receipt, strays } = attempts.settle(&mut write, &mut writer).await?;
+        writing.succeed();
         self.strays.add(&draft.name, strays, false);
         Ok(Arc::new(FileEntry {
             content_type: media_type(&write, &draft.name),
