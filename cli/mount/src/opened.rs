@@ -1,6 +1,7 @@
 //! What programs do with files: open, read, write, close, and change what `stat` says.
 
 use std::io;
+use std::ops::Range;
 use std::sync::Arc;
 use std::time::SystemTime;
 
@@ -115,18 +116,25 @@ impl Drive {
         let note = |inode: &mut Inode| inode.note_written(range.clone());
         let written = self.edit(number, |spool| spool.write(offset, bytes), note).await;
         if let Err(error) = written {
-            let mut tree = self.tree.lock();
-            let inode = tree.get(number)?;
-            inode.unwritten.add(range);
-            (inode.write_error, inode.has_refused) = (error, true);
+            self.note_failed_write(number, range, error)?;
         }
         written
+    }
+
+    /// Keeps a file from being published until this range is written again or cut off.
+    fn note_failed_write(&self, number: u64, range: Range<u64>, error: Errno) -> Result<(), Errno> {
+        let mut tree = self.tree.lock();
+        let inode = tree.get(number)?;
+        inode.unwritten.add(range);
+        inode.write_error = error;
+        inode.has_refused = true;
+        Ok(())
     }
 
     /// Copies bytes of a stored file to the same offset of a new one, without reading them. Returns how many.
     ///
     /// # Errors
-    /// `EOPNOTSUPP` for any other copy, which the kernel then makes by reading and writing.
+    /// `EOPNOTSUPP` for any other copy, which the kernel then makes by reading and writing. Or as [`Drive::write`].
     pub async fn copy(&self, from: u64, to: u64, offset: u64, length: u64) -> Result<u32, Errno> {
         // A delete or a move of the source waits for this lock, and then finds the copy.
         let ([path], _held) = self.hold(from).await.map_err(|_| Errno::EOPNOTSUPP)?;
@@ -149,8 +157,14 @@ impl Drive {
             Ok(())
         };
         let note = |inode: &mut Inode| inode.note_written(range.clone());
-        self.edit(to, append, note).await?;
-        Ok(length as u32)
+        match self.edit(to, append, note).await {
+            Ok(()) => Ok(length as u32),
+            Err(error) if error == Errno::EOPNOTSUPP => Err(error),
+            Err(error) => {
+                self.note_failed_write(to, range, error)?;
+                Err(error)
+            }
+        }
     }
 
     /// The stored version of a file, unless it has unpublished changes or is known to have left its name.
@@ -277,6 +291,45 @@ impl Drive {
         let inode = tree.get(number)?;
         (inode.stat, inode.base) = (stat, Some(written));
         tree.note_marker_written(path);
+        Ok(())
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::net::TcpListener;
+
+    use kepler_requests::Client;
+    use kepler_requests::login::Login;
+
+    use super::*;
+    use crate::cache::Cache;
+    use crate::reader::Reader;
+    use crate::spool::tests::entry;
+    use crate::store::{Store, StoreItem};
+
+    #[tokio::test]
+    async fn a_copy_that_the_disk_refuses_is_a_failed_write() -> anyhow::Result<()> {
+        let place = tempfile::tempdir()?;
+        let silent_node = TcpListener::bind("127.0.0.1:0")?;
+        let login = Login { url: format!("http://{}", silent_node.local_addr()?), ..Login::default() };
+        let client = Client::new(&login)?;
+        let store = Store::new(client.clone(), String::new(), place.path(), false)?;
+        let reader = Reader::new(client, Cache::new(place.path().to_owned(), 0), false);
+        let drive = Drive::new(store, reader, place.path().to_owned(), (0, 0));
+        let learn = |name, size| drive.tree.lock().learn(name, &StoreItem::File(Arc::new(entry(name, size))));
+        let source = learn("source", 9);
+        let target = learn("target", 1 << 63);
+        let failed_write = |number| drive.tree.lock().get(number).expect("it is known").failed_write();
+
+        // No spool can be that long.
+        let error = drive.copy(source, target, 0, 9).await.expect_err("the disk refuses it");
+        assert_ne!(error, Errno::EOPNOTSUPP);
+        assert_eq!(failed_write(target), Some(error));
+
+        let used = learn("used", 1);
+        assert_eq!(drive.copy(source, used, 0, 9).await, Err(Errno::EOPNOTSUPP));
+        assert_eq!(failed_write(used), None, "the kernel makes this copy itself");
         Ok(())
     }
 }
