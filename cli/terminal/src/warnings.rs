@@ -113,7 +113,7 @@ fn describe(warning: Warning, names: &Names) -> String {
             format!("warning: older files replace newer ones: {list}; --update keeps the newer file")
         }
         Warning::UnusedIgnoreFile => {
-            format!("warning: the files that {list} lists are uploaded too; --keplerignore leaves them out")
+            format!("warning: ignored files are uploaded too, unless you give --keplerignore: {list}")
         }
         Warning::HardLink => format!("warning: hard links become separate files: {list}"),
         Warning::ExtendedAttributes => format!("warning: extended attributes and ACLs are not kept: {list}"),
