@@ -67,3 +67,21 @@ scanner=$(api /v1/keys --json '{"grants": [{"right": "add", "on": "anna/"}]}' | 
 api /v1/changes | jq --exit-status '[.shared_folders[]] | index("anna/") != null' >/dev/null
 if KEPLER_TOKEN=$scanner api /v1/changes 2>&1 | grep -e anna/ -e ours; then fail 'the feed names a folder to a key that may not list'; fi
 ok 'the feed names no shared folder that the key may not list'
+
+for name in tax family; do
+  mkdir whole/anna/$name && echo $name >whole/anna/$name/file && once whole
+  kepler access anna/$name/ --write ben
+done
+once whole
+echo private >whole/anna/tax/unsent && echo public >whole/anna/family/unsent
+kepler mv anna/tax anna/between && kepler mv anna/family anna/tax && kepler mv anna/between anna/family
+once whole
+holds whole/anna/tax/file family
+if grep -r private whole/anna/tax || grep -r public whole/anna/family; then fail 'a file went to the wrong folder'; fi
+[ "$(cat whole/anna/*/unsent | sort | xargs)" = 'private public' ]
+mkdir whole/home && echo saved >whole/ours/late
+admin kepler mv ours home
+once whole
+is_stored home/late saved
+[ ! -e whole/ours ]
+ok "a local folder that has a shared folder's new name makes way, and is not merged with it"

@@ -14,7 +14,7 @@ once a
 mv a/anna/photos a/photos && echo edited >a/photos/aa
 refuses 'such as anna/' once a
 refuses 'failed: 3' kepler sync --status a
-says a 'anna/photos/aa: it stays in the store'
+says a "kepler rm 'anna/photos/aa'"
 rm a/anna/junk
 refuses 'exists only on this machine' once a
 [ "$(count_of anna/photos/) $(count_of anna/junk)" = '3 0' ]
@@ -54,8 +54,8 @@ rm a/anna/scan* && once a
 ok 'files that came and went between single runs are no mass deletion'
 
 mkdir -p tree/app && echo '*.env' >tree/app/.keplerignore && echo secret | tee tree/app/a.env >tree/b.env
-kepler sync tree kepler:anna/all 2>&1 | grep 'app/.keplerignore lists are uploaded too'
-kepler put -r tree anna/put-all 2>&1 | grep 'app/.keplerignore lists are uploaded too'
+kepler sync tree kepler:anna/all 2>&1 | grep 'uploaded too.*app/.keplerignore'
+kepler put -r tree anna/put-all 2>&1 | grep 'uploaded too.*app/.keplerignore'
 [ "$(count_of anna/all/) $(count_of anna/put-all/)" = '3 3' ]
 kepler sync tree kepler:anna/some --keplerignore --quiet
 kepler put -r tree anna/put-some --keplerignore --quiet

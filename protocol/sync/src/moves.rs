@@ -21,6 +21,9 @@ pub struct Moves {
     pub running: BTreeSet<String>,
     /// The new paths of the folders that still have their old paths on the disk.
     renamed: BTreeMap<String, String>,
+    /// The local folders that have the new name of a shared folder. The client renames them before it reconciles, since a merge
+    /// would give their files to that folder's members.
+    pub in_the_way: BTreeSet<String>,
 }
 
 impl Moves {
@@ -35,6 +38,15 @@ impl Moves {
         }
         self.renamed.retain(|inner, new| !(inner.starts_with(&old.path) && new.starts_with(to)));
         self.renamed.insert(old.path.clone(), to.to_owned());
+    }
+
+    /// Notes what the disk has under the new name of the shared folder `from`, after all renames are noted.
+    pub fn note_occupant(&mut self, from: &str, occupant: &Entry) {
+        let is_other_folder = occupant.local.is_some() && !occupant.has_stayed();
+        if is_other_folder && self.renamed.contains_key(from) && !self.is_about_to_be_freed(&occupant.path) {
+            self.renamed.retain(|old, _| !old.starts_with(&occupant.path));
+            self.in_the_way.insert(occupant.path.clone());
+        }
     }
 
     /// Notes the old and new paths of folders that have moved at once. They may take the targets of earlier moves along.

@@ -36,7 +36,7 @@ pub use self::access::Access;
 use self::access::{Scope, not_listable};
 pub use self::approvals::Announcer;
 pub use self::device_report::Device;
-pub use self::folder_rename::Departures;
+pub use self::folder_rename::{Departures, quoted};
 pub use self::moves::FolderRenamed;
 use super::state::{CHUNK_BYTES, FOLDER, State};
 
@@ -188,14 +188,14 @@ impl Feed<'_> {
         };
         loop {
             let page = self.page_in(scope, Some(&cursor)).await?;
-            moves::note(self.state, self.prefix, scope, &page)?;
-            let page = page.names;
-            for change in &page.changes {
+            for change in &page.names.changes {
                 let Some(path) = self.path(&change.name)? else { continue };
                 self.state.update(path, |entry| {
                     entry.remote = change.file.as_ref().map(|file| remote(path, file))
                 })?;
             }
+            moves::note(self.state, self.prefix, scope, &page)?;
+            let page = page.names;
             if !page.more {
                 self.state.set(CURSOR, &page.cursor)?;
                 self.state.set(CHUNK_BYTES, &page.chunk_bytes)?;

@@ -17,7 +17,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::pin::pin;
 use std::time::{Duration, SystemTime};
 
-use anyhow::Result;
+use anyhow::{Context as _, Result};
 use kepler_local::platform::memory;
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::{Cause, Client};
@@ -31,11 +31,11 @@ use self::locked_folder::Folder;
 use self::reader::Reader;
 use super::Config;
 use super::disk::{Abilities, Disk, LateWrites, Trash};
-use super::feed::{Announcer, Departures, approvals, moves, protected_folders};
+use super::feed::{Announcer, Departures, approvals, moves, protected_folders, quoted};
 use super::status::{
     self, Condition, Conflicts, FailedFiles, Progress, Sample, Status, question, step_lines,
 };
-use super::transfers::{Failures, FinishedTask, Healer, INCOMING, TaskResult, Work};
+use super::transfers::{Failures, FinishedTask, Healer, INCOMING, TaskResult, Work, make_way};
 use crate::ignore_files::{self, is_ignore_file};
 
 /// While there is a backlog, it gets at least this many times as long as the reading and planning before it took.
@@ -244,6 +244,10 @@ impl<'a> Session<'a> {
         }
         let began = Instant::now();
         let client = self.read().await?;
+        if !self.reader.moves.in_the_way.is_empty() {
+            self.clear_names_of_shared_folders(report).await?;
+            return Ok(Condition::Working);
+        }
         self.take_answer(&client).await?;
         let (entries, mut actions) = self.plan(&client).await?;
         for folder in self.kept_folders.drain(..) {
@@ -304,6 +308,21 @@ impl<'a> Session<'a> {
             self.publish(Condition::Working)?;
         }
         self.work.beside(self.reader.catch_up()).await
+    }
+
+    /// Moves aside the local folders that have the new names of shared folders.
+    async fn clear_names_of_shared_folders(&mut self, report: &mut Report<'_>) -> Result<()> {
+        self.stop(report).await?;
+        while let Some(folder) = self.reader.moves.in_the_way.pop_first() {
+            let aside = make_way(&self.folder.disk(), self.config, &folder)
+                .with_context(|| format!("a shared folder now has the name {folder}, so rename yours"))?;
+            moves::save(&self.folder.state, &self.reader.moves)?;
+            if let Some(aside) = aside {
+                step_lines::made_way(&folder, &aside, report);
+                self.new_conflicts.add(&folder);
+            }
+        }
+        Ok(())
     }
 
     /// Applies the user's answer, and passes an approval on.
@@ -440,9 +459,12 @@ impl<'a> Session<'a> {
 
     /// Stores which deletes the last plan has held back.
     fn note_waiting_deletes(&mut self) -> Result<()> {
-        let why = "it stays in the store, since a file that is not sent yet may be its successor; `kepler rm` deletes it now";
+        let why = |path: &String| {
+            let name = quoted(&format!("{}{path}", self.config.prefix));
+            format!("its deletion waits until the new files are sent; `kepler rm {name}` deletes it now")
+        };
         self.waiting_deletes =
-            self.successors.waiting_deletes().map(|path| (path.clone(), why.to_owned())).collect();
+            self.successors.waiting_deletes().map(|path| (path.clone(), why(path))).collect();
         self.folder.state.set(SUCCESSORS, &self.successors)
     }
 

@@ -6,9 +6,11 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `send`, `receive` | the steps that change the store; those that change the local folder |
+//! | `make_way` | a local folder that has the new name of a shared one |
 //! | `failures`, `strays`, `reupload` | the steps that failed; writes that may still surface; files that the cluster has lost |
 
 mod failures;
+mod make_way;
 mod receive;
 mod reupload;
 mod send;
@@ -31,6 +33,7 @@ use kepler_transfer::upload::UnansweredAttempts;
 use tokio::time::{Instant, sleep_until};
 
 pub use self::failures::Failures;
+pub use self::make_way::make_way;
 pub use self::receive::INCOMING;
 use self::receive::Receiver;
 pub use self::reupload::Healer;

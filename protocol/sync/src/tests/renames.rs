@@ -179,3 +179,15 @@ fn a_subfolder_goes_with_its_folder_whichever_the_feed_shows_first() {
         );
     }
 }
+
+#[test]
+fn of_two_shared_folders_that_swap_their_names_one_makes_way() {
+    let swapped = entries(&[("a/", [8, 8, 7]), ("b/", [9, 9, 6])]);
+    let mut moves = Moves::default();
+    moves.note_rename(&swapped[0], "b/");
+    moves.note_rename(&swapped[1], "a/");
+    moves.note_occupant("a/", &swapped[1]);
+    moves.note_occupant("b/", &swapped[0]);
+    assert_eq!(Vec::from_iter(&moves.in_the_way), ["b/"]);
+    assert!(moves.awaits_rename("a/") && !moves.awaits_rename("b/"));
+}

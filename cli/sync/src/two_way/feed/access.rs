@@ -13,6 +13,8 @@ use serde::{Deserialize, Serialize};
 pub struct Access {
     prefix: String,
     caller: Caller,
+    /// The path of the user's home, if that is in the folder.
+    home: Option<String>,
     pub scope: Scope,
 }
 
@@ -28,7 +30,8 @@ pub struct Scope {
 impl Access {
     /// Asks a node. It fails if the key may list nothing in the folder.
     pub async fn of(client: &Client, prefix: &str) -> Result<Self> {
-        let Me { grants, .. } = client.call(GetMe).send().await?;
+        let Me { grants, user, .. } = client.call(GetMe).send().await?;
+        let home = user.and_then(|user| user.home.as_str().strip_prefix(prefix).map(str::to_owned));
         let caller = Caller { grants, ..Caller::root() };
         let mut scope = Scope { digest: scope_digest(&caller, prefix), parts: Vec::new() };
         if scope.digest.is_some() {
@@ -36,7 +39,7 @@ impl Access {
             scope.parts = parts.map(str::to_owned).collect();
             ensure!(!scope.parts.is_empty(), not_listable(prefix));
         }
-        Ok(Self { prefix: prefix.to_owned(), caller, scope })
+        Ok(Self { prefix: prefix.to_owned(), caller, home, scope })
     }
 
     /// Whether the key may list and write the whole folder, so that no further permission can change anything.
@@ -54,7 +57,12 @@ impl Access {
     /// Why a local file outside the scope is not sent, and what to do.
     pub fn why_not_stored(&self) -> String {
         let why = "you may not store files here, so it exists only on this machine";
-        match self.scope.parts().find(|part| part.ends_with('/') && self.may_write(part)) {
+        match self
+            .home
+            .iter()
+            .chain(self.scope.parts())
+            .find(|part| part.ends_with('/') && self.may_write(part))
+        {
             Some(folder) => format!("{why}: move it into one of your folders, such as {folder}"),
             None => format!("{why}: move it out of this folder, or exclude it"),
         }

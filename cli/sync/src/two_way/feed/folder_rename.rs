@@ -93,7 +93,7 @@ pub async fn have_moved(client: &Client, state: &State, from: &str, to: &str) ->
 }
 
 /// Quotes a name for a shell. Another user may have chosen it.
-fn quoted(name: &str) -> String {
+pub fn quoted(name: &str) -> String {
     format!("'{}'", name.replace(char::is_control, "?").replace('\'', r"'\''"))
 }
 

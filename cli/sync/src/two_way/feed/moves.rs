@@ -51,7 +51,7 @@ pub(super) fn running(prefix: &str, page: &ChangePage) -> impl Iterator<Item = S
     page.moving.iter().filter_map(move |folder| folder.strip_prefix(prefix)).map(str::to_owned)
 }
 
-/// Records the moves of a page.
+/// Records the moves of a page whose changes are applied.
 pub(super) fn note(state: &State, prefix: &str, scope: &Scope, page: &ChangePage) -> Result<()> {
     let mut moves = load(state)?;
     moves.running = running(prefix, page).collect();
@@ -88,6 +88,9 @@ fn note_shared_renames(
                 state.update(&path, |entry| entry.relist(None))?;
             }
         }
+    }
+    for (from, to) in renames {
+        moves.note_occupant(from, &state.entry(to)?);
     }
     Ok(())
 }

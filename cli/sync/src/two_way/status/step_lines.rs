@@ -63,6 +63,11 @@ pub fn kept_folder(name: &str, report: &Report<'_>) {
     report.warn(&json!({ "type": "problem", "message": text }), &text);
 }
 
+pub fn made_way(folder: &str, aside: &str, report: &Report<'_>) {
+    let text = format!("a shared folder was renamed to {folder}, so your folder of that name is now {aside}");
+    report.warn(&json!({ "type": "problem", "message": text }), &text);
+}
+
 /// Whether the step has made a conflict copy.
 pub fn is_conflict(task: &Task, outcome: &Outcome) -> bool {
     matches!(task.step, Step::KeepBoth | Step::SplitConflicts | Step::MoveAside)
