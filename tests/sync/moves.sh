@@ -148,3 +148,12 @@ once k
 [ ! -e k/trip ]
 [ "$(api '/v1/files?prefix=shared/feed/trip' | jq '.files | length')" = 0 ]
 ok 'a folder that is deleted during a download stays deleted'
+
+store=kepler:shared/chain
+mkdir -p l/current l/next && echo 1 >l/current/a && echo 2 >l/next/a && once l
+echo old >l/current/unsent && echo new >l/next/unsent
+kepler mv shared/chain/current shared/chain/previous && kepler mv shared/chain/next shared/chain/current
+once l
+[ "$(cat l/previous/* l/current/* | xargs)" = '1 old 2 new' ]
+[ ! -e l/next ]
+ok 'a folder follows to the name that another has given up'

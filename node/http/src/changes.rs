@@ -54,7 +54,10 @@ pub(crate) async fn get(call: Call, params: GetChanges) -> Result<WithHeaders<ap
         }
     }
     let shows_writers = call.caller.knows_cluster;
-    let moved = changes.iter().filter_map(|change| moved_folder(change, &call.caller)).collect();
+    // The page is ordered by each name's last change, which may be later than its move.
+    let mut folders: Vec<&FeedChange> = changes.iter().filter(|change| change.name.is_folder()).collect();
+    folders.sort_by_key(|change| change.tombstone.as_ref().map(|tombstone| tombstone.created_at));
+    let moved = folders.into_iter().filter_map(|change| moved_folder(change, &call.caller)).collect();
     let mut page = api::ChangePage::from(api::Changes {
         changes: changes.into_iter().map(|change| describe(change, shows_writers)).collect(),
         cursor: cursor.to_string(),
@@ -72,7 +75,7 @@ pub(crate) async fn get(call: Call, params: GetChanges) -> Result<WithHeaders<ap
 fn moved_folder(change: &FeedChange, caller: &Caller) -> Option<api::MovedFolder> {
     let tombstone = change.tombstone.as_ref()?;
     let to = &tombstone.moved.as_ref()?.name;
-    if !change.name.is_folder() || !caller.may_list(to) {
+    if !caller.may_list(to) {
         return None;
     }
     let versions = tombstone.context.iter().map(ToString::to_string).collect();

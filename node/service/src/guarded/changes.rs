@@ -3,6 +3,7 @@
 use std::collections::BTreeMap;
 
 use kepler_catalog::history::PastVersion;
+use kepler_records::sharing::{NameSpan, SharedFolder};
 use kepler_types::name::Name;
 
 use super::GuardedServices;
@@ -15,24 +16,33 @@ impl GuardedServices {
         query: ChangeQuery,
         timeout: impl Future<Output = ()>,
     ) -> Result<FeedPage, FeedError> {
+        let prefix = query.prefix.clone();
         let page = self.services.feed.read(query, self.caller.grants.clone(), timeout).await?;
         self.check_not_revoked().await.map_err(|_| FeedError::Revoked)?;
         self.confirm_link(None).await?;
         if Box::pin(self.reaches_earlier_folder(&page)).await? {
             return Err(FeedError::CursorGone);
         }
-        Ok(FeedPage { shared_folders: Box::pin(self.own_folder_names()).await?, ..page })
+        Ok(FeedPage { shared_folders: Box::pin(self.shared_folder_names(&prefix)).await?, ..page })
     }
 
-    /// The names of the user's home and shared folders in which the caller may list something, by their ids.
-    async fn own_folder_names(&self) -> Result<BTreeMap<String, Name>, ReadError> {
-        let Some(person) = self.person().await? else { return Ok(BTreeMap::new()) };
+    /// The homes and shared folders that overlap `prefix` or once did, and in which the caller may list something.
+    async fn shared_folder_names(&self, prefix: &str) -> Result<BTreeMap<String, Name>, ReadError> {
         let mut names = BTreeMap::new();
-        for (folder, _) in person.folders() {
+        // A link does not learn which folders have members.
+        if !self.caller.knows_cluster {
+            return Ok(names);
+        }
+        let overlaps = |span: &NameSpan| {
+            span.name.as_str().starts_with(prefix) || prefix.starts_with(span.name.as_str())
+        };
+        for stored in self.services.records.scan::<SharedFolder>().await?.records {
+            let folder = stored.value;
             let name = folder.name();
             let is_listable =
                 self.caller.may_list(name) || !self.caller.reads_below(name.as_str()).is_empty();
-            if folder.exists() && is_listable {
+            if folder.is_in_use() && is_listable && folder.former.iter().chain([&folder.latest]).any(overlaps)
+            {
                 names.insert(folder.id.to_string(), name.clone());
             }
         }
