@@ -8,7 +8,10 @@ use kepler_types::name::Name;
 use kepler_types::version::Dot;
 
 use super::GuardedServices;
-use crate::{ReadError, WriteError};
+use crate::{ReadError, Select, WriteError};
+
+/// Among how many past versions of a name one from before a folder's rename is looked for.
+const VERSIONS_SEARCHED: usize = 256;
 
 impl GuardedServices {
     /// What the caller's caps are counted under: the user whom its key belongs to, or else the caller itself.
@@ -21,7 +24,7 @@ impl GuardedServices {
     /// What became of a version of a name. A version of any other name is unknown.
     pub async fn fate(&self, name: &Name, version: Dot) -> Result<api::Fate, ReadError> {
         if let Err(error) = self.check_read(name)
-            && !Box::pin(self.reads_under_new_name(name)).await?
+            && !Box::pin(self.is_of_renamed_folder(name, version)).await?
         {
             return Err(error);
         }
@@ -31,20 +34,27 @@ impl GuardedServices {
         self.services.names.fate(name, version).await
     }
 
-    /// Whether a name was in a shared folder that has been renamed, and the caller may read it there. A sync that follows the
-    /// folder still has versions of the old name.
-    async fn reads_under_new_name(&self, name: &Name) -> Result<bool, ReadError> {
+    /// Whether a version was written in one of the user's folders before that was renamed, and the caller may read its new
+    /// name. A sync that follows the folder still has such versions. Those of a later folder of the old name do not count.
+    async fn is_of_renamed_folder(&self, name: &Name, version: Dot) -> Result<bool, ReadError> {
         let Some(person) = self.person().await? else { return Ok(false) };
+        let mut spans = Vec::new();
         for (folder, _) in person.folders().filter(|(folder, _)| folder.exists()) {
-            for rest in folder.former.iter().filter_map(|span| name.as_str().strip_prefix(span.name.as_str()))
-            {
+            for span in &folder.former {
+                let Some(rest) = name.as_str().strip_prefix(span.name.as_str()) else { continue };
                 let new = format!("{}{rest}", folder.name()).parse::<Name>();
                 if new.is_ok_and(|new| self.caller.may(Right::Read, &new)) {
-                    return Ok(true);
+                    spans.push(span);
                 }
             }
         }
-        Ok(false)
+        if spans.is_empty() {
+            return Ok(false);
+        }
+        let history = self.services.past.of_name(name, Select::All, None, VERSIONS_SEARCHED).await?;
+        let mut versions = history.live.iter().chain(history.past.iter().map(|past| &past.version));
+        let Some(found) = versions.find(|found| found.dot == version) else { return Ok(false) };
+        Ok(spans.iter().any(|span| span.since <= found.created_at && Some(found.created_at) < span.until))
     }
 
     /// Records that a user has approved deleting or emptying these versions.
