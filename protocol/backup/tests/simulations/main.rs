@@ -237,7 +237,12 @@ fn runs_find_unreadable_packs_by_themselves_and_replace_them() {
     let (world, state) = (World::new(1), files(&[("f", "abcdefgh")]));
     block_on(world.back_up("a", &state)).unwrap();
     world.unreadable.replace(world.paths(Folder::Data));
-    let read: u64 = (0..100).map(|_| block_on(world.back_up("a", &state)).unwrap().read_bytes).sum();
+    // The sample covers the repository in a hundred days.
+    let mut read = 0;
+    for _ in 0..30 {
+        world.wait(DAY * 10);
+        read += block_on(world.back_up("a", &state)).unwrap().read_bytes;
+    }
     assert_eq!((read, block_on(world.restore(None))), (8, Ok(state)));
 }
 

@@ -150,7 +150,12 @@ impl World {
     }
 
     fn plan(&self) -> Plan<'static> {
-        Plan { time: self.now(), may_take_over: self.may_take_over.get(), ..Plan::default() }
+        Plan {
+            time: self.now(),
+            may_take_over: self.may_take_over.get(),
+            sample_percent: 30,
+            ..Plan::default()
+        }
     }
 
     async fn perform<T>(&self, effect: impl FnOnce() -> T) -> Result<T> {
