@@ -164,10 +164,8 @@ impl Drive {
         let label = format!("{now} {:.4}", random_id());
         let mut beside = conflict_path(&path, &label, self.store.longest_path());
         let (unchanged, mut copy, mut lost) = (spool.unchanged(), None, Vec::new());
-        if let Some(origin) = spool.origin.clone() {
-            if !self.store.has_version(&origin).await? {
-                lost = self.fetch_origin(spool).await?;
-            }
+        if spool.origin.is_some() {
+            lost = self.fetch_origin(spool).await?;
         } else if let Some(base) = base
             && !unchanged.is_empty()
         {
@@ -263,6 +261,10 @@ impl Drive {
             match self.reader.read(base, part.clone(), Pattern::Sequential).await {
                 Ok(bytes) => spool.write(part.start, &bytes.concat())?,
                 Err(_) if is_collected => lost.push(part),
+                // Without history, a node still knows a replaced version after its chunks were collected.
+                Err(error) if error.status() == Some(404) && self.store.has_ended(base).await? => {
+                    lost.push(part)
+                }
                 // As text, so that a 404 is not taken for another client's write.
                 Err(error) => return Err(anyhow!("read the version that was opened: {error:#}")),
             }

@@ -179,6 +179,12 @@ impl Store {
         }
     }
 
+    /// Whether a version was replaced, moved or deleted.
+    pub async fn has_ended(&self, entry: &FileEntry) -> Result<bool> {
+        let head = Retry::default().ask(|| kepler_transfer::head_of(&self.client, &entry.name)).await?;
+        Ok(head.and_then(|head| head.version).is_none_or(|version| version != entry.etag.trim_matches('"')))
+    }
+
     /// A page of what is in a folder, after `after`.
     ///
     /// # Errors
