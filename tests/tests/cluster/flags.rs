@@ -73,6 +73,7 @@ fn every_flag_of_the_command_line_is_used_by_a_test() -> Result<()> {
         include_str!("healing/leaving.rs"),
         include_str!("healing/verbs.rs"),
         include_str!("../../family/credentials.sh"),
+        include_str!("../../sync/unsent.sh"),
         include_str!("../../family/dynamic_dns.sh"),
         include_str!("../../family/homes.sh"),
         include_str!("../../family/lib.sh"),
