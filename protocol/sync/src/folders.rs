@@ -4,11 +4,10 @@
 //! The other side then renames the folder as a whole. So it keeps its history policy in the store, its excluded files on a
 //! disk, and the changes that were made in it meanwhile.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::ops::Range;
 
 use crate::entry::Entry;
-use crate::moves::Moves;
 use crate::planted::Bug;
 use crate::trees::{Content, Trust};
 
@@ -26,7 +25,8 @@ pub enum Side {
 }
 
 impl Side {
-    fn content(self, entry: &Entry) -> Option<&Content> {
+    /// What this side has at a path.
+    pub fn content(self, entry: &Entry) -> Option<&Content> {
         match self {
             Self::Local => entry.local_content(),
             Self::Remote => entry.remote_content(),
@@ -57,64 +57,6 @@ impl Side {
 pub struct Rename {
     pub from: usize,
     pub to: usize,
-}
-
-/// [Reconciles](Entry::reconcile) entries that are sorted by path, and returns the indexes of those that changed.
-///
-/// One side may have deleted a file while the other renamed its folder. Both then lack the old name. Its base is kept while
-/// either side has an equal new file, so that the delete can follow the folder.
-///
-/// The entries of a folder that is about to be renamed keep their bases, although a new folder may have its old name.
-pub fn reconcile(entries: &mut [Entry], moves: &Moves) -> Vec<usize> {
-    let mut changed = forget_failed_renames(entries);
-    let is_gone = |entry: &Entry| entry.is_deleted_by_user() && entry.remote.is_none();
-    let renamed_here: BTreeSet<usize> = renames_by_id(entries).iter().map(|rename| rename.from).collect();
-    let is_due = |at: &usize| {
-        !entries[*at].is_unread && !renamed_here.contains(at) && pending_source(entries, *at).is_none()
-    };
-    let (renamed, due): (Vec<_>, Vec<_>) =
-        (0..entries.len()).filter(is_due).partition(|at| moves.awaits_rename(&entries[*at].path));
-    changed.extend(renamed.into_iter().filter(|at| entries[*at].recognize_own_steps()));
-    let (gone, others): (Vec<_>, Vec<_>) = due.into_iter().partition(|at| is_gone(&entries[*at]));
-    changed.extend(others.into_iter().filter(|at| entries[*at].reconcile()));
-    // The user may yet have the sync follow its renamed folder, and the deletes then follow too.
-    if gone.is_empty() || entries.iter().any(|entry| entry.has_departed) {
-        return changed;
-    }
-    let mut created = BTreeSet::new();
-    for side in [Side::Local, Side::Remote] {
-        let new = entries.iter().filter(|entry| side.has_created(entry));
-        created.extend(new.map(|entry| (file_name(&entry.path), side.content(entry))));
-    }
-    let has_twin = |entry: &Entry| created.contains(&(file_name(&entry.path), entry.base_content()));
-    let ended: Vec<_> = gone.into_iter().filter(|at| !has_twin(&entries[*at])).collect();
-    changed.extend(ended.into_iter().filter(|at| entries[*at].reconcile()));
-    changed
-}
-
-/// The folders that may be renamed as a whole. Their settled entries have to be reconciled and planned too.
-pub fn folders_to_plan(entries: &[Entry], moves: &Moves) -> Vec<String> {
-    let sources = renames_by_id(entries).into_iter().map(|rename| &entries[rename.from]);
-    // A folder that has left the disk has no settled entries.
-    let renamed_here = sources.filter(|old| old.local.is_some()).map(|old| old.path.as_str());
-    renamed_here.chain(moves.due().map(|(from, _)| from)).map(str::to_owned).collect()
-}
-
-/// The index of the stored path that this client's move of a folder may still bring to the entry `heir`. The node's job
-/// outlives a client that was killed, so the entry keeps its `base_before_move` meanwhile.
-fn pending_source(entries: &[Entry], heir: usize) -> Option<usize> {
-    let from = entries[heir].awaited_move()?;
-    find(entries, from).filter(|at| entries[*at].remote.is_some() && entries[*at].local.is_none())
-}
-
-/// A file that still has its old name was not renamed, so the one under the new name is another, and must not get its base.
-/// Returns the indexes of the entries that changed.
-fn forget_failed_renames(entries: &mut [Entry]) -> Vec<usize> {
-    let is_on_disk = |path: &str| find(entries, path).is_some_and(|at| entries[at].local.is_some());
-    let failed: Vec<_> =
-        (0..entries.len()).filter(|at| entries[*at].unconfirmed_source().is_some_and(is_on_disk)).collect();
-    failed.iter().for_each(|at| entries[*at].disinherit());
-    failed
 }
 
 /// The stored folders that the disk has under a new path, outer ones first.
@@ -225,7 +167,8 @@ fn new_name(
     (2 * count >= files.len()).then_some(to)
 }
 
-fn file_name(path: &str) -> &str {
+/// The last part of a path.
+pub fn file_name(path: &str) -> &str {
     path.trim_end_matches('/').rsplit('/').next().unwrap_or(path)
 }
 

@@ -12,7 +12,7 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `trees` | what each tree holds of a path |
-//! | `entry` | the next step of one path, and its bookkeeping |
+//! | `entry`, `reconcile` | the next step of one path, and its bookkeeping; the same for all paths of a round |
 //! | `plan`, `folders` | the order of steps and when to pause and ask the user; renamed folders |
 //! | `context`, `moves` | what the planner knows of the whole folder; folders that the store moves |
 //! | `successors` | deletes that wait for a file that cannot be sent |
@@ -34,6 +34,7 @@ mod moves;
 mod pace;
 mod plan;
 mod planted;
+mod reconcile;
 mod save;
 mod schedule;
 mod successors;
@@ -47,11 +48,11 @@ mod tests;
 pub use self::answer::apply_answer;
 pub use self::context::{Departure, Folder};
 pub use self::entry::{Answer, Entry, Expect, Outcome, Step};
-pub use self::folders::{folders_to_plan, reconcile};
 pub use self::guards::{Origin, enters_subfolder, has_late_writes};
 pub use self::moves::Moves;
 pub use self::pace::Pace;
 pub use self::plan::{Action, DELETION_WINDOW, Pause, Phase, Plan, Question, is_git_object, plan, vanished};
+pub use self::reconcile::{folders_to_plan, reconcile};
 pub use self::save::Save;
 pub use self::schedule::{Busy, Scheduler, transfer_size};
 pub use self::successors::Successors;

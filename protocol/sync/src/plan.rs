@@ -138,7 +138,11 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>, moves: &Moves, successors: &
     keep_needed_folders(entries, &mut steps);
     match_renames(entries, &mut steps, folder);
     let mut actions = order(entries, &steps, folder);
-    successors.hold(entries, &mut actions, folder, moves);
+    let held = successors.hold(entries, folder, moves);
+    actions.retain(|action| {
+        let is_delete = matches!(action.phase, Phase::Discard | Phase::DiscardMarkers);
+        !(is_delete && held.contains(entries[action.entry].path.as_str()))
+    });
     let mass_deletion = hold_mass_deletion(entries, &mut actions, folder);
     let unexplained = is_unexplained.then_some(Question { pause: Pause::Unexplained, held: doubted });
     Plan { actions, question: unexplained.or(folder_gone).or(mass_deletion).or(torn) }

@@ -12,7 +12,6 @@ use crate::context::Folder;
 use crate::entry::Entry;
 use crate::folders::lineage;
 use crate::moves::Moves;
-use crate::plan::{Action, Phase};
 use crate::planted::Bug;
 use crate::trees::Content;
 
@@ -39,16 +38,10 @@ impl Successors {
         self.deletes.keys()
     }
 
-    /// Takes the deletes that have to wait out of `actions`, with those of the folders above them.
-    pub(crate) fn hold(
-        &mut self,
-        entries: &[Entry],
-        actions: &mut Vec<Action>,
-        folder: &Folder<'_>,
-        moves: &Moves,
-    ) {
+    /// Returns the paths that may not be deleted yet, with the folders above them.
+    pub(crate) fn hold(&mut self, entries: &[Entry], folder: &Folder<'_>, moves: &Moves) -> BTreeSet<&str> {
         if Bug::DeletesBeforeSuccessor.is_planted() {
-            return;
+            return BTreeSet::new();
         }
         let before = self.generation;
         self.note_unsent(folder.unsent);
@@ -66,11 +59,7 @@ impl Successors {
                 self.deletes.insert(entry.path.clone(), since);
             }
         }
-        let held: BTreeSet<&str> = self.deletes.keys().flat_map(|path| lineage(path)).collect();
-        actions.retain(|action| {
-            let is_delete = matches!(action.phase, Phase::Discard | Phase::DiscardMarkers);
-            !(is_delete && held.contains(entries[action.entry].path.as_str()))
-        });
+        self.deletes.keys().flat_map(|path| lineage(path)).collect()
     }
 
     fn note_unsent(&mut self, unsent: &[Entry]) {
