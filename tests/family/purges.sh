@@ -69,5 +69,5 @@ space() {
     --data '<propfind xmlns="DAV:"><prop><quota-used-bytes/><quota-available-bytes/></prop></propfind>'
 }
 for path in '' anna/; do grep -q '>9</.*>999991</' <(space "$app" "$path"); done
-grep -q '200 OK' <(space "$ben" '')
+grep -q 'quota-used-bytes.*404 Not Found' <(space "$ben" '')
 ok "WebDAV shows the space of a member's home"
