@@ -16,7 +16,7 @@ use kepler_transfer::attempts::random_id;
 use super::deadline;
 use super::drive::Drive;
 use super::inode::Stat;
-use super::reader::Pattern;
+use super::reader::{MissingChunk, Pattern};
 use super::retry::{errno, is_outdated};
 use super::spool::Spool;
 use super::store::{Attempts, Content, Draft, Entry, OriginGone, StoreItem};
@@ -262,7 +262,7 @@ impl Drive {
                 Ok(bytes) => spool.write(part.start, &bytes.concat())?,
                 Err(_) if is_collected => lost.push(part),
                 // Without history, a node still knows a replaced version after its chunks were collected.
-                Err(error) if error.status() == Some(404) && self.store.has_ended(base).await? => {
+                Err(error) if error.is::<MissingChunk>() && self.store.has_ended(base).await? => {
                     lost.push(part)
                 }
                 // As text, so that a 404 is not taken for another client's write.

@@ -118,6 +118,11 @@ impl FetchedBytes {
 /// What is in memory or on its way there; all its readers wait for the same request.
 type SharedFetch = Shared<BoxFuture<'static, Result<FetchedBytes, Arc<anyhow::Error>>>>;
 
+/// A node has answered that the store does not have the bytes.
+#[derive(Debug, thiserror::Error)]
+#[error("{0}")]
+pub struct MissingChunk(String);
+
 struct Memory {
     held: LruCache<Key, (SharedFetch, u64)>,
     bytes: u64,
@@ -273,7 +278,10 @@ impl Reader {
 
     /// A chunk or window of a file. The `place` of a manifest node is empty, and starts at a byte that the node covers.
     async fn get(self: &Arc<Self>, file: &Entry, key: Key, place: Range<u64>) -> Result<FetchedBytes> {
-        self.begin(file, key, place).await.map_err(|error| anyhow!("{error:#}"))
+        self.begin(file, key, place).await.map_err(|error| match error.status() {
+            Some(404) => MissingChunk(format!("{error:#}")).into(),
+            _ => anyhow!("{error:#}"),
+        })
     }
 
     fn begin(self: &Arc<Self>, file: &Entry, key: Key, place: Range<u64>) -> SharedFetch {
