@@ -38,7 +38,7 @@ pub struct ChangePage {
     /// The folders of this page whose markers were moved to a name that the caller may list.
     #[serde(skip_serializing_if = "Vec::is_empty", default)]
     pub moved: Vec<MovedFolder>,
-    /// The present names of the home and the shared folders of the caller's user, by ids that a rename does not change.
+    /// The present names of the homes and shared folders that concern the prefix, by ids that a rename does not change.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
     pub shared_folders: BTreeMap<String, Name>,
 }
