@@ -102,3 +102,9 @@ pub const DEFERRED_REFERENCES: Level = 9;
 
 /// A member obeys and preserves the changed settings in a backup's state.
 pub const BACKUP_CHANGES: Level = 9;
+
+/// A member that stops on request says when, in its last statement. An earlier release passes that statement on unchanged.
+pub const CLEAN_STOPS: Level = 9;
+
+/// A member checks a backup's target, and manages its own disks, when another member asks it to.
+pub const REMOTE_ADMINISTRATION: Level = 9;
