@@ -1,14 +1,13 @@
 //! What people are told of healing: health, events, metrics, and a few lines in the log.
 
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use kepler_api as api;
-use kepler_api::{MAX_LISTED, NodeHealth};
+use kepler_api::NodeHealth;
 use kepler_base::telemetry::Metrics;
 use kepler_chunks::replicator::Event;
-use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
@@ -48,43 +47,12 @@ impl Driver {
         };
         let room_left = usage.and_then(|usage| usage.room_left().or(refuses_shards.then(|| usage.room())));
         let for_disks = self.waiting_for_disks().await;
-        let missing = health.all_missing();
-        let listed = |chunks: &BTreeSet<ChunkId>| chunks.iter().take(MAX_LISTED).copied().collect();
+        let counts = health.counts(self.handles.me);
         NodeHealth {
-            // What is fetched anew is lacking here, and nobody else may know yet.
-            under_replicated: health.under_replicated + health.fetching.len() as u64 + health.to_fetch,
-            single_copy: health.single_copy,
-            comparing: health.comparing.is_some() || health.searching,
-            comparing_secs: health.comparing.map(|comparing| comparing.as_secs()),
-            repair: (health.under_replicated > 0).then_some(api::RepairProgress {
-                lacking_bytes: health.lacking_bytes,
-                copies_per_second: health.copies_per_second,
-                bytes_per_second: health.bytes_per_second,
-            }),
-            margin: Some(api::MarginReport {
-                redundancy: health.redundancy,
-                surveyed: health.margin,
-                absent: health.absent.iter().take(MAX_LISTED).copied().collect(),
-                replaced: health.replaced.iter().take(MAX_LISTED).copied().collect(),
-                owed_to: Vec::new(),
-                roster: health.roster,
-            }),
-            unconverted: (health.unconverted > 0).then_some(health.unconverted),
-            unconverted_bytes: (health.unconverted > 0).then_some(health.unconverted_bytes),
-            missing,
-            lost: listed(&health.missing),
-            fetching: listed(&health.fetching),
-            unreadable: (health.unreadable > 0).then_some(health.unreadable),
-            surplus: health.surplus,
-            moving: health.moving,
-            moving_bytes: health.moving_bytes,
             scrub,
-            breaker: health.breaker,
-            paused: health.paused,
             room_left,
             is_at_capacity: (room_left.is_some() && usage.is_some_and(|usage| usage.is_capped))
                 .then_some(true),
-            awaited: health.awaited,
             waiting: for_disks
                 .into_iter()
                 .chain(self.waiting_commands())
@@ -92,7 +60,7 @@ impl Driver {
                 .take(16)
                 .collect(),
             is_recount_blocked: self.worker.is_recount_blocked.load(Ordering::Relaxed),
-            ..NodeHealth::idle(self.handles.me)
+            ..counts
         }
     }
 

@@ -3,7 +3,7 @@
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
-use kepler_api::{Awaited, Waiting};
+use kepler_api::{Awaited, MAX_LISTED, MarginReport, NodeHealth, RepairProgress, Waiting};
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::Redundancy;
@@ -79,6 +79,44 @@ impl Health {
     /// The total number of lost chunks, listed or not.
     pub fn all_missing(&self) -> u64 {
         self.missing.len() as u64 + self.missing_unlisted
+    }
+
+    /// The part of the health report of `node` that needs no look at its disks or its queue.
+    pub fn counts(&self, node: NodeId) -> NodeHealth {
+        let listed = |chunks: &BTreeSet<ChunkId>| chunks.iter().take(MAX_LISTED).copied().collect();
+        NodeHealth {
+            // Chunks that are being fetched are lacking here, which no other node may know yet.
+            under_replicated: self.under_replicated + self.fetching.len() as u64 + self.to_fetch,
+            single_copy: self.single_copy,
+            comparing: self.comparing.is_some() || self.searching,
+            comparing_secs: self.comparing.map(|comparing| comparing.as_secs()),
+            repair: (self.under_replicated > 0).then_some(RepairProgress {
+                lacking_bytes: self.lacking_bytes,
+                copies_per_second: self.copies_per_second,
+                bytes_per_second: self.bytes_per_second,
+            }),
+            margin: Some(MarginReport {
+                redundancy: self.redundancy,
+                surveyed: self.margin,
+                absent: self.absent.iter().take(MAX_LISTED).copied().collect(),
+                replaced: self.replaced.iter().take(MAX_LISTED).copied().collect(),
+                owed_to: Vec::new(),
+                roster: self.roster,
+            }),
+            unconverted: (self.unconverted > 0).then_some(self.unconverted),
+            unconverted_bytes: (self.unconverted > 0).then_some(self.unconverted_bytes),
+            missing: self.all_missing(),
+            lost: listed(&self.missing),
+            fetching: listed(&self.fetching),
+            unreadable: (self.unreadable > 0).then_some(self.unreadable),
+            surplus: self.surplus,
+            moving: self.moving,
+            moving_bytes: self.moving_bytes,
+            breaker: self.breaker,
+            paused: self.paused,
+            awaited: self.awaited,
+            ..NodeHealth::idle(node)
+        }
     }
 }
 
