@@ -26,6 +26,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow};
 use futures::future::BoxFuture;
+use kepler_base::clock::wall_clock;
 use kepler_base::config::Config;
 use kepler_base::tasks::Tasks;
 use kepler_catalog::roster::council;
@@ -263,9 +264,11 @@ impl Node {
         let failure = watching.await.ok().flatten();
         // Gossip ends with its goodbye, and so does whoever listens to it: that is no failure.
         tasks.stop().cancel();
+        let is_on_request = failure.is_none() && served.is_ok() && s3_served.is_ok();
+        let stopped_at = is_on_request.then(wall_clock);
         let goodbye = async {
-            // Who left takes its place on the roster along; who merely stops is expected back.
-            if left.is_cancelled() { gossip.left().await } else { gossip.announce_dead().await }
+            // A node that has left gives up its place on the roster. One that only stops is expected back.
+            if left.is_cancelled() { gossip.left().await } else { gossip.announce_dead(stopped_at).await }
         };
         in_time(goodbye, "could not announce the shutdown to other members").await;
         in_time(tasks.finish(), "some tasks did not finish in time").await;

@@ -22,6 +22,7 @@ use kepler_members::swim::{Announcement, Counters, Exchange, InvalidMessage, Rec
 use kepler_members::wire::seal::{KeyRing, MAX_DATAGRAM};
 use kepler_types::identity::ClusterId;
 use kepler_types::node_id::NodeId;
+use kepler_types::time::UnixMillis;
 use kepler_types::view::{State, View};
 use parking_lot::Mutex;
 use prometheus_client::metrics::histogram::{Histogram, exponential_buckets};
@@ -120,7 +121,10 @@ impl Handle {
         .await
     }
 
-    async fn say_goodbye(&self, goodbye: fn(&mut Swim)) -> Result<(), GossipStoppedError> {
+    async fn say_goodbye(
+        &self,
+        goodbye: impl FnOnce(&mut Swim) + Send + 'static,
+    ) -> Result<(), GossipStoppedError> {
         let (said, heard) = oneshot::channel();
         self.tell(move |driver| {
             goodbye(&mut driver.swim);
@@ -207,9 +211,9 @@ impl Handle {
         self.say_goodbye(Swim::left).await
     }
 
-    /// Says that this process ends, waits until it is sent; the thread ends.
-    pub async fn announce_dead(&self) -> Result<(), GossipStoppedError> {
-        self.say_goodbye(Swim::announce_dead).await
+    /// Sends [`Swim::announce_dead`], and ends the thread.
+    pub async fn announce_dead(&self, stopped_at: Option<UnixMillis>) -> Result<(), GossipStoppedError> {
+        self.say_goodbye(move |swim| swim.announce_dead(stopped_at)).await
     }
 
     /// Forgets a dead or gone member; false if it is here or not known.
@@ -261,13 +265,18 @@ impl Handle {
         self.tell(move |driver| driver.swim.handle_stream_probe(driver.clock.now(), token, ok)).await
     }
 
-    /// How long ago each member's last datagram came, whatever it said; who was never heard is absent.
+    /// How long ago each member's last datagram came, whatever it said. A member that was never heard is absent.
     pub async fn heard(&self) -> Result<BTreeMap<NodeId, Duration>, GossipStoppedError> {
         self.ask(|driver| {
             let now = driver.clock.now();
             driver.swim.heard().map(|(node, at)| (node, now.since(at))).collect()
         })
         .await
+    }
+
+    /// See [`Swim::clean_stops`].
+    pub async fn clean_stops(&self) -> Result<BTreeMap<NodeId, UnixMillis>, GossipStoppedError> {
+        self.ask(|driver| driver.swim.clean_stops().collect()).await
     }
 
     /// Counts for metrics.

@@ -500,7 +500,13 @@ async fn peers_are_remembered() {
             relays: Vec::new(),
             local: None,
         };
-        let statement = Statement { id: id.parse().unwrap(), incarnation: 1, state: State::Alive, metadata };
+        let statement = Statement {
+            id: id.parse().unwrap(),
+            incarnation: 1,
+            state: State::Alive,
+            metadata,
+            stopped_at: None,
+        };
         Record::sign(&key, statement)
     };
     let [b, c, d] = ["b", "c", "d"].map(peer);

@@ -52,7 +52,7 @@ use kepler_catalog::roster::{Constants, Roster};
 use kepler_types::identity::ClusterId;
 use kepler_types::node_id::NodeId;
 use kepler_types::ring::{FittedTokens, Ring};
-use kepler_types::time::Instant;
+use kepler_types::time::{Instant, UnixMillis};
 use kepler_types::view;
 use kepler_types::view::{State, View};
 use member::{Member, Members, Slot};
@@ -185,6 +185,7 @@ impl Swim {
             incarnation: config.epoch.saturating_mul(1 << 16).min(MAX_INCARNATION >> 1),
             state: State::Joining,
             metadata: config.metadata.clone(),
+            stopped_at: None,
         };
         if !statement.has_room_to_grow() {
             statement.metadata.host = None;
@@ -284,6 +285,11 @@ impl Swim {
     /// When this process last accepted a datagram from each member.
     pub fn heard(&self) -> impl Iterator<Item = (NodeId, Instant)> {
         self.members.iter().filter_map(|(_, m)| Some((m.id(), m.session.as_ref()?.heard)))
+    }
+
+    /// The members that have stopped on request, and when. A restart replaces that statement.
+    pub fn clean_stops(&self) -> impl Iterator<Item = (NodeId, UnixMillis)> {
+        self.members.iter().filter_map(|(_, m)| Some((m.id(), m.statement().stopped_at?)))
     }
 
     /// The other members that have not left. The driver persists them to find the cluster after a restart.

@@ -143,7 +143,7 @@ impl Stranger {
     }
 
     pub async fn end(self) {
-        let _ = self.gossip.announce_dead().await;
+        let _ = self.gossip.announce_dead(None).await;
         self.tasks.iter().for_each(JoinHandle::abort);
         self.swarm.shutdown().await;
     }

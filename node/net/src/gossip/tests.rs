@@ -118,9 +118,10 @@ async fn three_nodes_find_each_other_and_notice_a_death_and_a_goodbye() {
         until(handle, "c is found dead", |v| state_of(v, c) == Some(State::Dead)).await;
     }
     let (b, handle) = handles.pop().unwrap();
-    handle.announce_dead().await.unwrap();
+    handle.announce_dead(Some(UnixMillis(7))).await.unwrap();
     let (_, a) = &handles[0];
     until(a, "b said goodbye", |v| state_of(v, b) == Some(State::Dead)).await;
+    assert_eq!(a.clean_stops().await.unwrap(), [(b, UnixMillis(7))].into(), "c has crashed");
     let counters = a.counters().await.unwrap();
     assert_eq!((counters.unopened, counters.malformed), (0, 0));
     assert!(counters.accepted > 0);

@@ -2,6 +2,7 @@
 
 use std::net::{IpAddr, Ipv4Addr};
 
+use kepler_types::time::UnixMillis;
 use kepler_types::view::{MAX_RELAYS, Metadata, State};
 
 use super::broadcast::Subject;
@@ -55,20 +56,24 @@ impl Swim {
 
     /// Completes a decommission: notifies some members and stops the state machine.
     pub fn left(&mut self) {
-        self.announce_stop(State::Left);
+        self.announce_stop(State::Left, None);
     }
 
     /// Announces that this process stops, so that peers need no suspicion timeout. A restart has a higher incarnation.
-    pub fn announce_dead(&mut self) {
-        self.announce_stop(State::Dead);
+    /// `stopped_at` is the time of a stop on request, and `None` after a failure.
+    pub fn announce_dead(&mut self, stopped_at: Option<UnixMillis>) {
+        self.announce_stop(State::Dead, stopped_at);
     }
 
     /// Sends the final statement to random members and stops the state machine.
-    fn announce_stop(&mut self, state: State) {
+    fn announce_stop(&mut self, state: State, stopped_at: Option<UnixMillis>) {
         if self.stopped {
             return;
         }
-        self.update_statement(|own| own.state = state);
+        self.update_statement(|own| {
+            own.state = state;
+            own.stopped_at = stopped_at;
+        });
         self.urgent.clear();
         self.relaxed.clear();
         let chosen = self.choose(FAREWELLS);

@@ -6,6 +6,7 @@ use std::sync::Arc;
 
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
 use kepler_types::node_id::NodeId;
+use kepler_types::time::UnixMillis;
 use kepler_types::view::{Metadata, State, key_tag};
 use minicbor::{Decode, Encode};
 
@@ -25,19 +26,23 @@ pub struct Statement {
     /// The node raises it with every statement.
     #[n(1)]
     pub incarnation: u64,
-    /// Its state; never [`State::Suspect`]. [`State::Dead`] announces a clean stop.
+    /// Its state; never [`State::Suspect`]. [`State::Dead`] announces that the process ends.
     #[n(2)]
     pub state: State,
     /// Its addresses, key and other metadata.
     #[n(3)]
     pub metadata: Metadata,
+    /// When it stopped on request, by its own clock; from [`CLEAN_STOPS`](kepler_types::level::CLEAN_STOPS) on. A node that
+    /// stops because of a failure leaves it out.
+    #[n(4)]
+    pub stopped_at: Option<UnixMillis>,
 }
 
 impl Statement {
     /// Whether members will still accept this statement once it has grown by everything that changes while a node
-    /// runs: the incarnation, an IPv6 address, a local address, relays.
+    /// runs: the incarnation, an IPv6 address, a local address, relays, the time of its stop.
     pub(crate) fn has_room_to_grow(&self) -> bool {
-        const GROWTH: usize = 64;
+        const GROWTH: usize = 74;
         minicbor::to_vec(self).is_ok_and(|body| body.len() + GROWTH <= MAX_STATEMENT)
     }
 }

@@ -349,7 +349,7 @@ fn goodbyes_and_leaves_are_known_without_a_suspicion_and_ids_return() {
     for seed in 0..6 {
         let mut net = Net::formed(seed, 12);
         net.run(secs(5));
-        net.with(3, |swim, _| swim.announce_dead());
+        net.with(3, |swim, _| swim.announce_dead(None));
         let took = net.run_until(secs(10), |net| net.everybody_sees(3, State::Dead)).expect("told");
         assert!(took < secs(2), "seed {seed}: {took:?}");
         assert!(net.seen.iter().all(|s| s.state != State::Suspect), "seed {seed}");

@@ -30,6 +30,7 @@ fn statement(name: &str, key: &SigningKey) -> Statement {
             relays: Vec::new(),
             local: None,
         },
+        stopped_at: None,
     }
 }
 
@@ -102,6 +103,22 @@ fn gossip_is_written_and_read_as_recorded() {
     let behind_router = [Metadata { zone: None, local: Some([192, 168, 1, 10].into()), level: 7, ..own }];
     let (write, read) = (kepler_testkit::fuzz::encode, |bytes: &[u8]| minicbor::decode(bytes).ok());
     vectors::hold(MESSAGES, "gossip.metadata", &behind_router, |m| format!("{m:?}"), write, read);
+
+    let mut stopped = Statement {
+        state: State::Dead,
+        stopped_at: Some(kepler_types::time::UnixMillis(9)),
+        ..statement("a", &key)
+    };
+    stopped.metadata = behind_router[0].clone();
+    let read = |bytes: &[u8]| minicbor::decode(bytes).ok();
+    vectors::hold(
+        MESSAGES,
+        "gossip.statement",
+        &[stopped],
+        |s| format!("{s:?}"),
+        kepler_testkit::fuzz::encode,
+        read,
+    );
 
     let heads = [ExchangeHead { cluster: None }, ExchangeHead { cluster: Some(ClusterId([7; 16])) }];
     let write = |head: &ExchangeHead| minicbor::to_vec(head).unwrap();
