@@ -14,6 +14,7 @@
 //! | `credentials` | chosen S3 credentials |
 //! | `shares` | links to a selection, and changing a link |
 //! | `cluster`, `redundancy` | members, health and erasure coding |
+//! | `summary` | the three answers for a cluster's owner |
 //! | `problems`, `tasks` | the problems that make up health; each node's background tasks |
 //! | `backup`, `backup_restore`, `https` | off-site backups and alerts; restoring a backup; automatic https |
 //! | `recovery` | chunks that no file names, and where a node stands in the roster |
@@ -50,6 +51,7 @@ mod redundancy;
 mod shares;
 mod sharing;
 mod sizes;
+mod summary;
 mod sync;
 mod tasks;
 mod users;
@@ -87,6 +89,7 @@ use serde::{Deserialize, Serialize};
 pub use shares::*;
 pub use sharing::*;
 pub use sizes::*;
+pub use summary::*;
 pub use sync::*;
 pub use tasks::*;
 pub use users::*;

@@ -24,6 +24,7 @@ mod margin;
 mod network;
 mod onsets;
 mod recovery;
+mod summary;
 mod work;
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -41,10 +42,14 @@ use kepler_types::view::{State, View};
 
 pub use self::copies::without_backup;
 pub use self::onsets::Onsets;
+pub use self::summary::{SummaryFacts, summarize};
 use crate::room::ClusterRoom;
 
 /// The maximum number of members that a message lists.
 const MOST_NAMED: usize = 8;
+
+/// From this share of the names on, a message speaks of all.
+const ALL_NAMES: f64 = 0.9995;
 
 /// The answering node's own knowledge of the cluster.
 #[derive(Clone, Copy, Debug)]
@@ -450,7 +455,7 @@ pub fn names_without_majority(roster: &Roster, voteless: &BTreeSet<NodeId>) -> f
 }
 
 fn share_of_names(share: f64) -> String {
-    if share >= 0.9995 {
+    if share >= ALL_NAMES {
         "all names".to_owned()
     } else {
         format!("{:.1} % of all names", (share * 100.0).max(0.1))
@@ -462,6 +467,15 @@ fn count(n: u64, noun: &str) -> String {
     match noun.split_once('|') {
         Some((one, many)) => format!("{n} {}", verb(n, one, many)),
         None => format!("{n} {noun}{}", verb(n, "", "s")),
+    }
+}
+
+/// A span of time, such as `5 minutes`.
+fn roughly(millis: u64) -> String {
+    match millis.saturating_add(30_000) / 60_000 {
+        minutes @ ..120 => count(minutes, "minute"),
+        minutes @ ..2_880 => count((minutes + 30) / 60, "hour"),
+        minutes => count((minutes + 720) / 1_440, "day"),
     }
 }
 

@@ -19,7 +19,7 @@
 //! | [`outlook`] | what a set of machines achieves, and which setting suits it better |
 //! | [`eviction`] | whether evicting history helps a node that is short of space |
 //! | [`full_nodes`] | backoff for background copies to a node that is full |
-//! | [`health`] | the health status of a cluster, and the problems that cause it |
+//! | [`health`] | the health status of a cluster, the problems that cause it, and the summary for its owner |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 

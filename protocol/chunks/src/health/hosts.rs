@@ -7,7 +7,7 @@ use kepler_api::{
 };
 use kepler_types::node_id::NodeId;
 
-use super::{count, listed};
+use super::{listed, roughly};
 
 /// Clocks may differ by this much. Beyond it, locks, keys and links expire at visibly different times on different nodes.
 const CLOCK_TOLERANCE_MS: u64 = 60_000;
@@ -83,14 +83,6 @@ fn wrong_clocks(hosts: &Hosts<'_>) -> HostFindings {
         degraded([*id].into(), format!("the clock of {id} is {by} {side} the other members"))
     });
     each.collect()
-}
-
-fn roughly(millis: u64) -> String {
-    match millis.saturating_add(30_000) / 60_000 {
-        minutes @ ..120 => count(minutes, "minute"),
-        minutes @ ..2_880 => count((minutes + 30) / 60, "hour"),
-        minutes => count((minutes + 720) / 1_440, "day"),
-    }
 }
 
 /// Nodes share a machine if they run on one kernel. If the whole cluster does, as in containers or network namespaces that

@@ -2,6 +2,7 @@ mod commands;
 mod margin;
 mod problems;
 mod recovery;
+mod summary;
 
 use kepler_catalog::roster::{Constants, Entry};
 use kepler_types::identity::{ClusterId, DatabaseId};

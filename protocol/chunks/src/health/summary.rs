@@ -1,0 +1,123 @@
+//! The summary: three answers for a cluster's owner, in sentences without the words of the internals.
+//!
+//! | module | answers |
+//! | --- | --- |
+//! | `files` | Are my files safe? |
+//! | `saving` | Can we work? |
+//! | `room` | How much room is left? |
+//! | `remedies` | What should I do? |
+//! | `machines` | which machines are away, for all of these |
+//!
+//! The summary says "safe" and "saving works" only where the members' reports show it. In doubt it says less.
+
+mod files;
+mod machines;
+mod remedies;
+mod room;
+mod saving;
+
+use std::collections::BTreeMap;
+
+use kepler_api::{
+    FilesState, Health, HealthProblem, ProblemKind, SavingState, Space, Summary, SummaryReport, SummaryTone,
+};
+use kepler_catalog::roster::Roster;
+use kepler_types::node_id::NodeId;
+use kepler_types::time::UnixMillis;
+use kepler_types::view::View;
+
+use self::machines::Machines;
+use super::roughly;
+
+/// A comparison that takes longer than this is listed as a problem.
+const USUAL_COMPARISON_SECS: u64 = 600;
+
+/// What the answering node knows besides health.
+#[derive(Clone, Copy, Debug)]
+pub struct SummaryFacts<'a> {
+    /// The answering node.
+    pub me: NodeId,
+    /// Its wall clock.
+    pub now: UnixMillis,
+    /// The agreed list of members; `None` before admission.
+    pub roster: Option<&'a Roster>,
+    /// The members as gossip shows them.
+    pub view: &'a View,
+    /// Whether this node serves requests.
+    pub is_ready: bool,
+    /// When each member stopped, if it did so on request.
+    pub clean_stops: &'a BTreeMap<NodeId, UnixMillis>,
+    /// When each member was last heard.
+    pub last_heard: &'a BTreeMap<NodeId, UnixMillis>,
+    /// `None` if it is unknown, or hidden from the caller.
+    pub space: Option<Space>,
+    /// The time of the newest complete snapshot of any backup.
+    pub last_backup: Option<UnixMillis>,
+}
+
+impl SummaryFacts<'_> {
+    /// For example `5 minutes ago`. A node does not know the reader's time zone.
+    fn ago(&self, time: UnixMillis) -> String {
+        match self.now.0.saturating_sub(time.0) {
+            ..60_000 => "just now".to_owned(),
+            millis => format!("{} ago", roughly(millis)),
+        }
+    }
+}
+
+/// Answers the owner's questions. In the report's health, a machine that stopped cleanly is switched off, and not dead.
+pub fn summarize(facts: SummaryFacts<'_>, mut health: Health) -> SummaryReport {
+    let machines = Machines::new(&facts, &health);
+    machines.reword_absences(&mut health);
+
+    let mut summary = Summary::default();
+    summary.files = files::answer(&facts, &machines, &health);
+    summary.saving = saving::answer(&facts, &machines, &health);
+    summary.room = room::answer(&facts, &machines);
+    summary.tone = summary.files.tone.max(summary.saving.tone).max(summary.room.tone);
+    for (index, problem) in health.problems.iter().enumerate() {
+        if problem.needs_attention() && !is_covered(problem, &machines, &health) {
+            summary.other_problems.push(index);
+            summary.tone = summary.tone.max(SummaryTone::Warn);
+        }
+    }
+    summary.headline = headline(&summary).to_owned();
+    summary.remedies = remedies::list(&facts, &machines, &health, summary.room.tone);
+    summary.machines = machines.all;
+    SummaryReport::new(summary, health)
+}
+
+/// Whether the answers already say what a problem means for the owner.
+fn is_covered(problem: &HealthProblem, machines: &Machines, health: &Health) -> bool {
+    let is_any_away = !machines.away.is_empty();
+    let is_any_of = |kinds: &[ProblemKind]| kinds.contains(&problem.kind);
+    if problem.kind == ProblemKind::MEMBER_AWAY {
+        problem.node.is_some_and(|node| machines.away.contains(&node))
+    } else if problem.kind == ProblemKind::COMPARING {
+        health.nodes.iter().all(|node| node.comparing_secs < Some(USUAL_COMPARISON_SECS))
+    } else if problem.kind == ProblemKind::CLEANUP_WAITING {
+        is_any_away && problem.subject != "manifests"
+    } else if is_any_of(&[ProblemKind::NO_MAJORITY, ProblemKind::COPIES_QUEUED]) {
+        is_any_away
+    } else if is_any_of(&[ProblemKind::UNDER_REPLICATED, ProblemKind::TOO_FEW_MEMBERS]) {
+        // A subject names a particular cause, such as too little room for repair.
+        problem.subject.is_empty()
+    } else {
+        is_any_of(&[ProblemKind::SINGLE_COPY, ProblemKind::MARGIN, ProblemKind::ONE_COPY, ProblemKind::FULL])
+    }
+}
+
+fn headline(summary: &Summary) -> &'static str {
+    let is_calm = summary.tone <= SummaryTone::Note;
+    match (summary.files.state, summary.saving.state) {
+        (FilesState::Unavailable, _) => "Some files cannot be read.",
+        (_, SavingState::Stopped) => "Saving does not work.",
+        (_, SavingState::Limited) => "Saving may fail.",
+        (FilesState::Safe, _) if is_calm => "Your files are safe.",
+        (FilesState::Safe, _) => "Your files are safe, but something needs attention.",
+        (FilesState::OneCopy, _) if is_calm => "Everything works.",
+        (FilesState::OneCopy, _) => "Your files are available, but something needs attention.",
+        _ if is_calm => "Your files are being checked.",
+        _ => "Something needs attention.",
+    }
+}

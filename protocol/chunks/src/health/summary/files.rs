@@ -1,0 +1,116 @@
+//! Are my files safe?
+//!
+//! Each member counts only the chunks that it holds. A chunk whose holders are all away is therefore in no count, and the
+//! margin proves nothing once as many machines are away as a write waits for.
+
+use kepler_api::FilesState::{OneCopy, Safe, Unavailable, Unknown};
+use kepler_api::SummaryTone::{Bad, Good, Note, Warn};
+use kepler_api::{FilesAnswer, Health, HealthStatus, NodeHealth, ProblemKind};
+use kepler_catalog::roster::Roster;
+use kepler_types::node_id::NodeId;
+
+use super::SummaryFacts;
+use super::machines::{Machines, they_are};
+use crate::health::margin::is_coded;
+
+pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> FilesAnswer {
+    let mut answer = match facts.roster {
+        Some(roster) => {
+            out_of_reach(roster, machines, health).unwrap_or_else(|| by_margin(roster, machines, health))
+        }
+        None => FilesAnswer::new(Unknown, Warn, format!("{} is not part of a cluster yet.", facts.me)),
+    };
+    match (health.backups, facts.last_backup) {
+        (None, _) => {}
+        (Some(0), _) => answer.text += " There is no backup.",
+        (Some(_), None) => answer.text += " The first backup has not finished.",
+        (Some(_), Some(time)) => answer.text += &format!(" Last backup: {}.", facts.ago(time)),
+    }
+    answer
+}
+
+/// The answer if files are unreadable, or may be.
+fn out_of_reach(roster: &Roster, machines: &Machines, health: &Health) -> Option<FilesAnswer> {
+    let mut holders = machines.missing.clone();
+    if let Some(holder) = roster.sole_holder() {
+        holders.retain(|node| *node == holder);
+    }
+    let while_away = format!("while {} away", they_are(&holders));
+    let is_unreadable = [ProblemKind::CHUNKS_MISSING, ProblemKind::MARGIN, ProblemKind::ONE_COPY]
+        .iter()
+        .any(|kind| severity_of(kind, health) == Some(HealthStatus::Unavailable));
+    let (state, tone, text) = if is_unreadable && holders.is_empty() {
+        (Unavailable, Bad, "Some files cannot be read, because no machine has an intact copy.".to_owned())
+    } else if is_unreadable {
+        (Unavailable, Bad, format!("Some files cannot be read {while_away}."))
+    } else if holders.len() > roster.tolerates() {
+        (Unknown, Bad, format!("Some files may be unreadable {while_away}."))
+    } else if holders.len() >= roster.copies_needed() {
+        (Unknown, Warn, format!("Recently saved files may be unreadable {while_away}."))
+    } else {
+        return None;
+    };
+    Some(FilesAnswer::new(state, tone, text))
+}
+
+fn by_margin(roster: &Roster, machines: &Machines, health: &Health) -> FilesAnswer {
+    let Some(margin) = proven_margin(roster, machines, health) else {
+        return FilesAnswer::new(Unknown, Note, "The machines are checking their copies.".to_owned());
+    };
+    if margin == 0 {
+        return without_spare(roster, machines, health);
+    }
+    let more = if machines.missing.is_empty() { "" } else { " more" };
+    let failure = match margin {
+        1 => format!("one{more} machine fails"),
+        _ => format!("{margin}{more} machines fail"),
+    };
+    let text = format!("All files are available, and none is lost if {failure}.");
+    if machines.missing.is_empty() && health.under_replicated > 0 {
+        return FilesAnswer::new(Safe, Note, format!("{text} Some still lack a copy."));
+    }
+    FilesAnswer::new(Safe, Good, text)
+}
+
+/// The further machines that may fail; `None` until the members have counted for the machines that run now.
+fn proven_margin(roster: &Roster, machines: &Machines, health: &Health) -> Option<usize> {
+    let is_present = |id: &NodeId| roster.members.contains_key(id) && !machines.missing.contains(id);
+    let mut reports = health.nodes.iter().filter(|node| is_present(&node.node));
+    if roster.tolerates() == 0 {
+        return reports.all(|node| !node.comparing).then_some(0);
+    }
+    // A machine that has just failed took its queue of owed copies along. One that has just returned may lack copies.
+    let has_counted = |node: &NodeHealth| {
+        node.margin.as_ref().is_none_or(|report| report.absent.iter().eq(&machines.missing))
+    };
+    if !reports.all(has_counted) {
+        return None;
+    }
+    let margin = usize::try_from(health.margin?).ok()?;
+    if severity_of(&ProblemKind::SHARED_MACHINE, health).is_some() {
+        return Some(0);
+    }
+    let failing_disks = health.nodes.iter().filter(|node| node.unreadable.is_some()).count();
+    Some(margin.saturating_sub(failing_disks))
+}
+
+fn without_spare(roster: &Roster, machines: &Machines, health: &Health) -> FilesAnswer {
+    let no_spare = if is_coded(health) { "would not survive another failure" } else { "have only one copy" };
+    let (tone, detail) = if roster.members.len() == 1 {
+        (Note, "They have one copy, on one machine.".to_owned())
+    } else if roster.tolerates() == 0 {
+        (Warn, "They have one copy, although there are several machines.".to_owned())
+    } else if health.single_copy == 0 {
+        (Note, "Some may not survive the failure of another machine.".to_owned())
+    } else if machines.missing.is_empty() {
+        (Warn, format!("Some {no_spare}."))
+    } else {
+        let which = if roster.members.len() - machines.missing.len() == 1 { "they" } else { "some" };
+        (Warn, format!("While {} away, {which} {no_spare}.", they_are(&machines.missing)))
+    };
+    FilesAnswer::new(OneCopy, tone, format!("All files are available. {detail}"))
+}
+
+fn severity_of(kind: &ProblemKind, health: &Health) -> Option<HealthStatus> {
+    health.problems.iter().filter(|problem| problem.kind == *kind).map(|problem| problem.severity).max()
+}

@@ -1,0 +1,115 @@
+//! Which machines are running, switched off or unreachable, and the words for them.
+
+use std::collections::BTreeSet;
+
+use kepler_api::{Health, MachinePresence, MachineState, NodeHealth, ProblemKind};
+use kepler_types::node_id::NodeId;
+use kepler_types::view::State;
+
+use super::SummaryFacts;
+use crate::health::{successors, verb};
+
+/// A sentence counts more machines than these, so that it fits into an alert.
+const MOST_NAMED: usize = 2;
+
+/// The machines of a health report.
+pub(super) struct Machines {
+    pub all: Vec<MachinePresence>,
+    /// Those that did not answer.
+    pub away: BTreeSet<NodeId>,
+    /// The members of the roster whose disks are out of reach: they are away, or another identity runs under their id.
+    pub missing: BTreeSet<NodeId>,
+    /// The members of the roster that can vote.
+    pub voting: BTreeSet<NodeId>,
+    /// Those without room.
+    pub full: BTreeSet<NodeId>,
+}
+
+impl Machines {
+    pub fn new(facts: &SummaryFacts<'_>, health: &Health) -> Self {
+        let those = |which: &dyn Fn(&NodeHealth) -> bool| -> BTreeSet<NodeId> {
+            health.nodes.iter().filter(|node| which(node)).map(|node| node.node).collect()
+        };
+        let members: BTreeSet<NodeId> =
+            facts.roster.iter().flat_map(|roster| roster.members.keys().copied()).collect();
+        let present = &those(&|node| node.answered) - &successors(facts.roster, facts.view);
+        let ready = those(&|node| present.contains(&node.node) && is_ready(facts, node));
+        Self {
+            all: health.nodes.iter().map(|node| presence(facts, node)).collect(),
+            away: those(&|node| !node.answered),
+            missing: &members - &present,
+            voting: &members & &ready,
+            full: those(&|node| node.room_left.is_some()),
+        }
+    }
+
+    /// For example `attic was switched off 5 minutes ago.`, for each machine that is not running.
+    pub fn absences(&self, facts: &SummaryFacts<'_>) -> Vec<String> {
+        let sentences: Vec<String> = self.all.iter().filter_map(|machine| absence(facts, machine)).collect();
+        if sentences.len() <= MOST_NAMED {
+            return sentences;
+        }
+        vec![format!("{} of {} machines are not running.", sentences.len(), self.all.len())]
+    }
+
+    /// Makes the problem of a machine that stopped cleanly say so.
+    pub fn reword_absences(&self, health: &mut Health) {
+        for (problem, reason) in health.problems.iter_mut().zip(&mut health.reasons) {
+            let is_its_clean_stop = |machine: &MachinePresence| {
+                machine.state == MachineState::SwitchedOff && problem.node == Some(machine.id)
+            };
+            if problem.kind == ProblemKind::MEMBER_AWAY && self.all.iter().any(is_its_clean_stop) {
+                problem.text = format!("{} is switched off", problem.subject);
+                *reason = problem.reason();
+            }
+        }
+    }
+}
+
+/// The start of a sentence about some machines: `attic is`, `attic and nas are`, or `3 machines are`.
+pub(super) fn they_are(nodes: &BTreeSet<NodeId>) -> String {
+    if nodes.len() > MOST_NAMED {
+        return format!("{} machines are", nodes.len());
+    }
+    let names: Vec<&str> = nodes.iter().map(NodeId::as_str).collect();
+    format!("{} {}", names.join(" and "), verb(nodes.len() as u64, "is", "are"))
+}
+
+fn state_in_gossip(facts: &SummaryFacts<'_>, node: &NodeHealth) -> Option<State> {
+    facts.view.member(&node.node).map(|member| member.state)
+}
+
+/// Whether gossip and the node's own report agree that it takes part.
+fn is_ready(facts: &SummaryFacts<'_>, node: &NodeHealth) -> bool {
+    matches!(state_in_gossip(facts, node), Some(State::Alive | State::Suspect | State::Leaving))
+        && node.standing.as_ref().is_none_or(|standing| standing.waiting_for.is_none())
+}
+
+fn presence(facts: &SummaryFacts<'_>, node: &NodeHealth) -> MachinePresence {
+    let id = node.node;
+    if !node.answered {
+        return match facts.clean_stops.get(&id) {
+            Some(at) => MachinePresence::new(id, MachineState::SwitchedOff, Some(*at)),
+            None => MachinePresence::new(id, MachineState::Unreachable, facts.last_heard.get(&id).copied()),
+        };
+    }
+    let state = match state_in_gossip(facts, node) {
+        Some(State::Leaving | State::Left) => MachineState::Leaving,
+        _ if is_ready(facts, node) => MachineState::Running,
+        _ => MachineState::Starting,
+    };
+    MachinePresence::new(id, state, None)
+}
+
+fn absence(facts: &SummaryFacts<'_>, machine: &MachinePresence) -> Option<String> {
+    let id = machine.id;
+    let ago = machine.since.filter(|time| !time.is_unset()).map(|time| facts.ago(time));
+    Some(match (machine.state, ago) {
+        (MachineState::SwitchedOff, Some(ago)) => format!("{id} was switched off {ago}."),
+        (MachineState::SwitchedOff, None) => format!("{id} is switched off."),
+        (MachineState::Unreachable, Some(ago)) => format!("{id} stopped answering {ago}."),
+        (MachineState::Unreachable, None) => format!("{id} does not answer."),
+        (MachineState::Starting, _) => format!("{id} is starting."),
+        _ => return None,
+    })
+}

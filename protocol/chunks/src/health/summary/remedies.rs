@@ -1,0 +1,93 @@
+//! What the owner should do: first about what is broken, and then about what is not set up.
+
+use std::collections::BTreeSet;
+
+use kepler_api::{Health, HealthProblem, MachinePresence, MachineState, ProblemKind, Remedy, SummaryTone};
+use kepler_catalog::roster::Roster;
+
+use super::SummaryFacts;
+use super::machines::Machines;
+
+pub(super) fn list(
+    facts: &SummaryFacts<'_>,
+    machines: &Machines,
+    health: &Health,
+    room: SummaryTone,
+) -> Vec<Remedy> {
+    let mut remedies: Vec<Remedy> = machines.all.iter().filter_map(for_machine).collect();
+    // A machine that returns brings its room back, so deleting files would be premature.
+    if room >= SummaryTone::Warn && machines.away.is_empty() {
+        let text = "Add a disk or a machine, or delete files and empty the trash.";
+        remedies.push(Remedy::new("free-room", text).command("kepler du --history"));
+    }
+    remedies
+        .extend(health.problems.iter().filter(|problem| problem.needs_attention()).filter_map(for_problem));
+    if health.backups == Some(0) {
+        remedies.push(Remedy::new("add-backup", "Add a backup.").command("kepler backup add --help"));
+    }
+    if machines.away.is_empty() {
+        remedies.extend(facts.roster.and_then(for_shape));
+    }
+    if health.alerts == Some(0) {
+        let text = "Add an alert, to hear of problems.";
+        remedies.push(Remedy::new("add-alert", text).command("kepler alert add URL"));
+    }
+    let mut listed = BTreeSet::new();
+    remedies.retain(|remedy| listed.insert((remedy.action.clone(), remedy.subject.clone())));
+    remedies
+}
+
+fn for_machine(machine: &MachinePresence) -> Option<Remedy> {
+    let id = machine.id;
+    let text = match machine.state {
+        MachineState::SwitchedOff => format!("Switch {id} on, or start KeplerFS on it."),
+        MachineState::Unreachable => format!("Check the power and the network of {id}."),
+        _ => return None,
+    };
+    Some(Remedy::new("start-machine", text).about(id.as_str()))
+}
+
+fn for_problem(problem: &HealthProblem) -> Option<Remedy> {
+    use ProblemKind as Kind;
+    let is = |kinds: &[Kind]| kinds.contains(&problem.kind);
+    let subject = &problem.subject;
+    let remedy = if is(&[Kind::REPAIR_PAUSED]) {
+        Remedy::new("resume-repair", "Resume the repair.").command("kepler repair --resume --all")
+    } else if is(&[Kind::SCRUB_PAUSED]) {
+        Remedy::new("resume-scrub", "Resume the check of the disks.").command("kepler scrub --resume --all")
+    } else if is(&[Kind::DISK, Kind::SLOW_DISK, Kind::CORRUPTION, Kind::CHUNKS_UNREADABLE]) {
+        let node = problem.node?;
+        Remedy::new("check-disks", format!("Check the disks of {node}.")).about(node.as_str())
+    } else if is(&[Kind::BACKUP_LATE]) && !subject.is_empty() {
+        let remedy = Remedy::new("run-backup", format!("Run the backup {subject}."));
+        remedy.about(subject).command(format!("kepler backup run {subject}"))
+    } else if is(&[Kind::BACKUP_DAMAGED, Kind::BACKUP_UNPRUNED]) {
+        let remedy = Remedy::new("check-backup", format!("Look at the backup {subject}."));
+        remedy.about(subject).command("kepler backup status")
+    } else if is(&[Kind::ALERT_FAILING]) {
+        Remedy::new("check-alert", "Test the alerts.").command("kepler alert test")
+    } else if is(&[Kind::CERTIFICATE, Kind::DYNAMIC_DNS]) {
+        Remedy::new("check-https", "Check the settings of https.").command("kepler https status")
+    } else if is(&[Kind::TASK]) {
+        Remedy::new("check-tasks", "Look at the background tasks.").command("kepler tasks")
+    } else {
+        return None;
+    };
+    Some(remedy)
+}
+
+/// An owner who has set the copies to the number of machines is not asked for another machine.
+fn for_shape(roster: &Roster) -> Option<Remedy> {
+    let machines = roster.members.len();
+    if machines > 1 && roster.tolerates() == 0 {
+        let remedy = Remedy::new("choose-redundancy", "Keep two copies of every file.");
+        return Some(remedy.command("kepler cluster redundancy 2"));
+    }
+    let text = match machines {
+        _ if machines >= usize::from(roster.wanted_copies()) => return None,
+        1 => "Add a machine, for a second copy.",
+        2 => "Add a third machine, to keep saving while one is off.",
+        _ => "Add a machine, for another copy.",
+    };
+    Some(Remedy::new("add-machine", text).command("kepler invite"))
+}

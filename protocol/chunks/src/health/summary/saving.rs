@@ -1,0 +1,62 @@
+//! Can we work? A write needs a majority of its name's voters, and enough machines with room for its chunks.
+
+use std::collections::BTreeSet;
+
+use kepler_api::SavingState::{Limited, Stopped, Works};
+use kepler_api::{Durability, Health, SavingAnswer, SavingState, SummaryTone};
+use kepler_catalog::roster::Roster;
+use kepler_types::node_id::NodeId;
+
+use super::SummaryFacts;
+use super::machines::Machines;
+use crate::health::{ALL_NAMES, hosts, names_without_majority};
+use crate::quorum;
+
+pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> SavingAnswer {
+    if hosts::is_cut_off(&health.nodes) {
+        let text = format!("Saving does not work, because the clock of {} is not set.", facts.me);
+        return SavingAnswer::new(Stopped, SummaryTone::Bad, text);
+    }
+    let (state, verdict) = match facts.roster {
+        Some(roster) => verdict(facts, roster, machines),
+        None => (Stopped, "Saving does not work on this machine yet."),
+    };
+    let tone = match state {
+        Works if machines.away.is_empty() => SummaryTone::Good,
+        Works => SummaryTone::Warn,
+        _ => SummaryTone::Bad,
+    };
+    let mut sentences = machines.absences(facts);
+    sentences.push(verdict.to_owned());
+    SavingAnswer::new(state, tone, sentences.join(" "))
+}
+
+fn verdict(facts: &SummaryFacts<'_>, roster: &Roster, machines: &Machines) -> (SavingState, &'static str) {
+    let members: BTreeSet<NodeId> = roster.members.keys().copied().collect();
+    let blocked_by_absence = names_without_majority(roster, &machines.missing);
+    let blocked = names_without_majority(roster, &(&members - &machines.voting));
+
+    let needed = quorum::Config::of(Durability::Quorum, roster, facts.view).needed();
+    let holders = roster.sole_holder().map_or(members, |holder| [holder].into());
+    let present = &holders - &machines.missing;
+    let with_room = &present - &machines.full;
+    let is_on_ring = |node: &&NodeId| facts.view.member(node).is_some_and(|it| it.state.is_on_ring());
+
+    if blocked_by_absence >= ALL_NAMES || present.len() < needed {
+        (Stopped, "Saving does not work, because too few machines are running.")
+    } else if with_room.len() < needed {
+        (Stopped, "Saving does not work, because there is no room.")
+    } else if blocked_by_absence > 0.0 {
+        (Limited, "Some files cannot be saved, because too few machines are running.")
+    } else if !facts.is_ready {
+        (Limited, "Saving may fail, because this machine is not ready.")
+    } else if blocked > 0.0 || with_room.iter().filter(is_on_ring).count() < needed {
+        (Limited, "Saving may fail, because too few machines are ready.")
+    } else if machines.full.len() + machines.missing.len() > quorum::FALLBACKS {
+        (Limited, "Saving may fail, because many machines are full or away.")
+    } else if roster.members.len() == 2 {
+        (Works, "Saving works, as long as both machines are on.")
+    } else {
+        (Works, "Saving works.")
+    }
+}

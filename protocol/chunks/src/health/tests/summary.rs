@@ -1,0 +1,98 @@
+//! The summary's words, tones and remedies. The simulator checks that its states are true.
+
+use kepler_api::{FilesState, SavingState, Space, SummaryReport, SummaryTone};
+use kepler_testkit::samples;
+use kepler_types::level;
+use kepler_types::time::UnixMillis;
+use kepler_types::view::Member;
+
+use super::*;
+
+const NOW: UnixMillis = UnixMillis(1_800_000_000_000);
+const FIVE_MINUTES_AGO: UnixMillis = UnixMillis(NOW.0 - 300_000);
+
+/// If `n1` is away, it has stopped cleanly. Any other has crashed.
+fn report(roster: &Roster, health: Health, free: u64) -> SummaryReport {
+    let members = health.nodes.iter().map(|node| {
+        let metadata = samples::metadata(roster.members[&node.node].key, level::CURRENT);
+        let state = if node.answered { State::Alive } else { State::Dead };
+        Member { id: node.node, state, incarnation: 1, metadata }
+    });
+    let view = View::new(1 << 30, members);
+    let facts = SummaryFacts {
+        me: id("n0"),
+        now: NOW,
+        roster: Some(roster),
+        view: &view,
+        is_ready: true,
+        clean_stops: &[(id("n1"), FIVE_MINUTES_AGO)].into(),
+        last_heard: &[(id("n2"), FIVE_MINUTES_AGO)].into(),
+        space: Some(Space { used: 1 << 30, free }),
+        last_backup: Some(FIVE_MINUTES_AGO),
+    };
+    summarize(facts, health)
+}
+
+fn actions(report: &SummaryReport) -> Vec<&str> {
+    report.summary.remedies.iter().map(|remedy| remedy.action.as_str()).collect()
+}
+
+#[test]
+fn a_new_machine_is_calm_and_not_called_safe() {
+    let health = Health { backups: Some(0), alerts: Some(0), ..health(1, &[], |_, _| ()) };
+    let report = report(&roster(1, 3), health, 1 << 30);
+    let summary = &report.summary;
+    assert_eq!((summary.tone, summary.files.state), (SummaryTone::Note, FilesState::OneCopy));
+    assert_eq!(
+        summary.files.text,
+        "All files are available. They have one copy, on one machine. There is no backup."
+    );
+    assert_eq!(summary.room.text, "1.0 GiB free for files.");
+    assert_eq!(actions(&report), ["add-backup", "add-machine", "add-alert"]);
+}
+
+#[test]
+fn a_clean_stop_is_told_from_a_crash() {
+    let without = |down: &[usize]| report(&roster(3, 3), health(3, down, |_, _| ()), 1 << 30);
+    let stopped = without(&[1]);
+    assert_eq!(stopped.summary.saving.text, "n1 was switched off 5 minutes ago. Saving works.");
+    assert_eq!(stopped.health.reasons, ["n1 is switched off"]);
+    let crashed = without(&[2]);
+    assert_eq!(crashed.summary.saving.text, "n2 stopped answering 5 minutes ago. Saving works.");
+    assert_eq!(crashed.health.reasons, ["n2 is dead"]);
+}
+
+#[test]
+fn one_of_two_machines_serves_all_files_and_saves_none() {
+    let health = Health { backups: Some(1), ..health(2, &[1], |_, node| node.single_copy = 9) };
+    let report = report(&roster(2, 3), health, 0);
+    let summary = &report.summary;
+    assert_eq!(
+        summary.files.text,
+        "All files are available. While n1 is away, they have only one copy. Last backup: 5 minutes ago."
+    );
+    assert_eq!((summary.saving.state, summary.other_problems.len()), (SavingState::Stopped, 0));
+    assert_eq!(actions(&report), ["start-machine"], "deleting files is not advised in an outage");
+}
+
+#[test]
+fn many_absent_machines_are_counted() {
+    let summary = report(&roster(9, 3), health(9, &[1, 2, 3], |_, _| ()), 1 << 30).summary;
+    assert!(summary.saving.text.starts_with("3 of 9 machines are not running. Some files cannot be saved"));
+    assert_eq!(summary.files.text, "Some files may be unreadable while 3 machines are away.");
+}
+
+#[test]
+fn good_answers_hide_no_other_problem() {
+    let report = report(&roster(3, 3), health(3, &[], |_, node| node.paused = true), 1 << 20);
+    assert_eq!(report.summary.headline, "Your files are safe, but something needs attention.");
+    assert_eq!(report.summary.room.text, "Only 1.0 MiB free for files.");
+    assert_eq!(report.summary.other_problems, [0, 1, 2]);
+    assert_eq!(actions(&report), ["free-room", "resume-repair"]);
+}
+
+#[test]
+fn copies_with_read_errors_do_not_count() {
+    let health = health(2, &[], |n, node| node.unreadable = (n == 0).then_some(1));
+    assert_eq!(report(&roster(2, 3), health, 1 << 30).summary.files.state, FilesState::OneCopy);
+}
