@@ -41,6 +41,7 @@ use std::time::Duration;
 use commands::Commands;
 use healing::Healing;
 use hints::Delivery;
+use kepler_api::{NodeHealth, Standing};
 use kepler_catalog::roster::Roster;
 use kepler_catalog::seen::Seen;
 use kepler_chunks::cluster::Cluster;
@@ -122,6 +123,20 @@ impl Node {
     /// The machine that repairs.
     pub fn replicator(&self) -> &Replicator {
         &self.healing.machine
+    }
+
+    /// This node's answer to a health query.
+    pub fn report(&self, room: &Room) -> NodeHealth {
+        let mut report = self.health().counts(self.seat.id);
+        report.queue_depth = room.queue.len() as u64;
+        if let Some(margin) = &mut report.margin {
+            margin.owed_to = room.queue.0.keys().map(|(target, _)| *target).collect();
+            margin.owed_to.dedup();
+        }
+        // A file has two chunks.
+        report.room_left = room.load().room.filter(|left| *left < 2 * CHUNK_BYTES);
+        report.standing = Some(Standing { waiting_for: self.ready().err(), ..Standing::default() });
+        report
     }
 
     fn place_of(&self, node: &NodeId) -> Option<Place> {

@@ -13,6 +13,7 @@
 //! | [`procedures`] | folder jobs, upload completion and locks, and what must hold of them |
 //! | [`stripes`] | how many lost nodes a chunk survives, and whether health claims more |
 //! | [`outage`] | what must hold while machines are off and the disks are nearly full |
+//! | [`summary`] | whether the owner's summary is true |
 //! | [`recovery`] | whether what survived the faults becomes readable |
 //! | [`judge`], [`copies`] | whether a step keeps what was promised; where everything is in the end |
 
@@ -30,6 +31,7 @@ mod requests;
 mod rosters;
 mod shrink;
 mod stripes;
+mod summary;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
@@ -46,6 +48,7 @@ use requests::Requests;
 use rosters::{Rosters, Thrown};
 pub use shrink::shrink;
 use stripes::Margins;
+pub use summary::{SummaryTrial, TrialReport};
 
 use super::client::{Clients, Planned, name_of};
 use super::invariants::{Ledger, Violation};

@@ -59,17 +59,8 @@ impl LongOutage {
     /// Fills the disks, switches machines off, lets repair run, and then writes.
     pub fn run(&self) -> OutageReport {
         let nodes = self.disks.len();
-        // The judges look for shards only in the forms that the options name.
-        let forms = Vec::from_iter(self.goal.redundancy.scheme().map(Redundancy::Coded)).leak();
-        let options = Options { nodes, forms, usual: Link::default(), ..Options::new(self.seed) };
-        let plan = Plan { options, faults: Vec::new(), questions: Vec::new() };
         let setup = Setup { disks: self.disks, forget_after: FORGET_AFTER, ..Setup::default() };
-        let mut run = Run::<Node>::new(&plan, setup);
-        run.warm_up().expect("a cluster without faults becomes ready");
-        run.advance(MEASURE_EVERY);
-        run.world.operate(0, Word::Recode(self.goal));
-        run.advance(2 * MEASURE_EVERY);
-        assert_eq!(run.node(0).redundancy(), self.goal.redundancy);
+        let mut run = Run::of_shape(self.seed, setup, self.goal);
         let is_filled = |load: &Load| 100 * (load.used + CHUNK_BYTES) > self.percent * size_of_disk(load);
         while !run.loads().values().any(is_filled) {
             assert!(run.write_new_file(0), "a write fails before the outage");
@@ -102,7 +93,23 @@ fn size_of_disk(load: &Load) -> u64 {
 }
 
 impl Run<Node> {
-    fn node(&self, place: Place) -> &Node {
+    /// An empty cluster with a machine for each of the setup's disks, and this redundancy.
+    pub(super) fn of_shape(seed: u64, setup: Setup, goal: Goal) -> Self {
+        // The judges look for shards only in the forms that the options name.
+        let forms = Vec::from_iter(goal.redundancy.scheme().map(Redundancy::Coded)).leak();
+        let options =
+            Options { nodes: setup.disks.len(), forms, usual: Link::default(), ..Options::new(seed) };
+        let plan = Plan { options, faults: Vec::new(), questions: Vec::new() };
+        let mut run = Self::new(&plan, setup);
+        run.warm_up().expect("a cluster without faults becomes ready");
+        run.advance(MEASURE_EVERY);
+        run.world.operate(0, Word::Recode(goal));
+        run.advance(2 * MEASURE_EVERY);
+        assert_eq!(run.node(0).redundancy(), goal.redundancy);
+        run
+    }
+
+    pub(super) fn node(&self, place: Place) -> &Node {
         self.world.nodes[place].process.as_ref().expect("the node runs")
     }
 
@@ -116,7 +123,7 @@ impl Run<Node> {
     }
 
     /// Returns whether the write was acknowledged.
-    fn write_new_file(&mut self, place: Place) -> bool {
+    pub(super) fn write_new_file(&mut self, place: Place) -> bool {
         let name = self.clients.acknowledged.len();
         self.ask(&Planned {
             at: self.world.now(),

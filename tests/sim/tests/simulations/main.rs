@@ -10,3 +10,4 @@ mod records;
 mod room;
 mod shapes;
 mod slow_links;
+mod summary;

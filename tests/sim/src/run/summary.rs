@@ -1,0 +1,165 @@
+//! Holds the owner's summary against the disks and against real writes, while machines fail, return and fill up.
+//!
+//! - S1: if it calls the files safe, each survives the loss of any machine that the asked node reaches. If it calls them
+//!   available, each can be read from those machines.
+//! - S2: if it says that saving works, the next write succeeds.
+
+use std::collections::BTreeMap;
+use std::time::Duration;
+
+use kepler_api::{FilesState, NodeHealth, SavingState, Summary};
+use kepler_catalog::roster::recoding::Goal;
+use kepler_chunks::health::{self, Facts, SummaryFacts};
+use kepler_types::node_id::NodeId;
+
+use super::Run;
+use crate::invariants::Violation;
+use crate::network::Place;
+use crate::node::{Node, Setup};
+use crate::process::Process;
+use crate::rng;
+
+/// The pauses between the looks after an event: at once, before gossip has noticed it, and before and after repair.
+const PAUSE_MILLIS: [u64; 5] = [0, 300, 2_000, 6_000, 20_000];
+
+const EVENTS: usize = 8;
+
+/// A cluster whose summary is judged.
+#[derive(Clone, Copy, Debug)]
+pub struct SummaryTrial {
+    /// Chooses the events.
+    pub seed: u64,
+    /// The disks, and the copies with which the cluster is founded.
+    pub setup: Setup,
+    /// The redundancy.
+    pub goal: Goal,
+}
+
+/// What came of a [`SummaryTrial`].
+#[derive(Debug)]
+pub struct TrialReport {
+    /// The broken invariants.
+    pub violations: Vec<Violation>,
+    /// The summaries that were judged. The first is from before any fault, and the last from after they have ended.
+    pub summaries: Vec<Summary>,
+}
+
+impl SummaryTrial {
+    /// Judges a random node's summary a few times after each event. `alter` changes it first, to test the judge.
+    pub fn run(&self, alter: fn(&mut Summary)) -> TrialReport {
+        let mut run = Run::of_shape(self.seed, self.setup, self.goal);
+        let mut random = rng::stream(self.seed, "summary", 0);
+        for _ in 0..6 {
+            assert!(run.write_new_file(0), "a write fails before any fault");
+        }
+        run.advance(Duration::from_secs(10));
+        let mut summaries = vec![run.judge_summary(0, alter)];
+        for _ in 0..EVENTS {
+            run.disturb(&mut random);
+            // The next event may come before the cluster has recovered.
+            for pause in &PAUSE_MILLIS[..random.usize(..=PAUSE_MILLIS.len())] {
+                run.advance(Duration::from_millis(*pause));
+                if let Some(place) = random.choice(run.places_that_are_up(true)) {
+                    summaries.push(run.judge_summary(place, alter));
+                }
+            }
+        }
+        run.end_outages();
+        run.advance(Duration::from_secs(60));
+        summaries.push(run.judge_summary(0, alter));
+        TrialReport { violations: run.ledger.violations, summaries }
+    }
+}
+
+impl Run<Node> {
+    fn places_that_are_up(&self, is_up: bool) -> Vec<Place> {
+        (0..self.world.nodes.len()).filter(|place| self.world.is_up(*place) == is_up).collect()
+    }
+
+    fn end_outages(&mut self) {
+        self.world.network.heal();
+        for place in self.places_that_are_up(false) {
+            self.world.start(place);
+        }
+    }
+
+    fn disturb(&mut self, random: &mut fastrand::Rng) {
+        let nodes = self.world.nodes.len();
+        let place = random.usize(..nodes);
+        match random.u8(..6) {
+            0 | 1 => self.end_outages(),
+            2 => self.world.network.connect(nodes, |from, to| (from == place) == (to == place)),
+            _ if self.world.is_up(place) => self.world.kill(place, true),
+            _ => self.world.start(place),
+        }
+    }
+
+    fn reaches(&self, from: Place, to: Place) -> bool {
+        self.world.is_up(to) && (from == to || self.world.network.passes(from, to))
+    }
+
+    fn judge_summary(&mut self, place: Place, alter: fn(&mut Summary)) -> Summary {
+        let mut summary = self.summary(place);
+        alter(&mut summary);
+        let claimed_strength = match summary.files.state {
+            FilesState::Safe => 2,
+            FilesState::OneCopy => 1,
+            _ => 0,
+        };
+        let weaker = self.promised_chunks().map(|(_, chunk)| self.pieces(&chunk, None)).find(|pieces| {
+            let reached = Vec::from_iter(pieces.iter().copied().filter(|(at, _)| self.reaches(place, *at)));
+            self.strength(&reached, |_| false) < claimed_strength
+        });
+        if let Some(pieces) = weaker {
+            let detail =
+                format!("n{place} says {:?} {:?} of {pieces:?}", summary.saving.text, summary.files.text);
+            self.ledger.violations.push(self.violation("S1", detail));
+        }
+        if summary.saving.state == SavingState::Works && !self.write_new_file(place) {
+            let detail = format!("n{place} says {:?}, and a write fails", summary.saving.text);
+            self.ledger.violations.push(self.violation("S2", detail));
+        }
+        summary
+    }
+
+    /// The summary as a real node gathers it.
+    fn summary(&self, place: Place) -> Summary {
+        let node = self.node(place);
+        let roster = node.held_roster();
+        let view = node.view();
+        let states = view.members().map(|member| (member.id, member.state)).collect();
+        let standing = node.ready();
+        let facts = Facts {
+            roster,
+            states: &states,
+            successors: &health::successors(roster, view),
+            standing: standing.as_ref().copied().map_err(String::as_str),
+            keys_at_risk: None,
+            undecodable: &[],
+            keeps_history: false,
+        };
+        let reports = health::members(roster, &states).into_iter().map(|id| self.report_of(id, place));
+        let health = health::judge(facts, reports.collect());
+        let facts = SummaryFacts {
+            me: self.world.nodes[place].id,
+            now: self.world.wall(place),
+            roster,
+            view,
+            is_ready: standing.is_ok(),
+            clean_stops: &BTreeMap::new(),
+            last_heard: &BTreeMap::new(),
+            space: None,
+            last_backup: None,
+        };
+        health::summarize(facts, health).summary
+    }
+
+    fn report_of(&self, id: NodeId, asker: Place) -> NodeHealth {
+        match self.world.nodes.iter().position(|node| node.id == id) {
+            Some(place) if self.reaches(asker, place) => {
+                self.node(place).report(&self.world.nodes[place].durable)
+            }
+            _ => NodeHealth::silent(id),
+        }
+    }
+}

@@ -1,0 +1,72 @@
+//! The owner's summary never says "safe" or "saving works" when that is false.
+
+use kepler_api::{FilesState, SavingState, Summary};
+use kepler_catalog::roster::recoding::Goal;
+use kepler_sim::full_or;
+use kepler_sim::node::Setup;
+use kepler_sim::run::SummaryTrial;
+
+use crate::coding::{FOUR, TWO};
+
+fn trial(seed: u64, disks: &'static [u64], goal: Goal) -> SummaryTrial {
+    let replication_factor = if goal.copies == Some(1) { 1 } else { 3 };
+    SummaryTrial { seed, goal, setup: Setup { disks, replication_factor, ..Setup::default() } }
+}
+
+#[test]
+fn in_every_shape_the_summary_claims_only_what_is_true() {
+    let shapes: [(&[u64], Goal); 14] = [
+        (&[200], Goal::copies(1)),
+        (&[200; 3], Goal::copies(1)),
+        (&[200; 2], Goal::copies(2)),
+        (&[640, 640, 24], Goal::copies(2)),
+        (&[200; 3], Goal::copies(2)),
+        (&[200; 5], Goal::copies(2)),
+        (&[200; 3], Goal::copies(3)),
+        (&[200; 4], Goal::copies(3)),
+        (&[200; 5], Goal::copies(3)),
+        (&[200; 3], TWO.into()),
+        (&[200; 4], TWO.into()),
+        (&[200; 6], FOUR.into()),
+        // These fill up.
+        (&[18; 2], Goal::copies(2)),
+        (&[24, 20, 18], Goal::copies(3)),
+    ];
+    let mut violations = Vec::new();
+    let mut all = Vec::new();
+    for (seed, (disks, goal)) in (0..full_or(700, 28)).zip(shapes.into_iter().cycle()) {
+        let report = trial(seed, disks, goal).run(|_| ());
+        violations.extend(report.violations.iter().map(|found| format!("{disks:?} {goal:?}: {found:?}")));
+        // A summary that never claims anything would pass the judge.
+        let files = if goal.copies == Some(1) { FilesState::OneCopy } else { FilesState::Safe };
+        for calm in [report.summaries.first(), report.summaries.last()].into_iter().flatten() {
+            let is_full = calm.room.text.contains("full");
+            if !is_full && (calm.files.state, calm.saving.state) != (files, SavingState::Works) {
+                violations.push(format!("seed {seed}, {disks:?} {goal:?}, without a fault: {calm:?}"));
+            }
+        }
+        all.extend(report.summaries);
+    }
+    assert!(violations.is_empty(), "{violations:#?}");
+    let count = |words: &str| {
+        all.iter().filter(|it| format!("{} {}", it.saving.text, it.files.text).contains(words)).count()
+    };
+    for words in
+        ["answer. Saving works", "too few machines are running", "no room", "more machine", "only one copy"]
+    {
+        println!("{} of {} summaries say {words:?}", count(words), all.len());
+        assert!(count(words) > 0);
+    }
+}
+
+#[test]
+fn a_summary_that_always_reassures_is_found() {
+    let reassure = |summary: &mut Summary| {
+        summary.files.state = FilesState::Safe;
+        summary.saving.state = SavingState::Works;
+    };
+    let found = trial(1, &[200; 2], Goal::copies(2)).run(reassure).violations;
+    for invariant in ["S1", "S2"] {
+        assert!(found.iter().any(|violation| violation.invariant == invariant), "{found:#?}");
+    }
+}
