@@ -168,7 +168,7 @@ def pages(_):
 
 @scenario
 def cluster_state(_):
-    for path in ["cluster", "cluster/redundancy", "ring", "status", "recent", "events", "health", "disks", "verify"]:
+    for path in ["cluster", "cluster/redundancy", "ring", "status", "recent", "events", "health", "summary", "disks", "verify"]:
         admin(f"GET /v1/{path}")
     for path in ["users", "keys", "history/usage", "tasks"]:
         admin(f"GET /v1/{path}")

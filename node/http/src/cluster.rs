@@ -10,7 +10,7 @@ use futures::StreamExt as _;
 use kepler_api as api;
 use kepler_api::endpoint::{
     CancelForget, ChangeDisk, CheckLiveness, CheckReadiness, ControlRepair, ControlScrub, FollowEvents,
-    ForgetNode, GetCluster, GetHealth, GetMetrics, GetRecent, GetRedundancy, GetRing, GetStatus,
+    ForgetNode, GetCluster, GetHealth, GetMetrics, GetRecent, GetRedundancy, GetRing, GetStatus, GetSummary,
     LeaveCluster, ListDisks, ListTasks, LocateFile, PlanRelease, ReleaseChunks, SetRedundancy, VerifyChunks,
 };
 use kepler_api::{Event, Lagged};
@@ -79,6 +79,10 @@ pub(crate) async fn readyz(call: Call, params: CheckReadiness) -> Result<Respons
 
 pub(crate) async fn health(call: Call, _: GetHealth) -> Result<api::Health, Failure> {
     Ok(call.services.health().await)
+}
+
+pub(crate) async fn summary(call: Call, _: GetSummary) -> Result<api::SummaryReport, Failure> {
+    Ok(call.services.summary().await)
 }
 
 pub(crate) async fn tasks(call: Call, _: ListTasks) -> Result<api::Tasks, Failure> {

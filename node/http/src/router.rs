@@ -111,6 +111,7 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle(cluster::ring),
         handle(cluster::status),
         handle(cluster::health),
+        handle(cluster::summary),
         handle(cluster::tasks),
         handle(cluster::recent),
         handle(cluster::events),

@@ -6,6 +6,7 @@
 //! | `redundancy`, `release` | changing the redundancy; releasing the chunks that no file names |
 //! | `room` | the free space, and whether the other members can hold the data of one that goes |
 //! | `operations` | locate, verify, scrub, repair and disks |
+//! | `summary` | the facts behind the owner's summary |
 //! | `alerts`, `health_watch` | messages and events about health |
 //! | `failed_reads` | the reads that failed while health was gathered |
 //! | `https`, `dynamic_dns` | the certificate; the DNS name that follows a live node |
@@ -20,6 +21,7 @@ pub(crate) mod operations;
 mod redundancy;
 mod release;
 mod room;
+mod summary;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -214,25 +216,32 @@ impl Cluster {
         heard.retain(|node, _| view.member(node).is_some());
     }
 
+    /// When each member last answered a question. Its last datagram counts too, if gossip reports that quickly.
+    async fn last_heard(&self) -> BTreeMap<NodeId, UnixMillis> {
+        let datagrams = tokio::time::timeout(HEARD_WITHIN, self.handles.gossip.heard()).await;
+        let now = wall_clock();
+        let mut times: BTreeMap<NodeId, UnixMillis> =
+            self.heard.lock().iter().filter_map(|(node, heard)| Some((*node, heard.at?))).collect();
+        for (node, ago) in datagrams.ok().and_then(Result::ok).unwrap_or_default() {
+            let time = times.entry(node).or_default();
+            *time = UnixMillis(now.0.saturating_sub(ago.as_millis() as u64)).max(*time);
+        }
+        times.insert(self.handles.me, now);
+        times
+    }
+
     /// The members and the roster.
     pub(crate) async fn members(&self) -> api::Cluster {
-        // How long ago each member's last datagram arrived, if gossip answers quickly.
-        let lately = tokio::time::timeout(HEARD_WITHIN, self.handles.gossip.heard());
-        let (lately, _) =
-            tokio::join!(lately, tokio::time::timeout(HEARD_WITHIN, self.refresh_empty_loads()));
-        let lately = lately.ok().and_then(Result::ok).unwrap_or_default();
+        let _ = tokio::time::timeout(HEARD_WITHIN, self.refresh_empty_loads()).await;
+        let last_heard = self.last_heard().await;
         let roster_status = &*self.handles.roster_status.borrow();
         let view = self.view();
         let links = self.handles.swarm.links().all();
         let space = self.space(roster_status, &view);
         let heard = self.heard.lock();
         let paths = self.handles.swarm.paths().links();
-        let now = wall_clock();
         let members = view.members().map(|member| {
             let heard = heard.get(&member.id).copied().unwrap_or_default();
-            let datagram =
-                lately.get(&member.id).map(|ago| UnixMillis(now.0.saturating_sub(ago.as_millis() as u64)));
-            let last_seen = if member.id == self.handles.me { Some(now) } else { heard.at.max(datagram) };
             api::MemberInfo {
                 id: member.id,
                 status: member.state,
@@ -246,7 +255,7 @@ impl Cluster {
                 used: heard.load.used,
                 version: member.metadata.version.clone(),
                 share: view.ring().share(&member.id),
-                last_seen,
+                last_seen: last_heard.get(&member.id).copied(),
                 link: links.get(&member.id).filter(|_| member.state.is_reachable()).map(api::LinkInfo::from),
                 host: member.metadata.host.clone(),
                 path: paths.get(&member.id).copied(),

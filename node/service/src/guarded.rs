@@ -668,6 +668,16 @@ impl GuardedServices {
         health
     }
 
+    /// The summary, of as much as this caller may know.
+    pub async fn summary(&self) -> api::SummaryReport {
+        let shows_space = self.caller.may_all(Right::Read, "");
+        let mut report = self.services.cluster.summarize(self.health().await, shows_space).await;
+        if !self.caller.may_all(Right::Admin, "") {
+            report.summary.remedies.clear();
+        }
+        report
+    }
+
     /// The background tasks of all members. Their errors may name files and outside servers.
     pub async fn tasks(&self) -> Result<api::Tasks, OperatorError> {
         self.check_operator().await?;

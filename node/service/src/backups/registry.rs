@@ -14,6 +14,7 @@ use kepler_base::clock::wall_clock;
 use kepler_records::history::Folder;
 use kepler_types::level;
 use kepler_types::node_id::NodeId;
+use kepler_types::time::UnixMillis;
 use kepler_types::record::StoredRecord;
 use tracing::info;
 
@@ -270,6 +271,11 @@ pub async fn problems(records: &Records) -> Result<(Option<usize>, Vec<HealthPro
             Ok((None, vec![HealthProblem::new(ProblemKind::BACKUP_LATE, HealthStatus::Degraded, text)]))
         }
     }
+}
+
+/// The time of the newest complete snapshot of any backup.
+pub async fn last_complete(records: &Records) -> Result<Option<UnixMillis>, ReadError> {
+    Ok(local(records).await?.iter().filter_map(|(.., state)| state.complete_at).max())
 }
 
 /// The backups in this node's catalog, with their present settings.

@@ -65,6 +65,7 @@ open GET /v1/cluster/redundancy
 open GET /v1/ring
 open GET /v1/status
 open GET /v1/health
+open GET /v1/summary
 open GET /v1/handover
 does POST /v1/handover {"ticket": "a"}
 does POST /v1/signins/redeem {"code": "$DEVICE.a"}

@@ -83,6 +83,14 @@ endpoint! {
 }
 
 endpoint! {
+    /// Says whether the files are safe, whether saving works, and how much room is left.
+    pub struct GetSummary;
+    Get "/v1/summary": Nothing => Json<api::SummaryReport>,
+    audience: Audience::Cluster,
+    success: "The summary, and the health from which it follows.",
+}
+
+endpoint! {
     /// Lists the background tasks of all members.
     pub struct ListTasks;
     Get "/v1/tasks": Nothing => Json<api::Tasks>,

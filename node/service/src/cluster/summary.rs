@@ -1,0 +1,57 @@
+//! Gathers the facts from which [`health::summarize`] answers the owner's questions.
+
+use futures::future::{BoxFuture, join_all};
+use kepler_api::{Health, SummaryReport};
+use kepler_base::clock::wall_clock;
+use kepler_chunks::health;
+use kepler_chunks::health::SummaryFacts;
+
+use super::{Cluster, HEARD_WITHIN, REFRESHED_AT_ONCE};
+use crate::backups;
+
+impl Cluster {
+    /// The summary of `health`. It speaks of backups and alerts only if `health` counts them.
+    pub(crate) fn summarize(&self, mut health: Health, shows_space: bool) -> BoxFuture<'_, SummaryReport> {
+        Box::pin(async move {
+            if shows_space {
+                // The periodic figures may be from before a large upload.
+                let running = health.nodes.iter().filter(|node| node.answered).take(REFRESHED_AT_ONCE);
+                let refreshes: Vec<_> =
+                    running.map(|node| self.refresh_load(node.node, HEARD_WITHIN)).collect();
+                join_all(refreshes).await;
+            }
+            let mut last_backup = None;
+            if health.backups > Some(0) {
+                match backups::last_complete(&self.records).await {
+                    Ok(time) => last_backup = time,
+                    Err(error) => {
+                        health.backups = None;
+                        health
+                            .add_problems([health::unreadable_catalog(self.handles.me, &error.to_string())]);
+                    }
+                }
+            }
+            // Gossip ends only with this node.
+            let clean_stops = self.handles.gossip.clean_stops().await.unwrap_or_default();
+            let last_heard = self.last_heard().await;
+            let view = self.view();
+            let roster_status = self.handles.roster_status.borrow().clone();
+            let facts = SummaryFacts {
+                me: self.handles.me,
+                now: wall_clock(),
+                roster: if self.catalog.is_halted() {
+                    None
+                } else {
+                    roster_status.roster().map(AsRef::as_ref)
+                },
+                view: &view,
+                is_ready: self.readiness().is_ok(),
+                clean_stops: &clean_stops,
+                last_heard: &last_heard,
+                space: if shows_space { self.space(&roster_status, &view) } else { None },
+                last_backup,
+            };
+            health::summarize(facts, health)
+        })
+    }
+}
