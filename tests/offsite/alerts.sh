@@ -18,6 +18,7 @@ kepler scrub --pause
 eventually announced started ntfy 'scrubbing is paused on n1'
 crash 3
 eventually announced started slack 'n3 is'
+eventually grep 'n3 stopped answering.*Saving works' slack
 start 3
 eventually announced resolved ntfy 'n3 '
 kepler scrub --resume
@@ -29,6 +30,6 @@ export KEPLER_URL=http://127.0.0.1:3003
 for number in {4..16}; do kepler alert add "$server/other/$number" >/dev/null; done
 refuses 'at most 16' kepler alert add $server/other/17
 crash 1 2
-eventually grep 'cannot read or write.*reported by n3' ntfy
+eventually grep 'cannot read or write.*reported by n3.*Saving does not work' ntfy
 if grep -raF secret-topic kepler-data ./*.log <(kepler alert list --json); then fail 'a URL shows'; fi
 ok 'a node without a majority reports that'

@@ -37,6 +37,8 @@ pub struct Round<'a> {
     pub turn: usize,
     /// The other watchers that can deliver messages.
     pub others: &'a [NodeId],
+    /// The summary's [lines](message::answers).
+    pub answers: &'a str,
 }
 
 /// The problems that one node follows for one alert.
@@ -134,7 +136,7 @@ impl Announcer {
         if !is_due {
             return None;
         }
-        message::fit(&mut changes);
+        message::fit(round.answers, &mut changes);
         let changed: BTreeSet<ProblemId> = changes.iter().map(|change| change.notice.problem()).collect();
         let unchanged =
             standings.iter().filter(|(id, _)| !changed.contains(id)).filter_map(|(id, standing)| {
@@ -145,7 +147,7 @@ impl Announcer {
                 }
                 Some(UnchangedProblem { kind: id.kind.clone(), severity: standing.severity()?, summary })
             });
-        Some(message::compose(self.me, changes, unchanged.collect()))
+        Some(message::compose(self.me, round.answers, changes, unchanged.collect()))
     }
 
     /// Notes that the receiver has accepted a message.
@@ -159,7 +161,8 @@ impl Announcer {
     /// The message that all is well, if this node has seen no problem for the alert's delay.
     pub fn all_clear(&self, round: Round<'_>) -> Option<Message> {
         let has_watched = round.now.since(self.began) >= self.after + self.turn_delay(round);
-        (has_watched && self.episodes.is_empty()).then(|| message::compose(self.me, Vec::new(), Vec::new()))
+        (has_watched && self.episodes.is_empty())
+            .then(|| message::compose(self.me, round.answers, Vec::new(), Vec::new()))
     }
 
     /// The stored notices that are no longer needed.

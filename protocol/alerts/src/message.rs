@@ -1,6 +1,6 @@
 //! The text of a message.
 
-use kepler_api::{HealthStatus, ProblemKind};
+use kepler_api::{HealthStatus, ProblemKind, Summary};
 use kepler_types::node_id::NodeId;
 
 use crate::records::{Notice, Severity};
@@ -8,8 +8,11 @@ use crate::records::{Notice, Severity};
 /// The most bytes of a message. Discord accepts 2,000 characters, and ntfy 4,096 bytes.
 pub const MAX_TEXT: usize = 1_800;
 
-/// The part of a message that changes may take. The rest is for the headline, the headings and the advice.
+/// The part of a message that the summary and the changes may take. The rest is for the headline, the headings and the advice.
 const MAX_CHANGES: usize = 1_500;
+
+/// The most bytes of each of the summary's three answers. They leave room for one problem.
+const MAX_ANSWER: usize = 290;
 
 /// The most bytes about a problem that has started, and about any other.
 const MAX_REASON: usize = 600;
@@ -20,7 +23,7 @@ const ADVICE: &str = "\nRun `kepler doctor` for the cause and its fix.";
 /// A message that is due. Report its fate to the [`Watcher`](crate::Watcher) before the next check.
 #[derive(Clone, Debug)]
 pub struct Message {
-    /// A headline, and then a line for each problem.
+    /// A headline, the summary, and then a line for each problem.
     pub text: String,
     /// Why it is sent.
     pub occasion: Occasion,
@@ -71,6 +74,12 @@ pub struct UnchangedProblem {
     pub summary: String,
 }
 
+/// The lines that follow the headline. Saving comes first, because its answer names the machines that are away.
+pub fn answers(summary: &Summary) -> String {
+    let texts = [&summary.saving.text, &summary.files.text, &summary.room.text];
+    texts.map(|text| format!("\n{}", one_line(text, MAX_ANSWER))).concat()
+}
+
 /// The line about a problem that has started.
 pub fn reason(text: &str) -> String {
     one_line(text, MAX_REASON)
@@ -92,13 +101,13 @@ fn one_line(text: &str, most: usize) -> String {
 }
 
 /// Keeps the most urgent changes that fit one message. The others stay due, and get the next.
-pub fn fit(changes: &mut Vec<Change>) {
+pub fn fit(answers: &str, changes: &mut Vec<Change>) {
     changes.sort_by_key(|change| {
         // An absent member is the cause of most other problems, and says which machine to look at.
         let is_consequence = change.notice.problem().kind != ProblemKind::MEMBER_AWAY;
         (change.section, is_consequence, std::cmp::Reverse(change.notice.severity))
     });
-    let mut length = 0;
+    let mut length = answers.len();
     changes.retain(|change| {
         length += item(&change.line).len();
         length <= MAX_CHANGES
@@ -106,14 +115,19 @@ pub fn fit(changes: &mut Vec<Change>) {
 }
 
 /// A message from `node` with these changes, which must [`fit`].
-pub fn compose(node: NodeId, changes: Vec<Change>, mut unchanged: Vec<UnchangedProblem>) -> Message {
+pub fn compose(
+    node: NodeId,
+    answers: &str,
+    changes: Vec<Change>,
+    mut unchanged: Vec<UnchangedProblem>,
+) -> Message {
     let changed =
         changes.iter().filter_map(|change| Some((change.notice.problem().kind, change.notice.severity?)));
     let open: Vec<_> =
         changed.chain(unchanged.iter().map(|problem| (problem.kind.clone(), problem.severity))).collect();
     let worst = open.iter().map(|(_, severity)| *severity).max();
     let status = monitor_status(open);
-    let mut text = format!("KeplerFS {} (reported by {node}).", state(worst));
+    let mut text = format!("KeplerFS {} (reported by {node}).{answers}", state(worst));
     for (section, heading) in [
         (Section::Started, ""),
         (Section::Resolved, "\nResolved:"),

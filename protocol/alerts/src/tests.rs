@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use kepler_api::HealthStatus::{AtRisk, Degraded};
-use kepler_api::{AlertInfo, Health, HealthProblem, HealthStatus, NodeHealth, ProblemKind};
+use kepler_api::{AlertInfo, Health, HealthProblem, HealthStatus, NodeHealth, ProblemKind, Summary};
 use kepler_types::node_id::NodeId;
 use kepler_types::time::{Instant, UnixMillis};
 
@@ -26,12 +26,23 @@ fn one_machine() -> HealthProblem {
     HealthProblem::new(ProblemKind::TOO_FEW_MEMBERS, AtRisk, "one member")
 }
 
+const ANSWERS: &str = "Saving works.\nAll safe.\n1 GiB free.";
+
+fn summary(saving: &str, files: &str, room: &str) -> Summary {
+    let mut summary = Summary::default();
+    summary.saving.text = saving.to_owned();
+    summary.files.text = files.to_owned();
+    summary.room.text = room.to_owned();
+    summary
+}
+
 /// The watcher `a`, its catalog and its receiver.
 struct Rig {
     alert: AlertInfo,
     watcher: Watcher,
     seconds: u64,
     nodes: Vec<NodeHealth>,
+    summary: Summary,
     stored: Vec<Notice>,
     is_disk_full: bool,
     is_status_open: bool,
@@ -52,6 +63,7 @@ impl Rig {
             alert,
             seconds: 0,
             nodes: vec![NodeHealth::idle(node("a")), NodeHealth::idle(node("b"))],
+            summary: summary("Saving works.", "All safe.", "1 GiB free."),
             stored: Vec::new(),
             is_disk_full: false,
             is_status_open: false,
@@ -77,9 +89,13 @@ impl Rig {
             let now = self.now();
             let wall = UnixMillis(self.seconds * 1_000);
             self.watcher.handle_records(self.stored.clone(), self.is_status_open);
-            if let Some(message) =
-                self.watcher.handle_check(Check { now, wall, health: &health, watchers: &[node("a")] })
-            {
+            if let Some(message) = self.watcher.handle_check(Check {
+                now,
+                wall,
+                health: &health,
+                summary: &self.summary,
+                watchers: &[node("a")],
+            }) {
                 self.attempts += 1;
                 if let Some(retry_after) = self.refusal {
                     self.watcher.handle_undelivered(now, "503".to_owned(), retry_after);
@@ -117,9 +133,12 @@ fn a_problem_is_announced_with_its_end_beside_a_worse_one() {
     assert_eq!(rig.minutes(), [10, 70, 121, 181]);
     let at_risk = "KeplerFS is at risk: one more failure may lose data (reported by a).";
     let rest = "Still open:\n- one member\nRun `kepler doctor` for the cause and its fix.";
-    assert_eq!(rig.text(1), format!("{at_risk}\n- usb is late: plug it in\n{rest}"));
-    assert_eq!(rig.text(2), format!("{at_risk}\nResolved:\n- usb is late\n{rest}"));
-    assert_eq!(rig.text(3), "KeplerFS is healthy again (reported by a).\nResolved:\n- one member");
+    assert_eq!(rig.text(1), format!("{at_risk}\n{ANSWERS}\n- usb is late: plug it in\n{rest}"));
+    assert_eq!(rig.text(2), format!("{at_risk}\n{ANSWERS}\nResolved:\n- usb is late\n{rest}"));
+    assert_eq!(
+        rig.text(3),
+        format!("KeplerFS is healthy again (reported by a).\n{ANSWERS}\nResolved:\n- one member")
+    );
     let ok = HealthStatus::Ok;
     assert_eq!(
         rig.occasions,
@@ -346,7 +365,7 @@ fn a_fault_that_an_earlier_release_announced_gets_its_recovery() {
     let mut rig = Rig::new(false);
     rig.is_status_open = true;
     rig.run(60, &[]);
-    assert_eq!(rig.received, [(10, "KeplerFS is healthy again (reported by a).".to_owned())]);
+    assert_eq!(rig.received, [(10, format!("KeplerFS is healthy again (reported by a).\n{ANSWERS}"))]);
 }
 
 #[test]
@@ -369,4 +388,14 @@ fn two_failing_heartbeats_do_not_wait_for_each_other() {
     assert_eq!(rig.received.len(), 1);
     rig.run(60, &[failing("2")]);
     assert_eq!(rig.received.len(), 1, "the monitor must notice that the other alert fails");
+}
+
+#[test]
+fn an_overlong_summary_leaves_room_for_the_longest_problem() {
+    let mut rig = Rig::new(false);
+    let long = "é".repeat(MAX_TEXT);
+    rig.summary = summary(&long, &long, &long);
+    rig.run(20, &[late("usb").remedy(&long), late("cloud").remedy(&long)]);
+    assert!(rig.text(0).contains("- cloud is late: é") && rig.text(1).contains("- usb is late: é"));
+    assert!(rig.received.iter().all(|(_, text)| text.len() <= MAX_TEXT));
 }

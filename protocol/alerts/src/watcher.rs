@@ -2,14 +2,14 @@
 
 use std::time::Duration;
 
-use kepler_api::{AlertInfo, FailingAlert, Health, HealthProblem, HealthStatus, ProblemKind};
+use kepler_api::{AlertInfo, FailingAlert, Health, HealthProblem, HealthStatus, ProblemKind, Summary};
 use kepler_types::node_id::NodeId;
 use kepler_types::time::{Instant, UnixMillis};
 
 use crate::announcer::{Announcer, Round};
 use crate::delivery::Outage;
 use crate::ledger::Ledger;
-use crate::message::{Message, monitor_status};
+use crate::message::{Message, answers, monitor_status};
 use crate::records::Notice;
 
 /// How many members watch health: the first that are reachable, in the order of their names.
@@ -42,6 +42,8 @@ pub struct Check<'a> {
     pub wall: UnixMillis,
     /// Its result.
     pub health: &'a Health,
+    /// What that means for the owner.
+    pub summary: &'a Summary,
     /// The watchers by this node's view, itself included.
     pub watchers: &'a [NodeId],
 }
@@ -149,7 +151,13 @@ impl Watcher {
         let mut others = self.able_watchers(check);
         let turn = others.iter().position(|node| *node == self.me).unwrap_or(others.len());
         others.retain(|node| *node != self.me);
-        let round = Round { now: check.now, wall: check.wall, turn, others: &others };
+        let round = Round {
+            now: check.now,
+            wall: check.wall,
+            turn,
+            others: &others,
+            answers: &answers(check.summary),
+        };
         match self.announcer.due(round) {
             None if self.owes_status => self.announcer.all_clear(round),
             due => due,

@@ -134,8 +134,8 @@ impl World {
             Watcher::new(node.id, alert, now, self.rng.u64(..))
         });
         watcher.handle_records(node.notices.values().cloned().collect(), false);
-        if let Some(message) = watcher.handle_check(Check { now, wall, health: &health, watchers: &watchers })
-        {
+        let check = Check { now, wall, health: &health, summary: &Default::default(), watchers: &watchers };
+        if let Some(message) = watcher.handle_check(check) {
             if faults.offline.contains(&index) {
                 watcher.handle_undelivered(now, "no route".to_owned(), None);
             } else {

@@ -11,7 +11,7 @@ use anyhow::{Context as _, Result};
 use futures::future::join_all;
 use kepler_alerts::records::{Alert, AnnouncedStatus, Notice};
 use kepler_alerts::{Check, Occasion, WATCHERS, Watcher, check_period};
-use kepler_api::{AlertInfo, Durability, ProblemKind};
+use kepler_api::{AlertInfo, Durability, ProblemKind, SummaryReport};
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_offsite::webhook;
@@ -116,7 +116,8 @@ impl Watch {
         }
         let alerts = &*self.alerts;
         let health = alerts.cluster.health().await;
-        let check = Check { now: alerts.handles.store.now(), wall: wall_clock(), health: &health, watchers };
+        let SummaryReport { summary, health, .. } = &alerts.cluster.summarize(health, true).await;
+        let check = Check { now: alerts.handles.store.now(), wall: wall_clock(), health, summary, watchers };
         join_all(self.watched.values_mut().map(|watched| watched.send(alerts, check))).await;
 
         let has = |kind: ProblemKind| health.problems.iter().any(|problem| problem.kind == kind);
