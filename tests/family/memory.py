@@ -329,6 +329,7 @@ def reads(number):
     admin("GET /ipfs/{cid}?format=raw", cid=cid)
     member("GET /v1/files?prefix={folder}", folder=folder)
     member("GET /v1/sizes?depth=1&folder={folder}", folder=folder)
+    member("GET /v1/recent-files")
     member("GET /v1/search?q=photo&prefix={folder}", folder=folder)
     member("GET /v1/archive/{folder}", folder=folder)
     member("POST /v1/archives", {"folder": folder})

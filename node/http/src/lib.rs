@@ -14,7 +14,7 @@
 //! | [`files`], `pages`, `recipes`, `folders`, `uploads`, `multipart`, `history`, `chunks` | the handlers for files |
 //! | `changes`, `pollers`, `sync` | the change feed; the slots of its waiting requests; the handlers for two-way sync |
 //! | `cluster`, `keys`, `users`, `sharing`, `invitations`, `quotas`, `offsite`, `records` | the handlers for operators |
-//! | `archives`, `search`, `sizes`, `thumbnails`, `shares`, `signins` | the handlers for people in a browser |
+//! | `archives`, `search`, `recent_files`, `sizes`, `thumbnails`, `shares`, `signins` | the handlers for people in a browser |
 //! | `openapi`, `assets` | the OpenAPI document; the web UI, or a plain page where it was not built |
 //! | [`body`], `json_body`, [`headers`], `conditions`, [`places`] | bodies, headers, preconditions and ranges |
 //! | [`error`] | errors as RFC 9457 problems |
@@ -50,6 +50,7 @@ mod pages;
 pub mod places;
 mod pollers;
 mod quotas;
+mod recent_files;
 mod recipes;
 mod records;
 mod router;

@@ -20,8 +20,8 @@ use crate::filter::{Handler, handle, handle_json, page};
 use crate::routes::Resource;
 use crate::{
     AuthenticatedRequest, Call, answer, archives, assets, changes, chunks, cluster, files, folders, handover,
-    history, https, invitations, keys, multipart, offsite, openapi, pages, quotas, recipes, records, search,
-    shares, sharing, signins, sizes, sync, thumbnails, uploads, users,
+    history, https, invitations, keys, multipart, offsite, openapi, pages, quotas, recent_files, recipes,
+    records, search, shares, sharing, signins, sizes, sync, thumbnails, uploads, users,
 };
 
 /// The handler of each operation. The type of a handler's second argument says which operation it serves.
@@ -39,6 +39,7 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle(pages::put),
         handle(changes::get),
         handle(search::get),
+        handle(recent_files::list),
         handle(sizes::get),
         handle(thumbnails::get),
         handle(archives::get),

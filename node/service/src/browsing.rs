@@ -3,11 +3,13 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `search`, `sizes` | search by name; the sizes of folders |
+//! | `recent_files` | the files that were added or edited lately |
 //! | `archives` | folders as ZIP files |
 //! | `thumbnails` | small versions of images, and their cache |
 //! | `scope` | the names that a caller may list |
 
 pub(crate) mod archives;
+pub(crate) mod recent_files;
 pub(crate) mod scope;
 pub(crate) mod search;
 pub(crate) mod sizes;
@@ -16,6 +18,7 @@ pub(crate) mod thumbnails;
 use std::sync::Arc;
 
 use self::archives::Archives;
+use self::recent_files::RecentFiles;
 use self::search::Search;
 use self::sizes::Sizes;
 use self::thumbnails::Thumbnails;
@@ -24,6 +27,7 @@ use crate::storage::Storage;
 /// The parts of this subject.
 pub(crate) struct BrowsingServices {
     pub search: Search,
+    pub recent_files: RecentFiles,
     pub sizes: Sizes,
     pub archives: Archives,
     pub thumbnails: Arc<Thumbnails>,
@@ -35,6 +39,7 @@ impl BrowsingServices {
         let cache = config.thumbnail_cache.clone();
         Self {
             search: Search::new(storage),
+            recent_files: RecentFiles::new(storage),
             sizes: Sizes::new(storage),
             archives: Archives::new(storage),
             thumbnails: Arc::new(Thumbnails::new(handles, cache, config.thumbnail_cache_bytes)),

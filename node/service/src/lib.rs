@@ -11,7 +11,7 @@
 //! | `cluster` | status, health, membership, repair, alerts and https |
 //! | `backups` | off-site backups, and restores from them |
 //! | `history` | the trash, snapshots, restores, S3 versions, and the sweep of past versions |
-//! | `browsing` | search, folder sizes, ZIP archives and thumbnails |
+//! | `browsing` | search, recent files, folder sizes, ZIP archives and thumbnails |
 //! | `files` | files, folders, multipart uploads, locks, quota settings and the change feed |
 //! | `people` | keys, users, share links, and the devices that sync |
 //! | `storage` | reading and writing names, bytes and records; enforcing quotas; questions to other members |
@@ -32,7 +32,9 @@ mod services;
 mod storage;
 
 pub use kepler_records::multipart::{ChosenPart, UploadId};
-pub use kepler_store::{HistoryPage, LiveName, NameHistory, Page, PastUsage, Select};
+pub use kepler_store::{
+    HistoryPage, LiveName, NameHistory, Page, PastUsage, RecentCursor, SavedFile, Select,
+};
 
 pub use self::backups::{BackupRestoreStream, Backups};
 pub use self::browsing::archives::{Archive, ArchiveError};

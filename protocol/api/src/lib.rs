@@ -12,7 +12,8 @@
 //! | `changes`, `sync` | the change feed; what two-way sync asks and reports |
 //! | `access`, `users`, `invitation` | keys, users, quotas and invitations |
 //! | `credentials` | chosen S3 credentials |
-//! | `shares` | links to a selection, and changing a link |
+//! | `shares` | links to a selection, changing a link, and ended links |
+//! | `recent_files` | the files that were added or edited lately |
 //! | `cluster`, `redundancy` | members, health and erasure coding |
 //! | `summary` | the three answers for a cluster's owner |
 //! | `problems`, `tasks` | the problems that make up health; each node's background tasks |
@@ -46,6 +47,7 @@ mod link;
 mod operations;
 mod pages;
 mod problems;
+mod recent_files;
 mod recovery;
 mod redundancy;
 mod shares;
@@ -82,6 +84,7 @@ pub use link::*;
 pub use operations::*;
 pub use pages::*;
 pub use problems::*;
+pub use recent_files::*;
 pub use recovery::*;
 pub use redundancy::*;
 use schemars::JsonSchema;

@@ -42,6 +42,8 @@ pub struct Limits {
     pub uploads_at_once: usize,
     /// A page of S3 versions, of sizes or of the past ends early after this many names, so that no client is kept waiting.
     pub names_examined: usize,
+    /// The rows of the log of changes that a page of recent files examines.
+    pub changes_examined: usize,
     /// A page of the past ends early at this many names whose state is not known exactly.
     pub inexact_names: usize,
     /// Past versions of an S3 object that are read from the database at a time.
@@ -79,6 +81,7 @@ impl Default for Limits {
             purged_quietly: 32,
             uploads_at_once: 1_000,
             names_examined: 20_000,
+            changes_examined: 10_000,
             inexact_names: 1_000,
             versions_at_once: 256,
             chunks_remembered: 100_000,

@@ -1,12 +1,15 @@
-//! Search, sizes, thumbnails and archives, limited to what the caller may read.
+//! Search, recent files, sizes, thumbnails and archives, limited to what the caller may read.
 
 use kepler_api::FolderSizes;
 use kepler_catalog::command::Consistency;
+use kepler_store::{RecentCursor, RecentPage};
 use kepler_types::name::Name;
 
 use super::GuardedServices;
 use crate::browsing::scope::Scope;
-use crate::{Archive, ArchiveError, OpenFile, Page, ReadError, SearchQuery, ThumbnailError, ThumbnailSize};
+use crate::{
+    Archive, ArchiveError, OpenFile, Page, ReadError, SearchQuery, ThumbnailError, ThumbnailSize, WriteError,
+};
 
 impl GuardedServices {
     /// A page of the files and folders that match a search.
@@ -15,6 +18,17 @@ impl GuardedServices {
         let found = self.services.search.find(query, &scopes).await?;
         self.confirm_link(None).await?;
         Ok(found)
+    }
+
+    /// A page of the files that were added or edited lately. Their authors are a part of history.
+    pub async fn recent_files(
+        &self,
+        cursor: RecentCursor,
+        limit: usize,
+    ) -> Result<(RecentPage, Consistency), WriteError> {
+        self.check_history()?;
+        let history = self.history_access().await?;
+        Ok(self.services.recent_files.page(cursor, limit, self.caller.clone(), history).await?)
     }
 
     /// A page of the sizes in a folder, and in its subfolders down to `depth`.

@@ -25,7 +25,7 @@ use crate::{
 };
 
 impl GuardedServices {
-    fn check_history(&self) -> Result<(), WriteError> {
+    pub(super) fn check_history(&self) -> Result<(), WriteError> {
         if self.caller.sees_history() {
             return Ok(());
         }

@@ -25,6 +25,7 @@ sees GET /v1/files/anna/a
 sees GET /v1/files/anna/a?version=$VERSION
 open GET /v1/files/ben/a?version=$VERSION
 sees GET /v1/search?q=txt
+sees GET /v1/recent-files
 sees GET /v1/sizes?depth=3
 sees GET /v1/changes?cursor=$CURSOR
 sees GET /v1/changes?cursor=$CURSOR&prefix=anna/

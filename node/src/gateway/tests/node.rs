@@ -25,6 +25,7 @@ const LIMITS: Limits = Limits {
     purged_quietly: 4,
     uploads_at_once: 2,
     names_examined: 20,
+    changes_examined: 50,
     inexact_names: 3,
     versions_at_once: 2,
     chunks_remembered: 4,

@@ -175,6 +175,23 @@ endpoint! {
 }
 
 endpoint! {
+    /// Lists the files that were added or edited in the last 30 days.
+    ///
+    /// A page examines at most 10,000 changes, so it can be empty and still have a `next`. Share links and anonymous
+    /// clients are refused.
+    #[derive(Default)]
+    pub struct ListRecentFiles {
+        /// Continues after the previous page: its `next`.
+        pub after: Option<String>,
+        /// The most files of the page, from 1 to 1000. The default is 100.
+        #[error = BAD_LIMIT]
+        pub limit: Option<usize>,
+    }
+    Get "/v1/recent-files": Nothing => Json<api::RecentFiles>,
+    success: "One page of the files that the caller may list, with their authors.",
+}
+
+endpoint! {
     /// Sums the sizes of files by folder.
     ///
     /// Each entry covers consecutive names, so a folder can have several. Add them up over all pages.

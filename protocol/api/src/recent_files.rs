@@ -1,0 +1,50 @@
+//! The files that were added or edited lately.
+
+use kepler_types::time::UnixMillis;
+use schemars::JsonSchema;
+use serde::{Deserialize, Serialize};
+
+use crate::FileEntry;
+
+/// One page of `GET /v1/recent-files`.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct RecentFiles {
+    /// The files, the last saved first.
+    pub files: Vec<RecentFile>,
+    /// Pass as `after` to go on; absent on the last page.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub next: Option<String>,
+}
+
+impl RecentFiles {
+    /// A page of these files.
+    pub const fn new(files: Vec<RecentFile>, next: Option<String>) -> Self {
+        Self { files, next }
+    }
+}
+
+/// A file with its last save, which is the last write other than a move.
+#[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[non_exhaustive]
+pub struct RecentFile {
+    /// The file under its present name.
+    pub file: FileEntry,
+    /// When it was saved, RFC 3339.
+    pub saved_at: UnixMillis,
+    /// The name of the user or key that saved it.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub saved_by: Option<String>,
+    /// Whether the same key added the file at most an hour before that save.
+    pub is_new: bool,
+    /// The name of the user or key that added it, if history still shows that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub added_by: Option<String>,
+}
+
+impl RecentFile {
+    /// A file whose authors are unknown.
+    pub const fn new(file: FileEntry, saved_at: UnixMillis, is_new: bool) -> Self {
+        Self { file, saved_at, saved_by: None, is_new, added_by: None }
+    }
+}
