@@ -82,6 +82,7 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle_json(shares::create),
         handle(shares::get),
         handle_json(shares::change),
+        handle(shares::ended),
         handle_json(signins::unlock),
         handle_json(signins::create),
         handle_json(signins::redeem),

@@ -1,7 +1,7 @@
-//! Handlers that share a selection, show a link again, and extend it.
+//! Handlers that share a selection, show a link again, extend it, and list the links that have ended.
 
-use kepler_api::endpoint::{ChangeShare, CreateShare, GetShare};
-use kepler_api::{CreatedKey, MAX_SHARED, NewShare, ShareChange};
+use kepler_api::endpoint::{ChangeShare, CreateShare, GetShare, ListEndedLinks};
+use kepler_api::{CreatedKey, EndedLinks, MAX_SHARED, NewShare, ShareChange};
 
 use crate::error::Failure;
 use crate::keys::check_lifetime;
@@ -29,4 +29,8 @@ pub(crate) async fn change(
 ) -> Result<CreatedKey, Failure> {
     check_lifetime(change.expires_in_secs)?;
     Ok(call.services.change_link(&params.id, change).await?)
+}
+
+pub(crate) async fn ended(call: Call, params: ListEndedLinks) -> Result<EndedLinks, Failure> {
+    Ok(call.services.ended_links(params.after).await?)
 }

@@ -5,6 +5,7 @@
 
 mod browsing;
 mod changes;
+mod ended_links;
 mod history;
 mod keys;
 mod listing;

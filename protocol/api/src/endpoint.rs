@@ -169,7 +169,7 @@ operations! {
     SignOut, ListSharing, GetSharing, ChangeSharing,
     ChangePassword, ListQuotas, SetQuota, RemoveQuota,
 
-    CreateShare, GetShare, ChangeShare, ConfirmPassword, CreateCredentials,
+    CreateShare, GetShare, ChangeShare, ListEndedLinks, ConfirmPassword, CreateCredentials,
 
     CheckLiveness, CheckReadiness, GetMetrics, GetOpenApi, GetCluster, GetRing, GetStatus, GetHealth,
     GetSummary,

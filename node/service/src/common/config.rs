@@ -55,6 +55,8 @@ pub struct Limits {
     pub devices_of_a_user: usize,
     /// The most app keys and links of a user.
     pub keys_of_a_user: usize,
+    /// The most ended links that a sweep keeps of one maker. A page of them ends once it has as many targets.
+    pub ended_links: usize,
     /// Only admins share a folder with a user who has this many.
     pub folders_of_a_user: usize,
     /// Only admins share a folder once the cluster has this many records of homes and shared folders.
@@ -87,6 +89,7 @@ impl Default for Limits {
             chunks_remembered: 100_000,
             devices_of_a_user: 100,
             keys_of_a_user: 1_000,
+            ended_links: 200,
             folders_of_a_user: 100,
             shared_folders: 2_000,
             approvals: 2_000,

@@ -151,7 +151,7 @@ impl GuardedServices {
     }
 
     /// Tells whether the caller may see and revoke a key: as its creator, as its user, or as an admin of its grants.
-    async fn manages(&self) -> Result<impl Fn(&Key) -> bool + Send, ReadError> {
+    pub(super) async fn manages(&self) -> Result<impl Fn(&Key) -> bool + Send, ReadError> {
         let user = self.device_owner().await?.map(|owner| owner.id);
         Ok(move |key: &Key| {
             key.made_by.key().is_some() && key.made_by == self.caller.id

@@ -8,11 +8,13 @@
 //! | --- | --- |
 //! | this file, `known`, `secret`, `aliases` | whether a key is in force; its cache; its secret; chosen S3 credentials |
 //! | `links`, `selections`, `shares` | the check that a share link's file, folder or selection is still there; changing a link |
+//! | `ended_links` | the links that stay listed after their file or folder is gone |
 //! | `users`, `memberships`, `folders` | users, the shared folders that they belong to, and the records of those folders |
 //! | `passwords`, `sessions`, `confirmations`, `signins`, `welcomes` | signing in with a password or a one-time code |
 
 mod aliases;
 mod confirmations;
+mod ended_links;
 mod folders;
 mod known;
 mod links;
@@ -61,7 +63,7 @@ use crate::{Limits, MissingResource, ReadError, WriteError, random};
 /// How long a key is cached.
 const FRESH: Duration = Duration::from_secs(1);
 
-/// How long an expired key is still listed.
+/// How long an expired key or an ended link is still listed.
 const LISTED_FOR: Duration = Duration::from_secs(30 * 86_400);
 
 /// The longest chain of keys that were created by one another.
@@ -230,7 +232,7 @@ impl Keys {
         let mut aliases = self.aliases().await?;
         for key in shown {
             let is_revoked = match key.has_ended(wall_clock()) {
-                true => self.records.get_local::<Revocation>(&key.id).await?.is_some(),
+                true => self.is_revoked(&key.id).await?,
                 false => match self.key(&key.id).await {
                     Err(
                         ReadError::Undecodable(_)
@@ -274,21 +276,29 @@ impl Keys {
         {
             return Err(WriteError::NotFound(MissingResource::Key(id.clone())));
         }
+        // An ended link is listed while it has its records, and the caller may list again at once.
+        let mut awaits_deletion = id.kind() == KeyKind::Link && by.is_some();
         match self.records.put(id, &Revocation, Durability::Quorum).await {
             Err(WriteError::NoQuorum { .. } | WriteError::Unknown { .. }) => {
                 warn!(key = %id, "revoked a key on this node; other members follow when they are reachable");
                 self.records.put(id, &Revocation, Durability::Fast).await?;
+                awaits_deletion = false;
             }
             written => drop(written?),
         }
         self.known.forget_all();
         info!(key = %id, by = %by.unwrap_or(CallerId::Root), "revoked a key");
         let (records, id) = (self.records.clone(), id.clone());
-        self.tasks.spawn(async move {
+        let deletion = async move {
             if let Err(error) = delete_key(&records, &id).await {
                 warn!(%error, key = %id, "could not delete the records of a revoked key");
             }
-        });
+        };
+        if awaits_deletion {
+            Box::pin(deletion).await;
+        } else {
+            self.tasks.spawn(deletion);
+        }
         Ok(())
     }
 
@@ -304,12 +314,13 @@ impl Keys {
         result
     }
 
-    /// Deletes links whose targets are gone, expired sign-in codes, and keys that expired long ago.
+    /// Revokes links whose targets are gone. Deletes expired sign-in codes, and keys that ended long ago.
     pub async fn sweep(&self) -> Result<(), WriteError> {
         let links = self.sweep_links().await;
         let mut result = links.and(self.sweep_sign_ins().await);
         result = result.and(self.sweep_folders().await);
-        let long_ago = UnixMillis(wall_clock().0.saturating_sub(LISTED_FOR.as_millis() as u64));
+        result = result.and(self.sweep_ended_links().await);
+        let long_ago = listed_since();
         for stored in self.records.scan::<Key>().await?.records {
             if stored.value.has_ended(long_ago) && self.looks_after::<Key>(&stored.key) {
                 result = result.and(delete_key(&self.records, &stored.key).await);
@@ -409,9 +420,14 @@ impl Keys {
         Ok(false)
     }
 
+    /// Whether a key is revoked, by this node's catalog.
+    async fn is_revoked(&self, id: &KeyId) -> Result<bool, ReadError> {
+        Ok(self.records.get_local::<Revocation>(id).await?.is_some())
+    }
+
     /// A key that is neither revoked nor expired, whatever became of its creator.
     async fn valid_key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
-        if self.records.get_local::<Revocation>(id).await?.is_some() {
+        if self.is_revoked(id).await? {
             return Ok(None);
         }
         let stored = match self.records.get_local::<Key>(id).await? {
@@ -477,6 +493,11 @@ impl Keys {
     fn looks_after<R: Record>(&self, key: &R::Key) -> bool {
         record::name_of::<R>(key).is_ok_and(|name| self.names.looks_after(&name))
     }
+}
+
+/// Keys that ended before this time are no longer listed.
+fn listed_since() -> UnixMillis {
+    UnixMillis(wall_clock().0.saturating_sub(LISTED_FOR.as_millis() as u64))
 }
 
 /// The end of a key that is to last `secs` from `now`, but no longer than `until`.

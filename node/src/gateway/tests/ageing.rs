@@ -22,6 +22,7 @@ use super::users::OWNER;
 /// A query for each operation with pages. A search has no index, so its words are among the first names.
 const PAGED: &[(&str, &str)] = &[
     ("/v1/changes", "limit=10"),
+    ("/v1/ended-links", ""),
     ("/v1/files", "limit=10"),
     ("/v1/files", "prefix=d/&delimiter=/"),
     ("/v1/files", "as_of=now&limit=10"),

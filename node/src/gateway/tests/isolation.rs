@@ -26,6 +26,7 @@ sees GET /v1/files/anna/a?version=$VERSION
 open GET /v1/files/ben/a?version=$VERSION
 sees GET /v1/search?q=txt
 sees GET /v1/recent-files
+sees GET /v1/ended-links
 sees GET /v1/sizes?depth=3
 sees GET /v1/changes?cursor=$CURSOR
 sees GET /v1/changes?cursor=$CURSOR&prefix=anna/
@@ -251,6 +252,7 @@ async fn move_in(gateway: &Gateway) -> String {
     for name in ["before", SECRET] {
         done(OWNER, "POST /v1/snapshots", json!({ "folder": "anna/", "name": name })).await;
     }
+    gateway.made_by(&device, "link", grants(&["read"], &format!("anna/{SECRET}/gone"))).await;
     gateway.by(&device, &format!("DELETE /v1/files/anna/{SECRET}/gone"), "").await;
     done(OWNER, &format!("PUT /v1/quotas/anna/{SECRET}/"), json!({ "bytes": 99 })).await;
     done(&device, "POST /v1/keys", json!({ "name": SECRET, "grants": [] })).await;

@@ -30,6 +30,7 @@ const LIMITS: Limits = Limits {
     versions_at_once: 2,
     chunks_remembered: 4,
     devices_of_a_user: 3,
+    ended_links: 3,
     folders_of_a_user: 4,
     shared_folders: 9,
     keys_of_a_user: 5,

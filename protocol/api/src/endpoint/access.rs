@@ -95,6 +95,20 @@ endpoint! {
 }
 
 endpoint! {
+    /// Lists the share links that have ended with their file or folder.
+    ///
+    /// They never work again. Each is listed for 30 days, or until it is revoked.
+    #[derive(Default)]
+    pub struct ListEndedLinks {
+        /// Continues after the previous page: its `next`.
+        #[error = "the parameter after is not the id of a key"]
+        pub after: Option<KeyId>,
+    }
+    Get "/v1/ended-links": Nothing => Json<api::EndedLinks>,
+    success: "One page of the links that the caller may revoke, with what happened to their files.",
+}
+
+endpoint! {
     /// Exchanges a share link and its password for a token.
     ///
     /// Each node allows ten wrong passwords for a link, and then one a minute.

@@ -14,7 +14,7 @@ use kepler_api::Durability;
 use kepler_catalog::command::{Consistency, Precondition};
 use kepler_records::keys::{LinkSelection, bind_link};
 use kepler_types::access::{Caller, Key, KeyId, KeyKind, Right};
-use kepler_types::key_records::FileTracking;
+use kepler_types::key_records::{FileTracking, Revocation};
 use kepler_types::level;
 use kepler_types::name::Name;
 use kepler_types::record::{EncodedRecord, Singleton};
@@ -140,6 +140,9 @@ impl Keys {
     }
 
     async fn revoke_if_ended(&self, link: &Key) -> Result<(), WriteError> {
+        if self.is_revoked(&link.id).await? {
+            return Ok(());
+        }
         if self.has_lost_selection(link).await? {
             return self.end_link(&link.id).await;
         }
@@ -168,7 +171,7 @@ impl Keys {
             && link.targets.is_some()
             && link.unbound().any(|name| caller.may(Right::Read, &name))
         {
-            return self.end_link(id).await;
+            return self.revoke_key(id, None).await;
         }
         if link != stored.value {
             self.procedures.run(bind_link(id.clone(), link.targets.unwrap_or_default()), None).await?;
@@ -176,9 +179,12 @@ impl Keys {
         Ok(())
     }
 
-    async fn end_link(&self, id: &KeyId) -> Result<(), WriteError> {
+    /// Revokes a link, and keeps its records for the list of [ended links](super::ended_links).
+    pub(super) async fn end_link(&self, id: &KeyId) -> Result<(), WriteError> {
         info!(key = %id, "ending a link whose file or folder was moved or deleted");
-        self.revoke_key(id, None).await
+        self.records.put(id, &Revocation, Durability::Quorum).await?;
+        self.known.forget(id);
+        Ok(())
     }
 
     /// Whether every member keeps the identity of files.

@@ -94,7 +94,7 @@ impl Keys {
     }
 
     /// The items that still have their identity in this node's catalog.
-    async fn remaining(&self, selection: &LinkSelection) -> Result<LinkSelection, ReadError> {
+    pub(super) async fn remaining(&self, selection: &LinkSelection) -> Result<LinkSelection, ReadError> {
         let items = stream::iter(selection.0.clone()).map(|(name, file)| async move {
             let is_there = self.names.local_head(&name).await?.is_some_and(|head| identity(&head) == file);
             Ok::<_, ReadError>(is_there.then_some((name, file)))

@@ -207,7 +207,12 @@ impl Keys {
     pub(super) async fn try_revoke_useless(&self, user: &User) -> Result<(), WriteError> {
         let person = self.with_folders(user.clone()).await?;
         for key in self.keys_of(&user.id).await? {
-            if person.grants_of(&key).is_none() {
+            if person.grants_of(&key).is_some() {
+                continue;
+            }
+            // A renamed shared folder takes the permission with it, and its links must stay listed.
+            let stays_listed = !user.is_removed && Box::pin(self.keep_as_ended(&key)).await.unwrap_or(false);
+            if !stays_listed {
                 self.revoke_key(&key.id, None).await?;
             }
         }
