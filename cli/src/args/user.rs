@@ -10,7 +10,7 @@ use super::access::parse_on;
 pub enum User {
     /// Add a person with a home folder, and print the link with which they choose a password.
     #[command(after_help = "Examples:
-  kepler user add anna --quota 200GB --write Family/ --read Films/
+  kepler user add anna --quota 200GB --write Family/ --share Family/
   kepler user add ben --admin")]
     Add {
         /// The name that they sign in with.
@@ -65,7 +65,7 @@ pub struct Permissions {
     /// A folder that they may read; may be repeated.
     #[arg(long, value_name = "FOLDER/", value_parser = folder)]
     pub read: Vec<String>,
-    /// A folder that they may read and write; may be repeated.
+    /// A folder that they may read and write; may be repeated. Share links there also need --share.
     #[arg(long, value_name = "FOLDER/", value_parser = folder)]
     write: Vec<String>,
     /// A folder that they may read and make share links in; may be repeated.

@@ -34,6 +34,12 @@ impl GuardedServices {
         if !self.caller.knows_cluster || !grants.iter().all(may) {
             let who = maker.owner.map_or_else(|| self.caller.id.to_string(), |owner| owner.name.to_string());
             return Err(WriteError::Denied(match kind {
+                KeyKind::Link if is_device && grants.iter().all(|grant| self.caller.holds(grant)) => {
+                    let admins = self.admins_to_ask().boxed().await?;
+                    format!(
+                        "{who} may not share this: ask {admins} for the permission to make links in this folder"
+                    )
+                }
                 KeyKind::Link => format!(
                     "{who} may not share this: a link needs share permission, and gives no more than its maker has"
                 ),
@@ -47,6 +53,14 @@ impl GuardedServices {
             self.services.keys.check_room().await?;
         }
         Ok(maker)
+    }
+
+    /// The users who can give a permission, in words such as `an admin (anna, ben)`.
+    async fn admins_to_ask(&self) -> Result<String, WriteError> {
+        let people = self.services.keys.people().await?;
+        let admins = people.iter().filter(|person| person.caller().may_all(Right::Admin, ""));
+        let names: Vec<&str> = admins.map(|admin| admin.user.name.as_str()).collect();
+        Ok(if names.is_empty() { "an admin".to_owned() } else { format!("an admin ({})", names.join(", ")) })
     }
 
     /// A page of the keys that are not revoked.
