@@ -12,15 +12,21 @@ mod command;
 
 use std::process::ExitCode;
 
-use kepler_terminal::{exit, output};
+use clap::error::ErrorKind;
+use kepler_terminal::{exit, output, screen};
 
 #[tokio::main(flavor = "current_thread")]
 async fn main() -> ExitCode {
     #[cfg(windows)]
     kepler_local::platform::terminal::enable_escape_codes();
-    let args = match args::parse(args::from_fstab(std::env::args_os().collect())) {
+    let arguments = args::from_fstab(std::env::args_os().collect());
+    let is_json = arguments.iter().any(|argument| argument == "--json");
+    if !is_json {
+        screen::detect();
+    }
+    let args = match args::parse(arguments) {
         Ok(args) => args,
-        Err(error) => return usage(&error),
+        Err(error) => return usage(&error, is_json),
     };
     let output = output::Output::new(args.json);
     match command::run(args, &output).await {
@@ -36,11 +42,14 @@ async fn main() -> ExitCode {
 }
 
 /// Prints help, the version or a usage error; the error is JSON if `--json` was given.
-fn usage(error: &clap::Error) -> ExitCode {
-    if error.use_stderr() && std::env::args_os().any(|arg| arg == "--json") {
+fn usage(error: &clap::Error, is_json: bool) -> ExitCode {
+    let is_help = error.kind() == ErrorKind::DisplayHelpOnMissingArgumentOrSubcommand;
+    if error.use_stderr() && is_json {
         let text = error.render().to_string();
         let failure = kepler_requests::Failure::Usage(text.trim().trim_start_matches("error: ").to_owned());
         output::Output::new(true).error(&failure.into());
+    } else if error.use_stderr() && !is_help && screen::Stream::Stderr.is_terminal() {
+        output::complain(&output::visible(error.render().to_string().trim_end()));
     } else {
         // There is nowhere left to report a failure to print.
         let _ = error.print();

@@ -9,6 +9,7 @@ use tokio::sync::{Mutex, oneshot};
 use crate::bar_line::OpenQuestion;
 use crate::flags::Replace;
 use crate::output::visible;
+use crate::screen::Stream;
 
 /// How one program run decides it, for any number of files.
 pub struct Confirm {
@@ -88,7 +89,7 @@ pub async fn is_yes(question: &str) -> Result<bool> {
 /// Prints a prompt and returns the answer in lower case.
 pub async fn ask(prompt: &str) -> Result<String> {
     let _question = OpenQuestion::new();
-    let prompt = format!("{} ", visible(prompt));
+    let prompt = format!("{} ", Stream::Stderr.fit(&visible(prompt)));
     // A detached thread: transfers continue meanwhile, and the program can exit without an answer.
     let (sender, answer) = oneshot::channel();
     std::thread::spawn(move || {

@@ -1,14 +1,14 @@
-//! Tables, JSON, progress bars.
+//! Results, errors, notes and progress bars.
 //!
 //! Much of what is printed was said by others: names, members, errors of a gateway. A terminal obeys some characters and
 //! shows others in another order, so all of these are escaped here, on the way out.
 
-use std::io::{IsTerminal as _, Write as _};
+use std::io::IsTerminal as _;
 use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::Result;
-use comfy_table::{ContentArrangement, Table, presets};
+use console::{Color, style};
 use indicatif::{ProgressBar, ProgressStyle};
 use kepler_protocol::node_id::NodeId;
 use kepler_requests::Listener;
@@ -17,6 +17,10 @@ use serde_json::json;
 
 use crate::bar_line::{self, print_above};
 use crate::exit;
+use crate::screen::Stream;
+pub use crate::screen::{is_terminal, literal};
+pub use crate::sizes::{limit, size, size_beside};
+pub use crate::table::{table, table_with_optional};
 
 const COUNTER_TEMPLATE: &str = "{msg:30!} {spinner} {bytes:>10} {binary_bytes_per_sec:>12}";
 
@@ -42,9 +46,13 @@ impl Output {
     /// # Errors
     /// When standard output is closed.
     pub fn print<T: Serialize>(&self, value: &T, text: impl FnOnce(&T) -> String) -> Result<()> {
-        let line = if self.json { plain_json(&serde_json::to_string(value)?) } else { visible(&text(value)) };
+        let line = if self.json {
+            plain_json(&serde_json::to_string(value)?)
+        } else {
+            Stream::Stdout.fit(&visible(&text(value)))
+        };
         if !line.is_empty() {
-            print_above(|| writeln!(std::io::stdout(), "{line}"))?;
+            print_above(Stream::Stdout, line)?;
         }
         Ok(())
     }
@@ -63,14 +71,14 @@ impl Output {
         if self.json {
             complain(&plain_json(&exit::to_json(error).to_string()));
         } else {
-            complain(&visible(&format!("kepler: {error:#}")));
+            message("error: ", &format!("{error:#}"));
         }
     }
 
     /// Tells a person something beside the result; scripts are spared.
     pub fn note(&self, text: &str) {
         if !self.json {
-            complain(&visible(&format!("kepler: {text}")));
+            message("", text);
         }
     }
 
@@ -148,34 +156,32 @@ fn escaped(text: &str, escape: impl Fn(char) -> String) -> String {
     out
 }
 
-/// A line to standard error; nobody is left to be told if that is closed.
+/// Prints a line to standard error. If that is closed, the failure cannot be reported.
 pub fn complain(line: &str) {
-    let _ = print_above(|| writeln!(std::io::stderr(), "{line}"));
+    let _ = print_above(Stream::Stderr, with_coloured_label(Stream::Stderr.fit(line)));
 }
 
-/// A table without lines.
-pub fn table<const N: usize>(header: [&str; N], rows: impl IntoIterator<Item = [String; N]>) -> String {
-    let mut table = Table::new();
-    table
-        .load_style(presets::NOTHING)
-        .set_content_arrangement(ContentArrangement::Disabled)
-        .set_header(header);
-    for row in rows {
-        table.add_row(row);
+fn with_coloured_label(line: String) -> String {
+    for (label, colour) in [("error:", Color::Red), ("warning:", Color::Yellow)] {
+        if Stream::Stderr.is_terminal()
+            && let Some(rest) = line.strip_prefix(label)
+        {
+            return format!("{}{rest}", style(label).for_stderr().fg(colour).bold());
+        }
     }
-    let text = table.to_string();
-    // Every cell is padded by a blank on both sides.
-    text.lines().map(|line| line.strip_prefix(' ').unwrap_or(line).trim_end()).collect::<Vec<_>>().join("\n")
+    line
+}
+
+/// Prints a message to standard error. In a log it begins with the program's name. On a terminal that would make every
+/// note look like an error, so it begins with `label` there.
+fn message(label: &str, text: &str) {
+    let prefix = if Stream::Stderr.is_terminal() { label } else { "kepler: " };
+    complain(&visible(&format!("{prefix}{text}")));
 }
 
 /// A state as its JSON spells it, such as `alive`.
 pub fn word(status: &impl serde::Serialize) -> String {
     serde_json::to_value(status).ok().and_then(|v| v.as_str().map(str::to_owned)).unwrap_or_default()
-}
-
-/// Bytes for people.
-pub fn size(bytes: u64) -> String {
-    bytesize::ByteSize(bytes).to_string()
 }
 
 /// `1 chunk`, `2 chunks`, `2 copies`.

@@ -12,8 +12,9 @@ use kepler_requests::ErrorExt as _;
 use serde::Serialize;
 use serde_json::json;
 
-use crate::exit;
 use crate::output::{Output, count, size};
+use crate::screen::Stream;
+use crate::{causes, exit};
 
 /// The most files that have a line of their own on a terminal.
 pub const LINES: usize = 20;
@@ -148,10 +149,16 @@ impl<'a> Report<'a> {
         }
     }
 
+    fn print_failures(&self) {
+        self.bar.finish_and_clear();
+        for failure in causes::group(Stream::Stderr, &self.failures) {
+            self.output.error(&anyhow::Error::msg(failure));
+        }
+    }
+
     /// Says what failed, without a total.
     pub fn end_quietly(self) {
-        self.bar.finish_and_clear();
-        self.failures.iter().for_each(|failure| self.output.note(failure));
+        self.print_failures();
     }
 
     /// Says what failed, and the total.
@@ -159,8 +166,7 @@ impl<'a> Report<'a> {
     /// # Errors
     /// When a file failed, or standard output is closed.
     pub fn finish(self) -> Result<()> {
-        self.bar.finish_and_clear();
-        self.failures.iter().for_each(|failure| self.output.note(failure));
+        self.print_failures();
         let (all, verb, failed) = (self.done + self.left + self.failed, self.verb, self.failed);
         if !self.quiet && (!self.output.is_json() || self.with_total) {
             let Self { done, bytes, deleted, left, .. } = self;
