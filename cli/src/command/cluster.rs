@@ -5,7 +5,7 @@ use kepler_protocol::api::endpoint::{GetCluster, GetStatus};
 use kepler_protocol::api::{Cluster, LinkPath, MemberInfo};
 use kepler_protocol::node_id::NodeId;
 use kepler_requests::Client;
-use kepler_terminal::output::{Output, count, list, size, table, word};
+use kepler_terminal::output::{Output, count, limit, list, size, table, word};
 use serde_json::json;
 
 use super::caller::reads_everything;
@@ -84,7 +84,7 @@ pub async fn members(client: &Client, output: &Output) -> Result<()> {
                 m.addr.clone(),
                 format!("{} {} {}", m.http_port, m.gossip_port, m.transfer_port),
                 m.zone.clone().unwrap_or_else(|| "-".to_owned()),
-                size(m.capacity),
+                limit(m.capacity),
                 m.version.clone(),
                 m.last_seen.map_or_else(|| "never".to_owned(), |at| at.to_string()),
             ]

@@ -9,7 +9,7 @@ use kepler_protocol::api::endpoint::ListFolderSizes;
 use kepler_protocol::api::{FolderSize, FolderSizes, FolderUsage};
 use kepler_requests::given::{in_folder, no_such};
 use kepler_requests::{Client, ErrorExt as _, paged};
-use kepler_terminal::output::{Output, size};
+use kepler_terminal::output::{Output, literal, size};
 use serde::Serialize;
 
 use super::folders::is_granted;
@@ -162,7 +162,7 @@ impl Printer<'_> {
         }
         let (history_bytes, history_versions) = own.map(|usage| (usage.bytes, usage.versions)).unzip();
         self.output.print(&Line { live, history_bytes, history_versions }, |_| {
-            let folder = if live.folder.is_empty() { "(all)" } else { &live.folder };
+            let folder = literal(if live.folder.is_empty() { "(all)" } else { &live.folder });
             let history = history_bytes.filter(|_| self.with_history);
             let history =
                 history.map(|bytes| format!("  (+ {} of history)", size(bytes))).unwrap_or_default();

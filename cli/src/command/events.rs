@@ -5,7 +5,7 @@ use kepler_protocol::access::CallerId;
 use kepler_protocol::api::Event;
 use kepler_protocol::api::endpoint::FollowEvents;
 use kepler_requests::{Client, Failure};
-use kepler_terminal::output::{Output, count, list, size, word};
+use kepler_terminal::output::{Output, count, list, literal, size, word};
 use serde_json::Value;
 
 /// Every type there is, for whoever misspells one.
@@ -67,8 +67,12 @@ fn is_about(event: &Value, about: &[String]) -> bool {
 
 /// An event in a line; one that this program does not know as it came.
 pub fn text(event: &Value) -> String {
-    let now = kepler_protocol::time::UnixMillis::from(std::time::SystemTime::now()).to_seconds_string();
-    format!("{now} {}", describe(event))
+    // A write has the time of its version, with which `--at` finds it.
+    let time = match event["created_at"].as_str() {
+        Some(written) => written.to_owned(),
+        None => kepler_protocol::time::UnixMillis::from(std::time::SystemTime::now()).to_string(),
+    };
+    format!("{time} {}", describe(event))
 }
 
 fn describe(event: &Value) -> String {
@@ -85,7 +89,7 @@ fn describe(event: &Value) -> String {
         Event::Written { name, version, deleted, by, .. } => {
             let done = if deleted { "deleted".to_owned() } else { format!("written as {version}") };
             let by = by.filter(|by| *by != CallerId::Root).map(|by| format!(" by {by}"));
-            format!("{name} {done}{}", by.unwrap_or_default())
+            format!("{} {done}{}", literal(name), by.unwrap_or_default())
         }
         Event::Delivered { node, chunks } => format!("{} delivered to {node}", count(chunks, "owed copy")),
         Event::Quarantined { cid } => format!("chunk {cid} is corrupt and was quarantined"),

@@ -8,7 +8,7 @@ use futures::TryStreamExt as _;
 use kepler_protocol::api::FileEntry;
 use kepler_requests::Client;
 use kepler_requests::given::{in_folder, no_such};
-use kepler_terminal::output::Output;
+use kepler_terminal::output::{Output, literal};
 
 use super::folders::is_granted;
 use crate::args::Find;
@@ -25,7 +25,7 @@ pub async fn run(client: &Client, output: &Output, find: Find) -> Result<()> {
     while let Some(file) = names.try_next().await? {
         found = true;
         if wanted(&find, &file) {
-            output.print(&file, |file| file.name.to_string())?;
+            output.print(&file, |file| literal(&file.name))?;
         }
     }
     if found || is_granted(client, folder).await? { Ok(()) } else { Err(no_such(folder)) }

@@ -29,7 +29,7 @@ use kepler_protocol::name::Name;
 use kepler_requests::given::{in_folder, in_store, no_such, parse};
 use kepler_requests::{Client, Failure};
 use kepler_terminal::confirm::Confirm;
-use kepler_terminal::output::{Output, size};
+use kepler_terminal::output::{Output, is_terminal, literal, size};
 use kepler_terminal::report::{Report, ends_all};
 use kepler_terminal::warnings::{Warning, Warnings};
 use kepler_transfer::compare::is_same;
@@ -416,7 +416,8 @@ impl Fetcher<'_> {
 fn describe(done: &DownloadedFile) -> String {
     let resumed =
         if done.resumed > 0 { format!(", resumed at {}", size(done.resumed)) } else { String::new() };
-    format!("{}  {} ({}{resumed})", done.cid, done.file.display(), size(done.size))
+    let start = if is_terminal() { "fetched ".to_owned() } else { format!("{}  ", done.cid) };
+    format!("{start}{} ({}{resumed})", literal(done.file.display()), size(done.size))
 }
 
 /// Prints files to standard output, each chunk only after it was verified.

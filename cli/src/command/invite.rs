@@ -5,6 +5,7 @@ use kepler_protocol::api::endpoint::{CreateInvitation, RevokeInvitations};
 use kepler_protocol::api::{CreatedInvitation, NewInvitation};
 use kepler_requests::Client;
 use kepler_terminal::output::{Output, complain, visible};
+use kepler_terminal::screen::Stream;
 
 use crate::args::Invite;
 
@@ -39,8 +40,9 @@ fn instructions(made: &CreatedInvitation) -> String {
          The new machine must be able to reach {addresses}."
     );
     if made.local_only {
-        text += "\nThat works only inside this network. For a machine elsewhere, forward one member's TCP and UDP ports on\n\
-                 the router, run `kepler init --address PUBLIC_NAME` on that member, and invite again.";
+        text += "\nThat works only inside this network. For a machine elsewhere, forward one member's TCP and UDP ports on";
+        text.push(if Stream::Stderr.is_terminal() { ' ' } else { '\n' });
+        text += "the router, run `kepler init --address PUBLIC_NAME` on that member, and invite again.";
     }
     text
 }

@@ -8,8 +8,8 @@ use kepler_protocol::api::endpoint::{DeleteFile, StatFile};
 use kepler_protocol::api::{self, FileEntry};
 use kepler_protocol::name::Name;
 use kepler_requests::given::{as_folder, in_folder, no_such, parse};
-use kepler_requests::{Client, ErrorExt as _, Failure};
-use kepler_terminal::output::{Output, count, size, table};
+use kepler_requests::{Client, ErrorExt as _, Failure, Notice};
+use kepler_terminal::output::{Output, count, is_terminal, literal, size, table_with_optional};
 use serde_json::json;
 
 use super::folders;
@@ -47,7 +47,7 @@ fn short_page(page: &api::Listing) -> String {
     let mut names: Vec<String> = page.prefixes.clone();
     names.extend(page.files.iter().map(|file| file.name.to_string()));
     names.sort();
-    names.join("\n")
+    literal(names.join("\n"))
 }
 
 fn long_page(page: &api::Listing) -> String {
@@ -59,7 +59,7 @@ fn long_page(page: &api::Listing) -> String {
         };
         [size(file.size), file.created_at.to_string(), file.content_type.clone().unwrap_or_default(), name]
     });
-    table(["SIZE", "WRITTEN", "TYPE", "NAME"], folders.chain(files))
+    table_with_optional(["SIZE", "WRITTEN", "TYPE", "NAME"], &["TYPE"], folders.chain(files))
 }
 
 /// Deletes files, and with `recursive` folders.
@@ -103,8 +103,16 @@ pub async fn rm(
 /// Shows everything known of a file.
 pub async fn stat(client: &Client, output: &Output, name: &Name) -> Result<()> {
     let stat = client.call(StatFile { name: name.clone() }).send().await?;
+    if stat.consistency == "local" {
+        output.note(&format!("warning: {}", Notice::Outdated));
+    }
     output.print(&stat, |stat| {
-        let mut lines = vec![format!("{}  ({} consistency)", stat.name, stat.consistency)];
+        let title = if is_terminal() {
+            literal(&stat.name)
+        } else {
+            format!("{}  ({} consistency)", stat.name, stat.consistency)
+        };
+        let mut lines = vec![title];
         for version in &stat.versions {
             lines.push(format!(
                 "{} {}\n  cid      {}\n  size     {} in {}\n  type     {}\n  written  {}",
@@ -118,10 +126,9 @@ pub async fn stat(client: &Client, output: &Output, name: &Name) -> Result<()> {
             ));
         }
         if stat.versions.len() > 1 {
-            lines.push(format!(
-                "to keep one: kepler get {name} --version VERSION, or kepler rm {name} --version VERSION",
-                name = stat.name
-            ));
+            let [get, rm] =
+                ["get", "rm"].map(|verb| literal(format!("kepler {verb} {name} --version VERSION")));
+            lines.push(format!("to keep one: {get}, or {rm}"));
         }
         lines.join("\n")
     })

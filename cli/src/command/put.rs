@@ -15,7 +15,7 @@ use kepler_protocol::name::Name;
 use kepler_requests::given::{in_store, parse};
 use kepler_requests::{Cause, Client, Failure};
 use kepler_terminal::confirm::{Confirm, Policy, require_yes};
-use kepler_terminal::output::{Output, count, list, size};
+use kepler_terminal::output::{Output, count, is_terminal, list, literal, size};
 use kepler_terminal::report::{LINES, Report, ends_all};
 use kepler_terminal::warnings::{Warning, Warnings};
 use kepler_transfer::upload::{self, Condition, PAGED_UPLOADS, Pages, Reuse, Source, Upload};
@@ -360,7 +360,7 @@ fn base_name(path: &Path) -> Result<String> {
     Ok(base.ok_or_else(error)?)
 }
 
-/// The receipt for people: the CID first, then who holds it.
+/// The receipt as text. A pipe gets the CID first, which would take most of a terminal's line.
 pub fn describe(receipt: &Receipt) -> String {
     let replicas = &receipt.replicas;
     let form = match replicas.coded {
@@ -370,13 +370,12 @@ pub fn describe(receipt: &Receipt) -> String {
         ),
         None => format!("{} of {} copies", replicas.acked, replicas.wanted),
     };
-    let mut text = format!(
-        "{}  {}  ({}, {form} durable on {}",
-        receipt.cid,
-        receipt.name,
-        size(receipt.size),
-        holders(replicas)
-    );
+    let file = if is_terminal() {
+        format!("stored {}", literal(&receipt.name))
+    } else {
+        format!("{}  {} ", receipt.cid, receipt.name)
+    };
+    let mut text = format!("{file} ({}, {form} durable on {}", size(receipt.size), holders(replicas));
     for queued in &replicas.queued {
         text.push_str(&format!("; {} still queued for {}", count(queued.chunks, "chunk"), queued.node));
     }

@@ -7,7 +7,7 @@ use kepler_protocol::api::{NewQuota, Quota};
 use kepler_protocol::name::Name;
 use kepler_requests::Client;
 use kepler_requests::given::as_folder;
-use kepler_terminal::output::{Output, size, table};
+use kepler_terminal::output::{Output, limit, size_beside, table};
 use serde_json::json;
 
 use super::caller;
@@ -22,7 +22,7 @@ pub async fn run(client: &Client, output: &Output, folder: Option<&str>, most: O
     if let (Some(folder), Some(Most(bytes))) = (&folder, most) {
         set(client, folder, bytes).await?;
         return output.print(&json!({ "folder": folder, "bytes": bytes }), |_| match bytes {
-            Some(bytes) => format!("the quota of {folder} is {}", size(bytes)),
+            Some(bytes) => format!("the quota of {folder} is {}", limit(bytes)),
             None => format!("{folder} has no quota"),
         });
     }
@@ -45,8 +45,15 @@ pub async fn run(client: &Client, output: &Output, folder: Option<&str>, most: O
 
 fn row(quota: &Quota) -> [String; 5] {
     let share = 100.0 * quota.used as f64 / quota.bytes.max(1) as f64;
-    let history = size(quota.history) + if quota.is_full_of_history() { " (blocks writes)" } else { "" };
-    [size(quota.used), size(quota.bytes), format!("{share:.0} %"), history, quota.folder.to_string()]
+    let history = size_beside(quota.history, quota.bytes)
+        + if quota.is_full_of_history() { " (blocks writes)" } else { "" };
+    [
+        size_beside(quota.used, quota.bytes),
+        limit(quota.bytes),
+        format!("{share:.0} %"),
+        history,
+        quota.folder.to_string(),
+    ]
 }
 
 /// Sets how many bytes the files in a folder may have together, any number with `None`.

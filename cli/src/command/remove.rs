@@ -7,7 +7,7 @@ use futures::TryStreamExt as _;
 use kepler_requests::Client;
 use kepler_requests::given::{as_folder, parse};
 use kepler_terminal::confirm::require_yes;
-use kepler_terminal::output::{Output, count, size};
+use kepler_terminal::output::{Output, count, literal, size};
 use kepler_transfer::look_up;
 use serde_json::json;
 
@@ -24,8 +24,9 @@ pub async fn dry_run(
     recursive: bool,
     version: Option<&str>,
 ) -> Result<()> {
-    let print =
-        |name: &str| output.print(&json!({ "would_delete": name }), |_| format!("would delete {name}"));
+    let print = |name: &str| {
+        output.print(&json!({ "would_delete": name }), |_| format!("would delete {}", literal(name)))
+    };
     for given in names {
         let mut found = false;
         if recursive {

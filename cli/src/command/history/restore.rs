@@ -12,7 +12,7 @@ use kepler_protocol::api::{RestoreAction, RestoreCounts, RestoreLine, RestoreReq
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::given::{as_folder, in_folder, parse};
 use kepler_requests::{Cause, Client, Effect, ErrorExt as _, Failure};
-use kepler_terminal::output::{Output, count, size};
+use kepler_terminal::output::{Output, count, literal, size};
 use serde_json::json;
 
 use super::{explain_any_folder, folder_parameter, in_local_zone, resolve};
@@ -166,7 +166,8 @@ impl<'a> Run<'a> {
                 }
                 RestoreLine::Change { action, name, version, size: bytes } => {
                     let verb = verb(*action, self.request.dry_run);
-                    let text = |_: &_| format!("{verb} {name} ({}, version {version})", size(*bytes));
+                    let text =
+                        |_: &_| format!("{verb} {} ({}, version {version})", literal(name), size(*bytes));
                     self.output.print(&line, text)?;
                 }
                 RestoreLine::Progress { done, total, after, counts } => {

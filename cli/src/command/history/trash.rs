@@ -8,7 +8,7 @@ use kepler_protocol::api::Trash;
 use kepler_protocol::api::endpoint::ListTrash;
 use kepler_requests::given::in_folder;
 use kepler_requests::{Client, paged};
-use kepler_terminal::output::{Output, size, table};
+use kepler_terminal::output::{Output, literal, size, table};
 
 use super::authors::Authors;
 
@@ -60,7 +60,7 @@ fn short_page(page: &Trash) -> String {
     let mut names: Vec<&str> = page.prefixes.iter().map(String::as_str).collect();
     names.extend(page.files.iter().map(|file| file.name.as_str()));
     names.sort_unstable();
-    names.join("\n")
+    literal(names.join("\n"))
 }
 
 fn long_page(page: &Trash, authors: &Authors) -> String {
