@@ -658,12 +658,16 @@ impl<'a> Session<'a> {
             condition => condition,
         };
         self.reader.device.report(&condition, self.question(), self.failures().next());
+        // Files that wait for more nodes are pending, not failed.
+        let outage = self.failed.iter().find_map(|(path, _)| self.failed.outage(path));
         let condition = match (condition, &self.question) {
             (Condition::Working | Condition::Idle, Some(question)) => Condition::Paused(question.clone()),
             (Condition::Idle, None) if self.next_look().is_some() => Condition::Working,
+            (Condition::Idle, None) => outage.cloned().map_or(Condition::Idle, Condition::Offline),
             (condition, _) => condition,
         };
-        let failed = Sample::with_reasons(self.failures());
+        let failed =
+            Sample::with_reasons(self.failures().filter(|(path, _)| self.failed.outage(path).is_none()));
         let skipped = Sample::with_reasons(self.skipped());
         let unwatched = Sample::with_reasons(self.folder.hints.watches.unwatched().iter());
         let status = Status {

@@ -27,6 +27,8 @@ struct FailedStep {
     is_name_taken: bool,
     /// Whether the store has refused it for a permission or a quota, which will not pass by itself.
     is_refused: bool,
+    /// The store's explanation, if too few of its nodes were up.
+    outage: Option<String>,
     /// A failover, a lost race, or a name that a delete may have freed gets one more attempt.
     is_due: bool,
 }
@@ -43,6 +45,11 @@ impl Failures {
             .iter()
             .find(|(_, failed)| failed.is_refused)
             .map(|(path, failed)| (path, &failed.message))
+    }
+
+    /// Why the step of this path has to wait for more nodes, if it does.
+    pub fn outage(&self, path: &str) -> Option<&String> {
+        self.by_path.get(path)?.outage.as_ref()
     }
 
     pub fn clear(&mut self) {
@@ -106,6 +113,7 @@ impl Failures {
             message: format!("{error:#}"),
             is_name_taken,
             is_refused: matches!(error.status(), Some(403 | 507)),
+            outage: error.is_problem("no-quorum").then(|| error.root_cause().to_string()),
             is_due: is_first && may_pass,
         };
         self.by_path.insert(task.entry.path.clone(), failed);
