@@ -34,7 +34,7 @@ use kepler_local::platform::folder::Folder;
 use kepler_protocol::chunk::SMALL_BYTES;
 use kepler_requests::given::{in_folder, in_store, no_such};
 use kepler_requests::{Client, Failure};
-use kepler_terminal::output::{Output, size};
+use kepler_terminal::output::{Output, literal, size};
 use kepler_terminal::report::{Report, ends_all};
 use kepler_terminal::warnings::{Warning, Warnings};
 use kepler_transfer::TRANSFERS;
@@ -227,13 +227,15 @@ async fn record(
         match change? {
             Ok(None) => {}
             Ok(Some(change)) => match &change {
-                Change::Written { name, size: 0 } => report.done(0, &change, |_| name.clone())?,
+                Change::Written { name, size: 0 } => report.done(0, &change, |_| literal(name))?,
                 Change::Written { name, size: bytes } => {
-                    report.done(*bytes, &change, |_| format!("{name}  ({})", size(*bytes)))?;
+                    report.done(*bytes, &change, |_| format!("{}  ({})", literal(name), size(*bytes)))?;
                 }
-                Change::Deleted { name } => report.deleted(&change, |_| format!("deleted {name}"))?,
+                Change::Deleted { name } => {
+                    report.deleted(&change, |_| format!("deleted {}", literal(name)))?
+                }
                 Change::LeftOut { name, reason } => {
-                    report.line(&change, |_| format!("left out {name}: {reason}"))?
+                    report.line(&change, |_| format!("left out {}: {reason}", literal(name)))?
                 }
             },
             Err(error) if ends_all(&error) => return Err(error),

@@ -22,7 +22,9 @@ use kepler_local::replace::{Readers, replace};
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::Failure;
 use kepler_sync::{Answer, DELETION_WINDOW};
-use kepler_terminal::output::{Output, count, size};
+use kepler_terminal::causes;
+use kepler_terminal::output::{Output, count, literal, size};
+use kepler_terminal::screen::Stream;
 use serde::{Deserialize, Serialize};
 use serde_json::json;
 
@@ -203,6 +205,8 @@ impl Summary {
             "running"
         } else if self.has_exited() {
             "installed, but not running"
+        } else if self.is_suspended {
+            "paused"
         } else {
             "not running"
         }
@@ -319,10 +323,14 @@ fn describe(summary: &Summary) -> String {
         ("not watched, so scanned every minute", unwatched),
     ] {
         lines.extend((*count > 0).then(|| format!("{title}: {count}")));
-        lines.extend(first.iter().map(|ListedPath { name, reason }| match reason {
-            Some(reason) => format!("  {name}: {reason}"),
-            None => format!("  {name}"),
-        }));
+        let mut explained = Vec::new();
+        for ListedPath { name, reason } in first {
+            match reason {
+                Some(reason) => explained.push(format!("{name}: {reason}")),
+                None => lines.push(format!("  {}", literal(name))),
+            }
+        }
+        lines.extend(causes::group(Stream::Stdout, &explained).iter().map(|text| format!("  {text}")));
         lines.extend((*count > first.len()).then(|| format!("  and {} more", count - first.len())));
     }
     lines.join("\n")

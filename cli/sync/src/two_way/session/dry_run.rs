@@ -5,7 +5,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result};
 use kepler_requests::Client;
 use kepler_sync::{Action, Entry, Step, transfer_size};
-use kepler_terminal::output::Output;
+use kepler_terminal::output::{Output, literal};
 use kepler_terminal::report::Report;
 use serde_json::json;
 
@@ -53,23 +53,23 @@ fn print(entries: &[Entry], action: Action, report: &mut Report<'_>) -> Result<(
             let size = transfer_size(entry, step);
             let verb = if is_local { "fetch" } else { "send" };
             let line = json!({ "type": "written", "side": side, "name": name, "size": size });
-            report.done(size, &line, |_| format!("would {verb} {name}"))
+            report.done(size, &line, |_| format!("would {verb} {}", literal(name)))
         }
         Step::DeleteLocal | Step::DeleteRemote => {
             let place = if is_local { "here" } else { "in the store" };
             let line = json!({ "type": "deleted", "side": side, "name": name });
-            report.deleted(&line, |_| format!("would delete {name} {place}"))
+            report.deleted(&line, |_| format!("would delete {} {place}", literal(name)))
         }
         Step::Move { from } | Step::MoveFolder { from } | Step::RenameFolder { from } => {
             let from = &entries[from].path;
             let line = json!({ "type": "moved", "from": from, "name": name });
-            report.done(0, &line, |_| format!("would move {from} to {name}"))
+            report.done(0, &line, |_| format!("would move {} to {}", literal(from), literal(name)))
         }
         // Only the results of earlier steps lead to this.
         Step::ClearName => Ok(()),
         Step::KeepBoth | Step::SplitConflicts | Step::MoveAside | Step::CheckHistory => {
             let line = json!({ "type": "conflict", "name": name });
-            report.line(&line, |_| format!("would keep both versions of {name}, if they differ"))
+            report.line(&line, |_| format!("would keep both versions of {}, if they differ", literal(name)))
         }
     }
 }

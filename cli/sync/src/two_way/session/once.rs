@@ -5,7 +5,7 @@ use std::path::Path;
 
 use anyhow::{Result, anyhow};
 use kepler_requests::{Cause, Client};
-use kepler_terminal::output::Output;
+use kepler_terminal::output::{Output, literal};
 use kepler_terminal::report::Report;
 
 use super::Session;
@@ -48,7 +48,7 @@ pub async fn run(client: &Client, output: &Output, local: &Path, config: &Config
 pub fn report_problems(session: &Session<'_>, report: &mut Report<'_>) -> Result<()> {
     for (name, reason) in session.skipped() {
         let change = Change::LeftOut { name: name.clone(), reason: reason.clone() };
-        report.line(&change, |_| format!("left out {name}: {reason}"))?;
+        report.line(&change, |_| format!("left out {}: {reason}", literal(name)))?;
     }
     session.failures().for_each(|(name, why)| report.failed(&anyhow!("{name}: {why}")));
     Ok(())

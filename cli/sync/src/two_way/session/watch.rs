@@ -7,8 +7,9 @@ use std::time::Duration;
 
 use anyhow::Result;
 use kepler_requests::{Cause, Client, ErrorExt as _};
-use kepler_terminal::exit;
 use kepler_terminal::output::Output;
+use kepler_terminal::screen::Stream;
+use kepler_terminal::{causes, exit};
 use kepler_transfer::upload::snapshot::RECENT_SECS;
 use kepler_types::backoff::Backoff;
 use serde_json::json;
@@ -154,7 +155,7 @@ impl Watch<'_> {
     }
 
     fn warn(&mut self, warnings: BTreeSet<String>) {
-        for text in warnings.difference(&self.warnings) {
+        for text in &causes::group(Stream::Stderr, warnings.difference(&self.warnings)) {
             self.output.warn(&json!({ "type": "problem", "message": text }), text);
         }
         self.warnings = warnings;

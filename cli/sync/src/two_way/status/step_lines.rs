@@ -2,6 +2,7 @@
 
 use anyhow::{Result, anyhow};
 use kepler_sync::{Outcome, Step, Task, transfer_size};
+use kepler_terminal::output::literal;
 use kepler_terminal::report::Report;
 use serde_json::json;
 
@@ -22,27 +23,27 @@ pub fn print(task: &Task, outcome: &Outcome, report: &mut Report<'_>) -> Result<
         Step::Download if matches!(outcome, Outcome::Changed) => {
             let line = json!({ "type": "deleted", "side": "remote", "name": name });
             report.deleted(&line, |_| {
-                format!("deleted {name} in the store again: a late write had brought it back")
+                format!("deleted {} in the store again: a late write had brought it back", literal(name))
             })
         }
         Step::Upload | Step::Download | Step::SetMode | Step::Revive => {
             let size = transfer_size(&task.entry, task.step);
             let line = json!({ "type": "written", "side": side, "name": name, "size": size });
-            report.done(size, &line, |_| format!("{verb} {name}"))
+            report.done(size, &line, |_| format!("{verb} {}", literal(name)))
         }
         Step::DeleteRemote | Step::DeleteLocal => {
             let line = json!({ "type": "deleted", "side": side, "name": name });
-            report.deleted(&line, |_| format!("deleted {name} {place}"))
+            report.deleted(&line, |_| format!("deleted {} {place}", literal(name)))
         }
         Step::Move { .. } | Step::MoveFolder { .. } | Step::RenameFolder { .. } => {
             let from = task.from.as_ref().map_or("", |from| &from.path);
             let line = json!({ "type": "moved", "from": from, "name": name });
-            report.done(0, &line, |_| format!("moved {from} to {name}"))
+            report.done(0, &line, |_| format!("moved {} to {}", literal(from), literal(name)))
         }
         Step::ClearName => {
             let line = json!({ "type": "deleted", "side": "remote", "name": format!("{name}/") });
             report.deleted(&line, |_| {
-                format!("deleted the empty folder {name}/ in the store: a file has its name")
+                format!("deleted the empty folder {}/ in the store: a file has its name", literal(name))
             })
         }
         _ if is_conflict(task, outcome) => conflict(name, report),
@@ -52,7 +53,7 @@ pub fn print(task: &Task, outcome: &Outcome, report: &mut Report<'_>) -> Result<
 
 pub fn conflict(name: &str, report: &mut Report<'_>) -> Result<()> {
     let line = json!({ "type": "conflict", "name": name });
-    report.line(&line, |_| format!("conflict in {name}: both versions are kept"))
+    report.line(&line, |_| format!("conflict in {}: both versions are kept", literal(name)))
 }
 
 pub fn kept_folder(name: &str, report: &Report<'_>) {
