@@ -1,7 +1,13 @@
-//! Node addresses as people paste them from a browser.
+//! Node addresses as people type them, or paste them from a browser.
 
+use std::net::Ipv6Addr;
+
+use kepler_protocol::access::KeyId;
 use kepler_protocol::invitation::is_private_host;
 use kepler_protocol::typed;
+
+/// The HTTP port of an installed node.
+const DEFAULT_PORT: u16 = 3000;
 
 /// First path segments of a node's own pages and endpoints.
 const OWN_PATHS: [&str; 18] = [
@@ -26,23 +32,57 @@ const OWN_PATHS: [&str; 18] = [
 ];
 
 /// Cleans a list of URLs: no quotes, blanks, query, fragment or final slash, the scheme in lower case, commas between them.
-/// What is not a URL is kept, for the client to name in its error.
+/// A host gets its scheme and port. Any other text is kept, for the client to name in its error.
 pub fn clean(text: &str) -> String {
     let mut urls = Vec::new();
     let mut has_path = false;
-    for word in typed::entries(text).into_iter().flat_map(str::split_whitespace).map(typed::value) {
-        match word.trim_matches(['<', '>']).split_once("://") {
-            Some((scheme, rest)) => {
-                has_path = rest.trim_end_matches('/').contains(['/', '?', '#']);
-                let rest = rest.split(['?', '#']).next().unwrap_or_default().trim_end_matches('/');
-                urls.push(format!("{}://{rest}", scheme.to_ascii_lowercase()));
-            }
+    for entry in typed::entries(text) {
+        for word in entry.split_whitespace().map(typed::value) {
             // The rest of a file name that has a comma or a space in it.
-            None if has_path && !word.contains(':') => {}
-            None => urls.push(word.to_owned()),
+            if has_path && !word.contains(':') {
+                continue;
+            }
+            let may_be_host = word == entry || word.contains([':', '/']);
+            let completed = if may_be_host { url_of_host(word) } else { None };
+            match completed.as_deref().unwrap_or(word).trim_matches(['<', '>']).split_once("://") {
+                Some((scheme, rest)) => {
+                    has_path = rest.trim_end_matches('/').contains(['/', '?', '#']);
+                    let rest = rest.split(['?', '#']).next().unwrap_or_default().trim_end_matches('/');
+                    urls.push(format!("{}://{rest}", scheme.to_ascii_lowercase()));
+                }
+                None => urls.push(word.to_owned()),
+            }
         }
     }
     urls.join(",")
+}
+
+/// Completes `HOST[:PORT][/PATH]`. A public host gets https, so that no key crosses the internet unencrypted by default.
+fn url_of_host(word: &str) -> Option<String> {
+    let (authority, path) = word.split_at(word.find(['/', '?', '#']).unwrap_or(word.len()));
+    let (host, port) = match authority.rsplit_once(':') {
+        _ if authority.parse::<Ipv6Addr>().is_ok() => (format!("[{authority}]"), None),
+        Some((host, port)) if !port.ends_with(']') => (host.to_owned(), Some(port.parse::<u16>().ok()?)),
+        _ => (authority.to_owned(), None),
+    };
+    if !is_host(&host) {
+        return None;
+    }
+    let host = host.to_lowercase();
+    Some(match (is_private_host(&host), port) {
+        (false, None) => format!("https://{host}{path}"),
+        (false, Some(port)) | (true, Some(port @ 443)) => format!("https://{host}:{port}{path}"),
+        (true, port) => format!("http://{host}:{}{path}", port.unwrap_or(DEFAULT_PORT)),
+    })
+}
+
+/// Refuses a port alone, a mistyped scheme, and a key, which must not reach a name server.
+fn is_host(text: &str) -> bool {
+    let first_label = text.split('.').next().unwrap_or_default();
+    text.chars().all(|c| c.is_alphanumeric() || ".-_[:]".contains(c))
+        && text.parse::<u64>().is_err()
+        && !["", "http", "https"].contains(&first_label)
+        && first_label.parse::<KeyId>().is_err()
 }
 
 /// The cleaned `urls` without the page that they were copied from; `None` if none of them names one. Other paths are kept:
@@ -75,11 +115,48 @@ mod tests {
             ("http://files/dav/", "http://files"),
             ("https://host/kepler/v1/health", "https://host/kepler"),
             ("http://a:1 http://b:2/share#id.secret,", "http://a:1,http://b:2"),
-            ("http://a:1/files,b:2", "http://a:1,b:2"),
+            ("http://a:1/files,b:2", "http://a:1,http://b:2"),
         ] {
             let cleaned = clean(pasted);
             assert_eq!(without_pages(&cleaned).unwrap_or(cleaned), meant, "{pasted}");
         }
         assert_eq!(without_pages("https://host/kepler"), None);
+    }
+
+    #[test]
+    fn a_host_gets_plain_http_only_in_a_home_network() {
+        for (typed, meant) in [
+            ("nas", "http://nas:3000"),
+            ("NAS.local:80/", "http://nas.local:80"),
+            ("nas, 192.168.1.5:3001", "http://nas:3000,http://192.168.1.5:3001"),
+            ("nas:3000/files/a b?sort=size", "http://nas:3000/files/a"),
+            ("::1", "http://[::1]:3000"),
+            ("[::1]", "http://[::1]:3000"),
+            ("[::1]:3001", "http://[::1]:3001"),
+            ("nas:443", "https://nas:443"),
+            ("home.example.org", "https://home.example.org"),
+            ("home.example.org:3000", "https://home.example.org:3000"),
+        ] {
+            assert_eq!(clean(typed), meant);
+        }
+    }
+
+    #[test]
+    fn a_mistake_does_not_become_an_address() {
+        let key = "KPAAAAAAAAAAAAAAAAAA.secret";
+        for typed in [
+            "3000",
+            ":3000",
+            "nas:x",
+            "nas:70000",
+            "http:/nas",
+            "http//nas",
+            "anna@nas",
+            "my nas",
+            "./a",
+            key,
+        ] {
+            assert!(!clean(typed).contains("://"), "{typed}");
+        }
     }
 }

@@ -128,7 +128,7 @@ fn a_node_that_is_not_there_is_exit_code_5_and_the_error_says_what_to_set() {
 fn keys_completions_and_versions_need_no_node_and_no_valid_address() {
     let run = |args: &[&str]| {
         let mut command = Command::cargo_bin("kepler").expect("built");
-        command.env("KEPLER_URL", "nonsense").args(args).output().expect("it runs")
+        command.env("KEPLER_URL", "non:sense").args(args).output().expect("it runs")
     };
     let (one, other) = (run(&["key", "generate"]), run(&["key", "generate"]));
     let key = text(&one.stdout).trim();
@@ -139,4 +139,12 @@ fn keys_completions_and_versions_need_no_node_and_no_valid_address() {
     }
     assert!(text(&run(&["version"]).stdout).starts_with("kepler "));
     assert_eq!(run(&["ls"]).status.code(), Some(2));
+}
+
+#[test]
+fn login_completes_an_address_without_a_scheme() {
+    let url = nobody();
+    let out = kepler(&["login", url.trim_start_matches("http://")]);
+    assert_eq!(out.status.code(), Some(5));
+    assert!(text(&out.stderr).contains(&format!("no response from {url}:")), "{}", text(&out.stderr));
 }
