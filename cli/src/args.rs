@@ -6,10 +6,11 @@ mod backup_restore;
 mod cluster;
 mod disk;
 mod files;
-mod groups;
+mod help;
 mod history;
 mod https;
 mod mount;
+mod parsing;
 mod prefix;
 mod setup;
 mod sharing;
@@ -33,10 +34,10 @@ pub use self::backup_restore::{BackupRepository, BackupSnapshots, RestoreBackup}
 pub use self::cluster::{Cluster, Dev, Recode, Steer};
 pub use self::disk::Disk;
 pub use self::files::{Append, Copy, Find, Get, Most, Put};
-pub use self::groups::{command, parse};
 pub use self::history::{History, Log, Purge, Restore, Snapshot};
 pub use self::https::{Authority, Https};
 pub use self::mount::{Mount, from_fstab};
+pub use self::parsing::{command, parse};
 pub use self::setup::{Init, Invite, Join, Reset, UnitHook};
 pub use self::sharing::Sharing;
 pub use self::user::{Permissions, User};
@@ -71,13 +72,9 @@ pub struct Args {
 const GLOBAL_FLAGS: usize = 900;
 
 const EXAMPLES: &str = "Examples:
-  kepler init                              found a cluster on this machine
-  kepler invite                            invite another machine, for `kepler join`
-  kepler put photo.jpg photos/photo.jpg    upload a file
-  kepler get photos/photo.jpg              download and verify it
+  kepler put photo.jpg photos/             upload into a folder
   tar c . | kepler put - backup.tar        upload from a pipe
-  kepler ls -r photos                      list files
-  kepler health                            show the cluster's health
+  kepler get photos/photo.jpg --at 14:30   download an earlier version
 
 Exit codes: 0 success, 1 failed, 2 usage, 3 not found, 4 precondition failed, 5 unavailable";
 
@@ -268,7 +265,7 @@ In /etc/fstab:
   kepler restore -r photos                             undelete
   kepler restore -r photos --at '2h ago' --dry-run
   kepler restore -r photos --at before-cleanup --to old-photos")]
-    #[command(alias = "undelete")]
+    #[command(visible_alias = "undelete")]
     Restore(Restore),
     /// Create, list and delete snapshots of a folder.
     ///
@@ -380,7 +377,7 @@ In /etc/fstab:
         #[arg(long, value_name = "NODE")]
         if_down: Option<NodeId>,
     },
-    /// Show health, space and members on one screen.
+    /// Show whether your files are safe, saving works, and how much room is left.
     #[command(after_help = "Example:
   kepler status")]
     Status,
@@ -585,11 +582,11 @@ In /etc/fstab:
     /// under $XDG_CONFIG_HOME or ~/.config, readable only by you. Flags and environment variables override
     /// them.
     #[command(after_help = "Examples:
-  kepler login https://nas.home:3000
-  kepler login https://home.example.org --user anna
-  kepler login --ca-file home-ca.pem https://nas.home:3000,https://attic.home:3000 < my.key")]
+  kepler login nas
+  kepler login home.example.org --user anna
+  kepler login --ca-file home-ca.pem https://nas:3000,https://attic:3000 <my.key")]
     Login {
-        /// Node addresses, separated by commas.
+        /// Node addresses, separated by commas: nas, nas:3000 or a URL from the browser.
         #[arg(value_name = "URL")]
         address: Option<String>,
         /// Sign in with this user's password instead of a key.

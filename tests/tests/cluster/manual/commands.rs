@@ -32,6 +32,10 @@ fn describe_subcommands(command: &str, help: &Help, global: &[&HelpEntry]) -> Re
             text += "## kepler node\n\nRun `kepler-node` with [its settings](VARIABLES.md).\n\n";
             continue;
         }
+        if entry.description.starts_with("Another name for") {
+            text += &format!("## {subcommand}\n\n{}.\n\n", entry.description);
+            continue;
+        }
         let help = Help::of(&subcommand)?;
         text += &describe(&subcommand, &help, global);
         text += &describe_subcommands(&subcommand, &help, global)?;
@@ -43,6 +47,7 @@ fn describe_subcommands(command: &str, help: &Help, global: &[&HelpEntry]) -> Re
 fn describe(command: &str, help: &Help, global: &[&HelpEntry]) -> String {
     let mut text = format!("## {command}\n\n");
     text += &paragraphs(&help.about);
+    text += &code_block("text", &help.start);
     text += &code_block("text", &help.usage);
     for section in &help.sections {
         let entries = section.entries.iter().filter(|entry| !is_help(entry) && !global.contains(entry));

@@ -6,6 +6,8 @@ use anyhow::{Context as _, Result, ensure};
 use kepler_tests::cluster::binary;
 
 pub struct Help {
+    /// The commands for new users, which only `kepler` itself has.
+    pub start: String,
     pub about: String,
     pub usage: String,
     pub sections: Vec<HelpSection>,
@@ -39,6 +41,10 @@ impl Help {
     }
 
     fn parse(text: &str) -> Result<Self> {
+        let (start, text) = match text.split_once("\n\n") {
+            Some(parts) if text.starts_with("Start here:") => parts,
+            _ => ("", text),
+        };
         let (about, rest) = text.split_once("\nUsage: ").context("no usage")?;
         let (usage, rest) = rest.split_once("\n\n").context("nothing after the usage")?;
         let (lists, examples) = rest.split_at(rest.find("\nExample").unwrap_or(rest.len()));
@@ -53,6 +59,7 @@ impl Help {
             }
         }
         Ok(Self {
+            start: start.to_owned(),
             about: about.trim().to_owned(),
             usage: usage.to_owned(),
             sections,

@@ -1,31 +1,37 @@
-//! Parses the command line, and lists the commands of `kepler --help` under headings.
-//!
-//! clap has only one heading for subcommands, so the list is rendered into the help template.
+//! Parses the command line, and suggests a command for an unknown word.
 
-use std::ffi::OsString;
-use std::fmt::Write as _;
+use std::ffi::{OsStr, OsString};
 
 use clap::error::{ContextKind, ContextValue, ErrorKind};
 use clap::{Arg, Command, CommandFactory as _, FromArgMatches as _};
+use kepler_protocol::typed;
 
-use super::Args;
+use super::{Args, help};
 
-/// Headings and their commands, in the order shown. Any other command is listed under [`OTHER`].
-const GROUPS: [(&str, &[&str]); 6] = [
-    ("Transfer commands", &["put", "get", "cat", "append", "sync", "mount"]),
-    ("File commands", &["ls", "find", "stat", "du", "mkdir", "cp", "mv", "rm", "watch"]),
-    ("History commands", &["log", "restore", "snapshot", "history"]),
-    ("Access commands", &["login", "logout", "open", "share", "access", "user", "key", "quota"]),
-    ("Setup commands", &["init", "invite", "join", "https", "start", "stop", "reset", "node", "dev"]),
-    (
-        "Operator commands",
-        &[
-            "status", "health", "tasks", "doctor", "cluster", "disk", "backup", "alert", "verify", "scrub",
-            "repair", "locate", "events",
-        ],
-    ),
+/// Commands, and the words that other programs use for them.
+const SYNONYMS: [(&str, &[&str]); 21] = [
+    ("put", &["upload", "push", "send", "store", "save", "add"]),
+    ("get", &["download", "pull", "fetch"]),
+    ("cat", &["read", "print", "show", "view"]),
+    ("ls", &["list", "dir", "tree", "files"]),
+    ("ls --deleted", &["trash", "deleted"]),
+    ("find", &["search"]),
+    ("du", &["size", "usage"]),
+    ("mkdir", &["md", "folder"]),
+    ("cp", &["copy", "duplicate"]),
+    ("mv", &["move", "rename"]),
+    ("rm", &["delete", "del", "remove", "erase", "rmdir", "unlink"]),
+    ("rm --purge", &["purge"]),
+    ("log", &["versions"]),
+    ("restore", &["undo", "recover", "revert", "rollback"]),
+    ("sync", &["mirror", "rsync"]),
+    ("share", &["link", "publish"]),
+    ("login", &["signin", "connect", "auth"]),
+    ("logout", &["signout", "disconnect"]),
+    ("open", &["ui", "web", "browse"]),
+    ("init", &["setup", "install"]),
+    ("status", &["info", "df", "space", "machines"]),
 ];
-const OTHER: &str = "Other commands";
 
 /// The definition of the command line, for help and manual pages.
 ///
@@ -46,14 +52,36 @@ pub fn command() -> Command {
 /// # Errors
 /// The arguments are invalid, or they ask for help or the version.
 pub fn parse(arguments: Vec<OsString>) -> Result<Args, clap::Error> {
-    let command = command();
-    let template = template(&command);
-    let matches = command.help_template(template).try_get_matches_from(&arguments);
-    Args::from_arg_matches(&matches.map_err(|error| suggest_parent(error, &arguments))?)
+    let arguments = join_unquoted_time(arguments);
+    let command =
+        if arguments.len() > 1 { help::with_details(command()) } else { help::with_overview(command()) };
+    let matches = command.try_get_matches_from(&arguments);
+    Args::from_arg_matches(&matches.map_err(|error| suggest_command(error, &arguments))?)
 }
 
-/// Points from a subcommand that was typed without its parent to the whole command, such as `kepler cluster status`.
-fn suggest_parent(mut error: clap::Error, arguments: &[OsString]) -> clap::Error {
+/// Makes one value of `--at 2026-03-01 14:30:00`, as a terminal shows times. Its second half would be taken for a file name.
+fn join_unquoted_time(arguments: Vec<OsString>) -> Vec<OsString> {
+    let mut joined: Vec<OsString> = Vec::new();
+    for argument in arguments {
+        match &mut joined[..] {
+            [.., flag, value] if continues_time(flag, value, &argument) => {
+                value.extend([" ".into(), argument])
+            }
+            _ => joined.push(argument),
+        }
+    }
+    joined
+}
+
+fn continues_time(flag: &OsStr, value: &OsStr, next: &OsStr) -> bool {
+    let value = value.to_string_lossy();
+    let next = next.to_string_lossy();
+    let day = if flag == "--at" { Some(&*value) } else { value.strip_prefix("--at=") };
+    next.contains(':') && day.is_some_and(|day| typed::is_reserved_time(&format!("{day} {next}")))
+}
+
+/// Points from a synonym, or from a subcommand without its parent, to the command that was probably meant.
+fn suggest_command(mut error: clap::Error, arguments: &[OsString]) -> clap::Error {
     if error.kind() != ErrorKind::InvalidSubcommand {
         return error;
     }
@@ -67,8 +95,10 @@ fn suggest_parent(mut error: clap::Error, arguments: &[OsString]) -> clap::Error
         .filter(|parent| parent.find_subcommand(word).is_some())
         .map(|parent| format!("kepler {} {word}", parent.get_name()))
         .collect();
-    // A word that several parents have, such as `list`, may as well stand for a similar command, such as `ls`.
-    if commands.len() != 1
+    let synonym = SYNONYMS.iter().find(|(_, words)| words.iter().any(|it| it.eq_ignore_ascii_case(word)));
+    if let Some((meant, _)) = synonym {
+        commands.insert(0, (*meant).to_owned());
+    } else if commands.len() != 1
         && let Some(ContextValue::Strings(similar)) = error.get(ContextKind::SuggestedSubcommand)
     {
         commands.extend_from_slice(similar);
@@ -77,27 +107,6 @@ fn suggest_parent(mut error: clap::Error, arguments: &[OsString]) -> clap::Error
         error.insert(ContextKind::SuggestedSubcommand, ContextValue::Strings(commands));
     }
     error
-}
-
-fn template(command: &Command) -> String {
-    let heading = command.get_styles().get_header();
-    let literal = command.get_styles().get_literal();
-    let visible = || command.get_subcommands().filter(|verb| !verb.is_hide_set());
-    let width = visible().map(|verb| verb.get_name().len()).max().unwrap_or(0);
-    let grouped = GROUPS.iter().map(|(title, names)| {
-        (*title, names.iter().filter_map(|name| command.find_subcommand(name)).collect::<Vec<_>>())
-    });
-    let others = visible().filter(|verb| !GROUPS.iter().any(|(_, names)| names.contains(&verb.get_name())));
-
-    let mut text = "{about-with-newline}\n{usage-heading} {usage}\n".to_owned();
-    for (title, verbs) in grouped.chain([(OTHER, others.collect())]) {
-        let _ = writeln!(text, "\n{heading}{title}:{heading:#}");
-        for verb in verbs {
-            let about = verb.get_about().map(ToString::to_string).unwrap_or_default();
-            let _ = writeln!(text, "  {literal}{:width$}{literal:#}  {about}", verb.get_name());
-        }
-    }
-    text + &format!("\n{heading}Options:{heading:#}\n{{options}}{{after-help}}")
 }
 
 #[cfg(test)]
@@ -171,13 +180,28 @@ mod tests {
     }
 
     #[test]
-    fn help_lists_every_command_once_under_a_heading() {
-        let help = parse(vec!["kepler".into(), "--help".into()]).expect_err("help").to_string();
-        for verb in Args::command().get_subcommands().filter(|verb| !verb.is_hide_set()) {
-            let line = format!("\n  {} ", verb.get_name());
-            assert_eq!(help.matches(&line).count(), 1, "{line:?} in {help}");
+    fn a_synonym_is_no_command_and_points_to_one() {
+        for (meant, words) in SYNONYMS {
+            assert!(meant.split(' ').next().is_some_and(|name| command().find_subcommand(name).is_some()));
+            for word in words {
+                let refusal =
+                    parse(vec!["kepler".into(), word.into(), "a".into()]).expect_err(word).to_string();
+                assert!(refusal.contains(&format!(": '{meant}'")) && !refusal.contains("quota"), "{refusal}");
+            }
         }
-        assert!(help.contains("Transfer commands:\n  put "), "{help}");
-        assert!(help.contains("Other commands:\n  completions "), "{help}");
+    }
+
+    #[test]
+    fn a_time_needs_no_quotes() {
+        for meant in [
+            &["get", "a", "--at", "2026-10-25 02:30:00.123-05:00", "b"][..],
+            &["ls", "--at=2026-03-01 14:30"],
+            &["ls", "--at", "2026-03-01", "2024"],
+            &["ls", "--at", "2026-03-01", "kepler:14:30"],
+            &["ls", "--at", "snapshot", "14:30"],
+            &["mv", "2026-03-01", "14:30"],
+        ] {
+            assert_eq!(join_unquoted_time(meant.join(" ").split(' ').map(OsString::from).collect()), meant);
+        }
     }
 }
