@@ -58,10 +58,22 @@ use crate::args::{self, Args, Command};
 /// # Errors
 /// Whatever went wrong, ready to be shown.
 pub async fn run(args: Args, output: &Output) -> Result<()> {
-    // What needs no node works whatever KEPLER_URL says.
     let given = LoginOptions { url: args.url, token: args.token, ca_file: args.ca_file }.cleaned();
+    let has_address = given.url.is_some()
+        || matches!(
+            args.command,
+            Command::Login { address: Some(_), .. } | Command::Init(_) | Command::Join(_) | Command::Dev(_)
+        );
+    match run_with(given, output, args.command).await {
+        Err(error) if !has_address && !output.is_json() => Err(login::explain_missing(error)),
+        done => done,
+    }
+}
+
+/// Runs a command. One that needs no node works whatever address is given.
+async fn run_with(given: LoginOptions, output: &Output, command: Command) -> Result<()> {
     let client = connect(given.clone());
-    match args.command {
+    match command {
         #[cfg(target_os = "linux")]
         Command::Node { flags } => return dev::node(&flags),
         #[cfg(target_os = "linux")]
@@ -98,7 +110,7 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
         _ => {}
     }
     let client = client.await?.warning_on(output.listener());
-    match run_on(client.clone(), output, args.command).await {
+    match run_on(client.clone(), output, command).await {
         Err(error) => Err(caller::explain_denial(&client, error).await),
         done => done,
     }
@@ -218,7 +230,7 @@ async fn run_on(client: Client, output: &Output, command: Command) -> Result<()>
         | Command::Logout
         | Command::Completions { .. }
         | Command::Manual { .. }
-        | Command::Version => unreachable!("`run` handles these"),
+        | Command::Version => unreachable!("`run_with` handles these"),
     }
 }
 

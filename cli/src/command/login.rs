@@ -6,11 +6,11 @@ use anyhow::{Context as _, Result};
 use kepler_local::platform::host_name;
 use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::api::endpoint::{CreateSession, GetMe};
-use kepler_protocol::api::{NewSession, Token};
+use kepler_protocol::api::{NewSession, Problem, Token};
 use kepler_protocol::typed;
 use kepler_requests::login::{self, Login, LoginOptions};
-use kepler_requests::{Client, address};
-use kepler_terminal::output::{Output, visible};
+use kepler_requests::{Client, Effect, ErrorExt as _, Failure, address};
+use kepler_terminal::output::{Output, complain, visible};
 use serde_json::json;
 
 use super::caller::rights;
@@ -31,8 +31,16 @@ pub async fn login(
     // A file that is broken is written anew.
     let kept = Login::load(&path).ok().flatten();
     let token = given.token.clone();
+    let has_scheme = address.as_ref().is_none_or(|address| address.contains("://"));
     let url = address.map(|address| address::clean(&address)).or(given.url);
-    let login = Login::choose(LoginOptions { url, ..given }, kept);
+    let mut login = Login::choose(LoginOptions { url, ..given }, kept);
+    if !has_scheme && needs_https(&login).await? {
+        login.url = login.url.replace("http://", "https://");
+    }
+    if io::stdin().is_terminal() {
+        // A wrong address fails before a secret is typed.
+        ask_without_key(&login).await?;
+    }
     let key = match (user, token) {
         (Some(user), _) => sign_in(&login, user).await?,
         (None, Some(token)) => token,
@@ -56,6 +64,38 @@ pub async fn login(
             .note("KEPLER_URL is set to another address, so commands go there without this login: unset it");
     }
     Ok(())
+}
+
+/// Sends a request that carries no secret, and returns the node's refusal of it. It fails if no node answers.
+async fn ask_without_key(login: &Login) -> Result<Option<Problem>> {
+    match Client::new(&Login { token: None, ..login.clone() })?.call(GetMe).send().await {
+        Err(error)
+            if matches!(error.failure(), Some(Failure::Unreachable { .. } | Failure::Insecure { .. })) =>
+        {
+            Err(error)
+        }
+        answer => Ok(answer.err().and_then(|error| error.problem().cloned())),
+    }
+}
+
+/// Whether the node refuses plain HTTP. That refusal has no type of its own.
+async fn needs_https(login: &Login) -> Result<bool> {
+    Ok(ask_without_key(login).await?.is_some_and(|refusal| refusal.detail.contains("write https://")))
+}
+
+/// Explains why the default address does not answer on a computer that has neither a login nor a node.
+pub fn explain_missing(error: anyhow::Error) -> anyhow::Error {
+    let is_refused = matches!(error.failure(), Some(Failure::Unreachable { effect: Effect::NotApplied, .. }));
+    if !is_refused || login::path().is_ok_and(|path| path.exists()) {
+        return error;
+    }
+    #[cfg(target_os = "linux")]
+    if kepler_setup::service::Service::find().is_some() {
+        return error;
+    }
+    let advice = "you are not logged in: run `kepler login ADDRESS` with the address of one of your machines, such as \
+                  nas:3000, or set KEPLER_URL. If you have no cluster yet, run `kepler init` on its first machine";
+    Failure::Unavailable(advice.to_owned()).into()
 }
 
 /// Exchanges a user's password for a key of this machine.
@@ -95,6 +135,7 @@ fn ask(url: &str) -> io::Result<String> {
         {}
         return Ok(typed::file_entries(&typed::decode(&bytes)).join(","));
     }
+    complain("To log in with a name and password instead, add `--user NAME`.");
     write!(io::stderr(), "key for {} (ID.SECRET, or the API token): ", visible(url))?;
     let read = without_echo(|| stdin.lock().take(MAX_KEY).read_line(&mut line));
     writeln!(io::stderr())?;
