@@ -15,6 +15,8 @@ pub struct Screen {
     row: usize,
     /// At [`COLUMNS`], the next character begins a new row.
     column: usize,
+    /// The rows whose text did not fit.
+    overflowed: Vec<usize>,
 }
 
 impl Screen {
@@ -48,6 +50,11 @@ impl Screen {
         text.join("\n").trim_end().lines().map(|line| line.trim_end().to_owned()).collect()
     }
 
+    /// The rows that the terminal had to wrap.
+    pub fn overflowed_lines(&self) -> Vec<String> {
+        self.overflowed.iter().map(|row| String::from_iter(&self.rows[*row])).collect()
+    }
+
     /// How many rows have ever had text, erased or not.
     pub const fn rows_used(&self) -> usize {
         self.rows.len()
@@ -75,6 +82,7 @@ impl Screen {
 
     fn print(&mut self, character: char) {
         if self.column == COLUMNS {
+            self.overflowed.push(self.row);
             self.row += 1;
             self.column = 0;
         }
