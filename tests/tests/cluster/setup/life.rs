@@ -79,7 +79,9 @@ async fn a_reinstalled_machine_is_offered_its_old_place() -> Result<()> {
         first.invite(&[])
     };
     let invitation = reinstall().await?;
-    let said = third.shell(&format!("echo y | script -qec 'kepler join {invitation}' /dev/null"))?;
+    let said = third.shell(&format!(
+        "echo y | script -qec 'stty cols 200 rows 24; kepler join {invitation}' /dev/null"
+    ))?;
     ensure!(said.contains("take its place?") && third.setting("NODE_ID")? == name, "{said}");
     writes_to_all(&third).await?;
 
