@@ -1,10 +1,12 @@
-//! `kepler status`: health, space and members on one screen.
+//! `kepler status`: the summary on a terminal. A pipe gets health, space and members, in the form that scripts know.
+
+mod screen;
 
 use anyhow::Result;
-use kepler_protocol::api::endpoint::{GetCluster, GetHealth, GetStatus, ListQuotas};
-use kepler_protocol::api::{Cluster, Health, NodeStatus, Quota};
-use kepler_requests::Client;
-use kepler_terminal::output::{Output, count, size};
+use kepler_protocol::api::endpoint::{GetCluster, GetHealth, GetStatus, GetSummary, ListQuotas};
+use kepler_protocol::api::{Cluster, Health, NodeStatus, Quota, Summary, SummaryReport};
+use kepler_requests::{Client, ErrorExt as _};
+use kepler_terminal::output::{Output, count, is_terminal, size};
 use serde::Serialize;
 
 use super::caller::reads_everything;
@@ -16,6 +18,8 @@ const REASONS: usize = 3;
 
 #[derive(Serialize)]
 struct Report {
+    #[serde(skip_serializing_if = "Option::is_none")]
+    summary: Option<Summary>,
     health: Health,
     cluster: Cluster,
     status: NodeStatus,
@@ -28,11 +32,8 @@ struct Report {
 
 /// Prints it. Unlike `kepler health`, it exits with 0 whenever a node answers.
 pub async fn run(client: &Client, output: &Output) -> Result<()> {
-    let (health, cluster, status) = futures::try_join!(
-        client.call(GetHealth).send(),
-        client.call(GetCluster).send(),
-        client.call(GetStatus).send()
-    )?;
+    let report = if is_terminal() || output.is_json() { fetch_summary(client).await? } else { None };
+    let cluster = client.call(GetCluster).send().await?;
     let shows_usage = reads_everything(client).await;
     let mut quotas = Vec::new();
     if !shows_usage {
@@ -41,10 +42,25 @@ pub async fn run(client: &Client, output: &Output) -> Result<()> {
             Err(error) => output.note(&format!("quotas are not shown: {error}")),
         }
     }
-    output.print(&Report { health, cluster, status, shows_usage, quotas }, text)
+    if let Some(report) = &report
+        && is_terminal()
+    {
+        return output.print(report, |report| screen::text(report, &cluster, &quotas));
+    }
+    let (health, status) = futures::try_join!(client.call(GetHealth).send(), client.call(GetStatus).send())?;
+    let summary = report.map(|report| report.summary);
+    output.print(&Report { summary, health, cluster, status, shows_usage, quotas }, text)
 }
 
-fn text(Report { health, cluster, status, shows_usage, quotas }: &Report) -> String {
+/// `None` from a node of release 0.3.0 or earlier.
+async fn fetch_summary(client: &Client) -> Result<Option<SummaryReport>> {
+    match client.call(GetSummary).send().await {
+        Err(error) if error.status() == Some(404) => Ok(None),
+        report => report.map(Some),
+    }
+}
+
+fn text(Report { health, cluster, status, shows_usage, quotas, .. }: &Report) -> String {
     let mut lines = vec![format!("health  {}", spoken(health.status))];
     lines.extend(reasons(health).into_iter().map(|reason| format!("        {reason}")));
     lines.push(match shows_usage {

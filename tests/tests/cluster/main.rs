@@ -54,6 +54,7 @@ mod situations;
 mod slow_links;
 mod snapshots;
 mod strangers;
+mod summary;
 mod syncs;
 mod transfers;
 mod trees;
