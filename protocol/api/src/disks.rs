@@ -157,7 +157,7 @@ impl DiskStatus {
 /// `GET /v1/disks`, and the answer to `POST /v1/disks`.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct NodeDisks {
-    /// The answering node.
+    /// The node that has the disks.
     pub node: NodeId,
     /// Its disks, the data directory first.
     pub disks: Vec<DiskStatus>,
@@ -169,7 +169,7 @@ pub struct NodeDisks {
 pub struct DiskRequest {
     /// What to do.
     pub action: DiskAction,
-    /// The folder or the id of a disk of the answering node.
+    /// The folder or the id of one of the node's disks.
     pub disk: String,
     /// With `replace`: accept a folder that looks like an empty mount point.
     #[serde(default)]
@@ -177,18 +177,24 @@ pub struct DiskRequest {
 }
 
 /// What an operator does with a disk.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[serde(rename_all = "lowercase")]
+#[cbor(index_only)]
 pub enum DiskAction {
     /// Move its chunks to the node's other disks.
+    #[n(0)]
     Drain,
     /// Use a draining or drained disk again.
+    #[n(1)]
     Resume,
     /// Take the empty folder at this path into use, and give up the disk that was there.
+    #[n(2)]
     Replace,
     /// Give up a disk that cannot be read.
+    #[n(3)]
     Forget,
     /// Take over the disk of a lost member that is mounted at this path, with its chunks.
+    #[n(4)]
     Adopt,
 }
 

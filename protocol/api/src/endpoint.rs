@@ -178,6 +178,8 @@ operations! {
     CreateInvitation, RevokeInvitations, GetHttps, EnableHttps, RenewHttps, DisableHttps, DiscardRecord,
     StartFollowing, StopFollowing,
 
+    GetSetup, CreateSetupCode, ListMemberDisks, ChangeMemberDisk, CheckNewBackup,
+
     CheckBackupTarget, ListBackupSnapshots, RestoreBackupSnapshot,
     ListBackups, AddBackup, ChangeBackup, QueueBackupTask, CancelBackupTasks, RemoveBackup, RestoreBackup,
     ListAlerts, AddAlert, TestAlert, RemoveAlert,

@@ -18,6 +18,7 @@
 //! | `summary` | the three answers for a cluster's owner |
 //! | `problems`, `tasks` | the problems that make up health; each node's background tasks |
 //! | `backup`, `backup_restore`, `https` | off-site backups and alerts; restoring a backup; automatic https |
+//! | `setup`, `backup_check` | a cluster's first run; checking a backup before it is added |
 //! | `recovery` | chunks that no file names, and where a node stands in the roster |
 //! | `host`, `disks`, `link` | a node's machine, its disks, and its links to other nodes |
 //! | `operations`, `events` | an operator's commands and verifications; events and samples |
@@ -33,6 +34,7 @@ pub mod wire;
 mod access;
 mod archive;
 mod backup;
+mod backup_check;
 mod backup_restore;
 mod changes;
 mod cluster;
@@ -50,6 +52,7 @@ mod problems;
 mod recent_files;
 mod recovery;
 mod redundancy;
+mod setup;
 mod shares;
 mod sharing;
 mod sizes;
@@ -62,6 +65,7 @@ mod writing;
 pub use access::*;
 pub use archive::*;
 pub use backup::*;
+pub use backup_check::*;
 pub use backup_restore::*;
 pub use changes::*;
 pub use cluster::*;
@@ -89,6 +93,7 @@ pub use recovery::*;
 pub use redundancy::*;
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
+pub use setup::*;
 pub use shares::*;
 pub use sharing::*;
 pub use sizes::*;

@@ -161,6 +161,23 @@ endpoint! {
 }
 
 endpoint! {
+    /// Says whether the cluster has a user yet.
+    pub struct GetSetup;
+    Get "/v1/setup": Nothing => Json<api::SetupState>,
+    audience: Audience::Public,
+    success: "What the sign-in page needs to know.",
+}
+
+endpoint! {
+    /// Creates the one-time code that signs the owner of a new cluster in.
+    ///
+    /// This needs the `admin` permission on `/`. Once the cluster has had a user, the response is 409.
+    pub struct CreateSetupCode;
+    Post "/v1/setup-code": Nothing => Json<api::SetupCode>,
+    success: "A code that is valid once, on this node, for a day. A user, a restart or the next code ends it.",
+}
+
+endpoint! {
     /// Seals the request's token into a ticket.
     ///
     /// The web UI uses the ticket to stay signed in when it moves to another node.

@@ -194,6 +194,34 @@ endpoint! {
 }
 
 endpoint! {
+    /// Lists the disks of any member.
+    ///
+    /// If the member is down or does not answer, the response is 424.
+    pub struct ListMemberDisks {
+        /// The member's name.
+        pub node: NodeId,
+    }
+    Get "/v1/disks/{node}": Nothing => Json<api::NodeDisks>,
+    audience: Audience::Cluster,
+    success: "The disks and their states.",
+}
+
+endpoint! {
+    /// Drains, replaces or gives up a disk of any member.
+    ///
+    /// If the member is down or does not answer, the response is 424.
+    pub struct ChangeMemberDisk {
+        /// The member's name.
+        pub node: NodeId,
+    }
+    Post "/v1/disks/{node}": Json<api::DiskRequest> => Json<api::NodeDisks>,
+    audience: Audience::Cluster,
+    max_json_bytes: 4 << 10,
+    example: r#"{"action": "drain", "disk": "/mnt/disk2"}"#,
+    success: "The disks after the change.",
+}
+
+endpoint! {
     /// Decommissions this node.
     ///
     /// A leave that is not safe gets 409.

@@ -94,6 +94,17 @@ endpoint! {
 }
 
 endpoint! {
+    /// Checks a new backup and tries its target, without adding it.
+    ///
+    /// Settings are refused as by `POST /v1/backups`. The check writes an empty file at the target, and deletes it.
+    pub struct CheckNewBackup;
+    Post "/v1/backup-check": Json<api::BackupProposal> => Json<api::BackupCheck>,
+    max_json_bytes: 16 << 10,
+    example: r#"{"name": "usb", "target": "nas:/mnt/usb"}"#,
+    success: "What is at the target, or why it is unusable.",
+}
+
+endpoint! {
     /// Lists the snapshots in a backup's repository.
     ///
     /// If the repository cannot be read, the response is 424.
