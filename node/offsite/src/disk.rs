@@ -16,13 +16,13 @@ use kepler_backup::format::MAX_BYTES;
 use kepler_backup::io::{CONFIG, Folder, ListedFile};
 use kepler_base::staged::StagedFile;
 
-use crate::storage::{Meter, STALL, Storage};
+use crate::storage::{Meter, STALL, Storage, probe_id};
 
 /// The folder of files that are being written.
 const TEMPORARY: &str = "kepler-tmp";
 
-/// What a new repository's folder may hold already.
-const ALLOWED: [&str; 3] = ["lost+found", TEMPORARY, Folder::Keys.as_str()];
+/// What a new repository's folder may hold already, besides temporary files.
+const ALLOWED: [&str; 2] = ["lost+found", Folder::Keys.as_str()];
 
 pub struct Disk {
     root: PathBuf,
@@ -41,17 +41,11 @@ impl Disk {
     ) -> Result<Self> {
         let disk = Self { root, may_create, meter, first_write: Once::new() };
         disk.run("use", "", move |root, _| {
-            let outside = "it is not in a folder of its node's BACKUP_DIRS: add one to that node's settings, and restart it";
-            let allowed = backup_dirs.iter().find(|folder| root.starts_with(folder)).context(outside)?;
-            let allowed = allowed.canonicalize().context("check that the disk is plugged in and mounted")?;
-            let real = root.ancestors().find_map(|part| part.canonicalize().ok());
-            ensure!(real.is_some_and(|real| real.starts_with(allowed)), "a link leads out of BACKUP_DIRS");
-            if may_create && !root.join(CONFIG).try_exists()? {
-                let is_repository = |folder: &Path| folder.join(CONFIG).is_file() && folder.join(Folder::Keys.as_str()).is_dir();
-                ensure!(!root.ancestors().any(is_repository), "it is inside another repository");
+            if may_create {
+                check_new_target(root, &backup_dirs)?;
                 create_folder(root)?;
-                let is_empty = fs::read_dir(root)?.flatten().all(|entry| ALLOWED.iter().any(|name| entry.file_name() == *name));
-                ensure!(is_empty, "it has other files and is no repository: name a new folder in it");
+            } else {
+                check_allowed(root, &backup_dirs)?;
             }
             Ok(())
         })
@@ -147,6 +141,54 @@ impl Storage for Disk {
         })
         .await
     }
+}
+
+/// Tries whether a new backup could use the folder `root`, and returns whether it has a repository. It blocks, and leaves
+/// no file or folder behind.
+///
+/// # Errors
+/// The folder is outside `backup_dirs`, has other files, or cannot be written.
+pub fn try_folder(root: &Path, backup_dirs: &[PathBuf]) -> Result<bool> {
+    let has_repository = check_new_target(root, backup_dirs)?;
+    let existing = root.ancestors().find(|folder| folder.is_dir()).unwrap_or(root);
+    let path = existing.join(format!("{TEMPORARY}-{}", probe_id()?));
+    let write = || {
+        let probe = StagedFile::create(&path, 0o600)?;
+        // A full disk still takes an empty file.
+        probe.file().write_all(&[0; 4096])?;
+        probe.file().sync_all()
+    };
+    write().with_context(|| format!("the node cannot write in {}", existing.display()))?;
+    Ok(has_repository)
+}
+
+fn check_allowed(root: &Path, backup_dirs: &[PathBuf]) -> Result<()> {
+    let outside =
+        "it is not in a folder of its node's BACKUP_DIRS: add one to that node's settings, and restart it";
+    let allowed = backup_dirs.iter().find(|folder| root.starts_with(folder)).context(outside)?;
+    let allowed = allowed.canonicalize().context("check that the disk is plugged in and mounted")?;
+    let real = root.ancestors().find_map(|part| part.canonicalize().ok());
+    ensure!(real.is_some_and(|real| real.starts_with(allowed)), "a link leads out of BACKUP_DIRS");
+    Ok(())
+}
+
+/// Fails unless `root` has a repository or may get one. Returns whether it has one.
+fn check_new_target(root: &Path, backup_dirs: &[PathBuf]) -> Result<bool> {
+    check_allowed(root, backup_dirs)?;
+    if root.join(CONFIG).try_exists()? {
+        return Ok(true);
+    }
+    let is_repository =
+        |folder: &Path| folder.join(CONFIG).is_file() && folder.join(Folder::Keys.as_str()).is_dir();
+    ensure!(!root.ancestors().any(is_repository), "it is inside another repository");
+    for entry in if_present(fs::read_dir(root))?.into_iter().flatten() {
+        let name = entry?.file_name().to_string_lossy().into_owned();
+        ensure!(
+            ALLOWED.contains(&name.as_str()) || name.starts_with(TEMPORARY),
+            "it has other files and is no repository: name a new folder in it"
+        );
+    }
+    Ok(false)
 }
 
 fn check_plugged(root: &Path, is_optional: bool) -> Result<()> {

@@ -24,4 +24,6 @@ mod storage;
 pub mod webhook;
 
 pub use self::connection::{Connection, Options};
+pub use self::disk::try_folder;
+pub use self::s3::probe::{BucketContents, try_bucket};
 pub use self::storage::Progress;

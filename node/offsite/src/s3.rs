@@ -2,6 +2,7 @@
 
 mod address;
 mod answer;
+pub mod probe;
 #[cfg(test)]
 mod tests;
 
@@ -62,6 +63,7 @@ pub struct S3 {
     prefix: String,
     credentials: Credentials,
     may_create: bool,
+    retries: u32,
     first_pause: Duration,
     meter: Meter,
 }
@@ -85,6 +87,7 @@ impl S3 {
             prefix: prefix.to_owned(),
             credentials,
             may_create,
+            retries: if may_create { FIRST_RETRIES } else { RETRIES },
             first_pause: FIRST_PAUSE,
             meter,
         })
@@ -98,7 +101,7 @@ impl S3 {
     /// Sends a request whose body adds its bytes to `sent`. After a costly attempt, only a small request is repeated until
     /// the server answers again. So an outage wastes one pack, however long it lasts.
     async fn send_counted(&self, request: Request<'_>, sent: &AtomicUsize) -> Result<Answer> {
-        let retries = if self.may_create { FIRST_RETRIES } else { RETRIES };
+        let retries = self.retries;
         let mut used = 0;
         let mut result = self.attempt(request).await;
         let mut is_costly = false;

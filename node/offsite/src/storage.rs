@@ -6,9 +6,10 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
-use anyhow::{Result, ensure};
+use anyhow::{Result, anyhow, ensure};
 use async_trait::async_trait;
 use bytes::Bytes;
+use kepler_backup::format::Id;
 use kepler_backup::io::{Folder, ListedFile};
 use kepler_base::throttle::Throttle;
 use kepler_chunks::throttle::{PIECE_BYTES, Pace};
@@ -23,6 +24,13 @@ pub trait Storage: Send + Sync {
     async fn get(&self, path: &str, range: Option<Range<u64>>) -> Result<Option<Bytes>>;
     async fn put(&self, path: &str, bytes: Bytes) -> Result<()>;
     async fn delete(&self, path: &str) -> Result<()>;
+}
+
+/// A random name for the file that tests whether a target can be written.
+pub fn probe_id() -> Result<Id> {
+    let mut id = Id([0; 32]);
+    getrandom::fill(&mut id.0).map_err(|error| anyhow!("generate a file name: {error}"))?;
+    Ok(id)
 }
 
 /// The error of a read from cold storage.
