@@ -32,7 +32,7 @@ pub use self::access::{Create, Key, Share};
 pub use self::backup::{AddBackup, Alert, Backup};
 pub use self::backup_restore::{BackupRepository, BackupSnapshots, RestoreBackup};
 pub use self::cluster::{Cluster, Dev, Recode, Steer};
-pub use self::disk::Disk;
+pub use self::disk::{Disk, DiskFlags};
 pub use self::files::{Append, Copy, Find, Get, Most, Put};
 pub use self::history::{History, Log, Purge, Restore, Snapshot};
 pub use self::https::{Authority, Https};
@@ -464,8 +464,7 @@ In /etc/fstab:
         bandwidth: Option<f64>,
     },
     /// List a node's disks; drain, replace, adopt or give up one.
-    #[command(subcommand)]
-    Disk(Disk),
+    Disk(DiskFlags),
     /// Back the cluster up to S3 or a disk, and restore it from there.
     #[command(subcommand)]
     Backup(Backup),

@@ -168,7 +168,7 @@ impl Node {
         tasks.spawn_vital("news", latest.clone().run(catalog.clone(), tasks.stop().clone()));
         tasks.spawn_worker(membership::PeerTable { latest, store: handles.store.clone() });
         let answering =
-            inbound::answer(inbound, handles.clone(), catalog.clone(), replicator.clone(), responder.clone());
+            inbound::answer(inbound, handles.clone(), catalog.clone(), replicator.clone(), services.clone());
         tasks.spawn_vital("inbound", answering);
         services.invitations.set_secrets(&config.security);
         tasks.spawn_vital("joins", services.invitations.clone().serve(connected.joins, tasks.stop().clone()));

@@ -179,9 +179,11 @@ def operations(_):
     admin("POST /v1/scrub", {"action": "start"})
     admin("POST /v1/repair", {"action": "start"})
     admin("POST /v1/cluster/release?plan={plan}", plan=admin("GET /v1/cluster/release")["plan"])
+    admin("GET /v1/disks/{node}", node="n1")
     # One healthy node can only refuse these.
     admin("PUT /v1/cluster/redundancy", {"redundancy": "2+1"}, status=409)
     admin("POST /v1/disks", {"action": "drain", "disk": "/none"}, status=404)
+    admin("POST /v1/disks/{node}", {"action": "drain", "disk": "/none"}, node="n1", status=404)
     admin("POST /v1/cluster/leave", status=409)
     admin("POST /v1/cluster/forget/{node}", node="n1", status=409)
     admin("DELETE /v1/cluster/forget/{node}", node="n1", status=409)

@@ -1,6 +1,16 @@
 //! `kepler disk`: flags and help texts.
 
-use clap::Subcommand;
+use clap::{Args, Subcommand};
+use kepler_protocol::node_id::NodeId;
+
+#[derive(Args, Debug)]
+pub struct DiskFlags {
+    /// The machine that has the disks; by default the one that receives the command.
+    #[arg(long, value_name = "NAME", global = true)]
+    pub machine: Option<NodeId>,
+    #[command(subcommand)]
+    pub command: Disk,
+}
 
 #[derive(Subcommand, Debug)]
 pub enum Disk {
@@ -12,7 +22,7 @@ pub enum Disk {
     /// The node keeps serving, and goes on after a restart. The command is refused if the chunks do not fit.
     /// Interrupting it does not stop the drain; --cancel does. Afterwards take the folder out of CHUNK_DIRS.
     #[command(after_help = "Examples:
-  kepler --url http://10.0.0.4:3000 disk drain /mnt/disk2
+  kepler disk drain --machine attic /mnt/disk2
   kepler disk drain --cancel /mnt/disk2")]
     Drain {
         /// The disk's folder on the node, or its id.

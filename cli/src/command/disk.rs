@@ -2,29 +2,31 @@
 
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, bail};
-use kepler_protocol::api::endpoint::{ChangeDisk, ListDisks};
+use anyhow::{Context as _, Result, anyhow, bail};
+use kepler_protocol::api::endpoint::{ChangeDisk, ChangeMemberDisk, ListDisks, ListMemberDisks};
 use kepler_protocol::api::{DiskAction, DiskRequest, DiskState, DiskStatus, NodeDisks, describe_disk};
-use kepler_requests::{Client, Failure};
+use kepler_protocol::node_id::NodeId;
+use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::output::{Output, size, table, word};
 
-use crate::args::Disk;
+use crate::args::{Disk, DiskFlags};
 
 /// How often the progress of a drain is fetched.
 const POLL_EVERY: Duration = Duration::from_millis(500);
 
 /// Runs a subcommand, and prints the node's disks as they are afterwards.
-pub async fn run(client: &Client, output: &Output, command: Disk) -> Result<()> {
+pub async fn run(client: &Client, output: &Output, DiskFlags { machine, command }: DiskFlags) -> Result<()> {
+    let host = DiskHost { client, machine };
     let disks = match command {
-        Disk::List => client.call(ListDisks).send().await?,
-        Disk::Drain { disk, cancel: true, .. } => change(client, DiskAction::Resume, &disk, false).await?,
+        Disk::List => host.list().await?,
+        Disk::Drain { disk, cancel: true, .. } => host.change(DiskAction::Resume, &disk, false).await?,
         Disk::Drain { disk, no_wait, .. } => {
-            let begun = change(client, DiskAction::Drain, &disk, false).await?;
-            if no_wait { begun } else { await_drain(client, output, &disk, begun).await? }
+            let begun = host.change(DiskAction::Drain, &disk, false).await?;
+            if no_wait { begun } else { await_drain(&host, output, &disk, begun).await? }
         }
-        Disk::Replace { disk, force } => change(client, DiskAction::Replace, &disk, force).await?,
+        Disk::Replace { disk, force } => host.change(DiskAction::Replace, &disk, force).await?,
         Disk::Adopt { disk } => {
-            let disks = change(client, DiskAction::Adopt, &disk, false).await?;
+            let disks = host.change(DiskAction::Adopt, &disk, false).await?;
             output.note(&format!(
                 "the node is indexing the chunks. It moves those that it does not need to {}/adopted: \
                  `kepler health` shows the progress, and says when you can delete that folder",
@@ -32,22 +34,61 @@ pub async fn run(client: &Client, output: &Output, command: Disk) -> Result<()> 
             ));
             disks
         }
-        Disk::Forget { disk } => change(client, DiskAction::Forget, &disk, false).await?,
+        Disk::Forget { disk } => host.change(DiskAction::Forget, &disk, false).await?,
     };
     output.print(&disks, text)
 }
 
-async fn change(client: &Client, action: DiskAction, disk: &str, force: bool) -> Result<NodeDisks> {
-    // With failover, another node's disk at the same path could be changed.
-    if client.nodes.count() != 1 {
-        let why = "this command changes the node that receives it: give exactly one address with --url";
-        return Err(Failure::Usage(why.to_owned()).into());
-    }
-    let request = DiskRequest { action, disk: disk.to_owned(), force };
-    client.call_with(ChangeDisk, &request).send().await
+/// The node whose disks are meant.
+struct DiskHost<'a> {
+    client: &'a Client,
+    /// `None` for the node that receives the requests.
+    machine: Option<NodeId>,
 }
 
-async fn await_drain(client: &Client, output: &Output, given: &str, mut now: NodeDisks) -> Result<NodeDisks> {
+impl DiskHost<'_> {
+    async fn list(&self) -> Result<NodeDisks> {
+        match self.machine {
+            Some(node) => self.client.call(ListMemberDisks { node }).send().await.map_err(explain_old_node),
+            None => self.client.call(ListDisks).send().await,
+        }
+    }
+
+    async fn change(&self, action: DiskAction, disk: &str, force: bool) -> Result<NodeDisks> {
+        let request = DiskRequest { action, disk: disk.to_owned(), force };
+        if let Some(node) = self.machine {
+            return self
+                .client
+                .call_with(ChangeMemberDisk { node }, &request)
+                .send()
+                .await
+                .map_err(explain_old_node);
+        }
+        // With failover, another node's disk at the same path could be changed.
+        if self.client.nodes.count() != 1 {
+            let why = "this command changes the node that receives it: give exactly one address with --url, or use --machine";
+            return Err(Failure::Usage(why.to_owned()).into());
+        }
+        self.client.call_with(ChangeDisk, &request).send().await
+    }
+}
+
+/// A node of 0.3.0 has no route for other members' disks.
+fn explain_old_node(error: anyhow::Error) -> anyhow::Error {
+    if error.problem().is_some_and(|problem| problem.detail.starts_with("no such path")) {
+        return anyhow!(
+            "this node's release has no --machine: upgrade it, or give that machine's address with --url"
+        );
+    }
+    error
+}
+
+async fn await_drain(
+    host: &DiskHost<'_>,
+    output: &Output,
+    given: &str,
+    mut now: NodeDisks,
+) -> Result<NodeDisks> {
     let is_meant = |disk: &&DiskStatus| disk.is_named(given) && disk.state.is_readable();
     let first = now.disks.iter().find(is_meant).context("the node does not list the disk")?.clone();
     output.note(&format!(
@@ -68,7 +109,7 @@ async fn await_drain(client: &Client, output: &Output, given: &str, mut now: Nod
             (state, _) => bail!("{path} was not drained: its state is now {}", word(&state)),
         }
         tokio::time::sleep(POLL_EVERY).await;
-        now = client.call(ListDisks).send().await?;
+        now = host.list().await?;
     }
     bar.finish_and_clear();
     Ok(now)

@@ -9,9 +9,10 @@ use bytes::Bytes;
 use futures::StreamExt as _;
 use kepler_api as api;
 use kepler_api::endpoint::{
-    CancelForget, ChangeDisk, CheckLiveness, CheckReadiness, ControlRepair, ControlScrub, FollowEvents,
-    ForgetNode, GetCluster, GetHealth, GetMetrics, GetRecent, GetRedundancy, GetRing, GetStatus, GetSummary,
-    LeaveCluster, ListDisks, ListTasks, LocateFile, PlanRelease, ReleaseChunks, SetRedundancy, VerifyChunks,
+    CancelForget, ChangeDisk, ChangeMemberDisk, CheckLiveness, CheckReadiness, ControlRepair, ControlScrub,
+    FollowEvents, ForgetNode, GetCluster, GetHealth, GetMetrics, GetRecent, GetRedundancy, GetRing,
+    GetStatus, GetSummary, LeaveCluster, ListDisks, ListMemberDisks, ListTasks, LocateFile, PlanRelease,
+    ReleaseChunks, SetRedundancy, VerifyChunks,
 };
 use kepler_api::{Event, Lagged};
 use kepler_service::EventStream;
@@ -125,7 +126,7 @@ pub(crate) async fn repair(
 }
 
 pub(crate) async fn disks(call: Call, _: ListDisks) -> Result<api::NodeDisks, Failure> {
-    Ok(call.services.disks().await?)
+    Ok(call.services.disks(None, None).await?)
 }
 
 pub(crate) async fn change_disk(
@@ -133,7 +134,19 @@ pub(crate) async fn change_disk(
     _: ChangeDisk,
     request: api::DiskRequest,
 ) -> Result<api::NodeDisks, Failure> {
-    Ok(call.services.change_disk(request).await?)
+    Ok(call.services.disks(None, Some(request)).await?)
+}
+
+pub(crate) async fn member_disks(call: Call, params: ListMemberDisks) -> Result<api::NodeDisks, Failure> {
+    Ok(call.services.disks(Some(params.node), None).await?)
+}
+
+pub(crate) async fn change_member_disk(
+    call: Call,
+    params: ChangeMemberDisk,
+    request: api::DiskRequest,
+) -> Result<api::NodeDisks, Failure> {
+    Ok(call.services.disks(Some(params.node), Some(request)).await?)
 }
 
 pub(crate) async fn leave(call: Call, params: LeaveCluster) -> Result<api::Accepted, Failure> {

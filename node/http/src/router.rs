@@ -123,6 +123,8 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle_json(cluster::repair),
         handle(cluster::disks),
         handle_json(cluster::change_disk),
+        handle(cluster::member_disks),
+        handle_json(cluster::change_member_disk),
         handle(cluster::leave),
         handle(cluster::forget),
         handle(cluster::cancel_forget),

@@ -50,9 +50,10 @@ use tracing::debug;
 
 use crate::common::error::RevokedKeyError;
 use crate::{
-    Body, BodyError, ChosenPart, Description, EventStream, FolderStream, Freshness, InviteError, ListQuery,
-    MissingResource, OpenChunk, OpenFile, OperatorError, Page, Piece, ReadError, Receipt, Services, Source,
-    SubmittedLocks, SumsLater, Upload, UploadId, UploadPart, VerifyStream, WriteError, WriteRequest, random,
+    AdminError, Body, BodyError, ChosenPart, Description, EventStream, FolderStream, Freshness, InviteError,
+    ListQuery, MissingResource, OpenChunk, OpenFile, OperatorError, Page, Piece, ReadError, Receipt,
+    Services, Source, SubmittedLocks, SumsLater, Upload, UploadId, UploadPart, VerifyStream, WriteError,
+    WriteRequest, random,
 };
 
 /// [`Services`] behind one caller's permissions.
@@ -789,16 +790,14 @@ impl GuardedServices {
         Ok(self.services.operations.repair(request).await)
     }
 
-    /// The disks of this node.
-    pub async fn disks(&self) -> Result<api::NodeDisks, OperatorError> {
+    /// The disks of a member, by default this node. With `change`, one of them is drained, replaced or given up first.
+    pub async fn disks(
+        &self,
+        node: Option<NodeId>,
+        change: Option<api::DiskRequest>,
+    ) -> Result<api::NodeDisks, AdminError> {
         self.check_operator().await?;
-        self.services.operations.disks().await
-    }
-
-    /// Drains, resumes, replaces or gives up a disk of this node.
-    pub async fn change_disk(&self, request: api::DiskRequest) -> Result<api::NodeDisks, OperatorError> {
-        self.check_operator().await?;
-        self.services.operations.change_disk(request).await
+        Box::pin(self.services.disks.manage(node, change)).await
     }
 
     /// Verifies every checksum on this node or on `all` members. It ends when the stream is dropped.

@@ -64,4 +64,4 @@ pub use self::people::Syncs;
 pub use self::people::keys::{ChosenKey, Keys, PasswordError, SignInError, is_same};
 pub use self::services::Services;
 pub use self::storage::chains::{VersionPage, VersionQuery, VersionRow};
-pub use self::storage::{Freshness, Past, Records, Responder};
+pub use self::storage::{Freshness, MemberDisks, Past, Records, Responder};

@@ -23,6 +23,8 @@ pub struct Services {
     pub past: Arc<storage::Past>,
     /// Answers other members' questions about this node.
     pub responder: Arc<storage::Responder>,
+    /// The disks of this node and of other members.
+    pub disks: Arc<storage::MemberDisks>,
     pub(crate) names: Arc<storage::Names>,
     pub(crate) reader: Arc<storage::Reader>,
     pub(crate) writer: Arc<storage::Writer>,
@@ -88,6 +90,7 @@ impl Services {
             records: storage.records,
             past: storage.past,
             responder: storage.responder,
+            disks: storage.disks,
             names: storage.names,
             reader: storage.reader,
             writer: storage.writer,

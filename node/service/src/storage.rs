@@ -8,6 +8,7 @@
 //! | `past_versions`, `timeline`, `chains` | reading and ending past versions; the procedures' queries about them; S3's versions |
 //! | `bucket_cache`, `leases` | the cached bucket settings that every write follows, and how long they are valid |
 //! | `members`, `responder` | asking other members about themselves; answering their questions |
+//! | `disks` | listing and changing the disks of any member |
 //! | `change_log`, `recent` | this node's log of changes and its last hour of measurements, which members ask for |
 //! | `inspection`, `recoder` | finding the copies and shards of chunks; the vote on a new redundancy |
 
@@ -15,6 +16,7 @@ pub(crate) mod admission;
 pub(crate) mod bucket_cache;
 pub(crate) mod chains;
 pub(crate) mod change_log;
+pub(crate) mod disks;
 pub(crate) mod inspection;
 pub(crate) mod leases;
 pub(crate) mod members;
@@ -40,6 +42,7 @@ pub(crate) use self::admission::Admission;
 use self::bucket_cache::LocalBuckets;
 use self::chains::Chains;
 use self::change_log::ChangeLog;
+pub use self::disks::MemberDisks;
 use self::leases::Leases;
 pub(crate) use self::members::Members;
 pub use self::names::Freshness;
@@ -73,6 +76,7 @@ pub struct Storage {
     pub leases: Arc<Leases>,
     pub members: Arc<Members>,
     pub responder: Arc<Responder>,
+    pub disks: Arc<MemberDisks>,
     pub(crate) change_log: ChangeLog,
     pub recent: Arc<RecentActivity>,
 }
@@ -98,6 +102,7 @@ impl Storage {
             Responder::new(handles, replicator.clone(), recent.clone(), leases.clone(), change_log.clone());
         let responder = Arc::new(responder);
         let members = Arc::new(Members::new(handles, responder.clone()));
+        let disks = Arc::new(MemberDisks::new(handles, names.clone(), config.backup_dirs.clone()));
 
         let admission = Arc::new(Admission::new(store.clone()));
         let writer = Arc::new(Writer::new(
@@ -141,6 +146,7 @@ impl Storage {
             leases,
             members,
             responder,
+            disks,
             change_log,
             recent,
         }

@@ -6,11 +6,12 @@ use std::sync::Arc;
 use bytes::Bytes;
 use kepler_api::wire::Question;
 use kepler_base::telemetry::Metrics;
+use kepler_chunks::disks::message::DiskQuestion;
 use kepler_net::swarm;
 use kepler_net::swarm::{Inbound, Refusal};
 use kepler_replication::catalog::CatalogHandle;
 use kepler_replication::{Handles, replicator};
-use kepler_service::Responder;
+use kepler_service::Services;
 use kepler_store as store;
 use kepler_store::{Store, Unreadable};
 use kepler_types::chunk::{Chunk, ChunkId};
@@ -25,7 +26,7 @@ pub(super) async fn answer(
     handles: Handles,
     catalog: CatalogHandle,
     replicator: replicator::Handle,
-    responder: Arc<Responder>,
+    services: Arc<Services>,
 ) {
     let Handles { gossip, store, tasks, .. } = handles;
     let stop = tasks.stop().clone();
@@ -42,17 +43,7 @@ pub(super) async fn answer(
             swarm::Service::Catalog => catalog.inbound(call),
             swarm::Service::Replicator => replicator.inbound(call),
             swarm::Service::Operations => {
-                let responder = responder.clone();
-                tasks.spawn(async move {
-                    let Ok(question) = minicbor::decode::<Question>(&call.body) else {
-                        debug!(peer = %call.from.node, "unknown peer request");
-                        return;
-                    };
-                    if let Some(answer) = responder.answer(question).await {
-                        let answer = minicbor::to_vec(&answer).expect("an answer of ours encodes");
-                        call.reply.send(answer.into());
-                    }
-                });
+                tasks.spawn(answer_operator(call, services.clone()));
             }
             swarm::Service::Load => {
                 let store = store.clone();
@@ -66,6 +57,20 @@ pub(super) async fn answer(
             }
         }
     }
+}
+
+/// Answers a call of `/kepler/operations/1`.
+async fn answer_operator(call: Inbound, services: Arc<Services>) {
+    let answer = if let Ok(question) = minicbor::decode::<Question>(&call.body) {
+        let Some(answer) = services.responder.answer(question).await else { return };
+        minicbor::to_vec(answer)
+    } else if let Ok(question) = minicbor::decode::<DiskQuestion>(&call.body) {
+        minicbor::to_vec(services.disks.answer(question).await)
+    } else {
+        debug!(peer = %call.from.node, "unknown peer request");
+        return;
+    };
+    call.reply.send(answer.expect("an answer of ours encodes").into());
 }
 
 /// The store as peers meet it.

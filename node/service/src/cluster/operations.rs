@@ -1,4 +1,4 @@
-//! Locates and verifies chunks, and controls scrub, repair and disks. Healing does not depend on any of it.
+//! Locates and verifies chunks, and controls scrub and repair. Healing does not depend on any of it.
 
 mod copies;
 mod verify;
@@ -12,7 +12,6 @@ use kepler_catalog::command::Consistency;
 use kepler_chunks::coding::inspection::FoundPieces;
 use kepler_replication::Handles;
 use kepler_replication::chunks::{Chunks, HOLDERS_WITHIN};
-use kepler_store::DiskCommandError;
 use kepler_types::chunk::ChunkId;
 use kepler_types::explain::{Explainer, Step};
 use kepler_types::name::Name;
@@ -140,16 +139,6 @@ impl Operations {
         // The gateway has checked the range; the cast saturates.
         let cap = request.bandwidth_mbps.map(|mbps| (mbps * 1e6) as u64);
         self.members.command(request.all, &Question::Repair(request.action, cap)).await
-    }
-
-    pub async fn disks(&self) -> Result<api::NodeDisks, OperatorError> {
-        let disks = self.handles.store.disks().status().await.map_err(DiskCommandError::from)?;
-        Ok(api::NodeDisks { node: self.handles.me, disks })
-    }
-
-    pub async fn change_disk(&self, request: api::DiskRequest) -> Result<api::NodeDisks, OperatorError> {
-        self.handles.store.disks().command(request).await?;
-        self.disks().await
     }
 
     pub fn verify(&self, all: bool) -> Result<VerifyStream, OperatorError> {

@@ -146,6 +146,8 @@ does POST /v1/scrub {"action": "start"}
 does POST /v1/repair {"action": "start"}
 does GET /v1/disks
 does POST /v1/disks {"action": "drain", "disk": "/a"}
+does GET /v1/disks/node-a
+does POST /v1/disks/node-a {"action": "drain", "disk": "/a"}
 does POST /v1/cluster/leave
 does POST /v1/cluster/forget/node-b
 does DELETE /v1/cluster/forget/node-b

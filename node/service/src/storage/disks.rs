@@ -1,0 +1,156 @@
+//! Lists and changes the disks of any member, and answers such requests of other members.
+
+use std::path::PathBuf;
+use std::sync::Arc;
+use std::time::Duration;
+
+use anyhow::{Context as _, anyhow};
+use futures::future::BoxFuture;
+use kepler_api::{DiskRequest, NodeDisks};
+use kepler_chunks::disks::message::{DiskAnswer, DiskQuestion};
+use kepler_net::swarm::Service;
+use kepler_replication::Handles;
+use kepler_store::DiskCommandError;
+use kepler_types::level;
+use kepler_types::node_id::NodeId;
+use tokio::sync::Semaphore;
+
+use super::names::Names;
+use crate::{AdminError, OperatorError, WriteError};
+
+/// How long a backup's target may take for its check. A disk may have to spin up.
+pub(crate) const CHECK_WITHIN: Duration = Duration::from_secs(20);
+
+/// How long another member has to answer.
+const ANSWER_WITHIN: Duration = Duration::from_secs(25);
+
+/// The most folders that are tried at once. Each keeps a thread for as long as its disk hangs.
+const FOLDERS_AT_ONCE: usize = 4;
+
+/// Both sides of a [`DiskQuestion`].
+pub struct MemberDisks {
+    handles: Handles,
+    names: Arc<Names>,
+    /// `BACKUP_DIRS`.
+    backup_dirs: Vec<PathBuf>,
+    folder_turns: Arc<Semaphore>,
+}
+
+impl MemberDisks {
+    pub(crate) fn new(handles: &Handles, names: Arc<Names>, backup_dirs: Vec<PathBuf>) -> Self {
+        let folder_turns = Arc::new(Semaphore::new(FOLDERS_AT_ONCE));
+        Self { handles: handles.clone(), names, backup_dirs, folder_turns }
+    }
+
+    /// Applies `change`, if there is one, and lists the disks of `node`. The default is this node.
+    pub(crate) async fn manage(
+        &self,
+        node: Option<NodeId>,
+        change: Option<DiskRequest>,
+    ) -> Result<NodeDisks, AdminError> {
+        let Some(node) = node.filter(|node| *node != self.handles.me) else {
+            return Ok(self.manage_own(change).await.map_err(OperatorError::from)?);
+        };
+        let question = match change {
+            Some(DiskRequest { action, disk, force }) => DiskQuestion::Change { action, disk, force },
+            None => DiskQuestion::List,
+        };
+        match self.ask(node, question).await? {
+            DiskAnswer::Disks(disks) => Ok(NodeDisks { node, disks }),
+            DiskAnswer::NoSuchDisk(why) => Err(AdminError::NotFound(format!("{node}: {why}"))),
+            DiskAnswer::Failed(why) => Err(AdminError::Conflict(format!("{node}: {why}"))),
+            _ => Err(unexpected_answer(node)),
+        }
+    }
+
+    /// Asks a member, which may be this node. One that is down or silent gives [`AdminError::Target`].
+    pub(crate) async fn ask(&self, node: NodeId, question: DiskQuestion) -> Result<DiskAnswer, AdminError> {
+        if node == self.handles.me {
+            return Ok(self.answer(question).await);
+        }
+        self.check_can_answer(node)?;
+        let body = minicbor::to_vec(&question).expect("writing to memory cannot fail");
+        match self.handles.swarm.call(node, Service::Operations, body.into(), ANSWER_WITHIN).await {
+            Ok(answer) => minicbor::decode(&answer).map_err(|_| unexpected_answer(node)),
+            Err(error) => {
+                let advice = match question {
+                    DiskQuestion::Change { .. } => "it may have made the change, so list its disks again",
+                    _ => "check that it is running",
+                };
+                Err(AdminError::Target(format!("{node} did not answer ({error}): {advice}")))
+            }
+        }
+    }
+
+    /// Answers a question about this node.
+    pub fn answer(&self, question: DiskQuestion) -> BoxFuture<'_, DiskAnswer> {
+        Box::pin(async move {
+            let answer = match question {
+                DiskQuestion::List => self.answer_with_disks(None).await,
+                DiskQuestion::Change { action, disk, force } => {
+                    self.answer_with_disks(Some(DiskRequest { action, disk, force })).await
+                }
+                DiskQuestion::TryBackupFolder(path) => {
+                    let tried = self.try_backup_folder(PathBuf::from(&path)).await;
+                    tried.with_context(|| format!("{} cannot use {path}", self.handles.me))
+                }
+            };
+            answer.unwrap_or_else(|error| DiskAnswer::Failed(format!("{error:#}")))
+        })
+    }
+
+    fn check_can_answer(&self, node: NodeId) -> Result<(), AdminError> {
+        let view = self.handles.view.borrow().clone();
+        match view.member(&node).filter(|member| member.state.is_reachable()) {
+            Some(member) if member.metadata.level >= level::REMOTE_ADMINISTRATION => Ok(()),
+            Some(_) => Err(WriteError::MemberTooOld(node).into()),
+            None if self.names.voters().contains(&node) => {
+                Err(AdminError::Target(format!("{node} is down: start it, and try again")))
+            }
+            None => Err(OperatorError::NotAMember(node).into()),
+        }
+    }
+
+    async fn manage_own(&self, change: Option<DiskRequest>) -> Result<NodeDisks, DiskCommandError> {
+        let disks = self.handles.store.disks();
+        if let Some(change) = change {
+            disks.command(change).await?;
+        }
+        Ok(NodeDisks { node: self.handles.me, disks: disks.status().await? })
+    }
+
+    async fn answer_with_disks(&self, change: Option<DiskRequest>) -> anyhow::Result<DiskAnswer> {
+        match self.manage_own(change).await {
+            Ok(own) => Ok(DiskAnswer::Disks(own.disks)),
+            Err(error @ DiskCommandError::Unknown { .. }) => Ok(DiskAnswer::NoSuchDisk(error.to_string())),
+            Err(error) => Err(error.into()),
+        }
+    }
+
+    async fn try_backup_folder(&self, path: PathBuf) -> anyhow::Result<DiskAnswer> {
+        if !self.backup_dirs.iter().any(|folder| path.starts_with(folder)) {
+            return Ok(DiskAnswer::UnlistedFolder {
+                listed: self.backup_dirs.iter().map(|folder| folder.display().to_string()).collect(),
+                // systemd sets it, and `kepler init --user` does not pass it on.
+                is_system_service: std::env::var_os("INVOCATION_ID").is_some(),
+            });
+        }
+        let backup_dirs = self.backup_dirs.clone();
+        let attempt = async {
+            let turn = self.folder_turns.clone().acquire_owned().await?;
+            let work = move || {
+                let _turn = turn;
+                kepler_offsite::try_folder(&path, &backup_dirs)
+            };
+            tokio::task::spawn_blocking(work).await?
+        };
+        let late = |_| anyhow!("the disk did not answer within {} s", CHECK_WITHIN.as_secs());
+        let has_repository = tokio::time::timeout(CHECK_WITHIN, attempt).await.map_err(late)??;
+        Ok(DiskAnswer::UsableFolder { has_repository })
+    }
+}
+
+/// The error for an answer that does not fit its question.
+pub(crate) fn unexpected_answer(node: NodeId) -> AdminError {
+    AdminError::Target(format!("this node does not understand the answer of {node}: upgrade it"))
+}
