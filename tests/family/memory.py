@@ -201,6 +201,7 @@ def backups(_):
     admin("GET /v1/backups")
     source = {"backup": f"n1:{Path.cwd()}/usb/repo", "secrets": secrets}
     admin("POST /v1/backup-target", {"target": source["backup"]})
+    admin("POST /v1/backup-check", {"name": "other", "target": source["backup"] + "-other"})
     admin("POST /v1/backup-snapshots", source)
     finishes(admin("POST /v1/backup-snapshots/restore", {"from": source, "dry_run": True}))
     admin("DELETE /v1/backups/{name}", name="usb")

@@ -8,9 +8,12 @@ mod status;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail};
-use kepler_protocol::api::endpoint::{self, CancelBackupTasks, ChangeBackup, QueueBackupTask, RemoveBackup};
+use kepler_protocol::api::endpoint::{
+    self, CancelBackupTasks, ChangeBackup, CheckNewBackup, QueueBackupTask, RemoveBackup,
+};
 use kepler_protocol::api::{
-    BackupChange, BackupInfo, BackupRequest, BackupSecrets, BackupSetup, BackupTask, NewBackup,
+    BackupChange, BackupCheck, BackupInfo, BackupProposal, BackupRequest, BackupSecrets, BackupSetup,
+    BackupTargetState, BackupTask, NewBackup,
 };
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::output::{Output, size};
@@ -69,16 +72,27 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
     let AddBackup { name, target, password_file, every, append_only, sample, .. } = flags;
     let s3 = secrets::credentials(&target)?;
     let is_bucket = s3.is_some();
+    let every_secs = every.map(|every| every.as_secs());
     // Fail before a person writes a password down, if the cluster cannot be asked.
     status::find(client, None).await?;
+    let mut shown_warnings = Vec::new();
     let password = match &password_file {
         Some(file) => secrets::read_password(file)?,
         None => {
-            secrets::check_target(client, &target).await?;
-            secrets::new_password(output, &target).await?
+            let mut proposal = BackupProposal::default();
+            proposal.name.clone_from(&name);
+            proposal.target.clone_from(&target);
+            proposal.s3.clone_from(&s3);
+            proposal.every_secs = every_secs;
+            proposal.append_only = append_only;
+            proposal.options = options.clone();
+            let check = check_proposal(client, &proposal).await?;
+            let password = password_after(output, &check, &target).await?;
+            shown_warnings = check.warnings;
+            password
         }
     };
-    let (secrets, every_secs) = (BackupSecrets { password, s3 }, every.map(|every| every.as_secs()));
+    let secrets = BackupSecrets { password, s3 };
     let new = NewBackup { name: name.clone(), target, secrets, every_secs, append_only };
     let added = match client
         .call_with(endpoint::AddBackup, &BackupSetup { backup: new, options })
@@ -97,7 +111,7 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
         remove(client, &name).await?;
         bail!("this node's release has no --sample: upgrade it");
     }
-    for warning in &added.warnings {
+    for warning in added.warnings.iter().filter(|warning| !shown_warnings.contains(warning)) {
         output.note(warning);
     }
     let opened = wait(client, output, added, BackupTask::Open).await;
@@ -124,6 +138,38 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
             Err(error.context("the backup was not added"))
         }
     }
+}
+
+/// Has the cluster check a new backup and try its target.
+async fn check_proposal(client: &Client, proposal: &BackupProposal) -> Result<BackupCheck> {
+    match client.call_with(CheckNewBackup, proposal).send().await {
+        // An older node can check only the target's form.
+        Err(error) if error.status() == Some(404) => {
+            secrets::check_target(client, &proposal.target).await?;
+            Ok(BackupCheck::default())
+        }
+        Err(error) if error.status() == Some(400) => Err(Failure::Usage(error.to_string()).into()),
+        checked => checked,
+    }
+}
+
+/// Reports a check. If the target is usable, gets the password of its repository, or makes a new one.
+async fn password_after(output: &Output, check: &BackupCheck, target: &str) -> Result<String> {
+    match (&check.problem, &check.command) {
+        (Some(problem), Some(command)) => {
+            bail!("the backup was not added: {problem}. To allow it, run this on that machine:\n  {command}")
+        }
+        (Some(problem), None) => bail!("the backup was not added: {problem}"),
+        (None, _) => {}
+    }
+    for warning in &check.warnings {
+        output.note(warning);
+    }
+    if check.state == BackupTargetState::Repository {
+        output.note("the target already has a repository, which needs its own password");
+        return secrets::ask_password();
+    }
+    secrets::new_password(output, target).await
 }
 
 /// What the checks of a backup download, which a provider may bill.

@@ -3,8 +3,9 @@
 use futures::StreamExt as _;
 use kepler_api as api;
 use kepler_api::endpoint::{
-    AddAlert, AddBackup, CancelBackupTasks, ChangeBackup, CheckBackupTarget, ListAlerts, ListBackupSnapshots,
-    ListBackups, QueueBackupTask, RemoveAlert, RemoveBackup, RestoreBackup, RestoreBackupSnapshot, TestAlert,
+    AddAlert, AddBackup, CancelBackupTasks, ChangeBackup, CheckBackupTarget, CheckNewBackup, ListAlerts,
+    ListBackupSnapshots, ListBackups, QueueBackupTask, RemoveAlert, RemoveBackup, RestoreBackup,
+    RestoreBackupSnapshot, TestAlert,
 };
 
 use crate::Call;
@@ -78,6 +79,14 @@ pub(crate) async fn check_target(
     request: api::BackupTarget,
 ) -> Result<(), Failure> {
     Ok(call.services.check_backup_target(&request.target).await?)
+}
+
+pub(crate) async fn check_backup(
+    call: Call,
+    _: CheckNewBackup,
+    proposal: api::BackupProposal,
+) -> Result<api::BackupCheck, Failure> {
+    Ok(call.services.check_backup(proposal).await?)
 }
 
 pub(crate) async fn alerts(call: Call, _: ListAlerts) -> Result<api::Alerts, Failure> {

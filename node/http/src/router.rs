@@ -142,6 +142,7 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle(https::unfollow),
         handle(records::discard),
         handle_json(offsite::check_target),
+        handle_json(offsite::check_backup),
         handle_json(offsite::snapshots),
         handle_json(offsite::restore_snapshot),
         handle(offsite::backups),

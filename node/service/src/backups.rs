@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `registry` | the records: adding, changing, listing and removing backups, and queuing their tasks |
 //! | `options`, `connect` | checking the further settings of a backup; reaching its target |
+//! | `proposal` | checking a backup and trying its target before it is added |
 //! | `first_use` | whether a new backup may use its repository, and what damage is known in it |
 //! | `runner` | starting the tasks that are due here, and holding their leases |
 //! | `source`, `settings` | the cluster's files, keys, quotas and policies as a run reads them |
@@ -17,6 +18,7 @@ mod first_use;
 mod holds;
 mod last_replica;
 mod options;
+mod proposal;
 mod registry;
 mod repair;
 mod restore;
@@ -44,7 +46,7 @@ pub use self::restore::BackupRestoreStream;
 use crate::history::{History, HistoryServices, Sweeper};
 use crate::people::keys::Keys;
 use crate::storage::recoder::Recoder;
-use crate::storage::{Members, Names, Past, Procedures, Reader, Records, Storage, Writer};
+use crate::storage::{MemberDisks, Members, Names, Past, Procedures, Reader, Records, Storage, Writer};
 
 /// The cluster's backups.
 pub struct Backups {
@@ -59,13 +61,14 @@ pub struct Backups {
     reader: Arc<Reader>,
     writer: Arc<Writer>,
     recoder: Recoder,
+    disks: Arc<MemberDisks>,
     /// Supplies a time that is safe to use after a clock has jumped.
     sweeper: Arc<Sweeper>,
     /// `BACKUP_DIRS`.
     backup_dirs: Vec<PathBuf>,
     /// A permit for each restore that may run at once.
     restores: Arc<Semaphore>,
-    /// The same for listings of snapshots, each of which derives a key in 32 MiB.
+    /// The same for listings of snapshots, each of which derives a key in 32 MiB, and for checks of buckets.
     listings: Arc<Semaphore>,
 }
 
@@ -85,6 +88,7 @@ impl Backups {
             past,
             reader,
             writer,
+            disks: storage.disks.clone(),
             sweeper: history.sweeper.clone(),
             backup_dirs: storage.config.backup_dirs.clone(),
             restores: Arc::new(Semaphore::new(1)),

@@ -7,7 +7,7 @@ use std::path::Path;
 use anyhow::{Context as _, Result, anyhow, ensure};
 use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::api::endpoint::CheckBackupTarget;
-use kepler_protocol::api::{BackupTarget, S3Credentials};
+use kepler_protocol::api::{BackupTarget, RecoverySteps, S3Credentials};
 use kepler_protocol::typed;
 use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::confirm::ask;
@@ -104,40 +104,21 @@ pub async fn new_password(output: &Output, target: &str) -> Result<String> {
 
 /// All that a restore needs, but the credentials.
 pub fn sheet(target: &str, password: &str) -> String {
-    let (kind, place) = target.split_once(':').unwrap_or_default();
-    let mut ours = format!("kepler backup restore {}", quoted(target));
-    let mut repository = quoted(place);
-    let mut first = "First mount the disk, add its folder to the node's BACKUP_DIRS, and adjust the node's name and the path.";
-    if !place.starts_with('/') {
-        first =
-            "First set AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY to credentials that may read the bucket.";
-        repository = quoted(&format!("s3:{place}"));
-        if kind == "s3+vhost" {
-            repository += " -o s3.bucket-lookup=dns";
-        }
-        if let Some(region) = region() {
-            ours = format!("AWS_REGION={} {ours}", quoted(&region));
-            repository += &format!(" -o s3.region={}", quoted(&region));
-        }
-    }
+    let RecoverySteps { preparation, kepler_command, restic_command, .. } =
+        RecoverySteps::new(target, region().as_deref());
     format!(
         "KeplerFS recovery sheet. Keep a copy away from the cluster: without the password, the backup cannot be read.
 
   target    {target}
   password  {password}
 
-{first}
+{preparation}
 To get files, users and settings back into a new cluster:
-  {ours}
+  {kepler_command}
 To get the files into restored/files without KeplerFS, with restic 0.14 or later:
-  restic -r {repository} restore latest --no-lock --tag keplerfs --target restored
+  {restic_command}
 "
     )
-}
-
-/// A text as one word of a shell.
-fn quoted(text: &str) -> String {
-    format!("'{}'", text.replace('\'', r"'\''"))
 }
 
 #[cfg(test)]

@@ -8,14 +8,14 @@ use kepler_backup::target::Target;
 
 use super::{Backups, failed};
 
+pub(super) const STORES_ITSELF: &str = "the target is this cluster itself, so it would be lost with it";
+
 impl Backups {
     /// Fails if `backup` must not use the repository. Returns the damage that a removed backup had found in it.
     pub(super) async fn begin_use(&self, backup: &Backup, io: &dyn Io, repository: Id) -> Result<Damage> {
         self.past.sync_with_majority().await.map_err(failed)?;
         if self.stores_itself(backup, io).await? {
-            return Err(Error::Refused(
-                "the target is this cluster itself, so it would be lost with it".to_owned(),
-            ));
+            return Err(Error::Refused(STORES_ITSELF.to_owned()));
         }
         if let Some(name) = self.conflicting_backup(backup, repository).await.map_err(failed)? {
             return Err(Error::Refused(format!(

@@ -40,6 +40,11 @@ pub(super) fn level_of(options: &BackupOptions) -> Level {
     }
 }
 
+/// The time between two runs of a new backup.
+pub(super) fn period(every_secs: Option<u64>) -> Duration {
+    every_secs.map_or(DAY, Duration::from_secs)
+}
+
 /// Checks the time between two runs.
 pub(super) fn check_period(every: Duration) -> Result<(), String> {
     if every.is_zero() || every > DAY * 366 {

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use kepler_api::{
-    BackupChange, BackupInfo, BackupSecrets, BackupSetup, BackupTask, DAY, Durability, HealthProblem,
-    HealthStatus, NewBackup, ProblemKind,
+    BackupChange, BackupInfo, BackupOptions, BackupSecrets, BackupSetup, BackupTask, Durability,
+    HealthProblem, HealthStatus, NewBackup, ProblemKind,
 };
 use kepler_backup::format::Id;
 use kepler_backup::io;
@@ -14,8 +14,8 @@ use kepler_base::clock::wall_clock;
 use kepler_records::history::Folder;
 use kepler_types::level;
 use kepler_types::node_id::NodeId;
-use kepler_types::time::UnixMillis;
 use kepler_types::record::StoredRecord;
+use kepler_types::time::UnixMillis;
 use tracing::info;
 
 use super::{Backups, failed, options};
@@ -25,11 +25,32 @@ use crate::{AdminError, ListQuery, ReadError, Select, WriteError, random};
 const MAX_BACKUPS: usize = 8;
 const MAX_NAME: usize = 40;
 
+pub(super) const NO_CREDENTIALS: &str = "an S3 target needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY";
+
 impl Backups {
     pub(crate) async fn add(&self, new: BackupSetup) -> Result<BackupInfo, AdminError> {
         let NewBackup { name, target, secrets, every_secs, append_only } = new.backup;
         let options = options::checked(new.options, append_only).map_err(AdminError::Invalid)?;
-        let (target, every) = (parse_target(&target, &secrets)?, every_secs.map_or(DAY, Duration::from_secs));
+        let target = parse_target(&target, &secrets)?;
+        let every = options::period(every_secs);
+        self.validate(&name, &target, every, &options).await?;
+        let target = target.to_string();
+        let sealed = self.keys.seal(&serde_json::to_vec(&secrets).expect("secrets are text")).await?;
+        let id = u64::from_le_bytes(random::bytes()?);
+        let backup = Backup { id, target, sealed, every, append_only, added_at: wall_clock(), options };
+        self.records.put(&name, &backup, Durability::Quorum).await?;
+        info!(backup = name, target = backup.target, "added a backup");
+        Ok(self.describe(name, backup, State::default()).await?)
+    }
+
+    /// Checks all of a new backup that needs no connection to its target.
+    pub(super) async fn validate(
+        &self,
+        name: &str,
+        target: &Target,
+        every: Duration,
+        options: &BackupOptions,
+    ) -> Result<(), AdminError> {
         if !(1..=MAX_NAME).contains(&name.len())
             || !name.chars().all(|c| c.is_ascii_alphanumeric() || "-_".contains(c))
         {
@@ -42,7 +63,7 @@ impl Backups {
             return Err(AdminError::Invalid(ReadError::NotAMember(node).to_string()));
         }
         // A member of an earlier release would run the backup without its options.
-        self.names.requires(options::level_of(&options)).await?;
+        self.names.requires(options::level_of(options)).await?;
         self.past.sync_with_majority().await?;
         let (others, target) = (self.records.scan::<Backup>().await?.records, target.to_string());
         if let Some(other) = others.iter().find(|other| other.key == name || other.value.target == target) {
@@ -54,12 +75,7 @@ impl Backups {
         if others.len() >= MAX_BACKUPS {
             return Err(AdminError::Conflict(format!("a cluster has at most {MAX_BACKUPS} backups")));
         }
-        let sealed = self.keys.seal(&serde_json::to_vec(&secrets).expect("secrets are text")).await?;
-        let id = u64::from_le_bytes(random::bytes()?);
-        let backup = Backup { id, target, sealed, every, append_only, added_at: wall_clock(), options };
-        self.records.put(&name, &backup, Durability::Quorum).await?;
-        info!(backup = name, target = backup.target, "added a backup");
-        Ok(self.describe(name, backup, State::default()).await?)
+        Ok(())
     }
 
     pub(crate) async fn reconfigure(
@@ -248,7 +264,14 @@ impl Backups {
         {
             warnings = target.warnings(secrets.s3.as_ref());
         }
-        for folder in &backup.options.excludes {
+        warnings.extend(self.missing_excludes(&backup.options).await?);
+        Ok(warnings)
+    }
+
+    /// A warning for each excluded folder that does not exist.
+    pub(super) async fn missing_excludes(&self, options: &BackupOptions) -> Result<Vec<String>, ReadError> {
+        let mut warnings = Vec::new();
+        for folder in &options.excludes {
             if !self.knows_folder(folder).await? {
                 warnings.push(format!("the excluded folder {folder} does not exist"));
             }
@@ -292,9 +315,7 @@ pub(super) fn parse_target(text: &str, secrets: &BackupSecrets) -> Result<Target
     let why = match text.parse() {
         Err(error) => format!("{error}"),
         Ok(_) if secrets.password.is_empty() => "the password is empty".to_owned(),
-        Ok(Target::S3 { .. }) if secrets.s3.is_none() => {
-            "an S3 target needs AWS_ACCESS_KEY_ID and AWS_SECRET_ACCESS_KEY".to_owned()
-        }
+        Ok(Target::S3 { .. }) if secrets.s3.is_none() => NO_CREDENTIALS.to_owned(),
         Ok(target) => return Ok(target),
     };
     Err(AdminError::Invalid(why))

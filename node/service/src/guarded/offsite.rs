@@ -13,6 +13,12 @@ impl GuardedServices {
         Ok(api::Backups { backups: self.services.backups.list().boxed().await? })
     }
 
+    /// Checks a new backup and tries its target, without adding it.
+    pub async fn check_backup(&self, proposal: api::BackupProposal) -> Result<api::BackupCheck, AdminError> {
+        self.check_operator().await?;
+        self.services.backups.check_proposal(proposal).boxed().await
+    }
+
     /// Adds a backup. Its first task opens or creates the repository.
     pub async fn add_backup(&self, new: api::BackupSetup) -> Result<api::BackupInfo, AdminError> {
         self.check_operator().await?;

@@ -164,6 +164,7 @@ does POST /v1/backup-cancel/a
 does DELETE /v1/backups/a
 does POST /v1/backup-restore {"target": "node-a:/a", "secrets": {"password": "a"}}
 does POST /v1/backup-target {"target": "node-a:/a"}
+does POST /v1/backup-check {"name": "a", "target": "node-a:/a"}
 does POST /v1/backup-snapshots {"backup": "a"}
 does POST /v1/backup-snapshots/restore {"from": {"backup": "a"}}
 does GET /v1/alerts
