@@ -17,6 +17,7 @@ mod measure;
 mod membership;
 mod secrets;
 mod seeds;
+mod setup_link;
 mod systemd;
 mod upnp;
 
@@ -208,6 +209,7 @@ impl Node {
                  TLS_CERT_FILE and TLS_KEY_FILE, or an https proxy"
             );
         }
+        setup_link::log_if_unused(&config, http_port, &services, tasks);
         let gateway = kepler_http::Config::new(&config.network, &config.security);
         Ok(Self { listener, s3_listener, gateway, services, handles, left, stop })
     }

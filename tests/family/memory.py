@@ -268,6 +268,8 @@ def shares(_):
 
 @scenario
 def sign_in_codes(_):
+    member("GET /v1/setup")
+    admin("POST /v1/setup-code", status=409)
     new = {"grants": [{"right": "read", "on": "anna/"}]}
     member("DELETE /v1/signins/{id}", id=member("POST /v1/signins", new)["id"])
     code = member("POST /v1/signins", new)

@@ -87,6 +87,8 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle_json(signins::create),
         handle_json(signins::redeem),
         handle(signins::cancel),
+        handle(signins::setup_state),
+        handle(signins::create_setup_code),
         handle(handover::issue),
         handle_json(handover::redeem),
         handle(users::list),

@@ -1,8 +1,8 @@
 //! Calls that exchange something else for a token: the one-time code of a sign-in link, or the password of a share link.
 
 use kepler_api as api;
-use kepler_api::endpoint::{CancelSignIn, CreateSignIn, RedeemSignIn, UnlockLink};
-use kepler_service::{PasswordError, SignInError};
+use kepler_api::endpoint::{CancelSignIn, CreateSetupCode, CreateSignIn, GetSetup, RedeemSignIn, UnlockLink};
+use kepler_service::{FirstRun, PasswordError, SignInError};
 use warp::http::header;
 
 use crate::Call;
@@ -24,7 +24,21 @@ pub(crate) async fn redeem(
     _: RedeemSignIn,
     request: api::RedeemSignIn,
 ) -> Result<api::Token, Failure> {
-    Ok(api::Token { token: call.shared.services.keys.redeem_sign_in(&request.code).await? })
+    let services = &call.shared.services;
+    let token = if FirstRun::is_setup_code(&request.code) {
+        services.first_run.redeem(&request.code).await?
+    } else {
+        services.keys.redeem_sign_in(&request.code).await?
+    };
+    Ok(api::Token { token })
+}
+
+pub(crate) async fn setup_state(call: Call, _: GetSetup) -> Result<api::SetupState, Failure> {
+    Ok(api::SetupState::new(call.shared.services.first_run.has_users().await?))
+}
+
+pub(crate) async fn create_setup_code(call: Call, _: CreateSetupCode) -> Result<api::SetupCode, Failure> {
+    Ok(call.services.create_setup_code().await?)
 }
 
 pub(crate) async fn cancel(call: Call, params: CancelSignIn) -> Result<(), Failure> {
@@ -40,7 +54,7 @@ pub(crate) async fn unlock(call: Call, _: UnlockLink, request: api::Unlock) -> R
 impl From<SignInError> for Failure {
     fn from(error: SignInError) -> Self {
         match error {
-            SignInError::Invalid => unauthorized(&error.to_string()),
+            SignInError::Invalid | SignInError::InvalidSetup => unauthorized(&error.to_string()),
             SignInError::NotOpen => Self::not_found(error.to_string()),
             SignInError::TooMany => Self::too_many(error.to_string()),
             SignInError::Write(error) => error.into(),

@@ -3,16 +3,19 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `keys` | access keys, users, share links, and the members of shared folders |
+//! | `first_run` | the code that signs the owner of a new cluster in |
 //! | `approvals` | the deletions that users have approved for two-way sync |
 //! | `syncs` | the state of each device's two-way sync |
 
 mod approvals;
+mod first_run;
 pub(crate) mod keys;
 mod syncs;
 
 use std::sync::Arc;
 
 pub(crate) use self::approvals::Approvals;
+pub use self::first_run::FirstRun;
 use self::keys::Keys;
 pub use self::syncs::Syncs;
 use crate::storage::Storage;
@@ -20,6 +23,7 @@ use crate::storage::Storage;
 /// The parts of this subject.
 pub(crate) struct PeopleServices {
     pub keys: Arc<Keys>,
+    pub first_run: Arc<FirstRun>,
     pub approvals: Approvals,
     pub syncs: Arc<Syncs>,
 }
@@ -27,6 +31,11 @@ pub(crate) struct PeopleServices {
 impl PeopleServices {
     pub fn new(storage: &Storage) -> Self {
         let keys = Arc::new(Keys::new(storage));
-        Self { approvals: Approvals::new(storage), syncs: Arc::new(Syncs::new(storage, keys.clone())), keys }
+        Self {
+            first_run: Arc::new(FirstRun::new(storage, keys.clone())),
+            approvals: Approvals::new(storage),
+            syncs: Arc::new(Syncs::new(storage, keys.clone())),
+            keys,
+        }
     }
 }

@@ -35,6 +35,8 @@ pub struct Services {
     pub keys: Arc<people::keys::Keys>,
     /// The state of each device's two-way sync.
     pub syncs: Arc<people::Syncs>,
+    /// The sign-in of a new cluster's owner.
+    pub first_run: Arc<people::FirstRun>,
     pub(crate) approvals: people::Approvals,
     /// Multipart uploads.
     pub multipart: Arc<files::multipart::Multipart>,
@@ -99,6 +101,7 @@ impl Services {
             recent: storage.recent,
             keys: people.keys,
             syncs: people.syncs,
+            first_run: people.first_run,
             approvals: people.approvals,
             multipart: files.multipart,
             files: files.files,

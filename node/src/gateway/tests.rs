@@ -11,6 +11,8 @@ mod client;
 mod connections;
 mod dav;
 mod dav_clients;
+mod ended_links;
+mod first_run;
 mod history;
 mod isolation;
 mod last_replica;

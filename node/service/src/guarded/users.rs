@@ -23,6 +23,14 @@ impl GuardedServices {
         })
     }
 
+    /// Issues the code that signs the owner of a new cluster in.
+    pub async fn create_setup_code(&self) -> Result<api::SetupCode, AdminError> {
+        self.check_operator().await?;
+        let code = self.services.first_run.issue(self.caller.id.clone()).boxed().await?;
+        let why = "this cluster is already set up: sign in with a password, or run `kepler open`";
+        code.ok_or_else(|| AdminError::Conflict(why.to_owned()))
+    }
+
     /// Adds a user. Their folders and quota come first, so that a failure leaves the request repeatable.
     pub async fn add_user(&self, new: api::NewUser) -> Result<api::Welcome, AdminError> {
         self.check_operator().await?;

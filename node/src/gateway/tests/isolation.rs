@@ -128,6 +128,8 @@ does DELETE /v1/keys/$DEVICE
 does POST /v1/credentials {"access_key": "app", "secret_key": "12345678", "grants": [{"right": "read", "on": "ben/"}]}
 does POST /v1/signins {"grants": [{"right": "read", "on": "/"}]}
 does DELETE /v1/signins/$CODE
+open GET /v1/setup
+does POST /v1/setup-code
 does PUT /v1/quotas/ben/ {"bytes": 1}
 does DELETE /v1/quotas/anna/
 does POST /v1/users {"name": "eve", "home": "anna/"}

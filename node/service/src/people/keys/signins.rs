@@ -30,6 +30,9 @@ pub enum SignInError {
     /// The code cannot be redeemed.
     #[error("this sign-in link is wrong, was already used or has expired: create a new one")]
     Invalid,
+    /// The same for the code of a first run.
+    #[error("this setup link is wrong, was already used or has ended: run `kepler open` for a new link")]
+    InvalidSetup,
     /// There is nothing to cancel.
     #[error("there is no unused sign-in link with this id: if it was used, revoke the key with that id")]
     NotOpen,
