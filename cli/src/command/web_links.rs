@@ -3,8 +3,9 @@
 use std::io::{self, IsTerminal as _, Write as _};
 
 use anyhow::Result;
-use kepler_protocol::api::endpoint::{CreateSignIn, GetMe};
-use kepler_protocol::api::{CreatedSignIn, Me, NewSignIn};
+use kepler_protocol::access::Right;
+use kepler_protocol::api::endpoint::{CreateSignIn, GetMe, GetSetup};
+use kepler_protocol::api::{CreatedSignIn, Me, NewSignIn, setup_link};
 use kepler_requests::{Client, address};
 use kepler_terminal::output::Output;
 use qrcode::render::unicode::Dense1x2;
@@ -54,10 +55,20 @@ pub async fn open(client: &Client, output: &Output) -> Result<()> {
     let base = Base::of(client).await?;
     let new = NewSignIn { name: "browser".to_owned(), ..NewSignIn::default() };
     let CreatedSignIn { id, code, expires } = client.call_with(CreateSignIn, &new).send().await?;
-    let url = format!("{}/files/#signin={code}", base.url);
+    let url = if is_first_run(client).await {
+        setup_link(&base.url, &code)
+    } else {
+        format!("{}/files/#signin={code}", base.url)
+    };
     output.print(&json!({ "url": url, "id": id, "expires": expires }), |_| url.clone())?;
     output.note("this link works once, for ten minutes, and gives all your permissions; for others, use `kepler user add`");
     Ok(())
+}
+
+/// Whether the caller is an admin of a cluster without users. A node that cannot tell has no page for the first run either.
+async fn is_first_run(client: &Client) -> bool {
+    client.call(GetSetup).send().await.is_ok_and(|state| !state.has_users)
+        && super::caller::of(client).await.may_all(Right::Admin, "")
 }
 
 /// Draws a link on a terminal, black on white whatever its theme.

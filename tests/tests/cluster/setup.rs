@@ -47,6 +47,7 @@ fn init_founds_once_and_never_loses_secrets_or_data() -> Result<()> {
     )?;
     let said = machine.run(&["init", "--user", "--name", "nas", "--data-dir", "my disk"])?;
     ensure!(said.contains("Founded") && said.contains("this machine only"), "{said}");
+    ensure!(said.contains("\n  http://127.0.0.1:3000/settings/setup#signin="), "{said}");
     ensure!(fs::read_to_string(machine.path(".config/kepler/login.json.1"))?.contains("elsewhere"));
     ensure!(fs::metadata(machine.settings_file())?.permissions().mode() & 0o777 == 0o600);
     ensure!(TcpStream::connect((homes.control_address(0), 3000)).is_err(), "plain HTTP on a public machine");
@@ -57,7 +58,8 @@ fn init_founds_once_and_never_loses_secrets_or_data() -> Result<()> {
     // As if the first run had been interrupted before its last step.
     fs::write(machine.settings_file(), settings.replace(&format!("CLUSTER_ID={id}\n"), ""))?;
     ensure!(machine.json(&["stop"])?["stopped"] == true);
-    ensure!(machine.json(&["init"])?["membership"] == "unchanged");
+    let again = machine.json(&["init"])?;
+    ensure!(again["membership"] == "unchanged" && again["setup_url"].is_null(), "{again}");
     machine.fails(2, "cannot change", &["init", "--name", "other"])?;
     machine.fails(2, "move the folder", &["init", "--data-dir", "elsewhere"])?;
     machine.fails(1, "previous settings", &["init", "--set", "BIND_ADDR=192.0.2.7"])?;

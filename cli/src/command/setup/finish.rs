@@ -6,17 +6,17 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use kepler_local::platform::host_name;
 use kepler_local::platform::users::User;
-use kepler_protocol::api::endpoint::{GetCluster, GetStatus};
-use kepler_protocol::api::{Cluster, MemberInfo, Status};
+use kepler_protocol::api::endpoint::{CreateSetupCode, GetCluster, GetStatus};
+use kepler_protocol::api::{Cluster, MemberInfo, Status, setup_link};
 use kepler_protocol::identity::ClusterId;
 use kepler_protocol::invitation::{host_and_port, is_private};
 use kepler_protocol::typed;
 use kepler_requests::login::{self, Login, LoginOptions};
-use kepler_requests::{Cause, Client, Failure};
+use kepler_requests::{Cause, Client, ErrorExt as _, Failure};
 use kepler_setup::draft::{Draft, own_address};
 use kepler_setup::service::gateway;
 use kepler_setup::settings::Settings;
-use kepler_terminal::output::Output;
+use kepler_terminal::output::{Output, is_terminal};
 use serde::Serialize;
 
 /// How long the node may go without progress towards being ready.
@@ -42,6 +42,8 @@ struct Report {
     node: String,
     members: usize,
     url: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    setup_url: Option<String>,
     settings: String,
     data_dir: String,
     log: String,
@@ -71,18 +73,24 @@ pub async fn finish(
         draft.settings.set("CLUSTER_ID", &cluster_id.to_string())?;
         draft.settings.save(&draft.service.settings_file())?;
     }
+    let web = WebAddress::of(&draft.settings, &login.url);
+    // The link gives every permission. It must not end up in the log of a script that maintains an existing cluster, or
+    // cross the internet unencrypted.
+    let shows_link = (outcome == Outcome::Founded || is_terminal()) && web.exposure != Exposure::Internet;
+    let setup_url = if shows_link { first_run_link(output, &client, &web.url).await } else { None };
     let report = Report {
         membership: outcome,
         cluster_id,
         node: me.id.to_string(),
         members: roster.members.len(),
         url: login.url,
+        setup_url,
         settings: draft.service.settings_file().display().to_string(),
         data_dir: draft.data_dir().display().to_string(),
         log: draft.service.log(),
         starts_at_boot: draft.service.starts_at_boot(),
     };
-    output.print(&report, |report| describe(report, &draft.settings, &me))?;
+    output.print(&report, |report| describe(report, &web, &draft.settings, &me))?;
     Ok(client)
 }
 
@@ -186,65 +194,110 @@ async fn wait_until_ready(output: &Output, client: &Client, draft: &Draft) -> Re
     }
 }
 
-fn describe(report: &Report, settings: &Settings, me: &MemberInfo) -> String {
+/// The one-time link to the first run, unless the cluster has a user.
+async fn first_run_link(output: &Output, client: &Client, origin: &str) -> Option<String> {
+    match client.call(CreateSetupCode).send().await {
+        Ok(setup) => Some(setup_link(origin, &setup.code)),
+        // The node is of an older release, or the cluster has a user.
+        Err(error) if matches!(error.status(), Some(404 | 409)) => None,
+        Err(error) => {
+            output.note(&format!("could not create the link to the setup page: {error:#}"));
+            None
+        }
+    }
+}
+
+fn describe(report: &Report, web: &WebAddress, settings: &Settings, me: &MemberInfo) -> String {
     let Report { cluster_id, node, members, settings: file, data_dir, log, .. } = report;
-    let headline = match report.membership {
-        Outcome::Founded => format!("Founded cluster {cluster_id}. Its first node, {node}, is running."),
-        Outcome::Joined => format!("Joined cluster {cluster_id} as {node}. The node is running."),
-        Outcome::Unchanged => format!("This machine is {node} in cluster {cluster_id}. The node is running."),
+    let link = match &report.setup_url {
+        Some(url) => format!(
+            "KeplerFS is running. Finish the setup in your browser:\n\n  {url}\n\n\
+             The link works once, within a day. `kepler open` prints a new one.\n"
+        ),
+        None => {
+            format!("KeplerFS is running at {}\n`kepler open` prints a link that signs you in.\n", web.url)
+        }
     };
-    let (url, exposure) = exposure(report, settings);
+    let membership = match report.membership {
+        Outcome::Founded => format!("Founded cluster {cluster_id}. This machine is {node}."),
+        Outcome::Joined => format!("Joined cluster {cluster_id} as {node}."),
+        Outcome::Unchanged => format!("This machine is {node} in cluster {cluster_id}."),
+    };
     let mut lines = vec![
-        format!("{headline}\n"),
+        link,
+        membership,
         format!("  settings  {file}"),
         format!("  data      {data_dir}"),
         format!("  log       {log}"),
-        format!("  web UI    {url} (`kepler open` signs you in, `kepler user add NAME` someone else)\n"),
+        format!("  web UI    {}", web.url),
     ];
-    lines.extend(exposure);
     if settings.get("SEEDS").is_none() || settings.get("ADVERTISE_ADDR").is_some() {
-        let (host, tcp, udp) = (me.host.as_ref().unwrap_or(&me.addr), me.transfer_port, me.gossip_port);
-        lines.push(format!(
-            "Other machines must reach this one at {host}, on TCP port {tcp} and UDP port {udp}."
-        ));
+        let host = me.host.as_ref().unwrap_or(&me.addr);
+        let (tcp, udp) = (me.transfer_port, me.gossip_port);
+        lines.push(format!("  machines  connect to {host}, on TCP port {tcp} and UDP port {udp}"));
     }
+    lines.push(String::new());
+    lines.extend(web.advice());
     if !report.starts_at_boot {
-        lines.push("The node does not start by itself after a reboot: run `kepler start` then.".to_owned());
+        lines.push("After a reboot, run `kepler start`: the node does not start by itself.".to_owned());
     }
-    lines.push(match members {
-        1 => "You are logged in. Try `kepler put FILE`, and add machines with `kepler invite`.".to_owned(),
-        2 => "You are logged in. With two members, writes need both: add a third with `kepler invite`."
-            .to_owned(),
-        _ => format!("You are logged in. `kepler cluster status` shows the {members} members."),
-    });
+    if *members == 2 {
+        lines.push("With two machines, saving needs both. `kepler invite` adds a third.".to_owned());
+    }
+    lines.push("You are logged in on this machine: try `kepler status`.".to_owned());
     lines.join("\n")
 }
 
-/// The address of the web UI, and what a person must know about who can reach it.
-fn exposure(report: &Report, settings: &Settings) -> (String, Option<String>) {
-    let bound = settings.gateway_address();
-    let port = gateway(settings).map(|address| address.port()).unwrap_or_default();
-    if settings.get("TLS_CERT_FILE").is_some() {
-        return (report.url.clone(), None);
+/// Where the web UI can be opened.
+struct WebAddress {
+    url: String,
+    port: u16,
+    exposure: Exposure,
+}
+
+/// How far plain HTTP reaches.
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Exposure {
+    HttpsOnly,
+    Machine,
+    LocalNetwork,
+    Internet,
+}
+
+impl WebAddress {
+    /// Prefers an address that other computers can use to `local_url`.
+    fn of(settings: &Settings, local_url: &str) -> Self {
+        let bound = settings.gateway_address();
+        let port = gateway(settings).map(|address| address.port()).unwrap_or_default();
+        let local = |exposure| Self { url: local_url.to_owned(), port, exposure };
+        if settings.get("TLS_CERT_FILE").is_some() {
+            return local(Exposure::HttpsOnly);
+        }
+        if bound.is_loopback() {
+            return local(Exposure::Machine);
+        }
+        let address = if bound.is_unspecified() { own_address() } else { Some(bound) };
+        let Some(ip) = address else { return local(Exposure::LocalNetwork) };
+        let exposure = if is_private(ip) { Exposure::LocalNetwork } else { Exposure::Internet };
+        Self { url: format!("http://{}", host_and_port(&ip.to_string(), port)), port, exposure }
     }
-    if bound.is_loopback() {
-        let text = format!(
-            "The web UI and API are not encrypted, so they listen on this machine only. From another computer, use\n\
-             `ssh -L {port}:127.0.0.1:{port}`; to open them to a network that you trust, run `kepler init --set HTTP_BIND_ADDR=0.0.0.0`."
-        );
-        return (report.url.clone(), Some(text));
+
+    fn advice(&self) -> Option<String> {
+        let port = self.port;
+        Some(match self.exposure {
+            Exposure::HttpsOnly => return None,
+            Exposure::Machine => format!(
+                "The web UI is not encrypted, so it listens on this machine only.\n\
+                 From another computer, use `ssh -L {port}:127.0.0.1:{port}`.\n\
+                 In a network that you trust, run `kepler init --set HTTP_BIND_ADDR=0.0.0.0`."
+            ),
+            Exposure::LocalNetwork => {
+                format!("The web UI is open to your local network. Forward port {port} only for https.")
+            }
+            Exposure::Internet => format!(
+                "Warning: port {port} is open to the internet.\n\
+                 Tokens and files cross it unencrypted until https is set up."
+            ),
+        })
     }
-    let address = if bound.is_unspecified() { own_address() } else { Some(bound) };
-    let url = address
-        .map_or_else(|| report.url.clone(), |ip| format!("http://{}", host_and_port(&ip.to_string(), port)));
-    let text = if address.is_none_or(is_private) {
-        format!(
-            "The web UI and API are open to your local network. Plain HTTP is not encrypted: forward port {port} only for https."
-        )
-    } else {
-        format!(
-            "Warning: port {port} is open to the internet, and tokens and files cross it unencrypted until https is set up."
-        )
-    };
-    (url, Some(text))
 }
