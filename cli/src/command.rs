@@ -110,10 +110,7 @@ async fn run_with(given: LoginOptions, output: &Output, command: Command) -> Res
         _ => {}
     }
     let client = client.await?.warning_on(output.listener());
-    match run_on(client.clone(), output, command).await {
-        Err(error) => Err(caller::explain_denial(&client, error).await),
-        done => done,
-    }
+    run_on(client, output, command).await
 }
 
 /// Runs a command that needs a cluster.

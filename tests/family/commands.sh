@@ -31,7 +31,7 @@ kepler watch Secret >/dev/null 2>warned &
 eventually grep -q 'may not list anything in /Secret/' warned
 kill $!
 
-refuses 'may not operate this cluster; this key belongs to anna, and may only read anna/' kepler scrub
+refuses 'may not operate this cluster; anna may write Family/, anna/' kepler scrub
 
 # The key covers `anna/`, but not a file `anna`.
 refuses 'anna is a folder: add -r' kepler rm anna

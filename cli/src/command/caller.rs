@@ -5,7 +5,7 @@
 use kepler_protocol::access::{Caller, Grant, Right};
 use kepler_protocol::api::Me;
 use kepler_protocol::api::endpoint::GetMe;
-use kepler_requests::{Client, ErrorExt as _};
+use kepler_requests::Client;
 
 /// The caller, for explanations only. If the node does not tell, as one without keys, it has every permission.
 pub async fn of(client: &Client) -> Caller {
@@ -18,19 +18,6 @@ pub async fn of(client: &Client) -> Caller {
 /// Whether the caller may read every file. Only then does a node show counts and sizes of the cluster.
 pub async fn reads_everything(client: &Client) -> bool {
     of(client).await.may_all(Right::Read, "")
-}
-
-/// If `error` refuses a key for its permissions, adds whose key it is and what it may do.
-pub async fn explain_denial(client: &Client, mut error: anyhow::Error) -> anyhow::Error {
-    if let Some(problem) = error.problem_mut()
-        && problem.status == 403
-        && let Ok(me) = client.call(GetMe).send().await
-        && me.id.key().is_some_and(|id| problem.detail.starts_with(id.as_str()))
-    {
-        let owner = me.user.map(|user| format!(" belongs to {}, and", user.name)).unwrap_or_default();
-        problem.detail += &format!("; this key{owner} may only {}", rights(&me.grants));
-    }
-    error
 }
 
 /// Grants in words.

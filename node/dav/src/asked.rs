@@ -164,6 +164,8 @@ fn look_before(
         && (!moves || may(Right::Write, from, &source));
     // Of what is not there the library tells.
     if source.is_some() && !may_all {
+        let verb = if moves { "move" } else { "copy" };
+        tree.trouble.explain(tree.services.refusal(&format!("{verb} {from} to {to}")));
         return Err(StatusCode::FORBIDDEN);
     }
     tree.clears =

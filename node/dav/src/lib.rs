@@ -194,10 +194,21 @@ async fn answer(mut tree: Tree, head: Parts, body: Body) -> Response {
     if refused && trouble.get() == Some(StatusCode::SERVICE_UNAVAILABLE) {
         headers.insert(header::RETRY_AFTER, HeaderValue::from_static("1"));
     }
+    let status = if refused { trouble.get().unwrap_or(status) } else { status };
+    if matches!(status, StatusCode::FORBIDDEN | StatusCode::INSUFFICIENT_STORAGE)
+        && let Some(reason) = trouble.reason.lock().take()
+    {
+        let mut response = warp::reply::with_status(reason + "\n", status).into_response();
+        // The library closes the connection if it has not read the request's body.
+        if let Some(connection) = headers.remove(header::CONNECTION) {
+            response.headers_mut().insert(header::CONNECTION, connection);
+        }
+        return response;
+    }
     let whole = (status == StatusCode::MULTI_STATUS).then(|| trouble.clone());
     let mut response = warp::reply::stream(Pieces { body: SyncWrapper::new(body), whole }).into_response();
     *response.headers_mut() = headers;
-    *response.status_mut() = trouble.get().filter(|_| refused).unwrap_or(status);
+    *response.status_mut() = status;
     response
 }
 
@@ -229,11 +240,19 @@ impl Stream for Pieces {
 
 /// Why a call failed, where the library knows no word for it.
 #[derive(Clone, Debug, Default)]
-struct Trouble(Arc<Mutex<Option<StatusCode>>>);
+struct Trouble {
+    status: Arc<Mutex<Option<StatusCode>>>,
+    /// Why a write was refused. It becomes the body of a 403 or 507.
+    reason: Arc<Mutex<Option<String>>>,
+}
 
 impl Trouble {
     fn note(&self, status: StatusCode) {
-        *self.0.lock() = Some(status);
+        *self.status.lock() = Some(status);
+    }
+
+    fn explain(&self, reason: String) {
+        *self.reason.lock() = Some(reason);
     }
 
     /// Why something was not read, as far as the library can say that.
@@ -263,7 +282,10 @@ impl Trouble {
             | WriteError::MergesShared { .. }
             | WriteError::NoSuchPart(_)
             | WriteError::History(_)
-            | WriteError::Conflicted(_) => FsError::Forbidden,
+            | WriteError::Conflicted(_) => {
+                self.explain(error.to_string());
+                FsError::Forbidden
+            }
             WriteError::PreconditionFailed { .. } | WriteError::Taken(_) => {
                 self.note(StatusCode::PRECONDITION_FAILED);
                 FsError::Exists
@@ -274,7 +296,10 @@ impl Trouble {
             | WriteError::SoleHolderFull(_)
             | WriteError::TooManyLocks
             | WriteError::OverQuota(_)
-            | WriteError::FullOfHistory(_) => FsError::InsufficientStorage,
+            | WriteError::FullOfHistory(_) => {
+                self.explain(error.to_string());
+                FsError::InsufficientStorage
+            }
             WriteError::Read(error) => self.unread(error),
             error => {
                 tracing::debug!(%error, "a WebDAV write failed");
@@ -285,6 +310,6 @@ impl Trouble {
     }
 
     fn get(&self) -> Option<StatusCode> {
-        *self.0.lock()
+        *self.status.lock()
     }
 }

@@ -162,7 +162,7 @@ pub async fn identify(
         check_sender(head, resource)?;
     }
     if resource.map(Resource::audience) == Some(Audience::Cluster) && !caller.knows_cluster {
-        let why = format!("{} may use files but has no permission to see the cluster", caller.id);
+        let why = keys.refusal(&caller, "see the cluster");
         return Err(if caller.id == CallerId::Anyone { unauthorized(&why) } else { Failure::forbidden(why) });
     }
     Ok(caller)

@@ -128,10 +128,11 @@ impl Doorkeeper {
         Ok(Caller { id: CallerId::Anyone, grants, knows_cluster: false })
     }
 
-    /// Admits a request whose signature by `signer` was verified, or that has none.
+    /// Admits a request whose signature by `signer` was verified, or that has none. A form counts as presigned.
     pub async fn admit(
         self: &Arc<Self>,
         signer: Option<Credentials>,
+        is_presigned: bool,
         head: Parts,
         target: &Target,
         query: Query,
@@ -159,8 +160,12 @@ impl Doorkeeper {
             self.refuse_if_bucket(host, &caller).await?;
         }
         let granted = head.extensions.get::<CancellationToken>().cloned().unwrap_or_default();
+        let mut services = GuardedServices::new(Arc::clone(&self.services), caller.clone(), granted);
+        if is_presigned {
+            services.mark_delegated();
+        }
         Ok(Asker {
-            services: Arc::new(GuardedServices::new(Arc::clone(&self.services), caller.clone(), granted)),
+            services: Arc::new(services),
             caller,
             shared: Arc::clone(self),
             headers: head.headers,

@@ -22,7 +22,8 @@ pub async fn delete(asker: &Asker, bucket: &str) -> S3Result<()> {
     let folder = names::folder(bucket)?;
     buckets::demand(asker, bucket).await?;
     if !asker.caller.may(Right::Write, &folder) {
-        return Err(s3_error!(AccessDenied, "This key may not delete the bucket."));
+        let why = asker.services.refusal("delete the bucket");
+        return Err(s3_error!(AccessDenied, "{why}"));
     }
     if buckets::begin(asker.unchecked(), &folder, 2).await?.iter().any(|listed| listed.head.name != folder) {
         return Err(s3_error!(BucketNotEmpty, "The bucket is not empty. Delete its objects first."));

@@ -56,7 +56,7 @@ pub async fn post(
         .iter()
         .filter_map(|(name, value)| Some((name.strip_prefix("x-amz-meta-")?.to_owned(), value.to_owned())))
         .collect();
-    let asker = doorkeeper.admit(Some(signer), head, target, Query::default()).await?;
+    let asker = doorkeeper.admit(Some(signer), true, head, target, Query::default()).await?;
     let is_short = Arc::new(AtomicBool::new(false));
     let payload =
         Payload { body: sized(file, min, max, Arc::clone(&is_short)), length: None, trailers: None };

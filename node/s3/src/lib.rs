@@ -189,7 +189,8 @@ impl Door {
             return Err(s3_error!(AccessDenied, "{} needs a signature.", operation.name).into());
         }
         let method = head.method.clone();
-        let asker = self.doorkeeper.admit(signer, head, &target, query).await?;
+        let is_presigned = signer.is_some() && signature::authorization(&head.headers).is_none();
+        let asker = self.doorkeeper.admit(signer, is_presigned, head, &target, query).await?;
         let request = translate(method, operation, &target, asker, payload).await?;
         let answer = self.translator.call(request).await.map_err(Refusal::internal)?;
         Ok(answer::correct(operation, answer))

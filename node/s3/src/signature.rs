@@ -43,7 +43,7 @@ pub fn is_form(head: &Parts) -> bool {
 }
 
 /// The `Authorization` header, if it holds an AWS signature.
-fn authorization(headers: &HeaderMap) -> Option<&str> {
+pub fn authorization(headers: &HeaderMap) -> Option<&str> {
     header(headers, "authorization")
         .filter(|value| value.starts_with("AWS4-HMAC-SHA256") || value.starts_with("AWS "))
 }

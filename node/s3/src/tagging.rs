@@ -41,7 +41,8 @@ async fn rewrite(asker: &Asker, bucket: &str, key: &str, tags: &TagSet) -> S3Res
     let name = names::object(bucket, key)?;
     // A key that may only add files would get a copy under another name.
     if !asker.caller.may(Right::Write, &name) {
-        return Err(s3_error!(AccessDenied, "This key may not write {name}."));
+        let why = asker.services.refusal(&format!("write {name}"));
+        return Err(s3_error!(AccessDenied, "{why}"));
     }
     for _ in 0..ATTEMPTS {
         let Object { file, content, tags: before, .. } = object::open(asker, bucket, key).await?;

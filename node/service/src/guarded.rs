@@ -65,18 +65,39 @@ pub struct GuardedServices {
     by: Option<CallerId>,
     /// Cancelled when the API tokens are replaced, which ends the access of a caller that used one.
     granted: CancellationToken,
+    /// Whether the request may come from another person than the key's holder.
+    is_delegated: bool,
 }
 
 /// The checks.
 impl GuardedServices {
     /// The services for an authenticated caller.
     pub fn new(services: Arc<Services>, caller: Caller, granted: CancellationToken) -> Self {
-        Self { services, by: Some(caller.id.clone()), caller, granted }
+        Self { services, by: Some(caller.id.clone()), caller, granted, is_delegated: false }
     }
 
     /// The services with every permission, for what a gateway looks up on its own behalf.
     pub fn unrestricted(services: Arc<Services>) -> Self {
-        Self { services, caller: Caller::root(), by: None, granted: CancellationToken::new() }
+        Self {
+            services,
+            caller: Caller::root(),
+            by: None,
+            granted: CancellationToken::new(),
+            is_delegated: false,
+        }
+    }
+
+    /// Marks a request that the key's holder has signed for someone else, such as a presigned URL.
+    pub fn mark_delegated(&mut self) {
+        self.is_delegated = true;
+    }
+
+    /// Says that the caller may not do `action`. Only the holder of a key is told its user and its folders.
+    pub fn refusal(&self, action: &str) -> String {
+        if self.is_delegated {
+            return format!("this link may not {action}");
+        }
+        self.services.keys.refusal(&self.caller, action)
     }
 
     /// Fails if the caller's key or token has ended since the request began: a body can take a long time to arrive.
@@ -139,7 +160,7 @@ impl GuardedServices {
     }
 
     fn denied(&self, name: &Name) -> WriteError {
-        WriteError::Denied(format!("{} may not write {name}", self.caller.id))
+        WriteError::Denied(self.refusal(&format!("write {name}")))
     }
 
     async fn check_upload(&self, id: &UploadId) -> Result<(), WriteError> {
@@ -169,7 +190,7 @@ impl GuardedServices {
         if self.caller.may_all(Right::Admin, "") {
             return Ok(());
         }
-        Err(OperatorError::Denied(format!("{} may not operate this cluster", self.caller.id)))
+        Err(OperatorError::Denied(self.refusal("operate this cluster")))
     }
 
     /// An invitation yields the cluster key, so it takes the permission to do everything.
@@ -178,10 +199,7 @@ impl GuardedServices {
         if self.caller.may_all(Right::Admin, "") {
             return Ok(());
         }
-        Err(WriteError::Denied(format!(
-            "{} may not manage invitations: that needs admin permission on /",
-            self.caller.id
-        )))
+        Err(WriteError::Denied(self.refusal("manage invitations: that needs admin permission on /")))
     }
 
     /// The name that a new file gets. A caller that may only add must neither replace a file nor learn whether a name is
@@ -551,7 +569,7 @@ impl GuardedServices {
     pub async fn set_quota(&self, folder: Name, bytes: Option<u64>) -> Result<(), WriteError> {
         self.check_not_revoked().await?;
         if !self.caller.may_all(Right::Admin, folder.as_str()) {
-            let why = format!("{} may not set the quota of {folder}", self.caller.id);
+            let why = self.refusal(&format!("set the quota of {folder}"));
             return Err(WriteError::Denied(why));
         }
         self.services.quotas.set_quota(folder, bytes).await

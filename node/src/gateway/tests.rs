@@ -25,6 +25,7 @@ mod past;
 mod problems;
 mod proxies;
 mod records;
+mod refusals;
 mod retention;
 mod s3_client;
 mod s3_locks;

@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use bytesize::ByteSize;
+use kepler_api::shell_word;
 use kepler_catalog::command::{Outcome, Refusal};
 use kepler_records::history::HistoryRefusal;
 use kepler_records::history::snapshot::SnapshotId;
@@ -256,7 +257,7 @@ pub enum WriteError {
     #[error("there are too many locks in this top-level folder")]
     TooManyLocks,
     /// A folder would exceed its quota; `None` if the caller may not read that folder.
-    #[error("{}", .0.as_ref().map_or_else(|| "a parent folder has reached its quota".to_owned(), Quota::to_string))]
+    #[error("{}", describe_full_quota(.0.as_ref()))]
     OverQuota(Option<Quota>),
     /// A folder's history exceeds its quota and cannot be evicted yet; `None` if the caller may not read that folder.
     #[error("{}", describe_full_history(.0.as_ref()))]
@@ -400,15 +401,33 @@ impl From<kepler_store::DiskCommandError> for OperatorError {
     }
 }
 
+fn describe_full_quota(quota: Option<&Quota>) -> String {
+    let Some(quota) = quota else { return "a parent folder has reached its quota".to_owned() };
+    let limit = in_units_of(quota, quota.bytes);
+    format!("the quota of {} is {limit}, of which {} are used", quota.folder, in_units_of(quota, quota.used))
+}
+
 fn describe_full_history(quota: Option<&Quota>) -> String {
-    let (folder, amounts) = quota.map_or(("a parent folder", "exceed its quota".to_owned()), |quota| {
-        let (history, bytes) = (ByteSize(quota.protected_history), ByteSize(quota.bytes));
-        (quota.folder.as_str(), format!("take {history}, more than its quota of {bytes}"))
-    });
+    const FILES: &str = "the recently deleted and overwritten files";
+    let Some(quota) = quota else {
+        return format!("{FILES} in a parent folder exceed its quota: wait, or ask its owner to make room");
+    };
+    let history = in_units_of(quota, quota.protected_history);
+    let limit = in_units_of(quota, quota.bytes);
+    let folder = quota.folder.as_str();
+    let end_of_flags = if folder.starts_with('-') { "-- " } else { "" };
     format!(
-        "the recently deleted and overwritten files in {folder} {amounts}: wait until they are older than the minimum that \
-         `kepler history` shows, run `kepler rm --purge --keep-current -r` there, or ask an admin to raise the quota"
+        "{FILES} in {folder} take {history}, more than its quota of {limit}: wait until they are older than the minimum that \
+         `kepler history` shows, run `kepler rm --purge --keep-current -r {end_of_flags}{}`, or ask an admin to raise the quota",
+        shell_word(folder)
     )
+}
+
+/// A size in decimal units if the quota was evidently typed in those, and otherwise in binary ones.
+fn in_units_of(quota: &Quota, bytes: u64) -> String {
+    let thousands = (1..6).take_while(|power| quota.bytes.is_multiple_of(1000_u64.pow(*power))).count();
+    let kibis = quota.bytes.trailing_zeros() as usize / 10;
+    if thousands > kibis { ByteSize(bytes).display().si().to_string() } else { ByteSize(bytes).to_string() }
 }
 
 /// The caller's key was revoked, or its token replaced.

@@ -29,7 +29,7 @@ impl GuardedServices {
         if self.caller.sees_history() {
             return Ok(());
         }
-        Err(WriteError::Denied(format!("{} may not see history: that needs an access key", self.caller.id)))
+        Err(WriteError::Denied(self.refusal("see history: that needs an access key")))
     }
 
     /// The caller's part of history.
@@ -367,7 +367,7 @@ impl GuardedServices {
             }
             Subject::Folder(folder, _) => {
                 if !is_vacated && !self.caller.may_all(Right::Read, folder.as_str()) {
-                    let denied = format!("{} may not read all of {folder}", self.caller.id);
+                    let denied = self.refusal(&format!("read all of {folder}"));
                     return Err(match self.caller.touches(folder.as_str()) {
                         true => WriteError::Denied(denied).into(),
                         false => {
@@ -379,9 +379,7 @@ impl GuardedServices {
                     Some(to) => self.check_write_below(to)?,
                     None if self.caller.may_all(Right::Write, folder.as_str()) => {}
                     None => {
-                        return Err(
-                            WriteError::Denied(format!("{} may not write {folder}", self.caller.id)).into()
-                        );
+                        return Err(WriteError::Denied(self.refusal(&format!("write {folder}"))).into());
                     }
                 }
             }

@@ -32,7 +32,7 @@ impl GuardedServices {
             KeyKind::Key | KeyKind::Public => self.caller.hands_out(grant),
         };
         if !self.caller.knows_cluster || !grants.iter().all(may) {
-            let who = maker.owner.map_or_else(|| self.caller.id.to_string(), |owner| owner.name.to_string());
+            let who = self.services.keys.name_of(&self.caller.id);
             return Err(WriteError::Denied(match kind {
                 KeyKind::Link if is_device && grants.iter().all(|grant| self.caller.holds(grant)) => {
                     let admins = self.admins_to_ask().boxed().await?;
@@ -120,7 +120,7 @@ impl GuardedServices {
             (None, None) => self.caller.grants.clone(),
         };
         if !grants.iter().all(|grant| self.caller.holds(grant)) {
-            return Err(WriteError::Denied(format!("{by} may pass on only its own permissions")).into());
+            return Err(WriteError::Denied(self.refusal("pass these permissions on")).into());
         }
         let key = api::NewKey { name, grants, expires_in_secs, ..api::NewKey::default() };
         self.services.keys.create_sign_in(key, maker).await

@@ -135,7 +135,7 @@ impl GuardedServices {
         self.check_not_revoked().await?;
         self.check_write(&name)?;
         if !self.caller.sees_history() {
-            return Err(WriteError::Denied(format!("{} may not delete versions", self.caller.id)));
+            return Err(WriteError::Denied(self.refusal("delete versions")));
         }
         Box::pin(self.check_shown(&name, &versioning, &ids)).await?;
         let bypass = bypass && self.caller.may(Right::Admin, &name);

@@ -44,10 +44,7 @@ impl GuardedServices {
     ) -> Result<(SnapshotId, Snapshot), WriteError> {
         self.check_not_revoked().await?;
         if !self.caller.knows_cluster || !self.caller.may_all(Right::Write, folder.as_str()) {
-            return Err(WriteError::Denied(format!(
-                "{} may not take a snapshot of {folder}",
-                self.caller.id
-            )));
+            return Err(WriteError::Denied(self.refusal(&format!("take a snapshot of {folder}"))));
         }
         let (names, prefix) = (&self.services.names, folder.as_str().to_owned());
         let first = ListQuery { prefix: prefix.clone(), delimiter: None, after: None, limit: 1 };
@@ -153,10 +150,9 @@ impl GuardedServices {
     fn check_may_lock(&self) -> Result<(), WriteError> {
         match self.caller.knows_cluster {
             true => Ok(()),
-            false => Err(WriteError::Denied(format!(
-                "{} may not set a retention or a legal hold: that needs an access key",
-                self.caller.id
-            ))),
+            false => Err(WriteError::Denied(
+                self.refusal("set a retention or a legal hold: that needs an access key"),
+            )),
         }
     }
 
@@ -183,9 +179,6 @@ impl GuardedServices {
     }
 
     pub(super) fn needs_admin(&self, action: &str, target: &dyn std::fmt::Display) -> WriteError {
-        WriteError::Denied(format!(
-            "{} may not {action} {target}: that needs admin permission",
-            self.caller.id
-        ))
+        WriteError::Denied(self.refusal(&format!("{action} {target}: that needs admin permission")))
     }
 }

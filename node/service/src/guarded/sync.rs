@@ -61,7 +61,7 @@ impl GuardedServices {
     pub async fn approve_deletions(&self, versions: &[(Name, Dot)]) -> Result<(), WriteError> {
         self.check_not_revoked().await?;
         if !self.caller.knows_cluster {
-            let why = format!("{} may not approve deletions: that needs an access key", self.caller.id);
+            let why = self.refusal("approve deletions: that needs an access key");
             return Err(WriteError::Denied(why));
         }
         versions.iter().try_for_each(|(name, _)| self.check_write(name))?;

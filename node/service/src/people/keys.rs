@@ -10,6 +10,7 @@
 //! | `links`, `selections`, `shares` | the check that a share link's file, folder or selection is still there; changing a link |
 //! | `ended_links` | the links that stay listed after their file or folder is gone |
 //! | `users`, `memberships`, `folders` | users, the shared folders that they belong to, and the records of those folders |
+//! | `refusals` | the words with which a caller is refused |
 //! | `passwords`, `sessions`, `confirmations`, `signins`, `welcomes` | signing in with a password or a one-time code |
 
 mod aliases;
@@ -20,6 +21,7 @@ mod known;
 mod links;
 mod memberships;
 mod passwords;
+mod refusals;
 mod secret;
 mod selections;
 mod sessions;
@@ -151,7 +153,11 @@ impl Keys {
         if id.kind() == KeyKind::Link {
             self.bind_stored(id).await;
         }
-        let caller = self.key(id).await?.map(|key| key.caller());
+        let key = self.key(id).await?;
+        let caller = key.as_ref().map(Key::caller);
+        if let Some(owner) = key.and_then(|key| key.owner) {
+            self.known.learn_owner(id, owner);
+        }
         self.known.learn(id, caller.clone(), now);
         Ok(caller)
     }

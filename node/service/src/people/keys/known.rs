@@ -8,7 +8,7 @@ use kepler_api::ChosenId;
 use kepler_base::clock::wall_clock;
 use kepler_base::config::ClusterKey;
 use kepler_records::sharing::person::Person;
-use kepler_types::access::{Caller, Grant, KeyId, User};
+use kepler_types::access::{Caller, Grant, KeyId, Owner, User};
 use kepler_types::time::{Instant, UnixMillis};
 use parking_lot::Mutex;
 
@@ -48,6 +48,8 @@ struct KeyCaches {
     key_secrets: LruCache<KeyId, (Instant, String)>,
     chosen: LruCache<ChosenId, (Instant, ChosenKey)>,
     used: LruCache<KeyId, KeyUsage>,
+    /// The user of each key that was presented. A key never changes its user.
+    owners: LruCache<KeyId, Owner>,
     people: LruCache<KeyId, (Instant, Arc<Person>)>,
     /// The users for whom this node has caught up once.
     met: LruCache<KeyId, ()>,
@@ -63,6 +65,7 @@ impl Default for KeyCaches {
             key_secrets: LruCache::new(MOST),
             chosen: LruCache::new(MOST),
             used: LruCache::new(MOST),
+            owners: LruCache::new(MOST),
             people: LruCache::new(MOST),
             met: LruCache::new(MOST),
         }
@@ -146,6 +149,14 @@ impl KnownKeys {
             known.used.insert(id.clone(), KeyUsage { last: wall_clock(), written });
         }
         known.callers.insert(id.clone(), (now, caller));
+    }
+
+    pub fn owner(&self, id: &KeyId) -> Option<Owner> {
+        self.0.lock().owners.peek(id).cloned()
+    }
+
+    pub fn learn_owner(&self, id: &KeyId, owner: Owner) {
+        self.0.lock().owners.insert(id.clone(), owner);
     }
 
     /// A user's folders, unless their record has changed since those were read.
