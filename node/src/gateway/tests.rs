@@ -24,6 +24,7 @@ mod operations;
 mod past;
 mod problems;
 mod proxies;
+mod recent_files;
 mod records;
 mod refusals;
 mod retention;

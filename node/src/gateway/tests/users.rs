@@ -27,6 +27,13 @@ impl Gateway {
         stored.json()
     }
 
+    /// Moves a file or a folder with a token.
+    pub async fn move_as(&self, token: &str, from: &str, to: &str) {
+        let request = if from.ends_with('/') { "POST /v1/folders/move" } else { "POST /v1/move" };
+        let moved = self.by(token, request, json!({ "from": from, "to": to }).to_string()).await;
+        assert_eq!(moved.status, 200, "{from}: {moved:?}");
+    }
+
     /// Sends `request` with a token. It is a method and a path, and may have headers on further lines.
     pub async fn by(&self, token: &str, request: &str, body: impl AsRef<[u8]>) -> Answer {
         let mut lines = request.lines();
