@@ -10,7 +10,7 @@ use kepler_protocol::api::{
 };
 use kepler_requests::given::as_folder;
 use kepler_requests::{Call, Client, Failure};
-use kepler_terminal::output::{Output, size, table};
+use kepler_terminal::output::{Output, limit, size_beside, table};
 use percent_encoding::{NON_ALPHANUMERIC, utf8_percent_encode};
 
 use serde_json::json;
@@ -41,7 +41,11 @@ pub async fn run(client: &Client, output: &Output, command: User) -> Result<()> 
                 shares_home: Some(!permissions.no_links),
                 quota_bytes: permissions.quota.and_then(|Most(bytes)| bytes),
             };
-            welcome(client, output, client.call_with(AddUser, &new)).await
+            welcome(client, output, client.call_with(AddUser, &new)).await?;
+            if !permissions.no_links {
+                note_folders_without_links(output, &new);
+            }
+            Ok(())
         }
         User::Link { name, sign_out } => link(client, output, name, sign_out).await,
         User::SignOut { name } => {
@@ -106,7 +110,7 @@ async fn list(client: &Client, output: &Output) -> Result<()> {
             home(user),
             quota.map_or_else(
                 || "-".to_owned(),
-                |quota| format!("{} of {}", size(quota.used), size(quota.bytes)),
+                |quota| format!("{} of {}", size_beside(quota.used, quota.bytes), limit(quota.bytes)),
             ),
             if user.has_password { "chosen" } else { "not yet" }.to_owned(),
             if user.grants.is_empty() { "-".to_owned() } else { rights(&user.grants) },
@@ -165,7 +169,7 @@ async fn set(
         output.note(&format!(
             "the quota of {} is {}",
             user.home,
-            bytes.map_or_else(|| "removed".to_owned(), size)
+            bytes.map_or_else(|| "removed".to_owned(), limit)
         ));
     }
     Ok(())
@@ -225,6 +229,21 @@ fn warn_of_small_quota(output: &Output, flags: &Permissions) {
         let warning =
             format!("a quota of {bytes} bytes holds almost nothing: give a unit, such as --quota 200GB");
         output.warn(&json!({ "warning": warning }), &warning);
+    }
+}
+
+/// Says how to allow share links in the folders that a new user may write.
+fn note_folders_without_links(output: &Output, new: &NewUser) {
+    let user = holder(&new.grants);
+    let writable = new.grants.iter().filter(|grant| grant.right == Right::Write);
+    let folders: Vec<String> =
+        writable.filter(|grant| !user.may_share(grant)).map(|grant| format!("/{}", grant.on)).collect();
+    if !folders.is_empty() {
+        output.note(&format!(
+            "{} cannot make share links in {}: allow that with `kepler user set NAME --share FOLDER/`",
+            new.name,
+            folders.join(", ")
+        ));
     }
 }
 
