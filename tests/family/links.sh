@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # One link for a selection, and showing and extending a link. The holder uses another node than the maker.
 . "$(dirname "$0")/lib.sh"
+demand script
 cluster 3
 ben=$(new_member ben --write Family/)
 KEPLER_TOKEN=$(new_member anna --write Family/)
@@ -52,7 +53,23 @@ url=$(kepler share anna/t/{1,2} --password <password)
 refuses password-required holder api GET files
 ok 'only its maker sees a link again, and extends it'
 
-refuses 'may not share' kepler share Family/{1,2}
+first=$(api GET 'recent-files?limit=2')
+rest=$(KEPLER_URL=http://127.0.0.1:3002 api GET "recent-files?after=$(jq --raw-output .next <<<"$first")")
+[ "$(jq '.files[]' <<<"$first$rest")" = "$(api GET recent-files | jq '.files[]')" ]
+ok 'another node continues a list of recent files'
+
+url=$(kepler share anna/day/3)
+kepler mv anna/day/3 anna/day/4
+script --quiet --return --command 'kepler key list' screen </dev/null
+grep -q "$(link_id)  anna/day/3 was moved to anna/day/4" screen
+if grep -q "$(link_id)" <(kepler key list); then fail 'a pipe gets an ended link'; fi
+ok 'a terminal shows why a link has ended'
+
+admin kepler user add carl --admin >/dev/null
+refuses 'may not share this: ask an admin (carl)' kepler share Family/{1,2}
+grep -q 'cannot make share links in /Family/' <(admin kepler user add dora --write Family/ 2>&1)
+ok 'a member without the permission to share learns whom to ask'
+
 refuses not-found api POST shares '{"folder": "anna/", "names": ["t/1", "absent"]}'
 for names in '[]' '[""]' '["../ben/"]' "$(seq 501 | jq --slurp 'map(tostring)')"; do
   refuses bad-parameter api POST shares "{\"folder\": \"anna/\", \"names\": $names}"

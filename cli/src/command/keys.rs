@@ -1,5 +1,7 @@
 //! `kepler key create`, `list` and `revoke`, and `share`.
 
+mod ended_links;
+
 use std::fs::File;
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 use std::path::Path;
@@ -20,7 +22,7 @@ use kepler_protocol::time::UnixMillis;
 use kepler_protocol::typed;
 use kepler_requests::given::{as_folder, no_such, parse};
 use kepler_requests::{Cause, Client, Failure, paged};
-use kepler_terminal::output::{Output, table, visible, word};
+use kepler_terminal::output::{Output, is_terminal, table, visible, word};
 use serde::Serialize;
 use serde_json::json;
 
@@ -86,7 +88,7 @@ async fn all_keys(client: &Client) -> Result<Vec<KeyInfo>> {
     pages.map_ok(|page| page.keys).try_concat().await
 }
 
-/// Lists the keys that the caller may manage.
+/// Lists the keys that the caller may manage. A terminal also gets the links that have ended.
 pub async fn list(client: &Client, output: &Output) -> Result<()> {
     let keys = all_keys(client).await?;
     output.print(&keys, |keys| {
@@ -95,7 +97,11 @@ pub async fn list(client: &Client, output: &Output) -> Result<()> {
             ["ID", "KIND", "NAME", "MAY", "UNTIL", "LAST USED", "MADE BY"],
             keys.iter().map(|key| row(key, now)),
         )
-    })
+    })?;
+    if is_terminal() {
+        ended_links::list(client, output).await?;
+    }
+    Ok(())
 }
 
 fn row(key: &KeyInfo, now: UnixMillis) -> [String; 7] {

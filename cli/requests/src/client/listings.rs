@@ -4,7 +4,7 @@ use anyhow::Result;
 use futures::{Stream, StreamExt as _, TryStreamExt as _};
 use kepler_protocol::access::KeyId;
 use kepler_protocol::api::endpoint::ListFiles;
-use kepler_protocol::api::{FileEntry, FolderSizes, Keys, Listing, Trash};
+use kepler_protocol::api::{EndedLinks, FileEntry, FolderSizes, Keys, Listing, Trash};
 use reqwest::header::HeaderMap;
 
 use super::Client;
@@ -127,6 +127,14 @@ impl Page for FolderSizes {
     type Cursor = String;
 
     fn next(&self) -> Option<String> {
+        self.next.clone()
+    }
+}
+
+impl Page for EndedLinks {
+    type Cursor = KeyId;
+
+    fn next(&self) -> Option<KeyId> {
         self.next.clone()
     }
 }
