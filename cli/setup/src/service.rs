@@ -303,7 +303,7 @@ impl Service {
     }
 
     /// Gives new, empty disks to the unit's user, and says whether there was one. `given` are the settings that the
-    /// command line has.
+    /// command line has. A user's own node only gets its new backup folders created.
     ///
     /// # Errors
     /// The unit cannot use a path that is not among the `saved` settings. The others are only [`Service::mistakes`].
@@ -313,8 +313,16 @@ impl Service {
         saved: &Settings,
         given: &[&str],
     ) -> Result<bool, Failure> {
-        let Some(access) = self.access() else { return Ok(false) };
         let known = self.paths(saved);
+        let Some(access) = self.access() else {
+            for named in self.paths(settings) {
+                if named.setting == "BACKUP_DIRS" && !known.contains(&named) {
+                    // Without its parent, whose disk may not be mounted. A backup reports a folder that is still missing.
+                    let _ = fs::create_dir(&named.path);
+                }
+            }
+            return Ok(false);
+        };
         let mut has_new_disk = false;
         for named in self.paths(settings) {
             has_new_disk |= access.hand_over(&named, given.contains(&named.setting));

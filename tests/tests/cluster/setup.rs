@@ -64,7 +64,9 @@ fn init_founds_once_and_never_loses_secrets_or_data() -> Result<()> {
     machine.fails(2, "move the folder", &["init", "--data-dir", "elsewhere"])?;
     machine.fails(1, "previous settings", &["init", "--set", "BIND_ADDR=192.0.2.7"])?;
     ensure!(fs::read_to_string(machine.settings_file())? == settings, "the settings changed");
-    let said = machine.run(&["init", "--set", "HTTP_BIND_ADDR=0.0.0.0"])?;
+    let backups = format!("BACKUP_DIRS={}", machine.path("backups").display());
+    let said = machine.run(&["init", "--set", "HTTP_BIND_ADDR=0.0.0.0", "--set", &backups])?;
+    ensure!(machine.path("backups").is_dir(), "the allowed folder was not created");
     ensure!(
         said.contains("open to the internet") && TcpStream::connect((homes.control_address(0), 3000)).is_ok()
     );
