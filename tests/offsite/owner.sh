@@ -13,7 +13,7 @@ KEPLER_TOKEN=$(curl --fail --silent --json "{\"code\": \"$code\"}" "$KEPLER_URL/
 [[ $(kepler open) == */settings/setup#signin=* ]]
 KEPLER_TOKEN=$(api_token=$KEPLER_TOKEN new_member anna --admin)
 [[ $(kepler open) == */files/#signin=* ]]
-kepler invite >/dev/null
+kepler invite &>said
 ok 'the logged link leads to an admin'
 
 mkdir second

@@ -142,13 +142,12 @@ async fn add(client: &Client, output: &Output, flags: AddBackup) -> Result<()> {
 
 /// Has the cluster check a new backup and try its target.
 async fn check_proposal(client: &Client, proposal: &BackupProposal) -> Result<BackupCheck> {
+    secrets::check_target(client, &proposal.target).await?;
     match client.call_with(CheckNewBackup, proposal).send().await {
         // An older node can check only the target's form.
-        Err(error) if error.status() == Some(404) => {
-            secrets::check_target(client, &proposal.target).await?;
-            Ok(BackupCheck::default())
-        }
-        Err(error) if error.status() == Some(400) => Err(Failure::Usage(error.to_string()).into()),
+        Err(error) if error.status() == Some(404) => Ok(BackupCheck::default()),
+        // The machine with the disk is down.
+        Err(error) if error.status() == Some(424) => Err(Failure::Unavailable(error.to_string()).into()),
         checked => checked,
     }
 }

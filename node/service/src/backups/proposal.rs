@@ -42,7 +42,7 @@ impl Backups {
                 check.command = allowing_command(listed, path, is_system_service);
                 Ok(check)
             }
-            Ok(DiskAnswer::Failed(why)) | Err(AdminError::Target(why)) => Ok(unusable(why)),
+            Ok(DiskAnswer::Failed(why)) => Ok(unusable(why)),
             Ok(_) => Err(unexpected_answer(node)),
             Err(AdminError::Write(WriteError::MemberTooOld(_))) => {
                 let mut check = found(BackupTargetState::Unchecked);
@@ -99,9 +99,9 @@ fn unusable(problem: String) -> BackupCheck {
     check
 }
 
-/// The command that adds `path` to the `listed` folders. The setting cannot hold a path with a comma.
+/// The command that adds `path` to the `listed` folders. The setting cannot hold a path with a separator.
 fn allowing_command(mut listed: Vec<String>, path: &str, is_system_service: bool) -> Option<String> {
-    if path.contains(',') {
+    if path.contains([',', ':', ';']) {
         return None;
     }
     listed.push(path.to_owned());
