@@ -4,10 +4,10 @@ use std::time::{Duration, Instant};
 
 use anyhow::Result;
 use indicatif::HumanDuration;
-use kepler_protocol::api::endpoint::GetHealth;
-use kepler_protocol::api::{Health, HealthStatus, NodeHealth};
-use kepler_requests::{Client, Failure};
-use kepler_terminal::output::{Output, size, table, visible};
+use kepler_protocol::api::endpoint::{GetHealth, GetSummary};
+use kepler_protocol::api::{Health, HealthStatus, NodeHealth, SummaryReport};
+use kepler_requests::{Client, ErrorExt as _, Failure};
+use kepler_terminal::output::{Output, is_terminal, size, table, visible};
 
 /// How often the cluster is asked while it is watched.
 const WATCH_EVERY: Duration = Duration::from_secs(1);
@@ -17,7 +17,7 @@ const AWAY: Duration = Duration::from_secs(60);
 
 /// Says in a word how the cluster is, and why.
 pub async fn run(client: &Client, output: &Output) -> Result<()> {
-    let health = client.call(GetHealth).send().await?;
+    let health = fetch_health(client).await?;
     output.print(&health, text)?;
     match code(health.status) {
         0 => Ok(()),
@@ -31,7 +31,7 @@ pub async fn watch(client: &Client, output: &Output) -> Result<()> {
     let bar = output.counter("chunks");
     let (mut most, mut answered) = (0, None::<Instant>);
     loop {
-        let health = match client.call(GetHealth).send().await {
+        let health = match fetch_health(client).await {
             Err(error) if answered.is_some_and(|at| at.elapsed() < AWAY) => {
                 bar.set_message(visible(&format!("waiting for a response: {error:#}")));
                 tokio::time::sleep(WATCH_EVERY).await;
@@ -53,6 +53,24 @@ pub async fn watch(client: &Client, output: &Output) -> Result<()> {
         }
         tokio::time::sleep(WATCH_EVERY).await;
     }
+}
+
+/// `None` from a node of release 0.3.0 or earlier.
+pub async fn fetch_summary(client: &Client) -> Result<Option<SummaryReport>> {
+    match client.call(GetSummary).send().await {
+        Err(error) if error.status() == Some(404) => Ok(None),
+        report => report.map(Some),
+    }
+}
+
+/// A terminal gets the summary's wording, in which a machine that stopped cleanly is switched off and not dead.
+pub async fn fetch_health(client: &Client) -> Result<Health> {
+    if is_terminal()
+        && let Some(report) = fetch_summary(client).await?
+    {
+        return Ok(report.health);
+    }
+    client.call(GetHealth).send().await
 }
 
 /// What is still to be done, and for how long.
@@ -97,7 +115,10 @@ fn text(health: &Health) -> String {
         ));
     }
     if let Some(history) = health.history.filter(|history| history.keep_secs > 0 || history.versions > 0) {
-        let (bytes, since) = (size(history.bytes), history.reaches_back_to.to_seconds_string());
+        let bytes = size(history.bytes);
+        let start = history.reaches_back_to;
+        // Without its milliseconds, the time would be too early for `--at`.
+        let since = if is_terminal() { start.to_string() } else { start.to_seconds_string() };
         lines.push(format!("history: back to {since}; past versions: {}, {bytes}", history.versions));
     }
     lines.push(table(

@@ -3,15 +3,15 @@
 mod screen;
 
 use anyhow::Result;
-use kepler_protocol::api::endpoint::{GetCluster, GetHealth, GetStatus, GetSummary, ListQuotas};
-use kepler_protocol::api::{Cluster, Health, NodeStatus, Quota, Summary, SummaryReport};
-use kepler_requests::{Client, ErrorExt as _};
+use kepler_protocol::api::endpoint::{GetCluster, GetHealth, GetStatus, ListQuotas};
+use kepler_protocol::api::{Cluster, Health, NodeStatus, Quota, Summary};
+use kepler_requests::Client;
 use kepler_terminal::output::{Output, count, is_terminal, size};
 use serde::Serialize;
 
 use super::caller::reads_everything;
 use super::cluster::{USAGE_HIDDEN, member_table};
-use super::health::spoken;
+use super::health::{fetch_summary, spoken};
 
 /// Notes are shown until there are this many reasons. Faults are all shown.
 const REASONS: usize = 3;
@@ -50,14 +50,6 @@ pub async fn run(client: &Client, output: &Output) -> Result<()> {
     let (health, status) = futures::try_join!(client.call(GetHealth).send(), client.call(GetStatus).send())?;
     let summary = report.map(|report| report.summary);
     output.print(&Report { summary, health, cluster, status, shows_usage, quotas }, text)
-}
-
-/// `None` from a node of release 0.3.0 or earlier.
-async fn fetch_summary(client: &Client) -> Result<Option<SummaryReport>> {
-    match client.call(GetSummary).send().await {
-        Err(error) if error.status() == Some(404) => Ok(None),
-        report => report.map(Some),
-    }
 }
 
 fn text(Report { health, cluster, status, shows_usage, quotas, .. }: &Report) -> String {

@@ -4,7 +4,7 @@ use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
 use futures::StreamExt as _;
-use kepler_protocol::api::endpoint::{GetCluster, GetHealth, GetHttps, GetRedundancy, GetStatus};
+use kepler_protocol::api::endpoint::{GetCluster, GetHttps, GetRedundancy, GetStatus};
 use kepler_protocol::api::{Advice, Cluster, Health, HttpsStatus, MemberInfo, NodeStatus, Status};
 use kepler_protocol::invitation::is_private;
 use kepler_protocol::node_id::NodeId;
@@ -16,6 +16,7 @@ use tokio::net::TcpStream;
 use tokio::time::timeout;
 
 use crate::command::caller::reads_everything;
+use crate::command::health::fetch_health;
 
 /// How long a port may take to accept a connection.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
@@ -132,7 +133,7 @@ async fn report(client: &Client) -> Result<Report> {
     let (status, cluster, health) = futures::try_join!(
         client.call(GetStatus).send(),
         client.call(GetCluster).send(),
-        client.call(GetHealth).send()
+        fetch_health(client)
     )?;
     Ok(Report { status, cluster, health })
 }
