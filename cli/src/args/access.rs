@@ -20,6 +20,7 @@ pub enum Key {
   kepler key create --name backup --read backup/ --write backup/
   kepler key create --id wiki --secret-file wiki.secret --admin wiki/
   kepler key create --public --read www/          readable without a secret")]
+    #[command(override_usage = "kepler key create [OPTIONS] <--read|--write|--add|--admin> <FOLDER/>")]
     Create(Create),
     /// List keys and links with their permissions, expiry and last use.
     List,

@@ -23,6 +23,7 @@ pub enum Backup {
     #[command(after_help = "Examples:
   kepler backup set usb --keep-monthly 3
   kepler backup set cloud --every 7d --exclude Films")]
+    #[command(override_usage = "kepler backup set <OPTIONS> <NAME>")]
     Set {
         /// The backup.
         #[arg(value_parser = word)]

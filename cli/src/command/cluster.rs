@@ -5,7 +5,7 @@ use kepler_protocol::api::endpoint::{GetCluster, GetStatus};
 use kepler_protocol::api::{Cluster, LinkPath, MemberInfo};
 use kepler_protocol::node_id::NodeId;
 use kepler_requests::Client;
-use kepler_terminal::output::{Output, count, limit, list, size, table, word};
+use kepler_terminal::output::{Output, count, limit, list, size, table, table_with_optional, word};
 use serde_json::json;
 
 use super::caller::reads_everything;
@@ -89,8 +89,9 @@ pub async fn members(client: &Client, output: &Output) -> Result<()> {
                 m.last_seen.map_or_else(|| "never".to_owned(), |at| at.to_string()),
             ]
         });
-        table(
+        table_with_optional(
             ["NODE", "STATE", "INCARNATION", "ADDRESS", "PORTS", "ZONE", "CAPACITY", "VERSION", "LAST SEEN"],
+            &["INCARNATION"],
             rows,
         )
     })

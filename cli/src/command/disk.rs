@@ -7,7 +7,7 @@ use kepler_protocol::api::endpoint::{ChangeDisk, ChangeMemberDisk, ListDisks, Li
 use kepler_protocol::api::{DiskAction, DiskRequest, DiskState, DiskStatus, NodeDisks, describe_disk};
 use kepler_protocol::node_id::NodeId;
 use kepler_requests::{Client, ErrorExt as _, Failure};
-use kepler_terminal::output::{Output, size, table, word};
+use kepler_terminal::output::{Output, size, table_with_optional, word};
 
 use crate::args::{Disk, DiskFlags};
 
@@ -128,7 +128,8 @@ fn text(NodeDisks { node, disks }: &NodeDisks) -> String {
             measured(disk.size),
         ]
     });
-    let mut lines = vec![table(["FOLDER", "ID", "STATE", "CHUNKS", "USED", "FREE", "SIZE"], rows)];
+    let header = ["FOLDER", "ID", "STATE", "CHUNKS", "USED", "FREE", "SIZE"];
+    let mut lines = vec![table_with_optional(header, &["CHUNKS"], rows)];
     // The advice for a full disk is to rely on the others.
     for disk in disks.iter().filter(|_| disks.len() > 1) {
         lines.extend(describe_disk(*node, disk).map(|(problem, advice)| format!("{problem}: {advice}")));

@@ -360,9 +360,18 @@ fn base_name(path: &Path) -> Result<String> {
     Ok(base.ok_or_else(error)?)
 }
 
-/// The receipt as text. A pipe gets the CID first, which would take most of a terminal's line.
+/// The receipt of an upload as text.
 pub fn describe(receipt: &Receipt) -> String {
+    describe_as("stored", receipt)
+}
+
+/// A pipe gets the CID and the holders. A terminal gets `verb`, and the holders only if the file still lacks a majority of
+/// its copies or has some queued.
+pub fn describe_as(verb: &str, receipt: &Receipt) -> String {
     let replicas = &receipt.replicas;
+    if is_terminal() && replicas.acked > replicas.wanted / 2 && replicas.queued.is_empty() {
+        return format!("{verb} {} ({})", literal(&receipt.name), size(receipt.size));
+    }
     let form = match replicas.coded {
         Some(scheme) => format!(
             "{scheme} shards that survive {},",
@@ -371,7 +380,7 @@ pub fn describe(receipt: &Receipt) -> String {
         None => format!("{} of {} copies", replicas.acked, replicas.wanted),
     };
     let file = if is_terminal() {
-        format!("stored {}", literal(&receipt.name))
+        format!("{verb} {}", literal(&receipt.name))
     } else {
         format!("{}  {} ", receipt.cid, receipt.name)
     };

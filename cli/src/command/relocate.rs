@@ -17,7 +17,7 @@ use kepler_transfer::TRANSFERS;
 
 use super::caller::reads_everything;
 use super::folders::{self, is_there};
-use super::put::{condition, describe};
+use super::put::{condition, describe_as};
 use super::target::{explain_folder, explain_missing, explain_no_clobber, is_folder, last_segment};
 use crate::args::{Copy, Replace};
 
@@ -145,7 +145,7 @@ async fn file(
             answer => break answer?,
         }
     };
-    output.print(&receipt, describe)
+    output.print(&receipt, |receipt| describe_as(if copies { "copied to" } else { "moved to" }, receipt))
 }
 
 /// The call that copies or moves one file. The durability is in its body, where every release reads it.

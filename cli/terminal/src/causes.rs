@@ -22,11 +22,11 @@ fn by_cause<'a>(messages: impl IntoIterator<Item = &'a String>) -> Vec<String> {
         }
     }
     for (first, others) in groups.values().filter_map(|group| group.split_first()) {
-        let mut lines = vec![format!("{}: {}", first.subject, first.cause)];
+        let mut lines = vec![first.text()];
         if !others.is_empty() {
             lines.push(format!("  the same for {} more:", others.len()));
         }
-        lines.extend(others.iter().map(|failure| format!("    {}", literal(failure.subject))));
+        lines.extend(others.iter().map(|failure| format!("    {}", literal(failure.name()))));
         texts.push(lines.join("\n"));
     }
     texts
@@ -50,8 +50,20 @@ impl<'a> FileFailure<'a> {
         })
     }
 
+    fn name(&self) -> &str {
+        without_verb(self.subject).unwrap_or(self.subject)
+    }
+
     fn cause_without_name(&self) -> String {
-        self.cause.replace(without_verb(self.subject).unwrap_or(self.subject), "")
+        self.cause.replace(self.name(), "")
+    }
+
+    fn text(&self) -> String {
+        let text = format!("{}: {}", self.subject, self.cause);
+        match without_verb(self.subject) {
+            Some(name) if name.contains(' ') => text.replace(name, &literal(name)),
+            _ => text,
+        }
     }
 }
 
@@ -72,7 +84,7 @@ mod tests {
             "no colon",
         ]
         .map(str::to_owned);
-        let refused = "put d/a: ben may not write d/a: ask anna\n  the same for 1 more:\n    put d/b";
+        let refused = "put d/a: ben may not write d/a: ask anna\n  the same for 1 more:\n    d/b";
         assert_eq!(by_cause(&messages), ["no colon", refused, "c: the disk is full"]);
         assert_eq!(group(Stream::Stderr, &messages), messages);
     }

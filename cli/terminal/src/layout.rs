@@ -1,7 +1,7 @@
 //! Wraps text at words, and makes its times local.
 //!
 //! A word is never broken, so that it can be copied: the terminal wraps one that is wider than the screen. Text in backticks
-//! or double quotes, a marked literal and a line that is a shell command each count as one word.
+//! or double quotes, a marked literal and a shell command on its own line or after `run:` each count as one word.
 
 use console::measure_text_width;
 use jiff::tz::TimeZone;
@@ -83,7 +83,13 @@ impl Layout<'_> {
         let mut rest = line;
         while let Some(start) = rest.find(|c| c != ' ') {
             let (blanks_before, from_word) = rest.split_at(start);
-            let (word, after) = from_word.split_at(self.word_length(from_word));
+            let is_advised = words.last().is_some_and(|word: &Word<'_>| word.text == "run:");
+            let length = if is_advised && is_command(from_word) {
+                from_word.len()
+            } else {
+                self.word_length(from_word)
+            };
+            let (word, after) = from_word.split_at(length);
             let text = match local_time::convert(word, &self.zone) {
                 Some(local) if self.name_length(word).is_none() => local,
                 _ => without_marks(word),
@@ -168,6 +174,7 @@ mod tests {
         for whole in ["`kepler key list`.", "\"a b c d e f\"", "My Best Photos/a", "(1.5 GiB)"] {
             assert_eq!(fit(&format!("now have a look at {whole}")), format!("now have a look at\n  {whole}"));
         }
+        assert_eq!(fit("if so, run: kepler rm -r a"), "if so, run:\n  kepler rm -r a");
         let link = "http://nas:3000/share#0123456789";
         assert_eq!(fit(&format!("open {link} now")), format!("open\n{link}\n  now"));
         let command = "  AWS_REGION=eu kepler backup restore s3:bucket";
