@@ -48,6 +48,7 @@ ok 'a running sync follows its ignore files, and is listed'
 kepler sync --pause b
 echo ours >'b/<note>' && echo theirs >'a/<note>' && once a
 refuses --resume kepler sync --status b
+says b ': on hold'
 refuses --resume once b
 holds 'b/<note>' ours
 kepler sync --resume b
@@ -70,3 +71,8 @@ if wait "$(cat b.pid)"; then fail 'a revoked key is no error'; fi
 PATH=$work/bin:$PATH DBUS_SESSION_BUS_ADDRESS=disabled: KEPLER_TOKEN=$key refuses 'kepler login' kepler sync --two-way b --watch
 [ "$(grep -c 'no longer valid' notified)" = 1 ]
 ok 'a question is announced, and a revoked key once'
+
+KEPLER_URL='' XDG_CONFIG_HOME=$work/new refuses 'you are not logged in' kepler ls
+XDG_CONFIG_HOME=$work/new kepler login "${KEPLER_URL#http://}"
+KEPLER_URL='' KEPLER_TOKEN='' XDG_CONFIG_HOME=$work/new kepler ls
+ok 'a new computer is told to log in, and the address needs no scheme'

@@ -14,10 +14,11 @@ eventually is_confirmed cat docs/a
 crash 2
 crash 3
 eventually warns_once ls docs
+eventually warns_once stat docs/a
 eventually warns_once cat docs/a
 holds out old
 eventually warns_once get --recursive --quiet --force docs fetched
 eventually warns_once sync kepler:docs copy
 kepler ls docs --json 2>said | jq --exit-status . >/dev/null
 jq --exit-status '.type == "outdated"' said >/dev/null
-ok 'ls, cat, get and sync warn once, on standard error'
+ok 'ls, stat, cat, get and sync warn once, on standard error'

@@ -659,15 +659,17 @@ impl<'a> Session<'a> {
         };
         self.reader.device.report(&condition, self.question(), self.failures().next());
         // Files that wait for more nodes are pending, not failed.
-        let outage = self.failed.iter().find_map(|(path, _)| self.failed.outage(path));
+        let awaits_nodes = self.failed.iter().any(|(path, _)| self.failed.awaits_nodes(path));
         let condition = match (condition, &self.question) {
             (Condition::Working | Condition::Idle, Some(question)) => Condition::Paused(question.clone()),
             (Condition::Idle, None) if self.next_look().is_some() => Condition::Working,
-            (Condition::Idle, None) => outage.cloned().map_or(Condition::Idle, Condition::Offline),
+            (Condition::Idle, None) if awaits_nodes => {
+                Condition::Offline("the cluster cannot save changes now; see `kepler status`".to_owned())
+            }
             (condition, _) => condition,
         };
         let failed =
-            Sample::with_reasons(self.failures().filter(|(path, _)| self.failed.outage(path).is_none()));
+            Sample::with_reasons(self.failures().filter(|(path, _)| !self.failed.awaits_nodes(path)));
         let skipped = Sample::with_reasons(self.skipped());
         let unwatched = Sample::with_reasons(self.folder.hints.watches.unwatched().iter());
         let status = Status {

@@ -206,7 +206,7 @@ impl Summary {
         } else if self.has_exited() {
             "installed, but not running"
         } else if self.is_suspended {
-            "paused"
+            "on hold"
         } else {
             "not running"
         }

@@ -5,7 +5,7 @@ use std::mem::discriminant;
 use std::time::{Duration, Instant};
 
 use kepler_local::platform::names::NameTaken;
-use kepler_requests::{Cause, ErrorExt as _};
+use kepler_requests::{Cause, Effect, ErrorExt as _};
 use kepler_sync::{Action, Busy, Entry, Step, Task};
 
 /// How long a deleted file may still seem to exist under another spelling. FUSE caches names for a second.
@@ -27,8 +27,7 @@ struct FailedStep {
     is_name_taken: bool,
     /// Whether the store has refused it for a permission or a quota, which will not pass by itself.
     is_refused: bool,
-    /// The store's explanation, if too few of its nodes were up.
-    outage: Option<String>,
+    awaits_nodes: bool,
     /// A failover, a lost race, or a name that a delete may have freed gets one more attempt.
     is_due: bool,
 }
@@ -47,9 +46,9 @@ impl Failures {
             .map(|(path, failed)| (path, &failed.message))
     }
 
-    /// Why the step of this path has to wait for more nodes, if it does.
-    pub fn outage(&self, path: &str) -> Option<&String> {
-        self.by_path.get(path)?.outage.as_ref()
+    /// Whether the change of this path was not saved because too few nodes are up.
+    pub fn awaits_nodes(&self, path: &str) -> bool {
+        self.by_path.get(path).is_some_and(|failed| failed.awaits_nodes)
     }
 
     pub fn clear(&mut self) {
@@ -108,12 +107,15 @@ impl Failures {
         let is_name_taken = error.is::<NameTaken>() || matches!(task.step, Step::MoveAside | Step::ClearName);
         let may_pass = is_name_taken && self.deleted_at.is_some()
             || matches!(Cause::of(error), Cause::Unavailable | Cause::PreconditionFailed);
+        // Failover may end at one of the nodes that are down. So may the download of a damaged file, which is a failure.
+        let lacks_nodes =
+            error.is_problem("no-quorum") || error.is_outage() && error.effect() == Effect::NotApplied;
         let failed = FailedStep {
             attempt: attempt(&task.entry, task.step),
             message: format!("{error:#}"),
             is_name_taken,
             is_refused: matches!(error.status(), Some(403 | 507)),
-            outage: error.is_problem("no-quorum").then(|| error.root_cause().to_string()),
+            awaits_nodes: lacks_nodes && !matches!(task.step, Step::Download),
             is_due: is_first && may_pass,
         };
         self.by_path.insert(task.entry.path.clone(), failed);
