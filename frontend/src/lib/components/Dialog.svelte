@@ -1,4 +1,4 @@
-<!-- A modal dialog. The browser keeps the focus inside it. Escape, the cross and a click beside it call `onclose`. -->
+<!-- A modal dialog. The browser keeps the focus inside it. Escape and the cross call `onclose`. -->
 <script lang="ts">
 	import type { Snippet } from 'svelte';
 	import Icon from './Icon.svelte';
@@ -18,6 +18,16 @@
 	const dismiss = () => {
 		if (!busy) onclose();
 	};
+
+	/** A drag between the dialog and its backdrop also ends in a click on the backdrop. */
+	let isBackdropClick = false;
+	const isOnBackdrop = (event: Event) => event.target === event.currentTarget;
+
+	/** A stray click must not discard what was typed, or a secret that is shown only once. */
+	function onclick({ currentTarget }: { currentTarget: HTMLDialogElement }): void {
+		if (isBackdropClick && !currentTarget.querySelector('input, textarea, select, pre')) dismiss();
+		isBackdropClick = false;
+	}
 
 	const modal = (dialog: HTMLDialogElement) => {
 		const before = document.activeElement;
@@ -43,9 +53,9 @@
 		e.preventDefault();
 		dismiss();
 	}}
-	onclick={(e) => {
-		if (e.target === e.currentTarget) dismiss();
-	}}
+	onpointerdown={(event) => (isBackdropClick = isOnBackdrop(event))}
+	onpointerup={(event) => (isBackdropClick &&= isOnBackdrop(event))}
+	{onclick}
 >
 	<div class="inner">
 		<header>
