@@ -3,7 +3,7 @@
 	import type { Snapshot } from '@sveltejs/kit';
 	import type { Snippet } from 'svelte';
 	import { onMount, tick, untrack } from 'svelte';
-	import { afterNavigate, goto, replaceState } from '$app/navigation';
+	import { afterNavigate, beforeNavigate, goto, replaceState } from '$app/navigation';
 	import { page } from '$app/state';
 	import Connection from '$lib/components/Connection.svelte';
 	import Icon from '$lib/components/Icon.svelte';
@@ -23,6 +23,7 @@
 	import { live } from '$lib/state/live.svelte';
 	import { saving } from '$lib/state/saving.svelte';
 	import { mayOpen, tabsFor } from '$lib/state/screens';
+	import { cancelScrollRestore, restoreScroll } from '$lib/state/scroll';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
@@ -61,9 +62,11 @@
 	// The router drops the state of a history entry on a reload, which would close the viewer.
 	let isFirstPage = true;
 	afterNavigate(({ type }) => (isFirstPage = type === 'enter'));
-	export const snapshot: Snapshot<App.PageState> = {
-		capture: () => page.state,
-		restore: (state) => {
+	beforeNavigate(cancelScrollRestore);
+	export const snapshot: Snapshot<{ state: App.PageState; top: number }> = {
+		capture: () => ({ state: page.state, top: scrollY }),
+		restore: ({ state, top }) => {
+			if (top > 0) restoreScroll(top);
 			if (isFirstPage && state?.viewing) void tick().then(() => replaceState(location.href, state));
 		}
 	};

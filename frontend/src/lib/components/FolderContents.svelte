@@ -1,17 +1,17 @@
 <!-- The contents of a folder as a list or a grid, with the viewer. Owners and holders of a link see the same. -->
 <script lang="ts">
 	import { untrack, type Snippet } from 'svelte';
-	import { pushState, replaceState } from '$app/navigation';
+	import { beforeNavigate, replaceState } from '$app/navigation';
 	import { page } from '$app/state';
 	import type { FileEntry } from '$lib/api';
-	import { isMedia, isVisual, kindOf } from '$lib/format/kind';
+	import { isMedia, kindOf } from '$lib/format/kind';
 	import type { Row } from '$lib/state/folder.svelte';
 	import type { Selection } from '$lib/state/selection.svelte';
 	import FileGrid from './FileGrid.svelte';
 	import FileTable from './FileTable.svelte';
 	import Icon from './Icon.svelte';
+	import ListViewer, { view } from './ListViewer.svelte';
 	import type { MenuItem } from './Menu.svelte';
-	import Viewer from './Viewer.svelte';
 
 	interface Props {
 		selection: Selection;
@@ -27,47 +27,37 @@
 	}
 	const { selection, href, control, empty, viewerActions, onmove, onresolve }: Props = $props();
 	const folder = $derived(selection.folder);
+	const files = $derived(folder.rows.flatMap((row) => (row.kind === 'file' ? [row.file] : [])));
 
-	/** The viewer goes through pictures and videos together, and through any other kind by itself. */
-	function groupOf(file: FileEntry): string {
-		const kind = kindOf(file.name, file.content_type);
-		return isVisual(kind) ? 'visual' : kind;
+	/** Keeps the search in the history entry, so that Back returns to its results. */
+	function rememberSearch(): void {
+		const search = { prefix: folder.prefix, text: folder.filter, inSubfolders: folder.searchesSubfolders, pages: folder.search.pages };
+		if (folder.isFiltered || page.state.search) replaceState(location.href, { ...page.state, search });
 	}
 
-	const search = $derived(page.state.search ?? '');
-	// The viewer has a history entry, so that a phone's back button closes it.
-	const viewing = $derived(page.state.viewing);
-	const group = $derived(viewing?.group);
-	const viewed = $derived(group ? folder.rows.flatMap((row) => (row.kind === 'file' && groupOf(row.file) === group ? [row.file] : [])) : []);
-
-	export function view(file: FileEntry): void {
-		pushState(location.href, { ...page.state, viewing: { name: file.name, group: groupOf(file) } });
-	}
-
-	function onshow(name: string): void {
-		if (group) replaceState(location.href, { ...page.state, viewing: { name, group } });
-	}
+	beforeNavigate(({ type }) => {
+		if (type === 'link' || type === 'goto') rememberSearch();
+	});
 
 	function onopen(event: MouseEvent, row: Row): void {
 		if (event.ctrlKey || event.metaKey || event.shiftKey || event.altKey) return;
-		// Going back returns to the search results.
-		if (folder.filter !== search) replaceState(location.href, { search: folder.filter });
+		rememberSearch();
 		if (row.kind === 'file' && isMedia(kindOf(row.name, row.file.content_type))) {
 			event.preventDefault();
 			view(row.file);
 		}
 	}
 
+	const remembered = $derived(page.state.search?.prefix === folder.prefix ? page.state.search : undefined);
+	const rememberedText = $derived(remembered?.text ?? '');
 	$effect(() => {
-		const text = search;
+		const text = rememberedText;
 		untrack(() => {
-			if (folder.filter !== text) folder.filter = text;
+			if (folder.filter === text) return;
+			folder.filter = text;
+			folder.searchesSubfolders = remembered?.inSubfolders ?? true;
+			folder.search.pages = remembered?.pages ?? 1;
 		});
-	});
-
-	// The last file in the viewer was deleted.
-	$effect(() => {
-		if (viewing && viewed.length === 0 && !folder.loading && !folder.search.running) replaceState(location.href, { search });
 	});
 </script>
 
@@ -95,7 +85,7 @@
 	<p class="more"><button class="button" disabled={folder.search.running} onclick={() => void folder.search.readMore()}>Show more results</button></p>
 {/if}
 
-{#if viewing && viewed.length > 0}<Viewer files={viewed} first={viewing.name} actions={viewerActions} {onshow} onclose={() => history.back()} />{/if}
+<ListViewer {files} loading={folder.loading || folder.search.running} actions={viewerActions} />
 
 <style>
 	.notice {

@@ -23,6 +23,7 @@
 	import FolderContents from './FolderContents.svelte';
 	import FolderTools from './FolderTools.svelte';
 	import Icon from './Icon.svelte';
+	import { view } from './ListViewer.svelte';
 	import Menu, { type MenuItem } from './Menu.svelte';
 	import MoveDialog from './MoveDialog.svelte';
 	import NameDialog from './NameDialog.svelte';
@@ -51,7 +52,6 @@
 
 	const REFRESH_MS = 5_000;
 
-	let contents: FolderContents | undefined = $state();
 	/** A file or folder that gets another name, or a copy. */
 	let naming = $state.raw<{ name: string; how: How } | null>(null);
 	let making = $state(false);
@@ -158,7 +158,7 @@
 
 	const actions = (file: FileEntry): MenuItem[] => [
 		{ label: session.seesHistory ? 'Details and versions' : 'Details', icon: 'info', href: fileHref(file.name) },
-		{ label: 'Preview', icon: 'eye', run: () => contents?.view(file) },
+		{ label: 'Preview', icon: 'eye', run: () => view(file) },
 		{ label: 'Download', icon: 'download', run: () => void download(file.name) },
 		{ label: 'Share…', icon: 'share', may: session.may('share', file.name), run: () => (sharing = [file.name]) },
 		{
@@ -268,7 +268,6 @@
 		{#each quotas.above(prefix) as quota (quota.folder)}<QuotaMeter {quota} />{/each}
 
 		<FolderContents
-			bind:this={contents}
 			{selection}
 			href={(name) => (isFolder(name) ? folderHref(name) : fileHref(name))}
 			{viewerActions}

@@ -15,17 +15,15 @@
 		prefix: string;
 		/** The page of a file or folder in it. */
 		href: (name: string) => string;
-		/** Called when the first listing has been shown. */
-		onloaded: () => void;
 	}
-	const { prefix, href, onloaded }: Props = $props();
+	const { prefix, href }: Props = $props();
 	// svelte-ignore state_referenced_locally
 	const folder = new Folder(prefix);
 	const selection = new Selection(folder);
 	const title = $derived(shortName(prefix) || 'Files');
 
 	onMount(() => {
-		void folder.load().then(onloaded);
+		void folder.load();
 		const stop = uploads.whenStored(() => void folder.load());
 		return () => {
 			stop();

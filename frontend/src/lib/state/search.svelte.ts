@@ -18,6 +18,8 @@ export class Search {
 	found = $state.raw<Found | null>(null);
 	running = $state(false);
 	error = $state<string | null>(null);
+	/** How many pages of results the user has asked for. */
+	pages = 1;
 	#words = '';
 	#prefix = '';
 	#abort: AbortController | null = null;
@@ -27,6 +29,7 @@ export class Search {
 	start(words: string, prefix: string): void {
 		if (words === this.#words && prefix === this.#prefix) return;
 		this.stop();
+		if (words !== this.#words) this.pages = 1;
 		this.#words = words;
 		this.#prefix = prefix;
 		this.found = this.error = null;
@@ -36,11 +39,13 @@ export class Search {
 
 	/** Runs the search again. The old results stay until the new ones arrive. */
 	repeat(): Promise<void> {
-		return this.#read({ files: [], prefixes: [], next: null });
+		return this.#read({ files: [], prefixes: [], next: null }, this.pages);
 	}
 
 	async readMore(): Promise<void> {
-		if (this.found?.next) await this.#read(this.found);
+		if (!this.found?.next) return;
+		this.pages += 1;
+		await this.#read(this.found, 1);
 	}
 
 	stop(): void {
@@ -48,7 +53,7 @@ export class Search {
 		this.#abort?.abort();
 	}
 
-	async #read(before: Found): Promise<void> {
+	async #read(before: Found, pages: number): Promise<void> {
 		if (this.#words === '') return;
 		this.stop();
 		const { signal } = (this.#abort = new AbortController());
@@ -57,7 +62,9 @@ export class Search {
 		try {
 			const page = await api.browse.search({ q: this.#words, prefix: this.#prefix, after: before.next, limit: PAGE }, signal);
 			if (signal.aborted) return;
-			this.found = { files: [...before.files, ...page.files], prefixes: [...before.prefixes, ...(page.prefixes ?? [])], next: page.next ?? null };
+			const found = { files: [...before.files, ...page.files], prefixes: [...before.prefixes, ...(page.prefixes ?? [])], next: page.next ?? null };
+			if (pages > 1 && found.next) return this.#read(found, pages - 1);
+			this.found = found;
 		} catch (error) {
 			if (signal.aborted) return;
 			this.error = explain(error);

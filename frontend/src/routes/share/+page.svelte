@@ -17,6 +17,7 @@
 	import { fragment, readFragment } from '$lib/format/links';
 	import { crumbs, isFolder, shortName, visible } from '$lib/format/names';
 	import { explain } from '$lib/state/explain';
+	import { restoreScroll } from '$lib/state/scroll';
 	import { session } from '$lib/state/session.svelte';
 	import { load, save } from '$lib/state/stored';
 
@@ -56,25 +57,21 @@
 	const way = $derived(crumbs(name.slice(root.length)));
 	const href = (name: string) => (at ? fragment({ ...at, path: name.slice(root.length) }) : '');
 
-	/** The scroll position of each folder that was left. */
+	/** The scroll position in each folder. The router does not handle a change of the fragment. */
+	// eslint-disable-next-line svelte/prefer-svelte-reactivity -- scrolling must not rerun the effect
 	const positions = new Map<string, number>();
 	let main: HTMLElement | undefined = $state();
-	$effect.pre(() => {
-		const left = name;
-		return () => positions.set(left, scrollY);
-	});
 	$effect(() => {
-		void name;
+		const top = positions.get(name) ?? 0;
+		if (top > 0 || scrollY > 0) restoreScroll(top);
 		void tick().then(() => {
-			scrollTo(0, 0);
 			// The link that was clicked is gone, so keyboard focus continues from here.
 			if (document.activeElement === document.body) main?.focus({ preventScroll: true });
 		});
 	});
-
-	/** A grid has its height only a frame after it is shown. */
-	const restorePosition = () => requestAnimationFrame(() => requestAnimationFrame(() => scrollY === 0 && scrollTo(0, positions.get(name) ?? 0)));
 </script>
+
+<svelte:window onscroll={() => positions.set(name, scrollY)} />
 
 <svelte:head><title>Shared with you</title><meta name="robots" content="noindex" /></svelte:head>
 
@@ -107,7 +104,7 @@
 		{/if}
 		{#key name}
 			{#if !inFolder}<SharedFile {name} />
-			{:else if reads}<SharedFolder prefix={name} {href} onloaded={restorePosition} />
+			{:else if reads}<SharedFolder prefix={name} {href} />
 			{:else}
 				<header class="top">
 					<div>
