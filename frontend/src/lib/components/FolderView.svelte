@@ -15,7 +15,7 @@
 	import { Selection } from '$lib/state/selection.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
-	import { uploads } from '$lib/state/uploads.svelte';
+	import { whenReceived } from '$lib/state/receiving';
 	import ClearDialog from './ClearDialog.svelte';
 	import Conflicts from './Conflicts.svelte';
 	import Crumbs from './Crumbs.svelte';
@@ -100,8 +100,8 @@
 			soon ??= setTimeout(() => void read(), 150 + 5 * took);
 		};
 		const stops = [
-			uploads.whenStored((receipt) => {
-				if (receipt.name.startsWith(prefix)) later();
+			whenReceived((name) => {
+				if (name.startsWith(prefix)) later();
 			}),
 			live.whenEvent((event) => {
 				if ((event.type === 'written' || event.type === 'conflict') && event.name.startsWith(prefix)) later();

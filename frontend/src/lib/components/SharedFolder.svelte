@@ -4,8 +4,8 @@
 	import { isFolder, shortName, visible } from '$lib/format/names';
 	import { download, downloadArchive } from '$lib/state/download';
 	import { Folder } from '$lib/state/folder.svelte';
+	import { whenReceived } from '$lib/state/receiving';
 	import { Selection } from '$lib/state/selection.svelte';
-	import { uploads } from '$lib/state/uploads.svelte';
 	import FolderContents from './FolderContents.svelte';
 	import FolderTools from './FolderTools.svelte';
 	import Icon from './Icon.svelte';
@@ -24,7 +24,7 @@
 
 	onMount(() => {
 		void folder.load();
-		const stop = uploads.whenStored(() => void folder.load());
+		const stop = whenReceived(() => void folder.load());
 		return () => {
 			stop();
 			folder.stop();

@@ -23,7 +23,8 @@ describe('what is dropped', () => {
 	it('is all of a folder, however many parts it is read in, with the paths inside it', async () => {
 		const many = (of: string): Tree => Object.fromEntries(Array.from({ length: 257 }, (_, i) => [`${of}-${i}`, `${of} ${i}`]));
 		const tree: Tree = { ...many('a'), deep: { er: many('b'), empty: {} } };
-		const found = await dropped(drop([entry('/top', tree), entry('/alone.txt', 'alone')]));
+		const { files: found, emptyFolders } = await dropped(drop([entry('/top', tree), entry('/alone.txt', 'alone')]));
+		expect(emptyFolders).toEqual(['top/deep/empty']);
 		const paths = new Set(found.map((f) => f.path));
 		expect([found.length, paths.size]).toEqual([257 + 257 + 1, 257 + 257 + 1]);
 		for (const path of ['top/a-0', 'top/a-99', 'top/a-100', 'top/a-256', 'top/deep/er/b-256', 'alone.txt']) {
@@ -34,10 +35,10 @@ describe('what is dropped', () => {
 		}
 	});
 
-	it('is the plain files where there are no entries, and nothing of a folder that is empty', async () => {
+	it('is the plain files where there are no entries, and no file for a folder that is empty', async () => {
 		const file = new File(['x'], 'x.txt');
-		expect((await dropped(drop([null], [file]))).map((f) => f.path)).toEqual(['x.txt']);
-		expect(await dropped(drop([entry('/top', {})]))).toEqual([]);
+		expect((await dropped(drop([null], [file]))).files.map((f) => f.path)).toEqual(['x.txt']);
+		expect(await dropped(drop([entry('/top', {})], [new File(['inode'], 'top')]))).toEqual({ files: [], emptyFolders: ['top'] });
 	});
 
 	it('is given up as a whole where a part of it cannot be read', async () => {

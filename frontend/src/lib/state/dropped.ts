@@ -5,24 +5,31 @@ export interface Picked {
 	path: string;
 }
 
+export interface DroppedTree {
+	files: Picked[];
+	/** The paths of the folders that no file implies. */
+	emptyFolders: string[];
+}
+
 /**
  * Everything below what was dropped; `onFound` is told how many files there are so far. Must be called within the
  * drop event: its items are gone after.
  */
-export async function dropped(data: DataTransfer, onFound: (count: number) => void = () => {}): Promise<Picked[]> {
+export async function dropped(data: DataTransfer, onFound: (count: number) => void = () => {}): Promise<DroppedTree> {
 	const entries = [...data.items].flatMap((item) => {
 		const entry = item.kind === 'file' ? item.webkitGetAsEntry?.() : null;
 		return entry ? [entry] : [];
 	});
-	const plain = [...data.files];
-	if (entries.length === 0) return plain.map((file) => ({ file, path: file.name }));
+	const plain = [...data.files].map((file) => ({ file, path: file.name }));
+	const emptyFolders: string[] = [];
+	if (entries.length === 0) return { files: plain, emptyFolders };
 	let count = 0;
-	const found = (await Promise.all(entries.map((entry) => walk(entry, () => onFound((count += 1)))))).flat();
-	// Some hosts give files without entries that can be read.
-	return found.length > 0 ? found : plain.filter((f) => f.size > 0).map((file) => ({ file, path: file.name }));
+	const files = await Promise.all(entries.map((entry) => walk(entry, emptyFolders, () => onFound((count += 1)))));
+	return { files: files.flat(), emptyFolders };
 }
 
-async function walk(entry: FileSystemEntry, onFile: () => void): Promise<Picked[]> {
+/** Returns the files below `entry`, and appends its empty folders to `emptyFolders`. */
+async function walk(entry: FileSystemEntry, emptyFolders: string[], onFile: () => void): Promise<Picked[]> {
 	const path = entry.fullPath.replace(/^\/+/, '');
 	if (entry.isFile) {
 		const file = await new Promise<File>((resolve, reject) => (entry as FileSystemFileEntry).file(resolve, reject));
@@ -31,11 +38,12 @@ async function walk(entry: FileSystemEntry, onFile: () => void): Promise<Picked[
 	}
 	const reader = (entry as FileSystemDirectoryEntry).createReader();
 	const found: Picked[] = [];
-	for (;;) {
+	for (let isFirst = true; ; isFirst = false) {
 		// A folder is read in parts, until there is none.
 		const part = await new Promise<FileSystemEntry[]>((resolve, reject) => reader.readEntries(resolve, reject));
+		if (part.length === 0 && isFirst) emptyFolders.push(path);
 		if (part.length === 0) return found;
-		for (const below of await Promise.all(part.map((child) => walk(child, onFile)))) for (const one of below) found.push(one);
+		for (const below of await Promise.all(part.map((child) => walk(child, emptyFolders, onFile)))) for (const one of below) found.push(one);
 	}
 }
 

@@ -1,9 +1,23 @@
 /** Files that were picked or dropped, on their way into a folder. */
+import { api, ApiError } from '$lib/api';
 import { plural } from '$lib/format/format';
 import { refuse, visible } from '$lib/format/names';
 import { dropped, type Picked } from './dropped';
-import { toasts } from './toasts.svelte';
+import { toasts, type Failure } from './toasts.svelte';
+import { inTurns } from './turns';
 import { uploads } from './uploads.svelte';
+
+const folderListeners = new Set<(name: string) => void>();
+
+/** Calls back with the name of each file and empty folder that has arrived, until the returned function is called. */
+export function whenReceived(callback: (name: string) => void): () => void {
+	const stopFiles = uploads.whenStored(({ name }) => callback(name));
+	folderListeners.add(callback);
+	return () => {
+		stopFiles();
+		folderListeners.delete(callback);
+	};
+}
 
 /** Queues files, and says which cannot be stored under their names. */
 export function receive(prefix: string, files: Picked[]): void {
@@ -17,7 +31,25 @@ export function receive(prefix: string, files: Picked[]): void {
 export function receiveDropped(prefix: string, data: DataTransfer): void {
 	toasts
 		.during('Reading the folder…', (tell) => dropped(data, (count) => tell(`Reading the folder: ${plural(count, 'file')}…`)))
-		.then((files) => receive(prefix, files), (error: unknown) => toasts.fail('Upload', error));
+		.then(({ files, emptyFolders }) => {
+			receive(prefix, files);
+			return toasts.during('Creating empty folders…', () => makeFolders(emptyFolders.map((path) => `${prefix}${path}/`)));
+		})
+		.catch((error: unknown) => toasts.fail('Upload', error));
+}
+
+async function makeFolders(names: string[]): Promise<void> {
+	const failures: Failure[] = [];
+	await inTurns(names, async (name) => {
+		try {
+			await api.folders.make(name);
+			for (const listener of folderListeners) listener(name);
+		} catch (error) {
+			const exists = error instanceof ApiError && error.status === 412;
+			if (!exists) failures.push({ name, error });
+		}
+	});
+	toasts.failAll('Create the empty folder', failures);
 }
 
 export const hasFiles = (event: DragEvent): boolean => event.dataTransfer?.types.includes('Files') ?? false;
