@@ -19,6 +19,7 @@
 	import { folderHref } from '$lib/format/names';
 	import { keepScreenOn } from '$lib/state/awake';
 	import { drafts } from '$lib/state/drafts.svelte';
+	import { refuseStrayFiles } from '$lib/state/drag';
 	import { failover } from '$lib/state/failover.svelte';
 	import { live } from '$lib/state/live.svelte';
 	import { saving } from '$lib/state/saving.svelte';
@@ -105,6 +106,7 @@
 	});
 </script>
 
+<svelte:window ondragover={refuseStrayFiles} />
 <svelte:document {onvisibilitychange} />
 
 <svelte:head>{#if isInstallable}<link rel="manifest" href="/_app/manifest.webmanifest" />{/if}</svelte:head>

@@ -14,7 +14,7 @@
 <nav aria-label="Folders">
 	<ol class="row wrap">
 		{#each [{ label: 'Files', prefix: '' }, ...crumbs(prefix)] as crumb (crumb.prefix)}
-			<li><a href={folderHref(crumb.prefix)} {@attach onmove && dropInto(crumb.prefix, onmove)}>{visible(crumb.label)}</a></li>
+			<li><a href={folderHref(crumb.prefix)} {@attach dropInto(crumb.prefix, onmove)}>{visible(crumb.label)}</a></li>
 		{/each}
 	</ol>
 </nav>
@@ -23,10 +23,6 @@
 	ol {
 		gap: 0 6px;
 		color: var(--muted);
-	}
-	ol :global(.drop-here) {
-		outline: 2px solid var(--accent);
-		outline-offset: 2px;
 	}
 	li + li::before {
 		content: '/';

@@ -1,4 +1,4 @@
-<!-- Takes the files that are dropped anywhere on the page. -->
+<!-- Takes the files that are dropped anywhere on the page, except on a folder. -->
 <script lang="ts">
 	import { hasFiles, receiveDropped } from '$lib/state/receiving';
 
@@ -14,11 +14,18 @@
 		over = entered > 0;
 	};
 
-	function drop(event: DragEvent) {
+	function accept(event: DragEvent) {
 		if (!event.dataTransfer || !hasFiles(event)) return;
 		event.preventDefault();
+		event.dataTransfer.dropEffect = 'copy';
+	}
+
+	function drop(event: DragEvent) {
+		if (!event.dataTransfer || !hasFiles(event)) return;
 		entered = 0;
 		over = false;
+		if (event.defaultPrevented) return;
+		event.preventDefault();
 		receiveDropped(prefix, event.dataTransfer);
 	}
 </script>
@@ -26,8 +33,6 @@
 <svelte:window
 	ondragenter={(e) => move(e, 1)}
 	ondragleave={(e) => move(e, -1)}
-	ondragover={(e) => {
-		if (hasFiles(e)) e.preventDefault();
-	}}
+	ondragover={accept}
 	ondrop={drop}
 />

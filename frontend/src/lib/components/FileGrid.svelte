@@ -81,7 +81,7 @@
 		data-row={row.name}
 		draggable={!!onmove && session.may('write', row.name)}
 		ondragstart={(event) => drag(event, selection.draggedWith(row.name))}
-		{@attach row.kind === 'folder' && onmove && dropInto(row.name, onmove)}
+		{@attach row.kind === 'folder' && dropInto(row.name, onmove)}
 	>
 		<a href={href(row.name)} draggable="false" title={visible(row.parent + row.label)} onclick={(event) => onclick(event, row)} onkeydown={(event) => onkeydown(event, row, index)}>
 			<span class="icon" class:folder={row.kind === 'folder'}><Icon name={kind ? iconOf(kind) : 'folder'} size={40} /></span>

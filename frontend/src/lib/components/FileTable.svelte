@@ -69,7 +69,7 @@
 				data-row={item.name}
 				draggable={!!onmove && session.may('write', item.name)}
 				ondragstart={(e) => drag(e, selection.draggedWith(item.name))}
-				{@attach !file && onmove && dropInto(item.name, onmove)}
+				{@attach !file && dropInto(item.name, onmove)}
 			>
 				<span role="cell" class="c-pick">
 					<input

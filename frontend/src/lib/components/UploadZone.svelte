@@ -1,6 +1,7 @@
 <!-- Ways in: buttons that pick, and a page that takes what is dropped. -->
 <script lang="ts">
 	import { visible } from '$lib/format/names';
+	import { folderUnder } from '$lib/state/drag';
 	import { settings } from '$lib/state/settings.svelte';
 	import FileDrops from './FileDrops.svelte';
 	import FilePicker from './FilePicker.svelte';
@@ -9,6 +10,7 @@
 	const { prefix }: { prefix: string } = $props();
 
 	let over = $state(false);
+	let target = $derived(prefix);
 	let files: FilePicker | undefined = $state();
 	let folders: FilePicker | undefined = $state();
 
@@ -19,7 +21,7 @@
 	}
 </script>
 
-<svelte:window onkeydown={shortcut} />
+<svelte:window onkeydown={shortcut} ondragover={(event) => (target = folderUnder(event) ?? prefix)} />
 <FileDrops {prefix} bind:over />
 
 <!-- Phones have no folders to pick. -->
@@ -31,29 +33,29 @@
 
 {#if over}
 	<div class="target" aria-hidden="true">
-		<div><Icon name="upload" size={40} /><strong>Drop to store in {prefix === '' ? 'Files' : visible(prefix)}</strong></div>
+		<p class="row"><Icon name="upload" /><strong class="break">Drop to store in {visible(target) || 'Files'}</strong></p>
 	</div>
 {/if}
 
 <style>
+	/* Only a frame, because the folders below it are targets too. */
 	.target {
 		position: fixed;
 		z-index: 50;
-		inset: 0;
-		display: grid;
-		padding: 18px;
-		background: var(--bg);
-		opacity: 0.9;
+		inset: 6px;
+		display: flex;
+		align-items: flex-end;
+		justify-content: center;
+		padding: 24px;
+		border: 2px dashed var(--accent);
+		border-radius: 14px;
 		pointer-events: none;
 	}
-	.target > div {
-		display: grid;
-		place-content: center;
-		justify-items: center;
-		gap: 12px;
-		border: 2px dashed var(--accent);
-		border-radius: 18px;
-		color: var(--accent);
-		font-size: 1.2rem;
+	p {
+		padding: 12px 20px;
+		border-radius: 24px;
+		background: var(--accent);
+		color: var(--on-accent);
+		box-shadow: var(--shadow-high);
 	}
 </style>

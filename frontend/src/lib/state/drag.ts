@@ -1,5 +1,7 @@
-/** Files and folders that are dragged onto a folder or onto the path above. */
+/** Rows, or files from the computer, that are dragged onto a folder. */
 import type { Attachment } from 'svelte/attachments';
+import { hasFiles, receiveDropped } from './receiving';
+import { session } from './session.svelte';
 
 const TYPE = 'application/x-kepler-names';
 
@@ -10,13 +12,25 @@ export function drag(event: DragEvent, names: string[]): void {
 	event.dataTransfer.effectAllowed = 'move';
 }
 
-/** Takes what is dropped on an element into the folder `to`. */
+/** Handles `dragover` on the window. A browser would leave the page to show a file that nothing accepts. */
+export function refuseStrayFiles(event: DragEvent): void {
+	if (event.defaultPrevented || !event.dataTransfer || !hasFiles(event)) return;
+	event.preventDefault();
+	event.dataTransfer.dropEffect = 'none';
+}
+
+/** The folder whose element accepts what is being dragged, if any. */
+export const folderUnder = ({ target }: DragEvent): string | undefined =>
+	target instanceof Element ? target.closest<HTMLElement>('.drop-here')?.dataset.folder : undefined;
+
+/** Makes an element stand for the folder `to`. Dropped files are uploaded into it, and dropped rows go to `onmove`. */
 export const dropInto =
-	(to: string, take: (names: string[], to: string) => void): Attachment<HTMLElement> =>
+	(to: string, onmove?: (names: string[], to: string) => void): Attachment<HTMLElement> =>
 	(element) => {
-		const ours = (event: DragEvent) => event.dataTransfer?.types.includes(TYPE) ?? false;
+		element.dataset.folder = to;
+		const accepts = (event: DragEvent) => (hasFiles(event) ? session.may('add', to) : onmove && event.dataTransfer?.types.includes(TYPE));
 		const over = (event: DragEvent) => {
-			if (!ours(event)) return;
+			if (!accepts(event)) return;
 			event.preventDefault();
 			element.classList.add('drop-here');
 		};
@@ -25,10 +39,11 @@ export const dropInto =
 		};
 		const drop = (event: DragEvent) => {
 			element.classList.remove('drop-here');
-			if (!ours(event)) return;
+			if (!event.dataTransfer || !accepts(event)) return;
 			event.preventDefault();
-			const names: unknown = JSON.parse(event.dataTransfer?.getData(TYPE) || '[]');
-			if (Array.isArray(names) && names.every((name) => typeof name === 'string')) take(names, to);
+			if (hasFiles(event)) return receiveDropped(to, event.dataTransfer);
+			const names: unknown = JSON.parse(event.dataTransfer.getData(TYPE) || '[]');
+			if (Array.isArray(names) && names.every((name) => typeof name === 'string')) onmove?.(names, to);
 		};
 		element.addEventListener('dragover', over);
 		element.addEventListener('dragleave', leave);

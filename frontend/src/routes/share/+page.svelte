@@ -16,6 +16,7 @@
 	import { may, sharedBy } from '$lib/format/grants';
 	import { fragment, readFragment } from '$lib/format/links';
 	import { crumbs, isFolder, shortName, visible } from '$lib/format/names';
+	import { dropInto } from '$lib/state/drag';
 	import { explain } from '$lib/state/explain';
 	import { restoreScroll } from '$lib/state/scroll';
 	import { session } from '$lib/state/session.svelte';
@@ -97,8 +98,8 @@
 		{#if way.length > 0}
 			<nav aria-label="Folders">
 				<ol class="row wrap">
-					<li><a href={href(root)}>{shortName(root) || 'Files'}</a></li>
-					{#each way.slice(0, -1) as crumb (crumb.prefix)}<li><a href={href(root + crumb.prefix)}>{visible(crumb.label)}</a></li>{/each}
+					<li><a href={href(root)} {@attach dropInto(root)}>{shortName(root) || 'Files'}</a></li>
+					{#each way.slice(0, -1) as crumb (crumb.prefix)}<li><a href={href(root + crumb.prefix)} {@attach dropInto(root + crumb.prefix)}>{visible(crumb.label)}</a></li>{/each}
 				</ol>
 			</nav>
 		{/if}
