@@ -15,5 +15,5 @@ export default defineConfig({
 	preview: { port: 5173, strictPort: true, proxy },
 	build: { target: ['es2022', `safari${OLDEST_SAFARI}`, `ios${OLDEST_SAFARI}`], assetsInlineLimit: 0 },
 	// The timeout only ends a test that hangs.
-	test: { testTimeout: 120_000, include: ['src/**/*.test.ts', 'scripts/*.test.js'] }
+	test: { testTimeout: 120_000, env: { LC_ALL: 'en_US.UTF-8' }, include: ['src/**/*.test.ts', 'scripts/*.test.js'] }
 });

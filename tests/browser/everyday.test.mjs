@@ -241,7 +241,7 @@ test('a key for one folder opens on it, searches all of it, and sorts uploads by
 	await page.getByText('4 entries').waitFor();
 	await page.getByRole('button', { name: 'Modified' }).click();
 	assert.deepEqual(await shown(), ['family/Summer/', 'family/b.txt', 'family/c.txt', 'family/a.txt']);
-	await row(page, 'family/a.txt').getByRole('cell', { name: /^2011-07-1[45]$/ }).waitFor();
+	await row(page, 'family/a.txt').getByRole('cell', { name: /^Jul 1[45], 2011$/ }).waitFor();
 
 	// A move keeps the date.
 	await row(page, 'family/a.txt').dragTo(row(page, 'family/Summer/'));

@@ -59,7 +59,7 @@ export async function open(browser, url, { allow = [], viewport = { width: 1366,
 		await page.setViewportSize(viewport);
 		await page.emulateMedia({ colorScheme, reducedMotion });
 	} else {
-		page = await (await browser.newContext({ viewport, colorScheme, reducedMotion, acceptDownloads: true, ...options })).newPage();
+		page = await (await browser.newContext({ viewport, colorScheme, reducedMotion, acceptDownloads: true, locale: 'en-US', ...options })).newPage();
 		page.context().setDefaultTimeout(DEADLINE_MS);
 		page.plain = plain;
 	}

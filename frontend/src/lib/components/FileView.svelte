@@ -4,7 +4,7 @@
 	import { goto } from '$app/navigation';
 	import { api, ApiError, type Stat } from '$lib/api';
 	import { modified } from '$lib/format/meta';
-	import { bytes, dateTime, plural } from '$lib/format/format';
+	import { bytes, minute, plural } from '$lib/format/format';
 	import { hasPreview, iconOf, kindOf } from '$lib/format/kind';
 	import { base, fileHref, folder, folderHref, visible } from '$lib/format/names';
 	import { download } from '$lib/state/download';
@@ -108,7 +108,7 @@
 		<div class="where">
 			<Crumbs prefix={folder(name)} />
 			<h1 class="break">{visible(base(name))}</h1>
-			{#if head}<p class="muted number">{bytes(head.size, settings.units)}, modified {dateTime(modified(head)).slice(0, -3)}</p>{/if}
+			{#if head}<p class="muted number">{bytes(head.size, settings.units)}, modified {minute(modified(head))}</p>{/if}
 		</div>
 		{#if head && !draft}
 			<div class="row wrap">

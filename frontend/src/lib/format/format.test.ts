@@ -63,7 +63,7 @@ describe('times', () => {
 		expect(f.ago('2026-03-01T12:00:30Z', now)).toBe('just now');
 		expect(f.ago('2026-03-01T11:59:20Z', now)).toBe('40 s ago');
 		expect(f.ago('2026-03-01T09:00:00Z', now)).toBe('3 h ago');
-		expect(f.ago('2025-01-01T12:00:00Z', now)).toBe('2025-01-01');
+		expect(f.ago('2025-01-01T12:00:00Z', now)).toBe('Jan 1, 2025');
 		expect(f.ago('nonsense', now)).toBe('–');
 	});
 });

@@ -1,9 +1,15 @@
-/** Numbers, times and names as people read them. Pure: the present is an argument. */
+/** Numbers, times and names in the browser's locale and time zone. Pure: the present is an argument. */
 
 export type Units = 'binary' | 'decimal';
 
 const BINARY = ['B', 'KiB', 'MiB', 'GiB', 'TiB', 'PiB', 'EiB'];
 const DECIMAL = ['B', 'kB', 'MB', 'GB', 'TB', 'PB', 'EB'];
+
+/** By the number of decimals. Creating a format is too slow to do for each row. */
+const UP_TO_DECIMALS = [0, 1, 2].map((digits) => new Intl.NumberFormat(undefined, { maximumFractionDigits: digits, useGrouping: false }));
+
+/** A number with exactly this many decimals. */
+export const decimal = (value: number, digits: number): string => value.toLocaleString(undefined, { minimumFractionDigits: digits, maximumFractionDigits: digits });
 
 /** The units that bytes are counted in, from one byte on. */
 export const unitsOf = (units: Units): { name: string; bytes: number }[] =>
@@ -20,12 +26,12 @@ export function bytes(count: number, units: Units = 'binary'): string {
 		value /= base;
 		step += 1;
 	}
-	return `${step === 0 ? String(Math.round(value)) : significant(value)} ${names[step]}`;
+	return `${significant(step === 0 ? Math.round(value) : value)} ${names[step]}`;
 }
 
 function significant(value: number): string {
 	const digits = value >= 99.95 ? 0 : value >= 9.995 ? 1 : 2;
-	return String(Number(value.toFixed(digits)));
+	return UP_TO_DECIMALS[digits]!.format(value);
 }
 
 /** A node's sentence with its sizes in the chosen units. Nodes write `1000 bytes` or `1.5 KiB`. */
@@ -42,7 +48,7 @@ export function rate(bytesPerSecond: number, units: Units = 'binary'): string {
 
 /** A whole number with its thousands apart. */
 export function count(value: number): string {
-	return Math.round(value).toLocaleString('en-US');
+	return Math.round(value).toLocaleString();
 }
 
 /** `1 file`, `2 files`. */
@@ -54,8 +60,8 @@ export function plural(value: number, one: string, many = `${one}s`): string {
 export function percent(share: number): string {
 	if (!Number.isFinite(share)) return '–';
 	const value = share * 100;
-	if (value > 0 && value < 0.1) return '< 0.1 %';
-	return `${value >= 99.95 || value === 0 ? value.toFixed(0) : value.toFixed(1)} %`;
+	if (value > 0 && value < 0.1) return `< ${decimal(0.1, 1)} %`;
+	return `${decimal(value, value >= 99.95 || value === 0 ? 0 : 1)} %`;
 }
 
 const UNITS: [number, string][] = [
@@ -93,25 +99,31 @@ export function ago(time: string | number, now: number): string {
 	return `${Math.floor(seconds / size)} ${name} ago`;
 }
 
-const two = (value: number) => String(value).padStart(2, '0');
-
-/** A day in the reader's zone: `2026-03-01`. */
-export function day(time: number): string {
-	const date = new Date(time);
-	return `${date.getFullYear()}-${two(date.getMonth() + 1)}-${two(date.getDate())}`;
+function timeFormat(options: Intl.DateTimeFormatOptions): (time: string | number) => string {
+	let format: Intl.DateTimeFormat | undefined;
+	return (time) => {
+		const date = new Date(time);
+		format ??= new Intl.DateTimeFormat(undefined, options);
+		return Number.isNaN(date.getTime()) ? '–' : format.format(date);
+	};
 }
 
-/** A day and a time in the reader's zone. */
-export function dateTime(time: string | number): string {
-	const value = typeof time === 'number' ? time : Date.parse(time);
-	if (!Number.isFinite(value)) return '–';
-	return `${day(value)} ${clock(value)}`;
-}
+/** `Mar 1, 2026`, or `01.03.2026`. */
+export const day = timeFormat({ dateStyle: 'medium' });
 
-/** A time of day in the reader's zone. */
-export function clock(time: number): string {
+/** A day and a time, to the minute. */
+export const minute = timeFormat({ dateStyle: 'medium', timeStyle: 'short' });
+
+/** A day and a time, to the second. */
+export const dateTime = timeFormat({ dateStyle: 'medium', timeStyle: 'medium' });
+
+/** A time of day. */
+export const clock = timeFormat({ timeStyle: 'medium' });
+
+/** `2026-03-01T14:30:00` in every locale, for form fields and file names. */
+export function localIso(time: string | number): string {
 	const date = new Date(time);
-	return `${two(date.getHours())}:${two(date.getMinutes())}:${two(date.getSeconds())}`;
+	return new Date(date.getTime() - date.getTimezoneOffset() * 60_000).toISOString().slice(0, 19);
 }
 
 /** The middle of a long id left out: `bafybei…fbzdi`. */

@@ -1,7 +1,9 @@
 /** The addresses of the history pages, and history in plain words. */
 import type { FolderHistory } from '$lib/api';
-import { dateTime, plural } from './format';
+import { localIso, plural } from './format';
 import { base, folder, folderHref, isFolder, shortName } from './names';
+
+export { minute } from './format';
 
 export const DAY_SECS = 86_400;
 
@@ -12,9 +14,6 @@ export const pastHref = (prefix: string, asOf: string): string => `${folderHref(
 
 /** What a folder is called in a sentence. */
 export const folderTitle = (prefix: string): string => (prefix === '' ? 'all files' : shortName(prefix));
-
-/** A time to the minute, in the reader's zone. */
-export const minute = (time: string | number): string => dateTime(time).slice(0, -3);
 
 /** Whether deleted and replaced files of a folder are kept. */
 export const isKept = (policy: FolderHistory): boolean => !!policy.reaches_back_to && policy.keep_secs > 0;
@@ -36,5 +35,5 @@ export function copyName(name: string, time: string | number): string {
 	const last = base(name);
 	const dot = last.lastIndexOf('.');
 	const end = isFolder(name) ? last.length - 1 : dot > 0 ? dot : last.length;
-	return `${folder(name)}${last.slice(0, end)} (${minute(time).replace(':', '.')})${last.slice(end)}`;
+	return `${folder(name)}${last.slice(0, end)} (${localIso(time).slice(0, -3).replace('T', ' ').replace(':', '.')})${last.slice(end)}`;
 }

@@ -1,10 +1,11 @@
 /** Links between members, for people. The figures use the units of `kepler cluster status`. */
 import type { Member } from '$lib/api';
+import { decimal } from './format';
 
 const UNMEASURED = '–';
 
 /** One decimal below 100, none above. */
-const rounded = (value: number): string => value.toLocaleString('en', { minimumFractionDigits: value < 100 ? 1 : 0, maximumFractionDigits: value < 100 ? 1 : 0 });
+const rounded = (value: number): string => decimal(value, value < 100 ? 1 : 0);
 
 export const milliseconds = (value?: number | null): string => (value == null ? UNMEASURED : `${rounded(value)} ms`);
 

@@ -1,7 +1,7 @@
 <!-- Opens a folder as it was at a time of the user's choice. -->
 <script lang="ts">
 	import { goto } from '$app/navigation';
-	import { dateTime } from '$lib/format/format';
+	import { dateTime, localIso } from '$lib/format/format';
 	import { DAY_SECS, minute, pastHref } from '$lib/format/history';
 	import { live } from '$lib/state/live.svelte';
 
@@ -22,7 +22,7 @@
 	const opened = live.now;
 	const shortcuts = $derived(SHORTCUTS.filter(([, seconds]) => opened - seconds * 1000 >= reach + MARGIN_MS));
 	/** A local time, as the input has it. */
-	let typed = $state(dateTime(opened).replace(' ', 'T'));
+	let typed = $state(localIso(opened));
 	let error = $state<string | null>(null);
 
 	const show = (time: number) => void goto(pastHref(prefix, new Date(time).toISOString()));
