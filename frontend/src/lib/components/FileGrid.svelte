@@ -1,12 +1,14 @@
 <!-- A folder as square tiles with thumbnails. Only the tiles in sight exist. -->
 <script lang="ts">
 	import { tick, type Snippet } from 'svelte';
-	import { iconOf, isVisual, kindOf } from '$lib/format/kind';
+	import { isVisual, kindOf } from '$lib/format/kind';
 	import { visible } from '$lib/format/names';
 	import { drag, dropInto } from '$lib/state/drag';
 	import type { Row } from '$lib/state/folder.svelte';
 	import type { Selection } from '$lib/state/selection.svelte';
 	import { session } from '$lib/state/session.svelte';
+	import FileIcon from './FileIcon.svelte';
+	import FileName from './FileName.svelte';
 	import Icon from './Icon.svelte';
 	import Thumbnail from './Thumbnail.svelte';
 	import VirtualList from './VirtualList.svelte';
@@ -83,11 +85,11 @@
 		ondragstart={(event) => drag(event, selection.draggedWith(row.name))}
 		{@attach row.kind === 'folder' && dropInto(row.name, onmove)}
 	>
-		<a href={href(row.name)} draggable="false" title={visible(row.parent + row.label)} onclick={(event) => onclick(event, row)} onkeydown={(event) => onkeydown(event, row, index)}>
-			<span class="icon" class:folder={row.kind === 'folder'}><Icon name={kind ? iconOf(kind) : 'folder'} size={40} /></span>
+		<a href={href(row.name)} draggable="false" aria-label={label} title={visible(row.parent + row.label)} onclick={(event) => onclick(event, row)} onkeydown={(event) => onkeydown(event, row, index)}>
+			<FileIcon name={row.name} contentType={row.kind === 'file' ? row.file.content_type : null} size={40} />
 			{#if row.kind === 'file'}<Thumbnail file={row.file} />{/if}
 			{#if kind === 'video'}<span class="play"><Icon name="play" size={20} /></span>{/if}
-			<span class="name cut">{label}</span>
+			<span class="name"><FileName {label} /></span>
 		</a>
 		<input
 			type="checkbox"
@@ -138,12 +140,6 @@
 		text-decoration: none;
 		outline-offset: 0;
 	}
-	.icon {
-		color: var(--muted);
-	}
-	.icon.folder {
-		color: var(--accent);
-	}
 	.play {
 		position: absolute;
 		padding: 8px;
@@ -157,11 +153,12 @@
 	.name {
 		position: absolute;
 		inset: auto 0 0;
+		display: flex;
+		justify-content: center;
 		padding: 6px 10px;
 		background: var(--sunken);
 		font-size: 0.93rem;
 		font-weight: 520;
-		text-align: center;
 	}
 	input,
 	.control {

@@ -3,7 +3,7 @@
 	import type { Snippet } from 'svelte';
 	import { modified } from '$lib/format/meta';
 	import { ago, bytes, dateTime, plural } from '$lib/format/format';
-	import { iconOf, kindOf } from '$lib/format/kind';
+	import { fileType } from '$lib/format/file-type';
 	import { visible } from '$lib/format/names';
 	import { drag, dropInto } from '$lib/state/drag';
 	import type { Row } from '$lib/state/folder.svelte';
@@ -11,6 +11,8 @@
 	import type { Selection } from '$lib/state/selection.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { settings, type SortKey } from '$lib/state/settings.svelte';
+	import FileIcon from './FileIcon.svelte';
+	import FileName from './FileName.svelte';
 	import Icon from './Icon.svelte';
 	import Thumbnail from './Thumbnail.svelte';
 	import VirtualList from './VirtualList.svelte';
@@ -80,12 +82,12 @@
 					/>
 				</span>
 				<span role="cell" class="c-name row">
-					<span class="kind" class:folder={!file}>
-						<Icon name={file ? iconOf(kindOf(file.name, file.content_type)) : 'folder'} />
+					<span class="kind">
+						<FileIcon name={item.name} contentType={file?.content_type} />
 						{#if file}<Thumbnail {file} />{/if}
 					</span>
 					<span class="two">
-						<a class="cut name" draggable="false" href={href(item.name)} title={visible(item.parent + item.label)} onclick={(e) => onopen(e, item)}>{visible(item.label)}</a>
+						<a class="cut name" draggable="false" href={href(item.name)} title={visible(item.parent + item.label)} onclick={(e) => onopen(e, item)} aria-label={visible(item.label)}><FileName label={visible(item.label)} /></a>
 						{#if item.parent}<span class="hint cut">in {visible(item.parent.slice(0, -1))}</span>
 						{:else if size}<span class="hint cut narrow number">{sum ? `${plural(sum.files, 'file')}, ${size}` : `${size}, ${date}`}</span>{/if}
 					</span>
@@ -94,7 +96,7 @@
 					{/if}
 				</span>
 				<span role="cell" class="c-size number" class:muted={!size}>{size ?? '–'}</span>
-				<span role="cell" class="c-type muted cut" title={file?.content_type}>{file ? (file.content_type ?? '–') : sum ? plural(sum.files, 'file') : 'folder'}</span>
+				<span role="cell" class="c-type muted cut">{file ? fileType(file.name, file.content_type).label : sum ? plural(sum.files, 'file') : 'Folder'}</span>
 				<span role="cell" class="c-time muted number" title={time === undefined ? undefined : `${file ? '' : 'The newest file in it: '}${dateTime(time)}`}>{date}</span>
 				<span role="cell" class="c-menu">{@render control(item)}</span>
 			</div>
@@ -105,7 +107,7 @@
 <style>
 	.line {
 		display: grid;
-		grid-template-columns: 22px minmax(0, 1fr) 96px minmax(0, 160px) 108px 40px;
+		grid-template-columns: 22px minmax(0, 1fr) 96px minmax(0, 180px) 108px 40px;
 		align-items: center;
 		gap: 0 14px;
 		height: 48px;
@@ -164,10 +166,6 @@
 		height: 32px;
 		overflow: hidden;
 		border-radius: 5px;
-		color: var(--muted);
-	}
-	.kind.folder {
-		color: var(--accent);
 	}
 	.two {
 		display: grid;

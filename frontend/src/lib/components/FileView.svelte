@@ -5,7 +5,8 @@
 	import { api, ApiError, type Stat } from '$lib/api';
 	import { modified } from '$lib/format/meta';
 	import { bytes, minute, plural } from '$lib/format/format';
-	import { hasPreview, iconOf, kindOf } from '$lib/format/kind';
+	import { fileType } from '$lib/format/file-type';
+	import { hasPreview, kindOf } from '$lib/format/kind';
 	import { base, fileHref, folder, folderHref, visible } from '$lib/format/names';
 	import { download } from '$lib/state/download';
 	import { drafts } from '$lib/state/drafts.svelte';
@@ -20,6 +21,7 @@
 	import Crumbs from './Crumbs.svelte';
 	import FileDetails from './FileDetails.svelte';
 	import Versions from './history/Versions.svelte';
+	import FileIcon from './FileIcon.svelte';
 	import Icon from './Icon.svelte';
 	import Menu, { type MenuItem } from './Menu.svelte';
 	import NameDialog from './NameDialog.svelte';
@@ -108,7 +110,7 @@
 		<div class="where">
 			<Crumbs prefix={folder(name)} />
 			<h1 class="break">{visible(base(name))}</h1>
-			{#if head}<p class="muted number">{bytes(head.size, settings.units)}, modified {minute(modified(head))}</p>{/if}
+			{#if head}<p class="muted number">{fileType(name, head.content_type).label}, {bytes(head.size, settings.units)}, modified {minute(modified(head))}</p>{/if}
 		</div>
 		{#if head && !draft}
 			<div class="row wrap">
@@ -143,7 +145,7 @@
 		{:else if !draft}
 			<section class="card" aria-label="Preview">
 				{#if showable}<Preview {name} version={head.version} cid={head.cid} size={head.size} contentType={head.content_type} place="page" />
-				{:else}<div class="empty"><Icon name={iconOf(kind)} size={40} /><p>There is no preview for this kind of file.</p></div>{/if}
+				{:else}<div class="empty"><FileIcon {name} contentType={head.content_type} size={40} /><p>There is no preview for this kind of file.</p></div>{/if}
 			</section>
 		{/if}
 

@@ -4,11 +4,12 @@
 	import { api, type Head } from '$lib/api';
 	import { modified } from '$lib/format/meta';
 	import { bytes, day } from '$lib/format/format';
-	import { hasPreview, iconOf, kindOf } from '$lib/format/kind';
+	import { hasPreview } from '$lib/format/kind';
 	import { shortName } from '$lib/format/names';
 	import { download } from '$lib/state/download';
 	import { explain } from '$lib/state/explain';
 	import { settings } from '$lib/state/settings.svelte';
+	import FileIcon from './FileIcon.svelte';
 	import Icon from './Icon.svelte';
 	import Preview from './Preview.svelte';
 
@@ -44,7 +45,7 @@
 	{#if hasPreview(name, head.size, head.contentType)}
 		<section class="card" aria-label="Preview"><Preview {name} cid={head.cid} size={head.size} contentType={head.contentType} place="page" /></section>
 	{:else}
-		<div class="card empty"><Icon name={iconOf(kindOf(name, head.contentType))} size={40} /><p>There is no preview for this kind of file.</p></div>
+		<div class="card empty"><FileIcon {name} contentType={head.contentType} size={40} /><p>There is no preview for this kind of file.</p></div>
 	{/if}
 {:else if head === null}
 	<div class="card empty"><Icon name="search" size={32} /><strong>This file no longer exists</strong><p>Ask the person who sent you the link.</p></div>

@@ -8,6 +8,7 @@
 	import { download } from '$lib/state/download';
 	import { settings } from '$lib/state/settings.svelte';
 	import { swipe } from '$lib/state/swipe';
+	import FileName from './FileName.svelte';
 	import Icon from './Icon.svelte';
 	import Menu, { type MenuItem } from './Menu.svelte';
 	import Photo from './Photo.svelte';
@@ -81,7 +82,7 @@
 		<header>
 			<button class="button bare square" aria-label="Close" title="Close" onclick={() => dialog?.close()}><Icon name="cross" size={20} /></button>
 			<div class="title" aria-live="polite">
-				<h2 id="{id}-name" class="cut">{shortName(file.name)}</h2>
+				<h2 id="{id}-name" aria-label={shortName(file.name)}><FileName label={shortName(file.name)} /></h2>
 				<p class="hint cut number">{count(index + 1)} of {count(files.length)} · {day(modified(file))} · {bytes(file.size, settings.units)}</p>
 			</div>
 			{#if isImage}

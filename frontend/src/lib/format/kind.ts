@@ -63,6 +63,3 @@ export const isVisual = (kind: Kind): boolean => kind === 'image' || kind === 'v
 
 /** Whether a click opens a file in the viewer instead of on its own page. */
 export const isMedia = (kind: Kind): boolean => isVisual(kind) || kind === 'audio';
-
-/** The name of the icon for a kind of file. */
-export const iconOf = (kind: Kind): Exclude<Kind, 'pdf' | 'other'> | 'file' => (kind === 'pdf' ? 'text' : kind === 'other' ? 'file' : kind);

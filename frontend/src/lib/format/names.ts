@@ -54,6 +54,16 @@ export function visible(name: string): string {
 /** What people call a file or folder: its last segment, without the slash of a folder. */
 export const shortName = (name: string): string => visible(base(name).replace(/\/$/, ''));
 
+/** Splitting other characters could separate an accent from its letter, or reorder right-to-left text. */
+const NAME_END = /[ -~\p{sc=Latin}\p{sc=Cyrillic}\p{sc=Greek}\p{sc=Han}]{0,8}$/u;
+const ALWAYS_FITS = 10;
+
+/** A name's start, which may be shortened, and its end, which has the extension and often a number. */
+export function splitEnd(name: string): [start: string, end: string] {
+	const at = name.length > ALWAYS_FITS ? name.search(NAME_END) : name.length;
+	return [name.slice(0, at), name.slice(at)];
+}
+
 /** A text without case, accents and differences of Unicode form, as a search compares it. */
 export const folded = (text: string): string =>
 	text.normalize('NFKD').replace(/[\u0300-\u036f]/g, '').toLowerCase().replace(/[ßæđðħłøœ]/g, (letter) => PLAIN_LETTERS[letter] ?? letter);

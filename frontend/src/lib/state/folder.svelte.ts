@@ -1,5 +1,6 @@
 /** One folder's contents, read page by page and sorted here, or the results of a search in it. */
 import { api, type FileEntry } from '$lib/api';
+import { fileType } from '$lib/format/file-type';
 import { modified } from '$lib/format/meta';
 import { isVisual, kindOf } from '$lib/format/kind';
 import { base, folded, folder as parentOf, isFolder, NAMES } from '$lib/format/names';
@@ -161,6 +162,6 @@ function sorted(rows: Row[]): Row[] {
 
 function sortValue(row: Row, key: SortKey): string | number {
 	if (key === 'name') return row.label;
-	if (row.kind === 'file') return key === 'size' ? row.file.size : key === 'type' ? (row.file.content_type ?? '') : modified(row.file);
+	if (row.kind === 'file') return key === 'size' ? row.file.size : key === 'type' ? fileType(row.name, row.file.content_type).label : modified(row.file);
 	return (key === 'size' ? row.sum?.size : key === 'modified' ? row.sum?.newest : 0) ?? Number.MIN_SAFE_INTEGER;
 }

@@ -2,11 +2,12 @@
 <script lang="ts">
 	import type { Snippet } from 'svelte';
 	import { plural } from '$lib/format/format';
-	import { iconOf, kindOf } from '$lib/format/kind';
 	import { fileHref, folded, folder, shortName, visible } from '$lib/format/names';
 	import { download } from '$lib/state/download';
 	import type { Entries, Entry } from '$lib/state/history';
 	import { session } from '$lib/state/session.svelte';
+	import FileIcon from '../FileIcon.svelte';
+	import FileName from '../FileName.svelte';
 	import Icon from '../Icon.svelte';
 	import Menu, { type MenuItem } from '../Menu.svelte';
 	import Thumbnail from '../Thumbnail.svelte';
@@ -68,13 +69,13 @@
 			{@const parent = visible(folder(name).slice(prefix.length, -1))}
 			{@const details = [describe(entry), parent && `in ${parent}`].filter((part) => part !== '').join(', ')}
 			<div role="listitem" class="row line" data-row={name}>
-				<span class="muted icon" class:folder={!file}>
-					<Icon name={file ? iconOf(kindOf(name, file.content_type)) : 'folder'} />
+				<span class="icon">
+					<FileIcon {name} contentType={file?.content_type} />
 					{#if file}<Thumbnail {file} />{/if}
 				</span>
 				<span class="two">
-					{#if file}<button class="link cut name" title={visible(name)} onclick={() => (showing = entry)}>{shortName(name)}</button>
-					{:else}<a class="cut name" title={visible(name)} href={href(name)}>{shortName(name)}</a>{/if}
+					{#if file}<button class="link cut name" title={visible(name)} onclick={() => (showing = entry)} aria-label={shortName(name)}><FileName label={shortName(name)} /></button>
+					{:else}<a class="cut name" title={visible(name)} href={href(name)} aria-label={shortName(name)}><FileName label={shortName(name)} /></a>{/if}
 					{#if details}<span class="hint details number" title={details}>{details}</span>{/if}
 				</span>
 				{#if mayRestore(entry)}
@@ -121,9 +122,6 @@
 		height: 40px;
 		border-radius: var(--radius-small);
 		overflow: hidden;
-	}
-	.folder {
-		color: var(--accent);
 	}
 	.two {
 		display: grid;
