@@ -11,7 +11,7 @@ import { upload } from '$lib/api/upload';
 import { decodeText, encodeText, MAX_EDIT_BYTES, type TextFile } from '$lib/content/text';
 import { dateAttributes, modeAttributes } from '$lib/format/meta';
 import { bytes } from '$lib/format/format';
-import { typeOf } from '$lib/format/kind';
+import { kindOf, typeOf } from '$lib/format/kind';
 import { beside } from '$lib/format/names';
 import { settings } from './settings.svelte';
 
@@ -136,6 +136,22 @@ class Drafts {
 
 	get changed(): Draft[] {
 		return [...this.#byName.values()].filter((draft) => draft.isChanged);
+	}
+
+	/** Stores an empty file and starts editing it. @throws {ApiError} with status 412 if the name is taken. */
+	async create(name: string): Promise<void> {
+		if (this.get(name)?.isChanged) throw new Error('You have unsaved text under this name.');
+		await upload({
+			name,
+			body: new Blob(),
+			contentType: kindOf(name) === 'text' ? typeOf(name) : 'text/plain',
+			attributes: dateAttributes(Date.now()),
+			durability: settings.durability,
+			over: null,
+			onProgress: () => {},
+			signal: new AbortController().signal
+		});
+		await this.open(name);
 	}
 
 	/** Starts editing a file. @throws an error that says why the file cannot be edited. */

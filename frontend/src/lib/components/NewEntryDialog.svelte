@@ -1,0 +1,32 @@
+<!-- Makes a folder, or an empty text file that then opens in the editor. -->
+<script lang="ts">
+	import { goto } from '$app/navigation';
+	import { api, ApiError } from '$lib/api';
+	import { base, fileHref } from '$lib/format/names';
+	import { drafts } from '$lib/state/drafts.svelte';
+	import NameDialog from './NameDialog.svelte';
+
+	const { kind, prefix, onclose }: { kind: 'folder' | 'text file'; prefix: string; onclose: () => void } = $props();
+
+	async function makeText(typed: string): Promise<void> {
+		const name = base(typed).includes('.') ? typed : `${typed}.txt`;
+		await drafts.create(name);
+		await goto(fileHref(name));
+	}
+
+	async function makeFolder(name: string): Promise<void> {
+		await api.folders.make(`${name}/`);
+		onclose();
+	}
+
+	async function make(name: string): Promise<void> {
+		try {
+			await (kind === 'folder' ? makeFolder(name) : makeText(name));
+		} catch (error) {
+			if (error instanceof ApiError && error.status === 412) throw new Error(`A ${kind} with this name already exists.`, { cause: error });
+			throw error;
+		}
+	}
+</script>
+
+<NameDialog title="New {kind}" name="" within={prefix} verb="Make" onname={make} {onclose} />
