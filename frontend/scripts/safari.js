@@ -25,7 +25,8 @@ const TOLERATED = new Map([
 	['overflow: clip', 'it only rounds corners'],
 	['overscroll-behavior', 'the page bounces'],
 	['resize', 'the editor keeps its height'],
-	['scrollbar-color', 'scroll bars keep their colour']
+	['scrollbar-color', 'scroll bars keep their colour'],
+	['user-select', 'the styles also have its prefixed form']
 ]);
 
 /** @returns {import('@mdn/browser-compat-data').CompatData} */

@@ -91,10 +91,10 @@
 			run: () => void copyText(session.publicOrigin + api.filePath(file.name)).then((ok) => ok && toasts.show('Link copied'))
 		},
 		{ label: 'Copy CID', icon: 'copy', may: !session.isMember, run: () => void copyText(file.cid).then((ok) => ok && toasts.show('CID copied')) },
-		{ label: 'Rename…', icon: 'rename', may: session.may('write', file.name), run: () => (naming = { name: file.name, how: 'move' }) },
+		{ label: 'Rename…', icon: 'rename', shortcut: 'F2', may: session.may('write', file.name), run: () => (naming = { name: file.name, how: 'move' }) },
 		{ label: 'Move to…', icon: 'folder', may: session.may('write', file.name), run: () => (moving = { how: 'move', names: [file.name] }) },
 		{ label: 'Copy…', icon: 'files', may: session.writes, run: () => (naming = { name: file.name, how: 'copy' }) },
-		{ label: 'Delete', icon: 'trash', danger: true, may: session.may('write', file.name), run: () => remove([file]) }
+		{ label: 'Delete', icon: 'trash', shortcut: 'Delete', danger: true, may: session.may('write', file.name), run: () => remove([file]) }
 	];
 
 	export const viewerItems = (file: FileEntry): MenuItem[] => fileItems(file).filter(({ label }) => label !== 'Preview' && label !== 'Download');
@@ -112,10 +112,10 @@
 		shareItem([at]),
 		accessItem(at),
 		{ label: 'Set quota…', icon: 'info', may: session.may('admin', at), run: () => (limiting = at) },
-		{ label: 'Rename…', icon: 'rename', may: session.may('write', at), run: () => (naming = { name: at, how: 'move' }) },
+		{ label: 'Rename…', icon: 'rename', shortcut: 'F2', may: session.may('write', at), run: () => (naming = { name: at, how: 'move' }) },
 		{ label: 'Move to…', icon: 'arrow', may: session.may('write', at), run: () => (moving = { how: 'move', names: [at] }) },
 		{ label: 'Copy…', icon: 'files', may: session.writes, run: () => (naming = { name: at, how: 'copy' }) },
-		{ label: 'Delete…', icon: 'trash', danger: true, may: session.may('write', at), run: () => remove([], [at]) }
+		{ label: 'Delete…', icon: 'trash', shortcut: 'Delete', danger: true, may: session.may('write', at), run: () => remove([], [at]) }
 	];
 
 	export function selectionItems({ names, rows }: Selection): Record<'share' | 'copy' | 'move' | 'remove', MenuItem> {
@@ -125,7 +125,7 @@
 			share: shareItem(names, 'Share selection…'),
 			copy: { label: 'Copy to…', icon: 'copy', may: session.writes, run: () => (moving = { how: 'copy', names }) },
 			move: { label: 'Move to…', icon: 'folder', may: isWritable, run: () => (moving = { how: 'move', names }) },
-			remove: { label: 'Delete', icon: 'trash', danger: true, may: isWritable, run: () => remove(files, names.filter(isFolder)) }
+			remove: { label: 'Delete', icon: 'trash', shortcut: 'Delete', danger: true, may: isWritable, run: () => remove(files, names.filter(isFolder)) }
 		};
 	}
 </script>

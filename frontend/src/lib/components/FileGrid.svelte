@@ -35,21 +35,14 @@
 	const lines = $derived(Array.from({ length: Math.ceil(rows.length / columns) }, (_, line) => line * columns));
 	const isSelecting = $derived(selection.rows.length > 0);
 
-	function onclick(event: MouseEvent, row: Row): void {
-		if (!isSelecting) return onopen(event, row);
-		event.preventDefault();
-		selection.toggle(row.name, event.shiftKey);
-	}
-
-	function onkeydown(event: KeyboardEvent, row: Row, index: number): void {
+	function onkeydown(event: KeyboardEvent, index: number): void {
 		if (event.ctrlKey || event.metaKey || event.altKey) return;
 		const last = rows.length - 1;
 		const below = index < (lines.at(-1) ?? 0) ? Math.min(index + columns, last) : index;
 		const to = { ArrowLeft: index - 1, ArrowRight: index + 1, ArrowUp: index - columns, ArrowDown: below, Home: 0, End: last }[event.key];
-		if (to === undefined && event.key !== ' ') return;
+		if (to === undefined) return;
 		event.preventDefault();
-		if (to === undefined) selection.toggle(row.name, event.shiftKey);
-		else if (rows[to]) void focusTile(to);
+		if (rows[to]) void focusTile(to);
 	}
 
 	/** While nothing has the focus, the right arrow enters the grid. Up and down still scroll the page. */
@@ -85,7 +78,7 @@
 		ondragstart={(event) => drag(event, selection.draggedWith(row.name))}
 		{@attach row.kind === 'folder' && dropInto(row.name, onmove)}
 	>
-		<a href={href(row.name)} draggable="false" aria-label={label} title={visible(row.parent + row.label)} onclick={(event) => onclick(event, row)} onkeydown={(event) => onkeydown(event, row, index)}>
+		<a data-opens href={href(row.name)} draggable="false" aria-label={label} title={visible(row.parent + row.label)} onclick={(event) => onopen(event, row)} onkeydown={(event) => onkeydown(event, index)}>
 			<FileIcon name={row.name} contentType={row.kind === 'file' ? row.file.content_type : null} size={40} />
 			{#if row.kind === 'file'}<Thumbnail file={row.file} />{/if}
 			{#if kind === 'video'}<span class="play"><Icon name="play" size={20} /></span>{/if}

@@ -1,6 +1,6 @@
 <!-- A folder as a table, with headers that sort it. Only the rows in sight exist. -->
 <script lang="ts">
-	import type { Snippet } from 'svelte';
+	import { tick, type Snippet } from 'svelte';
 	import { modified } from '$lib/format/meta';
 	import { ago, bytes, dateTime, plural } from '$lib/format/format';
 	import { fileType } from '$lib/format/file-type';
@@ -8,6 +8,7 @@
 	import { drag, dropInto } from '$lib/state/drag';
 	import type { Row } from '$lib/state/folder.svelte';
 	import { live } from '$lib/state/live.svelte';
+	import { linkOf } from '$lib/state/rows';
 	import type { Selection } from '$lib/state/selection.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { settings, type SortKey } from '$lib/state/settings.svelte';
@@ -37,9 +38,21 @@
 
 	const folder = $derived(selection.folder);
 	const ordered = (key: SortKey) => (settings.sort !== key ? 'none' : settings.descending ? 'descending' : 'ascending');
+
+	let table: HTMLElement | undefined = $state();
+	let list: VirtualList<Row> | undefined = $state();
+
+	async function moveFocus(event: KeyboardEvent, index: number): Promise<void> {
+		const to = { ArrowUp: index - 1, ArrowDown: index + 1, Home: 0, End: folder.rows.length - 1 }[event.key];
+		if (to === undefined || !folder.rows[to] || event.ctrlKey || event.metaKey || event.altKey) return;
+		event.preventDefault();
+		list?.reveal(to);
+		await tick();
+		linkOf(table?.querySelector(`[aria-rowindex="${to + 2}"]`))?.focus();
+	}
 </script>
 
-<div role="table" aria-label="Files" aria-rowcount={folder.rows.length + 1} class="files" aria-busy={folder.loading}>
+<div bind:this={table} role="table" aria-label="Files" aria-rowcount={folder.rows.length + 1} class="files" aria-busy={folder.loading}>
 	<div role="rowgroup">
 		<div role="row" class="line head" aria-rowindex="1">
 			<span role="columnheader" class="c-pick">
@@ -55,7 +68,7 @@
 			<span role="columnheader" class="c-menu"><span class="hidden">Actions</span></span>
 		</div>
 	</div>
-	<VirtualList items={folder.rows} height={ROW} key={(item) => item.name} label="Files">
+	<VirtualList bind:this={list} items={folder.rows} height={ROW} key={(item) => item.name} label="Files">
 		{#snippet row(item, index)}
 			{@const file = item.kind === 'file' ? item.file : undefined}
 			{@const sum = item.kind === 'folder' ? item.sum : undefined}
@@ -70,16 +83,19 @@
 				class:picked={selection.has(item.name)}
 				data-row={item.name}
 				draggable={!!onmove && session.may('write', item.name)}
+				onkeydown={(e) => void moveFocus(e, index)}
 				ondragstart={(e) => drag(e, selection.draggedWith(item.name))}
 				{@attach !file && dropInto(item.name, onmove)}
 			>
 				<span role="cell" class="c-pick">
-					<input
-						type="checkbox"
-						aria-label="Select {file ? '' : 'the folder '}{visible(item.label)}"
-						checked={selection.has(item.name)}
-						onclick={(e) => selection.toggle(item.name, e.shiftKey)}
-					/>
+					<label>
+						<input
+							type="checkbox"
+							aria-label="Select {file ? '' : 'the folder '}{visible(item.label)}"
+							checked={selection.has(item.name)}
+							onclick={(e) => selection.toggle(item.name, e.shiftKey)}
+						/>
+					</label>
 				</span>
 				<span role="cell" class="c-name row">
 					<span class="kind">
@@ -87,7 +103,7 @@
 						{#if file}<Thumbnail {file} />{/if}
 					</span>
 					<span class="two">
-						<a class="cut name" draggable="false" href={href(item.name)} title={visible(item.parent + item.label)} onclick={(e) => onopen(e, item)} aria-label={visible(item.label)}><FileName label={visible(item.label)} /></a>
+						<a data-opens class="cut name" draggable="false" href={href(item.name)} title={visible(item.parent + item.label)} onclick={(e) => onopen(e, item)} aria-label={visible(item.label)}><FileName label={visible(item.label)} /></a>
 						{#if item.parent}<span class="hint cut">in {visible(item.parent.slice(0, -1))}</span>
 						{:else if size}<span class="hint cut narrow number">{sum ? `${plural(sum.files, 'file')}, ${size}` : `${size}, ${date}`}</span>{/if}
 					</span>
@@ -117,7 +133,7 @@
 	.line:not(.head):hover {
 		background: var(--hover);
 	}
-	.line.picked {
+	.line.picked:not(.head) {
 		background: var(--accent-soft);
 	}
 	.line:global(.drop-here) {
@@ -149,6 +165,12 @@
 	}
 	.c-time {
 		white-space: nowrap;
+	}
+	/* A finger that just misses the checkbox must not open the row. */
+	label {
+		display: block;
+		margin: 0 -8px 0 -14px;
+		padding: 15px 14px;
 	}
 	input[type='checkbox'] {
 		width: 16px;

@@ -12,6 +12,7 @@
 	import Icon from './Icon.svelte';
 	import ListViewer, { view } from './ListViewer.svelte';
 	import type { MenuItem } from './Menu.svelte';
+	import SelectionControls from './SelectionControls.svelte';
 
 	interface Props {
 		selection: Selection;
@@ -21,11 +22,15 @@
 		control: Snippet<[row: Row]>;
 		/** Explains an empty folder. */
 		empty: Snippet;
+		/** The context menu of a row. */
+		rowItems: (row: Row) => MenuItem[];
+		/** The context menu of several rows, after Download. */
+		selectionItems?: MenuItem[];
 		viewerActions?: (file: FileEntry) => MenuItem[];
 		onmove?: (names: string[], to: string) => void;
 		onresolve?: (name: string) => void;
 	}
-	const { selection, href, control, empty, viewerActions, onmove, onresolve }: Props = $props();
+	const { selection, href, control, empty, rowItems, selectionItems = [], viewerActions, onmove, onresolve }: Props = $props();
 	const folder = $derived(selection.folder);
 	const files = $derived(folder.rows.flatMap((row) => (row.kind === 'file' ? [row.file] : [])));
 
@@ -85,6 +90,7 @@
 	<p class="more"><button class="button" disabled={folder.search.running} onclick={() => void folder.search.readMore()}>Show more results</button></p>
 {/if}
 
+<SelectionControls {selection} {rowItems} {selectionItems} />
 <ListViewer {files} loading={folder.loading || folder.search.running} actions={viewerActions} />
 
 <style>

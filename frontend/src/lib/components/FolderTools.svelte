@@ -3,6 +3,7 @@
 	import type { Snippet } from 'svelte';
 	import { bytes, count, plural } from '$lib/format/format';
 	import { downloadSelection } from '$lib/state/download';
+	import { isKeyTaken } from '$lib/state/rows';
 	import type { Selection } from '$lib/state/selection.svelte';
 	import { settings, type SortKey } from '$lib/state/settings.svelte';
 	import Icon from './Icon.svelte';
@@ -38,13 +39,9 @@
 	}
 
 	function onkeydown(event: KeyboardEvent): void {
-		const isTaken = event.target instanceof HTMLElement && event.target.closest('input:not([type=checkbox]), textarea, select, dialog, [role=menu]');
-		if (isTaken || event.defaultPrevented || event.ctrlKey || event.metaKey || event.altKey) return;
-		if (event.key === 'Escape') selection.clear();
-		else if (event.key === '/') {
-			event.preventDefault();
-			input?.focus();
-		}
+		if (event.key !== '/' || isKeyTaken(event) || event.ctrlKey || event.metaKey || event.altKey) return;
+		event.preventDefault();
+		input?.focus();
 	}
 </script>
 

@@ -129,6 +129,8 @@
 		<FolderContents
 			{selection}
 			href={(name) => (isFolder(name) ? folderHref(name) : fileHref(name))}
+			{rowItems}
+			selectionItems={selectionItems && Object.values(selectionItems)}
 			viewerActions={actions?.viewerItems}
 			onmove={actions?.moveInto}
 			onresolve={actions?.resolve}

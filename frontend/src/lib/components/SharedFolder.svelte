@@ -3,12 +3,13 @@
 	import { onMount } from 'svelte';
 	import { isFolder, shortName, visible } from '$lib/format/names';
 	import { download, downloadArchive } from '$lib/state/download';
-	import { Folder } from '$lib/state/folder.svelte';
+	import { Folder, type Row } from '$lib/state/folder.svelte';
 	import { whenReceived } from '$lib/state/receiving';
 	import { Selection } from '$lib/state/selection.svelte';
 	import FolderContents from './FolderContents.svelte';
 	import FolderTools from './FolderTools.svelte';
 	import Icon from './Icon.svelte';
+	import type { MenuItem } from './Menu.svelte';
 
 	interface Props {
 		/** The page makes a new component for each folder. */
@@ -21,6 +22,12 @@
 	const folder = new Folder(prefix);
 	const selection = new Selection(folder);
 	const title = $derived(shortName(prefix) || 'Files');
+
+	const save = (name: string) => void (isFolder(name) ? downloadArchive(name) : download(name));
+	const rowItems = ({ name }: Row): MenuItem[] => [
+		{ label: 'Open', icon: 'eye', href: href(name) },
+		{ label: 'Download', icon: 'download', run: () => save(name) }
+	];
 
 	onMount(() => {
 		void folder.load();
@@ -41,9 +48,9 @@
 
 <section class="card" aria-label="Contents">
 	<FolderTools {selection} />
-	<FolderContents {selection} {href}>
+	<FolderContents {selection} {href} {rowItems}>
 		{#snippet control({ name, label })}
-			<button class="button bare square small" aria-label="Download {visible(label)}" title="Download" onclick={() => void (isFolder(name) ? downloadArchive(name) : download(name))}>
+			<button class="button bare square small" aria-label="Download {visible(label)}" title="Download" onclick={() => save(name)}>
 				<Icon name="download" />
 			</button>
 		{/snippet}

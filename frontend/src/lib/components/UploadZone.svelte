@@ -2,6 +2,7 @@
 <script lang="ts">
 	import { visible } from '$lib/format/names';
 	import { folderUnder } from '$lib/state/drag';
+	import { isKeyTaken } from '$lib/state/rows';
 	import { settings } from '$lib/state/settings.svelte';
 	import FileDrops from './FileDrops.svelte';
 	import FilePicker from './FilePicker.svelte';
@@ -15,8 +16,7 @@
 	let folders: FilePicker | undefined = $state();
 
 	function shortcut(event: KeyboardEvent) {
-		const typing = event.target instanceof HTMLElement && event.target.closest('input, textarea, select, dialog');
-		if (typing || event.ctrlKey || event.metaKey || event.altKey) return;
+		if (isKeyTaken(event) || event.ctrlKey || event.metaKey || event.altKey) return;
 		if (event.key === 'u') files?.open();
 	}
 </script>

@@ -10,6 +10,7 @@
 	import FileName from '../FileName.svelte';
 	import Icon from '../Icon.svelte';
 	import Menu, { type MenuItem } from '../Menu.svelte';
+	import RowGestures from '../RowGestures.svelte';
 	import Thumbnail from '../Thumbnail.svelte';
 	import VirtualList from '../VirtualList.svelte';
 	import VersionDialog from './VersionDialog.svelte';
@@ -74,8 +75,8 @@
 					{#if file}<Thumbnail {file} />{/if}
 				</span>
 				<span class="two">
-					{#if file}<button class="link cut name" title={visible(name)} onclick={() => (showing = entry)} aria-label={shortName(name)}><FileName label={shortName(name)} /></button>
-					{:else}<a class="cut name" title={visible(name)} href={href(name)} aria-label={shortName(name)}><FileName label={shortName(name)} /></a>{/if}
+					{#if file}<button data-opens class="link cut name" title={visible(name)} onclick={() => (showing = entry)} aria-label={shortName(name)}><FileName label={shortName(name)} /></button>
+					{:else}<a data-opens class="cut name" title={visible(name)} href={href(name)} aria-label={shortName(name)}><FileName label={shortName(name)} /></a>{/if}
 					{#if details}<span class="hint details number" title={details}>{details}</span>{/if}
 				</span>
 				{#if mayRestore(entry)}
@@ -85,6 +86,7 @@
 			</div>
 		{/snippet}
 	</VirtualList>
+	<RowGestures items={(name) => rows.filter((entry) => entry.name === name).flatMap(menu)} />
 	{#if list.next !== null}<div class="body"><button class="button" onclick={onmore}>Show more</button></div>{/if}
 {/if}
 
