@@ -1,8 +1,8 @@
-/** Search, thumbnails and ZIP archives. */
+/** Search, sizes, thumbnails and ZIP archives. */
 import { encodeName } from '$lib/format/names';
 import { post, query } from './client';
 import { json, request } from './http';
-import type { ArchiveLink, FileEntry, Listing } from './types';
+import type { ArchiveLink, FileEntry, Listing, FolderSizes } from './types';
 
 export type ThumbnailSize = 'small' | 'large';
 
@@ -15,6 +15,10 @@ const THUMBNAIL_DEADLINE_MS = 60_000;
 /** A page of the files and folders below `prefix` whose names contain the words of `q`. */
 export const search = (parameters: { q: string; prefix: string; after: string | null; limit: number }, signal?: AbortSignal): Promise<Listing> =>
 	json(`/v1/search${query(parameters)}`, { signal });
+
+/** A page of the sizes of the folders in `folder`. A folder can have entries on several pages. */
+export const sizes = (folder: string, after: string | null, signal?: AbortSignal): Promise<FolderSizes> =>
+	json(`/v1/sizes${query({ folder: folder || null, depth: 1, after })}`, { signal });
 
 /** A thumbnail. Its URL contains the CID, so the browser caches it for good. @throws {ApiError} with status 422 if there is none. */
 export async function thumbnail({ name, cid, version }: Picture, size: ThumbnailSize, signal?: AbortSignal): Promise<Blob> {

@@ -24,6 +24,7 @@ export type FolderHistory = Schemas['FolderHistory'];
 export type FolderLine = Schemas['FolderLine'];
 export type FolderMember = Schemas['FolderMember'];
 export type FolderRole = Schemas['FolderRole'];
+export type FolderSizes = Schemas['FolderSizes'];
 export type FolderUsage = Schemas['FolderUsage'];
 export type Grant = Schemas['Grant'];
 export type HandedOver = Schemas['HandedOver'];
