@@ -10,6 +10,7 @@
 	import FileIcon from './FileIcon.svelte';
 	import FileName from './FileName.svelte';
 	import Icon from './Icon.svelte';
+	import SharingBadges from './SharingBadges.svelte';
 	import Thumbnail from './Thumbnail.svelte';
 	import VirtualList from './VirtualList.svelte';
 
@@ -91,7 +92,10 @@
 			onclick={(event) => selection.toggle(row.name, event.shiftKey)}
 		/>
 		<span class="control">{@render control(row)}</span>
-		{#if row.kind === 'file' && row.file.conflicts > 0}<span class="badge tone-warn"><Icon name="conflict" size={14} />conflict</span>{/if}
+		<span class="row wrap badges">
+			<SharingBadges name={row.name} />
+			{#if row.kind === 'file' && row.file.conflicts > 0}<span class="badge tone-warn"><Icon name="conflict" size={14} />conflict</span>{/if}
+		</span>
 	</div>
 {/snippet}
 
@@ -191,11 +195,11 @@
 		border-radius: var(--radius-small);
 		background: var(--surface);
 	}
-	.badge {
+	.badges {
+		gap: 4px;
 		position: absolute;
 		left: 6px;
 		bottom: 36px;
-		pointer-events: none;
 	}
 	/* A photo speaks for itself. */
 	.visual:not(:hover, :focus-within) a:has(:global(img)) .name {

@@ -15,6 +15,7 @@
 	import FileIcon from './FileIcon.svelte';
 	import FileName from './FileName.svelte';
 	import Icon from './Icon.svelte';
+	import SharingBadges from './SharingBadges.svelte';
 	import Thumbnail from './Thumbnail.svelte';
 	import VirtualList from './VirtualList.svelte';
 
@@ -107,6 +108,7 @@
 						{#if item.parent}<span class="hint cut">in {visible(item.parent.slice(0, -1))}</span>
 						{:else if size}<span class="hint cut narrow number">{sum ? `${plural(sum.files, 'file')}, ${size}` : `${size}, ${date}`}</span>{/if}
 					</span>
+					<SharingBadges name={item.name} />
 					{#if file && file.conflicts > 0 && onresolve}
 						<button class="badge tone-warn conflict" onclick={() => onresolve(file.name)}><Icon name="conflict" size={14} />{plural(file.conflicts, 'conflict')}</button>
 					{/if}

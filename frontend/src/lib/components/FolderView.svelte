@@ -1,6 +1,6 @@
 <!-- A folder's page. -->
 <script lang="ts">
-	import { onMount } from 'svelte';
+	import { onMount, untrack } from 'svelte';
 	import { rightsByName, unlisted } from '$lib/format/grants';
 	import { historyHref, trashHref } from '$lib/format/history';
 	import { fileHref, folder as parentOf, folderHref, isFolder, shortName, visible } from '$lib/format/names';
@@ -9,6 +9,7 @@
 	import { quotas } from '$lib/state/quotas.svelte';
 	import { Selection } from '$lib/state/selection.svelte';
 	import { session } from '$lib/state/session.svelte';
+	import { sharing } from '$lib/state/sharing.svelte';
 	import { watchFolder } from '$lib/state/watch';
 	import Crumbs from './Crumbs.svelte';
 	import FileActions from './FileActions.svelte';
@@ -19,6 +20,7 @@
 	import NewEntryDialog from './NewEntryDialog.svelte';
 	import QuotaMeter from './QuotaMeter.svelte';
 	import ReadOnlyNotice from './ReadOnlyNotice.svelte';
+	import SharingBadges from './SharingBadges.svelte';
 	import UploadZone from './UploadZone.svelte';
 
 	const { prefix }: { prefix: string } = $props();
@@ -48,9 +50,15 @@
 		return watchFolder(folder);
 	});
 
+	const caller = $derived(session.me?.id);
+	$effect(() => {
+		if (caller) untrack(() => sharing.load(prefix));
+	});
+
 	function changed(): Promise<void> {
 		session.refresh();
 		void quotas.load();
+		sharing.load();
 		return folder.refresh();
 	}
 
@@ -93,7 +101,7 @@
 	<header class="top">
 		<div class="where">
 			{#if prefix !== ''}<Crumbs prefix={parentOf(prefix)} onmove={actions?.moveInto} />{/if}
-			<h1 class="cut">{prefix === '' ? 'Files' : shortName(prefix)}</h1>
+			<div class="row"><h1 class="cut">{prefix === '' ? 'Files' : shortName(prefix)}</h1><SharingBadges name={prefix} /></div>
 		</div>
 		<div class="row wrap actions">
 			{@render buttons(headerItems, 'wide-only', 18)}

@@ -7,6 +7,7 @@
 	import type { KeyList } from '$lib/state/keys.svelte';
 	import { live } from '$lib/state/live.svelte';
 	import { session } from '$lib/state/session.svelte';
+	import { isOwnLink } from '$lib/state/sharing.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
 	import { signOutWarning } from '$lib/state/unsaved';
 	import Copy from './Copy.svelte';
@@ -25,7 +26,6 @@
 
 	const KINDS: Record<KeyInfo['kind'], string> = { key: 'key', link: 'link', public: 'public grant' };
 	const isThisDevice = (key: KeyInfo) => key.is_device && key.id === session.me?.id;
-	const isOwnLink = (key: KeyInfo) => key.kind === 'link' && (key.user ? key.user === session.user?.name : key.made_by === session.me?.id);
 	const called = (key: KeyInfo) => (key.name ? `the ${key.is_device ? 'device' : KINDS[key.kind]} ${key.name}` : `this ${KINDS[key.kind]}`);
 
 	onMount(() => {

@@ -7,6 +7,7 @@
 	import { commonFolder, isFolder, shortName } from '$lib/format/names';
 	import { copyText } from '$lib/state/clipboard';
 	import { session } from '$lib/state/session.svelte';
+	import { sharing } from '$lib/state/sharing.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
 	import Dialog from './Dialog.svelte';
 	import EndChooser from './EndChooser.svelte';
@@ -47,6 +48,7 @@
 			? await api.shares.create({ ...link, folder: api.history.folderName(name), names: names.map((one) => one.slice(name.length)) })
 			: await api.access.create({ ...link, kind: 'link', grants: grant(choice, name) });
 		made = { id, secret: secret ?? '', expires: expires ?? null };
+		sharing.load();
 	});
 
 	const focus = (element: HTMLElement) => element.focus();

@@ -5,6 +5,7 @@
 	import { shortName } from '$lib/format/names';
 	import { Remote } from '$lib/state/remote.svelte';
 	import { session } from '$lib/state/session.svelte';
+	import { sharing } from '$lib/state/sharing.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
 	import Dialog from '../Dialog.svelte';
 	import Icon from '../Icon.svelte';
@@ -33,6 +34,7 @@
 
 	async function setRole(user: string, role: FolderRole): Promise<void> {
 		remote.value = await api.sharing.change(folder, { user, role });
+		sharing.loadFolders();
 	}
 
 	async function choose({ user, role }: FolderMember, select: HTMLSelectElement): Promise<void> {
