@@ -6,6 +6,7 @@
 	import { afterNavigate, beforeNavigate, goto, replaceState } from '$app/navigation';
 	import { page } from '$app/state';
 	import Connection from '$lib/components/Connection.svelte';
+	import FolderNav from '$lib/components/FolderNav.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import Logo from '$lib/components/Logo.svelte';
 	import SaveDialog from '$lib/components/SaveDialog.svelte';
@@ -133,6 +134,7 @@
 					</li>
 				{/each}
 			</ul>
+			{#if session.user}<FolderNav user={session.user} />{/if}
 			<div class="foot">
 				{#if session.isMember}
 					<span class="hint via cut">Signed in as {session.user?.name}</span>

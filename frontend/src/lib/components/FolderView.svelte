@@ -1,7 +1,7 @@
 <!-- A folder's page. -->
 <script lang="ts">
 	import { onMount, untrack } from 'svelte';
-	import { rightsByName, unlisted } from '$lib/format/grants';
+	import { unlisted } from '$lib/format/grants';
 	import { historyHref, trashHref } from '$lib/format/history';
 	import { fileHref, folder as parentOf, folderHref, isFolder, shortName, visible } from '$lib/format/names';
 	import { downloadArchive } from '$lib/state/download';
@@ -42,8 +42,6 @@
 	let making = $state<'folder' | 'text file' | null>(null);
 
 	const writable = $derived(session.may('write', prefix));
-	/** A user's home folder links to the user's other folders. */
-	const sharedFolders = $derived(isHome ? rightsByName(session.user?.grants ?? []).map(([on]) => on).filter((on) => on !== '/' && isFolder(on) && !on.startsWith(prefix)) : []);
 
 	onMount(() => {
 		session.refresh();
@@ -112,13 +110,6 @@
 
 	{#if session.may('add', prefix)}<ReadOnlyNotice />{/if}
 
-	{#if sharedFolders.length > 0}
-		<nav class="row wrap" aria-label="Shared folders">
-			<span class="muted">Shared with you</span>
-			{#each sharedFolders as name (name)}<a class="row shared" href={folderHref(name)}><Icon name="folder" size={16} /><span class="cut">{shortName(name)}</span></a>{/each}
-		</nav>
-	{/if}
-
 	<section class="card">
 		<FolderTools {selection}>
 			{@render buttons(toolItems, 'bare wide-only')}
@@ -167,10 +158,6 @@
 <style>
 	.where {
 		min-width: 0;
-	}
-	.shared {
-		gap: 5px;
-		min-height: 28px;
 	}
 	.actions {
 		gap: 8px;
