@@ -72,13 +72,16 @@ test('a person is added, uploads and shares a photo, and is removed', async () =
 	const relative = await phone(link);
 	await row(relative, 'Zoë/beach.jpg').waitFor();
 
-	// Writing to a folder does not include sharing it.
 	await page.getByRole('navigation', { name: 'Shared folders' }).getByRole('link', { name: 'Family' }).click();
 	await heading(page, 'Family');
 	await uploadPhoto(page, 'hills.jpg', await photo(page, { seed: 2 }));
 	await press(page, 'Actions for hills.jpg');
-	assert.deepEqual(await texts(page.getByRole('menuitem')), ['Details and versions', 'Preview', 'Download', 'Rename…', 'Move to…', 'Copy…', 'Delete']);
-	await page.getByRole('menuitem', { name: 'Delete' }).click();
+	assert.deepEqual(await texts(page.getByRole('menuitem')), ['Details and versions', 'Preview', 'Download', 'Share…', 'Rename…', 'Move to…', 'Copy…', 'Delete']);
+	// Writing to a folder does not include sharing it.
+	await page.getByRole('menuitem', { name: 'Share…' }).click();
+	await page.getByText('You may not make links in this folder. Ask the administrator').waitFor();
+	await page.keyboard.press('Escape');
+	await act(page, 'Family/hills.jpg', 'Delete');
 	await page.getByText('Deleted hills.jpg').waitFor();
 	await openTab(page, 'Trash');
 	await row(page, 'Family/hills.jpg').getByText('by you').waitFor();

@@ -74,7 +74,7 @@
 	export const shareItem = (names: string[], label = 'Share…'): MenuItem => ({
 		label,
 		icon: 'share',
-		may: session.may('share', names.length === 1 ? (names[0] ?? '') : commonFolder(names)),
+		may: session.offersShare(names.length === 1 ? (names[0] ?? '') : commonFolder(names)),
 		run: () => (sharing = names)
 	});
 

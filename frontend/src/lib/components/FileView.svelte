@@ -115,7 +115,7 @@
 		{#if head && !draft}
 			<div class="row wrap">
 				{#if editable}<button class="button compact" onclick={edit}><Icon name="rename" /><span>Edit</span></button>{/if}
-				{#if session.may('share', name)}<button class="button compact" onclick={() => (sharing = true)}><Icon name="share" /><span>Share…</span></button>{/if}
+				{#if session.offersShare(name)}<button class="button compact" onclick={() => (sharing = true)}><Icon name="share" /><span>Share…</span></button>{/if}
 				<button class="button primary" onclick={() => void download(name)}><Icon name="download" />Download</button>
 				{#if session.writes}<Menu label="More actions for this file" items={more} small={false} />{/if}
 			</div>

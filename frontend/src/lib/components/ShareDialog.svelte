@@ -1,5 +1,6 @@
 <!-- Makes one link to a file, a folder or a selection. -->
 <script lang="ts">
+	import { onMount } from 'svelte';
 	import { api } from '$lib/api';
 	import { dateTime, plural } from '$lib/format/format';
 	import { grant, type Choice } from '$lib/format/grants';
@@ -12,6 +13,7 @@
 	import Dialog from './Dialog.svelte';
 	import EndChooser from './EndChooser.svelte';
 	import Icon from './Icon.svelte';
+	import SharePermissionHint from './people/SharePermissionHint.svelte';
 	import ReachNotice from './ReachNotice.svelte';
 
 	const { names, onclose }: { names: string[]; onclose: () => void } = $props();
@@ -21,6 +23,7 @@
 	/** The file or folder, or the folder that contains the selection. */
 	const name = $derived(isSelection ? commonFolder(names) : (names[0] ?? ''));
 	const title = $derived(isSelection ? plural(names.length, names.some(isFolder) ? 'item' : 'file') : shortName(name));
+	const isAllowed = $derived(session.may('share', name));
 	const isTooMany = $derived(names.length > api.shares.MOST_SELECTED);
 
 	const CHOICES: [Choice, string][] = [
@@ -51,6 +54,11 @@
 		sharing.load();
 	});
 
+	// The permission may have been given since the page was opened.
+	onMount(() => {
+		if (!isAllowed) session.refresh();
+	});
+
 	const focus = (element: HTMLElement) => element.focus();
 </script>
 
@@ -68,6 +76,9 @@
 			{:else}It stops working if you rename, move or delete the {isFolder(name) ? 'folder' : 'file'}.{/if}
 			You can show, extend or revoke it under {#if session.isMember}<a href="/links">Links</a>{:else}<a href="/access">Access</a>{/if}.
 		</p>
+	{:else if !isAllowed}
+		<p class="break">You may not make links in this folder. <SharePermissionHint /></p>
+		<p class="muted">Until then, you can download it and send it yourself{session.may('share', session.startFolder) ? ', or share a copy in your own folder' : ''}.</p>
 	{:else if isTooMany}
 		<p>One link holds at most {api.shares.MOST_SELECTED} selected items. Copy them into a new folder, and share that.</p>
 	{:else}
@@ -96,6 +107,8 @@
 			<button {@attach focus} class="button primary" onclick={async () => (copied = await copyText(address))}>
 				<Icon name={copied ? 'check' : 'copy'} /><span aria-live="polite">{copied ? 'Copied' : 'Copy the link'}</span>
 			</button>
+		{:else if !isAllowed}
+			<button class="button" onclick={onclose}>Close</button>
 		{:else}
 			<button class="button" onclick={onclose}>Cancel</button>
 			<button class="button primary" form="{id}-form" disabled={submission.busy || isTooMany}><Icon name="link" />{submission.busy ? 'Creating…' : 'Create link'}</button>

@@ -78,6 +78,7 @@ export const CHOICES = {
 	read: ['read'],
 	write: ['read', 'write'],
 	share: ['read', 'share', 'write'],
+	readShare: ['read', 'share'],
 	exchange: ['read', 'add'],
 	drop: ['add'],
 	admin: ['admin']

@@ -17,6 +17,13 @@ const joined = (rights: Iterable<Right>): string => [...rights].sort().join(SEPA
 
 export const rightsOf = (choice: Choice): string => joined(CHOICES[choice]);
 
+export const hasRight = ({ rights }: PermissionRow, right: Right): boolean => rights.split(SEPARATOR).includes(right);
+
+export function setRight(row: PermissionRow, right: Right, isGiven: boolean): void {
+	const others = (row.rights.split(SEPARATOR) as Right[]).filter((other) => other !== right);
+	row.rights = joined(isGiven ? [...others, right] : others);
+}
+
 /** A typed folder as grants name it: with one slash, at its end. */
 export const folderName = (typed: string): string => `${typed.trim().replace(/^\/+|\/+$/g, '')}/`;
 

@@ -154,6 +154,11 @@ export class Session {
 		return this.me === null || may(this.me.grants, right, name);
 	}
 
+	/** Whether to show a Share button. A member without the permission gets it too, and learns there whom to ask. */
+	offersShare(name: string): boolean {
+		return this.may('share', name) || (this.isMember && this.may('read', name));
+	}
+
 	/** Whether a name in a member's trash is from a shared folder that was renamed or deleted since. */
 	isFormerName(name: string): boolean {
 		return this.isMember && !this.may('read', name);

@@ -2,6 +2,7 @@
 <script lang="ts">
 	import Icon from '$lib/components/Icon.svelte';
 	import KeyManager from '$lib/components/KeyManager.svelte';
+	import SharePermissionHint from '$lib/components/people/SharePermissionHint.svelte';
 	import { KeyList } from '$lib/state/keys.svelte';
 	import { session } from '$lib/state/session.svelte';
 
@@ -14,7 +15,7 @@
 	<header class="top"><h1>Shared links</h1></header>
 	<p class="muted">
 		{#if session.shares}To make a link, choose <strong>Share…</strong> on a file, a folder or a selection. Open a link here to copy or extend it.
-		{:else}You may not share links. The administrator can allow it.{/if}
+		{:else}You may not share links. <SharePermissionHint />{/if}
 	</p>
 	<section class="card">
 		<KeyManager {list}>

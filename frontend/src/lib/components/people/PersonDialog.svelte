@@ -3,7 +3,7 @@
 	import { api, type Grant, type UserInfo, type Welcome } from '$lib/api';
 	import { unitsOf } from '$lib/format/format';
 	import { grant, type Choice } from '$lib/format/grants';
-	import { describeNewFolders, folderName, rowProblem, toGrants, toRows } from '$lib/format/permissions';
+	import { describeNewFolders, folderName, hasRight, rowProblem, setRight, toGrants, toRows } from '$lib/format/permissions';
 	import { settings } from '$lib/state/settings.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
@@ -23,7 +23,8 @@
 	const CHOICES: [Choice, string][] = [
 		['write', 'Read and write'],
 		['share', 'Read, write and share'],
-		['read', 'Read']
+		['read', 'Read'],
+		['readShare', 'Read and share']
 	];
 	const gigabyte = unitsOf(settings.units)[3]!;
 	const isAdminGrant = ({ right, on }: Grant): boolean => right === 'admin' && on === '/';
@@ -37,6 +38,11 @@
 	let sharesHome = $state(before.shares_home);
 	let isAdmin = $state(before.grants.some(isAdminGrant));
 	const submission = new Submission();
+
+	const readable = $derived(rows.filter((row) => hasRight(row, 'read')));
+	const sharesAll = $derived(readable.every((row) => hasRight(row, 'share')));
+	const sharesSome = $derived(readable.some((row) => hasRight(row, 'share')));
+	const setSharesAll = (isGiven: boolean) => readable.forEach((row) => setRight(row, 'share', isGiven));
 
 	const onsubmit = submission.handler(async () => {
 		const permissions = { grants: [...toGrants(rows), ...(isAdmin ? grant('admin', '') : [])], shares_home: sharesHome };
@@ -65,6 +71,12 @@
 			</div>
 		{/if}
 		<PermissionRows legend="Shared folders" choices={CHOICES} optional bind:rows />
+		{#if readable.length > 0}
+			<label class="choice">
+				<input type="checkbox" indeterminate={sharesSome && !sharesAll} bind:checked={() => sharesAll, setSharesAll} />
+				<span>May share links to files in these folders<br /><span class="hint">For example, to send a family photo to a friend.</span></span>
+			</label>
+		{/if}
 		<label class="choice"><input type="checkbox" bind:checked={sharesHome} />May share links to their own files</label>
 		<label class="choice"><input type="checkbox" bind:checked={isAdmin} />Administrator: sees every file and manages the cluster</label>
 		{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}

@@ -1,0 +1,14 @@
+<!-- Tells a member who can allow links. -->
+<script lang="ts">
+	import { onMount } from 'svelte';
+	import { api } from '$lib/api';
+	import { Remote } from '$lib/state/remote.svelte';
+	import { session } from '$lib/state/session.svelte';
+
+	// Only admins can give the permission, and they are members of every folder.
+	const access = new Remote(api.sharing.folders);
+	const admins = $derived((access.value?.[0]?.members ?? []).filter(({ role, through }) => role === 'owner' && through === '/').map(({ user }) => user));
+	onMount(() => access.start());
+</script>
+
+Ask <strong>{admins.join(' or ') || 'the administrator'}</strong> to allow it, under People, in the permissions of {session.user?.name}.
