@@ -11,7 +11,7 @@
 	import Icon from './Icon.svelte';
 	import ScannableLink from './ScannableLink.svelte';
 
-	const { onsignedin, onclose }: { onsignedin: () => void; onclose: () => void } = $props();
+	const { onsignedin, onclose }: { onsignedin?: () => void; onclose: () => void } = $props();
 	const id = $props.id();
 
 	const POLL_MS = 2_000;
@@ -44,7 +44,7 @@
 			// A failed poll is repeated.
 			if (!(await api.access.exists(keyId).catch(() => false))) return;
 			isSignedIn = true;
-			onsignedin();
+			onsignedin?.();
 		}, POLL_MS);
 		return () => clearInterval(timer);
 	});
@@ -62,7 +62,7 @@
 		<p>Add the phone's owner as a person. They get a password and a folder of their own, and see only the folders that you share with them.</p>
 		<p class="muted">If the phone is yours, it can instead get a key for every file, including other people's.</p>
 	{:else if isSignedIn}
-		<p class="notice tone-good" role="status"><Icon name="check" />{name.trim()} is signed in. To sign it out from here, revoke it on this page.</p>
+		<p class="notice tone-good" role="status"><Icon name="check" />{name.trim()} is signed in. To sign it out, revoke it under {session.user ? 'Account' : 'Access'}.</p>
 	{:else if isWaiting}
 		<p>Scan this code with the phone's camera, or open the link on any other device.</p>
 		<ScannableLink url={address} label="Sign-in link" />

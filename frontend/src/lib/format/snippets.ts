@@ -80,13 +80,6 @@ export function snippets({ origin, members, token }: Facts): Snippet[] {
 			].join('\n')
 		},
 		{
-			title: 'A drive in file managers',
-			about: token
-				? "The id and the secret of a key are name and password, or root and the API token. Addresses, not commands:"
-				: 'Leave name and password empty, or type anything. Addresses, not commands:',
-			code: drives(origin)
-		},
-		{
 			title: 'Python',
 			about: 'The standard library is enough.',
 			code: [
@@ -163,19 +156,6 @@ export function snippets({ origin, members, token }: Facts): Snippet[] {
 			code: `curl -N${auth} ${origin}/v1/events`
 		}
 	];
-}
-
-/** Where each system takes the address of a drive. */
-function drives(origin: string): string {
-	const [scheme, host] = origin.split('://');
-	const safe = scheme === 'https';
-	return [
-		`Windows  This PC, Map network drive:\n  ${safe ? `${origin}/dav/` : 'needs https: give the nodes a certificate (TLS_CERT_FILE)'}`,
-		`macOS    Finder, Go, Connect to Server:\n  ${origin}/dav/`,
-		`GNOME    Files, Other Locations, Connect to Server:\n  ${safe ? 'davs' : 'dav'}://${host}/dav/`,
-		`KDE      Dolphin, in the address line:\n  ${safe ? 'webdavs' : 'webdav'}://${host}/dav/`,
-		`iOS, Android  in an app that speaks WebDAV:\n  ${origin}/dav/`
-	].join('\n');
 }
 
 /** A key as programs take it. */

@@ -35,7 +35,7 @@ type Screen = keyof typeof SCREENS;
 export const TASKS_HREF = '/cluster/tasks';
 
 const OPERATOR_TABS: Screen[] = ['', 'files', 'people', 'cluster', 'activity', 'access', 'connect', 'settings'];
-const MEMBER_TABS: Screen[] = ['files', 'links', 'trash', 'account'];
+const MEMBER_TABS: Screen[] = ['files', 'links', 'trash', 'connect', 'account'];
 const KEY_TABS: Screen[] = ['files', '', 'access', 'connect', 'settings'];
 
 /** The navigation at `url`. It is empty until the node has said who the caller is. */
@@ -63,8 +63,9 @@ function isOffered(caller: Caller, screen: string): boolean {
 		case '':
 		case 'cluster':
 		case 'activity':
-		case 'connect':
 			return !!caller.me?.knows_cluster && !caller.isMember;
+		case 'connect':
+			return !!caller.me?.knows_cluster || caller.isMember;
 		case 'people':
 			return caller.me !== null && caller.operates;
 		case 'access':

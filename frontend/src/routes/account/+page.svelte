@@ -50,7 +50,7 @@
 	</section>
 
 	<section class="card">
-		<header><h2>Devices and apps</h2></header>
+		<header><h2>Devices and apps</h2><a href="/connect">How to connect</a></header>
 		<KeyManager {list}>{#snippet empty()}<strong>No devices</strong>{/snippet}</KeyManager>
 		<div class="body row wrap">
 			<button class="button" onclick={() => (dialog = 'device')}><Icon name="phone" />Sign in another device</button>

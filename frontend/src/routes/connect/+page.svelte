@@ -1,4 +1,5 @@
 <script lang="ts">
+	import ConnectDevices from '$lib/components/ConnectDevices.svelte';
 	import Copy from '$lib/components/Copy.svelte';
 	import { snippets } from '$lib/format/snippets';
 	import { live } from '$lib/state/live.svelte';
@@ -11,22 +12,30 @@
 
 <div class="page">
 	<header class="top"><h1>Connect</h1></header>
-	<p class="muted intro">
-		Ready to paste. Any node of the cluster accepts these requests{session.signedIn ? '. Put your token in place of TOKEN' : ''}.
-		{#if session.managesKeys}Give each program <a href="/access">a key of its own</a>, which you can revoke.{/if}
-	</p>
-	<div class="list">
-		{#each all as snippet (snippet.title)}
-			<section class="card">
-				<header><h2>{snippet.title}</h2><Copy text={snippet.code} label="Copy {snippet.title}" shown="Copy" /></header>
-				<p class="hint said">{snippet.about}</p>
-				<pre>{snippet.code}</pre>
-			</section>
-		{/each}
-	</div>
+	<ConnectDevices />
+	{#if !session.isMember}
+		<h2>For programs and scripts</h2>
+		<p class="muted intro">
+			Ready to paste. Any node of the cluster accepts these requests{session.signedIn ? '. Put your token in place of TOKEN' : ''}.
+			{#if session.managesKeys}Give each program <a href="/access">a key of its own</a>, which you can revoke.{/if}
+		</p>
+		<div class="list">
+			{#each all as snippet (snippet.title)}
+				<section class="card">
+					<header><h3>{snippet.title}</h3><Copy text={snippet.code} label="Copy {snippet.title}" shown="Copy" /></header>
+					<p class="hint said">{snippet.about}</p>
+					<pre>{snippet.code}</pre>
+				</section>
+			{/each}
+		</div>
+	{/if}
 </div>
 
 <style>
+	h2 {
+		margin-top: 16px;
+		font-size: 1.2rem;
+	}
 	.intro {
 		max-width: 70ch;
 	}
