@@ -122,6 +122,12 @@ export async function readStart(
 	return { bytes, whole: total <= bytes.length };
 }
 
+/** `length` bytes of a file from `start`, or fewer at its end. */
+export async function readRange(name: string, start: number, length: number, signal: AbortSignal): Promise<Uint8Array> {
+	const response = await request(filePath(name), { headers: { Range: `bytes=${start}-${start + length - 1}` }, signal });
+	return new Uint8Array(await response.arrayBuffer());
+}
+
 /** A whole file, for previews that need the token or another type; the caller checks the size. */
 export async function readAll(name: string, version?: string, signal?: AbortSignal): Promise<Blob> {
 	return (await request(filePath(name, { version }), { signal })).blob();

@@ -9,6 +9,7 @@
 	import { download } from '$lib/state/download';
 	import { explain } from '$lib/state/explain';
 	import { settings } from '$lib/state/settings.svelte';
+	import FileDate from './FileDate.svelte';
 	import FileIcon from './FileIcon.svelte';
 	import Icon from './Icon.svelte';
 	import Preview from './Preview.svelte';
@@ -36,7 +37,7 @@
 <header class="top">
 	<div class="what">
 		<h1 class="break">{shortName(name)}</h1>
-		<p class="muted number" data-testid="size">{#if head}{bytes(head.size, settings.units)}{Number.isFinite(date) ? `, ${day(date)}` : ''}{:else}&nbsp;{/if}</p>
+		<p class="muted number" data-testid="size">{#if head}{bytes(head.size, settings.units)}, <FileDate {name} size={head.size} contentType={head.contentType} fallback={day(date)} />{:else}&nbsp;{/if}</p>
 	</div>
 	{#if head}<button class="button primary large" onclick={() => void download(name)}><Icon name="download" />Download</button>{/if}
 </header>

@@ -8,6 +8,7 @@
 	import { download } from '$lib/state/download';
 	import { settings } from '$lib/state/settings.svelte';
 	import { swipe } from '$lib/state/swipe';
+	import FileDate from './FileDate.svelte';
 	import FileName from './FileName.svelte';
 	import Icon from './Icon.svelte';
 	import Menu, { type MenuItem } from './Menu.svelte';
@@ -83,7 +84,10 @@
 			<button class="button bare square" aria-label="Close" title="Close" onclick={() => dialog?.close()}><Icon name="cross" size={20} /></button>
 			<div class="title" aria-live="polite">
 				<h2 id="{id}-name" aria-label={shortName(file.name)}><FileName label={shortName(file.name)} /></h2>
-				<p class="hint cut number">{count(index + 1)} of {count(files.length)} · {day(modified(file))} · {bytes(file.size, settings.units)}</p>
+				<p class="hint cut number">
+					{count(index + 1)} of {count(files.length)} · {bytes(file.size, settings.units)}<span class="wide-only">&nbsp;·</span><br class="narrow-only" />
+					{#key file.cid}<FileDate name={file.name} size={file.size} contentType={file.content_type} fallback="Modified {day(modified(file))}" />{/key}
+				</p>
 			</div>
 			{#if isImage}
 				<button class="button bare square" aria-label="Original size" title="Original size" aria-pressed={zoomed} onclick={() => (zoomed = !zoomed)}><Icon name="zoom" size={20} /></button>
@@ -177,7 +181,7 @@
 		}
 		.hint {
 			position: absolute;
-			inset: auto 66px calc(28px + env(safe-area-inset-bottom));
+			inset: auto 66px calc(21px + env(safe-area-inset-bottom));
 			font-size: 0.86rem;
 			text-align: center;
 		}
