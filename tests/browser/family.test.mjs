@@ -65,7 +65,7 @@ test('a person is added, uploads and shares a photo, and is removed', async () =
 	await acceptWelcome(page, welcome, PASSWORD);
 	await heading(page, 'Zoë');
 	await page.getByText('of 2 GiB used').waitFor();
-	assert.deepEqual(await texts(page.getByRole('navigation', { name: 'Screens' }).getByRole('listitem')), ['Files', 'Links', 'Trash', 'Account']);
+	assert.deepEqual(await texts(page.getByRole('navigation', { name: 'Screens' }).getByRole('listitem')), ['Files', 'Recent', 'Links', 'Trash', 'Account']);
 	await uploadPhoto(page, 'beach.jpg', await photo(page, { seed: 1 }));
 	await inspect(page, 'member-home');
 	const link = await shareFolder(page, (dialog) => dialog.getByText('This address works only').waitFor());

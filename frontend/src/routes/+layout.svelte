@@ -57,7 +57,7 @@
 		if (identity === undefined) return;
 		untrack(() => {
 			const [path, home] = [page.url.pathname, folderHref(session.home)];
-			if (isAllowed && !session.operates && path !== home && /^\/(files\/?)?$/.test(path)) void goto(home, { replaceState: true });
+			if (isAllowed && !session.operates && path !== home && page.url.search === '' && /^\/(files\/?)?$/.test(path)) void goto(home, { replaceState: true });
 		});
 	});
 
@@ -69,7 +69,7 @@
 		capture: () => ({ state: page.state, top: scrollY }),
 		restore: ({ state, top }) => {
 			if (top > 0) restoreScroll(top);
-			if (isFirstPage && state?.viewing) void tick().then(() => replaceState(location.href, state));
+			if (isFirstPage && (state?.viewing || state?.recent)) void tick().then(() => replaceState(location.href, state));
 		}
 	};
 

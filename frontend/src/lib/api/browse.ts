@@ -1,8 +1,8 @@
-/** Search, sizes, thumbnails and ZIP archives. */
+/** Search, recent files, sizes, thumbnails and ZIP archives. */
 import { encodeName } from '$lib/format/names';
 import { post, query } from './client';
 import { json, request } from './http';
-import type { ArchiveLink, FileEntry, Listing, FolderSizes } from './types';
+import type { ArchiveLink, FileEntry, Listing, RecentFiles, FolderSizes } from './types';
 
 export type ThumbnailSize = 'small' | 'large';
 
@@ -15,6 +15,9 @@ const THUMBNAIL_DEADLINE_MS = 60_000;
 /** A page of the files and folders below `prefix` whose names contain the words of `q`. */
 export const search = (parameters: { q: string; prefix: string; after: string | null; limit: number }, signal?: AbortSignal): Promise<Listing> =>
 	json(`/v1/search${query(parameters)}`, { signal });
+
+/** A page of the files that were added or edited lately, the newest first. It can be empty although more follow. */
+export const recentFiles = (after: string | null, limit: number, signal?: AbortSignal): Promise<RecentFiles> => json(`/v1/recent-files${query({ after, limit })}`, { signal });
 
 /** A page of the sizes of the folders in `folder`. A folder can have entries on several pages. */
 export const sizes = (folder: string, after: string | null, signal?: AbortSignal): Promise<FolderSizes> =>

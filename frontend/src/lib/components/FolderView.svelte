@@ -7,6 +7,7 @@
 	import { downloadArchive } from '$lib/state/download';
 	import { Folder, type Row } from '$lib/state/folder.svelte';
 	import { quotas } from '$lib/state/quotas.svelte';
+	import { RECENT_HREF } from '$lib/state/screens';
 	import { Selection } from '$lib/state/selection.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { sharing } from '$lib/state/sharing.svelte';
@@ -77,6 +78,7 @@
 	]);
 	const toolItems: MenuItem[] = $derived([
 		...(actions ? [actions.accessItem(prefix)] : []),
+		{ label: 'Recent', icon: 'wait', may: session.seesHistory && !session.isMember && prefix === session.home, href: RECENT_HREF },
 		{ label: 'History', icon: 'history', may: session.seesHistory, href: historyHref(prefix) },
 		{ label: 'Trash', icon: 'trash', may: session.seesHistory, href: trashHref(prefix) }
 	]);

@@ -25,25 +25,29 @@ const SCREENS = {
 	access: { label: 'Access', icon: 'key' },
 	connect: { label: 'Connect', icon: 'connect', wideOnly: true },
 	settings: { label: 'Settings', icon: 'settings' },
+	recent: { label: 'Recent', icon: 'wait' },
 	links: { label: 'Links', icon: 'link' },
 	trash: { label: 'Trash', icon: 'trash' },
 	account: { label: 'Account', icon: 'person' }
 } as const;
 type Screen = keyof typeof SCREENS;
 
+export const RECENT_HREF = '/files/?recent';
+
 /** A page of the cluster screen that only an admin gets. */
 export const TASKS_HREF = '/cluster/tasks';
 
 const OPERATOR_TABS: Screen[] = ['', 'files', 'people', 'cluster', 'activity', 'access', 'connect', 'settings'];
-const MEMBER_TABS: Screen[] = ['files', 'links', 'trash', 'connect', 'account'];
+const MEMBER_TABS: Screen[] = ['files', 'recent', 'links', 'trash', 'connect', 'account'];
 const KEY_TABS: Screen[] = ['files', '', 'access', 'connect', 'settings'];
 
 /** The navigation at `url`. It is empty until the node has said who the caller is. */
 export function tabsFor(caller: Caller, url: URL): Tab[] {
 	if (!caller.me) return [];
 	const screens = caller.isMember ? MEMBER_TABS : caller.operates ? OPERATOR_TABS : KEY_TABS;
-	const current = caller.isMember && url.searchParams.has('trash') ? 'trash' : screenOf(url);
-	const hrefOf = (screen: Screen) => (screen === 'files' ? folderHref(caller.home) : screen === 'trash' ? trashHref('') : `/${screen}`);
+	const current = screens.find((screen) => (screen === 'trash' || screen === 'recent') && url.searchParams.has(screen)) ?? screenOf(url);
+	const hrefs: Partial<Record<Screen, string>> = { files: folderHref(caller.home), recent: RECENT_HREF, trash: trashHref('') };
+	const hrefOf = (screen: Screen) => hrefs[screen] ?? `/${screen}`;
 	return screens.filter((screen) => isOffered(caller, screen)).map((screen) => ({ ...SCREENS[screen], href: hrefOf(screen), isCurrent: screen === current }));
 }
 

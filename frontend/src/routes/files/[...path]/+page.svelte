@@ -1,10 +1,11 @@
-<!-- A folder. With `?trash`, `?history` or `?at=` it is that folder's trash, its history, or the folder as it was. -->
+<!-- A folder. With `?trash`, `?history` or `?at=` it is that folder's trash, its history, or the folder as it was. `?recent` covers all folders. -->
 <script lang="ts">
 	import { page } from '$app/state';
 	import FolderView from '$lib/components/FolderView.svelte';
 	import HistoryView from '$lib/components/history/HistoryView.svelte';
 	import PastFolder from '$lib/components/history/PastFolder.svelte';
 	import TrashView from '$lib/components/history/TrashView.svelte';
+	import RecentView from '$lib/components/RecentView.svelte';
 
 	const prefix = $derived.by(() => {
 		const path = (page.params.path ?? '').replace(/\/+$/, '');
@@ -17,5 +18,6 @@
 	{#if at}{#key at}<PastFolder {prefix} {at} />{/key}
 	{:else if page.url.searchParams.has('trash')}<TrashView {prefix} />
 	{:else if page.url.searchParams.has('history')}<HistoryView {prefix} />
+	{:else if page.url.searchParams.has('recent')}<RecentView />
 	{:else}<FolderView {prefix} />{/if}
 {/key}
