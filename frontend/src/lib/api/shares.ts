@@ -1,8 +1,8 @@
 /** Links to a selection, and what the maker of any link can do with it later. */
-import { post } from './client';
+import { post, query } from './client';
 import { jsonBody } from './folders';
 import { json } from './http';
-import type { CreatedKey, NewShare, ShareChange } from './types';
+import type { CreatedKey, EndedLinks, NewShare, ShareChange } from './types';
 
 /** The API's limit. */
 export const MOST_SELECTED = 500;
@@ -13,6 +13,9 @@ export const create = (share: NewShare): Promise<CreatedKey> => post('/v1/shares
 
 /** A link with its secret. @throws {ApiError} with status 404 unless the caller made it. */
 export const get = (id: string, signal?: AbortSignal): Promise<CreatedKey> => json(path(id), { signal });
+
+/** A page of the links that a move or a delete has ended. */
+export const ended = (after: string | null, signal?: AbortSignal): Promise<EndedLinks> => json(`/v1/ended-links${query({ after })}`, { signal });
 
 /** Sets when a link ends. Its address stays the same. */
 export const change = (id: string, change: ShareChange): Promise<CreatedKey> => json(path(id), jsonBody(change, 'PATCH'));

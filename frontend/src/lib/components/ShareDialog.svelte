@@ -1,11 +1,12 @@
 <!-- Makes one link to a file, a folder or a selection. -->
 <script lang="ts">
 	import { onMount } from 'svelte';
-	import { api } from '$lib/api';
+	import { api, type KeyInfo } from '$lib/api';
 	import { dateTime, plural } from '$lib/format/format';
 	import { grant, type Choice } from '$lib/format/grants';
 	import { linkAddress } from '$lib/format/links';
 	import { commonFolder, isFolder, shortName } from '$lib/format/names';
+	import { rightsOf, toRows } from '$lib/format/permissions';
 	import { copyText } from '$lib/state/clipboard';
 	import { session } from '$lib/state/session.svelte';
 	import { sharing } from '$lib/state/sharing.svelte';
@@ -16,7 +17,14 @@
 	import SharePermissionHint from './people/SharePermissionHint.svelte';
 	import ReachNotice from './ReachNotice.svelte';
 
-	const { names, onclose }: { names: string[]; onclose: () => void } = $props();
+	interface Props {
+		names: string[];
+		/** An ended link, whose settings the new one starts with. */
+		former?: KeyInfo;
+		onmade?: () => void;
+		onclose: () => void;
+	}
+	const { names, former, onmade, onclose }: Props = $props();
 	const id = $props.id();
 
 	const isSelection = $derived(names.length > 1);
@@ -33,8 +41,10 @@
 	];
 	/** A link cannot allow more than its maker may do. */
 	const offered = $derived(CHOICES.filter(([one]) => grant(one, name).every(({ right }) => session.may(right, name))));
-	let choice = $derived(offered[0]?.[0] ?? 'read');
-	let ends = $state(7 * 86_400);
+	const formerRights = $derived(toRows(former?.grants ?? [])[0]?.rights);
+	const firstChoice = $derived((offered.find(([one]) => rightsOf(one) === formerRights) ?? offered[0])?.[0] ?? 'read');
+	let choice = $derived(firstChoice);
+	let ends = $derived(former && !former.expires ? 0 : 7 * 86_400);
 	let password = $state('');
 	let copied = $state(false);
 	let made = $state.raw<{ id: string; secret: string; expires: string | null } | null>(null);
@@ -52,6 +62,7 @@
 			: await api.access.create({ ...link, kind: 'link', grants: grant(choice, name) });
 		made = { id, secret: secret ?? '', expires: expires ?? null };
 		sharing.load();
+		onmade?.();
 	});
 
 	// The permission may have been given since the page was opened.
@@ -83,6 +94,7 @@
 		<p>One link holds at most {api.shares.MOST_SELECTED} selected items. Copy them into a new folder, and share that.</p>
 	{:else}
 		<form id="{id}-form" onsubmit={make} class="grid">
+			{#if former}<p>The new link has a new address, so send it again.</p>{/if}
 			{#if isFolder(name) && !isSelection}
 				<fieldset>
 					<legend class="label">Anyone with the link may</legend>
@@ -93,9 +105,9 @@
 			{/if}
 			<EndChooser bind:value={ends} />
 			<label class="field">
-				<span>Password <span class="muted">(optional)</span></span>
+				<span>Password <span class="muted">({former?.has_password ? 'the old link had one' : 'optional'})</span></span>
 				<!-- Shown as it is typed, because the sender has to pass it on. -->
-				<input class="input" bind:value={password} maxlength="256" autocomplete="off" autocapitalize="off" spellcheck="false" />
+				<input class="input" bind:value={password} required={former?.has_password} maxlength="256" autocomplete="off" autocapitalize="off" spellcheck="false" />
 				{#if password !== ''}<span class="hint">Send it separately from the link. It cannot be shown again.</span>{/if}
 			</label>
 			{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}

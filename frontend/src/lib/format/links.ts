@@ -1,5 +1,6 @@
 /** Addresses that are sent to friends: the key is behind the #, which no browser sends to any server. */
-import { encodeName } from './names';
+import type { LinkTarget } from '$lib/api';
+import { encodeName, folder, shortName, visible } from './names';
 
 /** When keys and links end, in seconds from now; 0 for those that do not. */
 export const ENDS: [seconds: number, label: string][] = [
@@ -10,6 +11,18 @@ export const ENDS: [seconds: number, label: string][] = [
 ];
 
 export const linkAddress = (origin: string, id: string, secret: string): string => `${origin}/share#${id}.${secret}`;
+
+/** What happened to a file or folder that a link was for. */
+export function describeFate({ name, fate, moved_to, name_in_use }: LinkTarget): string {
+	const subject = shortName(name);
+	if (moved_to === name) return `${subject} was moved, and is back now.`;
+	if (moved_to) return folder(moved_to) === folder(name) ? `${subject} was renamed to ${shortName(moved_to)}.` : `${subject} was moved to ${visible(moved_to)}.`;
+	const warning = name_in_use ? ' Check what has that name now before you share it.' : '';
+	return `${subject} was ${fate === 'unknown' ? 'moved or deleted' : fate}.${warning}`;
+}
+
+/** The names that a new link for these targets would share. */
+export const presentNames = (targets: LinkTarget[]): string[] => [...new Set(targets.flatMap(({ name, moved_to, name_in_use }) => moved_to ?? (name_in_use ? name : [])))];
 
 /** The one-time link that signs a device in. */
 export const signInAddress = (origin: string, code: string): string => `${origin}/files/#signin=${code}`;

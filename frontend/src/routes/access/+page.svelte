@@ -1,5 +1,6 @@
 <!-- The keys of devices and programs, and share links. -->
 <script lang="ts">
+	import EndedLinks from '$lib/components/EndedLinks.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import KeyManager from '$lib/components/KeyManager.svelte';
 	import NewKeyDialog from '$lib/components/NewKeyDialog.svelte';
@@ -38,6 +39,7 @@
 			{/snippet}
 		</KeyManager>
 	</section>
+	<EndedLinks onmade={() => void list.load()} />
 </div>
 
 {#if making}<NewKeyDialog onmade={() => void list.load()} onclose={() => (making = false)} />{/if}

@@ -1,5 +1,6 @@
 <!-- The share links that a user has made. -->
 <script lang="ts">
+	import EndedLinks from '$lib/components/EndedLinks.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import KeyManager from '$lib/components/KeyManager.svelte';
 	import SharePermissionHint from '$lib/components/people/SharePermissionHint.svelte';
@@ -19,7 +20,8 @@
 	</p>
 	<section class="card">
 		<KeyManager {list}>
-			{#snippet empty()}<Icon name="link" size={34} /><strong>You have not shared anything</strong>{/snippet}
+			{#snippet empty()}<Icon name="link" size={34} /><strong>You have no active links</strong>{/snippet}
 		</KeyManager>
 	</section>
+	<EndedLinks onmade={() => void list.load()} />
 </div>
