@@ -50,7 +50,7 @@ const TYPES_OF_TEXTS: Record<string, RegExp> = {
 	'chunk-unavailable': /has an intact copy/,
 	'has-conflicts': /has conflicts/,
 	'in-backup': /a running backup/,
-	forbidden: /^[A-Z0-9]{20} may not/
+	forbidden: /^[A-Z0-9]{20} may not| may not (write|read|delete|see) /
 };
 
 /** A key id, a command, a flag, a route, or a word about the cluster. */
