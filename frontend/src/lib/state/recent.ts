@@ -1,7 +1,7 @@
 /** Reads the files that were added or edited lately. */
 import { api, type RecentFile, type RecentFiles } from '$lib/api';
 
-const FILES_PER_STEP = 200;
+const FILES_PER_STEP = 1_000;
 /** A request may find nothing that the caller can read. */
 const REQUESTS_PER_STEP = 10;
 

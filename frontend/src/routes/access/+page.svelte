@@ -39,7 +39,7 @@
 			{/snippet}
 		</KeyManager>
 	</section>
-	<EndedLinks onmade={() => void list.load()} />
+	{#if session.shares}<EndedLinks onmade={() => void list.load()} />{/if}
 </div>
 
 {#if making}<NewKeyDialog onmade={() => void list.load()} onclose={() => (making = false)} />{/if}
