@@ -11,6 +11,10 @@ function node(files: ReturnType<typeof file>[]) {
 		const query = new URLSearchParams(path.split('?')[1]);
 		const after = query.get('after') ?? '';
 		const left = files.filter((f) => f.name.startsWith(query.get('prefix') ?? '') && f.name > after);
+		if (path.startsWith('/v1/sizes')) {
+			const folders = left.slice(0, 20_000).map(({ name, size }) => ({ folder: name.slice(0, 2), files: 1, bytes: size }));
+			return Promise.resolve(Response.json({ folders, next: left[19_999]?.name }));
+		}
 		const page = left.slice(0, 1_000);
 		return Promise.resolve(new Response(JSON.stringify({ files: page, prefixes: [], ...(left.length > 1_000 ? { next: page.at(-1)?.name } : {}) })));
 	});
@@ -31,18 +35,26 @@ describe('what is in the folders of a folder', () => {
 		});
 	});
 
-	it('is left out of a folder that fills more than a page, and costs a few pages at most', async () => {
+	it('comes from the node for a folder that fills more than a page', async () => {
 		const many = (folder: string, count: number) => Array.from({ length: count }, (_, i) => file(`${folder}/${String(i).padStart(6, '0')}`));
 		let fetch = node([...many('a', 600), ...many('b', 50_000), ...many('c', 700)]);
 		const sums = new Sums('');
 		await sums.read();
-		expect([...sums.of].map(([name, { files }]) => [name, files])).toEqual([['a/', 600], ['c/', 700]]);
-		expect(fetch).toHaveBeenCalledTimes(3);
+		expect([...sums.of].map(([name, { files }]) => [name, files])).toEqual([['a/', 600], ['c/', 700], ['b/', 50_000]]);
+		expect(fetch).toHaveBeenCalledTimes(3 + 3);
 		fetch = node(['a', 'b', 'c', 'd', 'e', 'f'].flatMap((folder) => many(folder, 2_500)));
 		const large = new Sums('');
 		await large.read();
-		expect(large.of.size).toBe(0);
-		expect(fetch).toHaveBeenCalledTimes(4);
+		expect([...large.of.values()]).toEqual(Array(6).fill({ files: 2_500, size: 2_500 }));
+		expect(fetch).toHaveBeenCalledTimes(4 + 1);
+	});
+
+	it('is left out, not shown too small, for a folder beyond the limit', async () => {
+		const endless = { files: [file('a/1')], folders: [{ folder: 'a/', files: 1, bytes: 1 }], next: 'a/1' };
+		vi.stubGlobal('fetch', async () => Response.json(endless));
+		const sums = new Sums('');
+		await sums.read();
+		expect(sums.of.size).toBe(0);
 	});
 });
 
