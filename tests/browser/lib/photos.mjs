@@ -49,3 +49,12 @@ export async function photo(page, { seed, width = 640, height = 480, grain = 0 }
 	);
 	return Buffer.from(base64, 'base64');
 }
+
+/** Adds Exif data to a JPEG, with `time` as its DateTimeOriginal: `2019:07:14 18:30:00`. */
+export function withTimeTaken(jpeg, time) {
+	const segment = 'ffe1 0048 457869660000 4d4d002a00000008';
+	const mainDirectory = '0001 8769 0004 00000001 0000001a 00000000';
+	const exifDirectory = '0001 9003 0002 00000014 0000002c 00000000';
+	const exif = Buffer.from((segment + mainDirectory + exifDirectory).replaceAll(' ', ''), 'hex');
+	return Buffer.concat([jpeg.subarray(0, 2), exif, Buffer.from(`${time}\0`), jpeg.subarray(2)]);
+}
