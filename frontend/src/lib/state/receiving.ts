@@ -3,6 +3,7 @@ import { api, ApiError } from '$lib/api';
 import { plural } from '$lib/format/format';
 import { refuse, visible } from '$lib/format/names';
 import { dropped, type Picked } from './dropped';
+import { session } from './session.svelte';
 import { toasts, type Failure } from './toasts.svelte';
 import { inTurns } from './turns';
 import { uploads } from './uploads.svelte';
@@ -39,6 +40,7 @@ export function receiveDropped(prefix: string, data: DataTransfer): void {
 }
 
 async function makeFolders(names: string[]): Promise<void> {
+	if (names.some((name) => !session.may('write', name))) return toasts.show(`Left out ${plural(names.length, 'empty folder')}: you may only add files here.`);
 	const failures: Failure[] = [];
 	await inTurns(names, async (name) => {
 		try {
