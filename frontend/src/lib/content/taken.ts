@@ -29,25 +29,25 @@ class FieldReader {
 		return this.source.length - this.#at;
 	}
 
-	bytes(length: number): Uint8Array {
+	readBytes(length: number): Uint8Array {
 		if (length < 0 || length > this.left) throw new MalformedPhoto();
 		this.#at += length;
 		return this.source.subarray(this.#at - length, this.#at);
 	}
 
 	skip(length: number): this {
-		this.bytes(length);
+		this.readBytes(length);
 		return this;
 	}
 
 	number(length: number): number {
-		const digits = [...this.bytes(length)];
+		const digits = [...this.readBytes(length)];
 		if (this.isLittleEndian) digits.reverse();
 		return digits.reduce((sum, digit) => sum * 256 + digit, 0);
 	}
 
 	text(length: number): string {
-		return String.fromCharCode(...this.bytes(length));
+		return String.fromCharCode(...this.readBytes(length));
 	}
 }
 
@@ -86,7 +86,7 @@ function* boxes(parent: FieldReader, type: string): Generator<FieldReader> {
 	while (parent.left > 0) {
 		const length = parent.number(4);
 		const isWanted = parent.text(4) === type;
-		const content = parent.bytes(length - 8);
+		const content = parent.readBytes(length - 8);
 		if (isWanted) yield new FieldReader(content);
 	}
 }
@@ -150,7 +150,7 @@ async function exifOfHeif(read: ReadRange): Promise<Uint8Array | null> {
 	const exif = new FieldReader(await read(extent.start, extent.length));
 	const headerBytes = exif.number(4);
 	exif.skip(headerBytes);
-	return exif.bytes(exif.left);
+	return exif.readBytes(exif.left);
 }
 
 /** The offset that a TIFF directory has for a tag. */
