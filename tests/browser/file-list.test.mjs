@@ -80,8 +80,8 @@ test('a drop lands in the row, tile or crumb below it, with its empty folders', 
 	await dropFiles(row(page, 'bea/in/tile/'), [`${local}/Tax/a.txt`]);
 	await dropFiles(page.getByRole('link', { name: 'bea', exact: true }), [`${local}/Tax/2026/May`]);
 	const names = async () => (await node.json('/v1/files?prefix=bea/')).files.map(({ name }) => name.slice(4)).filter(Boolean);
-	await eventually('everything has arrived', async () => (await names()).length >= 6);
-	assert.deepEqual(await names(), ['May/', 'in/row/Tax/2026/May/', 'in/row/Tax/a.txt', 'in/row/x', 'in/tile/a.txt', 'in/tile/x']);
+	const expected = ['May/', 'in/row/Tax/2026/May/', 'in/row/Tax/a.txt', 'in/row/x', 'in/tile/a.txt', 'in/tile/x'];
+	await eventually('everything has arrived', async () => (assert.deepEqual(await names(), expected), true));
 	await close(page);
 });
 
@@ -145,7 +145,7 @@ test('a finger opens a row anywhere, and a long press shows its menu', async () 
 	const page = await member(await phone(), { name: 'di' }, [`A/${long}`, 'A/b.pdf']);
 	await row(page, 'di/A/').tap();
 	const name = page.getByRole('link', { name: long, exact: true });
-	assert.equal(await name.locator('.cut').evaluate((start) => start.scrollWidth > start.clientWidth && start.nextSibling.textContent), ' 17.docx');
+	assert.equal(await name.locator('.cut').evaluate((start) => start.scrollWidth > start.clientWidth && start.nextSibling.textContent), 't 17.docx');
 	for (const next of ['Grid', 'List']) {
 		await longPress(row(page, 'di/A/b.pdf'));
 		await page.getByRole('menuitem', { name: 'Select' }).tap();

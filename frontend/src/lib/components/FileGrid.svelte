@@ -1,12 +1,14 @@
 <!-- A folder as square tiles with thumbnails. Only the tiles in sight exist. -->
 <script lang="ts">
 	import { tick, type Snippet } from 'svelte';
+	import { bytes } from '$lib/format/format';
 	import { isVisual, kindOf } from '$lib/format/kind';
 	import { visible } from '$lib/format/names';
 	import { drag, dropInto } from '$lib/state/drag';
 	import type { Row } from '$lib/state/folder.svelte';
 	import type { Selection } from '$lib/state/selection.svelte';
 	import { session } from '$lib/state/session.svelte';
+	import { settings } from '$lib/state/settings.svelte';
 	import FileIcon from './FileIcon.svelte';
 	import FileName from './FileName.svelte';
 	import Icon from './Icon.svelte';
@@ -83,6 +85,7 @@
 			<FileIcon name={row.name} contentType={row.kind === 'file' ? row.file.content_type : null} size={40} />
 			{#if row.kind === 'file'}<Thumbnail file={row.file} />{/if}
 			{#if kind === 'video'}<span class="play"><Icon name="play" size={20} /></span>{/if}
+			{#if row.kind === 'folder' && row.sum}<span class="size hint number wide-only">{bytes(row.sum.size, settings.units)}</span>{/if}
 			<span class="name"><FileName {label} /></span>
 		</a>
 		<input
@@ -146,6 +149,10 @@
 	}
 	a:not(:has(:global(img))) .play {
 		display: none;
+	}
+	.size {
+		position: absolute;
+		top: 10px;
 	}
 	.name {
 		position: absolute;
@@ -240,6 +247,18 @@
 		.name {
 			padding: 4px 6px;
 			font-size: 0.86rem;
+			line-height: 1.15;
+		}
+		/* The end of a long name gets a line of its own. */
+		.name > :global(span) {
+			flex-wrap: wrap;
+			justify-content: center;
+		}
+		.badges {
+			inset: 32px auto auto 6px;
+			flex-direction: column;
+			align-items: flex-start;
+			gap: 0;
 		}
 	}
 </style>

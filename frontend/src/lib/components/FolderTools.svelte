@@ -108,9 +108,12 @@
 		padding-left: 10px;
 	}
 	.rest {
-		flex: 1 1 auto;
+		flex: 1 1 620px;
 		justify-content: flex-end;
 		gap: 8px;
+	}
+	.selecting .rest {
+		flex-basis: auto;
 	}
 	.total {
 		flex: 1 1 0;
@@ -119,7 +122,7 @@
 	}
 	.search {
 		position: relative;
-		width: 280px;
+		width: 220px;
 	}
 	.search > :global(svg) {
 		position: absolute;

@@ -17,6 +17,6 @@ it.each([
 
 it('the end of a name starts neither within a letter nor within right-to-left text', () => {
 	expect(splitEnd('a.txt')).toEqual(['a.txt', '']);
-	expect(splitEnd('Tax return of 2026.pdf')).toEqual(['Tax return of ', '2026.pdf']);
+	expect(splitEnd('Tax return of 2026.xlsx')).toEqual(['Tax return of ', '2026.xlsx']);
 	for (const start of ['At the old cafe\u0301', 'All of us 👨‍👩‍👧', 'تقرير الضرائب']) expect(splitEnd(`${start}.pdf`)).toEqual([start, '.pdf']);
 });

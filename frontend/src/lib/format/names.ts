@@ -55,8 +55,8 @@ export function visible(name: string): string {
 export const shortName = (name: string): string => visible(base(name).replace(/\/$/, ''));
 
 /** Splitting other characters could separate an accent from its letter, or reorder right-to-left text. */
-const NAME_END = /[ -~\p{sc=Latin}\p{sc=Cyrillic}\p{sc=Greek}\p{sc=Han}]{0,8}$/u;
-const ALWAYS_FITS = 10;
+const NAME_END = /[ -~\p{sc=Latin}\p{sc=Cyrillic}\p{sc=Greek}\p{sc=Han}]{0,9}$/u;
+const ALWAYS_FITS = 11;
 
 /** A name's start, which may be shortened, and its end, which has the extension and often a number. */
 export function splitEnd(name: string): [start: string, end: string] {
