@@ -13,7 +13,7 @@
 
 	const origin = $derived(session.publicOrigin);
 	const dav = $derived(`${origin}/dav/`);
-	const syncCommands = $derived(`kepler login ${shellWord(origin)}\nkepler sync --two-way Documents ${shellWord(`kepler:${session.startFolder}Documents`)} --install`);
+	const syncCommands = $derived(`kepler login ${shellWord(origin)}\nkepler sync --two-way --install Documents ${shellWord(`kepler:${session.startFolder}Documents`)}`);
 </script>
 
 {#snippet heading(icon: IconName, title: string)}
@@ -73,6 +73,10 @@
 <style>
 	h2 :global(svg) {
 		color: var(--accent);
+	}
+	.devices section :global(pre) {
+		word-break: normal;
+		overflow-wrap: anywhere;
 	}
 	a,
 	.link {

@@ -23,7 +23,7 @@ const SCREENS = {
 	cluster: { label: 'Cluster', icon: 'cluster' },
 	activity: { label: 'Activity', icon: 'activity' },
 	access: { label: 'Access', icon: 'key' },
-	connect: { label: 'Connect', icon: 'connect', wideOnly: true },
+	connect: { label: 'Connect', icon: 'laptop', wideOnly: true },
 	settings: { label: 'Settings', icon: 'settings' },
 	recent: { label: 'Recent', icon: 'wait' },
 	links: { label: 'Links', icon: 'link' },
