@@ -85,9 +85,9 @@
 			<FileIcon name={row.name} contentType={row.kind === 'file' ? row.file.content_type : null} size={40} />
 			{#if row.kind === 'file'}<Thumbnail file={row.file} />{/if}
 			{#if kind === 'video'}<span class="play"><Icon name="play" size={20} /></span>{/if}
-			{#if row.kind === 'folder' && row.sum}<span class="size hint number wide-only">{bytes(row.sum.size, settings.units)}</span>{/if}
 			<span class="name"><FileName {label} /></span>
 		</a>
+		{#if row.kind === 'folder' && row.sum}<span class="size hint number wide-only">{bytes(row.sum.size, settings.units)}</span>{/if}
 		<input
 			type="checkbox"
 			aria-label="Select {row.kind === 'folder' ? 'the folder ' : ''}{label}"
@@ -152,7 +152,8 @@
 	}
 	.size {
 		position: absolute;
-		top: 10px;
+		inset: 10px 0 auto;
+		text-align: center;
 	}
 	.name {
 		position: absolute;
