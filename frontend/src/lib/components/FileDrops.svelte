@@ -31,7 +31,10 @@
 </script>
 
 <svelte:window
-	ondragenter={(e) => move(e, 1)}
+	ondragenter={(e) => {
+		accept(e);
+		move(e, 1);
+	}}
 	ondragleave={(e) => move(e, -1)}
 	ondragover={accept}
 	ondrop={drop}

@@ -45,10 +45,12 @@ export const dropInto =
 			const names: unknown = JSON.parse(event.dataTransfer.getData(TYPE) || '[]');
 			if (Array.isArray(names) && names.every((name) => typeof name === 'string')) onmove?.(names, to);
 		};
+		element.addEventListener('dragenter', over);
 		element.addEventListener('dragover', over);
 		element.addEventListener('dragleave', leave);
 		element.addEventListener('drop', drop);
 		return () => {
+			element.removeEventListener('dragenter', over);
 			element.removeEventListener('dragover', over);
 			element.removeEventListener('dragleave', leave);
 			element.removeEventListener('drop', drop);
