@@ -1,7 +1,7 @@
 <!-- What can be done with existing files and folders: the items of their menus, and the dialogs that these open. -->
 <script lang="ts">
 	import { api, type FileEntry } from '$lib/api';
-	import { base, commonFolder, fileHref, folderHref, isFolder, visible } from '$lib/format/names';
+	import { base, fileHref, folderHref, isFolder, visible } from '$lib/format/names';
 	import { copyText } from '$lib/state/clipboard';
 	import { download, downloadArchive } from '$lib/state/download';
 	import { into, place, type How, type Step } from '$lib/state/placing';
@@ -74,7 +74,7 @@
 	export const shareItem = (names: string[], label = 'Share…'): MenuItem => ({
 		label,
 		icon: 'share',
-		may: session.offersShare(names.length === 1 ? (names[0] ?? '') : commonFolder(names)),
+		may: names.every((name) => session.offersShare(name)),
 		run: () => (sharing = names)
 	});
 

@@ -87,6 +87,8 @@
 			{:else}It stops working if you rename, move or delete the {isFolder(name) ? 'folder' : 'file'}.{/if}
 			You can show, extend or revoke it under {#if session.isMember}<a href="/links">Links</a>{:else}<a href="/access">Access</a>{/if}.
 		</p>
+	{:else if !isAllowed && names.every((one) => session.may('share', one))}
+		<p>One link cannot cover items from these different folders. Copy them into one folder, or share each by itself.</p>
 	{:else if !isAllowed}
 		<p class="break">You may not make links in this folder. <SharePermissionHint /></p>
 		<p class="muted">Until then, you can download it and send it yourself{session.may('share', session.startFolder) ? ', or share a copy in your own folder' : ''}.</p>
