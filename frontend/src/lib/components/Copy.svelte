@@ -12,7 +12,7 @@
 	}
 </script>
 
-<button class="button bare small" class:square={!shown} onclick={copy} aria-label={shown ? undefined : label} title={label}>
+<button type="button" class="button bare small" class:square={!shown} onclick={copy} aria-label={shown ? undefined : label} title={label}>
 	<Icon name={copied ? 'check' : 'copy'} size={15} />{#if shown}{copied ? 'Copied' : shown}{/if}
 	{#if copied && !shown}<span class="hidden" role="status">Copied</span>{/if}
 </button>

@@ -1,0 +1,12 @@
+<!-- A node's sentence in a coloured box. -->
+<script lang="ts">
+	import { forBrowser } from '$lib/format/advice';
+	import Icon from './Icon.svelte';
+	import NodeText from './NodeText.svelte';
+
+	const ICONS = { good: 'check', info: 'info', plain: 'wait', warn: 'warn', bad: 'warn' } as const;
+
+	const { tone, text }: { tone: keyof typeof ICONS; text: string } = $props();
+</script>
+
+<p class="notice tone-{tone} break"><Icon name={ICONS[tone]} /><span><NodeText text={forBrowser(text)} /></span></p>
