@@ -11,7 +11,7 @@
 	import { marginText, schemeOf } from '$lib/format/shards';
 	import { activity } from '$lib/state/activity.svelte';
 	import { live } from '$lib/state/live.svelte';
-	import { TASKS_HREF } from '$lib/state/screens';
+	import { OWNER_PAGES } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import { GLYPHS, inCalm, MEANINGS, onlyAway, TITLES, TONES } from '$lib/state/verdict';
@@ -153,7 +153,7 @@
 
 		<div class="grid two">
 			<section class="card">
-				<header><h2>Background work</h2>{#if session.operates}<a href={TASKS_HREF}>All tasks</a>{/if}</header>
+				<header><h2>Background work</h2>{#if session.operates}<a href={OWNER_PAGES.tasks}>All tasks</a>{/if}</header>
 				<div class="body">
 					{#if doing.length}
 						<ul class="doing">

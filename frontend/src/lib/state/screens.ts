@@ -34,8 +34,16 @@ type Screen = keyof typeof SCREENS;
 
 export const RECENT_HREF = '/files/?recent';
 
-/** A page of the cluster screen that only an admin gets. */
-export const TASKS_HREF = '/cluster/tasks';
+/** The pages below the screens that only an admin gets. */
+export const OWNER_PAGES = {
+	setup: '/settings/setup',
+	backups: '/settings/backups',
+	restore: '/settings/backups/restore',
+	https: '/settings/https',
+	redundancy: '/cluster/redundancy',
+	disks: '/cluster/disks',
+	tasks: '/cluster/tasks'
+};
 
 const OPERATOR_TABS: Screen[] = ['', 'files', 'people', 'cluster', 'activity', 'access', 'connect', 'settings'];
 const MEMBER_TABS: Screen[] = ['files', 'recent', 'links', 'trash', 'connect', 'account'];
@@ -53,7 +61,7 @@ export function tabsFor(caller: Caller, url: URL): Tab[] {
 
 /** Whether the page at `url` is known to be one for this caller. The node enforces permissions by itself. */
 export function mayOpen(caller: Caller, url: URL): boolean {
-	if (url.pathname === TASKS_HREF && !caller.operates) return false;
+	if (Object.values(OWNER_PAGES).includes(url.pathname)) return caller.me !== null && caller.operates;
 	return isOffered(caller, screenOf(url));
 }
 

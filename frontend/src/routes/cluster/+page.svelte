@@ -10,7 +10,7 @@
 	import { memberAddress } from '$lib/format/network';
 	import { marginText, schemeOf } from '$lib/format/shards';
 	import { live } from '$lib/state/live.svelte';
-	import { TASKS_HREF } from '$lib/state/screens';
+	import { OWNER_PAGES } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import { voters, writeMajority } from '$lib/state/verdict';
@@ -41,7 +41,7 @@
 			{#each byState as { status, n } (status)}<span class="row state"><StatusBadge {status} /><span class="number">{count(n)}</span></span>{/each}
 		</p>
 		{#if session.operates}
-			<a class="button" href={TASKS_HREF}><Icon name="list" />Background tasks</a>
+			<a class="button" href={OWNER_PAGES.tasks}><Icon name="list" />Background tasks</a>
 			<button class="button primary" onclick={() => (inviting = true)}><Icon name="plus" />Add a machine</button>
 		{/if}
 	</header>

@@ -9,7 +9,7 @@
 	import { originOf } from '$lib/state/failover.svelte';
 	import { live } from '$lib/state/live.svelte';
 	import { room } from '$lib/state/room';
-	import { TASKS_HREF } from '$lib/state/screens';
+	import { OWNER_PAGES } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 
@@ -31,7 +31,7 @@
 			<nav aria-label="Place"><a href="/cluster">Cluster</a></nav>
 			<h1 class="row wrap"><span class="break">{id}</span>{#if member}<StatusBadge status={member.status} />{/if}</h1>
 		</div>
-		{#if member && session.operates}<a class="button" href="{TASKS_HREF}?node={encodeURIComponent(id)}"><Icon name="list" />Background tasks</a>{/if}
+		{#if member && session.operates}<a class="button" href="{OWNER_PAGES.tasks}?node={encodeURIComponent(id)}"><Icon name="list" />Background tasks</a>{/if}
 		{#if member && !mine && member.status === 'alive' && member.http_port}
 			<a class="button" href="{originOf(member)}/nodes/{encodeURIComponent(id)}" rel="noopener" data-sveltekit-reload><Icon name="link" />Open its own page</a>
 		{/if}

@@ -1,0 +1,112 @@
+<!-- Adds a backup in two steps. No password is shown or asked for until the target has passed its check. -->
+<script lang="ts">
+	import { api, type BackupCheck } from '$lib/api';
+	import { emptyTarget, newPassword, scheduleOf, toOptions, toTarget } from '$lib/format/backups';
+	import { addBackup } from '$lib/state/backups';
+	import { live } from '$lib/state/live.svelte';
+	import { OWNER_PAGES } from '$lib/state/screens';
+	import { Submission } from '$lib/state/submission.svelte';
+	import Dialog from '../Dialog.svelte';
+	import ErrorNotice from '../ErrorNotice.svelte';
+	import Notice from '../Notice.svelte';
+	import Secret from '../Secret.svelte';
+	import TextField from '../TextField.svelte';
+	import RecoverySheet from './RecoverySheet.svelte';
+	import ScheduleFields from './ScheduleFields.svelte';
+	import TargetFields from './TargetFields.svelte';
+
+	const { onclose }: { onclose: () => void } = $props();
+	const id = $props.id();
+
+	/** It stays the same after a failure, because the sheet may be printed already. */
+	const generatedPassword = newPassword();
+	const submission = new Submission();
+	let name = $state('');
+	let place = $state(emptyTarget(live.me ?? ''));
+	let schedule = $state(scheduleOf());
+	let appendOnly = $state(false);
+	let existingPassword = $state('');
+	let takesOver = $state(false);
+	let passedCheck = $state.raw<BackupCheck | null>(null);
+	/** The command that allows the folder, after a check has refused it. */
+	let permission = $state.raw<{ machine: string; command: string } | null>(null);
+
+	const defaultName = $derived(place.kind === 'bucket' ? 'cloud' : 'usb');
+	const isExisting = $derived(passedCheck?.state === 'repository');
+	const proposal = $derived({
+		name: name.trim() || defaultName,
+		...toTarget(place),
+		every_secs: schedule.everySecs,
+		append_only: appendOnly,
+		options: { ...toOptions(schedule), take_over: takesOver }
+	});
+
+	async function check(): Promise<void> {
+		const { machine } = place;
+		permission = null;
+		const result = await api.backups.check(proposal);
+		if (result.command) permission = { machine, command: result.command };
+		if (result.state === 'unusable') throw new Error(`This place cannot be used: ${result.problem}`);
+		passedCheck = result;
+	}
+
+	async function add(): Promise<void> {
+		const { s3, ...backup } = proposal;
+		const password = isExisting ? existingPassword.trim() : generatedPassword;
+		await addBackup({ ...backup, secrets: { password, s3 } });
+		onclose();
+	}
+
+	function back(): void {
+		passedCheck = null;
+		takesOver = false;
+		submission.error = null;
+	}
+
+	const onsubmit = submission.handler(() => (passedCheck ? add() : check()));
+</script>
+
+<Dialog title="Add a backup" busy={submission.busy} {onclose}>
+	<form id="{id}-form" class="grid" inert={submission.busy} {onsubmit}>
+		{#if !passedCheck}
+			<TargetFields bind:form={place} />
+			<TextField label="Name of the backup" maxlength={40} placeholder={defaultName} bind:value={name} />
+			<details class="further" oninvalidcapture={(event) => (event.currentTarget.open = true)}>
+				<summary>Schedule and limits</summary>
+				<div class="grid">
+					<ScheduleFields bind:form={schedule} {appendOnly} />
+					<label class="choice"><input type="checkbox" bind:checked={appendOnly} />Append only: never delete old snapshots</label>
+				</div>
+			</details>
+			{#if place.kind === 'bucket' && schedule.samplePercent > 0}
+				<p class="hint">To find damage, {schedule.samplePercent} % of the backup is downloaded each month. Lower this if your provider bills downloads.</p>
+			{/if}
+		{:else}
+			<p role="status" {@attach (line) => line.scrollIntoView({ block: 'nearest' })}>
+				{#if isExisting}This place already has a backup. Enter its password to continue it.
+				{:else}The backup will be encrypted with this password. <strong>It is shown only now.</strong>{/if}
+			</p>
+			{#each passedCheck.warnings as text (text)}<Notice tone="info" {text} />{/each}
+			{#if isExisting}
+				<TextField label="Password of the backup" required bind:value={existingPassword} />
+				<p class="muted">If another cluster wrote it, <a href={OWNER_PAGES.restore}>restore it first</a>. Otherwise its newest snapshot will lack that cluster's files.</p>
+				<label class="choice"><input type="checkbox" bind:checked={takesOver} />Continue it without a restore</label>
+				<RecoverySheet check={passedCheck} />
+			{:else}
+				<RecoverySheet check={passedCheck} password={generatedPassword} />
+				<label class="choice"><input type="checkbox" required />I have a copy of this sheet that is not stored in KeplerFS</label>
+			{/if}
+		{/if}
+	</form>
+	<ErrorNotice text={submission.error} />
+	{#if permission}
+		<Secret label="Run on {permission.machine}" text={permission.command} />
+		<p class="hint" {@attach (line) => line.scrollIntoView()}>This allows the folder, and restarts KeplerFS there. Then check again.</p>
+	{/if}
+	{#snippet actions()}
+		<button class="button" disabled={submission.busy} onclick={passedCheck ? back : onclose}>{passedCheck ? 'Back' : 'Cancel'}</button>
+		<button class="button primary" form="{id}-form" disabled={submission.busy}>
+			{#if submission.busy}Connecting…{:else if passedCheck}Start the backup{:else}Check and continue{/if}
+		</button>
+	{/snippet}
+</Dialog>
