@@ -1,0 +1,72 @@
+<!-- Chooses a snapshot, what to restore from it, and where to. -->
+<script lang="ts">
+	import type { BackupSnapshotRestore, BackupSnapshots, BackupSource } from '$lib/api';
+	import { trimSlashes } from '$lib/format/backups';
+	import { bytes, plural } from '$lib/format/format';
+	import { minute } from '$lib/format/history';
+	import { settings } from '$lib/state/settings.svelte';
+	import Notice from '../Notice.svelte';
+	import TextField from '../TextField.svelte';
+	import SnapshotRestoreDialog from './SnapshotRestoreDialog.svelte';
+
+	const { source, listing }: { source: BackupSource; listing: BackupSnapshots } = $props();
+	const id = $props.id();
+
+	let snapshot = $state<string>();
+	let scope = $state<'path' | 'files' | 'cluster'>('path');
+	let path = $state('');
+	let destination = $state('');
+	let replace = $state(false);
+	let request = $state.raw<BackupSnapshotRestore | null>(null);
+
+	function onsubmit(event: SubmitEvent): void {
+		event.preventDefault();
+		request = { from: source, snapshot, replace, ...selection() };
+	}
+
+	function selection(): Pick<BackupSnapshotRestore, 'path' | 'to'> {
+		if (scope === 'cluster') return {};
+		const name = scope === 'path' ? trimSlashes(path) : '';
+		const to = trimSlashes(destination);
+		// Without a path and a destination, the node would restore people and settings too.
+		return name === '' ? { to: to || '/' } : { path: name, to: to || null };
+	}
+</script>
+
+{#each listing.damaged as damaged (damaged)}<Notice tone="bad" text="The snapshot {damaged} is damaged. It may be newer than those that are listed." />{/each}
+{#if listing.snapshots.length === 0}
+	<p class="card empty">This backup has no snapshot to restore.</p>
+{:else}
+	<form class="card" {onsubmit}>
+		<div class="body grid">
+			<label class="field">
+				<span>Snapshot</span>
+				<select class="select" bind:value={snapshot}>
+					{#each listing.snapshots as each (each.id)}
+						<option value={each.id}>
+							{minute(each.time)}: {plural(each.files, 'file')}, {bytes(each.bytes, settings.units)}{each.complete ? '' : ', incomplete'}{each.own ? '' : `, from ${each.cluster}`}
+						</option>
+					{/each}
+				</select>
+			</label>
+			<fieldset>
+				<legend>What to restore</legend>
+				<label class="choice"><input type="radio" name={id} value="path" bind:group={scope} />One folder or file</label>
+				<label class="choice"><input type="radio" name={id} value="files" bind:group={scope} />All files</label>
+				<label class="choice"><input type="radio" name={id} value="cluster" bind:group={scope} />Everything: files, people and settings</label>
+			</fieldset>
+			{#if scope === 'path'}
+				<TextField label="Path" required placeholder="Family/Photos" hint="If you are not sure of it, the preview of all files lists what is missing." bind:value={path} />
+			{/if}
+			{#if scope === 'cluster'}<Notice tone="info" text="In a new cluster, add all machines first." />
+			{:else}<TextField label="Restore to" placeholder="The original place" bind:value={destination} />{/if}
+			<div>
+				<label class="choice"><input type="checkbox" bind:checked={replace} />Replace files that have changed since</label>
+				<p class="hint">{replace ? 'History keeps what is replaced, unless it is off for that folder.' : 'Changed files are kept as they are now.'} Nothing is deleted.</p>
+			</div>
+			<p><button class="button primary">Preview the restore</button></p>
+		</div>
+	</form>
+{/if}
+
+{#if request}<SnapshotRestoreDialog {request} onclose={() => (request = null)} />{/if}

@@ -1,0 +1,114 @@
+<!-- Shows what a restore from a backup would change, and then runs it. Closing the dialog stops the restore. -->
+<script lang="ts">
+	import { onDestroy, onMount } from 'svelte';
+	import { beforeNavigate } from '$app/navigation';
+	import type { BackupSnapshotRestore, Progress } from '$lib/api';
+	import { forBrowser } from '$lib/format/advice';
+	import { bytes, count, plural } from '$lib/format/format';
+	import { minute } from '$lib/format/history';
+	import { commonFolder, folderHref, visible } from '$lib/format/names';
+	import { restoreBackup, type RestoreReport } from '$lib/state/backups';
+	import { explain } from '$lib/state/explain';
+	import { Remote } from '$lib/state/remote.svelte';
+	import { settings } from '$lib/state/settings.svelte';
+	import { Submission } from '$lib/state/submission.svelte';
+	import { toasts } from '$lib/state/toasts.svelte';
+	import Dialog from '../Dialog.svelte';
+	import ErrorNotice from '../ErrorNotice.svelte';
+	import Problems from '../history/Problems.svelte';
+	import Notice from '../Notice.svelte';
+
+	const { request, onclose }: { request: BackupSnapshotRestore; onclose: () => void } = $props();
+
+	const ACTION_NOTES = { create: '', replace: ' (replaced)', repair: ' (repaired)' };
+	const NO_PROGRESS: Progress = { done: 0, total: 0 };
+
+	let progress = $state.raw(NO_PROGRESS);
+	let result = $state.raw<RestoreReport | null>(null);
+	const onProgress = (now: Progress) => (progress = now);
+	const preview = new Remote((signal) => restoreBackup({ ...request, dry_run: true }, onProgress, signal));
+	const submission = new Submission();
+	const abort = new AbortController();
+
+	const changes = $derived(preview.value?.changes ?? []);
+	const hasWork = $derived(changes.length > 0 || preview.value?.plan?.with_settings);
+	const size = (value: number) => bytes(value, settings.units);
+
+	const restore = submission.handler(async () => {
+		progress = NO_PROGRESS;
+		result = await restoreBackup(request, onProgress, abort.signal);
+	});
+
+	onMount(() => preview.start());
+	onDestroy(() => {
+		if (submission.busy) toasts.show('The restore was stopped. The files that were restored so far stay restored.');
+		abort.abort();
+	});
+	beforeNavigate(({ cancel }) => {
+		if (submission.busy) cancel();
+	});
+</script>
+
+{#snippet remarks({ warnings, problems, total }: RestoreReport)}
+	{#each warnings as text, index (index)}<Notice tone="warn" {text} />{/each}
+	{#if total.failed > 0}
+		<Problems problems={new Map([...problems].map(([name, problem]) => [name, forBrowser(problem)]))} failed={total.failed} verb="restored" />
+	{/if}
+{/snippet}
+
+<Dialog title="Restore {visible(request.path ?? 'all files')}" busy={submission.busy} {onclose}>
+	{#if result}
+		{@const { total } = result}
+		{@const andSettings = total.settings > 0 ? ` and ${plural(total.settings, 'setting')}` : ''}
+		<div role="status"><Notice tone={total.failed > 0 ? 'warn' : 'good'} text="Restored {plural(total.restored, 'file')}{andSettings}." /></div>
+		{@render remarks(result)}
+		{#each total.to_do ?? [] as step (step)}<Notice tone="info" text="Left to do: {step}" />{/each}
+	{:else if preview.error}
+		<ErrorNotice text={explain(preview.error)} />
+	{:else if submission.busy || !preview.value}
+		<p role="status">{submission.busy ? 'Restoring. Keep this page open until it has finished.' : 'Checking what will change…'}</p>
+		<progress class="thick" aria-label="Progress" max={progress.total || 1} value={progress.done}></progress>
+		{#if progress.total > 0}<p class="hint number">{size(progress.done)} of {size(progress.total)}</p>{/if}
+	{:else}
+		{@const { plan, total } = preview.value}
+		<p role="status"><strong>{plural(total.restored, 'file')} will come back{plan?.with_settings ? ', with the people and settings' : ''}.</strong></p>
+		<dl class="facts">
+			<dt>Snapshot</dt>
+			<dd>{minute(total.time)}</dd>
+			<dt>Already there</dt>
+			<dd>{plural(total.unchanged, 'file')}</dd>
+			{#if total.replaced}
+				<dt>To be replaced</dt>
+				<dd>{plural(total.replaced, 'file')}</dd>
+			{/if}
+			{#if plan}
+				<dt>Room</dt>
+				<dd>{size(plan.needed_bytes)} needed{typeof plan.free_bytes === 'number' ? `, ${size(plan.free_bytes)} free` : ''}</dd>
+			{/if}
+			{#if plan?.sets_redundancy}
+				<dt>Redundancy</dt>
+				<dd>changes to {plan.redundancy}, as in the old cluster</dd>
+			{/if}
+		</dl>
+		{@render remarks(preview.value)}
+		{#if changes.length > 0}
+			<details class="further" open={changes.length <= 10}>
+				<summary>The files</summary>
+				<ul class="break">
+					{#each changes as { name, action }, index (index)}<li>{visible(name)}<span class="muted">{ACTION_NOTES[action]}</span></li>{/each}
+					{#if total.restored > changes.length}<li class="muted">and {count(total.restored - changes.length)} more</li>{/if}
+				</ul>
+			</details>
+		{/if}
+		<ErrorNotice text={submission.error && `The restore did not finish: ${submission.error}. It is safe to start it again.`} />
+	{/if}
+	{#snippet actions()}
+		{#if result}
+			<button class="button" onclick={onclose}>Close</button>
+			<a class="button primary" href={folderHref(commonFolder(changes.map(({ name }) => name)))} {@attach (link) => link.focus()}>Open the folder</a>
+		{:else}
+			<button class="button" onclick={onclose}>{submission.busy ? 'Stop' : 'Cancel'}</button>
+			<button class="button primary" disabled={submission.busy || !hasWork} onclick={restore}>Restore</button>
+		{/if}
+	{/snippet}
+</Dialog>
