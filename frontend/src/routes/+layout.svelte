@@ -16,6 +16,7 @@
 	import Toasts from '$lib/components/Toasts.svelte';
 	import UploadDock from '$lib/components/UploadDock.svelte';
 	import { isIos } from '$lib/format/device';
+	import { SUMMARY_STYLES } from '$lib/format/health';
 	import { readSignInCode, readWelcome } from '$lib/format/links';
 	import { folderHref } from '$lib/format/names';
 	import { keepScreenOn } from '$lib/state/awake';
@@ -30,7 +31,6 @@
 	import { settings } from '$lib/state/settings.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
 	import { uploads } from '$lib/state/uploads.svelte';
-	import { GLYPHS, TITLES, TONES } from '$lib/state/verdict';
 
 	const { children }: { children: Snippet } = $props();
 
@@ -142,10 +142,9 @@
 					{#if session.signedIn}<a class="badge tone-plain" href="/settings"><Icon name="key" size={14} />with a key</a>{/if}
 				{:else if live.link === 'lost'}
 					<span class="badge tone-bad"><Icon name="cross" size={14} />not connected</span>
-				{:else if live.verdict}
-					<a class="badge tone-{TONES[live.verdict.word]}" href="/">
-						<Icon name={GLYPHS[live.verdict.word]} size={14} />{TITLES[live.verdict.word]}
-					</a>
+				{:else if live.summary}
+					{@const { word, tone, icon } = SUMMARY_STYLES[live.summary.tone]}
+					<a class="badge tone-{tone}" href="/"><Icon name={icon} size={14} />{word}</a>
 				{:else}
 					<span class="badge tone-plain"><Icon name="wait" size={14} />connecting</span>
 				{/if}

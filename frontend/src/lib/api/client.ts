@@ -2,7 +2,7 @@
 import { encodeName } from '$lib/format/names';
 import { ApiError, currentToken, json, request, Unreachable } from './http';
 import { timeoutSignal } from './signals';
-import type { Accepted, Cluster, Health, Link, Listing, Located, NodeStatus, Receipt, Recent, Ring, Stat, Durability } from './types';
+import type { Accepted, Cluster, Link, Listing, Located, NodeStatus, Receipt, Recent, Ring, Stat, SummaryReport, Durability } from './types';
 
 export { encodeName };
 
@@ -31,7 +31,7 @@ async function ifKnown<T>(answer: Promise<T>): Promise<T | null> {
 	}
 }
 
-export const health = (signal?: AbortSignal): Promise<Health> => json('/v1/health', { signal });
+export const summary = (signal?: AbortSignal): Promise<SummaryReport> => json('/v1/summary', { signal });
 
 export const list = (
 	parameters: { prefix?: string; delimiter?: string; after?: string | null; limit?: number },

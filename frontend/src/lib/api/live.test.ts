@@ -27,6 +27,7 @@ describe.skipIf(!node)('a live node answers as the OpenAPI document says', () =>
 		['ring', '/v1/ring', 'RingDump'],
 		['status', '/v1/status', 'NodeStatus'],
 		['health', '/v1/health', 'Health'],
+		['summary', '/v1/summary', 'SummaryReport'],
 		['tasks', '/v1/tasks', 'Tasks'],
 		['repair', '/v1/repair', 'Accepted', { method: 'POST', body: JSON.stringify({ action: 'start', all: true }), headers: { 'Kepler-Client': 't' } }],
 		['scrub', '/v1/scrub', 'Accepted', { method: 'POST', body: JSON.stringify({ action: 'start', all: true }), headers: { 'Kepler-Client': 't' } }],

@@ -3,12 +3,12 @@
 	import { onMount } from 'svelte';
 	import { api, type Member, type NodeHealth } from '$lib/api';
 	import { bytes, count, duration, plural } from '$lib/format/format';
+	import { removedAfterSecs } from '$lib/format/roster';
 	import { explain } from '$lib/state/explain';
 	import { originOf } from '$lib/state/failover.svelte';
 	import { live } from '$lib/state/live.svelte';
 	import { settings } from '$lib/state/settings.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
-	import { removedAfterSecs } from '$lib/state/verdict';
 	import Dialog from './Dialog.svelte';
 	import Icon from './Icon.svelte';
 

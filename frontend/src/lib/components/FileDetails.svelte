@@ -3,10 +3,10 @@
 	import { api, type Located, type Stat, type VersionInfo } from '$lib/api';
 	import { ago, bytes, dateTime, plural } from '$lib/format/format';
 	import { getCommand } from '$lib/format/names';
+	import { copiesWanted } from '$lib/format/roster';
 	import { live } from '$lib/state/live.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
-	import { copiesWanted } from '$lib/state/verdict';
 	import ChunkMap from './ChunkMap.svelte';
 	import Copy from './Copy.svelte';
 

@@ -1,15 +1,11 @@
-<!-- Says before an upload that too few machines are up to store it. -->
+<!-- Says before an upload that the cluster cannot store it, and why. -->
 <script lang="ts">
 	import { live } from '$lib/state/live.svelte';
 	import { settings } from '$lib/state/settings.svelte';
-	import { isReadOnly } from '$lib/state/verdict';
-	import Icon from './Icon.svelte';
+	import Notice from './Notice.svelte';
 </script>
 
 <!-- A fast upload needs no other machine. -->
-{#if isReadOnly(live.cluster) && settings.durability !== 'fast'}
-	<div class="notice tone-warn" data-testid="read-only">
-		<Icon name="warn" />
-		<p><strong>The store is read-only for now.</strong> Too few of its machines are reachable. You can upload and change files again once they are back.</p>
-	</div>
+{#if live.summary?.saving.state === 'stopped' && settings.durability !== 'fast'}
+	<div data-testid="read-only"><Notice tone="warn" text={live.summary.saving.text} /></div>
 {/if}

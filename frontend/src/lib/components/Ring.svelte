@@ -7,9 +7,9 @@
 <script lang="ts">
 	import type { Member, Ring as Tokens } from '$lib/api';
 	import { percent } from '$lib/format/format';
+	import { memberStyle } from '$lib/format/health';
 	import { bandPath, chord, sector, slots, tags, weave } from '$lib/ring/geometry';
-	import type { Movement } from '$lib/state/live.svelte';
-	import { STATES } from './StatusBadge.svelte';
+	import { live, type Movement } from '$lib/state/live.svelte';
 
 	interface Props {
 		members: Member[];
@@ -50,9 +50,9 @@
 		})
 	);
 	const summary = $derived(
-		`Ring of ${members.length} members: ${members
+		`Ring of ${members.length} machines: ${members
 			.slice(0, 40)
-			.map((m) => `${m.id} ${m.status} with ${percent(m.share)}`)
+			.map((m) => `${m.id} ${memberStyle(m, live.machines).word} with ${percent(m.share)}`)
 			.join(', ')}${members.length > 40 ? ' and more' : ''}`
 	);
 </script>
@@ -63,7 +63,7 @@
 			<!-- The table beside the picture has the same links for keys and screen readers. -->
 			<!-- svelte-ignore a11y_click_events_have_key_events, a11y_no_static_element_interactions -->
 			<path
-				class="piece tone-{STATES[item.status].tone}"
+				class="piece tone-{memberStyle(item, live.machines).tone}"
 				class:hollow={item.status === 'dead' || item.status === 'left'}
 				class:faded={shown !== null && shown !== item.id}
 				class:link={!!onpick}
@@ -101,10 +101,10 @@
 		{#if shownMember && !small}
 			<text class="big" y="-6">{percent(shownMember.share)}</text>
 			<text class="under" y="16">{shownMember.id}</text>
-			<text class="under" y="34">{shownMember.status}</text>
+			<text class="under" y="34">{memberStyle(shownMember, live.machines).word}</text>
 		{:else}
 			<text class="big" y={small ? 19 : 0}>{alive}<tspan class="of">{` / ${present}`}</tspan></text>
-			{#if !small}<text class="under" y="22">alive</text>{/if}
+			{#if !small}<text class="under" y="22">running</text>{/if}
 		{/if}
 	</svg>
 </figure>

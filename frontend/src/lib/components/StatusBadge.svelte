@@ -1,23 +1,12 @@
-<!-- A member's state: a colour, a sign and its word. -->
-<script lang="ts" module>
-	import type { MemberStatus } from '$lib/api';
-	import type { IconName } from './Icon.svelte';
-
-	export const STATES: Record<MemberStatus, { tone: string; icon: IconName }> = {
-		joining: { tone: 'info', icon: 'arrow' },
-		alive: { tone: 'good', icon: 'check' },
-		suspect: { tone: 'warn', icon: 'warn' },
-		dead: { tone: 'bad', icon: 'cross' },
-		leaving: { tone: 'info', icon: 'wait' },
-		left: { tone: 'plain', icon: 'minus' }
-	};
-</script>
-
+<!-- A machine's state: a colour, an icon and its word. -->
 <script lang="ts">
+	import type { Member } from '$lib/api';
+	import { memberStyle } from '$lib/format/health';
+	import { live } from '$lib/state/live.svelte';
 	import Icon from './Icon.svelte';
 
-	const { status }: { status: MemberStatus } = $props();
-	const state = $derived(STATES[status]);
+	const { member }: { member: Member } = $props();
+	const { word, tone, icon } = $derived(memberStyle(member, live.machines));
 </script>
 
-<span class="badge tone-{state.tone}" data-status={status}><Icon name={state.icon} size={14} />{status}</span>
+<span class="badge tone-{tone}" data-status={member.status}><Icon name={icon} size={14} />{word}</span>

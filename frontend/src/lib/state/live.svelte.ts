@@ -4,12 +4,11 @@
  * Events say *that* something changed; the state is read anew, so that a lost event costs a moment and
  * no truth. A slow poll carries what has no events: load, queue, rates.
  */
-import { api, ApiError, type Cluster, type ClusterEvent, type Health, type NodeStatus, type Ring } from '$lib/api';
+import { api, ApiError, type Cluster, type ClusterEvent, type Health, type NodeStatus, type Ring, type Summary } from '$lib/api';
 import { follow } from '$lib/api/events';
 import { outage } from '$lib/api/outage';
 import { activity } from './activity.svelte';
 import { session } from './session.svelte';
-import { verdict } from './verdict';
 
 /** `barred`: whoever asks may use files, and see nothing of the machines. */
 export type Link = 'connecting' | 'live' | 'lost' | 'barred';
@@ -44,6 +43,9 @@ class Live {
 	cluster = $state.raw<Cluster | null>(null);
 	status = $state.raw<NodeStatus | null>(null);
 	health = $state.raw<Health | null>(null);
+	/** Null after a failed request, because an old "safe" may be false. */
+	summary = $state.raw<Summary | null>(null);
+	summaryError = $state.raw<unknown>(null);
 	ring = $state.raw<Ring | null>(null);
 	movements = $state.raw<Movement[]>([]);
 	/** Bytes a second through this node's HTTP door. */
@@ -54,7 +56,7 @@ class Live {
 	/** The present, to the second. */
 	now = $state(Date.now());
 
-	readonly verdict = $derived(verdict(this.cluster, this.status, this.health));
+	readonly machines = $derived(this.summary?.machines ?? []);
 	readonly members = $derived(
 		[...(this.cluster?.members ?? [])].sort((a, b) => (a.id < b.id ? -1 : a.id > b.id ? 1 : 0))
 	);
@@ -190,6 +192,7 @@ class Live {
 			activity.note({ topic: 'connection', tone: 'bad', text: 'The connection to the node was lost' });
 		}
 		this.link = 'lost';
+		this.summary = null;
 		this.#counters = null;
 	}
 
@@ -197,7 +200,7 @@ class Live {
 	#forget(): void {
 		this.link = 'barred';
 		this.lostAt = null;
-		this.cluster = this.status = this.health = this.ring = null;
+		this.cluster = this.status = this.health = this.summary = this.ring = null;
 		this.#digest = '';
 	}
 
@@ -227,7 +230,7 @@ class Live {
 		}, MOVEMENT_MS);
 	}
 
-	/** Reads members, ring and health anew; calls that come meanwhile share one more reading. */
+	/** Reads members, ring and summary anew; calls that come meanwhile share one more reading. */
 	refresh(): Promise<void> {
 		if (this.#refreshing) {
 			this.#again = true;
@@ -245,21 +248,28 @@ class Live {
 
 	async #read(): Promise<void> {
 		try {
-			const [cluster, status, health] = await Promise.all([
-				api.cluster(),
-				api.status(),
-				// It asks all members: where that fails, the rest is still worth showing.
-				api.health().catch(() => this.health)
-			]);
+			const [cluster, status] = await Promise.all([api.cluster(), api.status(), this.#readSummary()]);
 			this.cluster = cluster;
 			this.status = status;
-			this.health = health;
 			if (cluster.ring.digest !== this.#digest && cluster.members.length <= RING_MEMBERS) {
 				this.ring = await api.ring();
 				this.#digest = cluster.ring.digest;
 			} else if (cluster.members.length > RING_MEMBERS) this.ring = null;
 		} catch {
 			// The stream of events notices a lost node and says so.
+		}
+	}
+
+	/** The node asks all members for it. If that fails, the rest is still worth showing. */
+	async #readSummary(): Promise<void> {
+		try {
+			const { summary, health } = await api.summary();
+			this.summary = summary;
+			this.health = health;
+			this.summaryError = null;
+		} catch (error) {
+			this.summary = null;
+			this.summaryError = error;
 		}
 	}
 
@@ -278,8 +288,11 @@ class Live {
 	}
 
 	async #poll(): Promise<void> {
-		// The simple UI shows no measurements.
-		if (session.isMember) return;
+		if (session.isMember) {
+			// The simple UI shows no measurements. But no event says that saving works again.
+			if (this.summary?.saving.state !== 'works') await this.refresh();
+			return;
+		}
 		// What others send each other is told by them alone.
 		const every = (this.health?.moving ?? 0) + (this.health?.queue_depth ?? 0) > 0 ? POLL_MS - LEAST_MS : PAST_MS;
 		if (Date.now() - this.#pastAt >= every) void this.#past();

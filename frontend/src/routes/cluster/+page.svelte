@@ -1,5 +1,6 @@
 <script lang="ts">
 	import { goto } from '$app/navigation';
+	import { page } from '$app/state';
 	import Icon from '$lib/components/Icon.svelte';
 	import InviteDialog from '$lib/components/InviteDialog.svelte';
 	import LinkTable from '$lib/components/LinkTable.svelte';
@@ -7,23 +8,29 @@
 	import StatusBadge from '$lib/components/StatusBadge.svelte';
 	import VirtualList from '$lib/components/VirtualList.svelte';
 	import { ago, bytes, count, percent, plural } from '$lib/format/format';
+	import { memberStyle } from '$lib/format/health';
 	import { memberAddress } from '$lib/format/network';
+	import { voters, writeMajority } from '$lib/format/roster';
 	import { marginText, schemeOf } from '$lib/format/shards';
 	import { live } from '$lib/state/live.svelte';
 	import { OWNER_PAGES } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
-	import { voters, writeMajority } from '$lib/state/verdict';
-	import type { MemberStatus } from '$lib/api';
+	import type { Member } from '$lib/api';
 
 	/** The most links that are listed; the filter finds the others. */
 	const MAX_LINKS = 20;
 
 	let filter = $state('');
-	let inviting = $state(false);
-	const ORDER: MemberStatus[] = ['alive', 'joining', 'leaving', 'suspect', 'dead', 'left'];
-	const byState = $derived(ORDER.map((status) => ({ status, n: live.members.filter((m) => m.status === status).length })).filter((s) => s.n > 0));
-	const shown = $derived(live.members.filter((m) => m.id.includes(filter.trim().toLowerCase()) || m.status === filter.trim().toLowerCase()));
+	let inviting = $state(session.operates && page.url.searchParams.has('add'));
+	const stateOf = (member: Member) => memberStyle(member, live.machines).word;
+	/** For each state, its first machine and the number of machines. */
+	const byState = $derived.by(() => {
+		const states = live.members.map(stateOf);
+		const firsts = live.members.filter((member, index) => states.indexOf(stateOf(member)) === index);
+		return firsts.map((member) => ({ member, total: states.filter((state) => state === stateOf(member)).length }));
+	});
+	const shown = $derived(live.members.filter((m) => m.id.includes(filter.trim().toLowerCase()) || stateOf(m) === filter.trim().toLowerCase()));
 	const linked = $derived(shown.filter((m) => m.id !== live.me && m.status !== 'left').slice(0, MAX_LINKS));
 	const health = $derived(new Map((live.health?.nodes ?? []).map((n) => [n.node, n])));
 	const href = (id: string) => `/nodes/${encodeURIComponent(id)}`;
@@ -38,13 +45,18 @@
 	<header class="top">
 		<h1>Cluster</h1>
 		<p class="row wrap" aria-label="Members by state">
-			{#each byState as { status, n } (status)}<span class="row state"><StatusBadge {status} /><span class="number">{count(n)}</span></span>{/each}
+			{#each byState as { member, total } (member.id)}<span class="row state"><StatusBadge {member} /><span class="number">{count(total)}</span></span>{/each}
 		</p>
-		{#if session.operates}
-			<a class="button" href={OWNER_PAGES.tasks}><Icon name="list" />Background tasks</a>
-			<button class="button primary" onclick={() => (inviting = true)}><Icon name="plus" />Add a machine</button>
-		{/if}
+		{#if session.operates}<button class="button primary" onclick={() => (inviting = true)}><Icon name="plus" />Add a machine</button>{/if}
 	</header>
+	<p class="row wrap">
+		<a class="button" href="/cluster/health"><Icon name="activity" />Health</a>
+		{#if session.operates}
+			<a class="button" href={OWNER_PAGES.redundancy}><Icon name="copy" />Redundancy</a>
+			<a class="button" href={OWNER_PAGES.disks}><Icon name="node" />Disks</a>
+			<a class="button" href={OWNER_PAGES.tasks}><Icon name="list" />Background tasks</a>
+		{/if}
+	</p>
 
 	{#if live.cluster}
 		<div class="grid two">
@@ -94,7 +106,7 @@
 											{member.id === live.me ? 'this node' : memberAddress(member)}{zones && member.zone ? `, ${member.zone}` : ''}{votes.size && !votes.has(member.id) ? ', no vote' : ''}
 										</span>
 									</span>
-									<span role="cell"><StatusBadge status={member.status} /></span>
+									<span role="cell"><StatusBadge {member} /></span>
 									<span role="cell" class="right number">{live.cluster?.roster?.witnesses?.includes(member.id) ? 'witness' : percent(member.share)}</span>
 									<span role="cell" class="c-disk number">
 										<span>{bytes(member.used, settings.units)}</span>
@@ -167,7 +179,7 @@
 	}
 	.line {
 		display: grid;
-		grid-template-columns: minmax(0, 1.5fr) 96px 62px minmax(70px, 1fr) 92px;
+		grid-template-columns: minmax(0, 1.5fr) 118px 62px minmax(70px, 1fr) 92px;
 		align-items: center;
 		gap: 0 14px;
 		height: 56px;
@@ -222,7 +234,7 @@
 	}
 	@media (max-width: 760px) {
 		.line {
-			grid-template-columns: minmax(0, 1fr) 92px 58px;
+			grid-template-columns: minmax(0, 1fr) 118px 58px;
 			padding: 0 14px;
 			gap: 0 10px;
 		}

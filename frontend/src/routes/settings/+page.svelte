@@ -4,6 +4,7 @@
 	import Alerts from '$lib/components/alerts/Alerts.svelte';
 	import Appearance from '$lib/components/Appearance.svelte';
 	import Icon from '$lib/components/Icon.svelte';
+	import OwnerLinks from '$lib/components/OwnerLinks.svelte';
 	import SignOutButton from '$lib/components/signin/SignOutButton.svelte';
 	import { rate } from '$lib/format/format';
 	import { describe } from '$lib/format/grants';
@@ -48,7 +49,10 @@
 <div class="page narrow">
 	<header class="top"><h1>Settings</h1></header>
 
-	{#if session.me && session.operates}<Alerts adding={page.url.searchParams.has('add-alert')} />{/if}
+	{#if session.me && session.operates}
+		<OwnerLinks />
+		<Alerts adding={page.url.searchParams.has('add-alert')} />
+	{/if}
 
 	<section class="card">
 		<header><h2>This browser</h2></header>

@@ -2,8 +2,8 @@
 <script lang="ts">
 	import type { HealthProblem } from '$lib/api';
 	import { dateTime, duration } from '$lib/format/format';
+	import { HEALTH_STYLES } from '$lib/format/health';
 	import { live } from '$lib/state/live.svelte';
-	import { GLYPHS, TITLES, TONES } from '$lib/state/verdict';
 	import Icon from '../Icon.svelte';
 	import NodeText from '../NodeText.svelte';
 
@@ -18,7 +18,8 @@
 			{#if severity === 'ok'}
 				<span class="badge tone-plain"><Icon name="info" size={14} />Note</span>
 			{:else}
-				<span class="badge tone-{TONES[severity]}"><Icon name={GLYPHS[severity]} size={14} />{TITLES[severity]}</span>
+				{@const { word, tone, icon } = HEALTH_STYLES[severity]}
+				<span class="badge tone-{tone}"><Icon name={icon} size={14} />{word}</span>
 			{/if}
 			<div class="break">
 				<p><NodeText {text} /></p>

@@ -29,9 +29,12 @@
 	<header class="top">
 		<div>
 			<nav aria-label="Place"><a href="/cluster">Cluster</a></nav>
-			<h1 class="row wrap"><span class="break">{id}</span>{#if member}<StatusBadge status={member.status} />{/if}</h1>
+			<h1 class="row wrap"><span class="break">{id}</span>{#if member}<StatusBadge {member} />{/if}</h1>
 		</div>
-		{#if member && session.operates}<a class="button" href="{OWNER_PAGES.tasks}?node={encodeURIComponent(id)}"><Icon name="list" />Background tasks</a>{/if}
+		{#if member && session.operates}
+			<a class="button" href="{OWNER_PAGES.disks}?node={encodeURIComponent(id)}"><Icon name="node" />Disks</a>
+			<a class="button" href="{OWNER_PAGES.tasks}?node={encodeURIComponent(id)}"><Icon name="list" />Background tasks</a>
+		{/if}
 		{#if member && !mine && member.status === 'alive' && member.http_port}
 			<a class="button" href="{originOf(member)}/nodes/{encodeURIComponent(id)}" rel="noopener" data-sveltekit-reload><Icon name="link" />Open its own page</a>
 		{/if}
