@@ -76,6 +76,7 @@ export type Receipt = Schemas['Receipt'];
 export type Recent = Schemas['Recent'];
 export type RecentFile = Schemas['RecentFile'];
 export type RecentFiles = Schemas['RecentFiles'];
+export type RedundancyStatus = Schemas['RedundancyStatus'];
 export type Remedy = Schemas['Remedy'];
 export type RestoreAction = Schemas['RestoreAction'];
 export type RestoreLine = Schemas['RestoreLine'];

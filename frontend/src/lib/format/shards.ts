@@ -36,3 +36,6 @@ export function marginText(margin: number | null | undefined): string {
 	if (margin === null || margin === undefined) return 'not known yet';
 	return margin < 0 ? 'some chunks are unreadable' : `${plural(margin, 'disk')} may be lost`;
 }
+
+/** A redundancy setting in words: `2 copies`, or `4+2 erasure coding`. */
+export const settingName = (setting: string): string => (schemeOf(setting) ? `${setting} erasure coding` : plural(Number(setting), 'copy', 'copies'));
