@@ -3,6 +3,7 @@ import * as alerts from './alerts';
 import * as backups from './backups';
 import * as browse from './browse';
 import * as client from './client';
+import * as disks from './disks';
 import * as folders from './folders';
 import * as handover from './handover';
 import * as history from './history';
@@ -15,7 +16,7 @@ import * as syncs from './syncs';
 import * as tasks from './tasks';
 import * as users from './users';
 
-export const api = { ...client, access, alerts, backups, browse, folders, handover, history, quotas, redundancy, restore, shares, sharing, syncs, tasks, users };
+export const api = { ...client, access, alerts, backups, browse, disks, folders, handover, history, quotas, redundancy, restore, shares, sharing, syncs, tasks, users };
 export { ApiError, Unreachable } from './http';
 export type { Picture } from './browse';
 export type { Head } from './client';
