@@ -7,6 +7,7 @@ import * as disks from './disks';
 import * as folders from './folders';
 import * as handover from './handover';
 import * as history from './history';
+import * as https from './https';
 import * as quotas from './quotas';
 import * as redundancy from './redundancy';
 import * as restore from './restore';
@@ -16,7 +17,7 @@ import * as syncs from './syncs';
 import * as tasks from './tasks';
 import * as users from './users';
 
-export const api = { ...client, access, alerts, backups, browse, disks, folders, handover, history, quotas, redundancy, restore, shares, sharing, syncs, tasks, users };
+export const api = { ...client, access, alerts, backups, browse, disks, folders, handover, history, https, quotas, redundancy, restore, shares, sharing, syncs, tasks, users };
 export { ApiError, Unreachable } from './http';
 export type { Picture } from './browse';
 export type { Head } from './client';

@@ -18,7 +18,7 @@
 		<p>
 			This address works only {reach === 'home' ? 'at home, in the same network' : 'on this machine'}.
 			{#if !session.operates}The administrator can set up one that works everywhere.
-			{:else if reach === 'home'}For one that works everywhere, run <code>kepler https enable NAME</code>.
+			{:else if reach === 'home'}For one that works everywhere, turn on HTTPS under Settings.
 			{:else}For other devices, set <code>HTTP_BIND_ADDR</code> or <code>PUBLIC_URL</code> on the node.{/if}
 		</p>
 	</div>
