@@ -25,7 +25,7 @@
 	import { failover } from '$lib/state/failover.svelte';
 	import { live } from '$lib/state/live.svelte';
 	import { saving } from '$lib/state/saving.svelte';
-	import { mayOpen, tabsFor } from '$lib/state/screens';
+	import { mayOpen, OWNER_PAGES, tabsFor } from '$lib/state/screens';
 	import { cancelScrollRestore, restoreScroll } from '$lib/state/scroll';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
@@ -123,6 +123,9 @@
 	<main class="gate" id="main">{#key signInCode}<SignInLink code={signInCode} />{/key}</main>
 {:else if session.needed}
 	<main class="gate" id="main"><SignIn /></main>
+{:else if page.url.pathname === OWNER_PAGES.setup}
+	<Connection />
+	<main id="main" tabindex="-1">{#if isAllowed}{@render children()}{/if}</main>
 {:else}
 	<div class="shell">
 		<nav aria-label="Screens" class:member={session.isMember}>

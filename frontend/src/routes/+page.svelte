@@ -4,6 +4,7 @@
 	import SummaryCard from '$lib/components/health/SummaryCard.svelte';
 	import Icon from '$lib/components/Icon.svelte';
 	import OwnerLinks from '$lib/components/OwnerLinks.svelte';
+	import SetupReminder from '$lib/components/setup/SetupReminder.svelte';
 	import { live } from '$lib/state/live.svelte';
 	import { session } from '$lib/state/session.svelte';
 </script>
@@ -22,6 +23,7 @@
 	<SummaryCard />
 	{#if session.operates && live.cluster}
 		<BackupFaults />
+		{#if session.signedIn && !session.user}<SetupReminder />{/if}
 		<Remedies />
 		<OwnerLinks />
 	{/if}

@@ -2,11 +2,17 @@
 import { post } from './client';
 import { jsonBody } from './folders';
 import { json, request } from './http';
-import type { NewSession, NewUser, PasswordChange, SignOutRequest, Token, UserChange, UserInfo, Users, Welcome } from './types';
+import type { NewSession, NewUser, PasswordChange, SetupState, SignOutRequest, Token, UserChange, UserInfo, Users, Welcome } from './types';
 
 const path = (name: string): string => `/v1/users/${encodeURIComponent(name)}`;
 
 export const list = async (signal?: AbortSignal): Promise<UserInfo[]> => (await json<Users>('/v1/users', { signal })).users;
+
+/** Whether the cluster has a user. This needs no sign-in, and is true if the node cannot tell. */
+export async function exist(signal?: AbortSignal): Promise<boolean> {
+	const state = await json<SetupState>('/v1/setup', { anonymous: true, signal }).catch(() => null);
+	return state?.has_users ?? true;
+}
 
 /** @throws {ApiError} with status 409 if the name or the default home folder is taken. */
 export const create = (user: NewUser): Promise<Welcome> => post('/v1/users', user);

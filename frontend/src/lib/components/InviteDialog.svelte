@@ -1,11 +1,13 @@
-<!-- Makes an invitation for a new machine, and shows the command to run there. -->
+<!-- Makes an invitation for a new machine, shows the command to run there, and notices the machine's arrival. -->
 <script lang="ts">
 	import { api, type CreatedInvitation } from '$lib/api';
 	import { dateTime } from '$lib/format/format';
 	import { explain } from '$lib/state/explain';
+	import { live } from '$lib/state/live.svelte';
 	import Dialog from './Dialog.svelte';
 	import Icon from './Icon.svelte';
 	import NodeText from './NodeText.svelte';
+	import Notice from './Notice.svelte';
 	import Secret from './Secret.svelte';
 
 	const { onclose }: { onclose: () => void } = $props();
@@ -13,11 +15,15 @@
 	let busy = $state(false);
 	let error = $state<string | null>(null);
 	let made = $state.raw<CreatedInvitation | null>(null);
+	let earlierMachines = $state.raw<string[]>([]);
+	const newcomer = $derived(live.machines.find(({ id }) => !earlierMachines.includes(id)));
 
 	async function make(): Promise<void> {
 		busy = true;
 		error = null;
 		try {
+			const { roster } = await api.cluster();
+			earlierMachines = roster?.members ?? [];
 			made = await api.access.invite();
 		} catch (e) {
 			error = explain(e);
@@ -30,21 +36,23 @@
 	{#if made}
 		<Secret label="Run on the new machine" text="kepler join {made.invitation}" />
 		<p>With the package installed, put <code>sudo</code> in front. The new machine must be able to reach {made.addresses.join(' or ')}.</p>
-		{#if made.local_only}
-			<p class="notice tone-warn">
-				<Icon name="warn" /><span
-					>This works only inside your network. For a machine elsewhere, forward one member's TCP and UDP ports on the router, run
-					<code>kepler init --address PUBLIC_NAME</code> on that member, and invite again.</span
-				>
-			</p>
+		<div role="status">
+			{#if newcomer?.state === 'running'}<Notice tone="good" text="{newcomer.id} has joined." />
+			{:else}<Notice tone="plain" text={newcomer ? `${newcomer.id} is joining…` : 'Waiting for a new machine…'} />{/if}
+		</div>
+		{#if !newcomer}
+			{#each made.forecast?.lines ?? [] as line (line)}<p><NodeText text={line} /></p>{/each}
+			{#if made.local_only}
+				<p class="hint">
+					This works only inside your network. For a machine elsewhere, forward one machine's TCP and UDP ports on the router, run
+					<code>kepler init --address PUBLIC_NAME</code> there, and invite again.
+				</p>
+			{/if}
+			<p class="hint">It works once, until {dateTime(made.expires)}, and is shown only now. <code>kepler invite --revoke</code> ends it early.</p>
 		{/if}
-		{#each made.forecast?.lines ?? [] as line (line)}
-			<p><NodeText text={line} /></p>
-		{/each}
-		<p class="muted">It works once, until {dateTime(made.expires)}, and is shown only now. <code>kepler invite --revoke</code> ends it early.</p>
 	{:else}
-		<p>Install KeplerFS on the new machine. One command with an invitation then makes it a member, also from behind a home router.</p>
-		<p class="notice tone-warn"><Icon name="warn" />A member can read and change all files. Invite only machines that you trust, and send the invitation privately.</p>
+		<p>Install KeplerFS on the new machine. One command with an invitation then makes it part of the cluster, also from behind a home router.</p>
+		<p class="notice tone-warn"><Icon name="warn" />Every machine can read and change all files. Invite only machines that you trust, and send the invitation privately.</p>
 		{#if error}<p class="error" role="alert">{error}</p>{/if}
 	{/if}
 	{#snippet actions()}

@@ -29,6 +29,7 @@
 	function onclose(): void {
 		dialog = null;
 		void alerts.load();
+		void live.refresh();
 	}
 
 	function onadded(alert: AlertInfo): void {
@@ -53,17 +54,17 @@
 <section class="card" aria-label="Alerts">
 	<header>
 		<h2>Alerts</h2>
-		<button class="button small" onclick={() => (dialog = { kind: 'add' })}><Icon name="plus" size={16} />Add an alert</button>
+		<button class="button small" class:primary={alerts.value?.length === 0} onclick={() => (dialog = { kind: 'add' })}><Icon name="plus" size={16} />Add an alert</button>
 	</header>
 	<Loaded remote={alerts}>
 		{#snippet children(all)}
-			<ul>
+			<ul class="card-rows">
 				{#each all as alert (alert.id)}
 					{@const tested = tests.get(alert.id)}
 					{@const problems = deliveryProblems(alert, live.health)}
 					<li data-alert={alert.id}>
 						<div class="row wrap">
-							<div class="name break">
+							<div class="description">
 								<h3>{alert.server}</h3>
 								<p class="muted">{nameOf(alert)}, {schedule(alert)}</p>
 							</div>
@@ -104,15 +105,6 @@
 {/if}
 
 <style>
-	li {
-		padding: 12px 16px;
-	}
-	li + li {
-		border-top: 1px solid var(--line);
-	}
-	.name {
-		flex: 1 1 220px;
-	}
 	h3 {
 		font-size: 1rem;
 	}

@@ -1,10 +1,20 @@
-<!-- Signs in with a name and a password, or with a key or the cluster's token. -->
+<!-- Signs in with a name and a password, or with a key or the cluster's token. Without any account, it asks for no password. -->
 <script lang="ts">
+	import { api } from '$lib/api';
+	import { Remote } from '$lib/state/remote.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
 	import Icon from '../Icon.svelte';
 	import SignInCard from './SignInCard.svelte';
 	import StayChoice from './StayChoice.svelte';
+
+	const REFRESH_MS = 5_000;
+
+	const hasUsers = new Remote(api.users.exist);
+	const offersPassword = $derived(hasUsers.value === true);
+	$effect(() => {
+		if (!offersPassword) return hasUsers.poll(REFRESH_MS);
+	});
 
 	let usesKey = $state(false);
 	let user = $state('');
@@ -26,23 +36,29 @@
 	}
 </script>
 
-{#key usesKey}
-	<SignInCard title="Sign in" {onsubmit}>
+{#snippet card()}
+	<SignInCard title={usesKey || offersPassword ? 'Sign in' : 'No account yet'} {onsubmit}>
 		{#if hasEnded}<p class="notice tone-warn"><Icon name="warn" />This device's access has expired or was revoked.</p>{/if}
 		{#if usesKey}
 			<p class="muted">Enter an access key as ID.SECRET, or the cluster's <code>API_TOKEN</code>. On a node, <code>kepler open</code> prints a link that signs you in.</p>
 			<label class="field"><span>Token or key</span><input data-first class="input mono" type="password" required autocomplete="current-password" bind:value={token} /></label>
 			<StayChoice bind:stay />
+		{:else if !offersPassword}
+			<p>To set this cluster up, open the link that <code>kepler init</code> printed. A container writes it to its log.</p>
+			<p class="muted">For a new link, run <code>kepler open</code> on the machine.</p>
 		{:else}
 			<label class="field"><span>Name</span><input data-first class="input" required autocomplete="username" autocapitalize="off" spellcheck="false" bind:value={user} /></label>
 			<label class="field"><span>Password</span><input class="input" type="password" required autocomplete="current-password" bind:value={password} /></label>
 			<p class="hint">You stay signed in until you sign out. If you forgot your password, ask the administrator for a new welcome link.</p>
 		{/if}
 		{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}
-		<button class="button primary" disabled={submission.busy}>{submission.busy ? 'Signing in…' : 'Sign in'}</button>
-		<button type="button" class="button bare" onclick={switchMethod}>{usesKey ? 'Use a name and password' : 'Use a key or token'}</button>
+		{#if usesKey || offersPassword}<button class="button primary" disabled={submission.busy}>{submission.busy ? 'Signing in…' : 'Sign in'}</button>{/if}
+		<button type="button" class="button bare" onclick={switchMethod}>{#if !usesKey}Use a key or token{:else if offersPassword}Use a name and password{:else}Back{/if}</button>
 		{#if session.me && !session.signedIn}
 			<button type="button" class="button" onclick={() => session.skipSignIn()}>Continue without signing in</button>
 		{/if}
 	</SignInCard>
-{/key}
+{/snippet}
+
+{#if hasUsers.value === null}<p class="muted">Loading…</p>
+{:else}{#key usesKey}{@render card()}{/key}{/if}

@@ -2,32 +2,41 @@
 <script lang="ts">
 	import { goto } from '$app/navigation';
 	import { api } from '$lib/api';
+	import { OWNER_PAGES } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
+	import { setupLink } from '$lib/state/setup';
 	import { Submission } from '$lib/state/submission.svelte';
+	import NodeText from '../NodeText.svelte';
 	import SignInCard from './SignInCard.svelte';
 	import StayChoice from './StayChoice.svelte';
 
 	const { code }: { code: string } = $props();
 
-	const SPENT = 'This sign-in link has expired or was already used. Create a new one on the other device.';
+	const isSetup = location.pathname === OWNER_PAGES.setup;
+	const remedy = isSetup ? 'Run `kepler open` on the machine for a new one.' : 'Create a new one on the other device.';
+	const SPENT = `This sign-in link has expired or was already used. ${remedy}`;
 
 	let token: string | undefined;
 	let stay = $state(true);
 	const submission = new Submission({ unauthorized: SPENT });
-	const leave = () => goto('/files/', { replaceState: true });
+	const leave = () => goto(isSetup ? OWNER_PAGES.setup : '/files/', { replaceState: true });
 
 	const onsubmit = submission.handler(async () => {
 		// The code works once, so a second attempt uses the token that it gave.
 		token ??= await api.access.redeemSignIn(code);
 		if (!(await session.signIn(token, stay))) throw new Error(SPENT);
+		if (isSetup) setupLink.unusedKeyId = token.slice(0, token.indexOf('.'));
 		await leave();
 	});
 </script>
 
-<SignInCard title="Sign in on this device?" {onsubmit}>
-	<p class="muted">This link signs you in to the files at {location.host}. It works once.{session.signedIn ? ' It replaces the key that this browser uses now.' : ''}</p>
+<SignInCard title={isSetup ? 'Welcome' : 'Sign in on this device?'} {onsubmit}>
+	<p class="muted">
+		This link signs you in to {isSetup ? 'set up the new cluster' : 'the files'} at {location.host}.
+		It works once.{session.signedIn ? ' It replaces the key that this browser uses now.' : ''}
+	</p>
 	<StayChoice bind:stay />
-	{#if submission.error}<p class="error" role="alert">{submission.error}</p>{/if}
-	<button class="button primary" disabled={submission.busy}>{submission.busy ? 'Signing in…' : 'Sign in'}</button>
+	{#if submission.error}<p class="error" role="alert"><NodeText text={submission.error} /></p>{/if}
+	<button class="button primary" disabled={submission.busy}>{#if submission.busy}Signing in…{:else if isSetup}Start the set-up{:else}Sign in{/if}</button>
 	<button type="button" class="button" onclick={() => void leave()}>Cancel</button>
 </SignInCard>

@@ -1,0 +1,47 @@
+/** The first run. Its progress is read from the cluster, so any device can resume it. */
+import { api, type Health, type Summary, type UserInfo } from '$lib/api';
+import { grant, may } from '$lib/format/grants';
+import { OWNER_PAGES } from './screens';
+import { session } from './session.svelte';
+import { toasts } from './toasts.svelte';
+
+export const SETUP_STEPS = [
+	{ id: 'account', label: 'Account', title: 'Create your account' },
+	{ id: 'machines', label: 'Machines', title: 'One machine or more' },
+	{ id: 'backup', label: 'Backup', title: 'Keep a backup' },
+	{ id: 'alert', label: 'Alert', title: 'Hear of problems' },
+	{ id: 'people', label: 'People', title: 'Invite the first person' }
+] as const;
+export type SetupStep = (typeof SETUP_STEPS)[number]['id'];
+
+export const stepHref = (step: SetupStep | 'end'): string => `${OWNER_PAGES.setup}?step=${step}`;
+
+export const isAdmin = ({ grants }: UserInfo): boolean => may(grants, 'admin', '');
+
+export const advises = ({ remedies }: Summary, action: string): boolean => remedies.some((remedy) => remedy.action === action);
+
+export function doneSteps(users: UserInfo[], summary: Summary | null, health: Health | null): Record<SetupStep, boolean> {
+	return {
+		account: users.some((user) => isAdmin(user) && user.has_password),
+		// One machine is enough once the owner has chosen one copy.
+		machines: summary !== null && !advises(summary, summary.machines.length > 1 ? 'choose-redundancy' : 'add-machine'),
+		backup: !!health?.backups,
+		alert: !!health?.alerts,
+		people: users.length > 1 || users.some((user) => !isAdmin(user))
+	};
+}
+
+/** The key that the set-up link gave, until the owner leaves the first step. Later it may have made invitations, which end with it. */
+export const setupLink: { unusedKeyId: string | null } = { unusedKeyId: null };
+
+/** Creates an admin, or finishes one whose creation was interrupted, and signs this device in as that user. */
+export async function createOwner(name: string, password: string): Promise<void> {
+	const { unusedKeyId } = setupLink;
+	const users = await api.users.list();
+	const isUnfinished = users.some((user) => user.name === name && isAdmin(user) && !user.has_password);
+	// An explicit home folder may already have files, which an admin sees anyway.
+	const { code, user } = isUnfinished ? await api.users.createWelcome(name) : await api.users.create({ name, home: `${name}/`, grants: grant('admin', '') });
+	await session.signInAs({ user: user.name, password, code });
+	if (unusedKeyId === null) return;
+	api.access.revoke(unusedKeyId).catch((error: unknown) => toasts.fail('The key of the set-up link is still listed under Access', error));
+}

@@ -1,0 +1,83 @@
+<!-- The first run. Without `?step=`, it goes to the first step that is not done. -->
+<script lang="ts">
+	import { onMount } from 'svelte';
+	import { goto } from '$app/navigation';
+	import { page } from '$app/state';
+	import { api } from '$lib/api';
+	import Alerts from '$lib/components/alerts/Alerts.svelte';
+	import BackupFaults from '$lib/components/backups/BackupFaults.svelte';
+	import BackupList from '$lib/components/backups/BackupList.svelte';
+	import SummaryCard from '$lib/components/health/SummaryCard.svelte';
+	import Loaded from '$lib/components/Loaded.svelte';
+	import Logo from '$lib/components/Logo.svelte';
+	import AccountStep from '$lib/components/setup/AccountStep.svelte';
+	import MachinesStep from '$lib/components/setup/MachinesStep.svelte';
+	import PeopleStep from '$lib/components/setup/PeopleStep.svelte';
+	import StepList from '$lib/components/setup/StepList.svelte';
+	import { folderHref } from '$lib/format/names';
+	import { live } from '$lib/state/live.svelte';
+	import { Remote } from '$lib/state/remote.svelte';
+	import { OWNER_PAGES } from '$lib/state/screens';
+	import { session } from '$lib/state/session.svelte';
+	import { doneSteps, SETUP_STEPS, stepHref } from '$lib/state/setup';
+
+	const users = new Remote(api.users.list);
+	const done = $derived(doneSteps(users.value ?? [], live.summary, live.health));
+	const open = $derived(SETUP_STEPS.filter(({ id }) => !done[id]));
+	const asked = $derived(page.url.searchParams.get('step'));
+	const index = $derived(SETUP_STEPS.findIndex(({ id }) => id === asked));
+	const step = $derived(SETUP_STEPS[index]);
+
+	onMount(() => users.start());
+
+	$effect(() => {
+		if (asked === null && users.value && live.cluster) void goto(stepHref(open[0]?.id ?? 'end'), { replaceState: true });
+	});
+</script>
+
+<svelte:head><title>{step?.title ?? 'Set-up'} · KeplerFS</title></svelte:head>
+
+<div class="page">
+	<header class="top">
+		<p class="row"><Logo /><strong>Set up KeplerFS</strong></p>
+		<a class="button bare" href="/">{step ? 'Finish later' : 'Overview'}</a>
+	</header>
+	<StepList current={step?.id} {done} />
+	<Loaded remote={users}>
+		{#snippet children(all)}
+			{#if step}
+				{@const previous = SETUP_STEPS[index - 1]}
+				<h1>{step.title}</h1>
+				{#if step.id === 'account'}<AccountStep users={all} />
+				{:else if step.id === 'machines'}<MachinesStep />
+				{:else if step.id === 'backup'}
+					<p class="muted">A fire, a theft or a mistake can hit all your machines at once. A backup is an encrypted copy somewhere else, renewed every day.</p>
+					<BackupList adding={false} />
+				{:else if step.id === 'alert'}
+					<p class="muted">Get a message when a machine stops, a disk fills or a backup is late. The ntfy app shows it on your phone, and needs no account.</p>
+					<Alerts adding={false} />
+				{:else}<PeopleStep users={all} onchange={() => void users.load()} />{/if}
+				<p class="row">
+					{#if previous}<a class="button bare" href={stepHref(previous.id)}>Back</a>{/if}
+					<a class="button next" class:primary={done[step.id]} href={stepHref(SETUP_STEPS[index + 1]?.id ?? 'end')}>{done[step.id] ? 'Continue' : 'Skip for now'}</a>
+				</p>
+			{:else if asked !== null && live.cluster}
+				<h1>{open.length === 0 ? 'The set-up is complete' : 'That is all for now'}</h1>
+				<SummaryCard />
+				<BackupFaults />
+				{#if open.length > 0}<p class="muted">Left for later: {open.map(({ label }) => label).join(', ')}. You find the set-up on the overview.</p>{/if}
+				{#if !session.publicOrigin.startsWith('https:')}<p class="muted">To reach your files from outside your home, <a href={OWNER_PAGES.https}>turn on https</a>.</p>{/if}
+				<a class="button primary next" href={folderHref(session.startFolder)}>Open your files</a>
+			{/if}
+		{/snippet}
+	</Loaded>
+</div>
+
+<style>
+	.page {
+		max-width: 840px;
+	}
+	.next {
+		margin-left: auto;
+	}
+</style>
