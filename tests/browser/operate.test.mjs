@@ -23,7 +23,7 @@ test('the bandwidth cap that is set is the cap of every member', async () => {
 	const [a] = cluster.nodes;
 	const page = await open(browser, `${a.url}/settings`);
 	const input = page.getByLabel(/^Bandwidth cap/);
-	const set = page.getByRole('button', { name: 'Set on every member' });
+	const set = page.getByRole('button', { name: 'Set on every machine' });
 	await page.getByText('Now 40 MB/s.').waitFor();
 	for (const bad of ['0', '-3', '2000000']) {
 		await input.fill(bad);
@@ -55,14 +55,14 @@ test('repair is paused and resumed everywhere, and a pause is seen', async () =>
 	assert.deepEqual(page.complaints, []);
 });
 
-test('a scrub that is asked for is made on every member', async () => {
+test('a scrub that is asked for is made on every machine', async () => {
 	const [a] = cluster.nodes;
 	await a.put('scrub/me.bin', randomBytes(100_000), 'application/octet-stream', '?durability=all');
 	const before = new Map();
 	for (const node of running()) before.set(node.id, (await node.json('/v1/status')).healing.scrub.at ?? null);
 	const page = await open(browser, `${a.url}/settings`);
 	await page.getByRole('button', { name: 'Scrub now' }).click();
-	await page.getByText('Scrub started on every member').waitFor();
+	await page.getByText('Scrub started on every machine').waitFor();
 	await everywhere('every member has scrubbed', ({ id, healing }) => healing.scrub.at && healing.scrub.at !== before.get(id) && healing.scrub.bad === 0);
 	assert.deepEqual(page.complaints, []);
 });
@@ -101,7 +101,7 @@ test('a member that is gone is told of calmly once everything has its copies, an
 	await farewell.getByRole('button', { name: 'Forget it now…' }).click();
 	await dialog.getByRole('button', { name: 'Forget it', exact: true }).click();
 	await eventually('it is off the roster', async () => !(await a.json('/v1/cluster')).roster.members.includes('node-e'));
-	await page.getByText(/It is off the roster|No member of this name is known/).waitFor();
+	await page.getByText(/It is off the roster|No machine of this name is known/).waitFor();
 	await page.goto(`${a.url}/`);
 	await page.getByTestId('health-word').getByText('Healthy').waitFor();
 	assert.deepEqual(page.complaints, []);
@@ -145,7 +145,7 @@ test('a node leaves after a question, is seen draining, and the page goes on wit
 	const farewell = page.getByTestId('farewell');
 	await farewell.getByRole('button', { name: 'Leave the cluster…' }).click();
 	const dialog = page.getByRole('dialog', { name: 'Let node-d leave?' });
-	await dialog.getByText(/moves its [\d,]+ chunks \(.*\) to the \d other members/).waitFor();
+	await dialog.getByText(/moves its [\d,]+ chunks \(.*\) to the \d other machines/).waitFor();
 	assert.deepEqual(await violations(page), []);
 	await dialog.getByRole('button', { name: 'Leave the cluster', exact: true }).click();
 	for (const p of [page, elsewhere]) await p.locator('h1 [data-status="leaving"]').waitFor();
@@ -155,7 +155,7 @@ test('a node leaves after a question, is seen draining, and the page goes on wit
 	await a.repair('resume');
 	await d.exited;
 	d.child = null;
-	await elsewhere.getByText(/It has left\.|No member of this name is known/).first().waitFor();
+	await elsewhere.getByText(/It has left\.|No machine of this name is known/).first().waitFor();
 	await page.waitForURL((url) => [a, b, c].some((n) => url.origin === n.url));
 	for (const [name, bytes] of files) {
 		assert.ok(Buffer.from(await (await b.fetch(`/v1/files/${name}`)).arrayBuffer()).equals(bytes), name);

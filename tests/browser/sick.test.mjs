@@ -57,7 +57,7 @@ test('a cluster that loses one member and then its majority says so without a re
 	await close(members);
 	await page.getByRole('region', { name: 'Health' }).getByText(/node-c/).first().waitFor();
 	await word(page, 'Degraded');
-	await page.getByText('2 of 3 alive').waitFor();
+	await page.getByText('2 of 3 running').waitFor();
 	await file.getByText('4 chunks short of a copy').waitFor();
 	// A node that is away stays an owner only until it is declared dead. These answers prolong that state.
 	await file.route('**/v1/stat/**', async (route) => {
@@ -71,7 +71,7 @@ test('a cluster that loses one member and then its majority says so without a re
 	assert.deepEqual(await violations(page), []);
 	await b.kill();
 	await word(page, 'Unavailable');
-	await page.getByText('1 of 3 alive').waitFor();
+	await page.getByText('1 of 3 running').waitFor();
 	// What this node knows is shown all the same, and marked.
 	await file.getByText(/Too few machines answered/).waitFor();
 	assert.deepEqual(await violations(page), []);
@@ -91,7 +91,7 @@ test('a cluster that loses one member and then its majority says so without a re
 	c.start();
 	await cluster.settled();
 	await word(page, 'Healthy');
-	await page.getByText('3 of 3 alive').waitFor();
+	await page.getByText('3 of 3 running').waitFor();
 	await file.getByText('every owner has every chunk').waitFor();
 	await file.getByText(/Too few machines answered/).waitFor({ state: 'detached' });
 	assert.equal(await lacking.count(), 0);

@@ -50,13 +50,13 @@
 			<Icon name="warn" />
 			<p>
 				<strong>Connection lost.</strong>
-				{live.me ?? 'The node'} has not answered for {duration(Math.max(1, (live.now - (live.lostAt ?? live.now)) / 1000))}; trying again.
+				{live.me ?? 'The machine'} has not answered for {duration(Math.max(1, (live.now - (live.lostAt ?? live.now)) / 1000))}; trying again.
 				{#if failover.found}
 					<span>
 						{failover.found.id} answers{#if uploads.unfinished > 0}: uploads that are not finished would be lost{:else if failover.left !== null}: going there in {failover.left} s{/if}.
 					</span>
 				{:else if !isAtClusterName()}
-					<span class="muted">{failover.others.length > 0 ? 'Another member may answer.' : 'Looking for another member.'}</span>
+					<span class="muted">{failover.others.length > 0 ? 'Another machine may answer.' : 'Looking for another machine.'}</span>
 				{/if}
 			</p>
 			<span class="row wrap">

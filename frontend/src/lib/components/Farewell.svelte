@@ -74,32 +74,32 @@
 </script>
 
 <section class="card" data-testid="farewell">
-	<header><h2>Remove this node</h2></header>
+	<header><h2>Remove this machine</h2></header>
 	<div class="body grid">
 		{#if member.status === 'leaving'}
-			<p>The node is moving its data to other members. It keeps serving, and stops when it is done.</p>
+			<p>The machine is moving its data to other machines. It keeps serving, and stops when it is done.</p>
 			{#if left !== null && most > 0}
 				<progress max={most} value={most - left} aria-label="Handed off"></progress>
 				<p class="hint number" role="status">{left === 0 ? 'All data is handed off.' : `${plural(left, 'chunk')} of ${count(most)} left to hand off`}</p>
 			{/if}
 		{:else if member.status === 'left'}
-			<p class="row"><Icon name="check" size={16} />It has left. Its data is on the other members.</p>
+			<p class="row"><Icon name="check" size={16} />It has left. Its data is on the other machines.</p>
 		{:else if member.status === 'dead' && !votes}
-			<p class="row"><Icon name="check" size={16} />It is off the roster. If it returns, it joins as a new node.</p>
+			<p class="row"><Icon name="check" size={16} />It is off the roster. If it returns, it joins as a new machine.</p>
 		{:else if member.status === 'dead'}
 			<p>
-				{gone === null ? 'It has been gone since before this node started.' : `It has been gone for ${duration(gone)}.`}
+				{gone === null ? 'It has been gone since before this machine started.' : `It has been gone for ${duration(gone)}.`}
 				{#if forgotten !== null}{forgotten > 0 ? `It will be removed from the roster automatically in ${duration(forgotten)}.` : 'It is due for automatic removal from the roster.'}{/if}
 				Until then its vote counts as missing.
 			</p>
 			<div><button class="button danger" disabled={asked} onclick={() => (asking = 'forget')}><Icon name="trash" size={16} />{asked ? 'Being forgotten…' : 'Forget it now…'}</button></div>
 		{:else if !mine}
-			<p class="muted">Decommission a node from its own page. A node that is only down temporarily needs no action.</p>
+			<p class="muted">Decommission a machine from its own page. A machine that is only down temporarily needs no action.</p>
 			<div><a class="button" href="{originOf(member)}/nodes/{encodeURIComponent(member.id)}" rel="noopener" data-sveltekit-reload><Icon name="link" />Decommission it on its own page</a></div>
 		{:else if others.length === 0}
-			<p class="muted">It is the only reachable member, so no other node can take its data.</p>
+			<p class="muted">It is the only reachable machine, so no other can take its data.</p>
 		{:else}
-			<p class="muted">Moves this node's data to other members and removes it permanently. For a temporary stop, just stop the process.</p>
+			<p class="muted">Moves this machine's data to other machines and removes it permanently. For a temporary stop, just stop the process.</p>
 			<div><button class="button danger" disabled={asked} onclick={() => (asking = 'leave')}><Icon name="arrow" size={16} />{asked ? 'Leaving…' : 'Leave the cluster…'}</button></div>
 		{/if}
 	</div>
@@ -109,17 +109,17 @@
 	<Dialog title={asking === 'leave' ? `Let ${member.id} leave?` : `Forget ${member.id}?`} onclose={close}>
 		{#if asking === 'leave'}
 			<ul class="what">
-				<li>It stops accepting data and moves {live.status ? `its ${plural(live.status.storage.chunks, 'chunk')} (${bytes(live.status.storage.bytes, settings.units)})` : 'its data'} to the {plural(others.length, 'other member')}.</li>
-				<li>It keeps serving until its data has moved, then stops. This page then switches to another member.</li>
-				<li>Once it has left, a restart makes it join as a new node.</li>
+				<li>It stops accepting data and moves {live.status ? `its ${plural(live.status.storage.chunks, 'chunk')} (${bytes(live.status.storage.bytes, settings.units)})` : 'its data'} to the {plural(others.length, 'other machine')}.</li>
+				<li>It keeps serving until its data has moved, then stops. This page then switches to another machine.</li>
+				<li>Once it has left, a restart makes it join as a new machine.</li>
 				{#if others.length < wanted}
-					<li class="warn">With the {plural(others.length, 'member')} that {others.length === 1 ? 'stays' : 'stay'} there will be {plural(others.length, 'copy', 'copies')} of everything instead of {wanted}.</li>
+					<li class="warn">With the {plural(others.length, 'machine')} that {others.length === 1 ? 'stays' : 'stay'} there will be {plural(others.length, 'copy', 'copies')} of everything instead of {wanted}.</li>
 				{/if}
 			</ul>
 		{:else}
 			<ul class="what">
-				<li>It loses its vote, and the other members stop queueing copies for it.</li>
-				<li>Data that only it holds is lost, unless it returns and joins as a new node.</li>
+				<li>It loses its vote, and the other machines stop queueing copies for it.</li>
+				<li>Data that only it holds is lost, unless it returns and joins as a new machine.</li>
 				<li>Its disk is not changed.</li>
 			</ul>
 		{/if}

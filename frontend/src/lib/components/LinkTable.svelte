@@ -24,7 +24,7 @@
 			{/each}
 		</tbody>
 	</table>
-	<p class="hint body">Throughput is that of the latest large transfers. A relayed link uses the uplink of a third member.</p>
+	<p class="hint body">Throughput is that of the latest large transfers. A relayed link uses the uplink of a third machine.</p>
 </section>
 
 <style>

@@ -78,8 +78,8 @@ export function describe(event: ClusterEvent, by?: string): Omit<Entry, 'id' | '
 			};
 		case 'ready':
 			return event.ready
-				? { topic: 'membership', tone: 'good', text: `${by ?? 'This node'} is ready` }
-				: { topic: 'membership', tone: 'warn', text: `${by ?? 'This node'} is not ready any more` };
+				? { topic: 'membership', tone: 'good', text: `${by ?? 'This machine'} is ready` }
+				: { topic: 'membership', tone: 'warn', text: `${by ?? 'This machine'} is not ready any more` };
 		case 'written':
 			return {
 				topic: 'writes',

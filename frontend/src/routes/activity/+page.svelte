@@ -29,7 +29,7 @@
 	const span = $derived(activity.span(live.now));
 	const waiting = $derived(paused === null ? 0 : activity.entries.filter((e) => e.id > (paused ?? 0)).length);
 
-	const names = (ids: string[]) => (ids.length > 3 ? plural(ids.length, 'member') : ids.join(', '));
+	const names = (ids: string[]) => (ids.length > 3 ? plural(ids.length, 'machine') : ids.join(', '));
 
 	function toggle(topic: Topic) {
 		const next = new Set(off);
@@ -43,14 +43,14 @@
 <div class="page">
 	<header class="top"><h1>Activity</h1></header>
 	<p class="muted">
-		The last hour, as recorded by the members. Throughput is for {live.me ?? 'this node'}; the rest covers all members.
+		The last hour, as recorded by the machines. Throughput is for {live.me ?? 'this machine'}; the rest covers all machines.
 		{#if activity.silent.length}<span class="break">What {names(activity.silent)} saw is missing: {activity.silent.length === 1 ? 'it does' : 'they do'} not answer.</span>{/if}
 	</p>
 
 	<div class="grid charts">
 		<section class="card body" aria-label="Throughput">
 			<Chart
-				title="Throughput of this node"
+				title="Throughput of this machine"
 				now={live.now}
 				{span}
 				base={1024}

@@ -44,7 +44,7 @@
 <div class="page">
 	<header class="top">
 		<h1>Cluster</h1>
-		<p class="row wrap" aria-label="Members by state">
+		<p class="row wrap" aria-label="Machines by state">
 			{#each byState as { member, total } (member.id)}<span class="row state"><StatusBadge {member} /><span class="number">{count(total)}</span></span>{/each}
 		</p>
 		{#if session.operates}<button class="button primary" onclick={() => (inviting = true)}><Icon name="plus" />Add a machine</button>{/if}
@@ -65,25 +65,25 @@
 				<div class="body">
 					<Ring members={live.members} tokens={live.ring} movements={live.movements} me={live.me} onpick={(id) => void goto(href(id))} />
 					<p class="hint legend">
-						Outer band: each member's share of the keys.
-						{#if live.ring}Inner band: {count(live.ring.tokens.length)} tokens; point at a member to see its own.{/if}
-						Lines: chunks in transit, delayed by a few seconds for other members.
+						Outer band: each machine's share of the keys.
+						{#if live.ring}Inner band: {count(live.ring.tokens.length)} tokens; point at a machine to see its own.{/if}
+						Lines: chunks in transit, delayed by a few seconds for other machines.
 					</p>
 				</div>
 			</section>
 
 			<div class="grid">
-			<section class="card members" aria-label="Members">
+			<section class="card members" aria-label="Machines">
 				<header>
-					<h2>Members</h2>
+					<h2>Machines</h2>
 					{#if live.members.length > 8}
-						<label class="filter"><span class="hidden">Filter members</span><input class="input" type="search" placeholder="Filter" bind:value={filter} /></label>
+						<label class="filter"><span class="hidden">Filter machines</span><input class="input" type="search" placeholder="Filter" bind:value={filter} /></label>
 					{/if}
 				</header>
-				<div role="table" aria-label="Members" aria-rowcount={shown.length + 1}>
+				<div role="table" aria-label="Machines" aria-rowcount={shown.length + 1}>
 					<div role="rowgroup">
 						<div role="row" class="line head" aria-rowindex="1">
-							<span role="columnheader">Node</span>
+							<span role="columnheader">Machine</span>
 							<span role="columnheader">State</span>
 							<span role="columnheader" class="right">Share</span>
 							<span role="columnheader" class="c-disk">Disk</span>
@@ -91,7 +91,7 @@
 						</div>
 					</div>
 					<div class="rows" class:long={shown.length > 60}>
-						<VirtualList items={shown} height={56} key={(m) => m.id} label="Members" within={shown.length > 60}>
+						<VirtualList items={shown} height={56} key={(m) => m.id} label="Machines" within={shown.length > 60}>
 							{#snippet row(member, index)}
 								{@const h = health.get(member.id)}
 								<div role="row" class="line" aria-rowindex={index + 2} data-member={member.id}>
@@ -103,7 +103,7 @@
 												>{/if}
 										</span>
 										<span class="hint cut">
-											{member.id === live.me ? 'this node' : memberAddress(member)}{zones && member.zone ? `, ${member.zone}` : ''}{votes.size && !votes.has(member.id) ? ', no vote' : ''}
+											{member.id === live.me ? 'this machine' : memberAddress(member)}{zones && member.zone ? `, ${member.zone}` : ''}{votes.size && !votes.has(member.id) ? ', no vote' : ''}
 										</span>
 									</span>
 									<span role="cell"><StatusBadge {member} /></span>
@@ -127,7 +127,7 @@
 			<dl class="facts body">
 				<dt>Roster</dt>
 				<dd>
-					{#if live.cluster.roster}number {live.cluster.roster.number}, {plural(live.cluster.roster.members.length, 'voting member')}, a write needs {writeMajority(live.cluster.roster)}
+					{#if live.cluster.roster}number {live.cluster.roster.number}, {plural(live.cluster.roster.members.length, 'voting machine')}, a write needs {writeMajority(live.cluster.roster)}
 						of the votes of its name's {plural(voters(live.cluster.roster), 'home replica')}{:else}not admitted yet{/if}
 				</dd>
 				{#if scheme}

@@ -15,7 +15,7 @@
 	import type { Durability } from '$lib/api';
 
 	const DURABILITIES: [Durability, string, string][] = [
-		['fast', 'Fast', 'done when the node you talk to has it; the others follow'],
+		['fast', 'Fast', 'done when the machine you talk to has it; the others follow'],
 		['quorum', 'Quorum', 'done when a majority of the owners has it'],
 		['all', 'All', 'done when every owner has it']
 	];
@@ -30,7 +30,7 @@
 		busy = true;
 		try {
 			const answer = await what();
-			if (answer === null) toasts.show('This node does not support this action. Upgrade it.', 'bad');
+			if (answer === null) toasts.show('This machine does not support this action. Upgrade it.', 'bad');
 			else {
 				const refused = answer.nodes.filter((n) => !n.accepted);
 				if (refused.length) toasts.show(`Not on ${refused.map((n) => n.node).join(', ')}: ${refused[0]?.detail ?? 'no answer'}`, 'bad');
@@ -72,7 +72,7 @@
 			<header><h2>The cluster</h2></header>
 			<div class="body grid">
 				{#if live.cluster && !live.health && cap === null}
-					<p class="notice tone-info"><Icon name="info" />This node's version does not support these settings.</p>
+					<p class="notice tone-info"><Icon name="info" />This machine's version does not support these settings.</p>
 				{/if}
 				<form
 					class="field"
@@ -81,23 +81,23 @@
 						if (valid && wanted !== null) void tell(() => api.repair('start', { bandwidth_mbps: wanted ?? 1, all: true }), `The cap is ${wanted} MB/s now`);
 					}}
 				>
-					<label for="cap" class="label">Bandwidth cap of background traffic, MB/s a node</label>
+					<label for="cap" class="label">Bandwidth cap of background traffic, MB/s a machine</label>
 					<span class="row wrap">
 						<input id="cap" class="input cap" type="number" min="1" max="1000000" step="1" placeholder={cap === null ? '' : String(Math.round(cap / 1e6))} bind:value={wanted} aria-describedby="cap-said" />
-						<button class="button" disabled={!valid || busy}>Set on every member</button>
+						<button class="button" disabled={!valid || busy}>Set on every machine</button>
 					</span>
 					<span id="cap-said" class="hint">
 						Repair and rebalancing stay below it; client requests are not limited.
-						{cap === null ? '' : `Now ${rate(cap, 'decimal')}.`} It lasts until a node restarts; set REBALANCE_BANDWIDTH_MBPS to keep it.
+						{cap === null ? '' : `Now ${rate(cap, 'decimal')}.`} It lasts until a machine restarts; set REBALANCE_BANDWIDTH_MBPS to keep it.
 					</span>
 				</form>
 				<div class="field">
-					<span class="label">Repair and scrub, on every member</span>
+					<span class="label">Repair and scrub, on every machine</span>
 					<span class="row wrap">
 						<button class="button" disabled={busy} onclick={() => void tell(() => api.repair('start', { all: true }), 'Repair runs now')}><Icon name="retry" size={16} />Repair now</button>
 						<button class="button" disabled={busy} onclick={() => void tell(() => api.repair('pause', { all: true }), 'Repair is paused')}><Icon name="pause" size={16} />Pause repair</button>
 						<button class="button" disabled={busy} onclick={() => void tell(() => api.repair('resume', { all: true }), 'Repair resumed')}><Icon name="play" size={16} />Resume repair</button>
-						<button class="button" disabled={busy} onclick={() => void tell(() => api.scrub('start'), 'Scrub started on every member')}><Icon name="shield" size={16} />Scrub now</button>
+						<button class="button" disabled={busy} onclick={() => void tell(() => api.scrub('start'), 'Scrub started on every machine')}><Icon name="shield" size={16} />Scrub now</button>
 					</span>
 				</div>
 			</div>
@@ -113,7 +113,7 @@
 		</header>
 		<div class="body may">
 			<p>
-				{#if !session.signedIn}This node lets you in without a token.
+				{#if !session.signedIn}This machine lets you in without a token.
 				{:else if session.user}Signed in as {session.user.name}.
 				{:else if session.me?.id === 'root'}Signed in with the cluster's own token.
 				{:else}Signed in with the key <code>{session.me?.id ?? ''}</code>.{/if}

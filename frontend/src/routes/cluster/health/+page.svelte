@@ -53,19 +53,19 @@
 		if (h && h.missing > 0) said.push({ icon: 'cross', text: `${plural(h.missing, 'chunk')} ${coded ? 'with too few shards and no copy' : 'without any known copy'}` });
 		if (h?.unconverted) said.push({ icon: 'arrow', text: `${bytes(h.unconverted_bytes ?? 0, unit)} to convert to ${h.redundancy}` });
 		const queue = h?.queue_depth ?? live.status?.queue.depth ?? 0;
-		if (queue > 0) said.push({ icon: 'wait', text: `${plural(queue, 'copy', 'copies')} queued for members that were away` });
+		if (queue > 0) said.push({ icon: 'wait', text: `${plural(queue, 'copy', 'copies')} queued for machines that were away` });
 		const scrubs = (h?.nodes ?? []).flatMap((n) => (n.scrub?.running ? [{ node: n.node, progress: n.scrub.progress ?? 0 }] : []));
 		if (scrubs.length) {
 			const mean = scrubs.reduce((sum, s) => sum + s.progress, 0) / scrubs.length;
-			const who = scrubs.length === 1 ? `${scrubs[0]?.node} is scrubbing its disk` : `${count(scrubs.length)} members are scrubbing their disks`;
+			const who = scrubs.length === 1 ? `${scrubs[0]?.node} is scrubbing its disk` : `${count(scrubs.length)} machines are scrubbing their disks`;
 			said.push({ icon: 'search', text: `${who}: ${percent(mean)}` });
 		}
 		for (const wait of waits(h)) {
-			const who = wait.nodes.length === 1 ? `${wait.nodes[0]} waits` : `${count(wait.nodes.length)} members wait`;
+			const who = wait.nodes.length === 1 ? `${wait.nodes[0]} waits` : `${count(wait.nodes.length)} machines wait`;
 			said.push({ icon: 'wait', text: `${who} for ${wait.what}${wait.secs ? ` (${duration(wait.secs)})` : ''}` });
 		}
 		const transfers = live.status?.transfers ?? 0;
-		if (transfers > 0) said.push({ icon: 'arrow', text: `${plural(transfers, 'transfer')} between members in progress` });
+		if (transfers > 0) said.push({ icon: 'arrow', text: `${plural(transfers, 'transfer')} between machines in progress` });
 		return said.slice(0, 8);
 	});
 </script>
@@ -97,8 +97,8 @@
 
 		<dl class="tiles">
 			<div class="card tile">
-				<dt>Members</dt>
-				<dd>{live.alive.length} <span class="muted">of {live.members.filter((m) => m.status !== 'left').length} alive</span></dd>
+				<dt>Machines</dt>
+				<dd>{live.alive.length} <span class="muted">of {live.members.filter((m) => m.status !== 'left').length} running</span></dd>
 			</div>
 			<div class="card tile">
 				<dt>Files</dt>
@@ -123,7 +123,7 @@
 				</dd>
 			</div>
 			<div class="card tile">
-				<dt>Through this node now</dt>
+				<dt>Through this machine now</dt>
 				<dd class="flow">
 					<span><Icon name="upload" size={15} /><span class="hidden">in </span>{live.received === null ? '–' : rate(live.received, unit)}</span>
 					<span><Icon name="download" size={15} /><span class="hidden">out </span>{live.sent === null ? '–' : rate(live.sent, unit)}</span>
@@ -144,7 +144,7 @@
 					{/if}
 					<div class="chart">
 						<Chart
-							title="Throughput of this node"
+							title="Throughput of this machine"
 							level={3}
 							now={live.now}
 							span={Math.min(600_000, activity.span(live.now))}
@@ -173,7 +173,7 @@
 			</section>
 		</div>
 	{:else if live.link === 'lost' || live.summaryError}
-		<div class="empty"><Icon name="warn" size={32} /><strong>The node does not answer</strong></div>
+		<div class="empty"><Icon name="warn" size={32} /><strong>This machine does not answer</strong></div>
 	{:else}
 		<div class="empty"><p>Loading…</p></div>
 	{/if}

@@ -25,7 +25,7 @@
 			<h1>Background tasks</h1>
 		</div>
 	</header>
-	<p class="muted">Failing and overdue tasks come first. A node reports what has happened since it started.</p>
+	<p class="muted">Failing and overdue tasks come first. A machine reports what has happened since it started.</p>
 
 	<Loaded remote={nodes}>
 		{#snippet children(all)}

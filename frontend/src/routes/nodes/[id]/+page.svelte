@@ -57,7 +57,7 @@
 						<dt>Software</dt>
 						<dd>{member.version}</dd>
 						<dt>Last seen</dt>
-						<dd>{mine ? 'this is the node you talk to' : member.last_seen ? `${ago(member.last_seen, live.now)} (${dateTime(member.last_seen)})` : 'never'}</dd>
+						<dd>{mine ? 'this is the machine you talk to' : member.last_seen ? `${ago(member.last_seen, live.now)} (${dateTime(member.last_seen)})` : 'never'}</dd>
 						<dt>Incarnation</dt>
 						<dd class="number">{member.incarnation}</dd>
 						{#if status}
@@ -126,7 +126,7 @@
 							<dd>{count(status.files)}</dd>
 							<dt>Transfers now</dt>
 							<dd>{status.transfers}</dd>
-							<dt>Queued for other nodes</dt>
+							<dt>Queued for other machines</dt>
 							<dd>
 								{#if status.queue.depth === 0}nothing{:else}{plural(status.queue.depth, 'copy', 'copies')}, the oldest for {duration(status.queue.oldest_secs ?? 0)}:
 									{status.queue.targets.map((t) => `${t.chunks} to ${t.node}`).join(', ')}{/if}
@@ -137,7 +137,7 @@
 								<dd>{rate(status.bandwidth.used_bytes_per_second, 'decimal')} of at most {rate(status.bandwidth.cap_bytes_per_second, 'decimal')}</dd>
 							{/if}
 						{:else}
-							<dt>Queued for it on this node</dt>
+							<dt>Queued for it on this machine</dt>
 							<dd>{owedToIt ? plural(owedToIt, 'copy', 'copies') : 'nothing'}</dd>
 						{/if}
 					</dl>
@@ -173,10 +173,10 @@
 			</div>
 		</div>
 		{#if !mine && member.status === 'alive' && !health}
-			<p class="hint">Open the node's own page to see its uptime, queue and disk.</p>
+			<p class="hint">Open the machine's own page to see its uptime, queue and disk.</p>
 		{/if}
 	{:else if live.cluster}
-		<div class="card empty"><Icon name="search" size={32} /><strong>No member of this name is known</strong><a class="button" href="/cluster">All members</a></div>
+		<div class="card empty"><Icon name="search" size={32} /><strong>No machine of this name is known</strong><a class="button" href="/cluster">All machines</a></div>
 	{:else}
 		<div class="empty"><p>Loading…</p></div>
 	{/if}
