@@ -16,7 +16,7 @@
 	let error = $state<string | null>(null);
 	let made = $state.raw<CreatedInvitation | null>(null);
 	let earlierMachines = $state.raw<string[]>([]);
-	const newcomer = $derived(live.machines.find(({ id }) => !earlierMachines.includes(id)));
+	const newcomer = $derived(live.machines.find(({ id, state }) => (state === 'starting' || state === 'running') && !earlierMachines.includes(id)));
 
 	async function make(): Promise<void> {
 		busy = true;
