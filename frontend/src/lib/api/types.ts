@@ -13,7 +13,6 @@ export type BackupChange = Schemas['BackupChange'];
 export type BackupCheck = Schemas['BackupCheck'];
 export type BackupInfo = Schemas['BackupInfo'];
 export type BackupProposal = Schemas['BackupProposal'];
-export type BackupRestoreEvent = Schemas['BackupRestoreEvent'];
 export type BackupRestorePlan = Schemas['BackupRestorePlan'];
 export type BackupRestored = Schemas['BackupRestored'];
 export type BackupSnapshotRestore = Schemas['BackupSnapshotRestore'];
@@ -118,5 +117,12 @@ export type Users = Schemas['Users'];
 export type VersionInfo = Schemas['VersionInfo'];
 export type Versions = Schemas['Versions'];
 export type Welcome = Schemas['Welcome'];
+
+/** The generator drops the `type` of the variants that refer to another schema. */
+export type BackupRestoreEvent =
+	| Extract<Schemas['BackupRestoreEvent'], { type: string }>
+	| ({ type: 'plan' } & BackupRestorePlan)
+	| ({ type: 'failed' } & Schemas['SkippedFile'])
+	| ({ type: 'total' } & BackupRestored);
 
 export type EventKind = ClusterEvent['type'];

@@ -14,5 +14,6 @@
 	<Notice tone="info" text="Only {machine} can read its disk, so the restore runs on its own page." />
 	<p><a class="button primary" href={failover.target(originOf(member))} data-sveltekit-reload>Continue on {machine}</a></p>
 {:else}
-	<Notice tone="info" text="Only {machine} can read its disk, and its page is closed to the network. Run `kepler open` or `kepler backup restore` there." />
+	<Notice tone="info" text="Only {machine} can read its disk, and its page is closed to the network." />
+	<p>Run <code>kepler open</code> or <code>kepler backup restore</code> there.</p>
 {/if}
