@@ -1,6 +1,7 @@
 <!-- Turns automatic https on, or changes its name. -->
 <script lang="ts">
 	import { api } from '$lib/api';
+	import { isLoopback } from '$lib/format/links';
 	import { live } from '$lib/state/live.svelte';
 	import ActionDialog from '../ActionDialog.svelte';
 	import Secret from '../Secret.svelte';
@@ -24,7 +25,7 @@
 </script>
 
 <ActionDialog title="Get a certificate" label="Order the certificate" action={enable} {onclose}>
-	{#if machine?.http_port}
+	{#if machine?.http_port && !isLoopback(machine.addr)}
 		<p>On your router, first forward TCP ports 443 and 80 to port {machine.http_port} of {machine.id} ({machine.addr}).</p>
 	{:else if machine}
 		<p>The web UI of {machine.id} is closed to the network. Open it first, and forward TCP ports 443 and 80 to its port.</p>

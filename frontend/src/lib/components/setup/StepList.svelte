@@ -8,7 +8,7 @@
 
 <nav aria-label="Steps">
 	{#each SETUP_STEPS as { id, label }, index (id)}
-		<a href={stepHref(id)} class:done={done[id]} aria-current={id === current ? 'step' : undefined} aria-label={done[id] ? `${label}, done` : label}>
+		<a href={stepHref(id)} class:done={done[id]} aria-current={id === current ? 'step' : undefined} aria-label={done[id] ? `${label}, done` : undefined}>
 			<span aria-hidden="true">{#if done[id]}<Icon name="check" size={16} />{:else}{index + 1}{/if}</span>{label}
 		</a>
 	{/each}
