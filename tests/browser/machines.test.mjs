@@ -1,13 +1,11 @@
 /** Adding a machine from the cluster page, and the links that the page shows. */
 import assert from 'node:assert/strict';
-import { spawnSync } from 'node:child_process';
 import { randomBytes } from 'node:crypto';
-import { mkdirSync } from 'node:fs';
-import { join } from 'node:path';
 import { test } from 'node:test';
 import { ALLOW, open, signIn, violations } from './lib/browser.mjs';
-import { API_TOKEN, BIN, CLUSTER_KEY, freePort } from './lib/cluster.mjs';
+import { API_TOKEN, CLUSTER_KEY } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
+import { Machine } from './lib/machine.mjs';
 import { close, suite } from './lib/suite.mjs';
 
 let browser, cluster, node;
@@ -33,19 +31,12 @@ test('the command that the dialog shows adds a machine, and its link appears', a
 	await page.getByRole('button', { name: 'Add a machine' }).click();
 	const dialog = page.getByRole('dialog');
 	await dialog.getByRole('button', { name: 'Create invitation' }).click();
-	const [program, ...words] = (await dialog.locator('pre').textContent()).split(' ');
+	const command = await dialog.locator('pre').textContent();
 	await dialog.getByText('only inside your network').waitFor();
 	assert.deepEqual(await violations(page), []);
 	await dialog.getByRole('button', { name: 'Done' }).click();
 
-	const home = join(cluster.folder, 'attic');
-	mkdirSync(home);
-	const run = (...rest) => spawnSync(join(BIN, '..', program), [...rest, '--user'], { env: { HOME: home }, encoding: 'utf8' });
-	context.after(() => run('stop'));
-	const ports = [];
-	for (const name of ['HTTP', 'GOSSIP', 'TRANSFER']) ports.push('--set', `${name}_PORT=${await freePort()}`);
-	const joined = run(...words, '--name', 'attic', ...ports);
-	assert.equal(joined.status, 0, joined.stderr);
+	await new Machine(context, cluster.folder, 'attic').setUp(command);
 
 	const link = page.locator('[data-link="attic"]');
 	await eventually(
