@@ -28,8 +28,9 @@ test('a coded cluster shows its scheme and margin, and a file its shards', async
 
 	await eventually('the margin is known', async () => (await node.json('/v1/health')).margin === 1);
 	await page.getByRole('link', { name: 'Overview', exact: true }).click();
+	await page.getByRole('link', { name: 'Details' }).click();
 	await page.getByText('Erasure coding 2+1. Margin: 1 disk may be lost.').waitFor();
-	await page.getByRole('link', { name: 'Cluster', exact: true }).click();
+	await page.getByRole('link', { name: 'Cluster', exact: true }).first().click();
 	await page.getByText('2+1: 2 data and 1 parity shards of each large chunk').waitFor();
 	await close(page);
 });

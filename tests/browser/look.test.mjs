@@ -17,7 +17,8 @@ suite({ nodes: 2 }, async (begun) => {
 
 /** No two neighbours are recognised by the same thing. */
 const SCREENS = {
-	overview: ['/', (page) => page.getByTestId('health-word').waitFor()],
+	overview: ['/', (page) => page.getByTestId('headline').waitFor()],
+	health: ['/cluster/health', (page) => page.getByTestId('health-word').waitFor()],
 	files: ['/files/', (page) => page.locator('[data-row]').first().waitFor()],
 	file: ['/file/photos/2026/transit.png', (page) => page.locator('main img').waitFor()],
 	folder: ['/files/photos/2026', (page) => page.locator('[data-row]').first().waitFor()],
@@ -136,7 +137,7 @@ test('no screen is wider than a phone', async () => {
 		assert.equal(over, 0, `${name} is ${over} pixels too wide`);
 	}
 	// The way round with a thumb.
-	await page.getByRole('navigation', { name: 'Screens' }).getByRole('link', { name: 'Cluster' }).tap();
+	await page.getByRole('navigation', { name: 'Screens' }).getByRole('link', { name: 'Cluster', exact: true }).tap();
 	await page.getByRole('heading', { level: 1, name: 'Cluster' }).waitFor();
 	assert.deepEqual(page.complaints, []);
 });
@@ -199,7 +200,7 @@ test('everything can be done with the keyboard', async () => {
 
 test('the policy is strict, the first load is light, and files are cached by what is in them', async () => {
 	const page = await open(browser, node.url, { fresh: true });
-	await page.getByTestId('health-word').waitFor();
+	await page.getByTestId('headline').waitFor();
 	const first = await node.fetch('/');
 	const policy = first.headers.get('content-security-policy');
 	for (const bad of ["'unsafe-inline'", "'unsafe-eval'", 'data:']) assert.ok(!policy.includes(bad), policy);
@@ -240,7 +241,7 @@ test('a ring of a thousand members is drawn, and is not made anew when they chan
 		}));
 		return route.fulfill({ json: { members, ring: { version: 'v', digest: String(round) }, roster: { number: 1, members: ['node-0'] } } });
 	});
-	await page.getByRole('link', { name: 'Cluster' }).click();
+	await page.getByRole('link', { name: 'Cluster', exact: true }).click();
 	await page.locator('path.piece').nth(999).waitFor({ state: 'attached' });
 	const pieces = () => page.locator('path.piece').evaluateAll((all) => all.map((piece) => piece.getAttribute('class')).join());
 	const added = await elementsAdded(page, async () => {

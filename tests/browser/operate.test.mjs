@@ -47,6 +47,9 @@ test('repair is paused and resumed everywhere, and a pause is seen', async () =>
 	await everywhere('repair is paused', (status) => status.healing.paused);
 	await page.goto(`${a.url}/`);
 	await page.getByText(/repair is paused on node-a/).waitFor();
+	await page.getByRole('button', { name: 'Resume repair' }).click();
+	await everywhere("the overview's remedy works", (status) => !status.healing.paused);
+	await a.repair('pause');
 	await page.goto(`${a.url}/settings`);
 	await page.getByRole('button', { name: 'Resume repair' }).click();
 	await everywhere('repair goes on', (status) => !status.healing.paused);
@@ -82,16 +85,16 @@ test('a member that is gone is told of calmly once everything has its copies, an
 	const [a, , , , e] = cluster.nodes;
 	for (let i = 0; i < 5; i += 1) await a.put(`calm/${i}.bin`, randomBytes(100_000), 'application/octet-stream', '?durability=all');
 	const page = await open(browser, `${a.url}/`);
-	await page.getByTestId('health-word').getByText('Healthy').waitFor();
+	await page.getByText('Your files are safe.').waitFor();
 	await e.kill();
-	const calm = page.getByTestId('calm');
-	await calm.getByText('Every chunk has its 3 copies again.').waitFor();
-	await calm.getByText(/^node-e has been gone for .*: it will be removed from the roster in \d+ min/).waitFor();
+	await page.getByText('none is lost if 2 more machines fail').waitFor();
+	await page.getByText(/node-e stopped answering .*Saving works/).waitFor();
 	assert.deepEqual(await violations(page), []);
 
-	await page.getByRole('link', { name: 'Forget node-e now' }).click();
+	await page.getByRole('link', { name: 'node-e unreachable' }).click();
 	await page.getByRole('heading', { level: 1, name: 'node-e' }).waitFor();
 	const farewell = page.getByTestId('farewell');
+	await farewell.getByText(/will be removed from the roster automatically in \d+ min/).waitFor();
 	await farewell.getByRole('button', { name: 'Forget it now…' }).click();
 	const dialog = page.getByRole('dialog', { name: 'Forget node-e?' });
 	await dialog.getByText(/It loses its vote/).waitFor();
@@ -102,7 +105,7 @@ test('a member that is gone is told of calmly once everything has its copies, an
 	await dialog.getByRole('button', { name: 'Forget it', exact: true }).click();
 	await eventually('it is off the roster', async () => !(await a.json('/v1/cluster')).roster.members.includes('node-e'));
 	await page.getByText(/It is off the roster|No machine of this name is known/).waitFor();
-	await page.goto(`${a.url}/`);
+	await page.goto(`${a.url}/cluster/health`);
 	await page.getByTestId('health-word').getByText('Healthy').waitFor();
 	assert.deepEqual(page.complaints, []);
 });

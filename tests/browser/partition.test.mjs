@@ -95,9 +95,9 @@ test('a partition is shown as what it is on either side, and is over when it is'
 	cluster.network.split([0], [1, 2]);
 	await eventually('the lone side sees the others gone', async () => (await status(left, 'node-b')) === 'dead' && (await status(left, 'node-c')) === 'dead');
 	await eventually('the greater side sees the lone one gone', async () => (await status(right, 'node-a')) === 'dead' && (await status(right, 'node-c')) === 'alive');
-	await left.getByRole('link', { name: 'Overview', exact: true }).click();
+	await left.getByRole('link', { name: 'Health', exact: true }).click();
 	await left.getByTestId('health-word').getByText('Unavailable').waitFor();
-	await right.getByRole('link', { name: 'Overview', exact: true }).click();
+	await right.getByRole('link', { name: 'Health', exact: true }).click();
 	await eventually('the greater side goes on', async () => ['Degraded', 'At risk'].includes(await right.getByTestId('health-word').textContent()));
 	cluster.network.heal();
 	await eventually('all see all', async () => (await said(a, 'node-b')) === 'alive' && (await said(b, 'node-a')) === 'alive');

@@ -12,6 +12,7 @@ import { ALLOW, open, signIn } from './lib/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY, Cluster } from './lib/cluster.mjs';
 import { eventually } from './lib/eventually.mjs';
 import { row, showDetails } from './lib/files.mjs';
+import { startReceiver } from './lib/owner.mjs';
 import { photo } from './lib/photos.mjs';
 import { largeFiles, pictures, sky } from './lib/pictures.mjs';
 import { suite } from './lib/suite.mjs';
@@ -71,12 +72,29 @@ test('manual: photos, and the restore of their folder', async () => {
 	await take('restore', `${node.url}/files/photos/Summer?history`, preview, { forManual: true });
 });
 
+test('manual: the summary of a home with a backup and an alert', async (context) => {
+	const home = new Cluster({ INVENTORY_INTERVAL_SECS: '3' });
+	context.after(() => home.stop());
+	const usb = `${home.folder}/usb`;
+	mkdirSync(usb);
+	home.env.BACKUP_DIRS = usb;
+	for (const name of ['nas', 'attic', 'office']) await home.add(name);
+	await home.settled();
+	const [nas] = home.nodes;
+	await largeFiles(nas);
+	const post = (path, body) => nas.fetch(path, { method: 'POST', body: JSON.stringify(body) });
+	await post('/v1/alerts', { url: (await startReceiver(context)).url });
+	await post('/v1/backups', { name: 'usb', target: `nas:${usb}`, secrets: { password: 'for the picture' } });
+	const isSettled = (page) => page.locator('[data-tone="good"]').getByText('Last backup').waitFor();
+	await take('overview', nas.url, isSettled, { forManual: true, viewport: { width: 1280, height: 600 } });
+});
+
 test('pictures of every screen', async () => {
 	for (const [i, other] of cluster.nodes.slice(1).entries()) await other.put('photos/2026/transit.png', sky(720, 450, 3 * i + 2), 'image/png');
 	await pictures.stir(node, cluster);
 	await eventually('all is well again', async () => (await node.json('/v1/health')).status === 'ok');
 	const screens = {
-		overview: ['/', (page) => page.getByTestId('health-word').waitFor()],
+		health: ['/cluster/health', (page) => page.getByTestId('health-word').waitFor()],
 		files: ['/files/', (page) => page.locator('[data-row]').first().waitFor()],
 		file: ['/file/photos/2026/transit.png', (page) => page.getByRole('button', { name: 'Restore' }).first().waitFor()],
 		large: ['/file/backups/2026-03-01.tar.zst', (page) => showDetails(page).then(() => page.getByTestId('chunk-summary').waitFor())],
@@ -159,7 +177,7 @@ test('a picture of a conflict', async () => {
 	}
 });
 
-test('manual: a fourth node takes its share', async () => {
+test('pictures of a fourth node that takes its share', async () => {
 	const pages = [];
 	for (const colorScheme of SCHEMES) {
 		const page = await open(browser, `${node.url}/cluster`, { colorScheme, viewport: LAPTOP, reducedMotion: 'no-preference' });
@@ -171,7 +189,7 @@ test('manual: a fourth node takes its share', async () => {
 		await page.locator('[data-member="node-d"]').waitFor();
 		await page.locator('path.flight').first().waitFor({ state: 'attached' });
 		await page.waitForTimeout(500);
-		await save(page, `cluster-${colorScheme}`, true);
+		await save(page, `cluster-${colorScheme}`);
 	}
 });
 
@@ -185,5 +203,5 @@ test('pictures of a cluster that loses a node', async () => {
 		await page.getByTestId('chunk-summary').scrollIntoViewIfNeeded();
 	});
 	await cluster.nodes.at(-1).kill();
-	await take('degraded', `${node.url}/`, (page) => page.getByTestId('health-word').getByText('Degraded').waitFor());
+	await take('degraded', `${node.url}/`, (page) => page.getByText('node-d stopped answering').waitFor());
 });

@@ -14,19 +14,19 @@ const word = (page, text) => page.getByTestId('health-word').getByText(text, { e
 
 test('what the word for the cluster is, and its reasons, are those of the node, whatever they are', async () => {
 	const page = await open(browser, `${node.url}/settings`);
-	const health = await node.json('/v1/health');
+	const { summary, health } = await node.json('/v1/summary');
 	let said = {};
-	await page.route('**/v1/health', (route) => route.fulfill({ json: { ...health, ...said } }));
-	await page.goto(`${node.url}/`);
+	await page.route('**/v1/summary', (route) => route.fulfill({ json: { summary, health: { ...health, ...said } } }));
+	await page.goto(`${node.url}/cluster/health`);
 	const cases = [
-		['ok', 'Healthy', [], 'All data is fully replicated.'],
+		['ok', 'Healthy', [], 'No problems'],
 		['degraded', 'Degraded', ['3 copies are owed for over a minute'], '3 copies are owed for over a minute'],
 		['at-risk', 'At risk', ['7 chunks have one copy that can be reached', 'node-b is dead'], '7 chunks have one copy that can be reached'],
 		['unavailable', 'Unavailable', ['2 chunks are on nobody who answers'], '2 chunks are on nobody who answers']
 	];
 	for (const [status, title, reasons, text] of cases) {
-		// An older node lists no problems.
-		said = { status, problems: undefined, reasons, single_copy: status === 'at-risk' ? 7 : 0, missing: status === 'unavailable' ? 2 : 0 };
+		const problems = reasons.map((text) => ({ kind: 'any', subject: text, severity: status, since: new Date().toISOString(), text }));
+		said = { status, problems, reasons, single_copy: status === 'at-risk' ? 7 : 0, missing: status === 'unavailable' ? 2 : 0 };
 		await word(page, title);
 		const region = page.getByRole('region', { name: 'Health' });
 		await region.getByText(text).waitFor();
@@ -40,10 +40,22 @@ test('what the word for the cluster is, and its reasons, are those of the node, 
 	await close(page);
 });
 
+test('the overview shows an unknown remedy as text, and claims nothing once the summary fails', async () => {
+	const report = await node.json('/v1/summary');
+	report.summary.remedies = [{ action: 'of-a-later-release', text: '<b>Dust the machine.</b>', command: 'kepler dust' }];
+	const page = await open(browser, node.url);
+	await page.route('**/v1/summary', (route) => route.fulfill({ json: report }));
+	await page.getByText('<b>Dust the machine.</b> kepler dust').waitFor();
+	await page.route('**/v1/summary', (route) => route.fulfill({ status: 503 }));
+	await page.getByText('The state of your files is not known').waitFor();
+	assert.equal(await page.getByTestId('headline').count(), 0);
+	await close(page);
+});
+
 test('a cluster that loses one member and then its majority says so without a reload, and is well again', async () => {
 	const [a, b, c] = cluster.nodes;
 	await a.put('sick/a.bin', randomBytes(2_200_000), 'application/octet-stream', '?durability=all');
-	const page = await open(browser, `${a.url}/`);
+	const page = await open(browser, `${a.url}/cluster/health`);
 	const file = await open(browser, `${a.url}/file/sick/a.bin`);
 	await showDetails(file);
 	await word(page, 'Healthy');

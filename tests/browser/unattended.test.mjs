@@ -22,12 +22,12 @@ const SINCE = '2026-03-01T12:00:00.000Z';
 
 /** Adds problems that would take a real node minutes to report. */
 async function addProblems(page, added) {
-	const health = await node.json('/v1/health');
-	await page.route('**/v1/health', (route) => route.fulfill({ json: { ...health, problems: [...health.problems, ...added] } }));
+	const { summary, health } = await node.json('/v1/summary');
+	await page.route('**/v1/summary', (route) => route.fulfill({ json: { summary, health: { ...health, problems: [...health.problems, ...added] } } }));
 }
 
-test('the overview shows every problem with its severity, start and remedy', async () => {
-	const page = await open(browser, node.url);
+test('the health page shows every problem with its severity, start and remedy', async () => {
+	const page = await open(browser, `${node.url}/cluster/health`);
 	await page.locator('[data-problem="too-few-members"]').getByText('At risk').waitFor();
 	const disks = [1, 2, 3, 4, 5].map((i) => ({
 		kind: 'disk', subject: `node-a:/mnt/${i}`, severity: 'degraded', since: SINCE, text: `the disk /mnt/${i} of node-a has failed`, remedy: `run \`kepler disk remove /mnt/${i}\``
@@ -92,8 +92,8 @@ test('an admin adds, tests and removes an alert and a heartbeat, and never sees 
 	assert.doesNotMatch(await page.content(), /secret-(topic|monitor)/);
 
 	await page.getByRole('link', { name: 'Overview' }).click();
-	await page.getByTestId('health-word').waitFor();
-	await page.getByText('There is no alert').waitFor({ state: 'detached' });
+	await page.getByTestId('headline').waitFor();
+	await page.getByRole('link', { name: 'Add an alert' }).waitFor({ state: 'detached' });
 	await page.getByRole('link', { name: 'Settings' }).click();
 	for (const each of [row, heartbeat]) {
 		await each.getByRole('button', { name: /^Remove/ }).click();
@@ -106,7 +106,7 @@ test('an admin adds, tests and removes an alert and a heartbeat, and never sees 
 
 test('an admin sees the tasks of each node, the failing ones first', async () => {
 	const page = await open(browser, node.url);
-	await page.getByRole('link', { name: 'All tasks' }).click();
+	await page.getByRole('link', { name: 'Background tasks' }).click();
 	await page.locator('[data-node="node-a"] [data-task]', { hasText: /Last success: (just now|\d+ \w+ ago)/ }).first().waitFor();
 	const [real] = (await node.json('/v1/tasks')).nodes;
 	assert.equal(await page.locator('[data-task]').count(), real.tasks.length);
@@ -143,7 +143,7 @@ test('an admin sees the tasks of each node, the failing ones first', async () =>
 test('the overview shows the age of the last backup, and why a run failed', async () => {
 	const kepler = (...words) => execFileSync(join(dirname(BIN), 'kepler'), ['--url', node.url, ...words], { cwd: disk, stdio: 'pipe' });
 	const page = await open(browser, node.url);
-	await page.getByText('There is no off-site backup').waitFor();
+	await page.getByText('There is no backup').waitFor();
 	writeFileSync(join(disk, 'password'), 'secret');
 	kepler('put', 'password');
 	kepler('backup', 'add', 'usb', `node-a:${disk}/repo`, '--password-file', 'password');
@@ -151,6 +151,7 @@ test('the overview shows the age of the last backup, and why a run failed', asyn
 	rmSync(join(disk, 'repo'), { recursive: true });
 	assert.throws(() => kepler('backup', 'run', 'usb', '--wait'));
 	await page.reload();
-	await page.getByText(/usb: .*(now|ago), 1 file, .* The last run failed: .*plugged in/).waitFor();
+	await page.getByText(/Last backup: .*(now|ago)/).waitFor();
+	await page.getByText(/usb: The last run failed: .*plugged in/).waitFor();
 	assert.deepEqual([await violations(page), page.complaints], [[], []]);
 });

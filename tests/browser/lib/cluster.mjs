@@ -142,8 +142,7 @@ export class Cluster {
 	}
 
 	/** Starts one more. */
-	async add() {
-		const id = `node-${String.fromCharCode(97 + this.nodes.length)}`;
+	async add(id = `node-${String.fromCharCode(97 + this.nodes.length)}`) {
 		const host = this.network?.add() ?? null;
 		const ports = host === null ? { http: await freePort(), gossip: await freePort(), transfer: await freePort() } : { http: 3000, gossip: 4000, transfer: 5000 };
 		const place = host === null ? {} : { BIND_ADDR: this.network.address(host) };
