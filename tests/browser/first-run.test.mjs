@@ -3,6 +3,7 @@ import assert from 'node:assert/strict';
 import { test } from 'node:test';
 import { ALLOW, open } from './lib/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY } from './lib/cluster.mjs';
+import { eventually } from './lib/eventually.mjs';
 import { acceptWelcome, openTab } from './lib/family.mjs';
 import { inspect } from './lib/inspect.mjs';
 import { Machine } from './lib/machine.mjs';
@@ -54,7 +55,7 @@ async function addBackup(page, bucket) {
 	await press(page, 'Add a backup');
 	await fill(page, { Server: friend.url, Bucket: bucket, 'Access key ID': key.id, 'Secret key': 'mistyped' });
 	await press(page, 'Check and continue');
-	await page.getByText('This place cannot be used').waitFor();
+	await page.getByText(/This place cannot be used: .*check the access key ID and the secret key/).waitFor();
 	assert.equal(await page.getByTestId('backup-password').count(), 0);
 	await look(page, 'backup-target');
 	await fill(page, { 'Secret key': key.secret });
@@ -104,6 +105,8 @@ for (const [device, options] of Object.entries(DEVICES)) {
 		await createAccount(page);
 		const headers = { Authorization: `Bearer ${await page.evaluate(() => JSON.parse(localStorage.getItem('kepler.token')))}` };
 		const file = (method, body) => fetch(`${origin}/v1/files/Photos/trip.txt`, { method, body, headers });
+		const keys = async () => (await (await fetch(`${origin}/v1/keys`, { headers })).json()).keys;
+		await eventually("only this device's key is left", async () => (await keys()).length === 1);
 
 		await addMachine(page, attic);
 		assert.ok((await file('PUT', 'by the sea')).ok);

@@ -1,6 +1,6 @@
 <!-- A node's sentence in a coloured box. -->
 <script lang="ts">
-	import { forBrowser } from '$lib/format/advice';
+	import { capitalized, forBrowser } from '$lib/format/advice';
 	import Icon from './Icon.svelte';
 	import NodeText from './NodeText.svelte';
 
@@ -9,4 +9,4 @@
 	const { tone, text }: { tone: keyof typeof ICONS; text: string } = $props();
 </script>
 
-<p class="notice tone-{tone} break"><Icon name={ICONS[tone]} /><span><NodeText text={forBrowser(text)} /></span></p>
+<p class="notice tone-{tone} break"><Icon name={ICONS[tone]} /><span><NodeText text={capitalized(forBrowser(text))} /></span></p>

@@ -23,8 +23,8 @@ export const advises = ({ remedies }: Summary, action: string): boolean => remed
 export function doneSteps(users: UserInfo[], summary: Summary | null, health: Health | null): Record<SetupStep, boolean> {
 	return {
 		account: users.some((user) => isAdmin(user) && user.has_password),
-		// One machine is enough once the owner has chosen one copy.
-		machines: summary !== null && !advises(summary, summary.machines.length > 1 ? 'choose-redundancy' : 'add-machine'),
+		// Any number of machines will do, once the number of copies fits it.
+		machines: summary !== null && !advises(summary, 'add-machine') && !advises(summary, 'choose-redundancy'),
 		backup: !!health?.backups,
 		alert: !!health?.alerts,
 		people: users.length > 1 || users.some((user) => !isAdmin(user))

@@ -43,8 +43,10 @@
 
 	async function check(): Promise<void> {
 		const { machine } = place;
+		const checked = proposal;
 		permission = null;
-		const result = await api.backups.check(proposal);
+		const result = await api.backups.check(checked);
+		if (proposal !== checked) throw new Error('The form was changed during the check. Check again.');
 		if (result.command) permission = { machine, command: result.command };
 		if (result.state === 'unusable') throw new Error(`This place cannot be used: ${result.problem}`);
 		passedCheck = result;
@@ -67,7 +69,7 @@
 </script>
 
 <Dialog title="Add a backup" busy={submission.busy} {onclose}>
-	<form id="{id}-form" class="grid" inert={submission.busy} {onsubmit}>
+	<form id="{id}-form" class="grid" {onsubmit}>
 		{#if !passedCheck}
 			<TargetFields bind:form={place} />
 			<TextField label="Name of the backup" maxlength={40} placeholder={defaultName} bind:value={name} />
@@ -82,7 +84,7 @@
 				<p class="hint">To find damage, {schedule.samplePercent} % of the backup is downloaded each month. Lower this if your provider bills downloads.</p>
 			{/if}
 		{:else}
-			<p role="status" {@attach (line) => line.scrollIntoView({ block: 'nearest' })}>
+			<p tabindex="-1" {@attach (line) => line.focus()}>
 				{#if isExisting}This place already has a backup. Enter its password to continue it.
 				{:else}The backup will be encrypted with this password. <strong>It is shown only now.</strong>{/if}
 			</p>

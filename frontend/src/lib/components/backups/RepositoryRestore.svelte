@@ -2,9 +2,11 @@
 <script lang="ts">
 	import { api, type BackupSnapshots, type BackupSource } from '$lib/api';
 	import { emptyTarget, toTarget } from '$lib/format/backups';
+	import { shellWord } from '$lib/format/names';
 	import { live } from '$lib/state/live.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
 	import ErrorNotice from '../ErrorNotice.svelte';
+	import Secret from '../Secret.svelte';
 	import TextField from '../TextField.svelte';
 	import OtherMachineNotice from './OtherMachineNotice.svelte';
 	import RestoreForm from './RestoreForm.svelte';
@@ -33,6 +35,10 @@
 			{#if place.kind === 'disk' && place.machine !== live.me}
 				<OtherMachineNotice machine={place.machine} />
 			{:else}
+				{#if place.kind === 'disk' && place.folder.trim()}
+					<Secret label="On a new machine, allow the folder first" text="sudo kepler init --set BACKUP_DIRS={shellWord(place.folder.trim())}" />
+					<p class="hint">If the machine has other backup folders, list them too, with commas.</p>
+				{/if}
 				<TextField label="Password of the backup" required hint="With its dashes." bind:value={password} />
 				<ErrorNotice text={submission.error} />
 				<p><button class="button primary" disabled={submission.busy}>{submission.busy ? 'Opening…' : 'Open the backup'}</button></p>

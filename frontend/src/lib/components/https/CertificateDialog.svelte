@@ -25,8 +25,8 @@
 </script>
 
 <ActionDialog title="Get a certificate" label="Order the certificate" action={enable} {onclose}>
-	{#if machine?.http_port && !isLoopback(machine.addr)}
-		<p>On your router, first forward TCP ports 443 and 80 to port {machine.http_port} of {machine.id} ({machine.addr}).</p>
+	{#if machine?.http_port}
+		<p>On your router, first forward TCP ports 443 and 80 to port {machine.http_port} of {machine.id}{isLoopback(machine.addr) ? '' : ` (${machine.addr})`}.</p>
 	{:else if machine}
 		<p>The web UI of {machine.id} is closed to the network. Open it first, and forward TCP ports 443 and 80 to its port.</p>
 		<Secret label="Run on {machine.id}" text="sudo kepler init --set HTTP_BIND_ADDR=0.0.0.0" />

@@ -22,7 +22,7 @@
 <p class="muted">One machine with a backup is a good start. You can add more at any time.</p>
 <ul class="grid shapes">
 	{#each SHAPES as { name, effect }, index (name)}
-		<li class="card" aria-current={index + 1 === Math.min(machineCount, SHAPES.length)}><strong>{name}</strong><p class="muted">{effect}</p></li>
+		<li aria-current={index + 1 === Math.min(machineCount, SHAPES.length)}><strong>{name}</strong><p class="muted">{effect}</p></li>
 	{/each}
 </ul>
 <section class="card">
@@ -34,7 +34,7 @@
 			{#if live.summary && advises(live.summary, 'choose-redundancy')}
 				<button class="button primary" onclick={() => (goal = { setting: '2' })}>Keep two copies</button>
 			{:else if live.summary && advises(live.summary, 'add-machine') && machineCount < SHAPES.length}
-				<button class="button" onclick={() => (goal = { setting: String(machineCount) })}>Stay with {machineCount === 1 ? 'one machine' : 'two machines'}</button>
+				<button class="button primary" onclick={() => (goal = { setting: String(machineCount) })}>Stay with {machineCount === 1 ? 'one machine' : 'two machines'}</button>
 			{/if}
 		</p>
 	</div>
@@ -48,10 +48,11 @@
 		grid-template-columns: repeat(auto-fit, minmax(200px, 1fr));
 	}
 	li {
-		padding: 12px 14px;
+		padding-left: 12px;
+		border-left: 3px solid var(--line);
 	}
 	[aria-current='true'] {
 		border-color: var(--accent);
-		box-shadow: 0 0 0 1px var(--accent);
+		color: var(--accent);
 	}
 </style>

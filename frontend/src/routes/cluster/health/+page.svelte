@@ -27,16 +27,15 @@
 
 	/** What members wait for, the same for many of them told once; who is soonest says when. */
 	function waits(health: typeof live.health): { what: string; nodes: string[]; secs: number | null }[] {
-		const found = new Map<string, { what: string; nodes: string[]; secs: number | null }>();
+		const found: Record<string, { what: string; nodes: string[]; secs: number | null }> = {};
 		for (const node of health?.nodes ?? []) {
 			for (const { what, until_secs } of node.waiting ?? []) {
-				const same = found.get(what) ?? { what, nodes: [], secs: null };
+				const same = (found[what] ??= { what, nodes: [], secs: null });
 				if (!same.nodes.includes(node.node)) same.nodes.push(node.node);
 				if (until_secs !== null && until_secs !== undefined) same.secs = Math.min(same.secs ?? Infinity, until_secs);
-				found.set(what, same);
 			}
 		}
-		return [...found.values()].slice(0, 4);
+		return Object.values(found).slice(0, 4);
 	}
 
 	/** What goes on, in sentences. */

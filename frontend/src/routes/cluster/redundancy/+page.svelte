@@ -45,9 +45,10 @@
 	<Loaded remote={redundancy}>
 		{#snippet children(status)}
 			{@const { outlook } = status}
+			{@const actual = status.redundancy === 'copies' ? String(status.copies) : status.redundancy}
 			{@const advice = status.advice ?? status.fit_advice}
 			<section class="card">
-				<header><h2>Now: {settingName(status.redundancy === 'copies' ? String(status.copies) : status.redundancy)}</h2></header>
+				<header><h2>Now: {settingName(actual)}{outlook && outlook.setting !== actual ? `, although ${outlook.setting} are chosen` : ''}</h2></header>
 				<dl class="facts body">
 					{#if outlook}
 						<dt>Room for files</dt>
@@ -70,7 +71,7 @@
 				<p class="notice tone-info">
 					<Icon name="info" />
 					<span>
-						Since {advice.reason}, consider {settingName(advised.setting)}{advised.fit ? ', spread by the size of the disks' : ''}.
+						Since {advice.reason}, consider choosing {settingName(advised.setting)}{advised.fit ? ', spread by the size of the disks' : ''}.
 						<button class="link" onclick={() => (goal = advised)}>Preview this</button>
 					</span>
 				</p>
@@ -81,10 +82,9 @@
 					{#each CHOICES as { setting, machines, effect } (setting)}
 						<li class="row" data-setting={setting}>
 							<div class="description">
-								<h3>{settingName(setting)}</h3>
+								<h3 class="row wrap">{settingName(setting)}{#if setting === outlook?.setting}<span class="badge tone-info"><Icon name="check" size={14} />chosen</span>{/if}</h3>
 								<p class="muted">{effect} {#if machines > machineCount}<strong class="label">Needs {machines} machines.</strong>{/if}</p>
 							</div>
-							{#if setting === outlook?.setting}<span class="badge tone-info"><Icon name="check" size={14} />chosen</span>{/if}
 							<button class="button small" aria-label="Preview {settingName(setting)}" onclick={() => (goal = { setting })}>Preview…</button>
 						</li>
 					{/each}

@@ -75,7 +75,7 @@
 
 <style>
 	.page {
-		max-width: 840px;
+		max-width: 920px;
 	}
 	.next {
 		margin-left: auto;
