@@ -7,6 +7,9 @@ const CONTROLS: [flag: string, control: string][] = [
 	['another --snapshot', 'another snapshot'],
 	['add the backup with --take-over', 'tick “Continue it without a restore”'],
 	['AWS_ACCESS_KEY_ID, AWS_SECRET_ACCESS_KEY and any AWS_SESSION_TOKEN', 'the access key ID and the secret key'],
+	['AWS_ACCESS_KEY_ID', 'the access key ID'],
+	['AWS_SECRET_ACCESS_KEY', 'the secret key'],
+	['invalid AWS_DEFAULT_REGION', 'invalid region'],
 	['AWS_DEFAULT_REGION', 'the region'],
 	['pass --force', 'tick “Use the folder anyway”']
 ];
