@@ -72,7 +72,7 @@
 				{#if folder.search.running}Searching…
 				{:else if folder.isFiltered}{plural(folder.rows.length, 'result')}{folder.search.found?.next ? ' so far' : ''}
 				{:else if folder.loading}Reading… {count(folder.files.length)}
-				{:else}{plural(folder.rows.length, 'entry', 'entries')}{folder.files.length ? `, ${bytes(totalBytes, settings.units)}` : ''}{/if}
+				{:else}{plural(folder.rows.length, 'entry', 'entries')}{#if folder.files.length > 0}, <span class="cut">{bytes(totalBytes, settings.units)}</span>{/if}{/if}
 			</p>
 			{@render children?.()}
 			<span class="order" class:narrow-only={folder.layout === 'list'}>
