@@ -1,4 +1,4 @@
-//! Holds the owner's summary against the disks and against real writes, while machines fail, return and fill up.
+//! Holds the owner's summary against the disks and against real writes, while machines fail, return, lose disks and fill up.
 //!
 //! - S1: if it calls the files safe, each survives the loss of any machine that the asked node reaches. If it calls them
 //!   available, each can be read from those machines.
@@ -23,6 +23,9 @@ use crate::rng;
 const PAUSE_MILLIS: [u64; 5] = [0, 300, 2_000, 6_000, 20_000];
 
 const EVENTS: usize = 8;
+
+/// They last until the machine is admitted again and has its pieces.
+const LOOKS_AT_A_NEW_DISK: usize = 20;
 
 /// A cluster whose summary is judged.
 #[derive(Clone, Copy, Debug)]
@@ -54,6 +57,14 @@ impl SummaryTrial {
         }
         run.advance(Duration::from_secs(10));
         let mut summaries = vec![run.judge_summary(0, alter)];
+        let nodes = run.world.nodes.len();
+        if nodes > 2 && run.node(0).copies() > 1 && random.bool() {
+            run.replace_disk(random.usize(..nodes));
+            for _ in 0..LOOKS_AT_A_NEW_DISK {
+                summaries.push(run.judge_summary(random.usize(..nodes), alter));
+                run.advance(Duration::from_millis(random.u64(..4_000)));
+            }
+        }
         for _ in 0..EVENTS {
             run.disturb(&mut random);
             // The next event may come before the cluster has recovered.
@@ -74,6 +85,13 @@ impl SummaryTrial {
 impl Run<Node> {
     fn places_that_are_up(&self, is_up: bool) -> Vec<Place> {
         (0..self.world.nodes.len()).filter(|place| self.world.is_up(*place) == is_up).collect()
+    }
+
+    fn replace_disk(&mut self, place: Place) {
+        self.world.kill(place, true);
+        self.world.wipe(place);
+        self.harm.lost.insert(place, self.world.now());
+        self.world.start(place);
     }
 
     fn end_outages(&mut self) {
