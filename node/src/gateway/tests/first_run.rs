@@ -31,7 +31,7 @@ async fn has_users(gateway: &Gateway) -> Value {
 async fn the_newest_link_works_once_and_leads_to_an_account_that_operates_the_cluster() {
     let gateway = Gateway::owned(&[]).await;
     assert_eq!(has_users(&gateway).await, false);
-    let anna = json!({ "name": "anna", "grants": grants(&["admin"], "") }).to_string();
+    let anna = json!({ "name": "anna", "grants": grants(&["admin"], "/") }).to_string();
     assert_eq!(gateway.post("/v1/users", &anna).await.status, 401);
     assert_eq!(gateway.post("/v1/setup-code", "").await.status, 401);
 
@@ -60,7 +60,7 @@ async fn the_newest_link_works_once_and_leads_to_an_account_that_operates_the_cl
 #[tokio::test]
 async fn a_link_ends_with_its_issuer_and_for_good_with_the_first_user() {
     let gateway = Gateway::owned(&[]).await;
-    let issuer = gateway.made_by(OWNER, "key", grants(&["admin"], "")).await;
+    let issuer = gateway.made_by(OWNER, "key", grants(&["admin"], "/")).await;
     let code = issue(&gateway, &issuer).await;
     gateway.by(OWNER, &format!("DELETE /v1/keys/{}", id_of(&issuer)), "").await;
     assert_eq!(redeem(&gateway, &code).await.status, 401);

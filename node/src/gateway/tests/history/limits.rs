@@ -43,7 +43,7 @@ async fn a_key_that_writes_and_deletes_is_refused_at_once_and_told_the_way_out()
         key.put(&format!("q/{number}"), &content(number)).await;
         key.delete(&format!("q/{number}")).await;
     }
-    for (api, folder) in [(&key, "in q/ take 1.2 KiB"), (&blind, "in a parent folder")] {
+    for (api, folder) in [(&key, "in q/ take 1.2 kB"), (&blind, "in a parent folder")] {
         let refused = api.try_put("q/in/more", 3).await;
         assert_eq!(refused.problem(), p(507, "quota-exceeded"));
         let detail = text(&refused.json()["detail"]);
