@@ -410,7 +410,9 @@ fn describe_full_quota(quota: Option<&Quota>) -> String {
 fn describe_full_history(quota: Option<&Quota>) -> String {
     const FILES: &str = "the recently deleted and overwritten files";
     let Some(quota) = quota else {
-        return format!("{FILES} in a parent folder exceed its quota: wait, or ask its owner to make room");
+        return format!(
+            "{FILES} in a parent folder exceed its quota: wait, or ask its owner to make room with `kepler rm --purge`"
+        );
     };
     let history = in_units_of(quota, quota.protected_history);
     let limit = in_units_of(quota, quota.bytes);
