@@ -16,6 +16,7 @@
 	import Dialog from '../Dialog.svelte';
 	import ErrorNotice from '../ErrorNotice.svelte';
 	import Problems from '../history/Problems.svelte';
+	import NodeText from '../NodeText.svelte';
 	import Notice from '../Notice.svelte';
 
 	const { request, onclose }: { request: BackupSnapshotRestore; onclose: () => void } = $props();
@@ -62,7 +63,15 @@
 		{@const andSettings = total.settings > 0 ? ` and ${plural(total.settings, 'setting')}` : ''}
 		<div role="status"><Notice tone={total.failed > 0 ? 'warn' : 'good'} text="Restored {plural(total.restored, 'file')}{andSettings}." /></div>
 		{@render remarks(result)}
-		{#each total.to_do ?? [] as step (step)}<Notice tone="info" text="Left to do: {step}" />{/each}
+		{#if total.to_do?.length}
+			<details class="further" open>
+				<summary>Left to do</summary>
+				<ul class="grid tight break steps">
+					{#each total.to_do as step (step)}<li><NodeText text={step} /></li>{/each}
+				</ul>
+			</details>
+			<p class="hint">Backups, alerts and https are also under Settings.</p>
+		{/if}
 	{:else if preview.error}
 		<ErrorNotice text={explain(preview.error)} />
 	{:else if submission.busy || !preview.value}
@@ -112,3 +121,10 @@
 		{/if}
 	{/snippet}
 </Dialog>
+
+<style>
+	.steps {
+		padding-left: 18px;
+		list-style: disc;
+	}
+</style>
