@@ -1,5 +1,7 @@
 /** An owner's way from `kepler init` to a restore and an outage. The suite's own node is a friend's, and has the bucket. */
 import assert from 'node:assert/strict';
+import { mkdirSync, writeFileSync } from 'node:fs';
+import { join } from 'node:path';
 import { test } from 'node:test';
 import { ALLOW, open } from './lib/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY } from './lib/cluster.mjs';
@@ -186,5 +188,39 @@ test('only the link starts the set-up, another device resumes it, and a member g
 		await page.waitForURL('**/files/Anna');
 	}
 	assert.deepEqual(page.requests.slice(before).filter((url) => /\/v1\/(backup|https|disks|users|cluster\/redundancy)/.test(url)), []);
+	await close(page);
+});
+
+test("a new cluster gets a lost one's files and people back from its disk", async (context) => {
+	const usb = join(cluster.folder, 'usb');
+	const passwordFile = join(cluster.folder, 'password');
+	mkdirSync(usb);
+	writeFileSync(passwordFile, PASSWORD);
+	const lost = new Machine(context, cluster.folder, 'lost');
+	await lost.setUp(`kepler init --set BACKUP_DIRS=${usb}`);
+	await lost.run('user', 'add', 'Anna');
+	await lost.run('put', passwordFile, 'Anna/note.txt');
+	await lost.run('backup', 'add', 'usb', `lost:${usb}`, '--password-file', passwordFile);
+	await lost.run('backup', 'run', 'usb', '--wait');
+	await lost.run('stop', '--user');
+
+	const { nas, link } = await init(context);
+	const page = await open(browser, link, { allow: [ALLOW.token] });
+	await press(page, 'Start the set-up');
+	await follow(page, 'restore your backup');
+	await page.getByRole('radio', { name: /^A disk/ }).check();
+	await fill(page, { 'Folder on the disk': usb, 'Password of the backup': PASSWORD });
+	const command = await page.locator('pre').textContent();
+	await nas.run(...command.replace(/^sudo kepler /, '').split(' '), '--user');
+	await press(page, 'Open the backup');
+	await page.getByRole('radio', { name: /^Everything/ }).check();
+	await press(page, 'Preview the restore');
+	await press(page, 'Restore');
+	await page.getByText(/Restored 1 file and \d+ setting/).waitFor();
+	await page.getByText('add the backup again').waitFor();
+	await inspect(page, 'backup-restored');
+	await follow(page, 'Open the folder');
+	await page.locator('[data-row="Anna/note.txt"]').waitFor();
+	assert.match(await nas.run('user', 'list'), /Anna/);
 	await close(page);
 });
