@@ -155,6 +155,7 @@ test("another machine's disk is drained, used again, lost and replaced", async (
 	await page.getByText(`sudo kepler init --set CHUNK_DIRS='${disk},/mnt/new disk'`).waitFor();
 	await confirm(page, 'Done');
 
+	assert.equal(await page.getByRole('button', { name: 'Drain…' }).count(), 1, 'a data directory cannot be drained');
 	await press(row, 'Drain…');
 	await confirm(page, 'Drain');
 	await state('drained');

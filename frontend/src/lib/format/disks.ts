@@ -34,13 +34,10 @@ export const DISK_ACTIONS: Record<DiskAction, { label: string; effect: string; d
 	adopt: { label: 'Adopt', effect: 'This machine takes over the disk of a lost machine, with its data. What it does not need moves to the folder `adopted` on that disk.' }
 };
 
-/** The actions that suit one of a machine's `disks`. */
-export function actionsFor(disk: DiskStatus, disks: DiskStatus[]): DiskAction[] {
-	return DISK_STATES[disk.state].actions.filter((action) => {
-		if (action === 'drain') return disks.length > 1;
-		if (disk.id === DATA_DIR_ID) return action === 'resume';
-		return action !== 'forget' || !!disk.id;
-	});
+/** The data directory has no action, because it holds the database. A folder without a disk has nothing to give up. */
+export function actionsFor({ id, state }: DiskStatus): DiskAction[] {
+	if (id === DATA_DIR_ID) return [];
+	return DISK_STATES[state].actions.filter((action) => action !== 'forget' || id);
 }
 
 /** The folders in the machine's `CHUNK_DIRS`. */

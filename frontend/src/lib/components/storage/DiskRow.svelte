@@ -20,7 +20,7 @@
 	const { machine, disk, disks, onchange }: Props = $props();
 
 	const { word, tone, advice } = $derived(DISK_STATES[disk.state]);
-	const isRemovable = $derived(disk.id !== DATA_DIR_ID && (disk.state === 'drained' || disk.state === 'unused'));
+	const isRemovable = $derived(disk.state === 'drained' || disk.state === 'unused');
 	const remarks = $derived([disk.detail, disk.warning, disk.copy_failure, disk.adopted?.failure].flatMap((text) => text ?? []));
 	const size = (value: number) => bytes(value, settings.units);
 	let chosen = $state<DiskAction | null>(null);
@@ -42,7 +42,7 @@
 <li class="grid tight" data-disk={disk.path}>
 	<div class="row wrap">
 		<h3 class="description"><code>{disk.path}</code> <span class="badge tone-{tone}">{word}</span></h3>
-		{#each actionsFor(disk, disks) as action (action)}
+		{#each actionsFor(disk) as action (action)}
 			<button class="button small" onclick={() => (chosen = action)}>{DISK_ACTIONS[action].label}…</button>
 		{/each}
 	</div>
