@@ -6,7 +6,7 @@
 	import { forBrowser } from '$lib/format/advice';
 	import { bytes, count, plural } from '$lib/format/format';
 	import { minute } from '$lib/format/history';
-	import { commonFolder, folderHref, visible } from '$lib/format/names';
+	import { folder, folderHref, isFolder, visible } from '$lib/format/names';
 	import { restoreBackup, type RestoreReport } from '$lib/state/backups';
 	import { explain } from '$lib/state/explain';
 	import { Remote } from '$lib/state/remote.svelte';
@@ -32,6 +32,9 @@
 	const abort = new AbortController();
 
 	const changes = $derived(preview.value?.changes ?? []);
+	const listedFiles = $derived(changes.filter(({ name }) => !isFolder(name)).length);
+	const destination = $derived(request.to ?? request.path ?? '');
+	const restoredFolder = $derived(changes.some(({ name }) => name === destination) ? folder(destination) : destination);
 	const hasWork = $derived(changes.length > 0 || preview.value?.plan?.with_settings);
 	const size = (value: number) => bytes(value, settings.units);
 
@@ -105,7 +108,7 @@
 				<summary>The files</summary>
 				<ul class="break">
 					{#each changes as { name, action }, index (index)}<li>{visible(name)}<span class="muted">{ACTION_NOTES[action]}</span></li>{/each}
-					{#if total.restored > changes.length}<li class="muted">and {count(total.restored - changes.length)} more</li>{/if}
+					{#if total.restored > listedFiles}<li class="muted">and {count(total.restored - listedFiles)} more</li>{/if}
 				</ul>
 			</details>
 		{/if}
@@ -114,7 +117,7 @@
 	{#snippet actions()}
 		{#if result}
 			<button class="button" onclick={onclose}>Close</button>
-			<a class="button primary" href={folderHref(commonFolder(changes.map(({ name }) => name)))} {@attach (link) => link.focus()}>Open the folder</a>
+			<a class="button primary" href={folderHref(restoredFolder)} {@attach (link) => link.focus()}>Open the folder</a>
 		{:else}
 			<button class="button" onclick={onclose}>{submission.busy ? 'Stop' : 'Cancel'}</button>
 			<button class="button primary" disabled={submission.busy || !hasWork} onclick={restore}>Restore</button>
