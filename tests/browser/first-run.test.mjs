@@ -150,9 +150,12 @@ test('only the link starts the set-up, another device resumes it, and a member g
 	const claim = await fetch(`${origin}/v1/users`, { method: 'POST', headers: { 'Kepler-Client': 'test' }, body: JSON.stringify({ name: 'visitor', grants: [] }) });
 	assert.equal(claim.status, 401);
 
-	const page = await open(browser, link, { allow: [ALLOW.token] });
+	const page = await open(browser, link, { allow: [ALLOW.token, /status of 400 .*\/v1\/users/] });
 	await press(page, 'Start the set-up');
 	await heading(page, 'Create your account');
+	await fill(page, { 'Your name': 'Maria/Tom', 'New password': PASSWORD });
+	await press(page, 'Create the account');
+	await page.getByText(/^a user's name has .* anyone$/).waitFor();
 	await inspect(page, 'setup-account');
 	for (const title of ['Create your account', 'One machine or more', 'Keep a backup', 'Hear of problems', 'Invite the first person']) {
 		await heading(page, title);
@@ -220,7 +223,8 @@ test("a new cluster gets a lost one's files and people back from its disk", asyn
 	await page.getByText('add the backup again').waitFor();
 	await inspect(page, 'backup-restored');
 	await follow(page, 'Open the folder');
-	await page.locator('[data-row="Anna/note.txt"]').waitFor();
+	await page.locator('[data-row="Anna/"]').waitFor();
+	assert.equal(await nas.run('cat', 'Anna/note.txt'), PASSWORD);
 	assert.match(await nas.run('user', 'list'), /Anna/);
 	await close(page);
 });

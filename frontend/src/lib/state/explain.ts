@@ -1,4 +1,5 @@
 /** The one way from an error to the text on the page. */
+import { withoutJsonDetails } from '$lib/format/advice';
 import { inPlainWords, messageOf } from '$lib/format/errors';
 import { inUnits } from '$lib/format/format';
 import { session } from './session.svelte';
@@ -8,5 +9,5 @@ import { settings } from './settings.svelte';
 export function explain(error: unknown): string {
 	if (session.isVisitor) return inPlainWords(error, 'visitor', settings.units);
 	const mayBeMember = session.isMember || session.me === null;
-	return mayBeMember ? inPlainWords(error, 'member', settings.units) : inUnits(messageOf(error), settings.units);
+	return mayBeMember ? inPlainWords(error, 'member', settings.units) : inUnits(withoutJsonDetails(messageOf(error)), settings.units);
 }
