@@ -5,6 +5,7 @@
 //! | [`output`] | results, errors, notes and progress bars |
 //! | [`screen`], `layout`, `local_time` | text on a terminal: wrapped, and with local times |
 //! | `table`, `sizes` | tables that fit a terminal; sizes in the unit that they were typed in |
+//! | `escaping` | control characters in untrusted text |
 //! | `bar_line` | the one line of the screen that bars may draw on |
 //! | [`report`] | the lines and totals of a command that handles many files |
 //! | [`causes`] | failures of many files, grouped by their cause |
@@ -18,6 +19,7 @@
 mod bar_line;
 pub mod causes;
 pub mod confirm;
+mod escaping;
 pub mod exit;
 pub mod flags;
 mod layout;

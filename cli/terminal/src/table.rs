@@ -6,8 +6,8 @@
 use comfy_table::{ContentArrangement, Table, presets};
 use console::measure_text_width;
 
+use crate::escaping::visible;
 use crate::layout::{Layout, mark_literal};
-use crate::output::visible;
 use crate::screen::Stream;
 
 /// The blanks between two columns.
