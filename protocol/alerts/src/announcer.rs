@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kepler_api::{DAY, Health, HealthProblem, ProblemId};
+use kepler_api::{DAY, Health, HealthProblem, ProblemId, Summary};
 use kepler_types::backoff::Backoff;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::{Instant, UnixMillis};
@@ -37,8 +37,7 @@ pub struct Round<'a> {
     pub turn: usize,
     /// The other watchers that can deliver messages.
     pub others: &'a [NodeId],
-    /// The summary's [lines](message::answers).
-    pub answers: &'a str,
+    pub summary: &'a Summary,
 }
 
 /// The problems that one node follows for one alert.
@@ -136,7 +135,7 @@ impl Announcer {
         if !is_due {
             return None;
         }
-        message::fit(round.answers, &mut changes);
+        message::fit(round.summary, &mut changes);
         let changed: BTreeSet<ProblemId> = changes.iter().map(|change| change.notice.problem()).collect();
         let unchanged =
             standings.iter().filter(|(id, _)| !changed.contains(id)).filter_map(|(id, standing)| {
@@ -147,7 +146,7 @@ impl Announcer {
                 }
                 Some(UnchangedProblem { kind: id.kind.clone(), severity: standing.severity()?, summary })
             });
-        Some(message::compose(self.me, round.answers, changes, unchanged.collect()))
+        Some(message::compose(self.me, round.summary, changes, unchanged.collect()))
     }
 
     /// Notes that the receiver has accepted a message.
@@ -162,7 +161,7 @@ impl Announcer {
     pub fn all_clear(&self, round: Round<'_>) -> Option<Message> {
         let has_watched = round.now.since(self.began) >= self.after + self.turn_delay(round);
         (has_watched && self.episodes.is_empty())
-            .then(|| message::compose(self.me, round.answers, Vec::new(), Vec::new()))
+            .then(|| message::compose(self.me, round.summary, Vec::new(), Vec::new()))
     }
 
     /// The stored notices that are no longer needed.

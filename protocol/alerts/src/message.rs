@@ -1,6 +1,6 @@
 //! The text of a message.
 
-use kepler_api::{HealthStatus, ProblemKind, Summary};
+use kepler_api::{HealthStatus, ProblemKind, Summary, SummaryTone};
 use kepler_types::node_id::NodeId;
 
 use crate::records::{Notice, Severity};
@@ -75,7 +75,7 @@ pub struct UnchangedProblem {
 }
 
 /// The lines that follow the headline. Saving comes first, because its answer names the machines that are away.
-pub fn answers(summary: &Summary) -> String {
+fn answers(summary: &Summary) -> String {
     let texts = [&summary.saving.text, &summary.files.text, &summary.room.text];
     texts.map(|text| format!("\n{}", one_line(text, MAX_ANSWER))).concat()
 }
@@ -101,13 +101,13 @@ fn one_line(text: &str, most: usize) -> String {
 }
 
 /// Keeps the most urgent changes that fit one message. The others stay due, and get the next.
-pub fn fit(answers: &str, changes: &mut Vec<Change>) {
+pub fn fit(summary: &Summary, changes: &mut Vec<Change>) {
     changes.sort_by_key(|change| {
         // An absent member is the cause of most other problems, and says which machine to look at.
         let is_consequence = change.notice.problem().kind != ProblemKind::MEMBER_AWAY;
         (change.section, is_consequence, std::cmp::Reverse(change.notice.severity))
     });
-    let mut length = answers.len();
+    let mut length = answers(summary).len();
     changes.retain(|change| {
         length += item(&change.line).len();
         length <= MAX_CHANGES
@@ -117,7 +117,7 @@ pub fn fit(answers: &str, changes: &mut Vec<Change>) {
 /// A message from `node` with these changes, which must [`fit`].
 pub fn compose(
     node: NodeId,
-    answers: &str,
+    summary: &Summary,
     changes: Vec<Change>,
     mut unchanged: Vec<UnchangedProblem>,
 ) -> Message {
@@ -127,7 +127,7 @@ pub fn compose(
         changed.chain(unchanged.iter().map(|problem| (problem.kind.clone(), problem.severity))).collect();
     let worst = open.iter().map(|(_, severity)| *severity).max();
     let status = monitor_status(open);
-    let mut text = format!("KeplerFS {} (reported by {node}).{answers}", state(worst));
+    let mut text = format!("KeplerFS {} (reported by {node}).{}", state(worst, summary), answers(summary));
     for (section, heading) in [
         (Section::Started, ""),
         (Section::Resolved, "\nResolved:"),
@@ -175,8 +175,10 @@ fn list_while_they_fit(text: &mut String, problems: &[UnchangedProblem]) {
     }
 }
 
-const fn state(worst: Option<Severity>) -> &'static str {
+fn state(worst: Option<Severity>, summary: &Summary) -> &'static str {
     match worst {
+        // The summary also knows the problems that are too young to be announced.
+        None if summary.files.tone.max(summary.saving.tone) >= SummaryTone::Warn => "has recovered in part",
         None => "is healthy again",
         Some(Severity::Noteworthy) => "needs attention",
         Some(Severity::Degraded) => "is degraded",

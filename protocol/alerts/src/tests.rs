@@ -3,7 +3,9 @@
 use std::time::Duration;
 
 use kepler_api::HealthStatus::{AtRisk, Degraded};
-use kepler_api::{AlertInfo, Health, HealthProblem, HealthStatus, NodeHealth, ProblemKind, Summary};
+use kepler_api::{
+    AlertInfo, Health, HealthProblem, HealthStatus, NodeHealth, ProblemKind, Summary, SummaryTone,
+};
 use kepler_types::node_id::NodeId;
 use kepler_types::time::{Instant, UnixMillis};
 
@@ -398,4 +400,13 @@ fn an_overlong_summary_leaves_room_for_the_longest_problem() {
     rig.run(20, &[late("usb").remedy(&long), late("cloud").remedy(&long)]);
     assert!(rig.text(0).contains("- cloud is late: é") && rig.text(1).contains("- usb is late: é"));
     assert!(rig.received.iter().all(|(_, text)| text.len() <= MAX_TEXT));
+}
+
+#[test]
+fn an_end_beside_a_young_problem_is_not_called_healthy() {
+    let mut rig = Rig::new(false);
+    rig.run(20, &[late("usb")]);
+    rig.summary.saving.tone = SummaryTone::Warn;
+    rig.run(5, &[]);
+    assert!(rig.text(1).starts_with("KeplerFS has recovered in part"), "{}", rig.text(1));
 }

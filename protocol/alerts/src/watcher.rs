@@ -9,7 +9,7 @@ use kepler_types::time::{Instant, UnixMillis};
 use crate::announcer::{Announcer, Round};
 use crate::delivery::Outage;
 use crate::ledger::Ledger;
-use crate::message::{Message, answers, monitor_status};
+use crate::message::{Message, monitor_status};
 use crate::records::Notice;
 
 /// How many members watch health: the first that are reachable, in the order of their names.
@@ -151,13 +151,7 @@ impl Watcher {
         let mut others = self.able_watchers(check);
         let turn = others.iter().position(|node| *node == self.me).unwrap_or(others.len());
         others.retain(|node| *node != self.me);
-        let round = Round {
-            now: check.now,
-            wall: check.wall,
-            turn,
-            others: &others,
-            answers: &answers(check.summary),
-        };
+        let round = Round { now: check.now, wall: check.wall, turn, others: &others, summary: check.summary };
         match self.announcer.due(round) {
             None if self.owes_status => self.announcer.all_clear(round),
             due => due,
