@@ -41,7 +41,7 @@ use tokio::task::JoinHandle;
 use self::holds::HoldSweeper;
 use self::last_replica::LastReplica;
 pub(crate) use self::last_replica::repair_notes;
-pub(crate) use self::registry::{last_complete, problems};
+pub(crate) use self::registry::{last_runs, problems};
 pub use self::restore::BackupRestoreStream;
 use crate::history::{History, HistoryServices, Sweeper};
 use crate::people::keys::Keys;

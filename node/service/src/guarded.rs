@@ -668,6 +668,19 @@ impl GuardedServices {
 
     /// The cluster's health, from what its members answer within a few seconds.
     pub async fn health(&self) -> api::Health {
+        let mut health = self.health_with_disks().await;
+        self.hide_disks(&mut health);
+        health
+    }
+
+    /// Their counts reveal as much as those of the status.
+    fn hide_disks(&self, health: &mut api::Health) {
+        if !self.caller.may_all(Right::Read, "") {
+            health.nodes.iter_mut().for_each(|node| node.disks.clear());
+        }
+    }
+
+    async fn health_with_disks(&self) -> api::Health {
         let mut health = self.services.cluster.health().await;
         if self.caller.may_all(Right::Read, "") {
             // Health must answer when other reads fail. An undecodable policy is among its reasons.
@@ -675,9 +688,6 @@ impl GuardedServices {
                 Ok(status) => health.history = status,
                 Err(error) => debug!(%error, "health lacks the status of history"),
             }
-        } else {
-            // Their counts reveal as much as those of the status.
-            health.nodes.iter_mut().for_each(|node| node.disks.clear());
         }
         // Errors may name files and outside servers.
         if !self.caller.may_all(Right::Admin, "") {
@@ -691,7 +701,8 @@ impl GuardedServices {
     /// The summary, of as much as this caller may know.
     pub async fn summary(&self) -> api::SummaryReport {
         let shows_space = self.caller.may_all(Right::Read, "");
-        let mut report = self.services.cluster.summarize(self.health().await, shows_space).await;
+        let mut report = self.services.cluster.summarize(self.health_with_disks().await, shows_space).await;
+        self.hide_disks(&mut report.health);
         if !self.caller.may_all(Right::Admin, "") {
             report.summary.remedies.clear();
         }

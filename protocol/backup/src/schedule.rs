@@ -389,6 +389,11 @@ impl State {
         }
     }
 
+    /// Whether the last run failed. One that an admin has cancelled does not count.
+    pub fn has_run_failed(&self) -> bool {
+        self.cancelled_at.is_none() && self.failure(BackupTask::Run).is_some()
+    }
+
     pub(crate) fn failure(&self, task: BackupTask) -> Option<&BackupAttempt> {
         self.attempts.iter().find(|attempt| attempt.task == task && attempt.error.is_some())
     }

@@ -11,14 +11,14 @@ pub fn text(report: &SummaryReport, cluster: &Cluster, quotas: &[Quota]) -> Stri
     lines.push(format!("Saving   {}", summary.saving.text));
     match summary.room.used_bytes {
         Some(used) => lines.push(format!("Room     {} {} used.", summary.room.text, size(used))),
-        None if summary.room.tone >= SummaryTone::Warn => {
+        None if summary.room.free_bytes.is_some() || summary.room.tone >= SummaryTone::Warn => {
             lines.push(format!("Room     {}", summary.room.text))
         }
         None => {}
     }
     for quota in quotas {
         let used = size_beside(quota.used, quota.bytes);
-        let folder = literal(&quota.folder.to_string());
+        let folder = literal(&quota.folder);
         lines.push(format!("Quota    {used} of {} used in {folder}", limit(quota.bytes)));
     }
     let problems = summary.other_problems.iter().filter_map(|index| health.problems.get(*index));
@@ -49,6 +49,9 @@ fn row(machine: &MachinePresence, cluster: &Cluster) -> [String; 3] {
     let mut state = word(&machine.state).replace('-', " ");
     if let Some(since) = machine.since {
         state += &format!(" since {}", since.to_seconds_string());
+    }
+    if cluster.roster.as_ref().is_some_and(|roster| roster.witnesses.contains(&machine.id)) {
+        state += " (witness)";
     }
     let used = cluster.members.iter().find(|member| member.id == machine.id).map_or(0, |member| member.used);
     // The API also says 0 if the usage is unknown or hidden.

@@ -296,9 +296,12 @@ pub async fn problems(records: &Records) -> Result<(Option<usize>, Vec<HealthPro
     }
 }
 
-/// The time of the newest complete snapshot of any backup.
-pub async fn last_complete(records: &Records) -> Result<Option<UnixMillis>, ReadError> {
-    Ok(local(records).await?.iter().filter_map(|(.., state)| state.complete_at).max())
+/// The time of the newest complete snapshot of any backup, and the backups whose last run failed.
+pub async fn last_runs(records: &Records) -> Result<(Option<UnixMillis>, Vec<String>), ReadError> {
+    let all = local(records).await?;
+    let newest = all.iter().filter_map(|(.., state)| state.complete_at).max();
+    let failed = all.into_iter().filter(|(.., state)| state.has_run_failed());
+    Ok((newest, failed.map(|(name, ..)| name).collect()))
 }
 
 /// The backups in this node's catalog, with their present settings.

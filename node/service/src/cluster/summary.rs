@@ -21,9 +21,10 @@ impl Cluster {
                 join_all(refreshes).await;
             }
             let mut last_backup = None;
+            let mut failed_backups = Vec::new();
             if health.backups > Some(0) {
-                match backups::last_complete(&self.records).await {
-                    Ok(time) => last_backup = time,
+                match backups::last_runs(&self.records).await {
+                    Ok(runs) => (last_backup, failed_backups) = runs,
                     Err(error) => {
                         health.backups = None;
                         health
@@ -50,6 +51,7 @@ impl Cluster {
                 last_heard: &last_heard,
                 space: if shows_space { self.space(&roster_status, &view) } else { None },
                 last_backup,
+                failed_backups: &failed_backups,
             };
             health::summarize(facts, health)
         })

@@ -53,6 +53,8 @@ pub struct SummaryFacts<'a> {
     pub space: Option<Space>,
     /// The time of the newest complete snapshot of any backup.
     pub last_backup: Option<UnixMillis>,
+    /// The backups whose last run failed. Health reports one only when it is late.
+    pub failed_backups: &'a [String],
 }
 
 impl SummaryFacts<'_> {
@@ -81,9 +83,9 @@ pub fn summarize(facts: SummaryFacts<'_>, mut health: Health) -> SummaryReport {
             summary.tone = summary.tone.max(SummaryTone::Warn);
         }
     }
-    summary.headline = headline(&summary).to_owned();
-    summary.remedies = remedies::list(&facts, &machines, &health, summary.room.tone);
+    summary.remedies = remedies::list(&facts, &machines, &health);
     summary.machines = machines.all;
+    summary.headline = headline(&summary).to_owned();
     SummaryReport::new(summary, health)
 }
 
@@ -115,7 +117,10 @@ fn headline(summary: &Summary) -> &'static str {
         (_, SavingState::Limited) => "Saving may fail.",
         (FilesState::Safe, _) if is_calm => "Your files are safe.",
         (FilesState::Safe, _) => "Your files are safe, but something needs attention.",
-        (FilesState::OneCopy, _) if is_calm => "Everything works.",
+        (FilesState::OneCopy, _) if is_calm && summary.machines.len() == 1 => {
+            "Everything works, on one machine."
+        }
+        (FilesState::OneCopy, _) if is_calm => "Your files are available.",
         (FilesState::OneCopy, _) => "Your files are available, but something needs attention.",
         _ if is_calm => "Your files are being checked.",
         _ => "Something needs attention.",

@@ -168,6 +168,7 @@ impl Run<Node> {
             last_heard: &BTreeMap::new(),
             space: None,
             last_backup: None,
+            failed_backups: &[],
         };
         health::summarize(facts, health).summary
     }

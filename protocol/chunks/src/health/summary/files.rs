@@ -10,7 +10,7 @@ use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 
 use super::SummaryFacts;
-use super::machines::{Machines, they_are};
+use super::machines::{Machines, named, they_are};
 use crate::health::margin::is_coded;
 
 pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> FilesAnswer {
@@ -23,8 +23,12 @@ pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Hea
     match (health.backups, facts.last_backup) {
         (None, _) => {}
         (Some(0), _) => answer.text += " There is no backup.",
-        (Some(_), None) => answer.text += " The first backup has not finished.",
+        (Some(_), None) => answer.text += " No backup has finished yet.",
         (Some(_), Some(time)) => answer.text += &format!(" Last backup: {}.", facts.ago(time)),
+    }
+    if let Some(name) = facts.failed_backups.first() {
+        answer.text += &format!(" The last run of the backup {name} failed.");
+        answer.tone = answer.tone.max(Warn);
     }
     answer
 }
@@ -35,7 +39,12 @@ fn out_of_reach(roster: &Roster, machines: &Machines, health: &Health) -> Option
     if let Some(holder) = roster.sole_holder() {
         holders.retain(|node| *node == holder);
     }
-    let while_away = format!("while {} away", they_are(&holders));
+    let while_away = if holders.is_empty() {
+        format!("while a disk of {} is missing", named(&machines.with_missing_disk))
+    } else {
+        format!("while {} away", they_are(&holders))
+    };
+    holders.extend(&machines.with_missing_disk);
     let is_unreadable = [ProblemKind::CHUNKS_MISSING, ProblemKind::MARGIN, ProblemKind::ONE_COPY]
         .iter()
         .any(|kind| severity_of(kind, health) == Some(HealthStatus::Unavailable));
@@ -90,7 +99,9 @@ fn proven_margin(roster: &Roster, machines: &Machines, health: &Health) -> Optio
     if severity_of(&ProblemKind::SHARED_MACHINE, health).is_some() {
         return Some(0);
     }
-    let failing_disks = health.nodes.iter().filter(|node| node.unreadable.is_some()).count();
+    let has_failing_disk =
+        |node: &&NodeHealth| node.unreadable.is_some() || machines.with_missing_disk.contains(&node.node);
+    let failing_disks = health.nodes.iter().filter(has_failing_disk).count();
     Some(margin.saturating_sub(failing_disks))
 }
 
@@ -101,7 +112,8 @@ fn without_spare(roster: &Roster, machines: &Machines, health: &Health) -> Files
     } else if roster.tolerates() == 0 {
         (Warn, "They have one copy, although there are several machines.".to_owned())
     } else if health.single_copy == 0 {
-        (Note, "Some may not survive the failure of another machine.".to_owned())
+        let tone = if machines.missing.is_empty() { Note } else { Warn };
+        (tone, "Some may not survive the failure of another machine.".to_owned())
     } else if machines.missing.is_empty() {
         (Warn, format!("Some {no_spare}."))
     } else {

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use kepler_api::{Health, MachinePresence, MachineState, NodeHealth, ProblemKind};
+use kepler_api::{
+    DiskId, DiskState, DiskStatus, Health, MachinePresence, MachineState, NodeHealth, ProblemKind,
+};
 use kepler_types::node_id::NodeId;
 use kepler_types::view::State;
 
@@ -11,6 +13,9 @@ use crate::health::{successors, verb};
 
 /// A sentence counts more machines than these, so that it fits into an alert.
 const MOST_NAMED: usize = 2;
+
+/// With fewer bytes free on its disk, a database may fail its next commit.
+const DATABASE_ROOM: u64 = 16 << 20;
 
 /// The machines of a health report.
 pub(super) struct Machines {
@@ -23,6 +28,10 @@ pub(super) struct Machines {
     pub voting: BTreeSet<NodeId>,
     /// Those without room.
     pub full: BTreeSet<NodeId>,
+    /// Those with several disks, of which the database's is full.
+    pub with_full_database: BTreeSet<NodeId>,
+    /// Those with a disk that cannot be read.
+    pub with_missing_disk: BTreeSet<NodeId>,
 }
 
 impl Machines {
@@ -40,6 +49,8 @@ impl Machines {
             missing: &members - &present,
             voting: &members & &ready,
             full: those(&|node| node.room_left.is_some()),
+            with_full_database: those(&|node| node.disks.iter().any(has_full_database)),
+            with_missing_disk: those(&|node| node.disks.iter().any(is_missing)),
         }
     }
 
@@ -66,13 +77,25 @@ impl Machines {
     }
 }
 
-/// The start of a sentence about some machines: `attic is`, `attic and nas are`, or `3 machines are`.
-pub(super) fn they_are(nodes: &BTreeSet<NodeId>) -> String {
+/// `attic`, `attic and nas`, or `3 machines`.
+pub(super) fn named(nodes: &BTreeSet<NodeId>) -> String {
     if nodes.len() > MOST_NAMED {
-        return format!("{} machines are", nodes.len());
+        return format!("{} machines", nodes.len());
     }
-    let names: Vec<&str> = nodes.iter().map(NodeId::as_str).collect();
-    format!("{} {}", names.join(" and "), verb(nodes.len() as u64, "is", "are"))
+    Vec::from_iter(nodes.iter().map(NodeId::as_str)).join(" and ")
+}
+
+/// The same, followed by `is` or `are`.
+pub(super) fn they_are(nodes: &BTreeSet<NodeId>) -> String {
+    format!("{} {}", named(nodes), verb(nodes.len() as u64, "is", "are"))
+}
+
+fn has_full_database(disk: &DiskStatus) -> bool {
+    disk.id == Some(DiskId::DATA_DIR) && disk.state == DiskState::Full && disk.free < DATABASE_ROOM
+}
+
+fn is_missing(disk: &DiskStatus) -> bool {
+    disk.id.is_some() && disk.state.is_fault() && !disk.state.is_readable()
 }
 
 fn state_in_gossip(facts: &SummaryFacts<'_>, node: &NodeHealth) -> Option<State> {

@@ -2,31 +2,24 @@
 
 use std::collections::BTreeSet;
 
-use kepler_api::{Health, HealthProblem, MachinePresence, MachineState, ProblemKind, Remedy, SummaryTone};
+use kepler_api::{Health, HealthProblem, MachinePresence, MachineState, ProblemKind, Remedy};
 use kepler_catalog::roster::Roster;
+use kepler_types::node_id::NodeId;
 
-use super::SummaryFacts;
 use super::machines::Machines;
+use super::{SummaryFacts, room};
 
-pub(super) fn list(
-    facts: &SummaryFacts<'_>,
-    machines: &Machines,
-    health: &Health,
-    room: SummaryTone,
-) -> Vec<Remedy> {
+pub(super) fn list(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> Vec<Remedy> {
     let mut remedies: Vec<Remedy> = machines.all.iter().filter_map(for_machine).collect();
-    // A machine that returns brings its room back, so deleting files would be premature.
-    if room >= SummaryTone::Warn && machines.away.is_empty() {
-        let text = "Add a disk or a machine, or delete files and empty the trash.";
-        remedies.push(Remedy::new("free-room", text).command("kepler du --history"));
-    }
+    remedies.extend(for_room(facts, machines, health));
+    remedies.extend(facts.failed_backups.iter().map(|name| check_backup(name)));
     remedies
         .extend(health.problems.iter().filter(|problem| problem.needs_attention()).filter_map(for_problem));
-    if health.backups == Some(0) {
-        remedies.push(Remedy::new("add-backup", "Add a backup.").command("kepler backup add --help"));
-    }
     if machines.away.is_empty() {
         remedies.extend(facts.roster.and_then(for_shape));
+    }
+    if health.backups == Some(0) {
+        remedies.push(Remedy::new("add-backup", "Add a backup.").command("kepler backup add --help"));
     }
     if health.alerts == Some(0) {
         let text = "Add an alert, to hear of problems.";
@@ -47,6 +40,35 @@ fn for_machine(machine: &MachinePresence) -> Option<Remedy> {
     Some(Remedy::new("start-machine", text).about(id.as_str()))
 }
 
+fn for_room(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> Option<Remedy> {
+    if let Some(node) = machines.with_full_database.first() {
+        return Some(check_disks(*node, format!("Free some space on the system disk of {node}.")));
+    }
+    let roster = facts.roster?;
+    let is_short =
+        facts.space.is_some_and(room::is_short) || machines.full.iter().any(|node| !roster.is_witness(node));
+    // A machine that returns brings its room back, so deleting files would be premature.
+    if !is_short || machines.voting.len() < roster.members.len() {
+        return None;
+    }
+    let is_capped = health.nodes.iter().any(|node| node.is_at_capacity == Some(true));
+    let grow = if is_capped { "Raise the setting CAPACITY" } else { "Add a disk" };
+    let text = format!("{grow}, or delete files and empty the trash. Their room returns after a delay.");
+    Some(Remedy::new("free-room", text))
+}
+
+fn check_disks(node: NodeId, text: String) -> Remedy {
+    Remedy::new("check-disks", text)
+        .about(node.as_str())
+        .command(format!("kepler disk list --machine {node}"))
+}
+
+fn check_backup(name: &str) -> Remedy {
+    Remedy::new("check-backup", format!("Look at the backup {name}."))
+        .about(name)
+        .command("kepler backup status")
+}
+
 fn for_problem(problem: &HealthProblem) -> Option<Remedy> {
     use ProblemKind as Kind;
     let is = |kinds: &[Kind]| kinds.contains(&problem.kind);
@@ -57,13 +79,12 @@ fn for_problem(problem: &HealthProblem) -> Option<Remedy> {
         Remedy::new("resume-scrub", "Resume the check of the disks.").command("kepler scrub --resume --all")
     } else if is(&[Kind::DISK, Kind::SLOW_DISK, Kind::CORRUPTION, Kind::CHUNKS_UNREADABLE]) {
         let node = problem.node?;
-        Remedy::new("check-disks", format!("Check the disks of {node}.")).about(node.as_str())
+        check_disks(node, format!("Check the disks of {node}."))
     } else if is(&[Kind::BACKUP_LATE]) && !subject.is_empty() {
         let remedy = Remedy::new("run-backup", format!("Run the backup {subject}."));
         remedy.about(subject).command(format!("kepler backup run {subject}"))
     } else if is(&[Kind::BACKUP_DAMAGED, Kind::BACKUP_UNPRUNED]) {
-        let remedy = Remedy::new("check-backup", format!("Look at the backup {subject}."));
-        remedy.about(subject).command("kepler backup status")
+        check_backup(subject)
     } else if is(&[Kind::ALERT_FAILING]) {
         Remedy::new("check-alert", "Test the alerts.").command("kepler alert test")
     } else if is(&[Kind::CERTIFICATE, Kind::DYNAMIC_DNS]) {

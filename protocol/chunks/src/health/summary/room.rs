@@ -4,26 +4,38 @@ use bytesize::ByteSize;
 use kepler_api::{RoomAnswer, Space, SummaryTone};
 
 use super::SummaryFacts;
-use super::machines::{Machines, they_are};
+use super::machines::{Machines, named, they_are};
 
 /// Room is short when less than one part in so many is free.
 const SHORT_BELOW_ONE_IN: u64 = 10;
 
+pub(super) fn is_short(Space { used, free }: Space) -> bool {
+    free < used.saturating_add(free) / SHORT_BELOW_ONE_IN
+}
+
 pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines) -> RoomAnswer {
+    let is_complete = machines.missing.is_empty();
+    let meanwhile =
+        if is_complete { String::new() } else { format!(" while {} away", they_are(&machines.missing)) };
+    let free = |space: Space| format!("{} free for files{meanwhile}.", ByteSize(space.free));
     let (mut tone, mut text) = match facts.space {
         None => (SummaryTone::Note, "The free room is not shown.".to_owned()),
-        Some(Space { used, free }) => {
-            let text = format!("{} free for files.", ByteSize(free));
-            if free < used.saturating_add(free) / SHORT_BELOW_ONE_IN {
-                (SummaryTone::Warn, format!("Only {text}"))
-            } else {
-                (SummaryTone::Good, text)
-            }
-        }
+        Some(space) if is_short(space) => (SummaryTone::Warn, format!("Only {}", free(space))),
+        Some(space) => (SummaryTone::Good, free(space)),
     };
-    if !machines.full.is_empty() {
+    let full = &machines.full - &machines.with_full_database;
+    if !full.is_empty() {
         tone = SummaryTone::Warn;
-        text += &format!(" {} full.", they_are(&machines.full));
+        text += &format!(" {} full.", they_are(&full));
     }
-    RoomAnswer::new(facts.space, tone, text)
+    if !machines.with_full_database.is_empty() {
+        tone = SummaryTone::Warn;
+        text += &format!(" The system disk of {} is full.", named(&machines.with_full_database));
+    }
+    let mut answer = RoomAnswer::new(facts.space, tone, text);
+    if !is_complete {
+        // The sum lacks the absent disks, which would look like lost files.
+        answer.used_bytes = None;
+    }
+    answer
 }

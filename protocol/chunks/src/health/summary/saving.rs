@@ -18,7 +18,7 @@ pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Hea
         return SavingAnswer::new(Stopped, SummaryTone::Bad, text);
     }
     let (state, verdict) = match facts.roster {
-        Some(roster) => verdict(facts, roster, machines),
+        Some(roster) => verdict(facts, roster, machines, health),
         None => (Stopped, "Saving does not work on this machine yet."),
     };
     let tone = match state {
@@ -31,21 +31,37 @@ pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Hea
     SavingAnswer::new(state, tone, sentences.join(" "))
 }
 
-fn verdict(facts: &SummaryFacts<'_>, roster: &Roster, machines: &Machines) -> (SavingState, &'static str) {
+fn verdict(
+    facts: &SummaryFacts<'_>,
+    roster: &Roster,
+    machines: &Machines,
+    health: &Health,
+) -> (SavingState, &'static str) {
     let members: BTreeSet<NodeId> = roster.members.keys().copied().collect();
     let blocked_by_absence = names_without_majority(roster, &machines.missing);
-    let blocked = names_without_majority(roster, &(&members - &machines.voting));
+    let not_voting = &members - &machines.voting;
+    let blocked = names_without_majority(roster, &not_voting);
 
     let needed = quorum::Config::of(Durability::Quorum, roster, facts.view).needed();
     let holders = roster.sole_holder().map_or(members, |holder| [holder].into());
     let present = &holders - &machines.missing;
     let with_room = &present - &machines.full;
+    let with_any_room =
+        health.nodes.iter().filter(|node| present.contains(&node.node) && node.room_left != Some(0));
+    let full_databases = &machines.with_full_database;
+    let needs_full_database = full_databases.contains(&facts.me)
+        || names_without_majority(roster, &(&not_voting | full_databases)) > blocked
+        || (&with_room - full_databases).len() < needed;
     let is_on_ring = |node: &&NodeId| facts.view.member(node).is_some_and(|it| it.state.is_on_ring());
 
     if blocked_by_absence >= ALL_NAMES || present.len() < needed {
         (Stopped, "Saving does not work, because too few machines are running.")
-    } else if with_room.len() < needed {
+    } else if with_any_room.count() < needed {
         (Stopped, "Saving does not work, because there is no room.")
+    } else if with_room.len() < needed {
+        (Limited, "Only very small files can be saved, because there is almost no room.")
+    } else if needs_full_database {
+        (Limited, "Saving may fail, because a system disk is full.")
     } else if blocked_by_absence > 0.0 {
         (Limited, "Some files cannot be saved, because too few machines are running.")
     } else if !facts.is_ready {

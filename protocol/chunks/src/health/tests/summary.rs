@@ -1,6 +1,6 @@
 //! The summary's words, tones and remedies. The simulator checks that its states are true.
 
-use kepler_api::{FilesState, SavingState, Space, SummaryReport, SummaryTone};
+use kepler_api::{DiskId, DiskState, DiskStatus, FilesState, SavingState, Space, SummaryReport, SummaryTone};
 use kepler_testkit::samples;
 use kepler_types::level;
 use kepler_types::time::UnixMillis;
@@ -11,7 +11,7 @@ use super::*;
 const NOW: UnixMillis = UnixMillis(1_800_000_000_000);
 const FIVE_MINUTES_AGO: UnixMillis = UnixMillis(NOW.0 - 300_000);
 
-/// If `n1` is away, it has stopped cleanly. Any other has crashed.
+/// If `n1` is away, it has stopped cleanly. Any other has crashed. A second backup has failed.
 fn report(roster: &Roster, health: Health, free: u64) -> SummaryReport {
     let members = health.nodes.iter().map(|node| {
         let metadata = samples::metadata(roster.members[&node.node].key, level::CURRENT);
@@ -19,6 +19,7 @@ fn report(roster: &Roster, health: Health, free: u64) -> SummaryReport {
         Member { id: node.node, state, incarnation: 1, metadata }
     });
     let view = View::new(1 << 30, members);
+    let failed_backups = Vec::from_iter((health.backups > Some(1)).then(|| "usb".to_owned()));
     let facts = SummaryFacts {
         me: id("n0"),
         now: NOW,
@@ -29,6 +30,7 @@ fn report(roster: &Roster, health: Health, free: u64) -> SummaryReport {
         last_heard: &[(id("n2"), FIVE_MINUTES_AGO)].into(),
         space: Some(Space { used: 1 << 30, free }),
         last_backup: Some(FIVE_MINUTES_AGO),
+        failed_backups: &failed_backups,
     };
     summarize(facts, health)
 }
@@ -48,7 +50,7 @@ fn a_new_machine_is_calm_and_not_called_safe() {
         "All files are available. They have one copy, on one machine. There is no backup."
     );
     assert_eq!(summary.room.text, "1.0 GiB free for files.");
-    assert_eq!(actions(&report), ["add-backup", "add-machine", "add-alert"]);
+    assert_eq!(actions(&report), ["add-machine", "add-backup", "add-alert"]);
 }
 
 #[test]
@@ -72,6 +74,8 @@ fn one_of_two_machines_serves_all_files_and_saves_none() {
         "All files are available. While n1 is away, they have only one copy. Last backup: 5 minutes ago."
     );
     assert_eq!((summary.saving.state, summary.other_problems.len()), (SavingState::Stopped, 0));
+    assert_eq!(summary.room.text, "Only 0 B free for files while n1 is away.");
+    assert_eq!(summary.room.used_bytes, None);
     assert_eq!(actions(&report), ["start-machine"], "deleting files is not advised in an outage");
 }
 
@@ -95,4 +99,42 @@ fn good_answers_hide_no_other_problem() {
 fn copies_with_read_errors_do_not_count() {
     let health = health(2, &[], |n, node| node.unreadable = (n == 0).then_some(1));
     assert_eq!(report(&roster(2, 3), health, 1 << 30).summary.files.state, FilesState::OneCopy);
+}
+
+#[test]
+fn a_failed_backup_shows_before_it_is_late() {
+    let report = report(&roster(3, 3), Health { backups: Some(2), ..health(3, &[], |_, _| ()) }, 1 << 30);
+    assert!(report.summary.files.text.ends_with("The last run of the backup usb failed."));
+    assert_eq!((report.summary.tone, actions(&report)), (SummaryTone::Warn, vec!["check-backup"]));
+}
+
+/// The last of the machines has such a disk, with no byte free.
+fn with_disk(machines: usize, id: DiskId, state: DiskState) -> SummaryReport {
+    let disk = DiskStatus { id: Some(id), state, ..DiskStatus::default() };
+    let health =
+        health(machines, &[], |n, node| node.disks.extend((n == machines - 1).then(|| disk.clone())));
+    report(&roster(machines, 3), health, 1 << 30)
+}
+
+#[test]
+fn a_full_system_disk_shows_before_a_write_has_failed() {
+    for (machines, state) in [(1, SavingState::Limited), (2, SavingState::Limited), (3, SavingState::Works)] {
+        let report = with_disk(machines, DiskId::DATA_DIR, DiskState::Full);
+        assert_eq!((report.summary.saving.state, actions(&report)[0]), (state, "check-disks"));
+    }
+}
+
+#[test]
+fn a_missing_disk_counts_before_its_chunks_are_missed() {
+    let files = |machines| with_disk(machines, DiskId(7), DiskState::Missing).summary.files;
+    assert_eq!(files(1).text, "Some files may be unreadable while a disk of n0 is missing.");
+    assert_eq!([files(2).state, files(3).state], [FilesState::OneCopy, FilesState::Safe]);
+}
+
+#[test]
+fn a_full_witness_is_no_reason_to_delete_files() {
+    let mut roster = roster(3, 2);
+    roster.arrangement.tokens.insert(id("n2"), 0);
+    let health = health_of(&roster, &[], |n, node| node.room_left = (n == 2).then_some(0));
+    assert_eq!(report(&roster, health, 1 << 30).summary.remedies, []);
 }
