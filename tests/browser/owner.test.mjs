@@ -68,6 +68,7 @@ test('a backup to a disk is added, changed, stopped, removed, restored by its sh
 	const password = await printedPassword(page);
 	await confirm(page, 'Start the backup');
 	await page.getByText(/, 1 file, /).waitFor();
+	await page.waitForURL('**/settings/backups');
 	assert.ok(!(await page.content()).includes(password));
 
 	// At this speed the next run lasts until it is stopped.

@@ -13,6 +13,7 @@
 	import { voters, writeMajority } from '$lib/format/roster';
 	import { marginText, schemeOf } from '$lib/format/shards';
 	import { live } from '$lib/state/live.svelte';
+	import { dropQuery } from '$lib/state/query';
 	import { OWNER_PAGES } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
 	import { settings } from '$lib/state/settings.svelte';
@@ -37,6 +38,11 @@
 	const votes = $derived(new Set(live.cluster?.roster?.members ?? []));
 	const scheme = $derived(schemeOf(live.cluster?.roster?.redundancy));
 	const zones = $derived(new Set(live.members.map((m) => m.zone ?? '')).size > 1);
+
+	function closeInvitation(): void {
+		inviting = false;
+		dropQuery('add');
+	}
 </script>
 
 <svelte:head><title>Cluster · KeplerFS</title></svelte:head>
@@ -153,7 +159,7 @@
 	{/if}
 </div>
 
-{#if inviting}<InviteDialog onclose={() => (inviting = false)} />{/if}
+{#if inviting}<InviteDialog onclose={closeInvitation} />{/if}
 
 <style>
 	.two {

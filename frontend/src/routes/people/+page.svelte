@@ -15,6 +15,7 @@
 	import { bytes } from '$lib/format/format';
 	import { describe } from '$lib/format/grants';
 	import { folderHref, visible } from '$lib/format/names';
+	import { dropQuery } from '$lib/state/query';
 	import { quotas } from '$lib/state/quotas.svelte';
 	import { Remote } from '$lib/state/remote.svelte';
 	import { settings } from '$lib/state/settings.svelte';
@@ -32,6 +33,7 @@
 
 	function onclose(): void {
 		dialog = null;
+		dropQuery('add');
 		void users.load();
 	}
 

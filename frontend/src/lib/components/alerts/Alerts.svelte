@@ -5,6 +5,7 @@
 	import { api, type AlertInfo } from '$lib/api';
 	import { deliveryProblems, schedule } from '$lib/format/alerts';
 	import { live } from '$lib/state/live.svelte';
+	import { dropQuery } from '$lib/state/query';
 	import { Remote } from '$lib/state/remote.svelte';
 	import { Submission } from '$lib/state/submission.svelte';
 	import { toasts } from '$lib/state/toasts.svelte';
@@ -28,6 +29,7 @@
 	/** Also reloads, because an alert whose response was lost may have been added. */
 	function onclose(): void {
 		dialog = null;
+		dropQuery('add-alert');
 		void alerts.load();
 		void live.refresh();
 	}

@@ -3,6 +3,7 @@
 	import { onMount, untrack } from 'svelte';
 	import { api } from '$lib/api';
 	import { live } from '$lib/state/live.svelte';
+	import { dropQuery } from '$lib/state/query';
 	import { Remote } from '$lib/state/remote.svelte';
 	import Icon from '../Icon.svelte';
 	import Loaded from '../Loaded.svelte';
@@ -20,6 +21,7 @@
 
 	function onclose(): void {
 		isAdding = false;
+		dropQuery('add');
 		void backups.load();
 		void live.refresh();
 	}
