@@ -62,7 +62,7 @@ test('a backup to a disk is added, changed, stopped, removed, restored by its sh
 	await chooseFolder(page, join(cluster.folder, 'elsewhere'));
 	await press(page, 'Check and continue');
 	await page.locator('pre', { hasText: /kepler init .*BACKUP_DIRS=.*elsewhere/ }).waitFor();
-	assert.equal(await page.getByTestId('backup-password').count(), 0);
+	assert.equal(await page.getByTestId('backup-password').or(page.getByRole('dialog').getByRole('alert')).count(), 0);
 	await chooseFolder(page, usb);
 	await press(page, 'Check and continue');
 	const password = await printedPassword(page);

@@ -34,7 +34,7 @@
 	const defaultName = $derived(place.kind === 'bucket' ? 'cloud' : 'usb');
 	const isExisting = $derived(passedCheck?.state === 'repository');
 	const proposal = $derived({
-		name: name.trim() || defaultName,
+		name: name.trim().replace(/\s+/g, '-') || defaultName,
 		...toTarget(place),
 		every_secs: schedule.everySecs,
 		append_only: appendOnly,
@@ -48,8 +48,8 @@
 		const result = await api.backups.check(checked);
 		if (proposal !== checked) throw new Error('The form was changed during the check. Check again.');
 		if (result.command) permission = { machine, command: result.command };
-		if (result.state === 'unusable') throw new Error(`This place cannot be used: ${result.problem}`);
-		passedCheck = result;
+		else if (result.state === 'unusable') throw new Error(`This place cannot be used: ${result.problem}`);
+		else passedCheck = result;
 	}
 
 	async function add(): Promise<void> {
@@ -62,6 +62,11 @@
 	function back(): void {
 		passedCheck = null;
 		takesOver = false;
+		clearOutcome();
+	}
+
+	function clearOutcome(): void {
+		permission = null;
 		submission.error = null;
 	}
 
@@ -69,10 +74,10 @@
 </script>
 
 <Dialog title="Add a backup" busy={submission.busy} {onclose}>
-	<form id="{id}-form" class="grid" {onsubmit}>
+	<form id="{id}-form" class="grid" oninput={clearOutcome} {onsubmit}>
 		{#if !passedCheck}
 			<TargetFields bind:form={place} />
-			<TextField label="Name of the backup" maxlength={40} placeholder={defaultName} bind:value={name} />
+			<TextField label="Name of the backup" maxlength={40} placeholder={defaultName} hint="Letters from a to z, digits and dashes." bind:value={name} />
 			<details class="further" oninvalidcapture={(event) => (event.currentTarget.open = true)}>
 				<summary>Schedule and limits</summary>
 				<div class="grid">
@@ -102,8 +107,10 @@
 	</form>
 	<ErrorNotice text={submission.error} />
 	{#if permission}
-		<Secret label="Run on {permission.machine}" text={permission.command} />
-		<p class="hint" {@attach (line) => line.scrollIntoView()}>This allows the folder, and restarts KeplerFS there. Then check again.</p>
+		<div class="grid tight" role="status" {@attach (step) => step.scrollIntoView({ block: 'nearest' })}>
+			<Notice tone="info" text="Allow this folder on {permission.machine} first, and then check again. The command restarts KeplerFS there." />
+			<Secret label="Run on {permission.machine}" text={permission.command} />
+		</div>
 	{/if}
 	{#snippet actions()}
 		<button class="button" disabled={submission.busy} onclick={passedCheck ? back : onclose}>{passedCheck ? 'Back' : 'Cancel'}</button>
