@@ -105,8 +105,8 @@ test('a backup to a disk is added, changed, stopped, removed, restored by its sh
 	await press(page, 'Open the backup');
 	await page.getByRole('radio', { name: 'All files' }).check();
 	await press(page, 'Preview the restore');
-	await page.getByText(/notes\/plan.txt: another file has this name, and was kept$/).waitFor();
-	await confirm(page, 'Cancel');
+	await page.getByText('1 file has changed since, and will not be touched.').waitFor();
+	await confirm(page, 'Back');
 	await page.getByLabel('Replace files that have changed').check();
 	await press(page, 'Preview the restore');
 	await page.getByText('1 file will come back.').waitFor();

@@ -1,7 +1,6 @@
 /** Nodes write their advice for the command line. */
 
 const CONTROLS: [flag: string, control: string][] = [
-	[': see --replace and --to', ''],
 	['received corrupt message of type InvalidContentType', 'it does not answer in https: for a server at home, start its address with http://'],
 	['see `kepler backup snapshots`, and choose one with --snapshot', 'choose another snapshot'],
 	[' with --snapshot', ''],

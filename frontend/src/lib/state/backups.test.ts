@@ -14,7 +14,7 @@ function restoreWith(events: object[]) {
 describe('a restore from a backup', () => {
 	it('lists a bounded number of events', async () => {
 		const names = Array.from({ length: MAX_LISTED + 1 }, (_, index) => `file-${index}`);
-		const events = names.flatMap((name) => [{ type: 'change', name }, { type: 'failed', name }, { type: 'warning', text: name }]);
+		const events = names.flatMap((name) => [{ type: 'change', name }, { type: 'failed', name, problem: 'it is damaged' }, { type: 'warning', text: name }]);
 		const { changes, problems, warnings } = await restoreWith([...events, { type: 'total' }]);
 		expect([changes.length, problems.size, warnings.length]).toEqual([MAX_LISTED, MAX_LISTED, MAX_LISTED]);
 	});

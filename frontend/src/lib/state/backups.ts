@@ -7,11 +7,15 @@ const POLL_MS = 500;
 const STALL_MS = 180_000;
 /** The most changes, failures and warnings that a report lists. Its total counts them all. */
 export const MAX_LISTED = 100;
+/** A node reports a changed file that it keeps as a failure, with a text that starts so. */
+const KEPT = 'another file has this name';
 
 export interface RestoreReport {
 	plan?: BackupRestorePlan;
 	changes: Extract<BackupRestoreEvent, { type: 'change' }>[];
-	/** The reason for each name that was not restored. */
+	/** The number of files that have other content now, and stay as they are. */
+	kept: number;
+	/** The reason for each other name that was not restored. */
 	problems: Map<string, string>;
 	warnings: string[];
 	total: BackupRestored;
@@ -53,7 +57,7 @@ async function openingProblem(name: string): Promise<string | null> {
 
 /** Follows a restore or a dry run to its end. @throws if it stops early. */
 export async function restoreBackup(request: BackupSnapshotRestore, onProgress: (bytes: Progress) => void, signal: AbortSignal): Promise<RestoreReport> {
-	const report: Omit<RestoreReport, 'total'> = { changes: [], problems: new Map(), warnings: [] };
+	const report: Omit<RestoreReport, 'total'> = { changes: [], kept: 0, problems: new Map(), warnings: [] };
 	for await (const event of api.backups.restore(request, signal)) {
 		switch (event.type) {
 			case 'plan':
@@ -69,7 +73,8 @@ export async function restoreBackup(request: BackupSnapshotRestore, onProgress: 
 				if (report.warnings.length < MAX_LISTED) report.warnings.push(event.text);
 				break;
 			case 'failed':
-				if (report.problems.size < MAX_LISTED) report.problems.set(event.name, event.problem);
+				if (event.problem.startsWith(KEPT)) report.kept += 1;
+				else if (report.problems.size < MAX_LISTED) report.problems.set(event.name, event.problem);
 				break;
 			case 'stopped':
 				throw new Error(event.problem);

@@ -53,10 +53,16 @@
 	});
 </script>
 
-{#snippet remarks({ warnings, problems, total }: RestoreReport)}
+{#snippet remarks({ warnings, kept, problems, total }: RestoreReport)}
 	{#each warnings as text, index (index)}<Notice tone="warn" {text} />{/each}
-	{#if total.failed > 0}
-		<Problems problems={new Map([...problems].map(([name, problem]) => [name, forBrowser(problem)]))} failed={total.failed} verb="restored" />
+	{#if kept > 0}
+		<Notice
+			tone="warn"
+			text="{plural(kept, 'file has', 'files have')} changed since, and will not be touched. For the earlier content, go back and tick “Replace files that have changed since”, or fill in “Restore to”."
+		/>
+	{/if}
+	{#if total.failed > kept}
+		<Problems problems={new Map([...problems].map(([name, problem]) => [name, forBrowser(problem)]))} failed={total.failed - kept} verb="restored" />
 	{/if}
 {/snippet}
 
@@ -119,7 +125,7 @@
 			<button class="button" onclick={onclose}>Close</button>
 			<a class="button primary" href={folderHref(restoredFolder)} {@attach (link) => link.focus()}>Open the folder</a>
 		{:else}
-			<button class="button" onclick={onclose}>{submission.busy ? 'Stop' : 'Cancel'}</button>
+			<button class="button" onclick={onclose}>{submission.busy ? 'Stop' : 'Back'}</button>
 			<button class="button primary" disabled={submission.busy || !hasWork} onclick={restore}>Restore</button>
 		{/if}
 	{/snippet}
