@@ -170,7 +170,7 @@ test('only the link starts the set-up, another device resumes it, and a member g
 	await other.goto(link);
 	await press(other, 'Start the set-up');
 	await other.getByText('was already used').waitFor();
-	await press(other, 'Cancel');
+	await press(other, 'Sign in');
 
 	await page.goto(/http\S+/.exec(await nas.run('open'))[0]);
 	await createAccount(page);

@@ -16,7 +16,7 @@
 		<h1>Overview</h1>
 		<p class="row">
 			<a class="button" href="/cluster/health"><Icon name="activity" />Details</a>
-			{#if session.operates}<a class="button compact" href="/people?add"><Icon name="person" /><span>Add a person</span></a>{/if}
+			{#if session.operates}<a class="button" href="/people?add"><Icon name="person" />Add a person</a>{/if}
 		</p>
 	</header>
 

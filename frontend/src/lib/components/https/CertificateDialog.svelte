@@ -25,10 +25,10 @@
 </script>
 
 <ActionDialog title="Get a certificate" label="Order the certificate" action={enable} {onclose}>
-	{#if machine?.http_port}
-		<p>On your router, first forward TCP ports 443 and 80 to port {machine.http_port} of {machine.id}{isLoopback(machine.addr) ? '' : ` (${machine.addr})`}.</p>
+	{#if machine?.http_port && !isLoopback(machine.addr)}
+		<p>On your router, first forward TCP ports 443 and 80 to port {machine.http_port} of {machine.id} ({machine.addr}).</p>
 	{:else if machine}
-		<p>The web UI of {machine.id} is closed to the network. Open it first, and forward TCP ports 443 and 80 to its port.</p>
+		<p>First open the web UI of {machine.id} to the network, unless you have done so. Then forward TCP ports 443 and 80 to its port.</p>
 		<Secret label="Run on {machine.id}" text="sudo kepler init --set HTTP_BIND_ADDR=0.0.0.0" />
 	{/if}
 	<TextField label="Public name" data-first required inputmode="url" placeholder="home.example.org" hint="A DNS name that leads to your home, such as one from a dynamic DNS service." bind:value={name} />

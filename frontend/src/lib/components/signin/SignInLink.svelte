@@ -13,7 +13,7 @@
 	const { code }: { code: string } = $props();
 
 	const isSetup = location.pathname === OWNER_PAGES.setup;
-	const remedy = isSetup ? 'Run `kepler open` on the machine for a new one.' : 'Create a new one on the other device.';
+	const remedy = isSetup ? 'Sign in with your account, or run `kepler open` on the machine for a new link.' : 'Create a new one on the other device.';
 	const SPENT = `This sign-in link has expired or was already used. ${remedy}`;
 
 	let token: string | undefined;
@@ -38,5 +38,5 @@
 	<StayChoice bind:stay />
 	{#if submission.error}<p class="error" role="alert"><NodeText text={submission.error} /></p>{/if}
 	<button class="button primary" disabled={submission.busy}>{#if submission.busy}Signing in…{:else if isSetup}Start the set-up{:else}Sign in{/if}</button>
-	<button type="button" class="button" onclick={() => void leave()}>Cancel</button>
+	<button type="button" class="button" onclick={() => void leave()}>{isSetup && submission.error ? 'Sign in' : 'Cancel'}</button>
 </SignInCard>

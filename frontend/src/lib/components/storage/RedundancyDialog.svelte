@@ -45,7 +45,7 @@
 						{@render row('Machines that may be off while you save', outlook.may_be_off, plan.outlook.may_be_off)}
 					</tbody>
 				</table>
-				<p>{plan.bytes_to_move > 0 ? `About ${size(plan.bytes_to_move)} will move between the machines. You can keep working meanwhile.` : 'No data has to move.'}</p>
+				<p>{plan.bytes_to_move > 0 ? `About ${size(plan.bytes_to_move)} will move between the machines. You can keep working meanwhile.` : 'No data has to move. You can change this again when you add a machine.'}</p>
 				{#each plan.warnings as text (text)}<Notice tone="warn" {text} />{/each}
 			{:else}
 				<p>Nothing would change.</p>

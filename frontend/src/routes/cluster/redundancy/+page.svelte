@@ -60,7 +60,7 @@
 					<dd>{marginText(status.margin)}</dd>
 					{#if outlook?.witnesses.length}
 						<dt>Witness</dt>
-						<dd>{outlook.witnesses.join(', ')}: stores files only while another machine is off</dd>
+						<dd>{outlook.witnesses.join(', ')}: {outlook.tolerates > 0 ? 'stores files only while another machine is off' : 'stores no files with this setting'}</dd>
 					{/if}
 					<dt>Progress</dt>
 					<dd>{progressOf(status)}</dd>
