@@ -152,6 +152,9 @@ test('the overview shows the age of the last backup, and why a run failed', asyn
 	assert.throws(() => kepler('backup', 'run', 'usb', '--wait'));
 	await page.reload();
 	await page.getByText(/Last backup: .*(now|ago)/).waitFor();
-	await page.getByText(/usb: The last run failed: .*plugged in/).waitFor();
+	await page.getByText('The last run of the backup usb failed.').waitFor();
+	await page.getByRole('link', { name: 'Show the backups' }).click();
+	await page.locator('[data-backup="usb"]').getByText(/(now|ago), 1 file, /).waitFor();
+	await page.getByText(/The last run failed: .*plugged in/).waitFor();
 	assert.deepEqual([await violations(page), page.complaints], [[], []]);
 });

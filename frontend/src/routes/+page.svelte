@@ -1,5 +1,4 @@
 <script lang="ts">
-	import BackupFaults from '$lib/components/backups/BackupFaults.svelte';
 	import Remedies from '$lib/components/health/Remedies.svelte';
 	import SummaryCard from '$lib/components/health/SummaryCard.svelte';
 	import Icon from '$lib/components/Icon.svelte';
@@ -22,7 +21,6 @@
 
 	<SummaryCard />
 	{#if session.operates && live.cluster}
-		<BackupFaults />
 		{#if session.signedIn && !session.user}<SetupReminder />{/if}
 		<Remedies />
 		<OwnerLinks />

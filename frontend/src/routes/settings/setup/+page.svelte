@@ -5,7 +5,6 @@
 	import { page } from '$app/state';
 	import { api } from '$lib/api';
 	import Alerts from '$lib/components/alerts/Alerts.svelte';
-	import BackupFaults from '$lib/components/backups/BackupFaults.svelte';
 	import BackupList from '$lib/components/backups/BackupList.svelte';
 	import SummaryCard from '$lib/components/health/SummaryCard.svelte';
 	import Loaded from '$lib/components/Loaded.svelte';
@@ -64,7 +63,6 @@
 			{:else if asked !== null && live.cluster}
 				<h1>{open.length === 0 ? 'The set-up is complete' : 'That is all for now'}</h1>
 				<SummaryCard />
-				<BackupFaults />
 				{#if open.length > 0}<p class="muted">Left for later: {open.map(({ label }) => label).join(', ')}. You find the set-up on the overview.</p>{/if}
 				{#if !session.publicOrigin.startsWith('https:')}<p class="muted">To reach your files from outside your home, <a href={OWNER_PAGES.https}>turn on https</a>.</p>{/if}
 				<a class="button primary next" href={folderHref(session.startFolder)}>Open your files</a>
