@@ -12,6 +12,7 @@ import { FULL } from './lib/full.mjs';
 import { centre, dropFiles, longPress } from './lib/gestures.mjs';
 import { inspect } from './lib/inspect.mjs';
 import { openIphone } from './lib/iphone.mjs';
+import { press } from './lib/owner.mjs';
 import { photo, withTimeTaken } from './lib/photos.mjs';
 import { close, suite } from './lib/suite.mjs';
 
@@ -20,7 +21,6 @@ suite({ nodes: 1, env: { CLUSTER_KEY, API_TOKEN } }, (begun) => ({ browser, node
 
 const desktop = (options) => open(browser, 'about:blank', { allow: [ALLOW.token], ...options });
 const phone = () => openIphone(browser, [ALLOW.token]);
-const press = (page, name) => page.getByRole('button', { name, exact: true }).click();
 const choose = (page, name) => page.getByRole('menuitem', { name, exact: true }).click();
 const see = (scope, text) => scope.getByText(text).first().waitFor();
 const heading = (page, name) => page.getByRole('heading', { name, exact: true }).waitFor();
@@ -120,6 +120,8 @@ test('the mouse and the keyboard select, rename and delete, but not from a field
 		await keys(key);
 		await see(page, `Deleted ${name}`);
 	}
+	await press(page.locator('.toast', { hasText: 'Deleted d.zip' }), 'Undo');
+	await see(page, 'd.zip is back');
 
 	await press(page, 'New text file');
 	await page.getByRole('textbox').fill('a.docx');

@@ -76,7 +76,7 @@ export function readAttributes(header: string | null): Record<string, string> {
 }
 
 /** The version that a read would return. */
-export const versionOf = (head: Head): string => head.etag.replace(/^(W\/)?"|"$/g, '');
+export const versionOf = ({ etag }: Pick<Head, 'etag'>): string => etag.replace(/^(W\/)?"|"$/g, '');
 
 /** What the headers of a response to GET or HEAD say about the file. */
 export const headOf = (headers: Headers): Head => ({

@@ -80,8 +80,8 @@
 	async function remove() {
 		if (!head) return;
 		try {
-			const item = { ...head, name };
-			await api.remove(name, { etag: `"${head.version}"` });
+			const item = { ...head, name, etag: `"${head.version}"` };
+			await api.remove(name, { etag: item.etag });
 			await goto(folderHref(folder(name)));
 			toasts.show(`Deleted ${visible(base(name))}`, 'plain', { label: 'Undo', run: () => void undo([item]) });
 		} catch (e) {

@@ -26,8 +26,8 @@ export class Below {
 				let after: string | null = null;
 				do {
 					const page: Awaited<ReturnType<typeof api.list>> = await api.list({ prefix, after, limit: PAGE }, this.#abort.signal);
-					for (const { name, cid, size, content_type, attributes } of page.files) {
-						list.push({ name, cid, content_type, attributes });
+					for (const { name, cid, etag, size, content_type, attributes } of page.files) {
+						list.push({ name, cid, etag, content_type, attributes });
 						if (isFolder(name)) continue;
 						this.count += 1;
 						this.bytes += size;

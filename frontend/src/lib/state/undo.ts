@@ -1,16 +1,17 @@
 /**
- * "Undo" after a delete. It copies each file from its CID, so it also works while history is off, restores exactly what this
+ * "Undo" after a delete. It copies each deleted version, so it also works while history is off, restores exactly what this
  * delete removed, and never overwrites a newer file.
  */
 import { api, ApiError, type FileEntry } from '$lib/api';
 import { count, plural } from '$lib/format/format';
 import { isFolder, shortName } from '$lib/format/names';
+import { session } from './session.svelte';
 import { settings } from './settings.svelte';
 import { toasts, type Failure } from './toasts.svelte';
 import { inTurns } from './turns';
 
 /** A deleted file, or the marker of a deleted folder. */
-export type Deleted = Pick<FileEntry, 'name' | 'cid' | 'content_type' | 'attributes'>;
+export type Deleted = Pick<FileEntry, 'name' | 'cid' | 'etag' | 'content_type' | 'attributes'>;
 
 /** Brings files and folders back. It shows progress at once, because the nodes check every chunk of a large file. */
 export async function undo(files: Deleted[]): Promise<void> {
@@ -31,10 +32,12 @@ export async function undo(files: Deleted[]): Promise<void> {
 	if (failed.length < files.length) toasts.show(one || back === 1 ? `${one ?? '1 file'} is back` : `${plural(back, 'file')} are back`, 'good');
 }
 
-async function bringBack({ name, cid, content_type, attributes }: Deleted): Promise<void> {
+async function bringBack({ name, cid, etag, content_type, attributes }: Deleted): Promise<void> {
+	// A CID needs no record of the version, but only a reader of the whole store may copy from one.
+	const source = session.may('read', '') ? { cid, content_type, attributes: attributes ?? undefined } : { from: name, version: api.versionOf({ etag }) };
 	try {
 		if (isFolder(name)) await api.folders.make(name, attributes ?? {});
-		else await api.copy({ cid, content_type, attributes: attributes ?? undefined }, name, settings.durability);
+		else await api.copy(source, name, settings.durability);
 	} catch (error) {
 		if (!(error instanceof ApiError)) throw error;
 		if (error.status === 412) {
