@@ -106,6 +106,9 @@ describe('names', () => {
 
 	it('show what would hide', () => {
 		expect(names.visible('a\u202egpj.exe')).toBe('a\ufffdgpj.exe');
+		expect(names.visible('a\u200db')).toBe('a\ufffdb');
+		for (const name of ['👨\u200d👩🏽\u200d👧', '❤\ufe0f\u200d🔥', 'نامه\u200cها']) expect(names.visible(name)).toBe(name);
+		expect(names.splitEnd('家族旅行のしおりその２.docx')[1]).toBe('りその２.docx');
 		expect(names.visible('日本語 ü.txt')).toBe('日本語 ü.txt');
 	});
 

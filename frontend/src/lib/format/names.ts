@@ -43,19 +43,23 @@ export function refuse(name: string): string | null {
 	return null;
 }
 
+/** A joiner between these is part of an emoji, or of the spelling of a word. */
+const JOINABLE = /[\p{Extended_Pictographic}\p{Emoji_Modifier}\p{M}\p{Lo}]/u.source;
+const JOINER_OR_HIDDEN = new RegExp(`(${JOINABLE}\\p{Join_Control}(?=${JOINABLE}))|[\\u061c\\u200b-\\u200f\\u2028-\\u202e\\u2060-\\u206f\\ufeff]`, 'gu');
+
 /**
  * A name with what reorders or hides text made visible, for showing alone: a right-to-left override
  * would let `exe.gpj` be read as `jpg.exe`.
  */
 export function visible(name: string): string {
-	return name.replace(/[\u061c\u200b-\u200f\u2028-\u202e\u2060-\u206f\ufeff]/g, '\ufffd');
+	return name.replace(JOINER_OR_HIDDEN, (_, joined?: string) => joined ?? '\ufffd');
 }
 
 /** What people call a file or folder: its last segment, without the slash of a folder. */
 export const shortName = (name: string): string => visible(base(name).replace(/\/$/, ''));
 
 /** Splitting other characters could separate an accent from its letter, or reorder right-to-left text. */
-const NAME_END = /[ -~\p{sc=Latin}\p{sc=Cyrillic}\p{sc=Greek}\p{sc=Han}]{0,9}$/u;
+const NAME_END = /[ -~\p{sc=Latin}\p{sc=Cyrillic}\p{sc=Greek}\p{sc=Han}\p{sc=Hiragana}\p{sc=Katakana}ー０-９가-힣]{0,9}$/u;
 const ALWAYS_FITS = 11;
 
 /** A name's start, which may be shortened, and its end, which has the extension and often a number. */
