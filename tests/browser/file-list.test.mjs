@@ -127,12 +127,12 @@ test('the mouse and the keyboard select, rename and delete, but not from a field
 	await page.getByRole('textbox').fill('a.docx');
 	await keys('Enter');
 	await see(page, 'already exists');
-	await page.getByRole('textbox').fill('list');
+	await page.getByRole('textbox').fill('list 24.12 ');
 	await keys('Enter');
 	await page.getByLabel('Your version').fill('milk');
 	await press(page, 'Save');
 	await page.getByText('Saved', { exact: true }).first().waitFor();
-	assert.equal(String(await stored(node, 'cy/list.txt')), 'milk');
+	assert.equal(String(await stored(node, 'cy/list 24.12.txt')), 'milk');
 
 	await openShared(page, 'Rules');
 	await page.getByLabel('Select a.txt').check();

@@ -20,8 +20,10 @@
 	let value = $state(base(name));
 	let busy = $state(false);
 	let error = $state<string | null>(null);
-	const chosen = $derived(value.startsWith('/') ? value.slice(1) : within + value);
-	const isUnchanged = $derived(value === '' || chosen === name);
+	// A phone's keyboard adds a space after a suggested word.
+	const typed = $derived(value.trim());
+	const chosen = $derived(typed.startsWith('/') ? typed.slice(1) : within + typed);
+	const isUnchanged = $derived(typed === '' || chosen === name);
 	const wrong = $derived(isUnchanged ? null : refuse(chosen));
 	const consequences = $derived.by(() => {
 		if (verb !== 'Rename') return 'The copy starts without earlier versions.';

@@ -2,14 +2,17 @@
 <script lang="ts">
 	import { goto } from '$app/navigation';
 	import { api, ApiError } from '$lib/api';
-	import { base, fileHref } from '$lib/format/names';
+	import { fileHref } from '$lib/format/names';
 	import { drafts } from '$lib/state/drafts.svelte';
 	import NameDialog from './NameDialog.svelte';
 
 	const { kind, prefix, onclose }: { kind: 'folder' | 'text file'; prefix: string; onclose: () => void } = $props();
 
+	/** Neither `Dr. Smith` nor `Notes 24.12.2026` has one. */
+	const EXTENSION = /\.[a-z][\w-]*$/i;
+
 	async function makeText(typed: string): Promise<void> {
-		const name = base(typed).includes('.') ? typed : `${typed}.txt`;
+		const name = EXTENSION.test(typed) ? typed : `${typed}.txt`;
 		await drafts.create(name);
 		await goto(fileHref(name));
 	}
