@@ -73,8 +73,11 @@ test('a drop lands in the row, tile or crumb below it, with its empty folders', 
 	t.after(() => rmSync(local, { recursive: true }));
 	mkdirSync(`${local}/Tax/2026/May`, { recursive: true });
 	writeFileSync(`${local}/Tax/a.txt`, 'a');
-	const page = await member(await desktop(), { name: 'bea' }, ['in/row/x', 'in/tile/x']);
+	const page = await member(await desktop(), { name: 'bea', grants: grants('Films/', 'read') }, ['in/row/x', 'in/tile/x']);
 	await row(page, 'bea/in/').click();
+	await heading(page, 'in');
+	await dropFiles(page.getByRole('link', { name: 'Films' }), [`${local}/Tax/a.txt`]);
+	await see(page.locator('.toast'), 'You may not add files to Films/');
 	await dropFiles(row(page, 'bea/in/row/'), [`${local}/Tax`], () => see(page, 'Drop to store in bea/in/row/'));
 	await press(page, 'Grid');
 	await dropFiles(row(page, 'bea/in/tile/'), [`${local}/Tax/a.txt`]);

@@ -1,7 +1,7 @@
 <!-- Ways in: buttons that pick, and a page that takes what is dropped. -->
 <script lang="ts">
 	import { visible } from '$lib/format/names';
-	import { folderUnder } from '$lib/state/drag';
+	import { dropRefusal, folderUnder } from '$lib/state/drag';
 	import { isKeyTaken } from '$lib/state/rows';
 	import { settings } from '$lib/state/settings.svelte';
 	import FileDrops from './FileDrops.svelte';
@@ -33,7 +33,7 @@
 
 {#if over}
 	<div class="target" aria-hidden="true">
-		<p class="row"><Icon name="upload" /><strong class="break">Drop to store in {visible(target) || 'Files'}</strong></p>
+		<p class="row"><Icon name="upload" /><strong class="break">{dropRefusal(target) ?? `Drop to store in ${visible(target) || 'Files'}`}</strong></p>
 	</div>
 {/if}
 
@@ -41,7 +41,7 @@
 	/* Only a frame, because the folders below it are targets too. */
 	.target {
 		position: fixed;
-		z-index: 50;
+		z-index: 65;
 		inset: 6px;
 		display: flex;
 		align-items: flex-end;

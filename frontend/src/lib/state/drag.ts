@@ -1,7 +1,9 @@
 /** Rows, or files from the computer, that are dragged onto a folder. */
 import type { Attachment } from 'svelte/attachments';
+import { visible } from '$lib/format/names';
 import { hasFiles, receiveDropped } from './receiving';
 import { session } from './session.svelte';
+import { toasts } from './toasts.svelte';
 
 const TYPE = 'application/x-kepler-names';
 
@@ -19,9 +21,12 @@ export function refuseStrayFiles(event: DragEvent): void {
 	event.dataTransfer.dropEffect = 'none';
 }
 
-/** The folder whose element accepts what is being dragged, if any. */
+/** The folder whose element is under what is being dragged, if any. */
 export const folderUnder = ({ target }: DragEvent): string | undefined =>
-	target instanceof Element ? target.closest<HTMLElement>('.drop-here')?.dataset.folder : undefined;
+	target instanceof Element ? target.closest<HTMLElement>('[data-folder]')?.dataset.folder : undefined;
+
+/** Why files cannot be dropped into a folder, or null if they can. */
+export const dropRefusal = (to: string): string | null => (session.may('add', to) ? null : `You may not add files to ${visible(to) || 'Files'}`);
 
 /** Makes an element stand for the folder `to`. Dropped files are uploaded into it, and dropped rows go to `onmove`. */
 export const dropInto =
@@ -39,8 +44,11 @@ export const dropInto =
 		};
 		const drop = (event: DragEvent) => {
 			element.classList.remove('drop-here');
-			if (!event.dataTransfer || !accepts(event)) return;
+			const refusal = hasFiles(event) && dropRefusal(to);
+			if (!event.dataTransfer || !(refusal || accepts(event))) return;
+			// This also keeps refused files out of the open folder.
 			event.preventDefault();
+			if (refusal) return toasts.show(refusal, 'bad');
 			if (hasFiles(event)) return receiveDropped(to, event.dataTransfer);
 			const names: unknown = JSON.parse(event.dataTransfer.getData(TYPE) || '[]');
 			if (Array.isArray(names) && names.every((name) => typeof name === 'string')) onmove?.(names, to);
