@@ -123,6 +123,7 @@ test('the mouse and the keyboard select, rename and delete, but not from a field
 		await keys(key);
 		await see(page, `Deleted ${name}`);
 	}
+	await row(page, 'cy/b.xlsx').locator(':focus').waitFor();
 	await press(page.locator('.toast', { hasText: 'Deleted d.zip' }), 'Undo');
 	await see(page, 'd.zip is back');
 
@@ -136,6 +137,10 @@ test('the mouse and the keyboard select, rename and delete, but not from a field
 	await press(page, 'Save');
 	await page.getByText('Saved', { exact: true }).first().waitFor();
 	assert.equal(String(await stored(node, 'cy/list 24.12.txt')), 'milk');
+
+	await openTab(page, 'Recent');
+	await row(page, 'cy/a.docx').getByRole('link').press('F2');
+	await press(page, 'Cancel');
 
 	await openShared(page, 'Rules');
 	await page.getByLabel('Select a.txt').check();

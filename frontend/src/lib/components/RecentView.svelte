@@ -18,6 +18,7 @@
 	import Loaded from './Loaded.svelte';
 	import Menu, { type MenuItem } from './Menu.svelte';
 	import RowGestures from './RowGestures.svelte';
+	import RowShortcuts from './RowShortcuts.svelte';
 	import Thumbnail from './Thumbnail.svelte';
 	import VirtualList from './VirtualList.svelte';
 
@@ -41,6 +42,7 @@
 	}
 
 	const items = (file: FileEntry): MenuItem[] => [{ label: 'Open its folder', icon: 'folder', href: folderHref(folder(file.name)) }, ...(actions?.fileItems(file) ?? [])];
+	const itemsByName = (name: string): MenuItem[] => files.filter((file) => file.name === name).flatMap(items);
 
 	function open(event: MouseEvent, file: FileEntry): void {
 		if (event.ctrlKey || event.metaKey || event.shiftKey || !isMedia(kindOf(file.name, file.content_type))) return;
@@ -83,7 +85,8 @@
 	</section>
 </div>
 
-<RowGestures items={(name) => files.filter((file) => file.name === name).flatMap(items)} />
+<RowGestures items={itemsByName} />
+<RowShortcuts rows={files} items={itemsByName} />
 <ListViewer {files} loading={remote.value === null} actions={actions?.viewerItems} />
 <FileActions bind:this={actions} onchange={() => remote.load()} />
 

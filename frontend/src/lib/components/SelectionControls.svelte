@@ -6,6 +6,7 @@
 	import type { Selection } from '$lib/state/selection.svelte';
 	import type { MenuItem } from './Menu.svelte';
 	import RowGestures from './RowGestures.svelte';
+	import RowShortcuts from './RowShortcuts.svelte';
 
 	interface Props {
 		selection: Selection;
@@ -38,10 +39,7 @@
 		if (event.shiftKey || event.altKey) return undefined;
 		// A layout without Latin letters has A in its usual place.
 		const isA = /^[a-z]$/i.test(event.key) ? event.key.toLowerCase() === 'a' : event.code === 'KeyA';
-		if (isA && (event.ctrlKey || event.metaKey)) return () => selection.selectAll();
-		const key = event.metaKey && event.key === 'Backspace' ? 'Delete' : event.key;
-		const name = selection.names[0] ?? focused;
-		return name ? items(name).find(({ shortcut, may }) => shortcut === key && may)?.run : undefined;
+		return isA && (event.ctrlKey || event.metaKey) ? () => selection.selectAll() : undefined;
 	}
 
 	function onkeydown(event: KeyboardEvent): void {
@@ -55,3 +53,4 @@
 <svelte:window {onkeydown} />
 
 <RowGestures {items} {onselect} />
+<RowShortcuts rows={selection.folder.rows} {items} selected={selection.names[0]} />
