@@ -150,6 +150,16 @@ test('the mouse and the keyboard select, rename and delete, but not from a field
 	await close(page);
 });
 
+test('a member undoes a delete while history is off', async () => {
+	const page = await member(await desktop({ allow: [ALLOW.token, ALLOW.gone] }), { name: 'hal' }, ['a.txt']);
+	assert.ok((await node.fetch('/v1/history?folder=hal/', { method: 'PUT', body: JSON.stringify({ keep_secs: 0 }) })).ok);
+	await act(page, 'hal/a.txt', 'Delete');
+	await press(page, 'Undo');
+	await see(page, 'a.txt is back');
+	assert.equal(String(await stored(node, 'hal/a.txt')), 'text');
+	await close(page);
+});
+
 test('a finger opens a row anywhere, and a long press shows its menu', async () => {
 	const long = 'Letter to the insurance about the roof, draft 17.docx';
 	const page = await member(await phone(), { name: 'di' }, [`A/${long}`, 'A/b.pdf']);

@@ -32,14 +32,17 @@ export async function plan(restore: RestoreRequest, onProgress: (share: number) 
 	return found;
 }
 
-/** Makes a version the current one, and reports the result in a toast. With `ifAbsent` it refuses if the name is in use again. */
+/** Makes a version the current one. With `ifAbsent` it refuses if the name is in use again. */
+export async function restoreVersion(name: string, version: string, ifAbsent: boolean): Promise<void> {
+	if (ifAbsent && (await api.head(name))) throw new Error('there is a new file of that name already');
+	const problem = (await api.restore.run({ name, version })).problems.get(name);
+	if (problem !== undefined) throw new Error(problem);
+}
+
+/** The same, with the result in a toast. */
 export async function restoreFile({ name, version }: PastFile, success: string, ifAbsent = false): Promise<void> {
 	try {
-		await toasts.during(`Restoring ${shortName(name)}…`, async () => {
-			if (ifAbsent && (await api.head(name))) throw new Error('there is a new file of that name already');
-			const problem = (await api.restore.run({ name, version })).problems.get(name);
-			if (problem !== undefined) throw new Error(problem);
-		});
+		await toasts.during(`Restoring ${shortName(name)}…`, () => restoreVersion(name, version, ifAbsent));
 		toasts.show(success, 'good');
 	} catch (error) {
 		toasts.fail(`Restore ${shortName(name)}`, error);

@@ -5,6 +5,7 @@
 import { api, ApiError, type FileEntry } from '$lib/api';
 import { count, plural } from '$lib/format/format';
 import { isFolder, shortName } from '$lib/format/names';
+import { restoreVersion } from './restoring';
 import { session } from './session.svelte';
 import { settings } from './settings.svelte';
 import { toasts, type Failure } from './toasts.svelte';
@@ -33,8 +34,9 @@ export async function undo(files: Deleted[]): Promise<void> {
 }
 
 async function bringBack({ name, cid, etag, content_type, attributes }: Deleted): Promise<void> {
-	// A CID needs no record of the version, but only a reader of the whole store may copy from one.
-	const source = session.may('read', '') ? { cid, content_type, attributes: attributes ?? undefined } : { from: name, version: api.versionOf({ etag }) };
+	const version = api.versionOf({ etag });
+	// Only a reader of the whole store may copy from a CID.
+	const source = session.may('read', '') ? { cid, content_type, attributes: attributes ?? undefined } : { from: name, version };
 	try {
 		if (isFolder(name)) await api.folders.make(name, attributes ?? {});
 		else await api.copy(source, name, settings.durability);
@@ -44,6 +46,8 @@ async function bringBack({ name, cid, etag, content_type, attributes }: Deleted)
 			if (isFolder(name)) return;
 			throw new Error('there is a new file of that name already', { cause: error });
 		}
+		// While history is off, only a restore finds the version. It is the second choice, because it takes no precondition.
+		if (error.status === 404 && source.from) return restoreVersion(name, version, true);
 		if (error.status === 404) throw new Error('its content is no longer stored, so it cannot be restored', { cause: error });
 		throw error;
 	}
