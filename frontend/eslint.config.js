@@ -13,7 +13,9 @@ export default defineConfig(
 	{ languageOptions: { globals: { ...globals.browser, ...globals.node } } },
 	{
 		files: ['**/*.svelte', '**/*.svelte.ts'],
-		languageOptions: { parserOptions: { parser: typescript.parser } },
+		languageOptions: { parserOptions: { parser: typescript.parser } }
+	},
+	{
 		// The UI is always served from the root of a node, so links need no base path.
 		rules: { 'svelte/no-navigation-without-resolve': 'off' }
 	}
