@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # With one of two machines off, a sync can read but not save.
 . "$(dirname "$0")/lib.sh"
+export REPLICATION_FACTOR=2
 member_cluster 2
 mkdir a && echo old >a/note && once a
 crash 2
