@@ -48,6 +48,8 @@ pub fn with_overview(command: Command) -> Command {
     for (title, names) in GROUPS {
         let _ = writeln!(text, "{}", Stream::Stderr.fit(&format!("  {title:8}  {}", names.join(", "))));
     }
+    // clap counts a variable such as KEPLER_URL as an argument, and would then print an error instead of help.
+    let command = command.mut_args(|flag| flag.env(None));
     command
         .help_template(text + "\n`kepler --help` describes them, and `kepler COMMAND --help` has examples.")
 }
