@@ -6,7 +6,7 @@ use kepler_protocol::node_id::NodeId;
 #[derive(Args, Debug)]
 pub struct DiskFlags {
     /// The machine that has the disks; by default the one that receives the command.
-    #[arg(long, value_name = "NAME", global = true)]
+    #[arg(long, value_name = "NAME", global = true, display_order = super::GLOBAL_FLAGS - 1)]
     pub machine: Option<NodeId>,
     #[command(subcommand)]
     pub command: Disk,

@@ -85,6 +85,7 @@ fn every_flag_of_the_command_line_is_used_by_a_test() -> Result<()> {
         include_str!("../../offsite/bucket.sh"),
         include_str!("../../offsite/disk.sh"),
         include_str!("../../offsite/options.sh"),
+        include_str!("../../offsite/owner.sh"),
         include_str!("../../offsite/restore.sh"),
         include_str!("../../offsite/unreadable.sh"),
         include_str!("../../sync/feed.sh"),
