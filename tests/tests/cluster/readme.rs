@@ -8,6 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api;
 use kepler_tests::cluster::{binary, client, eventually};
 use kepler_tests::programs::demand;
+use kepler_tests::terminal::Screen;
 use tempfile::TempDir;
 
 /// The root of the repository.
@@ -165,16 +166,14 @@ async fn every_command_of_the_readme_does_what_it_says() -> Result<()> {
     check_transcript(folder.path(), running.0[0].id())
 }
 
-/// Runs the README's transcript, which kills node-a, and looks for its output in order. `…` stands for any text.
+/// Runs the README's transcript on a terminal, and looks for its output in order. `…` stands for any text.
 fn check_transcript(folder: &Path, node_a_pid: u32) -> Result<()> {
     let readme = read("README.md")?;
     let transcript =
         readme.split("```").find_map(|block| block.strip_prefix("console\n")).context("a transcript")?;
     let commands: Vec<&str> = transcript.lines().filter_map(|line| line.strip_prefix("$ ")).collect();
     let script = commands.join("\n").replace("NODE_A_PID", &node_a_pid.to_string());
-    let out = shell(folder, &format!("exec 2>&1\n{script}")).output()?;
-    let printed = String::from_utf8(out.stdout)?;
-    ensure!(out.status.success(), "{script}\nended with {}:\n{printed}", out.status);
+    let printed = Screen::after(&script, "", &shell(folder, ""))?.lines().join("\n");
     let mut rest = printed.as_str();
     for shown in transcript.lines().filter(|line| !line.starts_with("$ ")).flat_map(|line| line.split('…'))
     {
