@@ -15,7 +15,7 @@
 	import { view } from './ListViewer.svelte';
 	import type { MenuItem } from './Menu.svelte';
 	import MoveDialog from './MoveDialog.svelte';
-	import NameDialog from './NameDialog.svelte';
+	import NameDialog, { type FailedAttempt } from './NameDialog.svelte';
 	import AccessDialog from './people/AccessDialog.svelte';
 	import QuotaDialog from './QuotaDialog.svelte';
 	import ReplaceDialog from './ReplaceDialog.svelte';
@@ -30,7 +30,7 @@
 	const { onstart, onchange }: Props = $props();
 
 	/** A file or folder that gets another name, or a copy. */
-	let naming = $state.raw<{ name: string; how: How } | null>(null);
+	let naming = $state.raw<{ name: string; how: How; attempt?: FailedAttempt } | null>(null);
 	/** What is to be moved or copied to another folder. */
 	let moving = $state.raw<{ how: How; names: string[] } | null>(null);
 	/** The steps whose target exists already. */
@@ -67,8 +67,15 @@
 	async function put(how: How, steps: Step[], over = false) {
 		[naming, moving, taken] = [null, null, null];
 		onstart?.();
-		const left = (await place(how, steps, onchange, over)).taken;
+		const { taken: left, failed } = await place(how, steps, onchange, over);
 		if (left.length > 0) taken = { how, steps: left };
+		return failed;
+	}
+
+	/** The dialog closes while the work runs, and comes back with the typed name if it fails. */
+	async function putAs(how: How, name: string, to: string) {
+		const [failure] = await put(how, [{ from: name, to: isFolder(name) ? `${to}/` : to }]);
+		if (failure) naming ??= { name, how, attempt: { name: to, error: failure.error } };
 	}
 
 	export const shareItem = (names: string[], label = 'Share…'): MenuItem => ({
@@ -131,14 +138,14 @@
 </script>
 
 {#if naming}
-	{@const { name, how } = naming}
-	{@const slash = isFolder(name) ? '/' : ''}
+	{@const { name, how, attempt } = naming}
 	<NameDialog
 		title={how === 'move' ? 'Rename' : 'Copy'}
 		name={name.replace(/\/$/, '')}
 		verb={how === 'move' ? 'Rename' : 'Copy'}
 		isFolder={isFolder(name)}
-		onname={(to) => put(how, [{ from: name, to: to + slash }])}
+		{attempt}
+		onname={(to) => putAs(how, name, to)}
 		onclose={() => (naming = null)}
 	/>
 {/if}

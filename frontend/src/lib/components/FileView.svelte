@@ -24,7 +24,7 @@
 	import FileIcon from './FileIcon.svelte';
 	import Icon from './Icon.svelte';
 	import Menu, { type MenuItem } from './Menu.svelte';
-	import NameDialog from './NameDialog.svelte';
+	import NameDialog, { type FailedAttempt } from './NameDialog.svelte';
 	import Preview from './Preview.svelte';
 	import ReplaceDialog from './ReplaceDialog.svelte';
 	import ShareDialog from './ShareDialog.svelte';
@@ -36,7 +36,7 @@
 	let error = $state.raw<unknown>(null);
 	/** Counts the changes that may have moved the file's chunks. */
 	let changes = $state(0);
-	let naming = $state<How | null>(null);
+	let naming = $state.raw<{ how: How; attempt?: FailedAttempt } | null>(null);
 	let sharing = $state(false);
 	/** What could not be done, for there is a file of that name. */
 	let taken = $state.raw<{ how: How; to: string } | null>(null);
@@ -91,14 +91,15 @@
 
 	async function put(how: How, to: string, over = false) {
 		[naming, taken] = [null, null];
-		const { done, taken: left } = await place(how, [{ from: name, to }], () => Promise.resolve(), over);
+		const { done, taken: left, failed } = await place(how, [{ from: name, to }], () => Promise.resolve(), over);
 		if (left.length > 0) taken = { how, to };
+		if (failed[0]) naming ??= { how, attempt: { name: to, error: failed[0].error } };
 		if (done.length > 0) await goto(fileHref(to));
 	}
 
 	const more = (): MenuItem[] => [
-		{ label: 'Rename…', icon: 'rename', may: session.may('write', name), run: () => (naming = 'move') },
-		{ label: 'Copy…', icon: 'files', run: () => (naming = 'copy') },
+		{ label: 'Rename…', icon: 'rename', may: session.may('write', name), run: () => (naming = { how: 'move' }) },
+		{ label: 'Copy…', icon: 'files', run: () => (naming = { how: 'copy' }) },
 		{ label: 'Delete', icon: 'trash', danger: true, may: session.may('write', name), run: () => void remove() }
 	];
 </script>
@@ -165,9 +166,9 @@
 {#if sharing}<ShareDialog names={[name]} onclose={() => (sharing = false)} />{/if}
 
 {#if naming}
-	{@const how = naming}
+	{@const { how, attempt } = naming}
 	{@const verb = how === 'move' ? 'Rename' : 'Copy'}
-	<NameDialog title={verb} {name} {verb} onname={(to) => put(how, to)} onclose={() => (naming = null)} />
+	<NameDialog title={verb} {name} {verb} {attempt} onname={(to) => put(how, to)} onclose={() => (naming = null)} />
 {/if}
 
 {#if taken}

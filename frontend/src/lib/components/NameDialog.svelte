@@ -1,4 +1,12 @@
 <!-- Asks for a name. -->
+<script lang="ts" module>
+	/** A full name that was tried, and why it failed. */
+	export interface FailedAttempt {
+		name: string;
+		error: unknown;
+	}
+</script>
+
 <script lang="ts">
 	import { base, folder, refuse } from '$lib/format/names';
 	import { explain } from '$lib/state/explain';
@@ -12,14 +20,17 @@
 		within?: string;
 		verb: string;
 		isFolder?: boolean;
+		attempt?: FailedAttempt | undefined;
 		onname: (name: string) => Promise<void>;
 		onclose: () => void;
 	}
-	const { title, name, within = folder(name), verb, isFolder = false, onname, onclose }: Props = $props();
+	const { title, name, within = folder(name), verb, isFolder = false, attempt, onname, onclose }: Props = $props();
+	const asTyped = (full: string) => (full.startsWith(within) ? full.slice(within.length) : `/${full}`);
 	// svelte-ignore state_referenced_locally
-	let value = $state(base(name));
+	let value = $state(attempt ? asTyped(attempt.name) : base(name));
 	let busy = $state(false);
-	let error = $state<string | null>(null);
+	// svelte-ignore state_referenced_locally
+	let error = $state(attempt ? explain(attempt.error) : null);
 	// A phone's keyboard adds a space after a suggested word.
 	const typed = $derived(value.trim());
 	const chosen = $derived(typed.startsWith('/') ? typed.slice(1) : within + typed);

@@ -38,10 +38,10 @@ const numbered = (name: string, number: number): string => (isFolder(name) ? `${
 const renames = (how: How, steps: Step[]): boolean => how === 'move' && steps.every((step) => folder(step.from) === folder(step.to));
 
 /**
- * Moves or copies, and answers which steps were done and of which the place is taken: nothing was done about these.
+ * Moves or copies, and answers which steps were done, what failed, and of which the place is taken: nothing was done about these.
  * With `over` files are replaced, and folders put together with what is there.
  */
-export async function place(how: How, steps: Step[], changed: () => Promise<void>, over = false): Promise<{ done: Step[]; taken: Step[] }> {
+export async function place(how: How, steps: Step[], changed: () => Promise<void>, over = false): Promise<{ done: Step[]; taken: Step[]; failed: Failure[] }> {
 	const [taken, done, failed]: [Step[], Step[], Failure[]] = [[], [], []];
 	/** Files that arrived from folders in which others failed. */
 	let partialFiles = 0;
@@ -72,7 +72,7 @@ export async function place(how: How, steps: Step[], changed: () => Promise<void
 	});
 	toasts.failAll(how === 'copy' ? 'Copy' : renames(how, steps) ? 'Rename' : 'Move', failed);
 	await changed();
-	if (done.length === 0 && partialFiles === 0) return { done, taken };
+	if (done.length === 0 && partialFiles === 0) return { done, taken, failed };
 	const said = how === 'copy' ? 'Copied' : renames(how, steps) ? 'Renamed' : 'Moved';
 	const where = shortName(folder(steps[0]?.to ?? '')) || 'Files';
 	const back = done.map(({ from, to }) => ({ from: to, to: from }));
@@ -82,7 +82,7 @@ export async function place(how: How, steps: Step[], changed: () => Promise<void
 	const tone = isComplete ? 'good' : failed.length > 0 ? 'bad' : 'plain';
 	// What was put together cannot be told apart again.
 	toasts.show(text, tone, how === 'move' && !over && failed.length === 0 ? { label: 'Undo', run: () => void place('move', back, changed) } : undefined);
-	return { done, taken };
+	return { done, taken, failed };
 }
 
 const isThere = async (prefix: string): Promise<boolean> => {
