@@ -71,7 +71,12 @@ async function addBackup(page, bucket) {
 async function addAlert(page, receiver) {
 	await press(page, 'Add an alert');
 	await fill(page, { URL: `${receiver.url}/topic` });
+	await page.route('**/v1/alerts/*', (route) => route.abort());
 	await confirm(page, 'Add and test');
+	await page.getByText('The test failed').waitFor();
+	await page.getByRole('link', { name: 'Skip for now' }).waitFor();
+	await page.unroute('**/v1/alerts/*');
+	await page.getByRole('button', { name: /^Test Alert/ }).click();
 	await page.getByText('The receiver accepted the test.').waitFor();
 	assert.match(receiver.requests.join(), /\/topic .*test/s);
 }

@@ -3,6 +3,7 @@ import { api, type Health, type Summary, type UserInfo } from '$lib/api';
 import { grant, may } from '$lib/format/grants';
 import { OWNER_PAGES } from './screens';
 import { session } from './session.svelte';
+import type { Submission } from './submission.svelte';
 import { toasts } from './toasts.svelte';
 
 export const SETUP_STEPS = [
@@ -20,13 +21,14 @@ export const isAdmin = ({ grants }: UserInfo): boolean => may(grants, 'admin', '
 
 export const advises = ({ remedies }: Summary, action: string): boolean => remedies.some((remedy) => remedy.action === action);
 
-export function doneSteps(users: UserInfo[], summary: Summary | null, health: Health | null): Record<SetupStep, boolean> {
+export function doneSteps(users: UserInfo[], summary: Summary | null, health: Health | null, alertTests: Submission[] = []): Record<SetupStep, boolean> {
+	const isAlertInDoubt = alertTests.some(({ busy, error }) => busy || error !== null) || (summary !== null && advises(summary, 'check-alert'));
 	return {
 		account: users.some((user) => isAdmin(user) && user.has_password),
 		// Any number of machines will do, once the number of copies fits it.
 		machines: summary !== null && !advises(summary, 'add-machine') && !advises(summary, 'choose-redundancy'),
 		backup: !!health?.backups,
-		alert: !!health?.alerts,
+		alert: !!health?.alerts && !isAlertInDoubt,
 		people: users.length > 1 || users.some((user) => !isAdmin(user))
 	};
 }

@@ -15,11 +15,14 @@
 	import Loaded from '../Loaded.svelte';
 	import AlertDialog from './AlertDialog.svelte';
 
-	const { adding }: { adding: boolean } = $props();
+	interface Props {
+		adding: boolean;
+		/** Gets the latest test of each alert, by id. */
+		tests?: SvelteMap<string, Submission>;
+	}
+	const { adding, tests = new SvelteMap() }: Props = $props();
 
 	const alerts = new Remote(api.alerts.list);
-	/** The latest test of each alert, by id. */
-	const tests = new SvelteMap<string, Submission>();
 	let dialog = $state.raw<{ kind: 'add' } | { kind: 'remove'; alert: AlertInfo } | null>(untrack(() => adding) ? { kind: 'add' } : null);
 
 	onMount(() => alerts.start());

@@ -1,6 +1,7 @@
 <!-- The first run. Without `?step=`, it goes to the first step that is not done. -->
 <script lang="ts">
 	import { onMount } from 'svelte';
+	import { SvelteMap } from 'svelte/reactivity';
 	import { goto } from '$app/navigation';
 	import { page } from '$app/state';
 	import { api } from '$lib/api';
@@ -19,9 +20,11 @@
 	import { OWNER_PAGES } from '$lib/state/screens';
 	import { session } from '$lib/state/session.svelte';
 	import { doneSteps, SETUP_STEPS, stepHref } from '$lib/state/setup';
+	import type { Submission } from '$lib/state/submission.svelte';
 
 	const users = new Remote(api.users.list);
-	const done = $derived(doneSteps(users.value ?? [], live.summary, live.health));
+	const alertTests = new SvelteMap<string, Submission>();
+	const done = $derived(doneSteps(users.value ?? [], live.summary, live.health, [...alertTests.values()]));
 	const open = $derived(SETUP_STEPS.filter(({ id }) => !done[id]));
 	const asked = $derived(page.url.searchParams.get('step'));
 	const index = $derived(SETUP_STEPS.findIndex(({ id }) => id === asked));
@@ -54,7 +57,7 @@
 					<BackupList adding={false} />
 				{:else if step.id === 'alert'}
 					<p class="muted">Get a message when a machine stops, a disk fills or a backup is late. The ntfy app shows it on your phone, and needs no account.</p>
-					<Alerts adding={false} />
+					<Alerts adding={false} tests={alertTests} />
 				{:else}<PeopleStep users={all} onchange={() => void users.load()} />{/if}
 				<p class="row">
 					{#if previous}<a class="button bare" href={stepHref(previous.id)}>Back</a>{/if}
