@@ -1,5 +1,6 @@
 import { sveltekit } from '@sveltejs/kit/vite';
 import { defineConfig } from 'vitest/config';
+import { chunks } from './scripts/chunks.js';
 import { OLDEST_SAFARI } from './scripts/safari.js';
 
 // The node that the development server talks to. The Host header is left as it is, so that the node
@@ -10,7 +11,7 @@ const proxy = Object.fromEntries(
 );
 
 export default defineConfig({
-	plugins: [sveltekit()],
+	plugins: [sveltekit(), chunks],
 	server: { port: 5173, strictPort: true, proxy },
 	preview: { port: 5173, strictPort: true, proxy },
 	build: { target: ['es2022', `safari${OLDEST_SAFARI}`, `ios${OLDEST_SAFARI}`], assetsInlineLimit: 0 },

@@ -214,7 +214,7 @@ test('the policy is strict, the first load is light, and files are cached by wha
 	assert.ok(weight > 10_000 && weight < 200_000, `the first load has ${weight} bytes`);
 	console.log(`first load: ${weight} bytes compressed`);
 	assert.deepEqual(page.requests.filter((url) => url.endsWith('.mjs')), [], 'libraries are loaded on demand');
-	const script = page.requests.find((url) => /bundle.*\.js$/.test(url));
+	const script = page.requests.find((url) => /\/common\..*\.js$/.test(url));
 	const asset = await fetch(script, { headers: { 'Accept-Encoding': 'br' } });
 	assert.match(asset.headers.get('cache-control'), /immutable/);
 	assert.equal(asset.headers.get('content-encoding'), 'br');

@@ -95,6 +95,7 @@ test('a member shares 20 photos with a relative and with another member', async 
 	await see(ben, 'This folder is not shared with you');
 
 	await openTab(anna, 'Links');
+	assert.deepEqual([...anna.requests, ...relative.requests].filter((url) => url.includes('/owner.')), [], "the owner's pages are not fetched");
 	await press(anna, '20 files');
 	assert.equal(await anna.getByLabel('Address of the link').inputValue(), link);
 	await press(anna, 'Extend…');

@@ -153,12 +153,17 @@ test('a page whose node is gone says so, finds another member, and recovers when
 	await page.addInitScript(() => Object.defineProperty(navigator, 'onLine', { value: false }));
 	await page.reload();
 	await page.getByText('via node-a').waitFor();
+	const ownerFiles = () => page.evaluate(() => performance.getEntriesByType('resource').filter(({ name }) => name.includes('/owner.')).length);
+	await eventually("the script and the styles of the owner's pages are fetched", async () => (await ownerFiles()) >= 2);
 	await a.kill();
 	const banner = page.getByTestId('lost');
 	await banner.getByText('Connection lost').waitFor();
 	await banner.getByRole('link', { name: /^Open node-[bc]$/ }).waitFor();
 	await banner.getByRole('button', { name: 'Stay here' }).click();
 	assert.deepEqual(await violations(page), []);
+	await page.getByRole('link', { name: 'Cluster', exact: true }).click();
+	await page.getByRole('heading', { name: 'Cluster', exact: true }).waitFor();
+	await page.goBack();
 	a.start();
 	await banner.waitFor({ state: 'detached' });
 	await cluster.settled();

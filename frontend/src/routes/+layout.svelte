@@ -3,7 +3,7 @@
 	import type { Snapshot } from '@sveltejs/kit';
 	import type { Snippet } from 'svelte';
 	import { onMount, tick, untrack } from 'svelte';
-	import { afterNavigate, beforeNavigate, goto, replaceState } from '$app/navigation';
+	import { afterNavigate, beforeNavigate, goto, preloadCode, replaceState } from '$app/navigation';
 	import { page } from '$app/state';
 	import Connection from '$lib/components/Connection.svelte';
 	import FolderNav from '$lib/components/FolderNav.svelte';
@@ -59,6 +59,12 @@
 			const [path, home] = [page.url.pathname, folderHref(session.home)];
 			if (isAllowed && !session.operates && path !== home && page.url.search === '' && /^\/(files\/?)?$/.test(path)) void goto(home, { replaceState: true });
 		});
+	});
+
+	// The owner's pages are one chunk. It is fetched early, so that they still open when the node is down.
+	const needsOwnerPages = $derived(identity !== undefined && !session.isMember);
+	$effect(() => {
+		if (needsOwnerPages) preloadCode('/cluster').catch(() => toasts.show('Some pages could not be loaded. Reload to open them.', 'bad'));
 	});
 
 	// The router drops the state of a history entry on a reload, which would close the viewer.

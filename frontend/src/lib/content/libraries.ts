@@ -1,8 +1,7 @@
 /**
  * Libraries that are downloaded on first use, so that they do not count towards the first page load.
  *
- * The app is built as one script, which would absorb a plain `import()`. So each library's own ES module is emitted as an
- * asset and imported by its URL.
+ * Each library's own ES module is emitted as an asset and imported by its URL.
  */
 import markdownUrl from 'markdown-it/browser?url';
 import qrUrl from 'uqr?url';
