@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# Packs kepler.exe, and runs it under Wine against a Linux node.
+# Packs kepler.exe, and runs it under Wine against a Linux node. The tests of `make client` only pass `cargo check`.
 #
 # WINDOWS_BUILT names a folder with a kepler.exe that is compiled already.
 if [ -z "${WINDOWS_BUILT:-}" ]; then
@@ -8,6 +8,8 @@ if [ -z "${WINDOWS_BUILT:-}" ]; then
   target=x86_64-pc-windows-gnu
   [ -d "$(rustc --print target-libdir --target $target)" ] || skip "the Rust target $target"
   cargo build --locked --profile quick --package kepler --target $target
+  cargo check --locked --profile quick --target $target --package=kepler --test=commands
+  cargo check --locked --profile quick --target $target --package=kepler-{sync,requests,terminal} --tests
   WINDOWS_BUILT=$root/target/$target/quick "$0"
   exit
 fi
@@ -17,6 +19,7 @@ demand wine x86_64-w64-mingw32-gcc unzip
 export WINEPREFIX=$work/wine WINEDEBUG=-all WINEDLLOVERRIDES='mscoree,mshtml=' LC_ALL=C.UTF-8
 HOME=$caller_home "$root/packaging/build" --fast "$WINDOWS_BUILT" dist
 unzip -qj dist/keplerfs-*-windows-amd64.zip '*/kepler.exe'
+x86_64-w64-mingw32-objdump --private-headers kepler.exe | grep -E '^SizeOfStackReserve\s+0*800000$' || fail 'the stack is not 8 MiB'
 x86_64-w64-mingw32-gcc -shared -o bcryptprimitives.dll "$root/tests/sync/full/prng.c"
 mkdir wine && wineserver --persistent && wineboot --init >wine.log 2>&1
 windows() { env --unset XDG_CONFIG_HOME --unset XDG_STATE_HOME wine "$work/kepler.exe" "$@"; }
