@@ -19,6 +19,8 @@ export CARGO_TARGET_AARCH64_UNKNOWN_LINUX_GNU_LINKER ?= aarch64-linux-gnu-gcc
 endif
 COMPILE = $(CARGO) build --profile $(PROFILE) --locked --bins$(if $(TARGET), --target $(TARGET))
 WINDOWS := x86_64-pc-windows-gnu
+# The system that `make zip` builds for.
+CLIENT = $(WINDOWS)
 # Whether `make package` also packs the Windows client. By default it does if the tools for that are installed.
 ZIP ?= $(shell test -d "$$(rustc --print target-libdir --target $(WINDOWS))" && command -v x86_64-w64-mingw32-gcc >/dev/null && command -v nasm)
 
@@ -45,9 +47,9 @@ package: ui ## Leave a .deb, a tarball and a zip for Windows in dist/; TARGET=aa
 	packaging/build $(PACKAGE_FLAGS) $(BUILT) $(DIST)
 	@$(if $(ZIP),$(MAKE) --no-print-directory zip,echo 'no zip for Windows was built; docs/guide/CLIENTS.md lists what that needs')
 
-zip: ## Leave only the zip with kepler.exe in dist/
-	$(CARGO) build --profile $(PROFILE) --locked --package kepler --target $(WINDOWS)
-	packaging/build $(PACKAGE_FLAGS) $(or $(CARGO_TARGET_DIR),target)/$(WINDOWS)/$(patsubst dev,debug,$(PROFILE)) $(DIST)
+zip: ## Leave only the zip with kepler.exe in dist/; on a Mac, CLIENT=aarch64-apple-darwin for its client
+	$(CARGO) build --profile $(PROFILE) --locked --package kepler --target $(CLIENT)
+	packaging/build $(PACKAGE_FLAGS) $(or $(CARGO_TARGET_DIR),target)/$(CLIENT)/$(patsubst dev,debug,$(PROFILE)) $(DIST)
 
 release: ## Run the release check, and leave packages with checksums in dist/release; STEPS='a b' for some steps
 	packaging/release $(STEPS)
@@ -105,10 +107,12 @@ check: ## While you work: make lint, and the unit tests
 	tests/all check
 
 client: ## The client's tests that need no node and nothing of Linux
-	$(CARGO) test --locked --no-fail-fast --lib $(addprefix --package=kepler-,sync requests terminal $(UNIX_CRATES))
+	$(CARGO) test --locked --no-fail-fast --lib $(addprefix --package=kepler-,sync requests terminal $(UNIX_CRATES)) -- $(LINUX_TESTS:%=--skip=%)
 	$(CARGO) test --locked --no-fail-fast --package=kepler --test=commands -- lost_answers:: no_node:: refusals:: several_nodes::
 # Their tests use symbolic links and modes.
 client: UNIX_CRATES = $(if $(filter Windows_NT,$(OS)),,local transfer folder-sync)
+# These need /proc, and a file system that keeps small holes. `make test` runs them.
+client: LINUX_TESTS = other_file_systems_are_entered zeros_take_no_space
 
 deny: ## Check the dependencies' advisories, licences and sources; needs cargo-deny and a network
 	$(CARGO) deny --locked --workspace check

@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# The client passes `cargo check` for macOS. Nothing is linked or run.
+# The client and the tests of `make client` pass `cargo check` for macOS. Nothing is linked or run.
 . "$(dirname "$0")/../../packaging/lib.sh"
 target=aarch64-apple-darwin
 [ -d "$(rustc --print target-libdir --target $target)" ] || skip "the Rust target $target"
@@ -11,4 +11,6 @@ cat >"$work/cc" <<'CC'
 exec python3 -m ziglang cc --target=aarch64-macos "${@/#--target=*/--target=aarch64-macos}"
 CC
 chmod +x "$work/cc"
-CC_aarch64_apple_darwin=$work/cc cargo check --locked --package kepler --target $target
+export CC_aarch64_apple_darwin=$work/cc
+cargo check --locked --target $target --package=kepler --bins --test=commands
+cargo check --locked --target $target --package=kepler-{sync,requests,terminal,local,transfer,folder-sync} --tests
