@@ -14,14 +14,13 @@ jobs:
 
   packages:
     needs: tests
-    # The programs need the builder's C library or a newer one, and this one is older than Debian 12's.
-    runs-on: ubuntu-22.04
+    runs-on: ubuntu-24.04
     timeout-minutes: 240
-    permissions:
-      contents: write
-      packages: write
+    # The programs need the builder's C library or a newer one. Trying the package takes namespaces and mounts.
+    container:
+      image: buildpack-deps:bookworm
+      options: --privileged --init
     env:
-      IMAGE: ghcr.io/${{ github.repository }}
       TAG: ${{ github.ref_name }}
     steps:
       - uses: actions/checkout@v5
@@ -29,18 +28,60 @@ jobs:
           # `cargo install --git` cannot fetch from a shallow clone.
           fetch-depth: 0
           persist-credentials: false
+      # Git and Cargo refuse a repository of another user.
+      - run: chown -R root:root .
       - uses: dtolnay/rust-toolchain@1.95.0
         with:
           targets: aarch64-unknown-linux-gnu, x86_64-pc-windows-gnu
       - uses: actions/setup-node@v5
         with:
           node-version: 22
+      - run: make tools
+      - run: make release STEPS='source programs packages installs ports'
+      - uses: actions/upload-artifact@v6
+        with:
+          name: packages
+          path: dist/release
+          if-no-files-found: error
+
+  macos:
+    needs: tests
+    runs-on: macos-latest
+    timeout-minutes: 90
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: dtolnay/rust-toolchain@1.95.0
       - uses: actions/setup-python@v6
         with:
           python-version: "3.11"
-      - run: sudo make tools
-      - run: make release STEPS='source programs packages ports checksums image'
-      - run: sudo make release STEPS=installs
+      - run: make zip CLIENT=aarch64-apple-darwin DIST=dist/release
+      - uses: actions/upload-artifact@v6
+        with:
+          name: macos
+          path: dist/release
+          if-no-files-found: error
+
+  publish:
+    needs: [packages, macos]
+    runs-on: ubuntu-24.04
+    timeout-minutes: 30
+    permissions:
+      contents: write
+      packages: write
+    env:
+      IMAGE: ghcr.io/${{ github.repository }}
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          persist-credentials: false
+      - uses: actions/download-artifact@v7
+        with:
+          path: dist/release
+          merge-multiple: true
+      - uses: docker/setup-qemu-action@v3
+      - run: make release STEPS='checksums image'
       - uses: docker/login-action@v3
         with:
           registry: ghcr.io
