@@ -106,6 +106,7 @@ test('a deleted folder of photos is one row of the trash, and its restore ends o
 test('the overview leads to the history, where an admin deletes a snapshot and frees the space', async () => {
 	await node.put('report.txt', 'draft', 'text/plain');
 	const page = await visit('/');
+	await link(page, 'Details').click();
 	await page.getByRole('link', { name: /^History: / }).click();
 	await page.getByLabel('Name of the new snapshot').fill('everything');
 	await button(page, 'Take a snapshot').click();
