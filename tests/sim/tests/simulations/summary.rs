@@ -60,6 +60,12 @@ fn in_every_shape_the_summary_claims_only_what_is_true() {
 }
 
 #[test]
+fn a_full_machine_does_not_count_as_a_copy_while_another_is_away() {
+    let found = trial(349, &[24, 20, 18], Goal::copies(3)).run(|_| ()).violations;
+    assert!(found.is_empty(), "{found:#?}");
+}
+
+#[test]
 fn a_summary_that_always_reassures_is_found() {
     let reassure = |summary: &mut Summary| {
         summary.files.state = FilesState::Safe;

@@ -102,7 +102,9 @@ fn proven_margin(roster: &Roster, machines: &Machines, health: &Health) -> Optio
     let has_failing_disk =
         |node: &&NodeHealth| node.unreadable.is_some() || machines.with_missing_disk.contains(&node.node);
     let failing_disks = health.nodes.iter().filter(has_failing_disk).count();
-    Some(margin.saturating_sub(failing_disks))
+    // A full machine has refused copies, and the record of them may be on a machine that is away.
+    let full_machines = if machines.missing.is_empty() { 0 } else { machines.full.len() };
+    Some(margin.saturating_sub(failing_disks + full_machines))
 }
 
 fn without_spare(roster: &Roster, machines: &Machines, health: &Health) -> FilesAnswer {
