@@ -1,6 +1,6 @@
 /**
  * "Undo" after a delete. It copies each deleted version, so it also works while history is off, restores exactly what this
- * delete removed, and never overwrites a newer file.
+ * delete removed, and refuses a name that is in use again. For a member without history, that check is not atomic.
  */
 import { api, ApiError, type FileEntry } from '$lib/api';
 import { count, plural } from '$lib/format/format';
