@@ -317,8 +317,7 @@ impl Service {
         let Some(access) = self.access() else {
             for named in self.paths(settings) {
                 if named.setting == "BACKUP_DIRS" && !known.contains(&named) {
-                    // Without its parent, whose disk may not be mounted. A backup reports a folder that is still missing.
-                    let _ = fs::create_dir(&named.path);
+                    access::create_unless_unmounted(&named.path);
                 }
             }
             return Ok(false);

@@ -202,6 +202,14 @@ fn mount_points(table: &str) -> Vec<PathBuf> {
         .collect()
 }
 
+/// Creates a folder, unless its parent may be the mount point of an absent disk.
+pub fn create_unless_unmounted(folder: &Path) {
+    if folder.parent().is_some_and(|parent| is_mount_point(parent) || !is_empty(parent)) {
+        // The node reports a folder that is still missing.
+        let _ = fs::create_dir(folder);
+    }
+}
+
 fn is_mount_point(folder: &Path) -> bool {
     match (folder.metadata(), folder.join("..").metadata()) {
         (Ok(own), Ok(parent)) => files::device(&own) != files::device(&parent),
@@ -211,4 +219,20 @@ fn is_mount_point(folder: &Path) -> bool {
 
 fn is_empty(folder: &Path) -> bool {
     fs::read_dir(folder).is_ok_and(|entries| entries.flatten().all(|entry| entry.file_name() == "lost+found"))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn no_folder_is_created_below_an_empty_mount_point() {
+        let media = tempfile::tempdir().unwrap();
+        fs::create_dir(media.path().join("usb")).unwrap();
+        for (name, is_created) in [("usb/kepler", false), ("absent/kepler", false), ("kepler", true)] {
+            let folder = media.path().join(name);
+            create_unless_unmounted(&folder);
+            assert_eq!(folder.exists(), is_created, "{name}");
+        }
+    }
 }
