@@ -229,10 +229,11 @@ impl StoredChunks {
     /// Like [`StoredChunks::put`]. A large chunk is written from its slices.
     ///
     /// # Errors
-    /// The same.
+    /// The same, and [`WriteError::Corrupt`] if a bit has flipped in memory since the chunk was hashed or coded.
     pub async fn put_sliced(&self, chunk: SlicedChunk, dots: &[Dot]) -> Result<(), WriteError> {
         if chunk.size() <= SMALL_BYTES {
-            return self.put(chunk.join(), dots).await;
+            let checked = Chunk::receive(chunk.id(), chunk.to_bytes(), chunk.checksum())?;
+            return self.put(checked, dots).await;
         }
         self.put_file(chunk, dots.to_vec(), false).await
     }

@@ -26,14 +26,17 @@ fn piece(of: &Chunk, dots: &[Dot]) -> Piece {
 async fn a_shard_whose_bit_has_flipped_in_memory_is_not_stored() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
-    let [whole, filed, _] = stripe();
-    let mut payload = shard::split(filed.bytes()).unwrap().0.to_vec();
-    let crc = Crc64::of(&payload);
-    payload[5] ^= 1;
-    let flipped = SlicedChunk::from(whole).seal_shard(filed.id().shard().unwrap(), vec![payload.into()], crc);
-    let stored = store.chunks().put_sliced(flipped, &[dot(1)]).await;
-    assert!(matches!(stored, Err(WriteError::Corrupt(_))), "{stored:?}");
-    assert!(!file_of(dir.path(), &filed).exists());
+    let [whole, filed, packed] = stripe();
+    let whole = SlicedChunk::from(whole);
+    for intact in [filed, packed] {
+        let mut payload = shard::split(intact.bytes()).unwrap().0.to_vec();
+        let crc = Crc64::of(&payload);
+        payload[5] ^= 1;
+        let flipped = whole.seal_shard(intact.id().shard().unwrap(), vec![payload.into()], crc);
+        let stored = store.chunks().put_sliced(flipped, &[dot(1)]).await;
+        assert!(matches!(stored, Err(WriteError::Corrupt(_))), "{stored:?}");
+        assert!(!file_of(dir.path(), &intact).exists());
+    }
 }
 
 #[tokio::test]
