@@ -78,8 +78,15 @@ impl Worker {
             .borrow()
             .roster()
             .is_some_and(|roster| must_sync_to_collect(roster, &view));
-        !must_sync
-            || matches!(self.catalog.command(Command::Sync).await, Ok(Outcome::Synced(Consistency::Majority)))
+        if !must_sync {
+            return true;
+        }
+        let outcome = self.catalog.command(Command::Sync).await;
+        let is_current = matches!(outcome, Ok(Outcome::Synced(Consistency::Majority)));
+        if !is_current {
+            warn!("garbage collection is postponed: the catalog could not sync with a majority");
+        }
+        is_current
     }
 
     /// Reads the sums once the marks before them are on disk.
