@@ -80,9 +80,9 @@ jobs:
         with:
           path: dist/release
           merge-multiple: true
-      - uses: docker/setup-qemu-action@v3
+      - uses: docker/setup-qemu-action@v4
       - run: make release STEPS='checksums image'
-      - uses: docker/login-action@v3
+      - uses: docker/login-action@v4
         with:
           registry: ghcr.io
           username: ${{ github.actor }}
