@@ -107,12 +107,10 @@ check: ## While you work: make lint, and the unit tests
 	tests/all check
 
 client: ## The client's tests that need no node and nothing of Linux
-	$(CARGO) test --locked --no-fail-fast --lib $(addprefix --package=kepler-,sync requests terminal $(UNIX_CRATES)) -- $(LINUX_TESTS:%=--skip=%)
+	$(CARGO) test --locked --no-fail-fast --lib $(addprefix --package=kepler-,sync requests terminal $(UNIX_CRATES))
 	$(CARGO) test --locked --no-fail-fast --package=kepler --test=commands -- lost_answers:: no_node:: refusals:: several_nodes::
 # Their tests use symbolic links and modes.
 client: UNIX_CRATES = $(if $(filter Windows_NT,$(OS)),,local transfer folder-sync)
-# These need /proc, and a file system that keeps small holes. `make test` runs them.
-client: LINUX_TESTS = other_file_systems_are_entered zeros_take_no_space
 
 deny: ## Check the dependencies' advisories, licences and sources; needs cargo-deny and a network
 	$(CARGO) deny --locked --workspace check

@@ -77,6 +77,7 @@ impl Boundary {
     }
 }
 
+#[cfg(target_os = "linux")]
 #[cfg(test)]
 mod tests {
     use super::*;

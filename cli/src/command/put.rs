@@ -400,6 +400,7 @@ fn holders(replicas: &Replicas) -> String {
     format!("{spread}{}", list(&replicas.nodes))
 }
 
+#[cfg(unix)]
 #[cfg(test)]
 mod tests {
     use super::*;

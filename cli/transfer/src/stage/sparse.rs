@@ -43,6 +43,8 @@ impl Write for Sparse<'_> {
     }
 }
 
+// The file systems of macOS and Windows do not keep small holes.
+#[cfg(target_os = "linux")]
 #[cfg(test)]
 mod tests {
     use std::os::unix::fs::MetadataExt as _;
