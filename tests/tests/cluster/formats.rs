@@ -148,9 +148,15 @@ async fn a_cluster_is_upgraded_node_by_node_under_load_and_loses_nothing() -> Re
 }
 
 #[tokio::test(flavor = "multi_thread")]
+#[ignore = "builds release 0.2.0"]
+async fn a_cluster_of_0_2_0_is_upgraded_under_load() -> Result<()> {
+    upgrade_under_load(program_of("17f96db2", "KEPLER_0_2_0")?).await
+}
+
+#[tokio::test(flavor = "multi_thread")]
 #[ignore = "builds the latest release"]
 async fn a_cluster_of_the_latest_release_is_upgraded_under_load() -> Result<()> {
-    upgrade_under_load(program_of("17f96db2", "KEPLER_LATEST_RELEASE")?).await
+    upgrade_under_load(program_of("c071d4f3", "KEPLER_LATEST_RELEASE")?).await
 }
 
 async fn upgrade_under_load(previous: PathBuf) -> Result<()> {
