@@ -15,8 +15,12 @@ use std::process::ExitCode;
 use clap::error::ErrorKind;
 use kepler_terminal::{exit, output, screen};
 
+fn main() -> ExitCode {
+    kepler_local::platform::stack::run_with_large_stack(run)
+}
+
 #[tokio::main(flavor = "current_thread")]
-async fn main() -> ExitCode {
+async fn run() -> ExitCode {
     #[cfg(windows)]
     kepler_local::platform::terminal::enable_escape_codes();
     let arguments = args::from_fstab(std::env::args_os().collect());

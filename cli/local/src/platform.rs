@@ -20,6 +20,7 @@ pub mod open_files;
 #[cfg(target_os = "linux")]
 pub mod process;
 pub mod signals;
+pub mod stack;
 #[cfg(unix)]
 pub mod terminal;
 #[cfg(target_os = "linux")]

@@ -2,7 +2,6 @@
 
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use assert_cmd::Command;
 use kepler_protocol::api::{Bandwidth, DiskState, DiskStatus, NodeHealth, QueueStatus, StorageStatus};
 use serde_json::json;
 
@@ -40,7 +39,7 @@ fn leave_error(stale_reports: u32) -> String {
             body: body.into(),
         }
     });
-    let mut command = Command::cargo_bin("kepler").expect("built");
+    let mut command = crate::program::command();
     let ended = command.env("KEPLER_URL", url).args(["cluster", "leave"]).assert().failure();
     String::from_utf8_lossy(&ended.get_output().stderr).into_owned()
 }

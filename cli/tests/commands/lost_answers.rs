@@ -3,7 +3,6 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU32, Ordering};
 
-use assert_cmd::Command;
 use serde_json::{Value, json};
 
 use crate::http::{self, Answer};
@@ -34,7 +33,7 @@ fn start(status: u16, body: &'static str) -> (String, Arc<AtomicU32>) {
 /// Runs a command that must exit with 5, and returns its error message.
 fn error(urls: &str, args: &str) -> String {
     let home = tempfile::tempdir().expect("a folder");
-    let mut command = Command::cargo_bin("kepler").expect("built");
+    let mut command = crate::program::command();
     command.env_remove("KEPLER_TOKEN").env("XDG_CONFIG_HOME", home.path()).env("KEPLER_URL", urls);
     let output = command.arg("--json").args(args.split(' ')).output().expect("it runs");
     let error: Value = serde_json::from_slice(&output.stderr).expect(args);

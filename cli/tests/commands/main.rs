@@ -8,6 +8,7 @@ mod lost_answers;
 mod no_node;
 #[cfg(target_os = "linux")]
 mod node_beside;
+mod program;
 mod refusals;
 mod several_nodes;
 #[cfg(target_os = "linux")]

@@ -2,8 +2,6 @@
 
 use std::process::Output;
 
-use assert_cmd::Command;
-
 /// A port on which nobody listens: it was bound just now, and is free again.
 fn nobody() -> String {
     let listener = std::net::TcpListener::bind("127.0.0.1:0").expect("a free port");
@@ -11,7 +9,7 @@ fn nobody() -> String {
 }
 
 fn kepler(args: &[&str]) -> Output {
-    let mut command = Command::cargo_bin("kepler").expect("built");
+    let mut command = crate::program::command();
     command.env_remove("KEPLER_URL").env_remove("KEPLER_TOKEN").args(args);
     command.output().expect("it runs")
 }
@@ -127,7 +125,7 @@ fn a_node_that_is_not_there_is_exit_code_5_and_the_error_says_what_to_set() {
 #[test]
 fn keys_completions_and_versions_need_no_node_and_no_valid_address() {
     let run = |args: &[&str]| {
-        let mut command = Command::cargo_bin("kepler").expect("built");
+        let mut command = crate::program::command();
         command.env("KEPLER_URL", "non:sense").args(args).output().expect("it runs")
     };
     let (one, other) = (run(&["key", "generate"]), run(&["key", "generate"]));

@@ -62,7 +62,7 @@ fn a_dev_cluster_logs_through_no_planted_link() {
         return kepler_skip::skip("root, for files of another user");
     }
     let dir = folder.path().display().to_string();
-    let mut command = Command::cargo_bin("kepler").expect("built");
+    let mut command = crate::program::command();
     command.args(["dev", "--nodes", "1", "--http-port", "29750", "--dir", &dir]);
     let out = command.timeout(Duration::from_secs(30)).output().expect("it runs");
     assert!(!out.status.success() && text(&out.stderr).contains("another user"), "{}", text(&out.stderr));

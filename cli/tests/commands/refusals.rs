@@ -2,7 +2,6 @@
 
 use std::path::Path;
 
-use assert_cmd::Command;
 use serde_json::{Value, json};
 
 use crate::http::{self, Answer};
@@ -21,7 +20,7 @@ fn problem(status: u16) -> Answer {
 
 /// Runs a command that fails, and returns its error.
 fn error(home: &Path, url: &str, args: &str) -> Value {
-    let mut command = Command::cargo_bin("kepler").expect("built");
+    let mut command = crate::program::command();
     command.current_dir(home).env_remove("KEPLER_TOKEN").env("XDG_CONFIG_HOME", home).env("KEPLER_URL", url);
     let output = command.arg("--json").args(args.split(' ')).output().expect("it runs");
     serde_json::from_slice(&[output.stdout, output.stderr].concat()).expect("one error")

@@ -4,7 +4,6 @@ use std::process::Output;
 use std::sync::atomic::{AtomicUsize, Ordering};
 use std::sync::{Arc, Mutex};
 
-use assert_cmd::Command;
 use kepler_protocol::chunk::{ChunkId, Codec};
 
 use crate::http::{self, Answer, Request};
@@ -33,7 +32,7 @@ fn proxy_error() -> Answer {
 }
 
 fn kepler(urls: &[&str], args: &[&str]) -> Output {
-    let mut command = Command::cargo_bin("kepler").expect("built");
+    let mut command = crate::program::command();
     command.env_remove("KEPLER_TOKEN").env("KEPLER_URL", urls.join(",")).args(args);
     command.output().expect("it runs")
 }

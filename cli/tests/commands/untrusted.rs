@@ -6,7 +6,6 @@ use std::path::Path;
 use std::process::Output;
 use std::sync::{Arc, Mutex};
 
-use assert_cmd::Command;
 use bytes::Bytes;
 use kepler_protocol::chunk::{Chunk, Codec};
 use kepler_protocol::manifest::Builder;
@@ -97,7 +96,7 @@ impl Gateway {
     }
 
     fn kepler(&self, folder: &Path, args: &[&str]) -> Output {
-        let mut command = Command::cargo_bin("kepler").expect("built");
+        let mut command = crate::program::command();
         command.current_dir(folder).env("KEPLER_URL", &self.url).args(args).output().expect("it runs")
     }
 }

@@ -19,7 +19,6 @@ demand wine x86_64-w64-mingw32-gcc unzip
 export WINEPREFIX=$work/wine WINEDEBUG=-all WINEDLLOVERRIDES='mscoree,mshtml=' LC_ALL=C.UTF-8
 HOME=$caller_home "$root/packaging/build" --fast "$WINDOWS_BUILT" dist
 unzip -qj dist/keplerfs-*-windows-amd64.zip '*/kepler.exe'
-x86_64-w64-mingw32-objdump --private-headers kepler.exe | grep -E '^SizeOfStackReserve\s+0*800000$' || fail 'the stack is not 8 MiB'
 x86_64-w64-mingw32-gcc -shared -o bcryptprimitives.dll "$root/tests/sync/full/prng.c"
 mkdir wine && wineserver --persistent && wineboot --init >wine.log 2>&1
 windows() { env --unset XDG_CONFIG_HOME --unset XDG_STATE_HOME wine "$work/kepler.exe" "$@"; }
