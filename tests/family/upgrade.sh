@@ -16,6 +16,15 @@ if [ -e access.json ]; then
   ok 'owners, the link to a selection, chosen credentials and dynamic DNS still work'
 fi
 
+# Releases before 0.4.0 have none of these.
+if [ -e ended.url ]; then
+  ended='.links[] | .link.id, (.targets[] | {name, fate, ended_at, moved_to})'
+  api GET ended-links | jq "$ended" | diff <(jq "$ended" ended-links.json) -
+  refuses revoked kepler --token "$(cut -d '#' -f 2 ended.url)" cat anna/final
+  for setting in versioning lifecycle policy; do s3_request GET "site?$setting=" | diff "bucket-settings/$setting" -; done
+  ok 'the ended link is still listed, and the settings of the bucket keep their form'
+fi
+
 still_says users.json user list
 refuses 'the name or the password is wrong' on_device new login "$KEPLER_URL" --user ben <<<'password of anna'
 on_device new login "$KEPLER_URL" --user ben <<<'password of ben'

@@ -8,6 +8,10 @@ version=$(kepler-node --version | sed -E 's/.* |\+.*//g')
 [ "$(awk '/^[0-9]/ { print $1 }' "$releases" | sort | uniq --all-repeated | xargs)" = '0.2.0 0.2.0' ] ||
   fail 'releases.txt gives a version a second line. Raise the version in Cargo.toml instead'
 
+# packaging/release builds the previous release from its commit.
+unnamed=$(awk -v version="$version" '/^[0-9]/ && $1 != version && $5 !~ /^[0-9a-f]+$/ { print $1 }' "$releases")
+[ -z "$unnamed" ] || fail "releases.txt lacks the commit of release $unnamed. Write it into the last column"
+
 # unchanged WHAT RELEASED NOW
 unchanged() {
   diff <(echo "$2") <(echo "$3") || fail "the $1 differs from that of release $version. Raise the version in Cargo.toml"

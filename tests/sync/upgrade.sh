@@ -8,6 +8,13 @@ start_recorded
 # An unpacked state is a copy, which would be set aside. One that names no origin is trusted.
 sqlite3 laptop/.kepler/state.db "DELETE FROM meta WHERE key = 'origin'"
 
+# Releases before 0.4.0 have no deletes that wait, and follow no renamed folder.
+if [ -e laptop/moved-to ]; then
+  says laptop "kepler rm 'shared/moved-from'"
+  on_device ben sync --two-way laptop kepler:former --dry-run 2>&1 | grep 'was renamed'
+  ok 'the folder remembers the delete that waits, and its former name in the store'
+fi
+
 cp --archive laptop expected
 echo edited >expected/edited-there
 echo added >expected/added-there

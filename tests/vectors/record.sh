@@ -1,7 +1,7 @@
 #!/bin/bash
 # Records the data of a release as a test fixture. README.md describes each kind.
 #
-#   record.sh node|cluster|unequal|family|folder FOLDER_WITH_THE_RELEASE ARCHIVE
+#   record.sh node|cluster|unequal|outage|removal|family|folder FOLDER_WITH_THE_RELEASE ARCHIVE
 set -eu
 
 # The nodes and the firewall rule get namespaces of their own, which needs root.
@@ -22,7 +22,7 @@ unset "${!KEPLER_@}" "${!XDG_@}"
 export HOME=$PWD/home
 
 # Nodes save their peers' addresses and contact them later, so these ports are below those that tests use.
-declare -A digits=([a]=1 [b]=2 [c]=3)
+declare -A digits=([a]=1 [b]=2 [c]=3 [d]=4 [e]=5 [f]=6)
 export KEPLER_URL=http://127.0.0.1:9701
 
 eventually() {
@@ -33,14 +33,19 @@ eventually() {
     "$@"
 }
 
-# start NODE [VARIABLE=VALUE...]
-start() {
+# launch NODE [VARIABLE=VALUE...]
+launch() {
     local digit=${digits[$1]} seeds=()
     [ "$1" = a ] || seeds=(SEEDS=127.0.0.1:9711)
     env -i PATH="$PATH" NODE_ID="node-$1" DATA_DIR="node-$1" CHUNK_SIZE_MB=1 "${seeds[@]}" "${@:2}" \
         HTTP_PORT="970$digit" GOSSIP_PORT="971$digit" TRANSFER_PORT="972$digit" kepler-node 2>>"$1.log" &
     pids[$1]=$!
-    eventually curl -fsS "http://127.0.0.1:970$digit/readyz"
+}
+
+# start NODE [VARIABLE=VALUE...] also waits until it is ready.
+start() {
+    launch "$@"
+    eventually curl -fsS "http://127.0.0.1:970${digits[$1]}/readyz"
 }
 
 stop() {
@@ -55,10 +60,10 @@ content() { yes "$1" | head -c "$2"; }
 # put NAME SIZE [TEXT]
 put() { content "${3:-$1}" "$2" | kepler put - "$1"; }
 
-# s3 METHOD PATH [CURL_OPTION...] prints the id of the version that it made, if any.
+# s3 METHOD PATH [CURL_OPTION...] prints the id of the version that it made, if any. The body goes to BODY_FILE.
 s3() {
-    curl -fsS --aws-sigv4 aws:amz:us-east-1:s3 --user root:kepler -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
-        -H 'Content-Type: application/octet-stream' -o /dev/null -w '%header{x-amz-version-id}' \
+    curl -fsS --aws-sigv4 aws:amz:us-east-1:s3 --user "root:${KEPLER_TOKEN:-kepler}" -H 'x-amz-content-sha256: UNSIGNED-PAYLOAD' \
+        -H 'Content-Type: application/octet-stream' -o "${BODY_FILE:-/dev/null}" -w '%header{x-amz-version-id}' \
         -X "$1" "$KEPLER_URL/$2" "${@:3}"
 }
 
@@ -180,6 +185,40 @@ record_unequal() {
     pack node-a node-a.disk node-b node-c files roster.json tokens.txt
 }
 
+is_switched_off() { curl -fsS "$KEPLER_URL/v1/summary" | grep "$1 is switched off"; }
+
+record_outage() {
+    mkdir files garbage
+    for node in a b c; do start "$node" HISTORY_DAYS=0 REPAIR_DELAY_SECS=3600; done
+    eventually has_members 3
+    eventually kepler cluster redundancy 2 --force
+    eventually kepler health
+    for number in {1..12}; do content "files/$number" 70000 >"./files/$number"; done
+    for number in {1..6}; do content "garbage/$number" 70000 >"./garbage/$number"; done
+    kepler put --recursive --durability all files old
+    kepler put --recursive --durability all garbage garbage
+
+    stop b
+    eventually is_switched_off node-b
+    kepler mv old/ moved
+    kepler rm --recursive --force garbage
+    for node in c a; do stop "$node"; done
+    pack node-b node-c files
+}
+
+record_removal() {
+    for node in a b c d e; do start "$node"; done
+    eventually has_members 5
+    eventually kepler health
+    for node in d e; do stop "$node"; done
+    # This join needs one of the two, and holds up all later changes of the roster.
+    launch f
+    eventually has_members 6
+    kepler cluster forget node-e || [ $? = 5 ]
+    stop a
+    pack node-a
+}
+
 # start_with_secrets [VARIABLE=VALUE...] starts node-a, and saves its settings for lib.sh.
 start_with_secrets() {
     export KEPLER_TOKEN=a-token-for-these-tests
@@ -209,8 +248,14 @@ enable_https() {
     kepler https enable home.example.org --directory https://127.0.0.1:14000/dir --directory-ca pebble.pem
 }
 
+# bucket_setting NAME BODY sets it on the bucket `site`, and saves what the node returns for it.
+bucket_setting() {
+    s3 PUT "site?$1=" -d "$2" -H "Content-MD5: $(printf %s "$2" | openssl md5 -binary | base64)"
+    BODY_FILE=bucket-settings/$1 s3 GET "site?$1="
+}
+
 record_family() {
-    mkdir -p usb files/empty
+    mkdir -p usb files/empty bucket-settings
     start_with_secrets HTTP_BIND_ADDR=0.0.0.0 BACKUP_DIRS="$PWD/usb"
     add_user anna --admin
     add_user ben --quota 1MB --write Family --read Films --no-links
@@ -232,6 +277,22 @@ record_family() {
     kepler share anna/diary Films/film --for 7d >selection.url
     kepler key create --id wiki.app --secret-file - --read Films/ <<<'chosen-secret'
 
+    s3 PUT site
+    bucket_setting versioning '<VersioningConfiguration><Status>Enabled</Status><MfaDelete>Disabled</MfaDelete></VersioningConfiguration>'
+    bucket_setting lifecycle '<LifecycleConfiguration><Rule><ID>logs</ID><Prefix>logs/</Prefix><Status>Enabled</Status>
+        <Expiration><Days>30</Days></Expiration></Rule></LifecycleConfiguration>'
+    bucket_setting policy '{"Version": "2012-10-17", "Statement": [{"Sid": "Recorded", "Effect": "Allow", "Principal": "*",
+        "Action": "s3:GetObject", "Resource": "arn:aws:s3:::site/*"}]}'
+
+    put anna/draft 100
+    kepler share anna/draft --for 7d >ended.url
+    kepler mv anna/draft anna/final
+    # The sweep that revokes the link runs after a start.
+    stop a
+    mapfile -t settings <node.env
+    start a "${settings[@]}"
+    eventually grep 'ending a link' a.log
+
     enable_https
     python3 "$vectors/../family/updater.py" 127.0.0.1 &
     eventually curl -s http://127.0.0.1:8245/
@@ -242,30 +303,43 @@ record_family() {
         --exclude /cache --keep-daily 9 --bandwidth 50 >/dev/null
     kepler backup run usb --wait --json >earlier-run.json
     kepler rm Family/deleted
+    kepler backup set usb --every 2d --keep-monthly 3 --sample 50
     kepler backup run usb --wait
 
     kepler user list --json >users.json
     kepler access --json >access.json
     kepler alert list --json >alerts.json
     kepler backup status --json >backups.json
+    curl -fsS --oauth2-bearer "$KEPLER_TOKEN" "$KEPLER_URL/v1/ended-links" >ended-links.json
     stop a
     date +%s >recorded-at
-    pack node-a node.env recorded-at devices television.key selection.url root.pem usb password files \
-        {welcome,users,access,alerts,backups,earlier-run}.json
+    pack node-a node.env recorded-at devices television.key {selection,ended}.url root.pem usb password files bucket-settings \
+        {welcome,users,access,alerts,backups,earlier-run,ended-links}.json
 }
 
 record_folder() {
     start_with_secrets
-    add_user ben --write shared
+    add_user ben --write former
     mkdir -p laptop/empty laptop/kept
     for file in kept/{1..12} über {edited,deleted}-{before,here,there}; do echo "$file" >"laptop/$file"; done
     content 'two chunks' 1048676 >'laptop/two chunks'
     ln -s über laptop/link
     chmod 755 laptop/kept/1
-    on_device ben sync --two-way laptop kepler:shared
+    echo moved >laptop/moved-from
+    on_device ben sync --two-way laptop kepler:former
+    kepler mv former/ shared
+    on_device ben sync --two-way laptop kepler:former
     echo edited | kepler put --force - shared/edited-before
     kepler rm shared/deleted-before
+    echo added >laptop/added-before
     on_device ben sync --two-way laptop kepler:shared
+
+    # The quota refuses the new file, so the delete of its predecessor waits.
+    kepler quota shared 1100KB
+    rm laptop/moved-from
+    content moved 100000 >laptop/moved-to
+    on_device ben sync --two-way laptop kepler:shared || [ $? = 1 ]
+    kepler quota shared none
 
     # Only the state tells these changes from conflicts and from new files.
     for file in edited added; do
