@@ -57,6 +57,7 @@ const SOURCE: &str = "kepler:";
 impl Mount {
     /// The mount point, and the folder of the store without `kepler:`. That prefix also allows the order of `mount` and
     /// `rclone mount`, with the source first.
+    #[cfg(any(test, all(feature = "mount", target_os = "linux")))]
     pub fn places(&self) -> (PathBuf, &str) {
         let first = self.dir.to_str().and_then(|dir| dir.strip_prefix(SOURCE));
         let Some(second) = self.folder.as_deref() else { return (self.dir.clone(), "") };

@@ -1,5 +1,7 @@
 //! The Windows forms of the modules that are written for Unix. Their functions are documented there.
 
+#![allow(missing_docs)]
+
 pub mod files;
 pub mod flush;
 pub mod folder;
