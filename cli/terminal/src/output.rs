@@ -70,7 +70,7 @@ impl Output {
         if self.json {
             complain(&plain_json(&exit::to_json(error).to_string()));
         } else {
-            message("error: ", &format!("{error:#}"));
+            message("kepler: error: ", &format!("{error:#}"));
         }
     }
 
@@ -136,7 +136,9 @@ pub fn complain(line: &str) {
 }
 
 fn with_coloured_label(line: String) -> String {
-    for (label, colour) in [("error:", Color::Red), ("warning:", Color::Yellow)] {
+    for (label, colour) in
+        [("kepler: error:", Color::Red), ("error:", Color::Red), ("warning:", Color::Yellow)]
+    {
         if Stream::Stderr.is_terminal()
             && let Some(rest) = line.strip_prefix(label)
         {

@@ -78,7 +78,7 @@ async fn everyday_commands_fit_the_screen_and_their_times_can_be_typed_back() ->
         ("ls -l docs", long_name),
         ("stat docs/a", "written"),
         ("ls --deleted", "no deleted files"),
-        ("get missing || true", "error: "),
+        ("get missing || true", "kepler: error: "),
         ("quota docs 10GB", "10 GB"),
         ("quota", "10 GB"),
         ("quota | cat", "9.3 GiB"),
