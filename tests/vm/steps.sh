@@ -4,6 +4,8 @@ set -euxo pipefail
 
 settings=/etc/kepler/kepler.env
 chunks="/mnt/Anna's disk"
+url=http://127.0.0.1:3000
+annas_password='correct horse battery'
 
 # The deadline only ends a test that hangs.
 eventually() {
@@ -51,11 +53,20 @@ store() {
   kepler put --quiet "files/$1" "files/$1"
 }
 
-check_files() {
+# check_folder STORED LOCAL
+check_folder() {
   rm -rf copy
-  kepler get --quiet --recursive files copy
-  diff -r files copy
+  kepler get --quiet --recursive "$1" copy
+  diff -r "$2" copy
 }
+
+check_files() { check_folder files files; }
+
+# on_device DEVICE ARGUMENT...: runs kepler with the login that this device of Anna's has saved.
+on_device() { XDG_CONFIG_HOME=$PWD/$1 kepler "${@:2}"; }
+
+# sign_in DEVICE URL
+sign_in() { on_device "$1" login "$2" --user anna <<<"$annas_password"; }
 
 install_old() {
   await_jobs
@@ -63,23 +74,44 @@ install_old() {
   add_mount LABEL=usb '/mnt/usb disk' ext4 nofail
   dpkg --install old.deb
   install -d -o kepler -g kepler '/mnt/usb disk/kepler'
-  # systemd has rules of its own for these lines.
+  # These lines follow systemd's rules, which ignore the second.
   cat >$settings <<'END'
 BACKUP_DIRS=/mnt/usb\ disk/kepler
 export HISTORY_DAYS=1
 END
   kepler init --set MIN_FREE_MB=64 --set HTTP_BIND_ADDR=0.0.0.0
   await_node
+}
+
+fill_old() {
+  local code
   mkdir files
   echo small >files/small
   kepler put --quiet files/small files/small
   store old
-  kepler user add anna --quota 1GB
+  code=$(kepler user add anna --quota 1GB | grep -oP '#welcome=\K[^&]+')
+  curl --fail-with-body --silent --show-error $url/v1/sessions \
+    --json "{\"user\": \"anna\", \"password\": \"$annas_password\", \"code\": \"$code\"}"
+  sign_in laptop $url
   kepler user add ben --admin
   echo 'the password of the backup' >password
   kepler backup add usb 'nas:/mnt/usb disk/kepler' --password-file password
   kepler backup run usb --wait
+  cp -r '/mnt/usb disk/kepler' old-backup
   add_mount kepler:files /mnt/store fuse.kepler _netdev,nofail,allow_other
+}
+
+# A sync that lost its state would bring the deleted files back, make conflicts of the edits, and upload `private`.
+leave_changes_pending() {
+  local name
+  mkdir documents
+  for name in unchanged private edited-{here,there,twice} deleted-{here,there}; do echo "$name" >"documents/$name"; done
+  on_device laptop sync --two-way documents kepler:anna/documents --exclude /private
+
+  echo here | tee documents/{new-here,edited-here,edited-twice}
+  rm documents/deleted-here
+  for name in new-there edited-there edited-twice; do kepler put --quiet - "anna/documents/$name" <<<there; done
+  kepler rm anna/documents/deleted-there
 }
 
 upgrade() {
@@ -91,7 +123,47 @@ upgrade() {
   prints 'BACKUP_DIRS=/mnt/usb disk/kepler' node_environment
   [[ $(node_environment) != *HISTORY_DAYS* ]]
   check_files
+  diff -r files /mnt/store
   prints 'anna.*ben' kepler user list
+}
+
+check_logins() {
+  local device
+  sign_in phone $url
+  for device in laptop phone; do
+    [ "$(on_device $device cat anna/documents/unchanged)" = unchanged ]
+    # A command that fell back on root's token would get the file.
+    prints 'there is no file' on_device $device cat files/small
+  done
+}
+
+merge_pending_changes() {
+  local conflict
+  on_device laptop sync --two-way documents
+  conflict=$(basename documents/'edited-twice (conflict '*)
+  mkdir merged
+  echo unchanged >merged/unchanged
+  echo here | tee merged/{new-here,edited-here,"$conflict"}
+  echo there | tee merged/{new-there,edited-there,edited-twice}
+  check_folder anna/documents merged
+  echo private >merged/private
+  diff -r --exclude .kepler merged documents
+}
+
+restore_old_backup() {
+  kepler backup restore usb files --to restored
+  check_folder restored files
+
+  # An empty cluster has to read every chunk from the backup.
+  export KEPLER_URL=http://127.0.0.1:3001 KEPLER_TOKEN=the-token-of-the-empty-cluster
+  systemd-run --unit empty-cluster env NODE_ID=empty DATA_DIR="$PWD/empty" BACKUP_DIRS="$PWD/old-backup" \
+    HTTP_PORT=3001 GOSSIP_PORT=4001 TRANSFER_PORT=5001 MIN_FREE_MB=64 API_TOKEN=$KEPLER_TOKEN kepler-node
+  await_node
+  kepler backup restore "empty:$PWD/old-backup" --password-file password
+  check_files
+  unset KEPLER_TOKEN
+  sign_in tablet $KEPLER_URL
+  systemctl stop empty-cluster
 }
 
 unplug_data_disk() {
