@@ -63,7 +63,9 @@ async fn everyday_commands_fit_the_screen_and_their_times_can_be_typed_back() ->
     let run = |line: &str| {
         let screen = Screen::after(&format!("$kepler {line}"), "", &owner)?;
         let text = screen.lines().join("\n");
-        ensure!(screen.overflowed_lines().is_empty() && !text.contains("kepler: "), "{line}:\n{text}");
+        ensure!(screen.overflowed_lines().is_empty(), "{line}:\n{text}");
+        let looks_like_an_error = text.contains("kepler: ");
+        ensure!(looks_like_an_error == line.starts_with("get missing"), "{line}:\n{text}");
         Ok(text)
     };
 
