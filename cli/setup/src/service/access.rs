@@ -1,6 +1,6 @@
 //! Whether the unit's user, inside the unit's sandbox, can use the folders and files that the settings name.
 //!
-//! Invariant: only an empty folder changes its owner, and a folder is created only on a mounted disk.
+//! Invariant: only an empty folder changes its owner, and no folder is created in the empty mount point of an absent disk.
 
 use std::fs;
 use std::path::{Path, PathBuf};
