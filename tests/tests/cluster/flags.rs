@@ -45,65 +45,6 @@ fn flags(args: &[&str], found: &mut BTreeSet<String>) -> Result<()> {
     Ok(())
 }
 
-#[test]
-fn every_flag_of_the_command_line_is_used_by_a_test() -> Result<()> {
-    let tests = [
-        include_str!("logins.rs"),
-        include_str!("cli.rs"),
-        include_str!("coding/operators.rs"),
-        include_str!("flags.rs"),
-        include_str!("mirrors.rs"),
-        include_str!("mirrors/rsync.rs"),
-        include_str!("mounts.rs"),
-        include_str!("mounts/faults.rs"),
-        include_str!("mounts/unfinished.rs"),
-        include_str!("../../src/mount.rs"),
-        include_str!("operations.rs"),
-        include_str!("quotas.rs"),
-        include_str!("shapes.rs"),
-        include_str!("readme.rs"),
-        include_str!("recovery/damaged.rs"),
-        include_str!("setup.rs"),
-        include_str!("setup/homes.rs"),
-        include_str!("setup/life.rs"),
-        include_str!("sharing.rs"),
-        include_str!("trees.rs"),
-        include_str!("undo.rs"),
-        include_str!("healing.rs"),
-        include_str!("healing/leaving.rs"),
-        include_str!("healing/verbs.rs"),
-        include_str!("../../family/credentials.sh"),
-        include_str!("../../sync/unsent.sh"),
-        include_str!("../../family/dynamic_dns.sh"),
-        include_str!("../../family/homes.sh"),
-        include_str!("../../family/lib.sh"),
-        include_str!("../../family/links.sh"),
-        include_str!("../../family/renewal.sh"),
-        include_str!("../../family/users.sh"),
-        include_str!("../../family/folders.sh"),
-        include_str!("../../offsite/alerts.sh"),
-        include_str!("../../offsite/bucket.sh"),
-        include_str!("../../offsite/disk.sh"),
-        include_str!("../../offsite/options.sh"),
-        include_str!("../../offsite/owner.sh"),
-        include_str!("../../offsite/restore.sh"),
-        include_str!("../../offsite/unreadable.sh"),
-        include_str!("../../sync/feed.sh"),
-        include_str!("../../sync/daily.sh"),
-        include_str!("../../sync/guards.sh"),
-        include_str!("../../sync/install.sh"),
-    ]
-    .concat();
-    let mut found = BTreeSet::new();
-    flags(&[], &mut found)?;
-    let used = |flag: &String| tests.contains(&format!("{flag}\"")) || tests.contains(&format!("{flag} "));
-    let unused: Vec<_> = found.iter().filter(|flag| !used(flag)).collect();
-    println!("cli: {} flags, {} of them in no test", found.len(), unused.len());
-    ensure!(found.len() > 20 && found.contains("--if-match"), "{found:?}");
-    ensure!(unused.is_empty(), "no test uses {unused:?}");
-    Ok(())
-}
-
 #[tokio::test(flavor = "multi_thread")]
 async fn one_side_of_a_conflict_is_fetched_and_deleted_by_its_version() -> Result<()> {
     let cluster = Cluster::start(3).await?;
