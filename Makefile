@@ -55,7 +55,7 @@ release: ## Run the release check, and leave packages with checksums in dist/rel
 	packaging/release $(STEPS)
 
 tools: ## Install the compilers for arm64 and Windows, as root on Debian or Ubuntu
-	tests/install cross
+	tests/tools/install cross
 
 ui: frontend/build/index.html ## Build the browser UI, which the next build of the node embeds
 
@@ -75,36 +75,36 @@ frontend/node_modules/.package-lock.json: frontend/package-lock.json
 	cd frontend && npm ci && touch node_modules/.package-lock.json
 
 test: ## Test the crates, the simulations and real nodes, without root; T=word for matching tests of any part
-	tests/install runner
-	tests/all test
+	tests/tools/install runner
+	tests/tools/run test
 
 lint: ## Formatting, clippy, doc links, the linters of scripts, and the web UI's checks
-	tests/install linters
-	tests/all lint
+	tests/tools/install linters
+	tests/tools/run lint
 
 browser: ## The browser UI in Chromium, against real clusters
-	tests/install
-	tests/all browser
+	tests/tools/install
+	tests/tools/run browser
 
 interop: ## Tests with other projects' programs, such as rclone, restic and nginx; installs them
-	tests/install
-	tests/all interop
+	tests/tools/install
+	tests/tools/run interop
 
 long: ## The long scenarios, and the tests that need root
-	tests/install
-	tests/all long
+	tests/tools/install
+	tests/tools/run long
 
 rest: ## What CI runs after make test: lint, browser, interop and long, side by side
-	tests/install
-	tests/all rest
+	tests/tools/install
+	tests/tools/run rest
 
 everything: ## Both make test and make rest, in one run
-	tests/install
-	tests/all everything
+	tests/tools/install
+	tests/tools/run everything
 
 check: ## While you work: make lint, and the unit tests
-	tests/install linters
-	tests/all check
+	tests/tools/install linters
+	tests/tools/run check
 
 client: ## The client's tests that need no node and nothing of Linux
 	$(CARGO) test --locked --no-fail-fast --lib $(addprefix --package=kepler-,sync requests terminal $(UNIX_CRATES))
@@ -116,19 +116,19 @@ deny: ## Check the dependencies' advisories, licences and sources; needs cargo-d
 	$(CARGO) deny --locked --workspace check
 
 sim: ## Simulations; SEEDS=10000 for more, FULL=1 for hours: 10,000 nodes, 24 h of loss
-	tests/install runner
-	tests/all sim
+	tests/tools/install runner
+	tests/tools/run sim
 
 cluster: ## Tests on real processes; FULL=1 for the full numbers
-	tests/install
-	tests/all cluster
+	tests/tools/install
+	tests/tools/run cluster
 
 conformance: ## Every client of S3 and every program on a mount, in full; installs them
-	tests/install conformance
-	FULL=1 T=$(or $(T),clients::$(comma)mounts::) tests/all cluster
+	tests/tools/install conformance
+	FULL=1 T=$(or $(T),clients::$(comma)mounts::) tests/tools/run cluster
 
 bench: ## Measure throughput (T=rivals), nodes and browsing into target/bench; T=history, mounts, homes, backup, sync, ageing or photos for other pages
-	tests/bench
+	tests/benches/run
 
 fmt: ## Format all code
 	$(CARGO) fmt --all

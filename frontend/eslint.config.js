@@ -1,4 +1,4 @@
-// For the browser UI and the browser tests. tests/lint chooses the files.
+// For the browser UI and the browser tests. tests/tools/lint chooses the files.
 import js from '@eslint/js';
 import { defineConfig } from 'eslint/config';
 import svelte from 'eslint-plugin-svelte';

@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures three nodes that hold many small files, which are generated in their databases. Prints Markdown.
 
-usage: tests/wrap isolated tests/benches/ageing.py
+usage: tests/tools/wrap isolated tests/benches/ageing.py
 
 KEPLER_BIN_DIR    the programs (target/release)
 BENCH_DIR         where the nodes keep their data (target/bench)

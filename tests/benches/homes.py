@@ -1,7 +1,7 @@
 #!/usr/bin/env python3
 """Measures three nodes in three homes beside plain TCP and Garage on the same links, and prints a table in Markdown.
 
-Usage: `homes.py [PART...]`, as root, in network, mount and PID namespaces of its own (`tests/bench` provides them).
+Usage: `homes.py [PART...]`, as root, in network, mount and PID namespaces of its own (`tests/benches/run` provides them).
 KEPLER_BIN_DIR names the programs and GARAGE the `garage` program (default: the one on PATH). BENCH_HOMES_MIB (100) is the
 size of the large file, BENCH_HOMES_MBIT (20) the rate of the uplinks. Each home is a host behind a router; clients run on
 the host of the node that they use.

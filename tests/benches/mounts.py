@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""`tests/rivals mounts`: measures `kepler mount`, beside s3fs and `rclone mount` of SeaweedFS if they are available.
+"""`tests/benches/rivals mounts`: measures `kepler mount`, beside s3fs and `rclone mount` of SeaweedFS if they are available.
 
 The mounts take turns at each row, as they ship, mounted anew with empty caches. One program works on them, and all have
 a file in their store when its close returns.

@@ -1,5 +1,5 @@
 #!/usr/bin/env python3
-"""The loads and the report of `tests/rivals`, which describes the variables that choose systems, loads and sizes."""
+"""The loads and the report of `tests/benches/rivals`, which describes the variables that choose systems, loads and sizes."""
 
 import os
 import random

@@ -1,4 +1,4 @@
-"""Which rows `tests/rivals` measures, in which order the systems take turns, and how their rounds are summarized."""
+"""Which rows `tests/benches/rivals` measures, in which order the systems take turns, and how their rounds are summarized."""
 
 import os
 import re

@@ -1,4 +1,4 @@
-/* Preloaded by tests/rivals: adds 10 ms to each fsync, about what a spinning disk takes. */
+/* Preloaded by tests/benches/rivals: adds 10 ms to each fsync, about what a spinning disk takes. */
 #include <sys/syscall.h>
 #include <unistd.h>
 

@@ -1,4 +1,4 @@
-"""Starts three nodes of KeplerFS, MinIO, SeaweedFS or Garage on this machine. `tests/rivals` describes the variables."""
+"""Starts three nodes of KeplerFS, MinIO, SeaweedFS or Garage on this machine. `tests/benches/rivals` describes the variables."""
 
 import json
 import os

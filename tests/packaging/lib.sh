@@ -20,7 +20,7 @@ skip() {
   exit 1
 }
 
-# note_demands WHAT...: tells tests/wrap what the test needs, whether or not this machine has it.
+# note_demands WHAT...: tells tests/tools/wrap what the test needs, whether or not this machine has it.
 note_demands() { printf '%s\n' "$@" >>"${DEMANDS_FILE:-/dev/null}"; }
 
 # demand PROGRAM...

@@ -3,7 +3,7 @@
 //! Each host is a network namespace with one address; a bridge in a namespace of its own joins
 //! them with the machine that runs the test, which is never cut off. Faults are `nft` rules on
 //! what a host hears, so every directed graph of who hears whom can be had. It needs root,
-//! `iproute2` and `nftables` (`tests/install`).
+//! `iproute2` and `nftables` (`tests/tools/install`).
 //!
 //! Everything is gone when the [`Network`] is dropped; what a killed test left is removed by the
 //! next one.

@@ -8,7 +8,7 @@ use anyhow::{Context as _, Result, ensure};
 
 use crate::not_here;
 
-/// `PATH`, with what `tests/install` brings from the registries of Python and Rust before it.
+/// `PATH`, with what `tests/tools/install` brings from the registries of Python and Rust before it.
 pub fn search_path() -> String {
     format!(
         "{}/../target/clients/bin:{}",

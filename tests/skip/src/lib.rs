@@ -1,6 +1,6 @@
 //! Lets a test report that this machine cannot run it. Neither libtest nor nextest can skip a test that has started.
 //!
-//! Under `make test`, the test writes what it lacks to the file that `SKIP_FILE` names, and `tests/all` counts it as
+//! Under `make test`, the test writes what it lacks to the file that `SKIP_FILE` names, and `tests/tools/run` counts it as
 //! skipped. Under plain `cargo test`, it prints a line that starts with `SKIP`.
 
 use std::env;
@@ -22,14 +22,14 @@ pub fn skip(what: &str) {
             // libtest would hide the output of `eprintln!`.
             writeln!(
                 io::stderr(),
-                "SKIP {test}: needs {what} (`sudo tests/install system` installs programs)"
+                "SKIP {test}: needs {what} (`sudo tests/tools/install system` installs programs)"
             )
         }
     };
     written.expect("report the skip");
 }
 
-/// Tells `tests/wrap` that the running test needs a program or `root`, whether or not this machine has it.
+/// Tells `tests/tools/wrap` that the running test needs a program or `root`, whether or not this machine has it.
 ///
 /// # Panics
 /// If the file that `DEMANDS_FILE` names cannot be written.
