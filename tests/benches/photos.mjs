@@ -6,9 +6,9 @@
  * BENCH_PHOTOS, BENCH_ROUNDS and BENCH_PHOTO_WIDTH change the size. `make bench T=photos` runs it.
  */
 import { readFileSync } from 'node:fs';
-import { launch } from '../browser/lib/browser.mjs';
-import { API_TOKEN, CLUSTER_KEY, Cluster } from '../browser/lib/cluster.mjs';
-import { photo } from '../browser/lib/photos.mjs';
+import { launch } from '../harness/browser/browser.mjs';
+import { API_TOKEN, CLUSTER_KEY, Cluster } from '../harness/browser/cluster.mjs';
+import { photo } from '../harness/browser/photos.mjs';
 
 const PHOTOS = Number(process.env.BENCH_PHOTOS ?? 10_000);
 const ROUNDS = Number(process.env.BENCH_ROUNDS ?? 3);
@@ -30,7 +30,7 @@ function variant(jpeg, number) {
 	return Buffer.concat([jpeg.subarray(0, 2), comment, jpeg.subarray(2)]);
 }
 
-/** Fills the folder with copies of one photo. @param {import('../browser/lib/cluster.mjs').Node} node @param {Buffer} jpeg */
+/** Fills the folder with copies of one photo. @param {import('../harness/browser/cluster.mjs').Node} node @param {Buffer} jpeg */
 async function fill(node, jpeg) {
 	await node.put('original.jpg', jpeg, 'image/jpeg');
 	let next = DISTINCT;

@@ -5,7 +5,7 @@
 # set the sizes. BENCH_PARTS (save small large rename idle) selects rows; each starts both programs without state.
 # BENCH_PROGRAMS=kepler leaves Syncthing out. The clients use a member's device key. Both programs verify what they
 # fetch, and the large files are compared once the time is taken.
-. "$(dirname "$0")/../sync/lib.sh"
+. "$(dirname "$0")/../harness/shell/sync.sh"
 demand syncthing
 small=${BENCH_SMALL:-10000} large=${BENCH_LARGE_MIB:-2048} renamed=${BENCH_RENAMED_MIB:-10240}
 files=${BENCH_FILES:-100000} idle=${BENCH_IDLE_SECS:-300}

@@ -1,14 +1,6 @@
 //! The tests that are not written in Rust, as tests that cargo-nextest can schedule beside the others.
 //!
-//! | name | runs |
-//! | --- | --- |
-//! | `make::verbs` | `tests/verbs`: the recipes of the Makefile |
-//! | `browser::NAME` | `tests/browser/NAME.test.mjs`, which has a cluster and a browser of its own |
-//! | `family::NAME` | `tests/family/NAME.sh`: users and https, with the test CA pebble; in `full/`, address takeover |
-//! | `disks::NAME` | `tests/disks/NAME.sh`: a node on full file systems, and in power cuts |
-//! | `offsite::NAME` | `tests/offsite/NAME.sh`: backups and alerts, with restic and MinIO |
-//! | `packaging::NAME` | `tests/packaging/NAME.sh`; those in `full/` only with `FULL=1` |
-//! | `sync::NAME` | `tests/sync/NAME.sh`: the change feed and two-way sync; in `full/`, Windows and macOS |
+//! A script's path is its name: `tests/core/sync/feed.sh` is the test `core::sync::feed`.
 
 use std::path::Path;
 use std::process::{Command, ExitCode};
@@ -20,39 +12,44 @@ use libtest_mimic::{Arguments, Failed, Trial};
 const NPM: &[&str] = &["npm"];
 const CHROMIUM: &[&str] = &["chromium", "chromium-browser", "google-chrome"];
 
+/// Folders whose scripts are no tests by themselves. Another test or a step of the release runs them.
+const DRIVEN_FOLDERS: [&str; 3] = ["tests/scenarios/drive", "tests/scenarios/s3", "tests/release/vm"];
+
 fn main() -> ExitCode {
     env::set_current_dir(Path::new(env!("CARGO_MANIFEST_DIR")).join("..")).expect("enter the workspace");
-    let mut trials = vec![trial("make::verbs".into(), "tests/verbs".into(), &[])];
-    for name in names("tests/browser", ".test.mjs") {
-        let command = format!("node --test --test-reporter=spec tests/browser/{name}.test.mjs");
-        trials.push(trial(format!("browser::{name}"), command, &[NPM, CHROMIUM]));
-    }
-    for kind in ["disks", "family", "offsite", "packaging", "sync"] {
-        for name in names(&format!("tests/{kind}"), ".sh").into_iter().filter(|name| name != "lib") {
-            trials.push(trial(format!("{kind}::{name}"), format!("tests/{kind}/{name}.sh"), &[]));
-        }
-    }
-    for kind in ["family", "packaging", "sync"] {
-        for name in names(&format!("tests/{kind}/full"), ".sh") {
-            let command = format!("tests/{kind}/full/{name}.sh");
-            trials.push(trial(format!("{kind}::full::{name}"), command, &[]).with_ignored_flag(true));
-        }
-    }
+    let trials = ["core", "scenarios", "release"].into_iter().flat_map(trials_of).collect();
     libtest_mimic::run(&Arguments::from_args(), trials).exit_code()
 }
 
-/// The names of the files in `folder` that end with `suffix`, without it.
-fn names(folder: &str, suffix: &str) -> Vec<String> {
-    let files =
-        fs::read_dir(folder).expect("list the tests").map(|entry| entry.expect("list the tests").file_name());
-    let names: Vec<String> =
-        files.filter_map(|file| Some(file.to_str()?.strip_suffix(suffix)?.to_owned())).collect();
-    assert!(!names.is_empty(), "{folder} has no tests");
-    names
+/// A test for each script in the folders of a tier.
+fn trials_of(tier: &str) -> Vec<Trial> {
+    let trials: Vec<Trial> = paths_in(&format!("tests/{tier}"))
+        .into_iter()
+        .filter(|folder| Path::new(folder).is_dir() && !DRIVEN_FOLDERS.contains(&folder.as_str()))
+        .flat_map(|folder| paths_in(&folder))
+        .filter_map(trial_of_file)
+        .map(|trial| trial.with_ignored_flag(tier == "release"))
+        .collect();
+    assert!(!trials.is_empty(), "tests/{tier} has no scripts");
+    trials
+}
+
+fn paths_in(folder: &str) -> Vec<String> {
+    let entries = fs::read_dir(folder).expect("list the tests");
+    entries.map(|entry| entry.expect("list the tests").path().display().to_string()).collect()
+}
+
+fn trial_of_file(path: String) -> Option<Trial> {
+    let name = path.strip_prefix("tests/")?.replace('/', "::");
+    if let Some(name) = name.strip_suffix(".test.mjs") {
+        let command = format!("node --test --test-reporter=spec {path}");
+        return Some(trial(name, command, &[NPM, CHROMIUM]));
+    }
+    Some(trial(name.strip_suffix(".sh")?, path, &[]))
 }
 
 /// A test that passes if a shell command succeeds. It needs one program of each list in `needs`.
-fn trial(name: String, command: String, needs: &'static [&'static [&'static str]]) -> Trial {
+fn trial(name: &str, command: String, needs: &'static [&'static [&'static str]]) -> Trial {
     Trial::test(name, move || {
         if let Some(missing) =
             needs.iter().find(|programs| !programs.iter().any(|program| is_installed(program)))

@@ -15,7 +15,7 @@ on_device() {
   env -u KEPLER_TOKEN -u KEPLER_URL -u XDG_CONFIG_HOME -u XDG_STATE_HOME HOME="/run/recorded/devices/$1" kepler "${@:2}"
 }
 
-# The rest is for tests, and needs ../offsite/lib.sh.
+# The rest is for tests, and needs ../harness/shell/nodes.sh.
 
 # open_archive NAME: unpacks it into the current folder. For all later programs, the recording was an hour ago, so
 # that its links and certificates never expire.

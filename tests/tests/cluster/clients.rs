@@ -1,4 +1,4 @@
-//! The programs that people have for S3, as they are: what each does is in `tests/s3`, which says so where it begins.
+//! The programs that people have for S3, as they are: what each does is in `tests/scenarios/s3`, which says so where it begins.
 //!
 //! A script that prints `KILL` has the first node die under what it does next.
 
@@ -15,7 +15,7 @@ use kepler_tests::programs::{demand, demand_device, search_path};
 const INTO_IT: Duration = Duration::from_millis(400);
 
 fn folder() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).join("s3")
+    Path::new(env!("CARGO_MANIFEST_DIR")).join("scenarios/s3")
 }
 
 /// Runs a script against three nodes. `needs` is a program that it cannot do without.

@@ -1,6 +1,5 @@
-//! Flags of the command line that the other tests do not use, and the list of all.
+//! Flags of the command line that the other tests do not use.
 
-use std::collections::BTreeSet;
 use std::process::{Command, Output, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
@@ -21,28 +20,6 @@ fn exits(node: &Node, code: i32, args: &[&str]) -> Result<String> {
     let why = String::from_utf8_lossy(&out.stderr);
     ensure!(out.status.code() == Some(code), "kepler {args:?}: {} {told} {why}", out.status);
     Ok(told)
-}
-
-/// The long flags of a verb, from its help.
-fn flags(args: &[&str], found: &mut BTreeSet<String>) -> Result<()> {
-    let out = Command::new(binary("kepler")).args(args).arg("--help").output()?;
-    let help = String::from_utf8(out.stdout)?;
-    ensure!(out.status.success(), "kepler {args:?} --help");
-    for line in help.lines().filter(|line| line.trim_start().starts_with('-')) {
-        let flag = line.split([' ', ',', '=', '[']).find(|word| word.starts_with("--") && word.len() > 2);
-        found.extend(flag.map(str::to_owned));
-    }
-    let sections = help.split("ommands:\n").skip(1);
-    for verb in sections.flat_map(|section| section.lines().take_while(|line| line.starts_with("  "))) {
-        // Verbs are indented by two spaces, wrapped descriptions by more.
-        let verb = verb.strip_prefix("  ").filter(|rest| !rest.starts_with(' ')).unwrap_or_default();
-        let verb = verb.split(' ').next().unwrap_or_default();
-        // `kepler node --help` is the node's own.
-        if !verb.is_empty() && !["help", "node"].contains(&verb) {
-            flags(&[args, &[verb]].concat(), found)?;
-        }
-    }
-    Ok(())
 }
 
 #[tokio::test(flavor = "multi_thread")]

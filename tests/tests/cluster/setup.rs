@@ -1,4 +1,4 @@
-//! `kepler init`, `invite` and `join`, as an ordinary user types them. `tests/packaging/deb.sh` does the same with the package.
+//! `kepler init`, `invite` and `join`, as an ordinary user types them. `tests/scenarios/packaging/deb.sh` does the same with the package.
 
 mod faults;
 mod homes;

@@ -1,4 +1,4 @@
-//! The programs that people run on a mount: what each does is in `tests/drive`, whose `run` says how.
+//! The programs that people run on a mount: what each does is in `tests/scenarios/drive`, whose `run` says how.
 
 use std::path::Path;
 use std::process::Stdio;
@@ -22,7 +22,7 @@ const CALM: Duration = Duration::from_secs(45);
 
 fn start(mount: &Mount, url: &str, script: &str, step: &str, local: &Path) -> Result<Child> {
     let mut bash = Command::from(mount.command("bash"));
-    bash.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/drive/run"))
+    bash.arg(concat!(env!("CARGO_MANIFEST_DIR"), "/scenarios/drive/run"))
         .args([script, step])
         .arg(mount.path(""))
         .arg(local);

@@ -1,0 +1,131 @@
+# shellcheck shell=bash
+# Starts nodes, and has the helpers for backups and alerts. Each script is one test, with nodes of its own.
+. "$(dirname "${BASH_SOURCE[0]}")/base.sh"
+demand jq curl
+isolate
+cd "$work"
+mkdir usb
+echo 'correct horse' >password
+unset AWS_CA_BUNDLE AWS_SESSION_TOKEN AWS_REGION
+api_token=a-token-for-these-tests
+export PATH=$built:$PATH HOME=$work KEPLER_URL=http://127.0.0.1:3001 KEPLER_TOKEN=$api_token
+export RESTIC_PASSWORD_FILE=$work/password AWS_EC2_METADATA_DISABLED=true AWS_DEFAULT_REGION=us-east-1
+
+# start NUMBER: starts the node nNUMBER.
+start() {
+  local seeds=()
+  [ "$1" = 1 ] || seeds=(--seeds 127.0.0.1:4001)
+  NODE_ID=n$1 ZONE=z$1 HTTP_PORT=300$1 GOSSIP_PORT=400$1 TRANSFER_PORT=500$1 API_TOKEN=$api_token BACKUP_DIRS=$work/usb \
+    kepler-node "${seeds[@]}" >>"n$1.log" 2>&1 &
+  echo $! >"n$1.pid"
+}
+
+# crash NUMBER...
+crash() {
+  for number; do
+    kill -KILL "$(cat "n$number.pid")"
+    wait "$(cat "n$number.pid")" 2>/dev/null || true
+  done
+}
+
+# cluster COUNT: founds a new cluster with a new key.
+cluster() {
+  rm -rf kepler-data
+  CLUSTER_KEY=$(kepler key generate)
+  export CLUSTER_KEY
+  for number in $(seq "$1"); do
+    start "$number"
+    eventually curl --fail --silent "http://127.0.0.1:300$number/readyz"
+  done
+  [ "$1" = 1 ] || eventually admin kepler health
+}
+
+# caught_up NUMBER: whether that node has every acknowledged write. It checks permissions by its own catalog.
+caught_up() {
+  curl --fail --silent --include --oauth2-bearer "$api_token" "http://127.0.0.1:300$1/v1/files?limit=1" |
+    grep -i '^kepler-consistency: majority'
+}
+
+# Whether no node has a copy of a chunk that is large enough to be coded. A write stores copies when a node is slow.
+has_only_shards() {
+  grep . <(find kepler-data/n*/chunks -type f -size +256k -not -name '*.*') || return 0
+  admin kepler repair --all
+  false
+}
+
+# admin COMMAND...: runs it with the API token.
+admin() { KEPLER_TOKEN=$api_token "$@"; }
+
+# new_member NAME FLAG...: adds a user with these flags of `kepler user add`, signs in, and prints the device key.
+new_member() {
+  admin kepler user add "$@" --json | jq '{user: .user.name, code, password: "correct horse"}' |
+    curl --fail --silent --show-error --json @- "$KEPLER_URL/v1/sessions" | jq --raw-output .token
+}
+
+# s3_request METHOD PATH CURL-FLAG...: signed with the API token. Older curls sign `?name` correctly only as `?name=`.
+s3_request() {
+  curl --fail-with-body --silent --show-error --aws-sigv4 aws:amz:us-east-1:s3 --user "root:$api_token" \
+    --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' --request "$1" "${@:3}" "$KEPLER_URL/$2"
+}
+
+# start_server: starts server.py on port 8000.
+start_server() {
+  demand python3
+  python3 "$root/tests/harness/servers/server.py" &
+  eventually curl --silent http://127.0.0.1:8000/moved
+}
+
+# remount OPTIONS FOLDER: the old options are not passed again, because they name a user outside a user namespace.
+remount() { mount --options-mode ignore -o "remount,$1" "$2"; }
+
+# refuses WORDS COMMAND...: the command fails, and says these words.
+refuses() {
+  if "${@:2}" >said 2>&1; then fail "${*:2} succeeded: $(cat said)"; fi
+  grep -qF -- "$1" said || fail "${*:2} does not say '$1': $(cat said)"
+}
+
+# cheap_repository FOLDER: makes an empty repository whose key has scrypt's lowest cost, for a test that opens it often.
+cheap_repository() { cp -r "$root/tests/vectors/empty-repository" "$1"; }
+
+# backup_has FILTER: whether a jq filter holds of the first backup.
+backup_has() { { kepler backup status --json || true; } | jq --exit-status ".backups[0] | $1" >/dev/null; }
+
+# health_says WORDS
+health_says() { grep -qF "$1" <(kepler health); }
+
+# announced started|resolved FILE PATTERN: prints the messages in which such a problem starts or ends.
+announced() {
+  case $1 in
+    started) sed -E 's/ (Resolved|Still open):.*//' "$2" ;;
+    resolved) sed -E 's/ Still open:.*//' "$2" | grep -o 'Resolved:.*' ;;
+  esac | grep -E -- "- (keeps coming back: )?$3"
+}
+
+# describe FOLDER: the name, type, mode, time, link target and content of everything in it.
+describe() { (cd "$1" && find . -mindepth 1 -printf '%p %y %m %T@ %l\n' -type f -exec cksum {} + | sort); }
+
+# store_home: makes the folder `home` with awkward names, times, modes and links, and stores it.
+store_home() {
+  mkdir -p home/a/empty 'home/Büro <&> "x"'
+  head -c 4500000 /dev/urandom >home/a/film
+  for name in a.txt 'a b' 'back\slash\n' 'Büro <&> "x"/文 👩‍🚀' -dash 'dot. '; do echo "private words in $name" >"home/$name"; done
+  : >home/nothing
+  ln -s '../a.txt' home/a/link
+  chmod 600 home/a.txt
+  chmod 750 home/a home/-dash
+  touch -d '1999-12-31 23:59:59.123456789' home/a.txt home/a
+  kepler sync --quiet home kepler:home
+}
+
+# restic_agrees [PROGRAM]: restic finds the repository intact, and restores `home`.
+# shellcheck disable=SC2120 # The argument is optional.
+restic_agrees() {
+  local program=${1:-restic}
+  rm -rf restored
+  "$program" --no-cache --quiet check --read-data
+  "$program" --no-cache --quiet restore latest --tag keplerfs --target restored
+  diff <(describe home) <(describe restored/files/home)
+}
+
+set -E
+trap '[ "$BASH_SUBSHELL" != 0 ] || echo "FAILED: line $LINENO, called from ${BASH_LINENO[*]}" >&2' ERR

@@ -1,8 +1,0 @@
-#!/usr/bin/env bash
-# The Debian package has no errors or warnings from lintian.
-. "$(dirname "$0")/../lib.sh"
-demand dpkg-deb lintian
-
-package "$built"
-lintian --allow-root --fail-on error,warning "$work"/dist/*.deb
-ok "lintian accepts the package"

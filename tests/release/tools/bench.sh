@@ -1,0 +1,29 @@
+#!/usr/bin/env bash
+# `make bench` measures the README's loads with only this repository, and fails if it has not measured.
+# The library changes HOME, and the report names the version of Rust.
+export RUSTUP_HOME=${RUSTUP_HOME:-$HOME/.rustup}
+. "$(dirname "$0")/../../harness/shell/nodes.sh"
+demand make python3
+unset "${!BENCH_@}" MAKEFLAGS
+export KEPLER_BIN_DIR=$built BENCH_DIR=$work/data BENCH_PAGE=$work/page.md
+export BENCH_SYSTEMS=kepler BENCH_ROUNDS=1 BENCH_LOADS='large small sync folder' BENCH_LARGE_MIB=1 BENCH_SETS=4K:20
+export BENCH_SYNC_FILES=5 BENCH_FOLDER_FILES=5
+bench() { make --silent -C "$root" bench T=rivals; }
+
+mkdir broken
+printf '%s\n' '#!/bin/sh' 'echo broken' >broken/kepler-node
+chmod +x broken/kepler-node
+KEPLER_BIN_DIR=$work/broken refuses 'the cluster did not start' bench
+BENCH_EARLIER=$work/absent refuses 'does not exist' bench
+BENCH_ROUNDS=0 refuses 'positive number' bench
+[ ! -e page.md ] || fail 'a report was written without figures'
+
+BENCH_SYSTEMS='kepler kepler-s3' bench
+for row in 'put 1 MiB' 'get 1 MiB, warm' 'put 4 KiB' 'get 4 KiB'; do
+  grep -Eq "^\| $row \|[^|]*\|( [0-9]+( MB)?/s,[^|]*\|){2}$" page.md || fail "the report has no rates for $row"
+done
+for row in sync rename 'rm -r'; do
+  grep -Eq "^\| $row 5 files \|.* KB \|" page.md || fail "the report has no figures for $row"
+done
+rmdir data || fail 'the run left files behind'
+ok 'both APIs are measured'

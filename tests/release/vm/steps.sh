@@ -1,0 +1,266 @@
+# shellcheck shell=bash
+# What tests/release/vm/run does inside the virtual machine. The argument names a function.
+set -euxo pipefail
+
+settings=/etc/kepler/kepler.env
+chunks="/mnt/Anna's disk"
+url=http://127.0.0.1:3000
+annas_password='correct horse battery'
+
+# The deadline only ends a test that hangs.
+eventually() {
+  local deadline=$((SECONDS + 600))
+  until "$@"; do
+    [ $SECONDS -lt $deadline ]
+    sleep 3
+  done
+}
+
+# prints PATTERN COMMAND...
+prints() { [[ $("${@:2}" 2>&1) =~ $1 ]]; }
+
+# add_mount SOURCE FOLDER TYPE OPTIONS
+add_mount() {
+  mkdir -p "$2"
+  echo "$1 ${2// /\\040} $3 $4 0 0" >>/etc/fstab
+  mount "$2"
+}
+
+# unplug LABEL
+unplug() {
+  local device
+  device=$(realpath "/dev/disk/by-label/$1")
+  basename "$(realpath "/sys/block/${device##*/}/device")" >"$1.slot"
+  cat "$1.slot" >/sys/bus/virtio/drivers/virtio_blk/unbind
+  eventually prints inactive systemctl is-active "/dev/disk/by-label/$1"
+}
+
+# plug LABEL
+plug() {
+  cat "$1.slot" >/sys/bus/virtio/drivers/virtio_blk/bind
+  eventually systemctl is-active "/dev/disk/by-label/$1"
+}
+
+node_pid() { systemctl show --value --property MainPID kepler-node; }
+node_environment() { tr '\0' '\n' <"/proc/$(node_pid)/environ"; }
+await_node() { eventually prints '"ready":true' kepler cluster status --json; }
+await_jobs() { eventually prints 'No jobs' systemctl list-jobs; }
+await_chunk_disk() { eventually prints "$chunks +[0-9a-f]+ +($1) " kepler disk list; }
+
+# store NAME
+store() {
+  head -c 300K /dev/urandom >"files/$1"
+  kepler put --quiet "files/$1" "files/$1"
+}
+
+# check_folder STORED LOCAL
+check_folder() {
+  rm -rf copy
+  kepler get --quiet --recursive "$1" copy
+  diff -r "$2" copy
+}
+
+check_files() { check_folder files files; }
+
+# on_device DEVICE ARGUMENT...: runs kepler with the login that this device of Anna's has saved.
+on_device() { XDG_CONFIG_HOME=$PWD/$1 kepler "${@:2}"; }
+
+# sign_in DEVICE URL
+sign_in() { on_device "$1" login "$2" --user anna <<<"$annas_password"; }
+
+install_old() {
+  await_jobs
+  add_mount "UUID=$(blkid -o value -s UUID /dev/disk/by-label/data)" /var/lib/kepler ext4 nofail
+  add_mount LABEL=usb '/mnt/usb disk' ext4 nofail
+  dpkg --install old.deb
+  install -d -o kepler -g kepler '/mnt/usb disk/kepler'
+  # These lines follow systemd's rules, which ignore the second.
+  cat >$settings <<'END'
+BACKUP_DIRS=/mnt/usb\ disk/kepler
+export HISTORY_DAYS=1
+END
+  kepler init --set MIN_FREE_MB=64 --set HTTP_BIND_ADDR=0.0.0.0
+  await_node
+}
+
+fill_old() {
+  local code
+  mkdir files
+  echo small >files/small
+  kepler put --quiet files/small files/small
+  store old
+  code=$(kepler user add anna --quota 1GB | grep -oP '#welcome=\K[^&]+')
+  curl --fail-with-body --silent --show-error $url/v1/sessions \
+    --json "{\"user\": \"anna\", \"password\": \"$annas_password\", \"code\": \"$code\"}"
+  sign_in laptop $url
+  kepler user add ben --admin
+  echo 'the password of the backup' >password
+  kepler backup add usb 'nas:/mnt/usb disk/kepler' --password-file password
+  kepler backup run usb --wait
+  cp -r '/mnt/usb disk/kepler' old-backup
+  add_mount kepler:files /mnt/store fuse.kepler _netdev,nofail,allow_other
+}
+
+# A sync that lost its state would bring the deleted files back, make conflicts of the edits, and upload `private`.
+leave_changes_pending() {
+  local name
+  mkdir documents
+  for name in unchanged private edited-{here,there,twice} deleted-{here,there}; do echo "$name" >"documents/$name"; done
+  on_device laptop sync --two-way documents kepler:anna/documents --exclude /private
+
+  echo here | tee documents/{new-here,edited-here,edited-twice}
+  rm documents/deleted-here
+  for name in new-there edited-there edited-twice; do kepler put --quiet - "anna/documents/$name" <<<there; done
+  kepler rm anna/documents/deleted-there
+}
+
+upgrade() {
+  cp $settings settings.old
+  dpkg --install new.deb
+  await_node
+  [ "/proc/$(node_pid)/exe" -ef /usr/bin/kepler-node ]
+  cmp $settings settings.old
+  prints 'BACKUP_DIRS=/mnt/usb disk/kepler' node_environment
+  [[ $(node_environment) != *HISTORY_DAYS* ]]
+  check_files
+  diff -r files /mnt/store
+  prints 'anna.*ben' kepler user list
+}
+
+check_logins() {
+  local device
+  sign_in phone $url
+  for device in laptop phone; do
+    [ "$(on_device $device cat anna/documents/unchanged)" = unchanged ]
+    # A command that fell back on root's token would get the file.
+    prints 'there is no file' on_device $device cat files/small
+  done
+}
+
+merge_pending_changes() {
+  local conflict
+  on_device laptop sync --two-way documents
+  conflict=$(basename documents/'edited-twice (conflict '*)
+  mkdir merged
+  echo unchanged >merged/unchanged
+  echo here | tee merged/{new-here,edited-here,"$conflict"}
+  echo there | tee merged/{new-there,edited-there,edited-twice}
+  check_folder anna/documents merged
+  echo private >merged/private
+  diff -r --exclude .kepler merged documents
+}
+
+restore_old_backup() {
+  kepler backup restore usb files --to restored
+  check_folder restored files
+
+  # An empty cluster has to read every chunk from the backup.
+  export KEPLER_URL=http://127.0.0.1:3001 KEPLER_TOKEN=the-token-of-the-empty-cluster
+  systemd-run --unit empty-cluster env NODE_ID=empty DATA_DIR="$PWD/empty" BACKUP_DIRS="$PWD/old-backup" \
+    HTTP_PORT=3001 GOSSIP_PORT=4001 TRANSFER_PORT=5001 MIN_FREE_MB=64 API_TOKEN=$KEPLER_TOKEN kepler-node
+  await_node
+  kepler backup restore "empty:$PWD/old-backup" --password-file password
+  check_files
+  unset KEPLER_TOKEN
+  sign_in tablet $KEPLER_URL
+  systemctl stop empty-cluster
+}
+
+unplug_data_disk() {
+  local pid
+  store before-unplugging
+  unplug data
+  eventually prints 'inactive|failed' systemctl is-active kepler-node
+  plug data
+  await_node
+  store between
+
+  # This time the disk is back before the node has ended, and an open folder keeps the dead mount.
+  await_jobs
+  pid=$(node_pid)
+  exec 3</var/lib/kepler
+  mkdir -p /sys/fs/cgroup/frozen
+  echo 1 >/sys/fs/cgroup/frozen/cgroup.freeze
+  echo "$pid" >/sys/fs/cgroup/frozen/cgroup.procs
+  unplug data
+  plug data
+  echo 0 >/sys/fs/cgroup/frozen/cgroup.freeze
+  eventually test ! -e "/proc/$pid"
+  await_node
+  store after-unplugging
+  check_files
+}
+
+refuse_folders() {
+  mkdir -p /home/disk /srv/private/disk /srv/used/photos
+  chmod 700 /srv/private
+  ln -sfn /home/disk /srv/link
+  prints 'below /home' kepler init --set BACKUP_DIRS=/home/disk
+  prints 'below /home' kepler init --set CHUNK_DIRS=/srv/link
+  prints 'cannot enter /srv/private' kepler init --set BACKUP_DIRS=/srv/private/disk
+  prints 'cannot write' kepler init --set CHUNK_DIRS=/srv/used
+  prints 'does not exist' kepler init --set CHUNK_DIRS=/mnt/absent
+  cmp $settings settings.old
+}
+
+add_disks() {
+  add_mount LABEL=chunks "$chunks" ext4 nofail
+  add_mount LABEL=spare /mnt/spare ext4 nofail
+  # The check follows the administrator's changes to the sandbox.
+  mkdir -p /etc/systemd/system/kepler-node.service.d
+  printf '[Service]\nProtectHome=no\n' >/etc/systemd/system/kepler-node.service.d/override.conf
+  systemctl daemon-reload
+  kepler init --set "CHUNK_DIRS=$chunks" --set 'BACKUP_DIRS=/mnt/usb disk/kepler,/mnt/spare/kepler,/home/disk' --set HTTP_PORT=443
+  await_chunk_disk ok
+  nsenter --mount --target "$(node_pid)" setpriv --reuid kepler touch /mnt/spare/kepler/file /home/disk/file
+  until prints . find "$chunks/chunks" -type f; do store "spread-$RANDOM$RANDOM"; done
+}
+
+edit_settings() {
+  sed -i '1i\\xef\xbb\xbfCAPACITY=3GB\r\nZONE="attic" # upstairs' $settings
+  systemctl restart kepler-node
+  prints $'CAPACITY=3GB\nZONE=attic\n' node_environment
+  await_node
+}
+
+after_reboot() {
+  await_jobs
+  await_node
+  await_chunk_disk ok
+  prints running systemctl is-system-running
+  prints kepler-node.service systemctl show --property After mnt-store.mount
+  prints 'Unmounted mnt-store.*Stopping kepler-node' journalctl --boot -1 --unit mnt-store.mount --unit kepler-node _PID=1
+  diff -r files /mnt/store
+  prints 'anna.*ben' kepler user list
+}
+
+unplug_other_disks() {
+  local pid
+  pid=$(node_pid)
+  unplug chunks
+  unplug usb
+  await_chunk_disk 'missing|failed|read-only'
+  store without-disk
+  plug chunks
+  plug usb
+  await_jobs
+  await_chunk_disk ok
+  eventually kepler verify --all
+  check_files
+  kepler backup run usb --wait
+  kepler backup check usb
+  [ "$(node_pid)" = "$pid" ]
+}
+
+stay_stopped() {
+  kepler stop
+  unplug data
+  plug data
+  await_jobs
+  prints inactive systemctl is-active kepler-node
+  kepler start
+  await_node
+  check_files
+}
+
+"$1"

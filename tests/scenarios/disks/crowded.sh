@@ -1,0 +1,36 @@
+#!/usr/bin/env bash
+# Small files leave a full system disk for a chunk disk, and each disk still restores them.
+. "$(dirname "$0")/../../harness/shell/disks.sh"
+mount -t tmpfs -o size=80m tmpfs system
+mkdir second
+boot
+store_files row 50 15000
+store_files packed 100 60000
+crash 1
+leave_free 1
+export CHUNK_DIRS=$work/disk DATABASE_COPY_INTERVAL_SECS=0
+boot
+eventually has_made_way
+rm system/filler
+eventually test -e system/node/ballast
+serves_files
+ok 'a full data directory makes way once the node has a chunk disk'
+
+leave_free 30
+for batch in a b c; do
+  store_files "more-$batch" 150 65000
+  eventually has_made_way
+done
+crash 1
+exports_files system/node disk
+ok 'it takes more small files than it has room for'
+
+export CHUNK_DIRS=$work/disk,$work/second DATABASE_COPY_INTERVAL_SECS=1
+boot
+kepler disk drain "$work/disk" >/dev/null
+rm -r disk
+serves_files
+eventually compgen -G 'second/database-copies/*.db'
+crash 1
+exports_files second
+ok 'a drain moves them, and one disk is enough to export them'
