@@ -1,5 +1,5 @@
 /**
- * A network of namespaces on this machine whose links can be cut, as the cluster tests have it (tests/src/network.rs):
+ * A network of namespaces on this machine whose links can be cut, as the cluster tests have it (tests/harness/src/network.rs):
  * a host is a network namespace with one address, a bridge joins them with this machine, and faults are `nft` rules
  * inside the hosts. The machine's own rules are never touched. It needs iproute2, nftables, and root or the user namespace
  * of `tests/tools/wrap isolated`.

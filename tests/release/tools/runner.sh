@@ -9,7 +9,7 @@ unset CARGO_TARGET_DIR FULL REPEAT SHARD STRICT T VERBOSE
 
 mkdir -p tests/tools .config
 cp "$root/tests/tools/run" "$root/tests/tools/rustdoc" "$root/tests/tools/wrap" tests/tools/
-cp "$root/tests/skip/src/lib.rs" skip.rs
+cp "$root/tests/kit/skip/src/lib.rs" skip.rs
 cat >Cargo.toml <<'END'
 package = { name = "kepler-tests", edition = "2024" }
 features.cluster = []
@@ -95,7 +95,7 @@ cat >tests/cluster.rs <<'END'
 END
 echo '#[test] fn with_nothing() {}' >tests/unit.rs
 mkdir bin tests/golden
-touch tests/golden/ring.py
+touch tests/vectors/ring.py
 for program in tests/tools/lint tests/release/tools/runner.sh bin/make bin/npm; do printf '#!/bin/sh\n' >$program && chmod +x $program; done
 PATH=$work/bin:$PATH
 cargo fmt --all

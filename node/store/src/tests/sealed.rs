@@ -1,4 +1,4 @@
-//! Small chunks in sealed packs, and the mirrors of those. `tests/disks/crowded.sh` has them leave a full data directory.
+//! Small chunks in sealed packs, and the mirrors of those. The test `disks::crowded` has them leave a full data directory.
 
 use std::collections::BTreeSet;
 use std::fs;

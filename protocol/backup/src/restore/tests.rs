@@ -1,4 +1,4 @@
-//! A restore's requests, and its doubts. `tests/offsite/restic.sh` covers what restic does to a repository.
+//! A restore's requests, and its doubts. The test `offsite::restic` covers what restic does to a repository.
 
 use std::cell::{Cell, RefCell};
 use std::collections::BTreeMap;

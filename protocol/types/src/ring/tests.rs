@@ -32,7 +32,7 @@ mod golden {
 
     #[test]
     fn the_ring_is_the_one_that_an_independent_script_computed() {
-        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/golden/ring.json");
+        let path = concat!(env!("CARGO_MANIFEST_DIR"), "/../../tests/vectors/ring.json");
         let file: Value = serde_json::from_str(&std::fs::read_to_string(path).unwrap()).unwrap();
         let mut checked = 0;
         for case in file["cases"].as_array().unwrap() {

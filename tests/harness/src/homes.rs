@@ -220,7 +220,7 @@ impl Homes {
     /// Lets the router of a home behind a NAT forward ports on request, with the `quirks` that `upnp_router.py` lists.
     pub fn offer_upnp(&mut self, home: usize, quirks: &[&str]) -> Result<()> {
         let gateway = GATEWAY.to_string();
-        let mut arguments = vec!["-c", include_str!("homes/upnp_router.py"), &gateway];
+        let mut arguments = vec!["-c", include_str!("../servers/upnp_router.py"), &gateway];
         arguments.extend(quirks);
         let output = self.spawn(&self.edge(home), "python3", &arguments)?.stdout.take();
         let said = BufReader::new(output.context("a pipe was asked for")?).lines().next().transpose()?;
