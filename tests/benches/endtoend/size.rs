@@ -7,7 +7,8 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _};
 use kepler_protocol::api::{Health, HealthStatus, NodeStatus};
-use kepler_tests::cluster::{Cluster, Node, eventually_within, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, random_bytes};
+use kepler_tests::waits::eventually_within;
 
 use crate::meter::{Meter, peak_mib};
 use crate::{CLIENTS, MIB};

@@ -15,11 +15,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use bytes::Bytes;
 use kepler_protocol::api;
-pub use kepler_sim::full_or;
 use reqwest::{Response, StatusCode};
 use tempfile::TempDir;
 
 use crate::network::Network;
+use crate::waits::{PATIENCE, eventually};
+
+pub use kepler_sim::full_or;
 
 /// The cluster key of clusters whose nodes have hosts of their own.
 pub const CLUSTER_KEY: &str = "6b65706c65722066732c20612074657374206f6620746865206e6574776f726b";
@@ -29,12 +31,6 @@ pub const API_TOKEN: &str = "a-token-for-cluster-tests";
 
 /// With these settings, a request without a token or key is refused.
 pub const SECRETS: [(&str, &str); 2] = [("CLUSTER_KEY", CLUSTER_KEY), ("API_TOKEN", API_TOKEN)];
-
-/// How long a test waits for a condition. It only ends a test that hangs, so no working machine comes near it.
-pub const PATIENCE: Duration = Duration::from_secs(300);
-
-/// The same for the long forms, which wait for gigabytes to move.
-const FULL_PATIENCE: Duration = Duration::from_secs(4 * 3600);
 
 /// Where the binaries under test are: `KEPLER_BIN_DIR`, or beside the test's own.
 pub fn binary(name: &str) -> PathBuf {
@@ -568,33 +564,6 @@ pub fn client_with(token: Option<&str>) -> reqwest::Client {
         .pool_idle_timeout(Duration::from_secs(10))
         .build()
         .expect("a plain client can be built")
-}
-
-/// Waits until `condition` holds, and fails with its name if it does not within [`PATIENCE`].
-pub async fn eventually(what: &str, condition: impl AsyncFnMut() -> bool) -> Result<()> {
-    eventually_within(what, full_or(FULL_PATIENCE, PATIENCE), condition).await
-}
-
-/// The same with another deadline, for benchmarks.
-///
-/// Polling costs CPU time that the nodes need, so it takes a fifth of the time at most and slows down during a long wait.
-pub async fn eventually_within(
-    what: &str,
-    deadline: Duration,
-    mut condition: impl AsyncFnMut() -> bool,
-) -> Result<()> {
-    let started = Instant::now();
-    loop {
-        let looked = Instant::now();
-        if condition().await {
-            return Ok(());
-        }
-        if started.elapsed() > deadline {
-            bail!("still waiting for this after {deadline:?}: {what}");
-        }
-        let least = (started.elapsed() / 20).clamp(Duration::from_millis(50), Duration::from_millis(500));
-        tokio::time::sleep((4 * looked.elapsed()).clamp(least, Duration::from_secs(2))).await;
-    }
 }
 
 /// `size` bytes that differ for every seed.

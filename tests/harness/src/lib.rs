@@ -3,6 +3,13 @@
 //! | module | owns |
 //! | --- | --- |
 //! | [`cluster`] | nodes in temporary directories, driven over HTTP and by signals |
+//! | [`waits`] | `eventually`, on which every wait is built |
+//! | [`settings`], [`command`] | short periods for those nodes; `kepler` against one of them |
+//! | [`files`], [`load`] | files to store and read back; clients that do so during a fault |
+//! | [`placement`], [`disk`] | where chunks belong and are; disks that fill up or are replaced |
+//! | [`witness`] | what the nodes report of each other's states |
+//! | [`machine`] | a host on which a person types `kepler init` or `join` |
+//! | [`repository`] | the manual's pages, and the programs of earlier commits |
 //! | [`situations`] | a member's key, unequal machines, interruptions, and a store that grows |
 //! | [`terminal`] | the screen that a command leaves in a terminal of 80 columns |
 //! | [`network`] | namespaces for them, whose links can be cut |
@@ -12,16 +19,28 @@
 //! | [`signed`] | requests with an S3 signature |
 //! | [`observer`] | what clients ask real nodes and are answered, for the checker of `kepler-sim` |
 
+#![allow(missing_docs, reason = "only tests use it, and many names say all")]
+
 pub mod cluster;
+pub mod command;
+pub mod disk;
+pub mod files;
 pub mod homes;
+pub mod load;
+pub mod machine;
 pub mod mount;
 pub mod network;
 pub mod observer;
+pub mod placement;
 pub mod programs;
 pub mod relay;
+pub mod repository;
+pub mod settings;
 pub mod signed;
 pub mod situations;
 pub mod terminal;
+pub mod waits;
+pub mod witness;
 
 /// Marks the test as skipped because it needs `what`, and returns the text of the error that ends it.
 pub fn not_here(what: &str) -> String {

@@ -8,8 +8,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use tempfile::TempDir;
 
-use crate::cluster::{Node, PATIENCE, binary};
+use crate::cluster::{Node, binary};
 use crate::programs::demand_device;
+use crate::waits::PATIENCE;
 
 /// A mount, which ends with this.
 pub struct Mount {

@@ -16,7 +16,8 @@ use anyhow::{Context as _, Result, ensure};
 use reqwest::StatusCode;
 use serde_json::{Value, json};
 
-use crate::cluster::{Cluster, Node, PATIENCE, SECRETS, eventually, full_or, random_bytes};
+use crate::cluster::{Cluster, Node, SECRETS, full_or, random_bytes};
+use crate::waits::{PATIENCE, eventually};
 
 /// The member's name, which is also that of their home folder.
 pub const MEMBER: &str = "anna";

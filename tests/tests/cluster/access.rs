@@ -2,12 +2,11 @@
 
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _};
-use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, client, client_with, eventually};
+use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, client, client_with};
 use kepler_tests::signed::{self, Key};
+use kepler_tests::waits::{PROBES, eventually, try_eventually, until_counted};
 use reqwest::Method;
 use serde_json::{Value, json};
-
-use crate::waits::{PROBES, try_eventually, until_counted};
 
 /// How a caller comes in.
 #[derive(Clone, Copy, Debug, PartialEq)]

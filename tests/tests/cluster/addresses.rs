@@ -1,7 +1,8 @@
 //! Nodes that listen on all addresses, as containers do, tell others one at which they are reached.
 
 use anyhow::{Result, ensure};
-use kepler_tests::cluster::{Cluster, eventually};
+use kepler_tests::cluster::Cluster;
+use kepler_tests::waits::eventually;
 use reqwest::StatusCode;
 
 #[tokio::test]

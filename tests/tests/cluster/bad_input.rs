@@ -5,7 +5,8 @@ use std::net::{TcpStream, UdpSocket};
 use std::process::Command;
 
 use anyhow::{Result, ensure};
-use kepler_tests::cluster::{Cluster, PATIENCE, binary, eventually};
+use kepler_tests::cluster::{Cluster, binary};
+use kepler_tests::waits::{PATIENCE, eventually};
 
 #[tokio::test]
 async fn bad_requests_are_refused_with_a_problem_that_names_the_mend() -> Result<()> {

@@ -5,8 +5,9 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use futures::StreamExt as _;
 use kepler_protocol::api;
-use kepler_tests::cluster::{Node, eventually, full_or, random_bytes, scaled};
+use kepler_tests::cluster::{Node, full_or, random_bytes, scaled};
 use kepler_tests::situations::for_member;
+use kepler_tests::waits::eventually;
 use reqwest::StatusCode;
 
 const MIB: usize = 1 << 20;

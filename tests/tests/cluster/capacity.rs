@@ -2,13 +2,12 @@
 
 use anyhow::{Result, ensure};
 use kepler_protocol::api::{Health, HealthStatus, NodeStatus, Problem};
-use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, random_bytes};
+use kepler_tests::command::{kepler, run, until_it_says};
+use kepler_tests::files::{MIB, write};
+use kepler_tests::settings::with;
+use kepler_tests::waits::{eventually, try_eventually, until_counted};
 use reqwest::StatusCode;
-
-use super::coding::operators::{run, until_it_says};
-use super::healing::{MIB, with, write};
-use super::operations::kepler;
-use super::waits::{try_eventually, until_counted};
 
 /// Bytes of the chunks on a node's disk, of files of their own and by its own word.
 async fn held(node: &Node) -> Result<(u64, u64)> {

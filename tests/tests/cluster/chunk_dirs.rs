@@ -7,12 +7,12 @@ use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{
     Cluster as Members, DiskState, DiskStatus, Health, HealthStatus, NodeDisks, Status,
 };
-use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
-
-use super::cli::{text, user};
-use super::disks::Disk;
-use super::healing::{MIB, Stored, read_all, with, write};
-use crate::waits::{PROBES, until_counted};
+use kepler_tests::cluster::{Cluster, Node, random_bytes};
+use kepler_tests::command::{text, user};
+use kepler_tests::disk::Disk;
+use kepler_tests::files::{MIB, Stored, read_all, write};
+use kepler_tests::settings::with;
+use kepler_tests::waits::{PROBES, eventually, until_counted, until_exited};
 
 /// The size of a file that is one chunk file.
 const SIZE: usize = 100 << 10;
@@ -237,7 +237,7 @@ async fn a_node_does_not_leave_without_one_of_its_disks() -> Result<()> {
     let _plugged = Disk::bind(&real, &path)?;
     await_disks(node, "the disk is back", |disks| disks[1].state == DiskState::Ok).await?;
     operator.exits(0, &["repair", "--all", "--resume"])?;
-    crate::waits::until_exited(&mut cluster.nodes[0]).await?;
+    until_exited(&mut cluster.nodes[0]).await?;
     cluster.nodes.remove(0);
     read_all(&cluster, &stored).await.map(drop)
 }

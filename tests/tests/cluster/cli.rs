@@ -3,74 +3,17 @@
 use std::io::{BufRead as _, BufReader, Read as _, Write as _};
 use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
-use std::process::{Child, Command, Output, Stdio};
+use std::process::{Child, Command, Stdio};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail, ensure};
-use kepler_tests::cluster::{CLUSTER_KEY, Cluster, Node, SECRETS, binary, eventually, full_or, random_bytes};
+use kepler_tests::cluster::{CLUSTER_KEY, Cluster, SECRETS, binary, full_or, random_bytes};
+use kepler_tests::command::{User, text, user};
 use kepler_tests::situations::{for_member, interrupt_repeatedly, sign_in};
+use kepler_tests::waits::eventually;
 use serde_json::Value;
 
 const MIB: usize = 1 << 20;
-
-/// A user of the command line.
-pub struct User<'a> {
-    /// `KEPLER_URL`.
-    pub url: String,
-    /// `KEPLER_TOKEN`.
-    pub key: Option<String>,
-    /// Where they are.
-    pub folder: &'a Path,
-}
-
-impl User<'_> {
-    /// A verb, not started yet.
-    pub fn command(&self, args: &[&str]) -> Command {
-        let mut command = Command::new(binary("kepler"));
-        command.current_dir(self.folder).env("KEPLER_URL", &self.url).env_remove("KEPLER_TOKEN").args(args);
-        command.envs(self.key.iter().map(|key| ("KEPLER_TOKEN", key)));
-        command
-    }
-
-    /// Runs a verb that must end with this exit code.
-    pub fn exits(&self, code: i32, args: &[&str]) -> Result<Output> {
-        let out = self.command(args).stdin(Stdio::null()).output()?;
-        ensure!(
-            out.status.code() == Some(code),
-            "kepler {args:?} ended with {}: {}",
-            out.status,
-            String::from_utf8_lossy(&out.stderr)
-        );
-        Ok(out)
-    }
-
-    fn json(&self, args: &[&str]) -> Result<Value> {
-        let out = self.exits(0, &[&["--json"], args].concat())?;
-        serde_json::from_slice(&out.stdout).with_context(|| format!("kepler --json {args:?}"))
-    }
-
-    fn sh(&self, script: &str) -> Result<Output> {
-        let path = format!(
-            "{}:{}",
-            binary("kepler").parent().context("in a folder")?.display(),
-            std::env::var("PATH").unwrap_or_default()
-        );
-        let mut bash = Command::new("bash");
-        bash.args(["-euo", "pipefail", "-c", script]).current_dir(self.folder);
-        bash.envs(self.key.iter().map(|key| ("KEPLER_TOKEN", key)));
-        Ok(bash.env("KEPLER_URL", &self.url).env("PATH", path).output()?)
-    }
-}
-
-/// A user of this node, with the key of the member that is signed in there.
-pub fn user<'a>(node: &Node, folder: &'a Path) -> User<'a> {
-    User { url: node.url(), key: node.member_key().map(str::to_owned), folder }
-}
-
-/// What was printed.
-pub fn text(bytes: &[u8]) -> &str {
-    std::str::from_utf8(bytes).unwrap_or("(not UTF-8)")
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn folders_pipes_and_single_files_go_in_through_one_node_and_out_through_another() -> Result<()> {

@@ -2,10 +2,9 @@
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_tests::cluster::{Cluster, binary};
+use kepler_tests::command::user;
 use kepler_tests::situations::for_member;
 use kepler_tests::terminal::Screen;
-
-use crate::cli::user;
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_progress_bar_takes_one_line_and_erases_nothing_else() -> Result<()> {

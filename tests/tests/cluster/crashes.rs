@@ -5,7 +5,8 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use kepler_tests::cluster::{Cluster, client, eventually, full_or, random_bytes};
+use kepler_tests::cluster::{Cluster, client, full_or, random_bytes};
+use kepler_tests::waits::eventually;
 use reqwest::StatusCode;
 
 #[tokio::test]

@@ -5,7 +5,8 @@ use std::net::TcpStream;
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, random_bytes};
+use kepler_tests::waits::eventually;
 use reqwest::StatusCode;
 
 /// What a node may use beside one with no clients, in MiB: 64 of chunks held for readers, 64 of pieces on

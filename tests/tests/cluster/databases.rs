@@ -4,9 +4,8 @@ use std::collections::BTreeSet;
 use std::path::Path;
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, eventually, full_or, random_bytes, scaled};
-
-use crate::waits::try_eventually;
+use kepler_tests::cluster::{Cluster, full_or, random_bytes, scaled};
+use kepler_tests::waits::{eventually, try_eventually};
 
 const FILES: [&str; 3] = ["kepler.db", "kepler.db-wal", "kepler.db-shm"];
 

@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use kepler_protocol::api::Status;
-use kepler_tests::cluster::{Cluster, eventually, full_or, random_bytes};
+use kepler_tests::cluster::{Cluster, full_or, random_bytes};
+use kepler_tests::command::until_it_says;
+use kepler_tests::files::file_size;
+use kepler_tests::waits::{eventually, until_dead};
+use kepler_tests::witness::Witness;
 use reqwest::StatusCode;
-
-use crate::healing::file_size;
-use crate::partitions::Witness;
-use crate::waits::until_dead;
 
 const MIB: usize = 1 << 20;
 
@@ -131,7 +131,7 @@ async fn a_frozen_node_is_suspected_then_dead_then_back_without_a_restart() -> R
 #[tokio::test]
 async fn a_reader_whose_holders_are_all_frozen_is_refused() -> Result<()> {
     let cluster = Cluster::start_with(4, &[("REPLICATION_FACTOR", "1")]).await?;
-    crate::coding::operators::until_it_says(&cluster.nodes[0], 0, "cluster redundancy 1 --wait", "").await?;
+    until_it_says(&cluster.nodes[0], 0, "cluster redundancy 1 --wait", "").await?;
     cluster.settle().await?;
     // With one copy, some files are on one other node alone.
     let mut elsewhere = None;

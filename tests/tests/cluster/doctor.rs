@@ -4,7 +4,8 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::process::Command;
 
 use anyhow::{Context as _, Result};
-use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, binary, eventually};
+use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, binary};
+use kepler_tests::waits::eventually;
 use serde_json::Value;
 
 /// The exit code, and the findings of one check.

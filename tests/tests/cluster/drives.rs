@@ -5,9 +5,10 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use futures::stream;
 use kepler_protocol::api::CreatedKey;
-use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, full_or, random_bytes};
 use kepler_tests::programs::demand;
 use kepler_tests::relay::Relay;
+use kepler_tests::waits::eventually;
 use reqwest::{Method, Response, StatusCode};
 use tokio::process::Command;
 

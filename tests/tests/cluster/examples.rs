@@ -6,8 +6,9 @@ use std::process::{Command, Output, Stdio};
 use anyhow::{Context as _, Result, ensure};
 use kepler_tests::cluster::{Cluster, binary};
 use kepler_tests::programs::demand;
+use kepler_tests::repository::root;
 
-use super::readme::{flag, root};
+use super::readme::flag;
 
 fn example(name: &str, port: u16, folder: &Path) -> Result<Command> {
     let mut command = Command::new(root().join("examples").join(name));

@@ -4,7 +4,8 @@ use std::process::{Command, Output, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::Status;
-use kepler_tests::cluster::{CLUSTER_KEY, Cluster, Node, binary, eventually};
+use kepler_tests::cluster::{CLUSTER_KEY, Cluster, Node, binary};
+use kepler_tests::waits::eventually;
 use serde_json::Value;
 
 fn run(node: &Node, token: Option<&str>, args: &[&str]) -> Result<Output> {

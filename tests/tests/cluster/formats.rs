@@ -5,14 +5,15 @@ mod conflicts;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::path::{Path, PathBuf};
-use std::process::Command;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::{api, level};
-use kepler_tests::cluster::{Cluster, client, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, client, random_bytes};
+use kepler_tests::repository::{program_of, sh};
+use kepler_tests::waits::eventually;
 use reqwest::StatusCode;
 
 /// The last program without a level, which is what a cluster is upgraded from.
@@ -30,11 +31,6 @@ const RECORDED: [(&str, usize); 5] = [
 /// What `yes NAME | head -c SIZE` prints.
 fn content(name: &str, size: usize) -> Vec<u8> {
     format!("{name}\n").into_bytes().into_iter().cycle().take(size).collect()
-}
-
-fn sh(command: &str) -> Result<()> {
-    ensure!(Command::new("sh").args(["-ec", command]).status()?.success(), "{command}");
-    Ok(())
 }
 
 #[tokio::test]
@@ -79,22 +75,6 @@ async fn the_data_directories_of_earlier_programs_are_opened_and_served() -> Res
     ensure!(opened > 0, "no data directory is recorded");
     println!("formats: {opened} recorded data directory served");
     Ok(())
-}
-
-/// The node of an earlier release: the program that `variable` names, or one built from `commit`.
-pub fn program_of(commit: &str, variable: &str) -> Result<PathBuf> {
-    if let Some(program) = std::env::var_os(variable) {
-        return Ok(program.into());
-    }
-    let root = Path::new(env!("CARGO_MANIFEST_DIR")).parent().context("the workspace")?;
-    let folder = root.join("target/previous").join(commit);
-    let (root, at) = (root.display(), folder.display());
-    sh(&format!(
-        "mkdir -p '{at}/source'
-         git -C '{root}' archive {commit} | tar -x -C '{at}/source'
-         cd '{at}/source' && cargo build --locked --bin kepler-node --target-dir '{at}/target'"
-    ))?;
-    Ok(folder.join("target/debug/kepler-node"))
 }
 
 /// Writes, reads and deletes through whichever node answers; returns what has to be there at the end.

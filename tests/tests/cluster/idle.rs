@@ -2,8 +2,7 @@
 
 use anyhow::{Context as _, Result};
 use kepler_tests::cluster::Cluster;
-
-use crate::waits::{PROBES, try_eventually, until_counted};
+use kepler_tests::waits::{PROBES, try_eventually, until_counted};
 
 /// The transactions that each node has committed.
 async fn commits(cluster: &Cluster) -> Result<Vec<u64>> {

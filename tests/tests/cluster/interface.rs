@@ -7,7 +7,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, Node, binary, eventually};
+use kepler_tests::cluster::{Cluster, Node, binary};
+use kepler_tests::waits::eventually;
 use serde_json::Value;
 
 type Facts = BTreeSet<String>;

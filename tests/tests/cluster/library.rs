@@ -7,9 +7,8 @@ use anyhow::{Context as _, Result, ensure};
 use futures::TryStreamExt as _;
 use kepler_client::{Client, Effect, ErrorKind, PutOptions};
 use kepler_tests::cluster::{Node, random_bytes};
+use kepler_tests::command::text;
 use kepler_tests::situations::for_member;
-
-use crate::cli::text;
 
 fn client(node: &Node) -> Result<Client> {
     Ok(Client::builder(node.url()).token(node.member_key().context("a member is signed in")?).build()?)

@@ -6,11 +6,11 @@ use std::path::Path;
 use std::process::{Output, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, eventually, random_bytes};
+use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, random_bytes};
+use kepler_tests::command::{text, user};
+use kepler_tests::waits::eventually;
 use rcgen::{BasicConstraints, Certificate, CertificateParams, IsCa, KeyPair};
 use serde_json::Value;
-
-use crate::cli::{text, user};
 
 const GUARDED: [(&str, &str); 2] = [("CLUSTER_KEY", CLUSTER_KEY), ("API_TOKEN", API_TOKEN)];
 

@@ -5,7 +5,8 @@ use std::io::{ErrorKind, Read as _};
 use std::os::fd::OwnedFd;
 
 use anyhow::{Result, ensure};
-use kepler_tests::cluster::{Cluster, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, random_bytes};
+use kepler_tests::waits::eventually;
 use tokio::net::unix::pipe;
 
 #[tokio::test]

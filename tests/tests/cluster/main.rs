@@ -60,4 +60,3 @@ mod transfers;
 mod trees;
 mod undo;
 mod vectors;
-mod waits;

@@ -12,9 +12,8 @@ use std::path::Path;
 use anyhow::{Context as _, Result, ensure};
 use kepler_tests::cluster::{Cluster, binary};
 use kepler_tests::programs::{demand, search_path};
+use kepler_tests::repository::{pages_in, read, root, runnable_blocks};
 use serde_json::{Value, json};
-
-use crate::readme::{pages_in, read, root, runnable_blocks};
 
 const UPDATE: &str = "UPDATE_DOCS=1 make cluster T=manual";
 

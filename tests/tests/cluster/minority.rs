@@ -2,14 +2,13 @@
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::CreatedKey;
-use kepler_tests::cluster::{API_TOKEN, Cluster, Node, binary, client, eventually};
+use kepler_tests::cluster::{API_TOKEN, Cluster, Node, binary, client};
+use kepler_tests::command::text;
 use kepler_tests::signed::{self, Key};
 use kepler_tests::situations::for_member;
+use kepler_tests::waits::{eventually, until_dead};
 use reqwest::{Method, Response, StatusCode};
 use serde_json::{Value, json};
-
-use crate::cli::text;
-use crate::waits::until_dead;
 
 const VERSIONING: &str = "<VersioningConfiguration><Status>Enabled</Status></VersioningConfiguration>";
 

@@ -8,12 +8,11 @@ use std::sync::atomic::{AtomicBool, Ordering};
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_tests::cluster::{Cluster, SECRETS, binary, is_full};
+use kepler_tests::command::text;
 use kepler_tests::mount::Mount;
 use kepler_tests::programs::{demand, demand_root};
 use kepler_tests::situations::sign_in;
 use tempfile::TempDir;
-
-use crate::cli::text;
 
 /// Shell functions for the scripts. `exits` and `asked` leave the command's output in the file `$OUT`.
 const PRELUDE: &str = r#"

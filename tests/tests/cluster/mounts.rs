@@ -5,12 +5,12 @@ use std::io::{ErrorKind, Read as _, Write as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, symlink};
 use std::path::Path;
 use std::process::Command;
-use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, PATIENCE, full_or};
+use kepler_tests::cluster::{Cluster, full_or};
 use kepler_tests::mount::Mount;
 use kepler_tests::situations::for_member;
+use kepler_tests::waits::eventually;
 
 mod copies;
 mod faults;
@@ -19,16 +19,6 @@ mod requests;
 mod sizes;
 mod times;
 mod unfinished;
-
-/// Tries until it holds: others' changes are seen after a second.
-fn soon(what: &str, mut holds: impl FnMut() -> bool) -> Result<()> {
-    let begun = Instant::now();
-    while !holds() {
-        ensure!(begun.elapsed() < PATIENCE, "{what}");
-        std::thread::sleep(Duration::from_millis(50));
-    }
-    Ok(())
-}
 
 #[tokio::test(flavor = "multi_thread")]
 async fn programs_work_on_a_mount_as_on_a_disk() -> Result<()> {
@@ -162,7 +152,7 @@ async fn what_two_machines_write_excludes_each_other_or_is_kept_beside() -> Resu
     ensure!(lock(&two).map_err(|error| error.kind()).err() == Some(ErrorKind::AlreadyExists));
     drop(held);
     fs::remove_file(one.path("lock"))?;
-    soon("the lock is free", || lock(&two).is_ok())?;
+    eventually("the lock is free", async || lock(&two).is_ok()).await?;
     // `flock` holds on this machine also where another touches the file.
     let held = File::open(one.path("lock"))?;
     held.lock()?;
@@ -171,13 +161,14 @@ async fn what_two_machines_write_excludes_each_other_or_is_kept_beside() -> Resu
     drop(held);
     // An edit is seen after its close.
     fs::write(one.path("text"), "first")?;
-    soon("the other sees it", || fs::read(two.path("text")).is_ok_and(|text| text == b"first"))?;
+    eventually("the other sees it", async || fs::read(two.path("text")).is_ok_and(|text| text == b"first"))
+        .await?;
     // Each appends to what the other has just appended, though it was told another size a moment ago.
     let append = |mount: &Mount, text: &str| -> Result<()> {
         Ok(OpenOptions::new().append(true).open(mount.path("log"))?.write_all(text.as_bytes())?)
     };
     fs::write(one.path("log"), "0")?;
-    soon("both have it", || fs::metadata(two.path("log")).is_ok())?;
+    eventually("both have it", async || fs::metadata(two.path("log")).is_ok()).await?;
     for _ in 0..10 {
         append(&one, "1")?;
         append(&two, "2")?;
@@ -204,7 +195,7 @@ async fn what_two_machines_write_excludes_each_other_or_is_kept_beside() -> Resu
     ensure!(fs::read(two.path("log"))? == b"newer!", "it went into a conflict copy");
     for mount in [&one, &two] {
         let is_private = || fs::metadata(mount.path("log")).is_ok_and(|log| log.mode() & 0o777 == 0o600);
-        soon("its mode stays", is_private)?;
+        eventually("its mode stays", is_private).await?;
     }
     // A program that waits for a file finds it as it was closed last, also just after it was not there.
     for last in ["1", "2", "3"] {
@@ -236,7 +227,8 @@ async fn what_two_machines_write_excludes_each_other_or_is_kept_beside() -> Resu
         texts.sort();
         Ok(texts)
     };
-    soon("both are kept", || all().is_ok_and(|texts| texts == ["first ours", "first theirs"]))?;
+    eventually("both are kept", async || all().is_ok_and(|texts| texts == ["first ours", "first theirs"]))
+        .await?;
     ensure!(fs::metadata(one.path("text"))?.size() == 10);
     one.end()?;
     two.end()

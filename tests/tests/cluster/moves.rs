@@ -4,10 +4,9 @@ use std::time::Duration;
 
 use anyhow::{Result, ensure};
 use kepler_protocol::api::{Durability, Receipt, Upload};
-use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, full_or, random_bytes};
+use kepler_tests::waits::{PROBES, eventually, try_eventually, until_counted, until_dead};
 use reqwest::{Method, Response, StatusCode};
-
-use crate::waits::{PROBES, try_eventually, until_counted, until_dead};
 
 async fn shift(node: &Node, from: &str, to: &str, durability: &str) -> Result<Response> {
     let body = serde_json::json!({"from": from, "to": to, "durability": durability});

@@ -1,28 +1,19 @@
 //! Health, verification, placement and the operator's verbs, by `kepler` and over HTTP.
 
 use std::io::{BufRead as _, BufReader};
-use std::process::{Command, Output, Stdio};
+use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{self, Health, HealthStatus, Located, LocatedChunk, NodeStatus, Status};
 use kepler_protocol::time::UnixMillis;
-use kepler_tests::cluster::{Cluster, Node, binary, eventually, random_bytes, scaled};
+use kepler_tests::cluster::{Cluster, Node, binary, random_bytes, scaled};
+use kepler_tests::command::{kepler, stdout};
+use kepler_tests::files::{MIB, file_size};
+use kepler_tests::placement::verify;
+use kepler_tests::settings::{FAST, with};
+use kepler_tests::waits::{PROBES, eventually, until_counted};
 use reqwest::StatusCode;
-
-use super::healing::{FAST, MIB, file_size, verify, with};
-use crate::waits::{PROBES, until_counted};
-
-/// Runs `kepler` against a node.
-pub async fn kepler(node: &Node, args: &[&str]) -> Result<Output> {
-    let mut command = Command::new(binary("kepler"));
-    command.env("KEPLER_URL", node.url()).env_remove("KEPLER_TOKEN").args(args);
-    Ok(tokio::task::spawn_blocking(move || command.output()).await??)
-}
-
-pub fn stdout(out: &Output) -> String {
-    String::from_utf8_lossy(&out.stdout).into_owned()
-}
 
 async fn health(node: &Node) -> Result<Health> {
     node.json("/v1/health").await

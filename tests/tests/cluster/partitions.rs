@@ -3,14 +3,13 @@
 //! Each node has a network namespace of its own (see `kepler_tests::network`).
 
 use std::collections::BTreeMap;
-use std::sync::{Arc, Mutex};
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
-use kepler_protocol::api::{Event, Stat, Status};
-use kepler_tests::cluster::{Cluster, Node, eventually};
+use kepler_protocol::api::{Stat, Status};
+use kepler_tests::cluster::{Cluster, Node};
+use kepler_tests::waits::eventually;
 use reqwest::StatusCode;
-use tokio::task::JoinHandle;
 
 mod alone;
 mod conflicts;
@@ -19,75 +18,6 @@ mod keys;
 mod links;
 mod moves;
 mod races;
-
-/// What the nodes said of members while it looked: from `/v1/events` of each, which misses
-/// nothing that lasted shorter than a poll.
-pub struct Witness {
-    said: Arc<Mutex<Vec<Said>>>,
-    tasks: Vec<JoinHandle<()>>,
-}
-
-/// Who said what of whom, and when.
-#[derive(Clone, Debug)]
-#[expect(dead_code, reason = "printed where a test fails")]
-pub struct Said {
-    by: String,
-    pub of: String,
-    status: Status,
-    after: Duration,
-}
-
-impl Witness {
-    pub async fn follow(cluster: &Cluster) -> Result<Self> {
-        let said = Arc::new(Mutex::new(Vec::new()));
-        let mut tasks = Vec::new();
-        let started = Instant::now();
-        for node in &cluster.nodes {
-            let request = node.client().get(format!("{}/v1/events", node.url()));
-            let mut response = request.timeout(Duration::from_secs(600)).send().await?.error_for_status()?;
-            let (by, said) = (node.id.clone(), Arc::clone(&said));
-            tasks.push(tokio::spawn(async move {
-                let mut text = String::new();
-                while let Ok(Some(piece)) = response.chunk().await {
-                    text.push_str(&String::from_utf8_lossy(&piece));
-                    while let Some(end) = text.find('\n') {
-                        let line: String = text.drain(..=end).collect();
-                        let event = line.strip_prefix("data:").and_then(|d| serde_json::from_str(d).ok());
-                        if let Some(Event::Member { node, status }) = event {
-                            said.lock().expect("no holder panics").push(Said {
-                                by: by.clone(),
-                                of: node.to_string(),
-                                status,
-                                after: started.elapsed(),
-                            });
-                        }
-                    }
-                }
-            }));
-        }
-        Ok(Self { said, tasks })
-    }
-
-    /// All that was said of the members' states so far.
-    pub fn said(&self, status: Status) -> Vec<Said> {
-        let said = self.said.lock().expect("no holder panics");
-        said.iter().filter(|s| s.status == status).cloned().collect()
-    }
-
-    /// Fails if anybody was declared dead by anybody, or a follower lost its node.
-    fn nobody_died(&self) -> Result<()> {
-        ensure!(self.tasks.iter().all(|t| !t.is_finished()), "an event stream ended early");
-        let dead = self.said(Status::Dead);
-        ensure!(dead.is_empty(), "declared dead: {dead:?}");
-        Ok(())
-    }
-}
-
-impl Drop for Witness {
-    fn drop(&mut self) {
-        self.tasks.iter().for_each(JoinHandle::abort);
-    }
-}
 
 /// Fails if any node sees any other than alive or suspect.
 async fn all_up(cluster: &Cluster) -> Result<()> {

@@ -2,11 +2,11 @@
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{Problem, Quotas, Receipt};
-use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, full_or, random_bytes};
+use kepler_tests::command::{text, user};
+use kepler_tests::waits::eventually;
 use reqwest::{Response, StatusCode};
 use serde_json::json;
-
-use crate::cli::{text, user};
 
 const MIB: usize = 1 << 20;
 

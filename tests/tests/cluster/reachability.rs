@@ -11,14 +11,13 @@ use std::time::Duration;
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
 use kepler_protocol::api::{self, LinkPath};
-use kepler_tests::cluster::{API_TOKEN, Cluster, Node, binary, eventually, full_or, is_full, random_bytes};
+use kepler_tests::cluster::{API_TOKEN, Cluster, Node, binary, full_or, is_full, random_bytes};
 use kepler_tests::homes::{Homes, Router};
 use kepler_tests::mount::Mount;
 use kepler_tests::signed;
+use kepler_tests::waits::{PROBES, eventually, until_counted};
 use reqwest::{Method, StatusCode};
 use tokio::task::JoinHandle;
-
-use crate::waits::{PROBES, until_counted};
 
 const MIB: usize = 1 << 20;
 

@@ -6,38 +6,12 @@ use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api;
-use kepler_tests::cluster::{binary, client, eventually};
+use kepler_tests::cluster::{binary, client};
 use kepler_tests::programs::demand;
+use kepler_tests::repository::{pages_in, read, root, runnable_blocks};
 use kepler_tests::terminal::Screen;
+use kepler_tests::waits::eventually;
 use tempfile::TempDir;
-
-/// The root of the repository.
-pub fn root() -> PathBuf {
-    Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("tests/ lies in the repository").to_owned()
-}
-
-/// The text of a file of the repository.
-pub fn read(path: impl AsRef<Path>) -> Result<String> {
-    let path = path.as_ref();
-    std::fs::read_to_string(root().join(path)).with_context(|| format!("read {}", path.display()))
-}
-
-/// The Markdown pages in a folder of the repository and in its subfolders, relative to the root.
-pub fn pages_in(folder: impl AsRef<Path>) -> Result<Vec<PathBuf>> {
-    let (mut folders, mut pages) = (vec![folder.as_ref().to_owned()], Vec::new());
-    while let Some(folder) = folders.pop() {
-        for entry in std::fs::read_dir(root().join(&folder))? {
-            let path = folder.join(entry?.file_name());
-            if root().join(&path).is_dir() {
-                folders.push(path);
-            } else if path.extension().is_some_and(|extension| extension == "md") {
-                pages.push(path);
-            }
-        }
-    }
-    pages.sort();
-    Ok(pages)
-}
 
 /// The flag of a variable, as `--help` shows it: every variable is also a flag.
 pub fn flag(variable: &str) -> String {
@@ -62,20 +36,6 @@ fn as_built() -> Result<TempDir> {
     }
     std::fs::copy(root().join("README.md"), folder.path().join("README.md"))?;
     Ok(folder)
-}
-
-/// The `sh` blocks of a page, except those marked as needing something or as tested elsewhere.
-pub fn runnable_blocks(page: &str) -> Vec<&str> {
-    let parts: Vec<&str> = page.split("```sh\n").collect();
-    let is_marked = |before: &str| {
-        let line = before.trim_end().lines().last().unwrap_or_default();
-        line.starts_with("<!-- needs:") || line.starts_with("<!-- tested by:")
-    };
-    parts
-        .windows(2)
-        .filter(|pair| !is_marked(pair[0]))
-        .filter_map(|pair| pair[1].split("```").next())
-        .collect()
 }
 
 /// The shell blocks of the README, in order.

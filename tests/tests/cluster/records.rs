@@ -3,11 +3,11 @@
 use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_protocol::api::{CreatedKey, Receipt, Upload};
-use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, binary, eventually};
+use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, binary};
+use kepler_tests::repository::program_of;
+use kepler_tests::waits::eventually;
 use reqwest::{Method, Response, StatusCode};
 use tokio::process::Command;
-
-use crate::formats::program_of;
 
 /// The last release with a hand-written store for each kind of record.
 const BEFORE_TYPED_RECORDS: &str = "d29133a";

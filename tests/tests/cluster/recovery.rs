@@ -8,11 +8,11 @@ use std::path::{Path, PathBuf};
 use std::process::{Command, Output};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, Node, binary, eventually};
+use kepler_tests::cluster::{Cluster, Node, binary};
+use kepler_tests::command::text;
 use kepler_tests::programs::search_path;
-
-use super::cli::text;
-use super::readme::read;
+use kepler_tests::repository::read;
+use kepler_tests::waits::eventually;
 
 /// An operator in a folder of their own.
 struct Operator {

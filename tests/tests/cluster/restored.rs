@@ -4,10 +4,11 @@ use std::path::{Path, PathBuf};
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{Health, Release};
-use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
-
-use crate::healing::{MIB, with};
-use crate::operations::{kepler, stdout};
+use kepler_tests::cluster::{Cluster, Node, random_bytes};
+use kepler_tests::command::{kepler, stdout};
+use kepler_tests::files::MIB;
+use kepler_tests::settings::with;
+use kepler_tests::waits::eventually;
 
 async fn start(nodes: usize) -> Result<Cluster> {
     let settings = [("GC_GRACE_SECS", "1"), ("INVENTORY_INTERVAL_SECS", "1"), ("HISTORY_DAYS", "0")];

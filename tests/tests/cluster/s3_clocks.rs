@@ -5,8 +5,9 @@ use std::path::PathBuf;
 use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, Node, eventually};
+use kepler_tests::cluster::{Cluster, Node};
 use kepler_tests::signed::{self, Key};
+use kepler_tests::waits::eventually;
 use reqwest::{Method, Response, StatusCode};
 
 const DAY: Duration = Duration::from_secs(86_400);

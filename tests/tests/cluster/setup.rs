@@ -3,7 +3,6 @@
 mod faults;
 mod homes;
 mod life;
-mod machine;
 
 use std::fs;
 use std::io::{Read as _, Write as _};
@@ -15,10 +14,10 @@ use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::invitation::Invitation;
 use kepler_protocol::invitation::ledger::MAX_OPEN;
 use kepler_protocol::invitation::message::GREETING;
-use kepler_tests::cluster::{API_TOKEN, Cluster, Node, PATIENCE, eventually};
+use kepler_tests::cluster::{API_TOKEN, Cluster, Node};
 use kepler_tests::homes::{Homes, Router};
-
-use self::machine::Machine;
+use kepler_tests::machine::Machine;
+use kepler_tests::waits::{PATIENCE, eventually};
 
 /// Machines with public addresses; the first has run `kepler init`.
 fn founded<const N: usize>(homes: &Homes) -> Result<[Machine<'_>; N]> {

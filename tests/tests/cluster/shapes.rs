@@ -4,11 +4,14 @@ use std::collections::BTreeSet;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{self, NodeStatus};
-use kepler_tests::cluster::{API_TOKEN, Cluster, Node, eventually, full_or, random_bytes};
-
-use crate::coding::operators::{run, until_it_says};
-use crate::healing::{Load, MIB, read_all, verify, wipe, with, write};
-use crate::waits::{try_eventually, until_dead, until_exited};
+use kepler_tests::cluster::{API_TOKEN, Cluster, Node, full_or, random_bytes};
+use kepler_tests::command::{run, until_it_says};
+use kepler_tests::disk::wipe;
+use kepler_tests::files::{MIB, read_all, write};
+use kepler_tests::load::Load;
+use kepler_tests::placement::verify;
+use kepler_tests::settings::with;
+use kepler_tests::waits::{eventually, try_eventually, until_dead, until_exited};
 
 /// Large enough to be coded.
 const SIZE: usize = 300_000;

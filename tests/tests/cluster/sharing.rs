@@ -5,13 +5,13 @@ use std::process::Stdio;
 
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
-use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, binary, client, client_with, eventually};
+use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, binary, client, client_with};
+use kepler_tests::command::user;
+use kepler_tests::repository::program_of;
 use kepler_tests::signed::{self, Key};
+use kepler_tests::waits::eventually;
 use reqwest::{Method, Response};
 use serde_json::{Value, json};
-
-use crate::cli::user;
-use crate::formats::program_of;
 
 const SECRETS: [(&str, &str); 2] = [("CLUSTER_KEY", CLUSTER_KEY), ("API_TOKEN", API_TOKEN)];
 

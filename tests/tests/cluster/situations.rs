@@ -4,10 +4,9 @@ use std::fs;
 
 use anyhow::{Result, ensure};
 use kepler_tests::cluster::random_bytes;
+use kepler_tests::command::{User, text, user};
 use kepler_tests::relay::{Loss, Relay};
 use kepler_tests::situations::{Shape, assert_independent_of_names, for_member};
-
-use crate::cli::{User, text, user};
 
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn a_member_stores_moves_and_fetches_a_file_on_every_shape() -> Result<()> {

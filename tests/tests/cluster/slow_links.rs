@@ -9,11 +9,11 @@ use std::os::unix::fs::FileExt as _;
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{self, NodeStatus, Problem};
 use kepler_protocol::chunk::ChunkId;
-use kepler_tests::cluster::{Cluster, Node, eventually, is_full, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, is_full, random_bytes};
+use kepler_tests::files::MIB;
 use kepler_tests::network::Traffic;
+use kepler_tests::waits::eventually;
 use reqwest::StatusCode;
-
-use super::healing::MIB;
 
 /// Three nodes with an uplink of so many Mbit/s each.
 async fn homes(megabits: u32, settings: &[(&str, &str)]) -> Result<Cluster> {

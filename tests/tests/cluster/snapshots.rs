@@ -2,10 +2,13 @@
 
 use anyhow::{Result, ensure};
 use kepler_protocol::api::{Health, HealthStatus, Problem};
-use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, random_bytes};
+use kepler_tests::disk::wipe;
+use kepler_tests::files::MIB;
+use kepler_tests::placement::verify;
+use kepler_tests::settings::with;
+use kepler_tests::waits::eventually;
 use reqwest::StatusCode;
-
-use super::healing::{MIB, verify, wipe, with};
 
 /// In a row of the database, in a pack, and in two chunks with a manifest.
 const SIZES: [usize; 3] = [1_000, 100_000, MIB + 1];

@@ -2,11 +2,11 @@
 
 use anyhow::{Result, ensure};
 use kepler_protocol::api::{FilesState, MachineState, SavingState, Summary, SummaryReport};
-use kepler_tests::cluster::{Node, SECRETS, binary, eventually};
+use kepler_tests::cluster::{Node, SECRETS, binary};
+use kepler_tests::command::user;
 use kepler_tests::situations::for_member;
 use kepler_tests::terminal::Screen;
-
-use crate::cli::user;
+use kepler_tests::waits::eventually;
 
 async fn until(node: &Node, what: &str, holds: impl Fn(&Summary) -> bool) -> Result<()> {
     eventually(what, async || {

@@ -5,7 +5,8 @@ use std::path::Path;
 use std::process::{Command, Stdio};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, random_bytes};
+use kepler_tests::waits::eventually;
 
 /// One call of a trace: where it began and ended, counted in lines.
 #[derive(Debug)]

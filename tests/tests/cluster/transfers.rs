@@ -5,10 +5,9 @@ use std::fs;
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::chunk::{ChunkId, Codec};
 use kepler_tests::cluster::{API_TOKEN, Cluster, SECRETS, random_bytes};
+use kepler_tests::command::{User, text, user};
 use kepler_tests::relay::{Loss, Relay};
 use kepler_tests::situations::{for_member, sign_in};
-
-use crate::cli::{User, text, user};
 
 const MIB: usize = 1 << 20;
 

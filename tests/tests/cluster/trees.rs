@@ -7,11 +7,11 @@ use std::process::{Command, Stdio};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, PATIENCE, full_or, random_bytes};
+use kepler_tests::cluster::{Cluster, full_or, random_bytes};
+use kepler_tests::command::{User, text, user};
 use kepler_tests::situations::for_member;
+use kepler_tests::waits::PATIENCE;
 use serde_json::Value;
-
-use crate::cli::{User, text, user};
 
 /// Of each path its mode, time, and bytes or target.
 type Tree = BTreeMap<String, (u32, i64, i64, Vec<u8>)>;

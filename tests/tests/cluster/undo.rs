@@ -5,24 +5,15 @@ mod ransomware;
 use std::fs;
 use std::io::{ErrorKind, Write as _};
 use std::process::{Command, Stdio};
-use std::time::{Duration, SystemTime};
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::Versions;
 use kepler_protocol::time::UnixMillis;
-use kepler_tests::cluster::{API_TOKEN, Cluster, Node, binary, client, eventually, is_full, random_bytes};
+use kepler_tests::cluster::{API_TOKEN, Cluster, Node, binary, client, is_full, random_bytes};
+use kepler_tests::command::{text, user};
 use kepler_tests::mount::Mount;
 use kepler_tests::programs::demand;
-
-use crate::cli::{text, user};
-
-/// A time after all earlier writes and before all later ones.
-fn instant() -> String {
-    std::thread::sleep(Duration::from_millis(20));
-    let now = UnixMillis::from(SystemTime::now());
-    std::thread::sleep(Duration::from_millis(20));
-    now.to_string()
-}
+use kepler_tests::waits::{eventually, instant};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn the_commands_list_fetch_restore_and_purge_earlier_versions() -> Result<()> {

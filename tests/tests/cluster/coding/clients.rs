@@ -13,12 +13,12 @@ use kepler_protocol::api::Receipt;
 use kepler_protocol::chunk::{ChunkId, Codec};
 use kepler_protocol::manifest::Builder;
 use kepler_protocol::shard::{Scheme, Shard};
-use kepler_tests::cluster::{Cluster, Node, eventually, is_full, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, is_full, random_bytes};
+use kepler_tests::files::MIB;
 use kepler_tests::programs::demand;
+use kepler_tests::settings::{set_redundancy, with};
+use kepler_tests::waits::eventually;
 use reqwest::StatusCode;
-
-use super::set_redundancy;
-use crate::healing::{MIB, with};
 
 /// Two full chunks, and a third whose last data shard is padded. Even at 8+3 its shards are large enough to be files.
 const SIZE: usize = 2 * MIB + 600_001;

@@ -9,13 +9,14 @@ use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api;
 use kepler_protocol::chunk::{ChunkId, Codec};
 use kepler_protocol::shard::Scheme;
-use kepler_tests::cluster::{Cluster, Node, PATIENCE, eventually, full_or, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, full_or, random_bytes};
+use kepler_tests::files::{MIB, Stored, write};
+use kepler_tests::settings::{set_redundancy, with};
+use kepler_tests::waits::{PATIENCE, eventually};
 use reqwest::StatusCode;
 use tokio::task::JoinHandle;
 
-use super::set_redundancy;
 use super::survey::{Survey, until_all, until_coded};
-use crate::healing::{MIB, Stored, with, write};
 
 const NODES: usize = 6;
 

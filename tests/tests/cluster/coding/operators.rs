@@ -2,32 +2,14 @@
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{Health, HealthStatus, LocatedChunk, RedundancyStatus, Stat};
-use kepler_tests::cluster::{Cluster, Node, eventually};
-
-use crate::healing::{FAST, read_all, write};
-use crate::operations::{kepler, stdout};
+use kepler_tests::cluster::{Cluster, Node};
+use kepler_tests::command::{kepler, run, until_it_says};
+use kepler_tests::files::{read_all, write};
+use kepler_tests::settings::FAST;
+use kepler_tests::waits::eventually;
 
 /// Large enough to be coded.
 const SIZE: usize = 300_000;
-
-/// Runs a command that must end with `code`, and returns all that it printed.
-pub async fn run(node: &Node, code: i32, line: &str) -> Result<String> {
-    let out = kepler(node, &line.split(' ').collect::<Vec<_>>()).await?;
-    let text = stdout(&out) + &String::from_utf8_lossy(&out.stderr);
-    ensure!(out.status.code() == Some(code), "kepler {line}: {}\n{text}", out.status);
-    Ok(text)
-}
-
-/// Repeats a command until it ends with `code` and prints `words`.
-pub async fn until_it_says(node: &Node, code: i32, line: &str, words: &str) -> Result<String> {
-    let mut last = Ok(String::new());
-    let waiting = eventually(words, async || {
-        last = run(node, code, line).await;
-        last.as_ref().is_ok_and(|text| text.contains(words))
-    });
-    waiting.await.with_context(|| format!("{last:?}"))?;
-    last
-}
 
 async fn until_health(node: &Node, status: HealthStatus, margin: i8) -> Result<()> {
     let mut last = None;

@@ -6,14 +6,16 @@ use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api;
 use kepler_protocol::chunk::{ChunkId, Codec};
 use kepler_protocol::shard::Scheme;
-use kepler_tests::cluster::{Cluster, eventually, full_or, random_bytes};
+use kepler_tests::cluster::{Cluster, full_or, random_bytes};
+use kepler_tests::command::user;
+use kepler_tests::disk::Disk;
+use kepler_tests::files::{MIB, Stored, read_all, write};
+use kepler_tests::placement::Owners;
+use kepler_tests::settings::{set_redundancy, with};
+use kepler_tests::waits::eventually;
 use reqwest::StatusCode;
 
-use super::set_redundancy;
 use super::survey::{Survey, until_all, until_coded};
-use crate::cli::user;
-use crate::disks::Disk;
-use crate::healing::{MIB, Owners, Stored, read_all, with, write};
 
 const SCHEME: Scheme = Scheme::TwoPlusOne;
 

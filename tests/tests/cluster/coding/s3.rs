@@ -5,11 +5,11 @@ use std::fmt::Write as _;
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::shard::Scheme;
 use kepler_tests::cluster::Node;
+use kepler_tests::files::MIB;
 use kepler_tests::signed::{self, Key};
 use reqwest::{Method, RequestBuilder, Response, StatusCode};
 
 use super::clients::{File, start};
-use crate::healing::MIB;
 
 /// The smallest first part that S3 allows.
 const PART: usize = 5 * MIB;

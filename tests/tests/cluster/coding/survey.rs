@@ -7,9 +7,9 @@ use anyhow::{Context as _, Result, ensure};
 use kepler_chunks::coding::codec;
 use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
 use kepler_protocol::shard::{Scheme, Shard};
-use kepler_tests::cluster::{Cluster, eventually};
-
-use crate::healing::Stored;
+use kepler_tests::cluster::Cluster;
+use kepler_tests::files::Stored;
+use kepler_tests::waits::eventually;
 
 /// The pieces of one chunk: the number of the node, and the shard or `None` for a copy.
 pub type Pieces = BTreeSet<(usize, Option<Shard>)>;

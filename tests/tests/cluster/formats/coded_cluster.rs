@@ -7,12 +7,13 @@ use std::process::Command;
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{self, DiskState, NodeDisks};
 use kepler_tests::cluster::{Cluster, Node, random_bytes};
+use kepler_tests::command::{User, text, user};
+use kepler_tests::repository::sh;
 use kepler_tests::signed::{self, Key};
 use reqwest::{Method, Response, StatusCode};
 use serde_json::Value;
 
-use super::{content, sh};
-use crate::cli::{User, text, user};
+use super::content;
 
 /// The current files: name, the text that fills the file, size.
 const FILES: [(&str, &str, usize); 16] = [

@@ -1,9 +1,9 @@
 //! Conflicts that an earlier release has stored keep their heads through an upgrade.
 
 use anyhow::{Result, ensure};
-use kepler_tests::cluster::{Cluster, Node, binary, eventually};
-
-use super::program_of;
+use kepler_tests::cluster::{Cluster, Node, binary};
+use kepler_tests::repository::program_of;
+use kepler_tests::waits::eventually;
 
 /// The last release in which ties between conflicts go by node id.
 const UNDATED: &str = "d0a638be";

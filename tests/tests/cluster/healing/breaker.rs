@@ -5,12 +5,11 @@ use std::time::Instant;
 
 use anyhow::{Result, bail, ensure};
 use kepler_protocol::api::{Health, Status};
-use kepler_tests::cluster::{Cluster, eventually, is_full};
-
-use super::{
-    Stored, background_bytes, exactly_placed, file_size, hash_disks, holders, read_all, with, write,
-};
-use crate::waits::{PROBES, try_eventually};
+use kepler_tests::cluster::{Cluster, is_full};
+use kepler_tests::files::{Stored, file_size, read_all, write};
+use kepler_tests::placement::{background_bytes, exactly_placed, hash_disks, holders};
+use kepler_tests::settings::with;
+use kepler_tests::waits::{PROBES, eventually, try_eventually};
 
 /// These probes take longer than the grace and an inventory interval: by then a node would have collected deleted chunks.
 const WATCHED_PROBES: f64 = 50.0;

@@ -6,12 +6,15 @@ use std::time::Instant;
 use anyhow::{Result, ensure};
 use kepler_protocol::api;
 use kepler_protocol::chunk::ChunkId;
-use kepler_tests::cluster::{Cluster, eventually, full_or};
-
-use super::{
-    Load, MIB, Owners, background_bytes, exactly_placed, holders, misplaced, read_all, sent_in_background,
-    verify, wipe, with, write,
+use kepler_tests::cluster::{Cluster, full_or};
+use kepler_tests::disk::wipe;
+use kepler_tests::files::{MIB, read_all, write};
+use kepler_tests::load::Load;
+use kepler_tests::placement::{
+    Owners, background_bytes, exactly_placed, holders, misplaced, sent_in_background, verify,
 };
+use kepler_tests::settings::with;
+use kepler_tests::waits::eventually;
 
 #[tokio::test]
 async fn chunks_of_a_node_that_died_with_its_disk_regain_three_copies_on_exactly_their_owners() -> Result<()>

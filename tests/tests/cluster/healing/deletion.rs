@@ -7,10 +7,12 @@ use anyhow::{Context as _, Result, ensure};
 use futures::StreamExt as _;
 use kepler_protocol::api;
 use kepler_protocol::chunk::ChunkId;
-use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes};
-
-use super::{MIB, file_size, pause_repair, verify, wipe, with};
-use crate::waits::try_eventually;
+use kepler_tests::cluster::{Cluster, Node, full_or, random_bytes};
+use kepler_tests::disk::wipe;
+use kepler_tests::files::{MIB, file_size};
+use kepler_tests::placement::{pause_repair, verify};
+use kepler_tests::settings::with;
+use kepler_tests::waits::{eventually, try_eventually};
 
 const BYTES: usize = 3_000;
 
@@ -102,7 +104,7 @@ async fn what_was_deleted_comes_back_by_its_cid_until_it_is_collected_and_then_s
     };
     // Around the end of the grace each is brought back, through another node: it is there for good, or not at all.
     let count: usize = full_or(24, 10);
-    /// As [`super::FAST`] says.
+    /// As `settings::FAST` says.
     const GRACE: Duration = Duration::from_secs(3);
     let size = 2 * MIB + 100;
     let mut written = Vec::new();

@@ -5,10 +5,14 @@ use std::cell::Cell;
 use anyhow::{Context as _, Result, ensure};
 use futures::future::try_join_all;
 use kepler_protocol::api::{Health, HealthStatus, Stat};
-use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, full_or, random_bytes};
+use kepler_tests::files::file_size;
+use kepler_tests::placement::holders;
+use kepler_tests::settings::with;
+use kepler_tests::waits::eventually;
 use reqwest::StatusCode;
 
-use super::{file_size, holders, until_forgotten, with};
+use super::until_forgotten;
 
 /// How many names are written all the time.
 fn names() -> u64 {

@@ -9,9 +9,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use kepler_protocol::chunk::ChunkId;
-use kepler_tests::cluster::{Cluster, Node, eventually, full_or, is_full};
-
-use super::{Load, Owners, exactly_placed, file_size, misplaced, read_all, with, write};
+use kepler_tests::cluster::{Cluster, Node, full_or, is_full};
+use kepler_tests::files::{file_size, read_all, write};
+use kepler_tests::load::Load;
+use kepler_tests::placement::{Owners, exactly_placed, misplaced};
+use kepler_tests::settings::with;
+use kepler_tests::waits::eventually;
 
 const GRACE: Duration = Duration::from_secs(12);
 

@@ -6,15 +6,15 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api;
 use kepler_protocol::chunk::ChunkId;
-use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes, scaled};
+use kepler_tests::cluster::{Cluster, Node, full_or, random_bytes, scaled};
+use kepler_tests::command::kepler;
+use kepler_tests::disk::wipe;
+use kepler_tests::files::{MIB, file_size, read_all, write};
+use kepler_tests::load::Load;
+use kepler_tests::placement::{exactly_placed, holders, pause_repair, sent_in_background};
+use kepler_tests::settings::with;
+use kepler_tests::waits::{PROBES, eventually, try_eventually, until_counted, until_exited};
 use reqwest::StatusCode;
-
-use super::{
-    Load, MIB, exactly_placed, file_size, holders, pause_repair, read_all, sent_in_background, wipe, with,
-    write,
-};
-use crate::operations::kepler;
-use crate::waits::{PROBES, try_eventually, until_counted, until_exited};
 
 #[tokio::test]
 async fn a_leaving_node_ends_only_when_everything_has_its_copies_elsewhere() -> Result<()> {

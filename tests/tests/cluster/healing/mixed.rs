@@ -15,15 +15,17 @@ use fastrand::Rng;
 use kepler_protocol::api::{Health, HealthStatus, NodeStatus, Stat};
 use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::time::UnixMillis;
-use kepler_tests::cluster::{Cluster, Node, eventually, full_or, is_full, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, full_or, is_full, random_bytes};
+use kepler_tests::disk::{Disk, wipe};
 use kepler_tests::network::Traffic;
+use kepler_tests::placement::{Owners, hash_disks, holders, misplaced, verify};
+use kepler_tests::settings::with;
+use kepler_tests::waits::{PROBES, eventually, until_counted, until_exited};
 use reqwest::{Client, RequestBuilder, StatusCode};
 use serde_json::{Value, json};
 
-use super::{Owners, hash_disks, holders, misplaced, until_forgotten, verify, wipe, with};
-use crate::disks::Disk;
+use super::until_forgotten;
 use crate::strangers::Stranger;
-use crate::waits::{PROBES, until_counted, until_exited};
 
 const NODES: usize = 5;
 const WRITERS: u64 = 6;

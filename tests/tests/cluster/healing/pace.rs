@@ -6,9 +6,10 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::chunk::ChunkId;
 use kepler_tests::cluster::{Cluster, Node, full_or};
-
-use super::{MIB, Owners, misplaced, with, write};
-use crate::waits::try_eventually;
+use kepler_tests::files::{MIB, write};
+use kepler_tests::placement::{Owners, misplaced};
+use kepler_tests::settings::with;
+use kepler_tests::waits::try_eventually;
 
 /// Bytes that went in or out of a node's host, by the kernel.
 fn wire_bytes(node: &Node) -> Result<u64> {

@@ -5,10 +5,13 @@ use std::time::Instant;
 use anyhow::{Context as _, Result, ensure};
 use futures::StreamExt as _;
 use kepler_protocol::api::{Health, HealthStatus, NodeStatus, Status};
-use kepler_tests::cluster::{Cluster, Node, eventually, full_or, random_bytes};
-
-use super::{FAST, MIB, file_size, read_all, verify, wipe, write};
-use crate::operations::kepler;
+use kepler_tests::cluster::{Cluster, Node, full_or, random_bytes};
+use kepler_tests::command::kepler;
+use kepler_tests::disk::wipe;
+use kepler_tests::files::{MIB, file_size, read_all, write};
+use kepler_tests::placement::verify;
+use kepler_tests::settings::FAST;
+use kepler_tests::waits::eventually;
 
 /// Large enough to differ, small enough to be many.
 const SIZE: usize = 100;

@@ -5,9 +5,10 @@ use std::collections::BTreeSet;
 use anyhow::{Result, ensure};
 use kepler_protocol::chunk::ChunkId;
 use kepler_tests::cluster::{Cluster, full_or};
-
-use super::{background_bytes, exactly_placed, file_size, read_all, sent_in_background, with, write};
-use crate::waits::{PROBES, until_counted, until_dead};
+use kepler_tests::files::{file_size, read_all, write};
+use kepler_tests::placement::{background_bytes, exactly_placed, sent_in_background};
+use kepler_tests::settings::with;
+use kepler_tests::waits::{PROBES, until_counted, until_dead};
 
 #[tokio::test]
 async fn a_node_that_bounces_and_one_that_is_upgraded_move_nothing() -> Result<()> {

@@ -7,10 +7,13 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api;
 use kepler_protocol::chunk::{Chunk, ChunkId};
-use kepler_tests::cluster::{Cluster, Node, eventually, full_or};
-
-use super::{MIB, Stored, exactly_placed, file_size, hash_disks, read_all, verify, wipe, with, write};
-use crate::operations::kepler;
+use kepler_tests::cluster::{Cluster, Node, full_or};
+use kepler_tests::command::kepler;
+use kepler_tests::disk::wipe;
+use kepler_tests::files::{MIB, Stored, file_size, read_all, write};
+use kepler_tests::placement::{exactly_placed, hash_disks, verify};
+use kepler_tests::settings::with;
+use kepler_tests::waits::eventually;
 
 #[derive(Clone, Copy, Debug)]
 enum Damage {

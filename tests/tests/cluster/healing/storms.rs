@@ -6,9 +6,12 @@ use std::time::Instant;
 use anyhow::{Result, ensure};
 use kepler_protocol::api;
 use kepler_protocol::chunk::ChunkId;
-use kepler_tests::cluster::{Cluster, eventually, full_or};
-
-use super::{Load, MIB, Owners, exactly_placed, misplaced, read_all, with, write};
+use kepler_tests::cluster::{Cluster, full_or};
+use kepler_tests::files::{MIB, read_all, write};
+use kepler_tests::load::Load;
+use kepler_tests::placement::{Owners, exactly_placed, misplaced};
+use kepler_tests::settings::with;
+use kepler_tests::waits::eventually;
 
 #[tokio::test]
 async fn three_nodes_that_join_while_one_returns_stay_under_the_cap_and_clients_go_on() -> Result<()> {

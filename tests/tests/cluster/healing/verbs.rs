@@ -7,11 +7,12 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{Cluster as Members, Event, Status};
 use kepler_protocol::chunk::ChunkId;
-use kepler_tests::cluster::{Cluster, Node, eventually};
-
-use super::{MIB, exactly_placed, file_size, read_all, with, write};
-use crate::operations::{kepler, stdout};
-use crate::waits::{PROBES, until_counted};
+use kepler_tests::cluster::{Cluster, Node};
+use kepler_tests::command::{kepler, stdout};
+use kepler_tests::files::{MIB, file_size, read_all, write};
+use kepler_tests::placement::exactly_placed;
+use kepler_tests::settings::with;
+use kepler_tests::waits::{PROBES, eventually, until_counted};
 
 /// Everything that a node tells, until it ends.
 struct Told(Arc<Mutex<Vec<Event>>>);

@@ -5,8 +5,9 @@ use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api;
-use kepler_tests::cluster::{Cluster, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, random_bytes};
 use kepler_tests::programs::{demand, demand_device, demand_root};
+use kepler_tests::waits::eventually;
 use reqwest::{Method, StatusCode};
 
 #[tokio::test]

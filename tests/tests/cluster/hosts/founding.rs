@@ -4,7 +4,8 @@ use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api;
-use kepler_tests::cluster::{Cluster, Node, eventually};
+use kepler_tests::cluster::{Cluster, Node};
+use kepler_tests::waits::eventually;
 use reqwest::StatusCode;
 
 async fn cluster_id(node: &Node) -> Result<String> {

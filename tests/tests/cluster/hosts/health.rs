@@ -4,7 +4,8 @@ use std::fs;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{Health, HostFindingKind};
-use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node, eventually};
+use kepler_tests::cluster::{API_TOKEN, CLUSTER_KEY, Cluster, Node};
+use kepler_tests::waits::eventually;
 
 /// Waits until the host findings of `node` are exactly `expected`.
 async fn finds(node: &Node, expected: &[(HostFindingKind, &[&str])]) -> Result<Health> {

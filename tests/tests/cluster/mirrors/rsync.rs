@@ -12,10 +12,10 @@ use std::time::{Duration, SystemTime};
 use anyhow::{Context as _, Result, ensure};
 use fastrand::Rng;
 use kepler_tests::cluster::{binary, full_or};
+use kepler_tests::command::text;
 use kepler_tests::programs::demand;
 
 use super::Desk;
-use crate::cli::text;
 
 /// Twins by case and by Unicode form, and names that sort between `a` and `a/`.
 const NAMES: [&str; 9] = ["a", "A", "a.o", "a b", "ab", "data", "caf\u{e9}", "cafe\u{301}", "{x}"];

@@ -4,10 +4,11 @@ use std::fs::{self, File};
 use std::io::{self, Read as _, Seek as _, SeekFrom, Write as _};
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, random_bytes};
 use kepler_tests::mount::Mount;
 use kepler_tests::relay::{Loss, Relay};
 use kepler_tests::situations::for_member;
+use kepler_tests::waits::eventually;
 
 const SIZE: usize = 2 << 20;
 

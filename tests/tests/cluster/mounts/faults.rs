@@ -7,14 +7,14 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, Node, binary, eventually};
+use kepler_tests::cluster::{Cluster, Node, binary};
+use kepler_tests::disk::Disk;
 use kepler_tests::mount::Mount;
 use kepler_tests::relay::{Loss, Relay};
 use kepler_tests::situations::for_member;
+use kepler_tests::waits::eventually;
 use serde_json::{Value, json};
 use tokio::io::{AsyncBufReadExt as _, BufReader};
-
-use crate::disks::Disk;
 
 const WITHIN: Duration = Duration::from_secs(45);
 

@@ -8,8 +8,7 @@ use anyhow::{Result, ensure};
 use kepler_tests::cluster::Cluster;
 use kepler_tests::mount::Mount;
 use kepler_tests::situations::for_member;
-
-use super::soon;
+use kepler_tests::waits::eventually;
 
 fn modified(mount: &Mount, name: &str) -> SystemTime {
     fs::metadata(mount.path(name)).and_then(|found| found.modified()).expect(name)
@@ -55,10 +54,10 @@ async fn a_folders_time_moves_with_its_names_and_outlasts_the_mount() -> Result<
     // No program lists the folder meanwhile.
     let before = modified(&mount, "films");
     node.put("films/new/two", "2").await?;
-    soon("a new name moves the time", || modified(&mount, "films") > before)?;
+    eventually("a new name moves the time", async || modified(&mount, "films") > before).await?;
     let before = modified(&mount, "films");
     node.client().delete(node.file_url("films/one")).send().await?.error_for_status()?;
-    soon("a delete moves the time", || modified(&mount, "films") > before)?;
+    eventually("a delete moves the time", async || modified(&mount, "films") > before).await?;
     ensure!(modified(&mount, "unpacked") == unpacked, "the mount took its own change for another's");
 
     let before = modified(&mount, "films");
@@ -66,7 +65,8 @@ async fn a_folders_time_moves_with_its_names_and_outlasts_the_mount() -> Result<
     ensure!(mount.unmount()?);
     node.put("films/three", "3").await?;
     mount.start(&node.url(), &[])?;
-    soon("a change between two mounts moves the time", || modified(&mount, "films") > before)?;
+    eventually("a change between two mounts moves the time", async || modified(&mount, "films") > before)
+        .await?;
     ensure!(modified(&mount, "films/new") == inner && modified(&mount, "music") == music);
     ensure!(modified(&mount, "unpacked") == unpacked && modified(&mount, "unpacked/inner") == unpacked);
     mount.end()

@@ -7,14 +7,13 @@ use std::process::Stdio;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, binary, eventually};
+use kepler_tests::cluster::{Cluster, binary};
+use kepler_tests::disk::Disk;
 use kepler_tests::mount::Mount;
 use kepler_tests::programs::demand_root;
 use kepler_tests::situations::for_member;
+use kepler_tests::waits::eventually;
 use serde_json::Value;
-
-use super::soon;
-use crate::disks::Disk;
 
 const WITHIN: Duration = Duration::from_secs(90);
 
@@ -43,7 +42,10 @@ async fn a_save_that_fills_the_disk_leaves_the_stored_file_as_it_was() -> Result
         let mut shell = mount.command("sh");
         shell.args(["-c", save]).arg(&new).current_dir(mount.path("")).stderr(Stdio::null());
         ensure!(!shell.status()?.success(), "{save}");
-        soon("the stump is named", || local_copy(&mount, "file").is_ok_and(|stump| stump.starts_with(b"n")))?;
+        eventually("the stump is named", async || {
+            local_copy(&mount, "file").is_ok_and(|stump| stump.starts_with(b"n"))
+        })
+        .await?;
         ensure!(node.get("file").await? == old && fs::read(mount.path("file"))? == old, "{save}");
     }
     fs::write(mount.path("file"), "it fits")?;
@@ -61,7 +63,7 @@ async fn a_save_that_fills_the_disk_leaves_the_stored_file_as_it_was() -> Result
 
     // A database rolls back by cutting off what it could not write.
     let file = File::options().write(true).open(mount.path("file"))?;
-    soon("the deleted stump has freed its room", || file.write_all_at(b"I", 0).is_ok())?;
+    eventually("the deleted stump has freed its room", async || file.write_all_at(b"I", 0).is_ok()).await?;
     ensure!(file.write_all_at(&old, 7).is_err());
     file.set_len(7)?;
     file.sync_all()?;

@@ -3,8 +3,9 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use kepler_tests::cluster::{Cluster, Node, eventually, is_full};
+use kepler_tests::cluster::{Cluster, Node, is_full};
 use kepler_tests::network::Traffic;
+use kepler_tests::waits::eventually;
 use reqwest::{Method, StatusCode};
 
 /// A request, whose method may be followed by a header, and the status of its answer.

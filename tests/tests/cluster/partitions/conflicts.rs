@@ -5,11 +5,11 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::Status;
-use kepler_tests::cluster::{Cluster, eventually, full_or, scaled};
+use kepler_tests::cluster::{Cluster, full_or, scaled};
+use kepler_tests::waits::{eventually, until_dead};
 use reqwest::StatusCode;
 
 use super::{catalogs_equal, listed, one_cluster, put_gives, stat};
-use crate::waits::until_dead;
 
 #[tokio::test]
 async fn partitions_leave_both_versions_of_a_name_written_on_both_sides() -> Result<()> {

@@ -5,11 +5,12 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use kepler_protocol::api::{self, Status};
-use kepler_tests::cluster::{Cluster, eventually, full_or};
+use kepler_tests::cluster::{Cluster, full_or};
+use kepler_tests::waits::{PROBES, REJECTED_DATAGRAMS, eventually, try_eventually, until_counted};
+use kepler_tests::witness::Witness;
 use reqwest::StatusCode;
 
-use super::{Witness, listed};
-use crate::waits::{PROBES, REJECTED_DATAGRAMS, try_eventually, until_counted};
+use super::listed;
 
 const OLD: &str = "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff";
 const THIRD: &str = "0123456789abcdef0123456789abcdef0123456789abcdef0123456789abcdef";

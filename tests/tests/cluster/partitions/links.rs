@@ -7,12 +7,13 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use kepler_protocol::api::Status;
-use kepler_tests::cluster::{Cluster, eventually, full_or};
+use kepler_tests::cluster::{Cluster, full_or};
 use kepler_tests::network::Traffic;
+use kepler_tests::waits::{PROBES, eventually, try_eventually};
+use kepler_tests::witness::Witness;
 use reqwest::StatusCode;
 
-use super::{Witness, all_up, catalogs_equal, one_cluster, put_gives};
-use crate::waits::{PROBES, try_eventually};
+use super::{all_up, catalogs_equal, one_cluster, put_gives};
 
 /// Threads that burn all cores until dropped.
 struct Load(Arc<AtomicBool>);

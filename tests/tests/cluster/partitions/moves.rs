@@ -4,7 +4,8 @@
 use std::time::{Duration, Instant};
 
 use anyhow::{Result, bail, ensure};
-use kepler_tests::cluster::{Cluster, Node, eventually, is_full};
+use kepler_tests::cluster::{Cluster, Node, is_full};
+use kepler_tests::waits::eventually;
 use reqwest::StatusCode;
 
 use super::one_cluster;

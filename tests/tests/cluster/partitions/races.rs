@@ -5,8 +5,9 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use anyhow::{Result, ensure};
-use kepler_tests::cluster::{Cluster, eventually, full_or};
+use kepler_tests::cluster::{Cluster, full_or};
 use kepler_tests::network::Traffic;
+use kepler_tests::waits::eventually;
 use reqwest::StatusCode;
 
 use super::{catalogs_equal, one_cluster};

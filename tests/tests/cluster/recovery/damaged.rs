@@ -5,11 +5,12 @@ use std::fs;
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::chunk::{ChunkId, Codec};
 use kepler_tests::cluster::{Cluster, random_bytes};
+use kepler_tests::command::{text, user};
+use kepler_tests::files::MIB;
+use kepler_tests::settings::with;
 use serde_json::{Value, json};
 
 use super::Operator;
-use crate::cli::{text, user};
-use crate::healing::{MIB, with};
 
 #[tokio::test(flavor = "multi_thread")]
 async fn a_damaged_file_is_salvaged_and_a_sync_sends_it_again() -> Result<()> {

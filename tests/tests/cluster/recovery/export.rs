@@ -6,12 +6,14 @@ use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::{Cluster, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, random_bytes};
+use kepler_tests::command::text;
+use kepler_tests::files::MIB;
+use kepler_tests::settings::with;
+use kepler_tests::waits::eventually;
 use serde_json::{Value, json};
 
 use super::{Operator, add_disk, await_copy, kill_all};
-use crate::cli::text;
-use crate::healing::{MIB, with};
 
 /// A folder that is mounted a second time, read-only; taken down when dropped.
 struct ReadOnly(PathBuf);

@@ -2,10 +2,12 @@
 
 use anyhow::{Result, ensure};
 use kepler_protocol::api::Health;
-use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, random_bytes};
+use kepler_tests::files::{read_all, write};
+use kepler_tests::settings::with;
+use kepler_tests::waits::eventually;
 
 use super::{Operator, add_disk, await_copy, kill_all};
-use crate::healing::{read_all, with, write};
 
 /// The command is refused until the node has noticed that it has no majority.
 async fn forget(operator: &Operator, mark: &str) -> Result<()> {

@@ -1,11 +1,11 @@
 //! Three homes that break in one way at a time. `kepler doctor` names the true cause first, and its fix mends it.
 
 use anyhow::{Context as _, Result, ensure};
-use kepler_tests::cluster::eventually;
 use kepler_tests::homes::{Homes, Router};
+use kepler_tests::machine::Machine;
+use kepler_tests::waits::eventually;
 use serde_json::Value;
 
-use super::machine::Machine;
 use crate::reachability::faked_clock;
 
 const RESTART: &str = "kepler stop; kepler start";

@@ -5,11 +5,11 @@ use std::path::Path;
 use std::time::Instant;
 
 use anyhow::{Result, ensure};
-use kepler_tests::cluster::{eventually, is_full, random_bytes};
+use kepler_tests::cluster::{is_full, random_bytes};
 use kepler_tests::homes::{Homes, Router};
+use kepler_tests::machine::Machine;
 use kepler_tests::programs::{demand, demand_device};
-
-use super::machine::Machine;
+use kepler_tests::waits::eventually;
 
 /// Each way in for a third of the files, and the way out for all of them. `aws` signs with the API token.
 const DOORS: [(&str, &str, &str); 3] = [

@@ -4,12 +4,12 @@ use std::fs;
 use std::path::Path;
 
 use anyhow::{Result, ensure};
-use kepler_tests::cluster::eventually;
 use kepler_tests::homes::{Homes, Router};
+use kepler_tests::machine::Machine;
 use kepler_tests::programs::{demand, demand_device};
+use kepler_tests::waits::eventually;
 
 use super::founded;
-use super::machine::Machine;
 
 async fn writes_to_all(machine: &Machine<'_>) -> Result<()> {
     let put = || machine.shell("head -c 100000 /dev/urandom | kepler put -q --durability all - probe");

@@ -5,10 +5,10 @@ use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::shard::Shard;
 use kepler_tests::cluster::{Node, is_full, random_bytes};
 use kepler_tests::homes::{Homes, Router};
+use kepler_tests::settings::set_redundancy;
 
 use super::MIB;
 use super::distant::{CONNECTED, start};
-use crate::coding::set_redundancy;
 
 /// The second and the third home reach each other only through the first.
 const RELAYED: [Router; 3] = [Router::PortForwarding, Router::SymmetricNat, Router::SymmetricNat];

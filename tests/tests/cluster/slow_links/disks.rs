@@ -4,7 +4,8 @@ use std::process::{Child, Command};
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{Health, Problem};
-use kepler_tests::cluster::{Cluster, Node, eventually, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, random_bytes};
+use kepler_tests::waits::eventually;
 use reqwest::StatusCode;
 
 use super::{large_chunks, owes_nothing};

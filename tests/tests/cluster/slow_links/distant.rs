@@ -4,8 +4,9 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Result, ensure};
 use kepler_protocol::api::{self, Status};
-use kepler_tests::cluster::{Cluster, Node, eventually, is_full, random_bytes};
+use kepler_tests::cluster::{Cluster, Node, is_full, random_bytes};
 use kepler_tests::homes::{Homes, Router};
+use kepler_tests::waits::eventually;
 
 use super::{MIB, large_chunks, owes_nothing};
 

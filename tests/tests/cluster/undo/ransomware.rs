@@ -10,12 +10,12 @@ use anyhow::{Context as _, Result, ensure};
 use futures::{StreamExt as _, TryStreamExt as _, stream};
 use kepler_protocol::api::{CreatedKey, NodeStatus};
 use kepler_tests::cluster::{API_TOKEN, Cluster, Node, client, full_or, random_bytes};
+use kepler_tests::command::{text, user};
 use kepler_tests::mount::Mount;
 use kepler_tests::signed::{self, Key};
+use kepler_tests::waits::instant;
 use reqwest::{Method, RequestBuilder, StatusCode};
 
-use super::instant;
-use crate::cli::{text, user};
 use crate::trees::tree;
 
 /// Files in each subfolder. The first subfolder is attacked through the mount, and all others through S3.

@@ -5,11 +5,12 @@ use std::path::PathBuf;
 use std::process::{Child, Command, Stdio};
 
 use anyhow::{Context as _, Result, anyhow, ensure};
-use kepler_tests::cluster::binary;
-use kepler_tests::homes::Homes;
-use kepler_tests::programs::search_path;
 use serde_json::Value;
 use tempfile::TempDir;
+
+use crate::cluster::binary;
+use crate::homes::Homes;
+use crate::programs::search_path;
 
 /// A machine with an empty home folder. Its node is stopped when this is dropped.
 pub struct Machine<'a> {
