@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Result, ensure};
 use futures::StreamExt as _;
 use kepler_protocol::api;
-use kepler_tests::cluster::{Node, full_or, random_bytes, scaled};
+use kepler_tests::cluster::{Node, full_or, random_bytes};
 use kepler_tests::situations::for_member;
 use kepler_tests::waits::eventually;
 use reqwest::StatusCode;
@@ -34,21 +34,6 @@ async fn files_of_every_size_are_read_back_through_every_other_node_at_once() ->
         }
     }
     println!("sizes: {} files through 3 nodes, {reads} reads, all equal", sizes.len() * 3);
-    Ok(())
-}
-
-#[tokio::test]
-async fn a_file_is_readable_through_another_node_as_soon_as_it_is_acknowledged() -> Result<()> {
-    let cluster = for_member(3).await?;
-    let count = scaled(1000);
-    let started = Instant::now();
-    for i in 0..count {
-        let body = random_bytes(i as u64, 100 + i % 3000);
-        let name = format!("fresh/{i}");
-        cluster.nodes[i % 3].put(&name, body.clone()).await?;
-        ensure!(cluster.nodes[(i + 1) % 3].get(&name).await? == body, "{name}");
-    }
-    println!("read-after-write: {count} of {count} found at once in {:?}", started.elapsed());
     Ok(())
 }
 

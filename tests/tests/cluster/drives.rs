@@ -50,17 +50,6 @@ async fn litmus(url: &str) -> Result<()> {
 }
 
 #[tokio::test]
-#[ignore = "runs with FULL=1; the next test takes litmus through all nodes in every run"]
-async fn litmus_finds_no_fault_at_any_node() -> Result<()> {
-    let cluster = Cluster::start(3).await?;
-    for node in &cluster.nodes {
-        litmus(&node.url()).await?;
-    }
-    println!("{TESTS} of {TESTS} tests of litmus passed at each of 3 nodes");
-    Ok(())
-}
-
-#[tokio::test]
 async fn litmus_finds_no_fault_where_each_request_goes_to_the_next_node() -> Result<()> {
     let cluster = Cluster::start(3).await?;
     let relay = Relay::start(&cluster.nodes).await?;

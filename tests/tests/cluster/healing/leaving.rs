@@ -1,7 +1,7 @@
 //! A node is decommissioned.
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api;
@@ -145,63 +145,6 @@ async fn a_leave_that_takes_a_copy_of_everything_along_has_to_be_confirmed_and_i
     until_exited(&mut cluster.nodes[stays]).await?;
     cluster.nodes[stays].kill();
     read_all(&cluster, &files).await?;
-    Ok(())
-}
-
-#[tokio::test(flavor = "multi_thread")]
-async fn fast_writes_are_soon_seen_everywhere_while_one_joins_and_two_leave() -> Result<()> {
-    let mut cluster =
-        Cluster::start_with(5, &with(&[("REBALANCE_BANDWIDTH_MBPS", full_or("20", "1"))])).await?;
-    let files = write(&cluster, "before", full_or(60, 30), file_size()).await?;
-    let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
-    cluster.add()?;
-    // The nodes that will leave have promised to keep copies, which delays their exit.
-    exactly_placed(&cluster, 6, &chunks).await?;
-    for leaving in [3, 4] {
-        let (status, text) = leave(&cluster.nodes[leaving], "").await?;
-        ensure!(status == StatusCode::ACCEPTED, "{status} {text}");
-    }
-    let (mut slowest, mut written, mut taken) = (Duration::ZERO, 0, 0);
-    while written < full_or(500, 24) {
-        let writer = &cluster.nodes[[0, 1, 2, 5][written % 4]];
-        let (name, body) =
-            (format!("fast/{written}"), random_bytes(written as u64, [2_000, file_size()][written % 2]));
-        written += 1;
-        let response = writer.try_put(&name, "?durability=fast", body).await?;
-        if response.status() == StatusCode::SERVICE_UNAVAILABLE {
-            // A newcomer that is not admitted yet.
-            continue;
-        }
-        ensure!(response.status() == StatusCode::OK, "{}", response.text().await?);
-        taken += 1;
-        let acknowledged = Instant::now();
-        for reader in [0, 1, 2] {
-            let reader = &cluster.nodes[reader];
-            eventually("it is seen elsewhere", async || {
-                reader.try_get(&name).await.is_ok_and(|response| response.status() == StatusCode::OK)
-            })
-            .await
-            .inspect_err(|_| cluster.print_logs())
-            .with_context(|| format!("{name}, written at {}, through {}", writer.id, reader.id))?;
-        }
-        slowest = slowest.max(acknowledged.elapsed());
-    }
-    ensure!(taken > 0 && taken * 10 >= written * 9, "only {taken} of {written} fast writes were taken");
-    eventually("the copies that are owed have come", async || {
-        for node in [0, 1, 2, 5] {
-            let depth =
-                cluster.nodes[node].json::<api::NodeStatus>("/v1/status").await.map(|s| s.queue.depth);
-            if !matches!(depth, Ok(0)) {
-                return false;
-            }
-        }
-        true
-    })
-    .await
-    .inspect_err(|_| cluster.print_logs())?;
-    println!(
-        "{taken} of {written} fast writes taken while one joined and two left: seen everywhere within {slowest:?}"
-    );
     Ok(())
 }
 

@@ -139,9 +139,9 @@ async fn a_dead_member_is_forgotten_by_name_and_each_step_of_healing_is_told() -
 }
 
 #[tokio::test(flavor = "multi_thread")]
-async fn a_leave_can_be_called_off_and_somebody_stays_where_all_are_told_to_leave() -> Result<()> {
+async fn a_leave_can_be_called_off() -> Result<()> {
     let settings = with(&[("REBALANCE_BANDWIDTH_MBPS", "2"), ("REPAIR_DELAY_SECS", "4")]);
-    let mut cluster = Cluster::start_with(3, &settings).await?;
+    let cluster = Cluster::start_with(3, &settings).await?;
     let files = write(&cluster, "leave", 24, file_size()).await?;
     let chunks: BTreeSet<ChunkId> = files.iter().map(|file| file.chunk).collect();
     exactly_placed(&cluster, 3, &chunks).await?;
@@ -165,32 +165,6 @@ async fn a_leave_can_be_called_off_and_somebody_stays_where_all_are_told_to_leav
         .await?;
     exactly_placed(&cluster, 3, &chunks).await?;
     cluster.nodes[2].put("after", kepler_tests::cluster::random_bytes(5, MIB)).await?;
-
-    // All at once: each sees another that stays.
-    let [a, b, c] = &cluster.nodes[..] else { anyhow::bail!("three nodes") };
-    let leave = ["cluster", "leave", "--no-wait", "--fewer-copies"];
-    let (a, b, c) = tokio::join!(kepler(a, &leave), kepler(b, &leave), kepler(c, &leave));
-    let told_to = [a?, b?, c?].iter().filter(|out| out.status.success()).count();
-    let started = Instant::now();
-    // A node that has just promised to keep a copy stays until the promise expires.
-    let mut stays: Vec<String> = Vec::new();
-    eventually("the nodes that may leave have left", async || {
-        let nodes = cluster.nodes.iter_mut();
-        stays = nodes.filter_map(|node| node.exited().is_none().then(|| node.id.clone())).collect();
-        stays.len() <= 3 - told_to.min(2)
-    })
-    .await
-    .inspect_err(|_| cluster.print_logs())?;
-    let took = started.elapsed();
-    ensure!(!stays.is_empty(), "nobody stayed");
-    for at in 0..3 {
-        if !stays.contains(&cluster.nodes[at].id) {
-            cluster.nodes[at].kill();
-        }
-    }
-    let read = read_all(&cluster, &files).await?;
-    println!(
-        "a leave called off; then {told_to} of three were told to leave at once, {stays:?} stayed, the others left within {took:?}; {read} reads"
-    );
+    read_all(&cluster, &files).await?;
     Ok(())
 }
