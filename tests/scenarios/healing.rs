@@ -4,7 +4,6 @@
 
 mod breaker;
 mod deaths;
-mod deletion;
 mod forgotten;
 mod growth;
 mod leaving;
@@ -12,7 +11,6 @@ mod mixed;
 mod pace;
 mod replaced;
 mod restarts;
-mod rot;
 mod storms;
 mod verbs;
 

@@ -1,62 +1,34 @@
-//! Tests on real processes: black box, over HTTP, by signals and by looking at the disks.
+//! The guarantees, interfaces and stored formats on real processes: over HTTP, by signals and by looking at the disks.
 //!
 //! Each prints its counts. Many have a small form, and a long one under `FULL=1`.
 
-mod access;
-mod addresses;
 mod bad_input;
 mod basics;
-mod capacity;
-mod chunk_dirs;
 mod cli;
 mod cli_screens;
-mod clients;
 mod coding;
 mod conditional;
 mod crashes;
-mod crowds;
-mod databases;
 mod deaths;
-mod disks;
 mod doctor;
 mod drives;
 mod examples;
 mod flags;
 mod formats;
 mod healing;
-mod hosts;
-mod idle;
 mod interface;
-mod joins;
 mod library;
 mod logins;
-mod logs;
 mod manual;
 mod minority;
-mod mirrors;
 mod mounts;
-mod moves;
-mod operations;
-mod partitions;
-mod pieces;
 mod quotas;
-mod reachability;
 mod readme;
-mod records;
 mod recovery;
-mod restored;
 mod s3_chunked;
-mod s3_clocks;
 mod setup;
-mod shapes;
 mod sharing;
 mod situations;
-mod slow_links;
-mod snapshots;
-mod strangers;
 mod summary;
-mod syncs;
-mod transfers;
-mod trees;
 mod undo;
 mod vectors;

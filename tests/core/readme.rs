@@ -144,7 +144,7 @@ fn check_transcript(folder: &Path, node_a_pid: u32) -> Result<()> {
 
 #[tokio::test]
 async fn make_run_starts_what_it_says_to_open_and_type() -> Result<()> {
-    demand("aws")?;
+    demand("curl")?;
     let _ports = fixed_ports()?;
     let folder = as_built()?;
     let makefile = std::fs::read_to_string(root().join("Makefile"))?;
@@ -169,9 +169,9 @@ async fn make_run_starts_what_it_says_to_open_and_type() -> Result<()> {
         text.lines().filter(|l| l.starts_with("  export ") || l.starts_with("  kepler ")).collect();
     ensure!(typed.len() == 5, "{text}");
     // The last two are for clients of S3, which see what was stored.
-    let s3 = "AWS_EC2_METADATA_DISABLED=true aws s3 ls s3://docs/ | grep readme.md";
-    let clients = root().join("target/clients/bin");
-    let path = format!("PATH=$PWD/dist:{}:$PATH", clients.display());
+    let s3 = "curl --fail --aws-sigv4 aws:amz:$AWS_DEFAULT_REGION:s3 --user $AWS_ACCESS_KEY_ID:$AWS_SECRET_ACCESS_KEY \
+              --header 'x-amz-content-sha256: UNSIGNED-PAYLOAD' $AWS_ENDPOINT_URL/docs | grep readme.md";
+    let path = "PATH=$PWD/dist:$PATH";
     let out = shell(folder.path(), &format!("{path}\n{}\n{s3}", typed.join("\n"))).output()?;
     ensure!(out.status.success(), "{}", String::from_utf8_lossy(&out.stderr));
     // What it says to open, opened.
@@ -245,7 +245,8 @@ pub fn anchor(line: &str) -> Option<String> {
 
 #[test]
 fn links_between_documents_lead_somewhere() -> Result<()> {
-    let top = ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md"].map(PathBuf::from);
+    let top =
+        ["README.md", "CHANGELOG.md", "CONTRIBUTING.md", "SECURITY.md", "tests/README.md"].map(PathBuf::from);
     let (mut links, mut broken) = (0, Vec::new());
     for page in top.into_iter().chain(pages_in("docs")?) {
         let text = read(&page)?;

@@ -27,7 +27,7 @@ fn block() -> Vec<u8> {
 
 #[tokio::test]
 async fn root_cids_equal_those_of_an_independent_implementation() -> Result<()> {
-    let text = include_str!("../../vectors/unixfs.json");
+    let text = include_str!("../vectors/unixfs.json");
     let vectors: Vectors = serde_json::from_str(text)?;
     let block = block();
     let (mut checked, mut skipped) = (0, 0);

@@ -1,7 +1,5 @@
 //! `kepler init`, `invite` and `join`, as an ordinary user types them. `tests/scenarios/packaging/deb.sh` does the same with the package.
 
-mod faults;
-mod homes;
 mod life;
 
 use std::fs;

@@ -1,5 +1,9 @@
 //! `kepler mount`: programs work on it as on a disk, also where its node dies and where others write the same files.
 
+mod copies;
+mod requests;
+mod times;
+
 use std::fs::{self, File, OpenOptions};
 use std::io::{ErrorKind, Read as _, Write as _};
 use std::os::unix::fs::{FileExt as _, MetadataExt as _, OpenOptionsExt as _, PermissionsExt as _, symlink};
@@ -11,14 +15,6 @@ use kepler_tests::cluster::{Cluster, full_or};
 use kepler_tests::mount::Mount;
 use kepler_tests::situations::for_member;
 use kepler_tests::waits::eventually;
-
-mod copies;
-mod faults;
-mod programs;
-mod requests;
-mod sizes;
-mod times;
-mod unfinished;
 
 #[tokio::test(flavor = "multi_thread")]
 async fn programs_work_on_a_mount_as_on_a_disk() -> Result<()> {

@@ -2,7 +2,6 @@
 
 mod clients;
 mod conversion;
-mod operators;
 mod repair;
 mod s3;
 mod second_faults;

@@ -1,0 +1,3 @@
+//! Erasure coding on real nodes.
+
+mod operators;

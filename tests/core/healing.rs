@@ -1,0 +1,4 @@
+//! Damaged chunks are repaired, and those of deleted files are collected.
+
+mod deletion;
+mod rot;

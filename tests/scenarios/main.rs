@@ -1,0 +1,37 @@
+//! Further faults on real processes, and the tests that need root or other projects' programs. CI runs them.
+
+mod access;
+mod addresses;
+mod capacity;
+mod chunk_dirs;
+mod clients;
+mod coding;
+mod crowds;
+mod databases;
+mod disks;
+mod healing;
+mod hosts;
+mod idle;
+mod joins;
+mod logs;
+mod manual;
+mod mirrors;
+mod mounts;
+mod moves;
+mod operations;
+mod partitions;
+mod pieces;
+mod reachability;
+mod records;
+mod restored;
+mod s3_clocks;
+mod setup;
+mod shapes;
+mod slow_links;
+mod snapshots;
+mod strangers;
+mod syncs;
+mod transfers;
+mod trees;
+mod undo;
+mod webdav;

@@ -1,0 +1,6 @@
+//! The mount under faults, with large files, and with real programs.
+
+mod faults;
+mod programs;
+mod sizes;
+mod unfinished;

@@ -1,0 +1,4 @@
+//! `kepler init` and `join` under faults, and between homes.
+
+mod faults;
+mod homes;
