@@ -52,19 +52,24 @@ fn a_dev_cluster_whose_node_does_not_start_ends_with_its_log() {
     assert_eq!(high.status.code(), Some(2), "{}", text(&high.stderr));
 }
 
-#[test]
-fn a_dev_cluster_logs_through_no_planted_link() {
-    let folder = tempfile::tempdir().expect("a folder");
-    let (victim, link) = (folder.path().join("victim"), folder.path().join("node-a.log"));
-    std::fs::write(&victim, "precious").expect("written");
-    std::os::unix::fs::symlink(&victim, &link).expect("linked");
-    if std::os::unix::fs::lchown(&link, Some(65_534), None).is_err() {
-        return kepler_skip::skip("root, for files of another user");
+/// Tests that need root.
+mod scenarios {
+    use super::*;
+
+    #[test]
+    fn a_dev_cluster_logs_through_no_planted_link() {
+        let folder = tempfile::tempdir().expect("a folder");
+        let (victim, link) = (folder.path().join("victim"), folder.path().join("node-a.log"));
+        std::fs::write(&victim, "precious").expect("written");
+        std::os::unix::fs::symlink(&victim, &link).expect("linked");
+        if std::os::unix::fs::lchown(&link, Some(65_534), None).is_err() {
+            return kepler_skip::skip("root, for files of another user");
+        }
+        let dir = folder.path().display().to_string();
+        let mut command = crate::program::command();
+        command.args(["dev", "--nodes", "1", "--http-port", "29750", "--dir", &dir]);
+        let out = command.timeout(Duration::from_secs(30)).output().expect("it runs");
+        assert!(!out.status.success() && text(&out.stderr).contains("another user"), "{}", text(&out.stderr));
+        assert_eq!(std::fs::read(&victim).expect("there"), b"precious");
     }
-    let dir = folder.path().display().to_string();
-    let mut command = crate::program::command();
-    command.args(["dev", "--nodes", "1", "--http-port", "29750", "--dir", &dir]);
-    let out = command.timeout(Duration::from_secs(30)).output().expect("it runs");
-    assert!(!out.status.success() && text(&out.stderr).contains("another user"), "{}", text(&out.stderr));
-    assert_eq!(std::fs::read(&victim).expect("there"), b"precious");
 }

@@ -321,61 +321,6 @@ fn another_cid_than_the_one_asked_for_is_refused() {
 }
 
 #[test]
-fn no_planted_link_leads_a_fetch_astray() {
-    let (file, folder) = (file(), tempfile::tempdir().expect("a folder"));
-    let gateway = Gateway::start(&file);
-    let victim = folder.path().join("victim");
-    let partial = folder.path().join(format!(".file.{}.part", file.root));
-    std::fs::write(&victim, "precious").expect("written");
-    std::os::unix::fs::symlink(&victim, &partial).expect("linked");
-    let out = gateway.kepler(folder.path(), &["get", "file"]);
-    assert!(!out.status.success(), "the partial file was another's");
-    assert_eq!(std::fs::read(&victim).expect("there"), b"precious");
-    std::fs::remove_file(&partial).expect("removed");
-
-    // One's own link is followed; that of another user is not, wherever in the path it is.
-    let link = folder.path().join("file");
-    std::os::unix::fs::symlink(&victim, &link).expect("linked");
-    assert!(gateway.kepler(folder.path(), &["get", "file"]).status.success());
-    assert_eq!(std::fs::read(&victim).expect("there"), file.bytes);
-    std::fs::write(&victim, "precious").expect("written");
-    let (inside, away) = (folder.path().join("inside"), folder.path().join("away"));
-    std::fs::create_dir(&away).expect("made");
-    std::os::unix::fs::symlink(&away, &inside).expect("linked");
-    let pipe = folder.path().join("pipe");
-    let made = std::process::Command::new("mkfifo").arg(&pipe).status().expect("mkfifo runs");
-    assert!(made.success(), "{made}");
-    for planted in [&link, &inside, &pipe] {
-        if std::os::unix::fs::lchown(planted, Some(65_534), None).is_err() {
-            return kepler_skip::skip("root, for files of another user");
-        }
-    }
-    for target in ["file", "inside/file", "inside/", "pipe"] {
-        let out = gateway.kepler(folder.path(), &["get", "file", target]);
-        assert!(!out.status.success() && stderr(&out).contains("another user"), "{target}: {}", stderr(&out));
-    }
-    assert_eq!(std::fs::read(&victim).expect("there"), b"precious");
-    assert_eq!(std::fs::read_dir(&away).expect("listed").count(), 0);
-}
-
-/// Whoever owns a file could change it after it was verified.
-#[test]
-fn a_partial_file_of_another_user_is_not_gone_on_with() {
-    let (file, folder) = (file(), tempfile::tempdir().expect("a folder"));
-    let gateway = Gateway::start(&file);
-    let partial = folder.path().join(format!(".file.{}.part", file.root));
-    std::fs::write(&partial, &file.bytes[..LEAF]).expect("written");
-    if std::os::unix::fs::chown(&partial, Some(65_534), None).is_err() {
-        return kepler_skip::skip("root, for files of another user");
-    }
-    let out = gateway.kepler(folder.path(), &["get", "file"]);
-    assert!(out.status.success(), "{}", stderr(&out));
-    let fetched = folder.path().join("file");
-    assert_eq!(std::fs::read(&fetched).expect("fetched"), file.bytes);
-    assert_ne!(std::fs::metadata(&fetched).expect("there").uid(), 65_534);
-}
-
-#[test]
 fn a_device_is_written_to_and_never_replaced() {
     let (file, folder) = (file(), tempfile::tempdir().expect("a folder"));
     let gateway = Gateway::start(&file);
@@ -384,4 +329,68 @@ fn a_device_is_written_to_and_never_replaced() {
     let out = gateway.kepler(folder.path(), &["get", "file", "null"]);
     assert!(out.status.success(), "{}", stderr(&out));
     assert!(link.is_symlink(), "the device was replaced");
+}
+
+/// Tests that need root.
+mod scenarios {
+    use super::*;
+
+    #[test]
+    fn no_planted_link_leads_a_fetch_astray() {
+        let (file, folder) = (file(), tempfile::tempdir().expect("a folder"));
+        let gateway = Gateway::start(&file);
+        let victim = folder.path().join("victim");
+        let partial = folder.path().join(format!(".file.{}.part", file.root));
+        std::fs::write(&victim, "precious").expect("written");
+        std::os::unix::fs::symlink(&victim, &partial).expect("linked");
+        let out = gateway.kepler(folder.path(), &["get", "file"]);
+        assert!(!out.status.success(), "the partial file was another's");
+        assert_eq!(std::fs::read(&victim).expect("there"), b"precious");
+        std::fs::remove_file(&partial).expect("removed");
+
+        // One's own link is followed; that of another user is not, wherever in the path it is.
+        let link = folder.path().join("file");
+        std::os::unix::fs::symlink(&victim, &link).expect("linked");
+        assert!(gateway.kepler(folder.path(), &["get", "file"]).status.success());
+        assert_eq!(std::fs::read(&victim).expect("there"), file.bytes);
+        std::fs::write(&victim, "precious").expect("written");
+        let (inside, away) = (folder.path().join("inside"), folder.path().join("away"));
+        std::fs::create_dir(&away).expect("made");
+        std::os::unix::fs::symlink(&away, &inside).expect("linked");
+        let pipe = folder.path().join("pipe");
+        let made = std::process::Command::new("mkfifo").arg(&pipe).status().expect("mkfifo runs");
+        assert!(made.success(), "{made}");
+        for planted in [&link, &inside, &pipe] {
+            if std::os::unix::fs::lchown(planted, Some(65_534), None).is_err() {
+                return kepler_skip::skip("root, for files of another user");
+            }
+        }
+        for target in ["file", "inside/file", "inside/", "pipe"] {
+            let out = gateway.kepler(folder.path(), &["get", "file", target]);
+            assert!(
+                !out.status.success() && stderr(&out).contains("another user"),
+                "{target}: {}",
+                stderr(&out)
+            );
+        }
+        assert_eq!(std::fs::read(&victim).expect("there"), b"precious");
+        assert_eq!(std::fs::read_dir(&away).expect("listed").count(), 0);
+    }
+
+    /// Whoever owns a file could change it after it was verified.
+    #[test]
+    fn a_partial_file_of_another_user_is_not_gone_on_with() {
+        let (file, folder) = (file(), tempfile::tempdir().expect("a folder"));
+        let gateway = Gateway::start(&file);
+        let partial = folder.path().join(format!(".file.{}.part", file.root));
+        std::fs::write(&partial, &file.bytes[..LEAF]).expect("written");
+        if std::os::unix::fs::chown(&partial, Some(65_534), None).is_err() {
+            return kepler_skip::skip("root, for files of another user");
+        }
+        let out = gateway.kepler(folder.path(), &["get", "file"]);
+        assert!(out.status.success(), "{}", stderr(&out));
+        let fetched = folder.path().join("file");
+        assert_eq!(std::fs::read(&fetched).expect("fetched"), file.bytes);
+        assert_ne!(std::fs::metadata(&fetched).expect("there").uid(), 65_534);
+    }
 }

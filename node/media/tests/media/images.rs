@@ -16,39 +16,6 @@ fn with_profile(jpeg: &[u8], profile: &[u8]) -> Vec<u8> {
 }
 
 #[test]
-fn jpegs_with_the_flaws_that_browsers_tolerate_have_thumbnails() {
-    kepler_skip::needs_programs!("djpeg", "cjpeg");
-    for options in ["", "-progressive", "-restart 1", "-rgb", "-sample 4x1", "-sample 1x2", "-arithmetic"] {
-        let jpeg = generate(&photo(), &format!("djpeg in.jpg | cjpeg {options} >out"));
-        let tables = jpeg.windows(2).position(|bytes| bytes == [0xff, 0xdb]).unwrap();
-        let bare = &jpeg[..jpeg.len() - 2];
-        for (flaw, source) in [
-            ("no end marker", bare),
-            ("a trailer in its place", &[bare, b"\0\0\x01\x0atrailer trailer"].concat()),
-            ("a second image", &[jpeg.clone(), with_orientation(&jpeg, 6)].concat()),
-            ("stray bytes", &[&jpeg[..tables], b"stray bytes", &jpeg[tables..]].concat()),
-            ("a stray marker", &[&jpeg[..2], b"\xff\xd0", &jpeg[2..]].concat()),
-            ("a segment of length 0", &[&jpeg[..2], b"\xff\xe5\0\0", &jpeg[2..]].concat()),
-            ("a short Adobe segment", &with_segment(&jpeg, 0xee, b"Adobe")),
-            ("bad XMP", &with_segment(&jpeg, 0xe1, b"http://ns.adobe.com/xmp/extension/\0x")),
-            ("truncated", &jpeg[..jpeg.len() - 12]),
-        ] {
-            assert_shows(render(source), (128, 64), RED, &format!("{options}: {flaw}"));
-        }
-    }
-}
-
-#[test]
-fn the_scans_of_a_progressive_jpeg_are_limited() {
-    kepler_skip::needs_programs!("jpegtran");
-    let jpeg = generate(&photo(), "jpegtran -progressive in.jpg >out");
-    let (last, end) = (jpeg.windows(2).rposition(|bytes| bytes == [0xff, 0xda]).unwrap(), jpeg.len() - 2);
-    let with_more = |scans| [&jpeg[..end], &jpeg[last..end].repeat(scans), &jpeg[end..]].concat();
-    assert!(render(&with_more(80)).is_ok());
-    assert_eq!(render(&with_more(100)).err(), Some(NoThumbnail::Damaged));
-}
-
-#[test]
 fn the_first_exif_segment_gives_the_orientation() {
     for (orientation, colour) in (1..).zip([RED, BLUE, BLUE, RED, RED, RED, BLUE, BLUE]) {
         let jpeg = with_orientation(&with_orientation(&photo(), 3), orientation);
@@ -136,4 +103,43 @@ fn a_cmyk_jpeg_is_converted_by_its_profile() {
     profile[12..24].copy_from_slice(b"prtrCMYKLab ");
     profile.extend([&b"\0\0\0\x01A2B0\0\0\0\x90"[..], &(table.len() as u32).to_be_bytes(), &table].concat());
     assert_shows(render(&with_profile(&jpeg, &profile)), (8, 8), [152; 3], "with a profile");
+}
+
+/// Tests that need the programs of libjpeg-turbo.
+mod scenarios {
+    use super::*;
+
+    #[test]
+    fn jpegs_with_the_flaws_that_browsers_tolerate_have_thumbnails() {
+        kepler_skip::needs_programs!("djpeg", "cjpeg");
+        for options in ["", "-progressive", "-restart 1", "-rgb", "-sample 4x1", "-sample 1x2", "-arithmetic"]
+        {
+            let jpeg = generate(&photo(), &format!("djpeg in.jpg | cjpeg {options} >out"));
+            let tables = jpeg.windows(2).position(|bytes| bytes == [0xff, 0xdb]).unwrap();
+            let bare = &jpeg[..jpeg.len() - 2];
+            for (flaw, source) in [
+                ("no end marker", bare),
+                ("a trailer in its place", &[bare, b"\0\0\x01\x0atrailer trailer"].concat()),
+                ("a second image", &[jpeg.clone(), with_orientation(&jpeg, 6)].concat()),
+                ("stray bytes", &[&jpeg[..tables], b"stray bytes", &jpeg[tables..]].concat()),
+                ("a stray marker", &[&jpeg[..2], b"\xff\xd0", &jpeg[2..]].concat()),
+                ("a segment of length 0", &[&jpeg[..2], b"\xff\xe5\0\0", &jpeg[2..]].concat()),
+                ("a short Adobe segment", &with_segment(&jpeg, 0xee, b"Adobe")),
+                ("bad XMP", &with_segment(&jpeg, 0xe1, b"http://ns.adobe.com/xmp/extension/\0x")),
+                ("truncated", &jpeg[..jpeg.len() - 12]),
+            ] {
+                assert_shows(render(source), (128, 64), RED, &format!("{options}: {flaw}"));
+            }
+        }
+    }
+
+    #[test]
+    fn the_scans_of_a_progressive_jpeg_are_limited() {
+        kepler_skip::needs_programs!("jpegtran");
+        let jpeg = generate(&photo(), "jpegtran -progressive in.jpg >out");
+        let (last, end) = (jpeg.windows(2).rposition(|bytes| bytes == [0xff, 0xda]).unwrap(), jpeg.len() - 2);
+        let with_more = |scans| [&jpeg[..end], &jpeg[last..end].repeat(scans), &jpeg[end..]].concat();
+        assert!(render(&with_more(80)).is_ok());
+        assert_eq!(render(&with_more(100)).err(), Some(NoThumbnail::Damaged));
+    }
 }

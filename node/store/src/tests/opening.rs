@@ -58,18 +58,6 @@ fn a_planted_link_is_no_lock() {
 }
 
 #[tokio::test]
-async fn a_directory_of_another_user_is_refused() {
-    let dir = tempfile::tempdir().unwrap();
-    let data = dir.path().join("data");
-    std::fs::create_dir(&data).unwrap();
-    if std::os::unix::fs::chown(&data, Some(65_534), None).is_err() {
-        return kepler_skip::skip("root, for files of another user");
-    }
-    assert!(matches!(Store::open(config(dir.path())), Err(OpenError::OtherUser { owner: 65_534, .. })));
-    assert_eq!(std::fs::read_dir(&data).unwrap().count(), 0, "nothing was written");
-}
-
-#[tokio::test]
 async fn an_identity_that_others_can_read_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = open(dir.path());
@@ -96,5 +84,22 @@ async fn the_check_of_the_trash_goes_on_after_a_restart() {
             .unwrap();
         assert_eq!(store.catalog().check_trash(1).await.unwrap(), corrections);
         store.close().await;
+    }
+}
+
+/// Tests that need root.
+mod scenarios {
+    use super::*;
+
+    #[tokio::test]
+    async fn a_directory_of_another_user_is_refused() {
+        let dir = tempfile::tempdir().unwrap();
+        let data = dir.path().join("data");
+        std::fs::create_dir(&data).unwrap();
+        if std::os::unix::fs::chown(&data, Some(65_534), None).is_err() {
+            return kepler_skip::skip("root, for files of another user");
+        }
+        assert!(matches!(Store::open(config(dir.path())), Err(OpenError::OtherUser { owner: 65_534, .. })));
+        assert_eq!(std::fs::read_dir(&data).unwrap().count(), 0, "nothing was written");
     }
 }
