@@ -74,11 +74,11 @@ frontend/node_modules/.package-lock.json: frontend/package-lock.json
 	@command -v npm >/dev/null || { echo 'the browser UI needs npm, which comes with Node.js 20.19 or later' >&2; exit 1; }
 	cd frontend && npm ci && touch node_modules/.package-lock.json
 
-test: ## Test the crates, the simulations and real nodes, without root; T=word for matching tests of any part
+test: ## The core tests: crates, simulations and real nodes, without root; T=word also selects from the scenarios
 	tests/tools/install runner
 	tests/tools/run test
 
-lint: ## Formatting, clippy, doc links, the linters of scripts, and the web UI's checks
+lint: ## Formatting, clippy, the linters of scripts, and the web UI's checks
 	tests/tools/install linters
 	tests/tools/run lint
 
@@ -86,15 +86,13 @@ browser: ## The browser UI in Chromium, against real clusters
 	tests/tools/install
 	tests/tools/run browser
 
-interop: ## Tests with other projects' programs, such as rclone, restic and nginx; installs them
-	tests/tools/install
-	tests/tools/run interop
-
-long: ## The long scenarios, and the tests that need root
+long: ## All scenarios but the browser's: further faults, other projects' programs, and what needs root
 	tests/tools/install
 	tests/tools/run long
 
-rest: ## What CI runs after make test: lint, browser, interop and long, side by side
+interop: long ## The same as make long
+
+rest: ## What CI runs after make test: the linters and all scenarios
 	tests/tools/install
 	tests/tools/run rest
 

@@ -8,7 +8,7 @@ cd "$work"
 unset CARGO_TARGET_DIR FULL REPEAT SHARD STRICT T VERBOSE
 
 mkdir -p tests/tools .config
-cp "$root/tests/tools/run" "$root/tests/tools/rustdoc" "$root/tests/tools/wrap" tests/tools/
+cp --no-dereference "$root"/tests/tools/{clippy,run,rustc,rustdoc,wrap} tests/tools/
 cp "$root/tests/kit/skip/src/lib.rs" skip.rs
 cat >Cargo.toml <<'END'
 package = { name = "kepler-tests", edition = "2024" }
@@ -30,7 +30,6 @@ fail-fast = false
 junit.path = "junit.xml"
 scripts = [{ filter = "all()", run-wrapper = "plain" }]
 END
-printf '%s\n' 'basics = []' 'parts = {}' >tests/parts.toml
 cat >tests/simulations.rs <<'END'
 #[test] fn passes() { skip::needs_programs!("sh"); }
 #[test] fn fails() { panic!("on purpose"); }
@@ -77,26 +76,17 @@ exits 1 T=checks::format tests/tools/run
 never_says '== compile'
 
 # The parts. With `true` in place of each linter, all phases can run.
-cat >tests/parts.toml <<'END'
-basics = ["sh"]
-parts.browser."kepler-tests::scripts" = ["browser::*"]
-parts.interop."kepler-tests::cluster" = ["with_*"]
-parts.long."kepler-tests::cluster" = ["*_long"]
-END
 rm tests/simulations.rs
 cat >tests/scripts.rs <<'END'
-mod browser { #[test] fn page() {} }
+mod scenarios { mod browser { #[test] fn page() {} } }
+mod release { #[test] #[ignore = "release"] fn tool() {} }
 END
-cat >tests/cluster.rs <<'END'
-#[test] fn quick() { skip::needs_programs!("sh"); }
-#[test] fn with_env() { skip::needs_programs!("env"); }
-#[test] fn with_env_and_long() { skip::needs_programs!("env"); }
-#[test] fn very_long() {}
-END
-echo '#[test] fn with_nothing() {}' >tests/unit.rs
-mkdir bin tests/golden
-touch tests/vectors/ring.py
-for program in tests/tools/lint tests/release/tools/runner.sh bin/make bin/npm; do printf '#!/bin/sh\n' >$program && chmod +x $program; done
+echo '#[test] fn quick() { skip::needs_programs!("cargo"); }' >tests/core.rs
+echo '#[test] fn with_env() { skip::needs_programs!("env"); }' >tests/scenarios.rs
+echo '#[test] fn with_nothing() {} mod scenarios { #[test] fn of_a_crate() {} }' >tests/unit.rs
+mkdir benches bin tests/vectors
+touch benches/endtoend.rs tests/vectors/ring.py
+for program in tests/tools/lint bin/make bin/npm; do printf '#!/bin/sh\n' >$program && chmod +x $program; done
 PATH=$work/bin:$PATH
 cargo fmt --all
 
@@ -109,22 +99,25 @@ runs() {
 }
 
 test=(quick with_nothing doc_examples)
-lint=(format ruff shellcheck ring_vectors runner frontend eslint clippy doc_links)
+lint=(format ruff shellcheck ring_vectors frontend eslint clippy)
 runs test "${test[@]}"
 never_says 'web UI'
 [ "$(grep -c '^running 0 tests' output)" = 1 ] || fail 'rustdoc is not run for exactly the crate without doctest = false'
 runs lint "${lint[@]}"
-runs browser browser::page
-runs interop with_env with_env_and_long
-runs long very_long
-runs rest "${lint[@]}" browser::page with_env with_env_and_long very_long
-says '13 passed, 0 failed, 0 skipped'
-runs everything "${test[@]}" "${lint[@]}" browser::page with_env with_env_and_long very_long
+long=(with_env scenarios::of_a_crate)
+runs browser scenarios::browser::page
+runs long "${long[@]}"
+runs rest "${lint[@]}" scenarios::browser::page "${long[@]}"
+says '10 passed, 0 failed, 0 skipped'
+never_says Compiling
+runs everything "${test[@]}" "${lint[@]}" scenarios::browser::page "${long[@]}"
+runs release doc_links release::tool
+runs cluster quick with_env
 
 exits 0 T=with_env tests/tools/run test
-says '2 passed, 0 failed, 0 skipped'
+says '1 passed, 0 failed, 0 skipped'
 
-echo '#[test] fn misplaced() { skip::needs_programs!("env"); }' >>tests/cluster.rs
+echo '#[test] fn misplaced() { skip::needs_programs!("env"); }' >>tests/core.rs
 exits 1 tests/tools/run test
 says "this test needs env, which 'make test' must not need"
 exits 1 ALLOWED_DEMANDS=sh RUN_DIR="$work" tests/tools/wrap plain bash -c ". '$root/tests/harness/shell/base.sh' && demand_root disks"
@@ -134,7 +127,9 @@ printf '%s\n' '//! ```' '//! panic!("in an example");' '//! ```' >sim/src/lib.rs
 exits 1 T=checks::doc_examples tests/tools/run test
 says 'in an example'
 
-# A lint that fails beside the tests fails the run.
-echo 'fn unused() {}' >>tests/unit.rs
-exits 1 T=checks::clippy,very_long tests/tools/run rest
-says '1 passed, 1 failed, 0 skipped'
+# A lint does not stop the tests, and fails the check although nothing is compiled for that.
+echo '#[test] fn untidy() { assert!(std::env::args().collect::<String>().len() != 0); }' >>tests/unit.rs
+exits 0 T=untidy tests/tools/run test
+exits 1 T=checks::clippy tests/tools/run lint
+says 'clippy::len_zero'
+never_says Compiling
