@@ -1,0 +1,46 @@
+# Runs the release tier of the tests, so that a release does not meet weeks of faults at once.
+name: weekly
+
+on:
+  schedule:
+    - cron: "17 2 * * 6"
+  workflow_dispatch:
+
+permissions:
+  contents: read
+
+jobs:
+  linux:
+    runs-on: ubuntu-24.04
+    timeout-minutes: 360
+    # The tests use Debian's packages, and need root for namespaces, loop devices and FUSE.
+    container:
+      image: buildpack-deps:bookworm
+      options: --privileged --init --volume /dev:/dev
+    env:
+      # The checkout belongs to the runner's user.
+      GIT_CONFIG_COUNT: 1
+      GIT_CONFIG_KEY_0: safe.directory
+      GIT_CONFIG_VALUE_0: "*"
+    strategy:
+      fail-fast: false
+      matrix:
+        step: [extras, full]
+        shard: [1/4, 2/4, 3/4, 4/4]
+    steps:
+      - uses: actions/checkout@v5
+        with:
+          # The upgrade tests build earlier releases.
+          fetch-depth: 0
+      - uses: dtolnay/rust-toolchain@1.95.0
+        with:
+          components: clippy, rustfmt
+          targets: aarch64-unknown-linux-gnu, x86_64-pc-windows-gnu, aarch64-apple-darwin
+      - uses: actions/setup-node@v5
+        with:
+          node-version: 22
+      - uses: mamba-org/setup-micromamba@v3
+      - uses: Swatinem/rust-cache@v2
+      - run: make release STEPS=${{ matrix.step }}
+        env:
+          SHARD: ${{ matrix.shard }}
