@@ -9,7 +9,7 @@ use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicUsize, Ordering};
 use std::time::Duration;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use kepler_protocol::{api, level};
 use kepler_tests::cluster::{Cluster, client, random_bytes};
 use kepler_tests::repository::{program_of, sh};

@@ -7,7 +7,7 @@ mod routes;
 mod schemas;
 mod variables;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use kepler_tests::cluster::Cluster;
 use kepler_tests::repository::{read, root};
 use serde_json::{Value, json};

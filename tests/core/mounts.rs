@@ -190,7 +190,8 @@ async fn what_two_machines_write_excludes_each_other_or_is_kept_beside() -> Resu
     drop(writer);
     ensure!(fs::read(two.path("log"))? == b"newer!", "it went into a conflict copy");
     for mount in [&one, &two] {
-        let is_private = || fs::metadata(mount.path("log")).is_ok_and(|log| log.mode() & 0o777 == 0o600);
+        let is_private =
+            async || fs::metadata(mount.path("log")).is_ok_and(|log| log.mode() & 0o777 == 0o600);
         eventually("its mode stays", is_private).await?;
     }
     // A program that waits for a file finds it as it was closed last, also just after it was not there.

@@ -14,8 +14,7 @@ mod restarts;
 mod storms;
 mod verbs;
 
-use anyhow::{Context as _, Result};
-use futures::StreamExt as _;
+use anyhow::Result;
 use kepler_protocol::api;
 use kepler_tests::cluster::Node;
 use kepler_tests::waits::eventually;

@@ -1,7 +1,7 @@
 //! What a node remembers of a member that has just joined.
 
 use anyhow::{Result, ensure};
-use kepler_tests::cluster::{Cluster, client};
+use kepler_tests::cluster::Cluster;
 
 #[tokio::test]
 async fn nodes_that_restart_right_after_a_join_still_know_the_absent_member() -> Result<()> {

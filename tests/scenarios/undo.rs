@@ -3,9 +3,8 @@
 mod ransomware;
 
 use std::fs;
-use std::io::Write as _;
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use kepler_protocol::api::Versions;
 use kepler_tests::cluster::{Cluster, is_full};
 use kepler_tests::mount::Mount;

@@ -3,7 +3,7 @@
 use anyhow::{Context as _, Result, ensure};
 use kepler_protocol::api::{Health, HealthStatus, LocatedChunk, RedundancyStatus, Stat};
 use kepler_tests::cluster::{Cluster, Node};
-use kepler_tests::command::{kepler, run, until_it_says};
+use kepler_tests::command::{run, until_it_says};
 use kepler_tests::files::{read_all, write};
 use kepler_tests::settings::FAST;
 use kepler_tests::waits::eventually;

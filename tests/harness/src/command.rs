@@ -1,7 +1,5 @@
 //! Runs `kepler` against a node.
 
-use std::io::{BufRead as _, Read as _, Write as _};
-use std::os::unix::process::ExitStatusExt as _;
 use std::path::Path;
 use std::process::{Command, Output, Stdio};
 
@@ -9,7 +7,6 @@ use anyhow::{Context as _, Result, ensure};
 use serde_json::Value;
 
 use crate::cluster::{Node, binary};
-use crate::settings::with;
 use crate::waits::eventually;
 
 /// A user of the command line.

@@ -1,11 +1,9 @@
 //! Small disks that a test can fill, unplug or replace.
 
-use std::os::unix::fs::MetadataExt as _;
 use std::path::{Path, PathBuf};
 use std::process::Command;
 
 use anyhow::{Context as _, Result, ensure};
-use futures::StreamExt as _;
 
 use crate::files::MIB;
 

@@ -1,6 +1,6 @@
 //! Files of one chunk each, large enough to be a file of their own on a node's disk.
 
-use anyhow::{Context as _, Result, ensure};
+use anyhow::{Result, ensure};
 use bytes::Bytes;
 use futures::StreamExt as _;
 use kepler_protocol::chunk::{ChunkId, SMALL_BYTES};

@@ -210,7 +210,7 @@ impl Homes {
         self.spawn(&internet, "vde_switch", &["--hub", "--tap", &near, "--sock", &socket])?;
         let started = Instant::now();
         while !switch.join("ctl").exists() {
-            ensure!(started.elapsed() < crate::cluster::PATIENCE, "vde_switch did not start");
+            ensure!(started.elapsed() < crate::waits::PATIENCE, "vde_switch did not start");
             std::thread::sleep(Duration::from_millis(20));
         }
         let (plugs, delay) = (format!("{socket}:tap://{far}"), one_way.as_millis().to_string());

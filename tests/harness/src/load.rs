@@ -6,7 +6,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, ensure};
 use bytes::Bytes;
-use futures::StreamExt as _;
 
 use crate::cluster::{Cluster, Node, full_or, random_bytes};
 use crate::files::Stored;

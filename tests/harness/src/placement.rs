@@ -4,7 +4,6 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use anyhow::{Context as _, Result, bail, ensure};
-use futures::StreamExt as _;
 use kepler_protocol::api;
 use kepler_protocol::chunk::{Chunk, ChunkId};
 use kepler_types::ring::{Ring, WeightedNode};

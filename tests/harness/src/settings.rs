@@ -1,7 +1,6 @@
 //! Settings with which a cluster heals within seconds, and its redundancy.
 
-use anyhow::{Context as _, Result, ensure};
-use futures::StreamExt as _;
+use anyhow::{Result, ensure};
 use kepler_protocol::api::RedundancyStatus;
 
 use crate::cluster::Cluster;

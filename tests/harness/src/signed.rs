@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::SystemTime;
 
 use reqwest::{Method, RequestBuilder};
-use sha2::Sha256;
+use sha2::{Digest, Sha256};
 
 /// A key of a cluster.
 #[derive(Clone, Debug)]

@@ -1,6 +1,5 @@
 //! Waits for a state. A test that expects nothing to happen waits for a node's counter to advance.
 
-use std::io::Write as _;
 use std::time::{Duration, Instant, SystemTime};
 
 use anyhow::{Context as _, Result, bail};

@@ -9,6 +9,7 @@ use kepler_protocol::chunk::{Chunk, ChunkId, Codec};
 use kepler_protocol::shard::{self, Scheme};
 use kepler_tests::cluster::{Cluster, Node};
 use kepler_tests::files::{Stored, read_all};
+use kepler_tests::placement;
 use kepler_tests::waits::eventually;
 
 use super::repair::coded;
@@ -128,11 +129,11 @@ async fn after_a_lost_database_a_lone_shard_is_a_loss_only_if_a_file_needs_it() 
     let health =
         until_health(node, "the holder reports the loss", |it| it.nodes.iter().any(reports_loss)).await?;
     ensure!(health.missing == 1, "{health:?}");
-    ensure!(verify(node).await?.1.missing == 1);
+    ensure!(placement::verify(node).await?.1.missing == 1);
 
     node.put(&file.name, file.bytes()).await?;
     until_health(node, "health is ok", |health| health.status == HealthStatus::Ok).await?;
-    let (lines, total) = verify(node).await?;
+    let (lines, total) = placement::verify(node).await?;
     ensure!(total.ok, "{lines:?}");
     ensure!(path.exists(), "a shard in doubt was deleted");
     Ok(())
