@@ -294,7 +294,7 @@ record_family() {
     eventually grep 'ending a link' a.log
 
     enable_https
-    python3 "$vectors/../family/updater.py" 127.0.0.1 &
+    python3 "$vectors/../harness/servers/updater.py" 127.0.0.1 &
     eventually curl -s http://127.0.0.1:8245/
     kepler https follow - --nodes node-a <<<'http://anna:dns-password@127.0.0.1:8245/{node}'
     kepler alert add http://127.0.0.1:8000/ntfy/recorded --after 2h
