@@ -59,9 +59,19 @@ isolate() {
     exit
   fi
   # The outer script removes the folder, once the mounts in it are gone.
-  trap - EXIT
+  trap reap_children EXIT
   chmod go+x "$TMPDIR" "$work"
   ip link set lo up
+}
+
+# Kills and reaps the children of an isolated script, which adopts every orphan. The kernel would end them too, but their
+# CPU time would then not count as the test's.
+reap_children() {
+  local children
+  while mapfile -t -d ' ' children <"/proc/$$/task/$$/children" && [ ${#children[@]} != 0 ]; do
+    kill -KILL "${children[@]}" || true
+    sleep 0.05
+  done 2>/dev/null
 }
 
 # eventually COMMAND...: repeats the command until it succeeds. The deadline only ends a test that hangs.

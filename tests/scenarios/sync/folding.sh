@@ -8,7 +8,7 @@ truncate --size 32M image
 mkfs.exfat image >/dev/null
 losetup --find >/dev/null || skip 'loop devices'
 mount -t exfat-fuse -o loop image usb
-trap 'umount usb' EXIT
+trap 'umount usb; reap_children' EXIT
 member_cluster 1
 mkdir -p a/docs && echo one >a/docs/file && echo two >a/note && chmod 640 a/note
 once a usb/b
