@@ -28,16 +28,17 @@ open_archive() {
   export FAKETIME LD_PRELOAD=$library FAKETIME_DONT_FAKE_MONOTONIC=1 NO_FAKE_STAT=1
 }
 
-# Starts the current node on the recorded data directory.
-start_recorded() {
-  local settings
-  mapfile -t settings <node.env
-  env "${settings[@]}" NODE_ID=node-a DATA_DIR=node-a CHUNK_SIZE_MB=1 HTTP_PORT=9701 GOSSIP_PORT=9711 TRANSFER_PORT=9721 \
-    kepler-node >>node-a.log 2>&1 &
-  KEPLER_URL=http://127.0.0.1:9701
-  KEPLER_TOKEN=$(sed -n 's/^API_TOKEN=//p' node.env)
-  export KEPLER_URL KEPLER_TOKEN
-  eventually curl --fail --silent "$KEPLER_URL/readyz"
+# configure_recorded NUMBER NAME: makes that node use the recorded data directory NAME, with the settings of record.sh.
+configure_recorded() {
+  configure "$1" "NODE_ID=$2" "DATA_DIR=$2" "HTTP_PORT=970$1" "GOSSIP_PORT=971$1" "TRANSFER_PORT=972$1" \
+    CHUNK_SIZE_MB=1 ZONE= SEEDS= API_TOKEN= BACKUP_DIRS=
+  export KEPLER_URL=http://127.0.0.1:9701
+  unset KEPLER_TOKEN
+  if [ -e node.env ]; then
+    cat node.env >>"n$1.env"
+    KEPLER_TOKEN=$(sed -n 's/^API_TOKEN=//p' node.env)
+    export KEPLER_TOKEN
+  fi
 }
 
 # still_says FILE ARGUMENT...: kepler's JSON has every value that the release printed into the file. It may have more.

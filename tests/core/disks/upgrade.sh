@@ -1,14 +1,11 @@
 #!/usr/bin/env bash
 # Three unequal nodes of a release keep their number of copies, their ring, their sealed packs and their database copy.
 . "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$root/tests/vectors/lib.sh"
 tar --extract --gzip --file "$root/tests/vectors/unequal-1.tar.gz"
-unset KEPLER_TOKEN
-KEPLER_URL=http://127.0.0.1:9701
-
-# start_node NAME NUMBER
-start_node() {
-  NODE_ID=$1 DATA_DIR=$1 CHUNK_SIZE_MB=1 HTTP_PORT=970$2 GOSSIP_PORT=971$2 TRANSFER_PORT=972$2 kepler-node >>"$1.log" 2>&1 &
-}
+configure_recorded 1 node-a
+configure_recorded 2 node-b
+configure_recorded 3 node-c
 
 api() { curl --fail --silent --show-error "$KEPLER_URL/v1/$1"; }
 
@@ -18,13 +15,13 @@ ok 'the database copy and its packs have every file'
 
 # Without the copies and the other nodes, only the sealed pack has these chunks.
 rm -r node-a.disk/database-copies
-CAPACITY=3GB CHUNK_DIRS=$PWD/node-a.disk start_node node-a 1
+CAPACITY=3GB CHUNK_DIRS=$PWD/node-a.disk start 1
 eventually api files/files/tiny
 for file in files/*; do api "files/$file" | cmp - "$file"; done
 ok 'the node serves its sealed pack'
 
-CAPACITY=1GB SEEDS=127.0.0.1:9711 start_node node-b 2
-CAPACITY=1GB SEEDS=127.0.0.1:9711 start_node node-c 3
+for number in 2 3; do configure $number SEEDS=127.0.0.1:9711; done
+CAPACITY=1GB start 2 3
 eventually alive 3 kepler
 eventually kepler put --force --durability all password new
 api cluster | jq '.roster | {members, copies, voters, redundancy}' | diff roster.json -

@@ -1,10 +1,8 @@
 #!/usr/bin/env bash
 # An owner signs in by the logged link, and reaches another machine's disks and the targets of backups through one node.
 . "$(dirname "$0")/../../harness/shell/nodes.sh"
-mkdir provider
 mount -t tmpfs tmpfs usb
-(cd provider && API_TOKEN=$api_token NODE_ID=provider HTTP_PORT=3009 GOSSIP_PORT=4009 TRANSFER_PORT=5009 \
-  CLUSTER_KEY=$(kepler key generate) exec kepler-node >log 2>&1) &
+other_cluster 9
 cluster 1
 
 eventually grep -q 'http://127.0.0.1:3001/settings/setup#signin=' n1.log
@@ -18,7 +16,6 @@ ok 'the logged link leads to an admin'
 
 mkdir second
 CHUNK_DIRS=$work/second start 2
-eventually curl --fail --silent http://127.0.0.1:3002/readyz
 eventually kepler disk list --machine n2
 kepler disk drain --machine n2 "$work/second" --json | jq --exit-status '.node == "n2" and .disks[1].state == "drained"'
 refuses "$work/second" kepler disk forget --machine n2 /none
@@ -47,7 +44,6 @@ ok "a folder on another machine"
 
 provider() { admin kepler --url http://127.0.0.1:3009 "$@"; }
 bucket=s3:http://127.0.0.1:3009/bucket
-eventually curl --fail --silent http://127.0.0.1:3009/readyz
 export AWS_ACCESS_KEY_ID=root AWS_SECRET_ACCESS_KEY=$api_token
 passes $bucket
 grep 'the bucket does not exist' said

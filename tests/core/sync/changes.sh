@@ -121,6 +121,6 @@ crash 1
 refuses 'no response' once a
 says a offline
 says a 'and 420 more'
-restart 1
+start 1
 both
 ok 'offline changes are pending, and more than one batch of them catches up'

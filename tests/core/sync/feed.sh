@@ -62,7 +62,7 @@ kill $!
 cursor=$(jq -r .cursor begun)
 crash 1
 put shared/meanwhile
-restart 1
+start 1
 kepler watch shared --cursor "$cursor" >lines &
 eventually grep shared/meanwhile lines
 kepler rm shared/kept

@@ -28,7 +28,7 @@ for step in $(seq "$steps"); do
       ;;
   esac
   node=$((step / round % 3 + 1))
-  case $((step % round)) in 5) crash $node ;; 15) restart $node ;; esac
+  case $((step % round)) in 5) crash $node ;; 15) start $node ;; esac
   sleep "0.$((RANDOM % 5))"
 done
 unfollow a b c

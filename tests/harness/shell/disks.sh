@@ -3,14 +3,8 @@
 . "$(dirname "${BASH_SOURCE[0]}")/nodes.sh"
 mkdir system disk files
 CLUSTER_KEY=$(kepler key generate)
-export CLUSTER_KEY API_TOKEN=$api_token NODE_ID=node-a DATA_DIR=system/node CHUNK_SIZE_MB=1 MIN_FREE_MB=4
-export HTTP_PORT=3001 GOSSIP_PORT=4001 TRANSFER_PORT=5001
-
-boot() {
-  kepler-node >>n1.log 2>&1 &
-  echo $! >n1.pid
-  eventually curl --fail --silent "$KEPLER_URL/readyz"
-}
+export CLUSTER_KEY DATA_DIR=system/node CHUNK_SIZE_MB=1 MIN_FREE_MB=4
+configure 1 NODE_ID=node-a ZONE= BACKUP_DIRS=
 
 # store_files PREFIX COUNT BYTES: adds files to the folder `files`, here and in the store.
 store_files() {

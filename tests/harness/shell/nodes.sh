@@ -11,14 +11,34 @@ api_token=a-token-for-these-tests
 export PATH=$built:$PATH HOME=$work KEPLER_URL=http://127.0.0.1:3001 KEPLER_TOKEN=$api_token
 export RESTIC_PASSWORD_FILE=$work/password AWS_EC2_METADATA_DISABLED=true AWS_DEFAULT_REGION=us-east-1
 
-# start NUMBER: starts the node nNUMBER.
+# configure NUMBER VARIABLE=VALUE...: replaces defaults of `start` for that node from now on. An empty value unsets one.
+configure() { printf '%s\n' "${@:2}" >>"n$1.env"; }
+
+# start NUMBER...: starts the nodes nNUMBER, and waits until they are ready. Other settings come from the environment.
 start() {
-  local seeds=()
-  [ "$1" = 1 ] || seeds=(--seeds 127.0.0.1:4001)
-  NODE_ID=n$1 ZONE=z$1 HTTP_PORT=300$1 GOSSIP_PORT=400$1 TRANSFER_PORT=500$1 API_TOKEN=$api_token BACKUP_DIRS=$work/usb \
-    kepler-node "${seeds[@]}" >>"n$1.log" 2>&1 &
-  echo $! >"n$1.pid"
+  local number settings ports=()
+  for number; do
+    settings=("NODE_ID=n$number" "ZONE=z$number" "API_TOKEN=$api_token" "BACKUP_DIRS=$work/usb")
+    settings+=("HTTP_PORT=300$number" "GOSSIP_PORT=400$number" "TRANSFER_PORT=500$number")
+    [ "$number" = 1 ] || settings+=(SEEDS=127.0.0.1:4001)
+    [ ! -e "n$number.env" ] || mapfile -t -O ${#settings[@]} settings <"n$number.env"
+    env "${settings[@]}" kepler-node >>"n$number.log" 2>&1 &
+    echo $! >"n$number.pid"
+    # The last value counts.
+    [[ ${settings[*]} =~ .*HTTP_PORT=([0-9]+) ]]
+    ports[number]=${BASH_REMATCH[1]}
+  done
+  for number; do
+    eventually is_ready_or_gone "$number" "${ports[number]}"
+    is_running "$number" || fail "n$number has exited: $(tail -n 5 "n$number.log")"
+  done
 }
+
+# is_running NUMBER
+is_running() { kill -0 "$(<"n$1.pid")" 2>/dev/null; }
+
+# is_ready_or_gone NUMBER PORT
+is_ready_or_gone() { ! is_running "$1" || curl --fail-with-body --silent "http://127.0.0.1:$2/readyz"; }
 
 # crash NUMBER...
 crash() {
@@ -33,11 +53,14 @@ cluster() {
   rm -rf kepler-data
   CLUSTER_KEY=$(kepler key generate)
   export CLUSTER_KEY
-  for number in $(seq "$1"); do
-    start "$number"
-    eventually curl --fail --silent "http://127.0.0.1:300$number/readyz"
-  done
+  for number in $(seq "$1"); do start "$number"; done
   [ "$1" = 1 ] || eventually admin kepler health
+}
+
+# other_cluster NUMBER: founds a second cluster with only that node. Its data directory is other-data.
+other_cluster() {
+  configure "$1" SEEDS= BACKUP_DIRS= DATA_DIR=other-data "CLUSTER_KEY=$(kepler key generate)"
+  start "$1"
 }
 
 # caught_up NUMBER: whether that node has every acknowledged write. It checks permissions by its own catalog.

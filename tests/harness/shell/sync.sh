@@ -72,9 +72,6 @@ transfers_under() {
 # key_for FOLDER: prints a new key for it.
 key_for() { admin kepler key create --name test --read "$1" --write "$1" --json | jq --raw-output '.id + "." + .secret'; }
 
-# restart NUMBER
-restart() { start "$1" && eventually curl --fail --silent "http://127.0.0.1:300$1/readyz"; }
-
 # start_gateway: starts gateway.py, which reads the file `faults`.
 start_gateway() {
   demand python3

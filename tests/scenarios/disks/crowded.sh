@@ -3,13 +3,13 @@
 . "$(dirname "$0")/../../harness/shell/disks.sh"
 mount -t tmpfs -o size=80m tmpfs system
 mkdir second
-boot
+start 1
 store_files row 50 15000
 store_files packed 100 60000
 crash 1
 leave_free 1
 export CHUNK_DIRS=$work/disk DATABASE_COPY_INTERVAL_SECS=0
-boot
+start 1
 eventually has_made_way
 rm system/filler
 eventually test -e system/node/ballast
@@ -26,7 +26,7 @@ exports_files system/node disk
 ok 'it takes more small files than it has room for'
 
 export CHUNK_DIRS=$work/disk,$work/second DATABASE_COPY_INTERVAL_SECS=1
-boot
+start 1
 kepler disk drain "$work/disk" >/dev/null
 rm -r disk
 serves_files

@@ -2,11 +2,11 @@
 # A pack that cannot leave a crowded data directory is reported, holds up no other, and moves once it can.
 . "$(dirname "$0")/../../harness/shell/disks.sh"
 mount -t tmpfs -o size=80m tmpfs system
-boot
+start 1
 store_files packed 100 60000
 crash 1
 export CHUNK_DIRS=$work/disk DATABASE_COPY_INTERVAL_SECS=1
-boot
+start 1
 
 # The packs of the data directory, the oldest first.
 packs() { find system/node/sealed-packs -type f -printf '%T@ %f\n' | sort -n | cut -d' ' -f2; }

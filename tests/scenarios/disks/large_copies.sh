@@ -6,7 +6,6 @@ cluster 1
 for name in a b; do head -c 24M /dev/urandom | kepler put --quiet - "films/$name"; done
 kepler repair --pause
 start 2
-eventually curl --fail --silent http://127.0.0.1:3002/readyz
 eventually alive 2 kepler
 on_both() { kepler put --quiet --force --durability all password && grep -q n2 <(kepler locate password); }
 eventually on_both

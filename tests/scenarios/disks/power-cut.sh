@@ -32,7 +32,8 @@ cut_power() {
 
 # doom CALL NUMBER PATH: starts a node that is killed when one of its threads begins that call on PATH for that time.
 doom() {
-  timeout 600 strace -f -o calls -P "$work/$3" -e "trace=$1" -e "inject=$1:signal=KILL:when=$2" kepler-node >>n1.log 2>&1 &
+  NODE_ID=node-a API_TOKEN=$api_token HTTP_PORT=3001 GOSSIP_PORT=4001 TRANSFER_PORT=5001 \
+    timeout 600 strace -f -o calls -P "$work/$3" -e "trace=$1" -e "inject=$1:signal=KILL:when=$2" kepler-node >>n1.log 2>&1 &
   doomed=$!
 }
 
@@ -53,9 +54,9 @@ assert db.execute("PRAGMA integrity_check").fetchall() == [("ok",)]
 print(*db.execute("PRAGMA user_version").fetchone())'
 }
 
-# Boots on what is left, which must need no rescue.
+# Starts on what is left, which must need no rescue.
 recover() {
-  boot
+  start 1
   if compgen -G 'system/node/kepler.db.damaged*'; then fail 'the database was damaged'; fi
 }
 
@@ -105,13 +106,13 @@ keep_writing() {
 
 export CHUNK_DIRS=$work/disk DATABASE_COPY_INTERVAL_SECS=0
 mkdir acknowledged
-boot
+start 1
 store_files row 50 15000
 store_files packed 100 60000
 crash 1
 sync -f system disk
 save filled
-boot
+start 1
 for round in $(seq "$(scaled 10 1)"); do
   for client in a b; do keep_writing "$client$round" & done
   eventually test -e "acknowledged/a$round-16"

@@ -2,17 +2,11 @@
 # Three large machines and two witnesses keep two copies. They can do without one large machine, but not without two.
 . "$(dirname "$0")/../../harness/shell/nodes.sh"
 
-# add NUMBER CAPACITY
-add() {
-  CAPACITY=$2 start "$1"
-  eventually curl --fail --silent "http://127.0.0.1:300$1/readyz"
-}
-
 answer_has() { curl --silent --oauth2-bearer "$api_token" "$KEPLER_URL/v1/$1" | jq --exit-status "$2" >/dev/null; }
 
 export REPLICATION_FACTOR=1
 CAPACITY=100GB cluster 1
-for number in 2 3; do add "$number" 100GB; done
+for number in 2 3; do CAPACITY=100GB start $number; done
 kepler put --quiet password
 eventually kepler cluster redundancy 2+1
 answer_has cluster '.roster.copies == 2'
@@ -20,7 +14,7 @@ for route in ring locate/password; do eventually answer_has "$route" '.replicati
 ok 'the further copies of a coded cluster do not change its replication factor'
 
 eventually kepler cluster redundancy 2
-for number in 4 5; do add "$number" 1MiB; done
+for number in 4 5; do CAPACITY=1MiB start $number; done
 eventually answer_has cluster '.roster.witnesses == ["n4", "n5"]'
 for number in {1..5}; do eventually alive 5 kepler --url "http://127.0.0.1:300$number"; done
 mkdir files

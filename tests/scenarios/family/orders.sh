@@ -17,7 +17,7 @@ issued() { grep -c 'Issued certificate' pebble.log; }
 has_asked() { [ "$(wc -l <asked)" = "$1" ]; }
 # The CA's window opens after 40 days. Without it, the node would renew after 60.
 follows_window() { [[ $(kepler https status --json | jq --raw-output .next_order) < $(date -u -d '+42 days' +%F) ]]; }
-restart() {
+crash_and_listen_on_ipv6() {
   crash 1
   HTTP_BIND_ADDR=:: start 1
   eventually kepler ls
@@ -32,11 +32,11 @@ refuses 'refused (connection); the name has only IPv6' kepler https renew
 rm quick
 ok "errors quote the CA, and say what IPv6 needs"
 
-restart
+crash_and_listen_on_ipv6
 touch no-download
 refuses 'fetch the certificate: the CA answered 502 Bad Gateway: upstream is down' kepler https renew
 rm no-download
-restart
+crash_and_listen_on_ipv6
 kepler https renew
 [ "$(issued)" = 1 ] || fail "the issued certificate was discarded"
 first_key=$(served -pubkey)
@@ -52,7 +52,7 @@ eventually follows_window
 ok "the renewal follows the CA's window, and a request replaces the key"
 
 touch "recall-$(tail -1 asked)" claimed
-restart
+crash_and_listen_on_ipv6
 eventually has_asked 4
 [ "$(issued)" = 3 ] || fail "the recalled certificate was not replaced"
 kepler https renew

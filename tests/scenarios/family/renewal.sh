@@ -41,9 +41,7 @@ holder=$(kepler https status --json | jq --raw-output '.obtained_by[1:]')
 others=($((holder % 3 + 1)) $(((holder + 1) % 3 + 1)))
 export KEPLER_URL=http://127.0.0.1:300${others[0]}
 # start_on_day DAY: starts the other two nodes with their clocks ahead.
-start_on_day() {
-  for number in "${others[@]}"; do LD_PRELOAD=$faketime FAKETIME=+$1d FAKETIME_DONT_FAKE_MONOTONIC=1 start "$number"; done
-}
+start_on_day() { LD_PRELOAD=$faketime FAKETIME=+$1d FAKETIME_DONT_FAKE_MONOTONIC=1 start "${others[@]}"; }
 crash 1 2 3
 nft 'flush ruleset; table ip router { chain out { type filter hook output priority 0; tcp dport 14000 reject; }; }'
 start_on_day 62

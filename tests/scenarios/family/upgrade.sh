@@ -5,7 +5,8 @@
 start_server
 start_updater 127.0.0.1
 open_archive "${ARCHIVE:-family-1}"
-start_recorded
+configure_recorded 1 node-a
+start 1
 
 # Releases before 0.3.0 have none of these records.
 if [ -e access.json ]; then

@@ -36,8 +36,7 @@ eventually announced resolved ntfy "n1 cannot deliver the alert $busy"
 ok 'a receiver that keeps failing is a problem'
 
 crash 1
-start 1
-start 2
+start 1 2
 eventually health_says 'the cluster has 2 members'
 : >heartbeat
 eventually grep healthy heartbeat

@@ -12,7 +12,6 @@ eventually backup_has .last
 for days in 365 0; do
   crash 1
   LD_PRELOAD=$faketime FAKETIME=+${days}d FAKETIME_DONT_FAKE_MONOTONIC=1 start 1
-  eventually curl --fail --silent "$KEPLER_URL/readyz"
   echo $days | kepler put -q --force - thesis
   kepler backup run usb --wait
   eventually backup_has '.running == null'

@@ -11,11 +11,9 @@ guide() {
     "$root/docs/guide/BACKUP.md"
 }
 
-mkdir theirs
-CLUSTER_KEY=$(kepler key generate) NODE_ID=friend HTTP_PORT=3002 GOSSIP_PORT=4002 TRANSFER_PORT=5002 \
-  API_TOKEN=the-token-of-the-friend env --chdir theirs kepler-node >friend.log 2>&1 &
+configure 2 API_TOKEN=the-token-of-the-friend
+other_cluster 2
 cluster 1
-eventually curl --fail --silent http://127.0.0.1:3002/readyz
 echo 'private words' >diary
 kepler put --quiet diary private-name
 s3_request PUT scans
@@ -30,7 +28,7 @@ export AWS_ACCESS_KEY_ID AWS_SECRET_ACCESS_KEY
 bash -ec "$(guide 2 | sed '/^export/d; s|https://[^/]*|http://127.0.0.1:3002|') --password-file password" >/dev/null
 eventually backup_has '.complete_at and .running == null'
 kepler backup check friend
-if grep -raE 'private words|private-name|correct horse' theirs friend.log; then fail 'the friend can read it'; fi
+if grep -raE 'private words|private-name|correct horse' other-data n2.log; then fail 'the friend can read it'; fi
 ok 'the friend stores neither names nor contents in the clear'
 
 friend kepler quota anna-backup 100KB

@@ -15,7 +15,6 @@ restart_after() {
   crash 1
   python3 -c 'import sqlite3, sys; sqlite3.connect(sys.argv[1]).executescript(sys.argv[2])' "$(find kepler-data/n1 -name '*.db')" "$1"
   start 1
-  eventually curl --fail --silent "$KEPLER_URL/readyz"
 }
 
 export CHUNK_SIZE_MB=1

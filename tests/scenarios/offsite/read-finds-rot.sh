@@ -8,7 +8,6 @@ reads() { kepler cat "$1" | cmp - "$1"; }
 cluster 1
 kepler cluster redundancy 1
 start 2
-eventually curl --fail --silent http://127.0.0.1:3002/readyz
 for name in rotten deleted; do
   head -c 200000 /dev/urandom >$name
   kepler put --json $name $name >$name.json

@@ -17,9 +17,7 @@ follow() {
 }
 
 # The bucket is on a cluster of its own.
-mkdir provider
-(cd provider && API_TOKEN=$api_token NODE_ID=provider HTTP_PORT=3009 GOSSIP_PORT=4009 TRANSFER_PORT=5009 \
-  CLUSTER_KEY=$(kepler key generate) exec kepler-node >log 2>&1) &
+other_cluster 9
 cluster 1
 # More files than a restore compares or writes at a time.
 mkdir -p home/many
@@ -44,7 +42,6 @@ rm -r home/many
 crash 1
 cluster 1
 kepler sync --quiet home kepler:home
-eventually curl --fail --silent http://127.0.0.1:3009/readyz
 export AWS_ACCESS_KEY_ID=root AWS_SECRET_ACCESS_KEY=$api_token
 AWS_DEFAULT_REGION=attic kepler backup add cloud s3:http://127.0.0.1:3009/bucket --password-file password \
   --sample 5 >bucket-sheet 2>said

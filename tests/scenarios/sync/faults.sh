@@ -71,7 +71,7 @@ says a 'failed: 1'
 once b
 holds b/note 504
 [ ! -e b/502/file ]
-crash 1 && restart 1
+crash 1 && start 1
 eventually once a b
 agree a b
 ok 'a full node keeps the old version, takes deletes, and gets the file once it has room'

@@ -113,10 +113,10 @@ says b 'kepler login'
 once b a
 ok 'a revoked key ends the sync'
 
-crash 1 && cp -a kepler-data backup && restart 1
+crash 1 && cp -a kepler-data backup && start 1
 echo newer >a/keyed && echo newer >a/since
 once a b
-crash 1 && rm -r kepler-data && mv backup kepler-data && restart 1
+crash 1 && rm -r kepler-data && mv backup kepler-data && start 1
 for folder in a b; do refuses 'restored from a backup' once $folder; done
 holds a/keyed newer
 for folder in a b; do kepler sync --resume keep $folder; done

@@ -39,7 +39,7 @@ ok 'git checkout, across a failover'
 crash 2
 echo offline >a/Letter
 eventually says a offline
-start 1 && start 2
+start 1 2
 eventually holds b/Letter offline
 [ -z "$(find a b -name '*(conflict*')" ]
 ok 'it catches up after an outage, and one writer at a time made no conflict'

@@ -11,7 +11,7 @@ is_offline() {
     <(kepler sync --status a --json || true)
 }
 eventually is_offline
-restart 2
+start 2
 eventually once a
 says a 'up to date'
 ok 'saves are pending, not failed, until the cluster can take them'

@@ -4,7 +4,8 @@
 . "$root/tests/vectors/lib.sh"
 demand sqlite3
 open_archive "${ARCHIVE:-folder-1}"
-start_recorded
+configure_recorded 1 node-a
+start 1
 # An unpacked state is a copy, which would be set aside. One that names no origin is trusted.
 sqlite3 laptop/.kepler/state.db "DELETE FROM meta WHERE key = 'origin'"
 
