@@ -2,7 +2,7 @@
 # Compares `kepler backup` with restic on `kepler mount --at`. Both write to the disk of the one node.
 # The last row restores one repository with both, from MinIO behind a round trip of 40 ms.
 # BENCH_LARGE_MIB (10240), BENCH_FILES (100000) and BENCH_RESTORE_FILES (10000) set the sizes.
-. "$(dirname "$0")/../harness/shell/nodes.sh"
+. "$(dirname "$0")/../harness/shell/offsite.sh"
 demand restic-current minio python3
 large=${BENCH_LARGE_MIB:-10240} files=${BENCH_FILES:-100000} restored=${BENCH_RESTORE_FILES:-10000}
 export REBALANCE_BANDWIDTH_MBPS=100000 RESTIC_REPOSITORY=$work/usb/restic TIMEFORMAT=%1R

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # On three nodes, a problem and its end are announced beside another one, also by a node without a majority.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 start_server
 cluster 3
 server=http://127.0.0.1:8000

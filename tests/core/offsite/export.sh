@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # `kepler-node export` resumes when it is repeated, and can select folders.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 export CHUNK_SIZE_MB=1
 
 export_to() { kepler-node export kepler-data/n1 --to "$@"; }

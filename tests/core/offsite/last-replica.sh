@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # One machine with a USB disk repairs its own rot, with no command.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 demand python3
 export CHUNK_SIZE_MB=1 REPLICATION_FACTOR=1 SCRUB_INTERVAL_SECS=3
 

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # An owner signs in by the logged link, and reaches another machine's disks and the targets of backups through one node.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 mount -t tmpfs tmpfs usb
 other_cluster 9
 cluster 1

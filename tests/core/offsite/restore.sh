@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The ordinary day: single files come back from a configured backup. The worst day: a new cluster that is too small.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 target=n1:$work/usb/repo
 
 says() {

@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Starts nodes, and has the helpers for backups and alerts. Each script is one test, with nodes of its own.
+# Starts nodes, and has the helpers that tests of several subjects use. Each script is one test, with nodes of its own.
 . "$(dirname "${BASH_SOURCE[0]}")/base.sh"
 demand jq curl
 isolate
@@ -9,7 +9,7 @@ echo 'correct horse' >password
 unset AWS_CA_BUNDLE AWS_SESSION_TOKEN AWS_REGION
 api_token=a-token-for-these-tests
 export PATH=$built:$PATH HOME=$work KEPLER_URL=http://127.0.0.1:3001 KEPLER_TOKEN=$api_token
-export RESTIC_PASSWORD_FILE=$work/password AWS_EC2_METADATA_DISABLED=true AWS_DEFAULT_REGION=us-east-1
+export AWS_EC2_METADATA_DISABLED=true AWS_DEFAULT_REGION=us-east-1
 
 # configure NUMBER VARIABLE=VALUE...: replaces defaults of `start` for that node from now on. An empty value unsets one.
 configure() { printf '%s\n' "${@:2}" >>"n$1.env"; }
@@ -110,45 +110,11 @@ refuses() {
 # cheap_repository FOLDER: makes an empty repository whose key has scrypt's lowest cost, for a test that opens it often.
 cheap_repository() { cp -r "$root/tests/vectors/empty-repository" "$1"; }
 
-# backup_has FILTER: whether a jq filter holds of the first backup.
-backup_has() { { kepler backup status --json || true; } | jq --exit-status ".backups[0] | $1" >/dev/null; }
-
 # health_says WORDS
 health_says() { grep -qF "$1" <(kepler health); }
 
-# announced started|resolved FILE PATTERN: prints the messages in which such a problem starts or ends.
-announced() {
-  case $1 in
-    started) sed -E 's/ (Resolved|Still open):.*//' "$2" ;;
-    resolved) sed -E 's/ Still open:.*//' "$2" | grep -o 'Resolved:.*' ;;
-  esac | grep -E -- "- (keeps coming back: )?$3"
-}
-
 # describe FOLDER: the name, type, mode, time, link target and content of everything in it.
 describe() { (cd "$1" && find . -mindepth 1 -printf '%p %y %m %T@ %l\n' -type f -exec cksum {} + | sort); }
-
-# store_home: makes the folder `home` with awkward names, times, modes and links, and stores it.
-store_home() {
-  mkdir -p home/a/empty 'home/Büro <&> "x"'
-  head -c 4500000 /dev/urandom >home/a/film
-  for name in a.txt 'a b' 'back\slash\n' 'Büro <&> "x"/文 👩‍🚀' -dash 'dot. '; do echo "private words in $name" >"home/$name"; done
-  : >home/nothing
-  ln -s '../a.txt' home/a/link
-  chmod 600 home/a.txt
-  chmod 750 home/a home/-dash
-  touch -d '1999-12-31 23:59:59.123456789' home/a.txt home/a
-  kepler sync --quiet home kepler:home
-}
-
-# restic_agrees [PROGRAM]: restic finds the repository intact, and restores `home`.
-# shellcheck disable=SC2120 # The argument is optional.
-restic_agrees() {
-  local program=${1:-restic}
-  rm -rf restored
-  "$program" --no-cache --quiet check --read-data
-  "$program" --no-cache --quiet restore latest --tag keplerfs --target restored
-  diff <(describe home) <(describe restored/files/home)
-}
 
 set -E
 trap '[ "$BASH_SUBSHELL" != 0 ] || echo "FAILED: line $LINENO, called from ${BASH_LINENO[*]}" >&2' ERR

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # One machine is always at risk, and two are degraded. Their owner still hears of every other problem.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 start_server
 cluster 1
 server=http://127.0.0.1:8000

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A backup to MinIO through throttling and a killed runner. A current restic reads and prunes it.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 demand minio restic-current
 export AWS_ACCESS_KEY_ID=backup AWS_SECRET_ACCESS_KEY=secret-of-the-bucket RESTIC_REPOSITORY=s3:http://127.0.0.1:9000/bucket/home
 MINIO_ROOT_USER=backup MINIO_ROOT_PASSWORD=$AWS_SECRET_ACCESS_KEY MINIO_UPDATE=off MINIO_BROWSER=off MINIO_CI_CD=on \

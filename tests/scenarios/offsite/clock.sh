@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A lone node whose clock is a year ahead for a while dates no snapshot by it.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 demand restic
 faketime=$(compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1') || skip libfaketime
 export RESTIC_REPOSITORY=$work/usb/repo

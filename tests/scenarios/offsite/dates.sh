@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The date and mode that an S3 client gives a file reach sync, WebDAV, archives, backups and the export, and the other way round.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 demand rclone restic unzip
 export TZ=UTC RESTIC_REPOSITORY=$work/usb/repo RCLONE_CONFIG=/dev/null
 export RCLONE_CONFIG_S3_TYPE=s3 RCLONE_CONFIG_S3_PROVIDER=Other RCLONE_CONFIG_S3_ENDPOINT=$KEPLER_URL

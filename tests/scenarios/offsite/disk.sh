@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A backup to a disk, from its first run to the loss of all nodes.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 demand restic
 export RESTIC_REPOSITORY=$work/usb/repo
 mount -t tmpfs -o size=20m tmpfs usb

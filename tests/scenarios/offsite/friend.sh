@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A backup to a friend's KeplerFS, set up with the commands of the guide.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 
 friend() { KEPLER_URL=http://127.0.0.1:3002 KEPLER_TOKEN=the-token-of-the-friend "$@"; }
 tag() { s3_request PUT "$1?tagging=" --header 'Content-Type: application/xml' --data "<Tagging><TagSet><Tag><Key>state</Key><Value>$2</Value></Tag></TagSet></Tagging>"; }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A running backup holds its versions at no cost to a quota, and only while it has its lease.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 
 if [ "${FULL:-}" = 1 ]; then last=3; else last=1; fi
 cluster $last

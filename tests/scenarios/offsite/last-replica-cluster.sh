@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A backup on one node's disk replaces the shards that others have lost, and the repair lasts.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 export CHUNK_SIZE_MB=1 GC_GRACE_SECS=1 HISTORY_DAYS=0 INVENTORY_INTERVAL_SECS=2 SCRUB_INTERVAL_SECS=3
 
 is_collected() { [ -z "$(find kepler-data/n1 -type f -name "$1*")" ]; }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A restore repairs the files that the cluster lists and cannot read, and keeps newer ones.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 demand python3
 
 restore() { kepler backup restore "n1:$work/usb/repo" --password-file password; }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The options of a backup, a cancelled run, the repair of an append-only backup, and a second cluster at the same target.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 demand restic restic-current
 export RESTIC_REPOSITORY=$work/usb/repo
 cheap_repository usb/repo

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A loss that a read finds is repaired from the backup without a scrub, also if another node has the backup's disk.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 
 chunk_of() { find kepler-data/n1/chunks -type f -name "$(jq --raw-output .cid "$1.json")"; }
 reads() { kepler cat "$1" | cmp - "$1"; }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A restore also repairs content that was renamed or uploaded again since the backup, and the repair lasts.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 export CHUNK_SIZE_MB=1 GC_GRACE_SECS=1 HISTORY_DAYS=0 INVENTORY_INTERVAL_SECS=2
 
 restore() { kepler backup restore "n1:$work/usb/repo" --password-file password; }

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # After each restic command that writes, both restores equal the original. What a repair has removed is reported.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 . "$root/tests/vectors/lib.sh"
 demand restic-current
 export RESTIC_REPOSITORY=$work/usb/repo CHUNK_SIZE_MB=1

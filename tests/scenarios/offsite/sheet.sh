@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The lines of the recovery sheet work as printed: on a read-only disk, and with a region and read-only credentials.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 demand restic
 mount -t tmpfs tmpfs usb
 

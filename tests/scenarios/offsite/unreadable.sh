@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A backup of a store with a lost chunk, and its restore with another chunk size.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 export CHUNK_SIZE_MB=64
 cluster 1
 store_home

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A new cluster restores the repository of an earlier release, and continues it.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 . "$root/tests/vectors/lib.sh"
 demand restic
 open_archive "${ARCHIVE:-family-1}"
