@@ -17,7 +17,7 @@ has_garbage() { grep --recursive --quiet '^garbage/' node-b/chunks; }
 has_collected_garbage() { ! has_garbage; }
 
 tar --extract --gzip --file "$root/tests/vectors/removal-1.tar.gz"
-start 1
+START_PROBE=healthz start 1
 eventually is_switched_off node-e
 kepler cluster forget node-e --cancel
 crash 1

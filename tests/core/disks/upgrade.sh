@@ -15,7 +15,7 @@ ok 'the database copy and its packs have every file'
 
 # Without the copies and the other nodes, only the sealed pack has these chunks.
 rm -r node-a.disk/database-copies
-CAPACITY=3GB CHUNK_DIRS=$PWD/node-a.disk start 1
+CAPACITY=3GB CHUNK_DIRS=$PWD/node-a.disk START_PROBE=healthz start 1
 eventually api files/files/tiny
 for file in files/*; do api "files/$file" | cmp - "$file"; done
 ok 'the node serves its sealed pack'

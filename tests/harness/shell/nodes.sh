@@ -15,6 +15,7 @@ export AWS_EC2_METADATA_DISABLED=true AWS_DEFAULT_REGION=us-east-1
 configure() { printf '%s\n' "${@:2}" >>"n$1.env"; }
 
 # start NUMBER...: starts the nodes nNUMBER, and waits until they are ready. Other settings come from the environment.
+# A member that finds no other does not get ready. With `START_PROBE=healthz`, it only has to listen.
 start() {
   local number settings ports=()
   for number; do
@@ -38,7 +39,7 @@ start() {
 is_running() { kill -0 "$(<"n$1.pid")" 2>/dev/null; }
 
 # is_ready_or_gone NUMBER PORT
-is_ready_or_gone() { ! is_running "$1" || curl --fail-with-body --silent "http://127.0.0.1:$2/readyz"; }
+is_ready_or_gone() { ! is_running "$1" || curl --fail-with-body --silent "http://127.0.0.1:$2/${START_PROBE:-readyz}"; }
 
 # crash NUMBER...
 crash() {
