@@ -4,7 +4,8 @@ Each request is sent without credentials and with them. A new route fails the te
 
 With FULL=1 every round runs its scenario, in which each request must get its expected status. Writes and password hashes
 take minutes that way, so by default every twentieth round does. The rounds between repeat the same requests: reads as they
-were, and writes with the key of a guest who may not write.
+were, and writes with the key of a guest who may not write. By default, a scenario also ends early once its memory has
+stood still for 40 rounds. One that keeps growing runs all rounds, which tells a leak from a cache.
 
 memory.sh starts the node, and passes its PID and the keys of a member, an admin and that guest.
 """
@@ -29,11 +30,15 @@ HOST = "127.0.0.1:3001"
 PASSWORD = "correct horse"
 READS = ["GET", "HEAD", "OPTIONS", "PROPFIND"]
 ROUNDS = 200
-WARM_UP_ROUNDS = 20
-WRITES_EVERY = 1 if os.environ.get("FULL") == "1" else 20
+IS_FULL = os.environ.get("FULL") == "1"
+WARM_UP_ROUNDS = 20 if IS_FULL else 2
+WRITES_EVERY = 1 if IS_FULL else 20
 # What caches may take: in one scenario after its warm-up, and in the whole test.
 SCENARIO_MIB = 12
 TOTAL_MIB = 48
+# Memory stands still if it changes this little in so many rounds. At that rate, all rounds would stay within both limits.
+STILL_MIB = 0.2
+STILL_ROUNDS = 40
 
 
 class Client:
@@ -440,6 +445,23 @@ def run_round(run_scenario, number):
     requests.update(repeats.keys())
 
 
+def stands_still(sizes):
+    return len(sizes) > STILL_ROUNDS and abs(sizes[-1] - sizes[-1 - STILL_ROUNDS]) <= STILL_MIB
+
+
+def repeat(run_scenario):
+    for number in range(WARM_UP_ROUNDS):
+        run_round(run_scenario, number)
+    sizes = [memory_mib()]
+    for number in range(WARM_UP_ROUNDS, ROUNDS):
+        run_round(run_scenario, number)
+        check_growth(run_scenario.__name__, sizes[0], SCENARIO_MIB)
+        sizes.append(memory_mib())
+        if not IS_FULL and stands_still(sizes):
+            break
+    print(f"{run_scenario.__name__}: {sizes[0]:.1f} MiB after the warm-up, {sizes[-1]:.1f} MiB after {number + 1} rounds", flush=True)
+
+
 def main():
     start = memory_mib()
     with ThreadPoolExecutor(20) as pool:
@@ -447,21 +469,16 @@ def main():
         assert set(pool.map(partial(sign_in, "127.0.0.3"), guesses)) == {401}
     check_growth("concurrent sign-ins", start, SCENARIO_MIB)
 
-    for repeat in scenarios:
-        for number in range(WARM_UP_ROUNDS):
-            run_round(repeat, number)
-        warm = memory_mib()
-        for number in range(WARM_UP_ROUNDS, ROUNDS):
-            run_round(repeat, number)
-            check_growth(repeat.__name__, warm, SCENARIO_MIB)
-        print(f"{repeat.__name__}: {warm:.1f} MiB after the warm-up, {memory_mib():.1f} MiB at the end", flush=True)
+    for run_scenario in scenarios:
+        repeat(run_scenario)
     check_growth("all scenarios", start, TOTAL_MIB)
 
     paths = admin("GET /v1/openapi.json")["paths"]
     described = [f"{method.upper()} {path}" for path, methods in paths.items() for method in methods]
-    missing = [operation for operation in described if requests[operation] < ROUNDS]
+    fewest = ROUNDS if IS_FULL else WARM_UP_ROUNDS + STILL_ROUNDS
+    missing = [operation for operation in described if requests[operation] < fewest]
     assert not missing, f"no scenario repeats {missing}"
-    print(f"{len(described)} operations were repeated {ROUNDS} times")
+    print(f"{len(described)} operations were repeated at least {fewest} times")
 
 
 main()
