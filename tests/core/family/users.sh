@@ -63,6 +63,7 @@ invitation=$(zoe invite --json | jq --raw-output .invitation)
 kepler user set 'Zoë B' --revoke /
 XDG_CONFIG_HOME=$work/new refuses revoked kepler join --user "$invitation"
 
+cheap_repository usb/repo
 kepler backup add usb "n1:$work/usb/repo" --password-file password >/dev/null
 kepler backup run usb --wait
 kepler user remove 'Zoë B'
@@ -76,6 +77,7 @@ kepler backup restore "n1:$work/usb/repo" --password-file password
 # The restored device is in the new cluster's backup too, as is more than one page of files.
 mkdir many && seq 520 | split --lines 1 - many/
 kepler sync --quiet many kepler:many
+cheap_repository usb/second
 kepler backup add usb "n1:$work/usb/second" --password-file password >/dev/null
 kepler backup run usb --wait
 crash 1

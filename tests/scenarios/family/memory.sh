@@ -5,6 +5,7 @@ start_server
 # Automatic https is refused on a loopback address. The test's network has no other interface.
 HTTP_BIND_ADDR=0.0.0.0 cluster 1
 echo photo | kepler put --quiet - photo
+cheap_repository usb/repo
 kepler backup add first "n1:$work/usb/repo" --password-file password >/dev/null
 kepler backup run first --wait
 kepler backup remove first

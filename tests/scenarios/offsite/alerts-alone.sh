@@ -16,6 +16,7 @@ ok 'one machine sends heartbeats'
 
 head -c 300000 /dev/urandom >photo
 kepler put --quiet photo photo
+cheap_repository usb/repo
 kepler backup add usb "n1:$work/usb/repo" --password-file password --every 5s >/dev/null
 if kepler status | grep -E '^(alerts|backup)  none'; then fail 'status misses a safeguard that exists'; fi
 eventually backup_has '.last != null'

@@ -8,6 +8,7 @@ anna=$(new_member anna)
 kepler quota anna 13MB
 # At the lowest bandwidth, this takes two minutes.
 head -c 12000000 /dev/urandom | kepler --token "$anna" put --quiet - anna/old
+cheap_repository usb/repo
 kepler backup add usb "n$last:$work/usb/repo" --password-file password --bandwidth 0.1 >/dev/null
 eventually backup_has '.running.task == "run" and .running.total > 0'
 

@@ -31,6 +31,7 @@ for target in "$work/usb" n1:usb n7:/usb s3://bucket; do
 done
 ok 'a malformed target gets no sheet'
 
+cheap_repository "usb/anna's disk"
 kepler backup add usb "n1:$work/usb/anna's disk" --password-file password >disk-sheet
 kepler backup run usb --wait
 kepler backup remove usb
@@ -42,6 +43,8 @@ rm -r home/many
 crash 1
 cluster 1
 kepler sync --quiet home kepler:home
+cheap_repository repo
+kepler --url http://127.0.0.1:3009 sync --quiet repo kepler:bucket
 export AWS_ACCESS_KEY_ID=root AWS_SECRET_ACCESS_KEY=$api_token
 AWS_DEFAULT_REGION=attic kepler backup add cloud s3:http://127.0.0.1:3009/bucket --password-file password \
   --sample 5 >bucket-sheet 2>said

@@ -4,6 +4,7 @@
 export CHUNK_SIZE_MB=64
 cluster 1
 store_home
+cheap_repository usb/repo
 target=n1:$work/usb/repo
 
 cid=$(head -c 200000 /dev/urandom | kepler put --json - doomed | jq -r .cid)
