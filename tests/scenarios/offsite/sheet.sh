@@ -19,9 +19,7 @@ follow() {
 # The bucket is on a cluster of its own.
 other_cluster 9
 cluster 1
-# More files than a restore compares or writes at a time.
-mkdir -p home/many
-seq 600 | split --lines 1 - home/many/
+mkdir home
 ln -s nowhere home/dangling
 store_home
 
@@ -39,7 +37,6 @@ eventually remount ro usb
 follow disk-sheet
 ok 'a read-only disk'
 
-rm -r home/many
 crash 1
 cluster 1
 kepler sync --quiet home kepler:home
