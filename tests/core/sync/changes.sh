@@ -116,11 +116,13 @@ surface a b
 [ "$(sort a/draft* | xargs)" = 'save 0 save 1' ]
 ok "a save that surfaces late is dropped if its writer has replaced it, and is otherwise kept"
 
-mkdir a/many && seq 520 | split --lines 1 - a/many/
+# The status lists 100 files, and the sync sends 48 at a time.
+count=$(scaled 520 110)
+mkdir a/many && seq "$count" | split --lines 1 - a/many/
 crash 1
 refuses 'no response' once a
 says a offline
-says a 'and 420 more'
+says a "and $((count - 100)) more"
 start 1
 both
 ok 'offline changes are pending, and more than one batch of them catches up'
