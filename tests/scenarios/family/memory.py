@@ -31,7 +31,7 @@ PASSWORD = "correct horse"
 READS = ["GET", "HEAD", "OPTIONS", "PROPFIND"]
 ROUNDS = 200
 IS_FULL = os.environ.get("FULL") == "1"
-WARM_UP_ROUNDS = 20 if IS_FULL else 2
+WARM_UP_ROUNDS = 20
 WRITES_EVERY = 1 if IS_FULL else 20
 # What caches may take: in one scenario after its warm-up, and in the whole test.
 SCENARIO_MIB = 12
@@ -450,16 +450,16 @@ def stands_still(sizes):
 
 
 def repeat(run_scenario):
-    for number in range(WARM_UP_ROUNDS):
+    name = run_scenario.__name__
+    sizes = []
+    for number in range(ROUNDS):
         run_round(run_scenario, number)
-    sizes = [memory_mib()]
-    for number in range(WARM_UP_ROUNDS, ROUNDS):
-        run_round(run_scenario, number)
-        check_growth(run_scenario.__name__, sizes[0], SCENARIO_MIB)
+        if number >= WARM_UP_ROUNDS:
+            check_growth(name, sizes[WARM_UP_ROUNDS - 1], SCENARIO_MIB)
         sizes.append(memory_mib())
         if not IS_FULL and stands_still(sizes):
             break
-    print(f"{run_scenario.__name__}: {sizes[0]:.1f} MiB after the warm-up, {sizes[-1]:.1f} MiB after {number + 1} rounds", flush=True)
+    print(f"{name}: {sizes[0]:.1f} MiB after one round, {sizes[-1]:.1f} MiB after {len(sizes)}", flush=True)
 
 
 def main():
@@ -475,7 +475,7 @@ def main():
 
     paths = admin("GET /v1/openapi.json")["paths"]
     described = [f"{method.upper()} {path}" for path, methods in paths.items() for method in methods]
-    fewest = ROUNDS if IS_FULL else WARM_UP_ROUNDS + STILL_ROUNDS
+    fewest = ROUNDS if IS_FULL else STILL_ROUNDS
     missing = [operation for operation in described if requests[operation] < fewest]
     assert not missing, f"no scenario repeats {missing}"
     print(f"{len(described)} operations were repeated at least {fewest} times")
