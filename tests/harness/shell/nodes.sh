@@ -1,5 +1,5 @@
 # shellcheck shell=bash
-# Starts nodes, and has the helpers for backups and alerts. Each script is one test, with nodes of its own.
+# Starts nodes, and has the helpers that tests of several subjects use. Each script is one test, with nodes of its own.
 . "$(dirname "${BASH_SOURCE[0]}")/base.sh"
 demand jq curl
 isolate
@@ -9,16 +9,37 @@ echo 'correct horse' >password
 unset AWS_CA_BUNDLE AWS_SESSION_TOKEN AWS_REGION
 api_token=a-token-for-these-tests
 export PATH=$built:$PATH HOME=$work KEPLER_URL=http://127.0.0.1:3001 KEPLER_TOKEN=$api_token
-export RESTIC_PASSWORD_FILE=$work/password AWS_EC2_METADATA_DISABLED=true AWS_DEFAULT_REGION=us-east-1
+export AWS_EC2_METADATA_DISABLED=true AWS_DEFAULT_REGION=us-east-1
 
-# start NUMBER: starts the node nNUMBER.
+# configure NUMBER VARIABLE=VALUE...: replaces defaults of `start` for that node from now on. An empty value unsets one.
+configure() { printf '%s\n' "${@:2}" >>"n$1.env"; }
+
+# start NUMBER...: starts the nodes nNUMBER, and waits until they are ready. Other settings come from the environment.
+# A member that finds no other does not get ready. With `START_PROBE=healthz`, it only has to listen.
 start() {
-  local seeds=()
-  [ "$1" = 1 ] || seeds=(--seeds 127.0.0.1:4001)
-  NODE_ID=n$1 ZONE=z$1 HTTP_PORT=300$1 GOSSIP_PORT=400$1 TRANSFER_PORT=500$1 API_TOKEN=$api_token BACKUP_DIRS=$work/usb \
-    kepler-node "${seeds[@]}" >>"n$1.log" 2>&1 &
-  echo $! >"n$1.pid"
+  local number settings ports=()
+  for number; do
+    settings=("NODE_ID=n$number" "ZONE=z$number" "API_TOKEN=$api_token" "BACKUP_DIRS=$work/usb")
+    settings+=("HTTP_PORT=300$number" "GOSSIP_PORT=400$number" "TRANSFER_PORT=500$number")
+    [ "$number" = 1 ] || settings+=(SEEDS=127.0.0.1:4001)
+    [ ! -e "n$number.env" ] || mapfile -t -O ${#settings[@]} settings <"n$number.env"
+    env "${settings[@]}" kepler-node >>"n$number.log" 2>&1 &
+    echo $! >"n$number.pid"
+    # The last value counts.
+    [[ ${settings[*]} =~ .*HTTP_PORT=([0-9]+) ]]
+    ports[number]=${BASH_REMATCH[1]}
+  done
+  for number; do
+    eventually is_ready_or_gone "$number" "${ports[number]}"
+    is_running "$number" || fail "n$number has exited: $(tail -n 5 "n$number.log")"
+  done
 }
+
+# is_running NUMBER
+is_running() { kill -0 "$(<"n$1.pid")" 2>/dev/null; }
+
+# is_ready_or_gone NUMBER PORT
+is_ready_or_gone() { ! is_running "$1" || curl --fail-with-body --silent "http://127.0.0.1:$2/${START_PROBE:-readyz}"; }
 
 # crash NUMBER...
 crash() {
@@ -33,11 +54,14 @@ cluster() {
   rm -rf kepler-data
   CLUSTER_KEY=$(kepler key generate)
   export CLUSTER_KEY
-  for number in $(seq "$1"); do
-    start "$number"
-    eventually curl --fail --silent "http://127.0.0.1:300$number/readyz"
-  done
+  for number in $(seq "$1"); do start "$number"; done
   [ "$1" = 1 ] || eventually admin kepler health
+}
+
+# other_cluster NUMBER: founds a second cluster with only that node. Its data directory is other-data.
+other_cluster() {
+  configure "$1" SEEDS= BACKUP_DIRS= DATA_DIR=other-data "CLUSTER_KEY=$(kepler key generate)"
+  start "$1"
 }
 
 # caught_up NUMBER: whether that node has every acknowledged write. It checks permissions by its own catalog.
@@ -87,45 +111,11 @@ refuses() {
 # cheap_repository FOLDER: makes an empty repository whose key has scrypt's lowest cost, for a test that opens it often.
 cheap_repository() { cp -r "$root/tests/vectors/empty-repository" "$1"; }
 
-# backup_has FILTER: whether a jq filter holds of the first backup.
-backup_has() { { kepler backup status --json || true; } | jq --exit-status ".backups[0] | $1" >/dev/null; }
-
 # health_says WORDS
 health_says() { grep -qF "$1" <(kepler health); }
 
-# announced started|resolved FILE PATTERN: prints the messages in which such a problem starts or ends.
-announced() {
-  case $1 in
-    started) sed -E 's/ (Resolved|Still open):.*//' "$2" ;;
-    resolved) sed -E 's/ Still open:.*//' "$2" | grep -o 'Resolved:.*' ;;
-  esac | grep -E -- "- (keeps coming back: )?$3"
-}
-
 # describe FOLDER: the name, type, mode, time, link target and content of everything in it.
 describe() { (cd "$1" && find . -mindepth 1 -printf '%p %y %m %T@ %l\n' -type f -exec cksum {} + | sort); }
-
-# store_home: makes the folder `home` with awkward names, times, modes and links, and stores it.
-store_home() {
-  mkdir -p home/a/empty 'home/Büro <&> "x"'
-  head -c 4500000 /dev/urandom >home/a/film
-  for name in a.txt 'a b' 'back\slash\n' 'Büro <&> "x"/文 👩‍🚀' -dash 'dot. '; do echo "private words in $name" >"home/$name"; done
-  : >home/nothing
-  ln -s '../a.txt' home/a/link
-  chmod 600 home/a.txt
-  chmod 750 home/a home/-dash
-  touch -d '1999-12-31 23:59:59.123456789' home/a.txt home/a
-  kepler sync --quiet home kepler:home
-}
-
-# restic_agrees [PROGRAM]: restic finds the repository intact, and restores `home`.
-# shellcheck disable=SC2120 # The argument is optional.
-restic_agrees() {
-  local program=${1:-restic}
-  rm -rf restored
-  "$program" --no-cache --quiet check --read-data
-  "$program" --no-cache --quiet restore latest --tag keplerfs --target restored
-  diff <(describe home) <(describe restored/files/home)
-}
 
 set -E
 trap '[ "$BASH_SUBSHELL" != 0 ] || echo "FAILED: line $LINENO, called from ${BASH_LINENO[*]}" >&2' ERR

@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # One machine is always at risk, and two are degraded. Their owner still hears of every other problem.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 start_server
 cluster 1
 server=http://127.0.0.1:8000
@@ -16,6 +16,7 @@ ok 'one machine sends heartbeats'
 
 head -c 300000 /dev/urandom >photo
 kepler put --quiet photo photo
+cheap_repository usb/repo
 kepler backup add usb "n1:$work/usb/repo" --password-file password --every 5s >/dev/null
 if kepler status | grep -E '^(alerts|backup)  none'; then fail 'status misses a safeguard that exists'; fi
 eventually backup_has '.last != null'
@@ -36,8 +37,7 @@ eventually announced resolved ntfy "n1 cannot deliver the alert $busy"
 ok 'a receiver that keeps failing is a problem'
 
 crash 1
-start 1
-start 2
+start 1 2
 eventually health_says 'the cluster has 2 members'
 : >heartbeat
 eventually grep healthy heartbeat

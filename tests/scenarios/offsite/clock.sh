@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # A lone node whose clock is a year ahead for a while dates no snapshot by it.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 demand restic
 faketime=$(compgen -G '/usr/lib/*/faketime/libfaketimeMT.so.1') || skip libfaketime
 export RESTIC_REPOSITORY=$work/usb/repo
@@ -12,7 +12,6 @@ eventually backup_has .last
 for days in 365 0; do
   crash 1
   LD_PRELOAD=$faketime FAKETIME=+${days}d FAKETIME_DONT_FAKE_MONOTONIC=1 start 1
-  eventually curl --fail --silent "$KEPLER_URL/readyz"
   echo $days | kepler put -q --force - thesis
   kepler backup run usb --wait
   eventually backup_has '.running == null'
