@@ -115,8 +115,13 @@ const COLOURS = { type: 'rule', values: ['color-contrast', 'link-in-text-block']
 /** Everything that axe finds wrong, in one line each. */
 export async function axe(page, runOnly) {
 	// By the protocol, not as a script element: the page's policy rightly refuses those. Once for each document.
-	if (!(await page.evaluate(() => 'axe' in globalThis))) await page.evaluate(AXE);
-	const { violations } = await page.evaluate((runOnly) => globalThis.axe.run(document, { runOnly, resultTypes: ['violations'] }), runOnly);
+	if (!(await page.evaluate(() => 'axe' in globalThis))) {
+		// Unlike with `page.evaluate`, the compiled script is reused in the page's next document.
+		const devtools = await page.context().newCDPSession(page);
+		await devtools.send('Runtime.evaluate', { expression: AXE });
+		await devtools.detach();
+	}
+	const violations = await page.evaluate(async (runOnly) => (await globalThis.axe.run(document, { runOnly, reporter: 'no-passes' })).violations, runOnly);
 	return violations.map((v) => `${v.id}: ${v.help} (${v.nodes.map((n) => n.target.join(' ') + ' ' + (n.any[0]?.message ?? n.none[0]?.message ?? '')).slice(0, 4).join('; ')})`);
 }
 
