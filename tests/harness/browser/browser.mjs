@@ -14,10 +14,25 @@ const HEADLESS_SHELL = 'chromium-headless-shell';
 const WHOLE_BROWSERS = ['chromium', 'chromium-browser', 'google-chrome'];
 /** Without a GPU, Chromium would emulate one, which costs more than drawing in software. */
 const NO_GPU = ['--disable-gpu', '--disable-software-rasterizer'];
+/** Chromium takes only the last list of disabled features, so this repeats those of Playwright's that apply to the shell. */
+const DISABLED_BY_PLAYWRIGHT = 'AvoidUnnecessaryBeforeUnloadCheckSync,AvoidCorsURLLoaderRestartOnRedirect,PaintHolding,ThirdPartyStoragePartitioning';
+const LOW_CPU = [
+	// A test's page is gone before optimised code or a small heap would pay off.
+	'--js-flags=--max-opt=1 --min-semi-space-size=32 --initial-old-space-size=256 --no-flush-bytecode',
+	// Fewer processes exchange fewer messages.
+	'--in-process-gpu',
+	'--enable-features=NetworkServiceInProcess2,CDPScreenshotNewSurface',
+	// The next document reuses the frame and the compiled scripts of the last one.
+	'--v8-cache-options=none',
+	`--disable-features=RenderDocument,ScriptStreaming,${DISABLED_BY_PLAYWRIGHT}`
+];
 
-export async function launch({ pdfViewer = false } = {}) {
-	const executablePath = (!pdfViewer && findProgram(HEADLESS_SHELL)) || demand(...WHOLE_BROWSERS);
-	return chromium.launch({ executablePath, timeout: DEADLINE_MS, args: ['--no-sandbox', '--autoplay-policy=no-user-gesture-required', ...NO_GPU] });
+/** `lowCpu` tunes the headless shell for short tests. A benchmark must not set it. */
+export async function launch({ pdfViewer = false, lowCpu = false } = {}) {
+	const shell = !pdfViewer && findProgram(HEADLESS_SHELL);
+	const args = ['--no-sandbox', '--autoplay-policy=no-user-gesture-required', ...NO_GPU];
+	if (shell && lowCpu) args.push(...LOW_CPU);
+	return chromium.launch({ executablePath: shell || demand(...WHOLE_BROWSERS), timeout: DEADLINE_MS, args });
 }
 
 /** Complaints of the browser's own that belong to what a test does: a page is told which with `allow`. */

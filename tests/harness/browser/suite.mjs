@@ -3,17 +3,17 @@ import assert from 'node:assert/strict';
 import { after, afterEach, before } from 'node:test';
 import { launch, leave } from './browser.mjs';
 import { Cluster } from './cluster.mjs';
+import { FULL } from './full.mjs';
 
 /**
  * Starts both before the first test and hands them to `ready`; ends them after the last.
  * `apart`: each node on a host of its own, between which the network can be cut; it is whole again after each test.
- * `pdfViewer`: the tests need the whole browser, not its headless shell.
  */
-export function suite({ nodes = 3, env = {}, apart = false, pdfViewer = false }, ready) {
+export function suite({ nodes = 3, env = {}, apart = false }, ready) {
 	let cluster, browser;
 	before(async () => {
 		cluster = await (apart ? Cluster.startApart(nodes, env) : Cluster.start(nodes, env));
-		browser = await launch({ pdfViewer });
+		browser = await launch({ lowCpu: !FULL });
 		await ready({ cluster, browser, node: cluster.nodes[0] });
 	});
 	afterEach(async () => {

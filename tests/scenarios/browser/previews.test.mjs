@@ -1,14 +1,14 @@
 /** Files looked at in a browser: shown as what they are, and inert whatever they are. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { open } from '../../harness/browser/browser.mjs';
+import { launch, open } from '../../harness/browser/browser.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
 import { act } from '../../harness/browser/files.mjs';
 import { film, pdf, wav } from '../../harness/browser/media.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
 
 let browser, node;
-suite({ nodes: 1, pdfViewer: true }, (begun) => ({ browser, node } = begun));
+suite({ nodes: 1 }, (begun) => ({ browser, node } = begun));
 
 test('a hostile name is text wherever it appears', async () => {
 	const name = 'hostile/<img src=x onerror="globalThis.owned=1">\u202egnp.exe';
@@ -86,9 +86,8 @@ test('a film is sought in by ranges', async () => {
 	await close(page);
 });
 
-test('sound, pictures, text and PDF have previews', async () => {
+test('sound and text have previews', async () => {
 	await node.put('media/siren.wav', wav(20), 'audio/wav');
-	await node.put('media/page.pdf', pdf('Hello from Kepler'), 'application/pdf');
 	await node.put('media/long.txt', 'line\n'.repeat(200_000), 'text/plain');
 	await node.put('media/bare', 'just words', 'application/octet-stream');
 	const page = await open(browser, `${node.url}/file/media/siren.wav`);
@@ -97,7 +96,14 @@ test('sound, pictures, text and PDF have previews', async () => {
 	await page.getByText('The first 256 KiB of 977 KiB.').waitFor();
 	await page.goto(`${node.url}/file/media/bare`);
 	await page.getByTestId('preview').getByText('just words').waitFor();
-	await page.goto(`${node.url}/file/media/page.pdf`);
+	await close(page);
+});
+
+test("a PDF is shown in the browser's viewer", async (context) => {
+	await node.put('media/page.pdf', pdf('Hello from Kepler'), 'application/pdf');
+	const wholeBrowser = await launch({ pdfViewer: true });
+	context.after(() => wholeBrowser.close());
+	const page = await open(wholeBrowser, `${node.url}/file/media/page.pdf`, { fresh: true });
 	const frame = page.locator('iframe');
 	assert.match(await frame.getAttribute('src'), /^blob:/);
 	await eventually('the viewer of the browser has it', () => page.frames().some((f) => f.url().startsWith('chrome-extension:')));
