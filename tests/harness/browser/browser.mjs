@@ -123,6 +123,9 @@ export async function signIn(page, token) {
 	await page.getByTestId('sign-in').waitFor({ state: 'detached' });
 }
 
+/** Waits until the page has drawn its current state. */
+export const nextPaint = (page) => page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
+
 const ALL = ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa', 'best-practice'];
 /** All of the above that look at colours. */
 const COLOURS = { type: 'rule', values: ['color-contrast', 'link-in-text-block'] };
@@ -148,11 +151,8 @@ export async function violations(page, { bothThemes = FULL } = {}) {
 	for (const [colorScheme, rules] of [[schemes[0], ALL], ...(bothThemes ? [[schemes[1], COLOURS]] : [])]) {
 		await page.emulateMedia({ colorScheme, reducedMotion: 'reduce' });
 		// Colours that are on their way from one theme to the other are neither's.
-		await page.evaluate(() =>
-			new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))).then(() =>
-				document.getAnimations().forEach((running) => running instanceof CSSTransition && running.finish())
-			)
-		);
+		await nextPaint(page);
+		await page.evaluate(() => document.getAnimations().forEach((running) => running instanceof CSSTransition && running.finish()));
 		found.push(...(await axe(page, rules)).map((v) => `${colorScheme}: ${v}`));
 	}
 	return found;

@@ -120,25 +120,20 @@ export class Cluster {
 		this.nodes = [];
 	}
 
-	/** Starts `count` nodes and waits until all know and admit each other. */
-	static async start(count = 3, env = {}) {
-		return new Cluster(env).#begun(count);
-	}
-
-	/** The same, each node on a host of its own, between which `network` can be cut. */
-	static async startApart(count = 3, env = {}) {
-		return new Cluster({ CLUSTER_KEY, API_TOKEN, ...env }, new Network()).#begun(count);
-	}
-
-	async #begun(count) {
+	/**
+	 * Starts `count` nodes and waits until all know and admit each other.
+	 * `apart`: each node on a host of its own, between which `network` can be cut.
+	 */
+	static async start(count = 3, env = {}, { apart = false } = {}) {
+		const cluster = apart ? new Cluster({ CLUSTER_KEY, API_TOKEN, ...env }, new Network()) : new Cluster(env);
 		try {
-			for (let i = 0; i < count; i += 1) await this.add();
-			await this.settled();
+			for (let i = 0; i < count; i += 1) await cluster.add();
+			await cluster.settled();
 		} catch (error) {
-			await this.stop();
+			await cluster.stop();
 			throw error;
 		}
-		return this;
+		return cluster;
 	}
 
 	/** Starts one more. */

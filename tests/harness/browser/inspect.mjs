@@ -1,9 +1,10 @@
 /** Checks a screen at desktop and phone size. With PICTURES=1 it also saves screenshots in target/pictures. */
 import assert from 'node:assert/strict';
-import { axe, violations } from './browser.mjs';
+import { axe, nextPaint, violations } from './browser.mjs';
 import { FULL } from './full.mjs';
 
 const FOLDER = new URL('../../../target/pictures/', import.meta.url).pathname;
+const THOROUGH = FULL || !!process.env.PICTURES;
 const SIZES = { desktop: { width: 1280, height: 800 }, phone: { width: 360, height: 740 } };
 /** The rules whose results depend on the layout. */
 const LAYOUT_RULES = { type: 'rule', values: ['target-size', 'scrollable-region-focusable', 'button-name', 'link-name'] };
@@ -16,12 +17,11 @@ const LAYOUT_RULES = { type: 'rule', values: ['target-size', 'scrollable-region-
  */
 export async function inspect(page, name) {
 	const before = page.viewportSize();
-	const bothThemes = FULL || !!process.env.PICTURES;
 	const found = [];
 	for (const [size, viewport] of Object.entries(SIZES)) {
 		await page.setViewportSize(viewport);
-		await page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
-		found.push(...(await (size === 'desktop' ? violations(page, { bothThemes }) : axe(page, LAYOUT_RULES))).map((violation) => `${size}: ${violation}`));
+		await nextPaint(page);
+		found.push(...(await (size === 'desktop' ? violations(page, { bothThemes: THOROUGH }) : axe(page, LAYOUT_RULES))).map((violation) => `${size}: ${violation}`));
 		const overflow = await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
 		if (overflow > 0) found.push(`${size}: ${overflow} pixels too wide`);
 		for (const colorScheme of process.env.PICTURES ? ['dark', 'light'] : []) {
@@ -32,3 +32,6 @@ export async function inspect(page, name) {
 	await page.setViewportSize(before);
 	assert.deepEqual(found, [], name);
 }
+
+/** Inspects the page only with FULL=1 or PICTURES=1. */
+export const inspectIfFull = (page, name) => THOROUGH && inspect(page, name);

@@ -12,7 +12,7 @@ import { FULL } from './full.mjs';
 export function suite({ nodes = 3, env = {}, apart = false }, ready) {
 	let cluster, browser;
 	before(async () => {
-		cluster = await (apart ? Cluster.startApart(nodes, env) : Cluster.start(nodes, env));
+		cluster = await Cluster.start(nodes, env, { apart });
 		browser = await launch({ lowCpu: !FULL });
 		await ready({ cluster, browser, node: cluster.nodes[0] });
 	});

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { open, violations } from '../../harness/browser/browser.mjs';
+import { nextPaint, open, violations } from '../../harness/browser/browser.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
 
@@ -18,7 +18,7 @@ const points = (page, name) =>
 async function toldAgain(page) {
 	const request = await page.waitForRequest('**/v1/recent?**');
 	await (await request.response()).finished();
-	await page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
+	await nextPaint(page);
 }
 
 test('whoever opens the page later sees what was measured and what happened, of all members', async () => {

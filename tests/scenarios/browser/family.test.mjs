@@ -7,6 +7,7 @@ import { eventually } from '../../harness/browser/eventually.mjs';
 import { acceptWelcome, addPerson, createUser, openTab, shareFolder, uploadPhoto } from '../../harness/browser/family.mjs';
 import { act, row, stored } from '../../harness/browser/files.mjs';
 import { inspect } from '../../harness/browser/inspect.mjs';
+import { press } from '../../harness/browser/owner.mjs';
 import { photo } from '../../harness/browser/photos.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
 
@@ -17,7 +18,6 @@ let browser, node;
 suite({ nodes: 1, env: { CLUSTER_KEY, API_TOKEN } }, (begun) => ({ browser, node } = begun));
 
 const phone = (url = 'about:blank') => open(browser, url, PHONE);
-const press = (page, name) => page.getByRole('button', { name, exact: true }).click();
 const heading = (page, name) => page.getByRole('heading', { level: 1, name, exact: true }).waitFor();
 const texts = async (locator) => (await locator.allTextContents()).map((text) => text.trim());
 const tokenOf = (page) => page.evaluate(() => JSON.parse(localStorage.getItem('kepler.token')));

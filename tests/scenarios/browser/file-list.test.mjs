@@ -8,9 +8,8 @@ import { API_TOKEN, CLUSTER_KEY } from '../../harness/browser/cluster.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
 import { acceptWelcome, createUser, openTab, shareFolder, uploadPhoto } from '../../harness/browser/family.mjs';
 import { act, row, stored } from '../../harness/browser/files.mjs';
-import { FULL } from '../../harness/browser/full.mjs';
 import { centre, dropFiles, longPress } from '../../harness/browser/gestures.mjs';
-import { inspect } from '../../harness/browser/inspect.mjs';
+import { inspect, inspectIfFull } from '../../harness/browser/inspect.mjs';
 import { openIphone } from '../../harness/browser/iphone.mjs';
 import { press } from '../../harness/browser/owner.mjs';
 import { photo, withTimeTaken } from '../../harness/browser/photos.mjs';
@@ -27,7 +26,6 @@ const heading = (page, name) => page.getByRole('heading', { name, exact: true })
 const menuItems = (page) => page.getByRole('menuitem').allTextContents();
 const openShared = (page, name) => page.getByRole('navigation', { name: 'Shared folders' }).getByRole('link', { name }).click();
 const grants = (on, ...rights) => rights.map((right) => ({ right, on }));
-const inspectIfFull = (page, name) => (FULL || process.env.PICTURES) && inspect(page, name);
 
 /** Signs a new user in, who has `files` in their home. */
 async function member(page, user, files = []) {

@@ -1,7 +1,7 @@
 /** How it looks and behaves on every screen: accessibility, widths, policy, weight, many members. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { elementsAdded, open, violations } from '../../harness/browser/browser.mjs';
+import { elementsAdded, nextPaint, open, violations } from '../../harness/browser/browser.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
 import { showDetails } from '../../harness/browser/files.mjs';
 import { FULL } from '../../harness/browser/full.mjs';
@@ -50,9 +50,9 @@ async function visit(page, path, there) {
 /** What is too wide, torn apart or lost in a window of this width. */
 async function misfits(page, width) {
 	await page.setViewportSize({ width, height: 1080 });
-	const { over, right, left, longest } = await page.evaluate(async () => {
-		// What is drawn to its size learns of it after a frame.
-		await new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done)));
+	// What is drawn to its size learns of it after a frame.
+	await nextPaint(page);
+	const { over, right, left, longest } = await page.evaluate(() => {
 		const main = document.querySelector('.page').getBoundingClientRect();
 		const rail = document.querySelector('main').getBoundingClientRect();
 		return {

@@ -10,9 +10,10 @@ import { eventually } from '../../harness/browser/eventually.mjs';
 import { acceptWelcome, createUser, openTab } from '../../harness/browser/family.mjs';
 import { act, row } from '../../harness/browser/files.mjs';
 import { FULL } from '../../harness/browser/full.mjs';
-import { inspect } from '../../harness/browser/inspect.mjs';
+import { inspectIfFull } from '../../harness/browser/inspect.mjs';
 import { openIphone } from '../../harness/browser/iphone.mjs';
 import { pdf } from '../../harness/browser/media.mjs';
+import { follow, press } from '../../harness/browser/owner.mjs';
 import { sky } from '../../harness/browser/pictures.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
 
@@ -22,11 +23,8 @@ let browser, node;
 suite({ nodes: 1, env: { CLUSTER_KEY, API_TOKEN } }, (begun) => ({ browser, node } = begun));
 
 const phone = () => openIphone(browser, [ALLOW.token, ALLOW.full, /status of 403 .*\/v1\/(purge|password)/]);
-const press = (page, name) => page.getByRole('button', { name, exact: true }).click();
-const follow = (page, name) => page.getByRole('link', { name, exact: true }).click();
 const see = (page, text) => page.getByText(text).first().waitFor();
 const upload = (page, files) => page.getByTestId('file-input').setInputFiles(files);
-const inspectIfFull = (page, name) => (FULL || process.env.PICTURES) && inspect(page, name);
 
 async function choose(page, menu, name) {
 	await press(page, menu);

@@ -58,7 +58,7 @@ test('manual: photos, and the restore of their folder', async () => {
 	for (let seed = 1; seed <= 24; seed += 1) await node.put(nameOf(seed), await photo(painter, { seed }), 'image/jpeg');
 	await painter.context().close();
 	const isFilled = () => [...document.querySelectorAll('[data-row]')].slice(0, 18).filter((tile) => tile.querySelector('img')?.naturalWidth > 0).length === 18;
-	await take('photos', `${node.url}/files/photos/Summer`, (page) => page.waitForFunction(isFilled), { forManual: true });
+	await take('photos', `${node.url}/files/photos/Summer`, (page) => eventually('the grid is filled', () => page.evaluate(isFilled)), { forManual: true });
 
 	await node.fetch('/v1/snapshots', { method: 'POST', body: JSON.stringify({ folder: 'photos/Summer/', name: 'after the trip' }) });
 	for (const number of [3, 4, 9]) await node.fetch(`/v1/files/${nameOf(number)}`, { method: 'DELETE' });
@@ -73,7 +73,7 @@ test('manual: photos, and the restore of their folder', async () => {
 });
 
 test('manual: the summary of a home with a backup and an alert', async (context) => {
-	const home = new Cluster({ INVENTORY_INTERVAL_SECS: '3' });
+	const home = await Cluster.start(0, { INVENTORY_INTERVAL_SECS: '3' });
 	context.after(() => home.stop());
 	const usb = `${home.folder}/usb`;
 	mkdirSync(usb);
@@ -158,7 +158,7 @@ test('a picture of the sign-in', async () => {
 });
 
 test('a picture of a conflict', async () => {
-	const apart = await Cluster.startApart(3);
+	const apart = await Cluster.start(3, {}, { apart: true });
 	try {
 		const [a, b] = apart.nodes;
 		await a.put('notes/orbit.md', '# Orbit\n\nA circle, surely.\n', 'text/markdown');

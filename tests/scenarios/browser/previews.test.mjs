@@ -1,7 +1,7 @@
 /** Files looked at in a browser: shown as what they are, and inert whatever they are. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { launch, open } from '../../harness/browser/browser.mjs';
+import { launch, nextPaint, open } from '../../harness/browser/browser.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
 import { act } from '../../harness/browser/files.mjs';
 import { film, pdf, wav } from '../../harness/browser/media.mjs';
@@ -81,7 +81,7 @@ test('a film is sought in by ranges', async () => {
 	// The page looks at the file's state again and again; the film stays where it is.
 	await video.evaluate((v) => void (v.mine = true));
 	for (let i = 0; i < 2; i += 1) await page.waitForResponse('**/v1/stat/**');
-	await page.evaluate(() => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve))));
+	await nextPaint(page);
 	assert.deepEqual(await video.evaluate((v) => [v.mine, Math.round(v.currentTime)]), [true, 20]);
 	await close(page);
 });
