@@ -1,4 +1,4 @@
-/** The path of members.test.mjs in Safari's engine. It runs only with FULL=1, and needs webkit2gtk-driver and xvfb. */
+/** The path of members.test.mjs in Safari's engine. It needs webkit2gtk-driver and xvfb. */
 import { randomBytes } from 'node:crypto';
 import { writeFileSync } from 'node:fs';
 import { join } from 'node:path';
@@ -6,11 +6,10 @@ import { test } from 'node:test';
 import { API_TOKEN, Cluster, CLUSTER_KEY } from '../../harness/browser/cluster.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
 import { createUser } from '../../harness/browser/family.mjs';
-import { FULL } from '../../harness/browser/full.mjs';
 import { sky } from '../../harness/browser/pictures.mjs';
 import { WebKit } from '../../harness/browser/webkit.mjs';
 
-test('in WebKit, members share 20 photos and get out of a full quota', { skip: !FULL }, async (context) => {
+test('in WebKit, members share 20 photos and get out of a full quota', async (context) => {
 	const cluster = await Cluster.start(1, { CLUSTER_KEY, API_TOKEN });
 	const page = new WebKit();
 	context.after(() => page.stop());
