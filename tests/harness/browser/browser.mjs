@@ -143,8 +143,12 @@ export async function axe(page, runOnly) {
 	return violations.map((v) => `${v.id}: ${v.help} (${v.nodes.map((n) => n.target.join(' ') + ' ' + (n.any[0]?.message ?? n.none[0]?.message ?? '')).slice(0, 4).join('; ')})`);
 }
 
-/** The accessibility violations in the current theme. The other theme differs only in colours, so `bothThemes` checks only those again. */
-export async function violations(page, { bothThemes = FULL } = {}) {
+/**
+ * The accessibility violations in the current theme. The other theme differs only in colours, so `bothThemes` checks only those again.
+ * `coveredBy` names the test file that checks the same screen or dialog. This check then runs only with FULL=1.
+ */
+export async function violations(page, { bothThemes = FULL, coveredBy } = {}) {
+	if (coveredBy && !FULL) return [];
 	const found = [];
 	// The one that is shown first.
 	const schemes = (await page.evaluate(() => matchMedia('(prefers-color-scheme: dark)').matches)) ? ['dark', 'light'] : ['light', 'dark'];

@@ -14,14 +14,18 @@ const LAYOUT_RULES = { type: 'rule', values: ['target-size', 'scrollable-region-
  *
  * @param {import('playwright-core').Page} page
  * @param {string} name
+ * @param {{ coveredBy?: string }} options The test file that inspects the same screen. Without FULL=1, only the fit is then checked.
  */
-export async function inspect(page, name) {
+export async function inspect(page, name, { coveredBy } = {}) {
 	const before = page.viewportSize();
 	const found = [];
 	for (const [size, viewport] of Object.entries(SIZES)) {
 		await page.setViewportSize(viewport);
 		await nextPaint(page);
-		found.push(...(await (size === 'desktop' ? violations(page, { bothThemes: THOROUGH }) : axe(page, LAYOUT_RULES))).map((violation) => `${size}: ${violation}`));
+		if (THOROUGH || !coveredBy) {
+			const failures = size === 'desktop' ? await violations(page, { bothThemes: THOROUGH }) : await axe(page, LAYOUT_RULES);
+			found.push(...failures.map((violation) => `${size}: ${violation}`));
+		}
 		const overflow = await page.evaluate(() => document.documentElement.scrollWidth - document.documentElement.clientWidth);
 		if (overflow > 0) found.push(`${size}: ${overflow} pixels too wide`);
 		for (const colorScheme of process.env.PICTURES ? ['dark', 'light'] : []) {

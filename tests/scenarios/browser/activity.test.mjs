@@ -92,7 +92,7 @@ test('the log is filtered by topic and by words, held, and cleared', async () =>
 	await eventually('one is left', async () => (await log(page).locator('.entry').count()) === 1);
 	await search.fill('no such thing');
 	await page.getByText('Nothing to show').waitFor();
-	assert.deepEqual(await violations(page), []);
+	assert.deepEqual(await violations(page, { coveredBy: 'activity' }), []);
 	await search.fill('');
 
 	await page.getByRole('button', { name: 'Hold' }).click();

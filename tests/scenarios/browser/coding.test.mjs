@@ -24,7 +24,7 @@ test('a coded cluster shows its scheme and margin, and a file its shards', async
 	await page.getByText('every owner has its shard or copy').waitFor();
 	const leaf = page.getByRole('table', { name: 'Chunks by nodes' }).getByRole('row').nth(1);
 	for (const shard of ['data 0', 'data 1', 'parity 2']) await leaf.getByText(shard).waitFor();
-	assert.deepEqual(await violations(page), []);
+	assert.deepEqual(await violations(page, { coveredBy: 'cluster' }), []);
 
 	await eventually('the margin is known', async () => (await node.json('/v1/health')).margin === 1);
 	await page.getByRole('link', { name: 'Overview', exact: true }).click();

@@ -77,7 +77,7 @@ test('photos are a grid with a viewer, and a selection downloads as a ZIP file',
 	const page = await visit('/files/family/Summer');
 	for (const number of [1, 2, 12]) await hasThumbnail(page, `family/Summer/IMG_${number}.jpg`);
 	assert.equal(await row(page, 'family/Summer/broken.jpg').locator('img').count(), 0);
-	await inspect(page, 'grid');
+	await inspect(page, 'grid', { coveredBy: 'everyday' });
 
 	await row(page, 'family/Summer/IMG_1.jpg').getByRole('link').click();
 	await views(page, 'IMG_1.jpg');

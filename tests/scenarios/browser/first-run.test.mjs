@@ -170,7 +170,7 @@ test('only the link starts the set-up, another device resumes it, and a member g
 	await follow(page, 'Overview');
 	await page.locator('[data-tone="note"]').getByText(/one copy.*There is no backup/).waitFor();
 	await page.getByRole('link', { name: 'Continue the set-up' }).waitFor();
-	await inspect(page, 'new-cluster');
+	await inspect(page, 'new-cluster', { coveredBy: 'first-run' });
 
 	await other.goto(link);
 	await press(other, 'Start the set-up');

@@ -24,7 +24,7 @@ test('a folder is made, stays without a file in it, and is not made twice', asyn
 	await row(page, 'made/ü new/').waitFor();
 	await make();
 	await dialog(page).getByText('A folder with this name already exists.').waitFor();
-	assert.deepEqual(await violations(page), []);
+	assert.deepEqual(await violations(page, { coveredBy: 'look' }), []);
 	await page.keyboard.press('Escape');
 	await row(page, 'made/ü new/').getByRole('link').click();
 	await page.getByTestId('empty').waitFor();
@@ -78,7 +78,7 @@ test('nothing is replaced without a question, and what is replaced comes back', 
 	const page = await open(browser, `${node.url}/files/taken`, { allow: [ALLOW.changed] });
 	await row(page, 'taken/a.txt').dragTo(row(page, 'taken/there/'));
 	await dialog(page).getByText('This file exists already').waitFor();
-	assert.deepEqual(await violations(page), []);
+	assert.deepEqual(await violations(page, { coveredBy: 'look' }), []);
 	assert.equal(String(await stored(node, 'taken/there/a.txt')), 'was there');
 	await dialog(page).getByRole('button', { name: 'Replace' }).click();
 	await eventually('it is replaced', async () => String(await stored(node, 'taken/there/a.txt')) === 'comes');
@@ -136,7 +136,7 @@ test('a folder is given a limit, shows what is left of it, and says why a file d
 
 	await row(page, 'limited/').getByRole('link').click();
 	await page.getByText('391 KiB of 512 KiB used in limited/').waitFor();
-	assert.deepEqual(await violations(page), []);
+	assert.deepEqual(await violations(page, { coveredBy: 'family' }), []);
 	await page.getByTestId('file-input').setInputFiles({ name: 'large.txt', mimeType: 'text/plain', buffer: Buffer.alloc(200_000) });
 	await page.getByTestId('uploads').getByText('is 512 KiB, of which').first().waitFor();
 

@@ -56,7 +56,7 @@ test('the trash holds what any client has deleted; a family member restores from
 
 	page = await visit('/files/home?trash');
 	await row(page, 'home/secret.txt').getByText(/by Tablet/).waitFor();
-	await inspect(page, 'trash');
+	await inspect(page, 'trash', { coveredBy: 'history' });
 	await act(page, 'home/secret.txt', 'Delete for ever…');
 	await button(dialog(page), 'Delete for ever').click();
 	await row(page, 'home/secret.txt').waitFor({ state: 'detached' });

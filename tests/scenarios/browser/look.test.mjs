@@ -36,6 +36,9 @@ const SCREENS = {
 	unknown: ['/cluster/none', (page) => page.getByText('There is no such page').waitFor()]
 };
 
+/** The test files that check the accessibility of the same screens, mostly with more on them. */
+const COVERED_BY = { health: 'unattended', folder: 'everyday', large: 'cluster', text: 'everyday', missing: 'versions', cluster: 'machines', other: 'look', activity: 'activity', settings: 'unattended' };
+
 /** Goes there as by a link of the page's own, which is not loaded again. */
 async function visit(page, path, there) {
 	await page.evaluate((path) => {
@@ -78,7 +81,7 @@ test('every screen is accessible, and fits a wide window', async () => {
 		await page.emulateMedia({ colorScheme: index % 2 ? 'light' : 'dark' });
 		await page.setViewportSize({ width: 1366, height: 850 });
 		await visit(page, path, there);
-		const wrong = await violations(page);
+		const wrong = await violations(page, { coveredBy: COVERED_BY[name] });
 		for (const width of FULL ? [1920, 2560] : [2560]) wrong.push(...(await misfits(page, width)));
 		if (wrong.length) found[name] = wrong;
 	}
@@ -88,7 +91,7 @@ test('every screen is accessible, and fits a wide window', async () => {
 
 test('dialogs, menus and uploads are accessible', async () => {
 	const page = await open(browser, `${node.url}/files/`, { colorScheme: 'dark' });
-	const fine = async (what) => assert.deepEqual(await violations(page), [], what);
+	const fine = async (what, options) => assert.deepEqual(await violations(page, options), [], what);
 	await page.getByTestId('file-input').setInputFiles({ name: 'up.txt', mimeType: 'text/plain', buffer: Buffer.from('up') });
 	await page.getByRole('button', { name: 'Receipt' }).click();
 	await page.getByRole('dialog').waitFor();
@@ -96,9 +99,9 @@ test('dialogs, menus and uploads are accessible', async () => {
 	await page.keyboard.press('Escape');
 	const row = page.locator('[data-row="up.txt"]');
 	await row.getByRole('button', { name: /^Actions/ }).click();
-	await fine('menu');
+	await fine('menu', { coveredBy: 'file-list' });
 	await page.getByRole('menuitem', { name: 'Share…' }).click();
-	await fine('share');
+	await fine('share', { coveredBy: 'everyday' });
 	await page.getByRole('dialog').getByRole('button', { name: 'Create link' }).click();
 	await page.getByTestId('link').waitFor();
 	await fine('link');

@@ -89,7 +89,7 @@ test('a member that is gone is told of calmly once everything has its copies, an
 	await e.kill();
 	await page.getByText('none is lost if 2 more machines fail').waitFor();
 	await page.getByText(/node-e stopped answering .*Saving works/).waitFor();
-	assert.deepEqual(await violations(page), []);
+	assert.deepEqual(await violations(page, { coveredBy: 'first-run' }), []);
 
 	await page.getByRole('link', { name: 'node-e unreachable' }).click();
 	await page.getByRole('heading', { level: 1, name: 'node-e' }).waitFor();

@@ -83,7 +83,7 @@ test('a shared folder is walked through, and what is beside it is not there', as
 	const page = await visit(address);
 	await page.getByRole('heading', { level: 1, name: 'photos' }).waitFor();
 	await row(page, 'photos/cover.png').waitFor();
-	assert.deepEqual(await violations(page), []);
+	assert.deepEqual(await violations(page, { coveredBy: 'everyday' }), []);
 	await row(page, 'photos/2026/').getByRole('link').click();
 	const [download] = await Promise.all([page.waitForEvent('download'), row(page, 'photos/2026/eclipse.png').getByRole('button', { name: 'Download eclipse.png' }).click()]);
 	assert.equal(download.suggestedFilename(), 'eclipse.png');

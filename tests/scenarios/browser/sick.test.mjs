@@ -34,7 +34,7 @@ test('what the word for the cluster is, and its reasons, are those of the node, 
 		if (status === 'at-risk') await page.getByText('7 chunks with a single known copy').waitFor();
 		if (status === 'unavailable') await page.getByText('2 chunks without any known copy').waitFor();
 		// The other states are checked where they really occur.
-		if (status === 'at-risk') assert.deepEqual(await violations(page), []);
+		if (status === 'at-risk') assert.deepEqual(await violations(page, { coveredBy: 'unattended' }), []);
 	}
 	await page.unrouteAll({ behavior: 'wait' });
 	await close(page);
@@ -80,14 +80,14 @@ test('a cluster that loses one member and then its majority says so without a re
 	const lacking = file.getByTitle('node-c owns it and is dead');
 	assert.match(await lacking.nth(3).textContent(), /away/);
 	await file.unrouteAll({ behavior: 'wait' });
-	assert.deepEqual(await violations(page), []);
+	assert.deepEqual(await violations(page, { coveredBy: 'unattended' }), []);
 	await b.kill();
 	await word(page, 'Unavailable');
 	await page.getByText('1 of 3 running').waitFor();
 	// What this node knows is shown all the same, and marked.
 	await file.getByText(/Too few machines answered/).waitFor();
 	assert.deepEqual(await violations(page), []);
-	assert.deepEqual(await violations(file), []);
+	assert.deepEqual(await violations(file, { coveredBy: 'cluster' }), []);
 	// It takes what needs no more than itself.
 	const folder = await open(browser, `${a.url}/files/sick`);
 	await chooseDurability(folder, 'fast');

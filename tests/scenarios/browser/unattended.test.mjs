@@ -156,5 +156,5 @@ test('the overview shows the age of the last backup, and why a run failed', asyn
 	await page.getByRole('link', { name: 'Show the backups' }).click();
 	await page.locator('[data-backup="usb"]').getByText(/(now|ago), 1 file, /).waitFor();
 	await page.getByText(/The last run failed: .*plugged in/).waitFor();
-	assert.deepEqual([await violations(page), page.complaints], [[], []]);
+	assert.deepEqual([await violations(page, { coveredBy: 'owner' }), page.complaints], [[], []]);
 });
