@@ -7,13 +7,16 @@ import { ALLOW, open } from '../../harness/browser/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY } from '../../harness/browser/cluster.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
 import { acceptWelcome, openTab } from '../../harness/browser/family.mjs';
+import { FULL } from '../../harness/browser/full.mjs';
 import { inspect } from '../../harness/browser/inspect.mjs';
 import { Machine } from '../../harness/browser/machine.mjs';
 import { confirm, fill, follow, press, startReceiver } from '../../harness/browser/owner.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
 
 const PASSWORD = 'correct horse';
-const DEVICES = { desktop: {}, phone: { viewport: { width: 360, height: 740 }, isMobile: true, hasTouch: true } };
+const PHONE = { viewport: { width: 360, height: 740 }, isMobile: true, hasTouch: true };
+/** `inspect` checks each screen at both sizes, and the other tests here use a desktop. */
+const DEVICES = FULL ? { desktop: {}, phone: PHONE } : { phone: PHONE };
 const OWNER_PATHS = ['/', '/settings/setup', '/settings/backups', '/settings/backups/restore', '/settings/https', '/cluster/redundancy', '/cluster/disks', '/cluster/health'];
 
 let browser, cluster, friend;
@@ -21,8 +24,6 @@ suite({ nodes: 1, env: { CLUSTER_KEY, API_TOKEN } }, (begun) => ({ browser, clus
 
 const heading = (page, name) => page.getByRole('heading', { level: 1, name }).waitFor();
 const answer = (page, question, text) => page.locator(`[data-answer="${question}"]`).getByText(text).waitFor();
-/** `inspect` checks both sizes, so one of the two runs is enough. */
-const look = (page, name) => page.viewportSize().width > DEVICES.phone.viewport.width && inspect(page, name);
 
 /** Runs `kepler init`, and returns the machine with the link that it has printed. */
 async function init(context) {
@@ -46,7 +47,7 @@ async function addMachine(page, machine) {
 	await machine.setUp(await page.getByRole('dialog').locator('pre').textContent());
 	await page.getByText('attic has joined.').waitFor();
 	await confirm(page, 'Done');
-	await look(page, 'setup-machines');
+	await inspect(page, 'setup-machines');
 	await press(page, 'Stay with two machines');
 	await confirm(page, 'Confirm');
 }
@@ -59,11 +60,11 @@ async function addBackup(page, bucket) {
 	await press(page, 'Check and continue');
 	await page.getByText(/This place cannot be used: .*check the access key ID and the secret key/).waitFor();
 	assert.equal(await page.getByTestId('backup-password').count(), 0);
-	await look(page, 'backup-target');
+	await inspect(page, 'backup-target');
 	await fill(page, { 'Secret key': key.secret });
 	await press(page, 'Check and continue');
 	await page.getByLabel('I have a copy of this sheet').check();
-	await look(page, 'backup-sheet');
+	await inspect(page, 'backup-sheet');
 	await confirm(page, 'Start the backup');
 	await page.locator('[data-backup="cloud"]').getByText(/, 1 file, /).waitFor();
 }
@@ -97,7 +98,7 @@ async function restoreFolder(page) {
 	await fill(page, { Path: '/Photos/' });
 	await press(page, 'Preview the restore');
 	await page.getByText('1 file will come back.').waitFor();
-	await look(page, 'backup-preview');
+	await inspect(page, 'backup-preview');
 	await press(page, 'Restore');
 	await page.getByText('Restored 1 file.').waitFor();
 	await follow(page, 'Open the folder');
@@ -127,7 +128,7 @@ for (const [device, options] of Object.entries(DEVICES)) {
 		await heading(page, 'The set-up is complete');
 		await page.getByRole('heading', { name: 'Your files are safe.', exact: true }).waitFor();
 		await answer(page, 'saving', 'as long as both machines are on');
-		await look(page, 'setup-end');
+		await inspect(page, 'setup-end');
 
 		assert.ok((await file('DELETE')).ok);
 		await follow(page, 'Overview');
@@ -139,7 +140,7 @@ for (const [device, options] of Object.entries(DEVICES)) {
 		await answer(page, 'saving', /attic was switched off .*Saving does not work/);
 		await answer(page, 'files', /All files are available.*one copy.*Last backup/);
 		await page.locator('[data-machine="attic"]').getByText(/switched off since .*\d:\d\d/).waitFor();
-		await look(page, 'outage');
+		await inspect(page, 'outage');
 		await nas.run('stop', '--user');
 		await page.getByText('The state of your files is not known').waitFor();
 		await close(page);
