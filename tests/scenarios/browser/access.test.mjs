@@ -70,12 +70,11 @@ test('whoever signs in with a key sees what it opens, and is offered nothing tha
 	await row(page, 'photos/').getByRole('button', { name: /^Actions/ }).click();
 	assert.deepEqual(await page.getByRole('menuitem').allTextContents().then((all) => all.map((text) => text.trim())), ['Open', 'Download']);
 	await page.keyboard.press('Escape');
-	for (const place of ['/', '/cluster', '/cluster/tasks', '/activity', '/settings', '/file/photos/cover.png']) {
+	for (const place of ['/', '/cluster', '/cluster/tasks', '/activity', '/file/photos/cover.png', '/settings']) {
 		await page.goto(node.url + place);
 		await page.getByRole('heading', { level: 1 }).first().waitFor();
 		await screens.getByText('via node-a').waitFor();
 	}
-	await page.goto(`${node.url}/settings`);
 	await page.getByText('Read photos/').waitFor();
 	assert.equal(await page.getByRole('button', { name: 'Repair now' }).count(), 0);
 

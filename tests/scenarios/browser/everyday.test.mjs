@@ -237,8 +237,11 @@ test('a key for one folder opens on it, searches all of it, and sorts uploads by
 		for (const [name, year] of [['a.txt', 2011], ['b.txt', 2019], ['c.txt', 2015]]) transfer.items.add(new File([name], name, { lastModified: Date.UTC(year, 6, 14, 12) }));
 		return transfer;
 	});
+	await page.dispatchEvent('body', 'dragenter', { dataTransfer });
+	await page.getByText('Drop to store in family/').waitFor();
 	await page.dispatchEvent('body', 'drop', { dataTransfer });
 	await page.getByText('4 entries').waitFor();
+	assert.equal(String(await stored(node, 'family/b.txt')), 'b.txt');
 	await page.getByRole('button', { name: 'Modified' }).click();
 	assert.deepEqual(await shown(), ['family/Summer/', 'family/b.txt', 'family/c.txt', 'family/a.txt']);
 	await row(page, 'family/a.txt').getByRole('cell', { name: /^Jul 1[45], 2011$/ }).waitFor();

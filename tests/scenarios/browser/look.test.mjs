@@ -209,6 +209,8 @@ test('the policy is strict, the first load is light, and files are cached by wha
 	for (const bad of ["'unsafe-inline'", "'unsafe-eval'", 'data:']) assert.ok(!policy.includes(bad), policy);
 	// Two policies, both enforced: scripts come from this origin, and from /_app/.
 	assert.match(policy, /script-src 'self';.*, script-src http:\/\/\*:\*\/_app\/ /);
+	assert.match(policy, /\/healthz/);
+	assert.match((await node.fetch('/share')).headers.get('content-security-policy'), /connect-src 'self';/);
 	const weight = await page.evaluate(() =>
 		[...performance.getEntriesByType('navigation'), ...performance.getEntriesByType('resource')]
 			.filter((entry) => !entry.name.includes('/v1/') && !entry.name.includes('/metrics'))

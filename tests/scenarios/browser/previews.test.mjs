@@ -1,10 +1,10 @@
 /** Files looked at in a browser: shown as what they are, and inert whatever they are. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { launch, nextPaint, open } from '../../harness/browser/browser.mjs';
+import { launch, open } from '../../harness/browser/browser.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
 import { act } from '../../harness/browser/files.mjs';
-import { film, pdf, wav } from '../../harness/browser/media.mjs';
+import { pdf, wav } from '../../harness/browser/media.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
 
 let browser, node;
@@ -52,37 +52,6 @@ test('hostile HTML and SVG are shown and stay inert', async () => {
 	]);
 	assert.equal(download.suggestedFilename(), 'page.html');
 	assert.equal((await node.fetch('/v1/files/owned')).status, 404);
-	await close(page);
-});
-
-test('a film is sought in by ranges', async () => {
-	const page = await open(browser, `${node.url}/files/`);
-	const bytes = await film(page);
-	assert.ok(bytes.length > 12 << 20, `the film has only ${bytes.length} bytes`);
-	await node.put('media/noise.webm', bytes, 'video/webm');
-	const ranges = [];
-	page.on('response', (response) => {
-		if (response.url().includes('noise.webm')) ranges.push([response.status(), response.headers()['content-range'] ?? '']);
-	});
-	await page.goto(`${node.url}/file/media/noise.webm`);
-	const video = page.locator('video');
-	await eventually('its length is known', () => video.evaluate((v) => v.readyState >= 1 && Math.abs(v.duration - 24) < 0.5));
-	const at = await video.evaluate(
-		(v) => new Promise((resolve, reject) => {
-			v.onseeked = () => resolve(v.currentTime);
-			v.onerror = () => reject(new Error(v.error?.message));
-			v.currentTime = 20;
-		})
-	);
-	assert.ok(Math.abs(at - 20) < 0.2);
-	await eventually('a frame of there is shown', () => video.evaluate((v) => v.readyState >= 2 && v.videoWidth === 320));
-	const starts = ranges.filter(([status]) => status === 206).map(([, range]) => Number(/bytes (\d+)/.exec(range)?.[1]));
-	assert.ok(starts.some((start) => start > bytes.length / 2), `no range from the second half: ${JSON.stringify(ranges)}`);
-	// The page looks at the file's state again and again; the film stays where it is.
-	await video.evaluate((v) => void (v.mine = true));
-	for (let i = 0; i < 2; i += 1) await page.waitForResponse('**/v1/stat/**');
-	await nextPaint(page);
-	assert.deepEqual(await video.evaluate((v) => [v.mine, Math.round(v.currentTime)]), [true, 20]);
 	await close(page);
 });
 

@@ -167,7 +167,7 @@ test('a link that was revoked, has expired or is broken off says so kindly', asy
 		await page.goto(address);
 		await page.getByTestId('ended').waitFor();
 	}
-	assert.deepEqual(await violations(page), []);
+	assert.deepEqual(await violations(page, { coveredBy: 'everyday' }), []);
 	await page.goto(`${node.url}/share`);
 	await page.getByText('This link is not complete').waitFor();
 	await close(page);

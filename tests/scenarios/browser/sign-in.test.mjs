@@ -3,7 +3,7 @@ import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
-import { ALLOW, leave, open as openPage, signIn, violations } from '../../harness/browser/browser.mjs';
+import { ALLOW, leave, nextPaint, open as openPage, signIn, violations } from '../../harness/browser/browser.mjs';
 import { CLUSTER_KEY } from '../../harness/browser/cluster.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
 import { film } from '../../harness/browser/media.mjs';
@@ -15,14 +15,6 @@ const TOKEN = 'a-token-of-thirty-two-characters';
 const open = (browser, url, options = {}) => openPage(browser, url, { allow: [ALLOW.token], ...options });
 let browser, node;
 suite({ nodes: 1, env: { CLUSTER_KEY, API_TOKEN: TOKEN } }, (begun) => ({ browser, node } = begun));
-
-test('the sign-in is accessible in both themes', async () => {
-	const page = await open(browser, node.url);
-	await page.getByTestId('sign-in').waitFor();
-	assert.deepEqual(await violations(page, { bothThemes: true }), []);
-	assert.deepEqual(page.complaints, []);
-	await leave(page);
-});
 
 test('a film is sought in by ranges where a token is needed, and goes on when its address has expired', async () => {
 	const page = await open(browser, `${node.url}/files/`);
@@ -48,6 +40,12 @@ test('a film is sought in by ranges where a token is needed, and goes on when it
 	assert.ok(Math.abs((await seek(20)) - 20) < 0.2);
 	const starts = ranges.filter(([status]) => status === 206).map(([, range]) => Number(/bytes (\d+)/.exec(range)?.[1]));
 	assert.ok(starts.some((start) => start > bytes.length / 2), `no range from the second half: ${JSON.stringify(ranges)}`);
+	await eventually('a frame of there is shown', () => video.evaluate((v) => v.readyState >= 2 && v.videoWidth === 320));
+	// The page looks at the file's state again and again; the film stays where it is.
+	await video.evaluate((v) => void (v.mine = true));
+	for (let i = 0; i < 2; i += 1) await page.waitForResponse('**/v1/stat/**');
+	await nextPaint(page);
+	assert.deepEqual(await video.evaluate((v) => [v.mine, Math.round(v.currentTime)]), [true, 20]);
 
 	// What a player says when its address is refused. (Whether it asks again for what it has read once is its own affair.)
 	const first = await video.getAttribute('src');
@@ -110,6 +108,8 @@ test('a wrong token is refused, the right one lets in to everything, and signing
 	await node.put('a.bin', bytes);
 	await node.put('sky.png', sky(), 'image/png');
 	const page = await open(browser, `${node.url}/files/`);
+	await page.getByTestId('sign-in').waitFor();
+	assert.deepEqual(await violations(page, { bothThemes: true }), []);
 	await page.getByRole('button', { name: 'Use a key or token' }).click();
 	await page.getByLabel('Token').fill('a-wrong-token-of-some-length');
 	await page.keyboard.press('Enter');

@@ -39,24 +39,6 @@ test('a file that is picked is stored, receipted, listed and downloaded as it wa
 	await close(page);
 });
 
-test('files that are dropped are stored in the folder that is open', async () => {
-	const page = await open(browser, `${node.url}/files/dropped/here`);
-	await page.getByTestId('empty').waitFor();
-	const data = await page.evaluateHandle(() => {
-		const transfer = new DataTransfer();
-		transfer.items.add(new File(['one'], 'one.txt', { type: 'text/plain' }));
-		transfer.items.add(new File(['two'], 'two.txt', { type: 'text/plain' }));
-		return transfer;
-	});
-	await page.dispatchEvent('body', 'dragenter', { dataTransfer: data });
-	await page.getByText('Drop to store in dropped/here/').waitFor();
-	await page.dispatchEvent('body', 'drop', { dataTransfer: data });
-	await row(page, 'dropped/here/one.txt').waitFor();
-	await row(page, 'dropped/here/two.txt').waitFor();
-	assert.equal(String(await stored(node, 'dropped/here/two.txt')), 'two');
-	await close(page);
-});
-
 test('a folder keeps its folders', async () => {
 	mkdirSync(join(folder, 'tree/deep'), { recursive: true });
 	writeFileSync(join(folder, 'tree/top.txt'), 'top');

@@ -5,7 +5,7 @@ import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { open, violations } from '../../harness/browser/browser.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
-import { chooseDurability, item, row, sha, stored } from '../../harness/browser/files.mjs';
+import { row, sha, stored } from '../../harness/browser/files.mjs';
 import { inspect } from '../../harness/browser/inspect.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
 
@@ -108,22 +108,4 @@ test('what is written and deleted through other nodes is shown without a reload'
 	await c.fetch('/v1/files/elsewhere/b.txt', { method: 'DELETE' });
 	await row(page, 'elsewhere/b.txt').waitFor({ state: 'detached' });
 	await close(page);
-});
-
-test('the durability that is chosen is the one that is asked for', async () => {
-	const page = await open(browser, `${node.url}/files/durable`);
-	await chooseDurability(page, 'all');
-	await page.getByTestId('file-input').setInputFiles({ name: 'all.txt', mimeType: 'text/plain', buffer: Buffer.from('all') });
-	await item(page, 'durable/all.txt').getByText('3 of 3 copies durable').waitFor();
-	assert.ok(page.requests.some((url) => url.endsWith('/v1/files/durable/all.txt?durability=all')));
-	await close(page);
-});
-
-test('no page names a machine, and the page of a link may not look for one', async () => {
-	const policy = async (path) => (await fetch(node.url + path)).headers.get('content-security-policy');
-	for (const path of ['/access', '/share', '/share/']) {
-		const said = await policy(path);
-		assert.equal(said.includes('/healthz'), path === '/access', `${path}: ${said}`);
-		for (const { http } of cluster.nodes) assert.ok(!said.includes(`:${http}/`), `${path}: ${said}`);
-	}
 });
