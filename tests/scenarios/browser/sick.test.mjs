@@ -4,13 +4,24 @@ import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { open, violations } from '../../harness/browser/browser.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
-import { chooseDurability, showDetails, state, stored } from '../../harness/browser/files.mjs';
+import { chooseDurability, row, showDetails, state, stored } from '../../harness/browser/files.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
 
 let browser, cluster, node;
 suite({ env: { REPAIR_DELAY_SECS: '600', CHUNK_SIZE_MB: '1' } }, (begun) => ({ browser, cluster, node } = begun));
 
 const word = (page, text) => page.getByTestId('health-word').getByText(text, { exact: true }).waitFor();
+
+test('what is written and deleted through other nodes is shown without a reload', async () => {
+	const [, b, c] = cluster.nodes;
+	const page = await open(browser, `${node.url}/files/elsewhere`);
+	await page.getByTestId('empty').waitFor();
+	await b.put('elsewhere/b.txt', 'b', 'text/plain');
+	await row(page, 'elsewhere/b.txt').waitFor();
+	await c.fetch('/v1/files/elsewhere/b.txt', { method: 'DELETE' });
+	await row(page, 'elsewhere/b.txt').waitFor({ state: 'detached' });
+	await close(page);
+});
 
 test('what the word for the cluster is, and its reasons, are those of the node, whatever they are', async () => {
 	const page = await open(browser, `${node.url}/settings`);

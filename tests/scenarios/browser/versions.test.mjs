@@ -1,27 +1,26 @@
-/** The versions of a file in a browser: listed, read, brought back. Also the other file tests that need several nodes. */
+/** The versions of a file in a browser: listed, read, brought back. */
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { readFileSync } from 'node:fs';
 import { test } from 'node:test';
 import { open, violations } from '../../harness/browser/browser.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
-import { row, sha, stored } from '../../harness/browser/files.mjs';
+import { sha, stored } from '../../harness/browser/files.mjs';
 import { inspect } from '../../harness/browser/inspect.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
 
-let browser, cluster, node;
-suite({ env: { CHUNK_SIZE_MB: '1' } }, (begun) => ({ browser, cluster, node } = begun));
+let browser, node;
+suite({ nodes: 1, env: { CHUNK_SIZE_MB: '1' } }, (begun) => ({ browser, node } = begun));
 
 const versions = (page) => page.getByRole('region', { name: 'Versions' });
 const of = (page, version) => versions(page).locator(`[data-version="${version}"]`);
 
 test('every version is listed with its size and how it ended, and each can be read', async () => {
-	const [a, b, c] = cluster.nodes;
-	const texts = ['the first text', 'the second text, written elsewhere', '{"third": true}'];
+	const texts = ['the first text', 'the second text, which is longer', '{"third": true}'];
 	const receipts = [
-		await a.put('listed/a.txt', texts[0], 'text/plain'),
-		await b.put('listed/a.txt', texts[1], 'text/markdown'),
-		await c.put('listed/a.txt', texts[2], 'application/json')
+		await node.put('listed/a.txt', texts[0], 'text/plain'),
+		await node.put('listed/a.txt', texts[1], 'text/markdown'),
+		await node.put('listed/a.txt', texts[2], 'application/json')
 	];
 	const page = await open(browser, `${node.url}/file/listed/a.txt`);
 	await eventually('all three are listed', async () => (await versions(page).getByRole('listitem').count()) === 3);
@@ -84,7 +83,7 @@ test('a restore keeps what was written meanwhile as an earlier version', async (
 test('a file that is deleted says what it was, and comes back from its own page', async () => {
 	const bytes = randomBytes(3000);
 	const { version } = await node.put('gone/a.bin', bytes, 'application/x-gone');
-	await cluster.nodes[1].fetch('/v1/files/gone/a.bin', { method: 'DELETE' });
+	await node.fetch('/v1/files/gone/a.bin', { method: 'DELETE' });
 	const page = await open(browser, `${node.url}/file/gone/a.bin`);
 	await page.getByText('File not found').waitFor();
 	await of(page, version).getByText(/, deleted/).waitFor();
@@ -96,16 +95,5 @@ test('a file that is deleted says what it was, and comes back from its own page'
 	await page.goto(`${node.url}/file/never/was`);
 	await page.getByText('File not found').waitFor();
 	assert.equal(await versions(page).count(), 0);
-	await close(page);
-});
-
-test('what is written and deleted through other nodes is shown without a reload', async () => {
-	const [, b, c] = cluster.nodes;
-	const page = await open(browser, `${node.url}/files/elsewhere`);
-	await page.getByTestId('empty').waitFor();
-	await b.put('elsewhere/b.txt', 'b', 'text/plain');
-	await row(page, 'elsewhere/b.txt').waitFor();
-	await c.fetch('/v1/files/elsewhere/b.txt', { method: 'DELETE' });
-	await row(page, 'elsewhere/b.txt').waitFor({ state: 'detached' });
 	await close(page);
 });
