@@ -14,10 +14,25 @@ const HEADLESS_SHELL = 'chromium-headless-shell';
 const WHOLE_BROWSERS = ['chromium', 'chromium-browser', 'google-chrome'];
 /** Without a GPU, Chromium would emulate one, which costs more than drawing in software. */
 const NO_GPU = ['--disable-gpu', '--disable-software-rasterizer'];
+/** Chromium takes only the last list of disabled features, so this repeats those of Playwright's that apply to the shell. */
+const DISABLED_BY_PLAYWRIGHT = 'AvoidUnnecessaryBeforeUnloadCheckSync,AvoidCorsURLLoaderRestartOnRedirect,PaintHolding,ThirdPartyStoragePartitioning';
+const LOW_CPU = [
+	// A test's page is gone before optimised code or a small heap would pay off.
+	'--js-flags=--max-opt=1 --min-semi-space-size=32 --initial-old-space-size=256 --no-flush-bytecode',
+	// Fewer processes exchange fewer messages.
+	'--in-process-gpu',
+	'--enable-features=NetworkServiceInProcess2,CDPScreenshotNewSurface',
+	// The next document reuses the frame and the compiled scripts of the last one.
+	'--v8-cache-options=none',
+	`--disable-features=RenderDocument,ScriptStreaming,${DISABLED_BY_PLAYWRIGHT}`
+];
 
-export async function launch({ pdfViewer = false } = {}) {
-	const executablePath = (!pdfViewer && findProgram(HEADLESS_SHELL)) || demand(...WHOLE_BROWSERS);
-	return chromium.launch({ executablePath, timeout: DEADLINE_MS, args: ['--no-sandbox', '--autoplay-policy=no-user-gesture-required', ...NO_GPU] });
+/** `lowCpu` tunes the headless shell for short tests. A benchmark must not set it. */
+export async function launch({ pdfViewer = false, lowCpu = false } = {}) {
+	const shell = !pdfViewer && findProgram(HEADLESS_SHELL);
+	const args = ['--no-sandbox', '--autoplay-policy=no-user-gesture-required', ...NO_GPU];
+	if (shell && lowCpu) args.push(...LOW_CPU);
+	return chromium.launch({ executablePath: shell || demand(...WHOLE_BROWSERS), timeout: DEADLINE_MS, args });
 }
 
 /** Complaints of the browser's own that belong to what a test does: a page is told which with `allow`. */
@@ -108,6 +123,9 @@ export async function signIn(page, token) {
 	await page.getByTestId('sign-in').waitFor({ state: 'detached' });
 }
 
+/** Waits until the page has drawn its current state. */
+export const nextPaint = (page) => page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
+
 const ALL = ['wcag2a', 'wcag2aa', 'wcag21a', 'wcag21aa', 'wcag22aa', 'best-practice'];
 /** All of the above that look at colours. */
 const COLOURS = { type: 'rule', values: ['color-contrast', 'link-in-text-block'] };
@@ -115,24 +133,30 @@ const COLOURS = { type: 'rule', values: ['color-contrast', 'link-in-text-block']
 /** Everything that axe finds wrong, in one line each. */
 export async function axe(page, runOnly) {
 	// By the protocol, not as a script element: the page's policy rightly refuses those. Once for each document.
-	if (!(await page.evaluate(() => 'axe' in globalThis))) await page.evaluate(AXE);
-	const { violations } = await page.evaluate((runOnly) => globalThis.axe.run(document, { runOnly, resultTypes: ['violations'] }), runOnly);
+	if (!(await page.evaluate(() => 'axe' in globalThis))) {
+		// Unlike with `page.evaluate`, the compiled script is reused in the page's next document.
+		const devtools = await page.context().newCDPSession(page);
+		await devtools.send('Runtime.evaluate', { expression: AXE });
+		await devtools.detach();
+	}
+	const violations = await page.evaluate(async (runOnly) => (await globalThis.axe.run(document, { runOnly, reporter: 'no-passes' })).violations, runOnly);
 	return violations.map((v) => `${v.id}: ${v.help} (${v.nodes.map((n) => n.target.join(' ') + ' ' + (n.any[0]?.message ?? n.none[0]?.message ?? '')).slice(0, 4).join('; ')})`);
 }
 
-/** The accessibility violations in the current theme. The other theme differs only in colours, so `bothThemes` checks only those again. */
-export async function violations(page, { bothThemes = FULL } = {}) {
+/**
+ * The accessibility violations in the current theme. The other theme differs only in colours, so `bothThemes` checks only those again.
+ * `coveredBy` names the test file that checks the same screen or dialog. This check then runs only with FULL=1.
+ */
+export async function violations(page, { bothThemes = FULL, coveredBy } = {}) {
+	if (coveredBy && !FULL) return [];
 	const found = [];
 	// The one that is shown first.
 	const schemes = (await page.evaluate(() => matchMedia('(prefers-color-scheme: dark)').matches)) ? ['dark', 'light'] : ['light', 'dark'];
 	for (const [colorScheme, rules] of [[schemes[0], ALL], ...(bothThemes ? [[schemes[1], COLOURS]] : [])]) {
 		await page.emulateMedia({ colorScheme, reducedMotion: 'reduce' });
 		// Colours that are on their way from one theme to the other are neither's.
-		await page.evaluate(() =>
-			new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))).then(() =>
-				document.getAnimations().forEach((running) => running instanceof CSSTransition && running.finish())
-			)
-		);
+		await nextPaint(page);
+		await page.evaluate(() => document.getAnimations().forEach((running) => running instanceof CSSTransition && running.finish()));
 		found.push(...(await axe(page, rules)).map((v) => `${colorScheme}: ${v}`));
 	}
 	return found;

@@ -4,13 +4,24 @@ import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
 import { open, violations } from '../../harness/browser/browser.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
-import { chooseDurability, showDetails, state, stored } from '../../harness/browser/files.mjs';
+import { chooseDurability, row, showDetails, state, stored } from '../../harness/browser/files.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
 
 let browser, cluster, node;
 suite({ env: { REPAIR_DELAY_SECS: '600', CHUNK_SIZE_MB: '1' } }, (begun) => ({ browser, cluster, node } = begun));
 
 const word = (page, text) => page.getByTestId('health-word').getByText(text, { exact: true }).waitFor();
+
+test('what is written and deleted through other nodes is shown without a reload', async () => {
+	const [, b, c] = cluster.nodes;
+	const page = await open(browser, `${node.url}/files/elsewhere`);
+	await page.getByTestId('empty').waitFor();
+	await b.put('elsewhere/b.txt', 'b', 'text/plain');
+	await row(page, 'elsewhere/b.txt').waitFor();
+	await c.fetch('/v1/files/elsewhere/b.txt', { method: 'DELETE' });
+	await row(page, 'elsewhere/b.txt').waitFor({ state: 'detached' });
+	await close(page);
+});
 
 test('what the word for the cluster is, and its reasons, are those of the node, whatever they are', async () => {
 	const page = await open(browser, `${node.url}/settings`);
@@ -34,7 +45,7 @@ test('what the word for the cluster is, and its reasons, are those of the node, 
 		if (status === 'at-risk') await page.getByText('7 chunks with a single known copy').waitFor();
 		if (status === 'unavailable') await page.getByText('2 chunks without any known copy').waitFor();
 		// The other states are checked where they really occur.
-		if (status === 'at-risk') assert.deepEqual(await violations(page), []);
+		if (status === 'at-risk') assert.deepEqual(await violations(page, { coveredBy: 'unattended' }), []);
 	}
 	await page.unrouteAll({ behavior: 'wait' });
 	await close(page);
@@ -80,14 +91,14 @@ test('a cluster that loses one member and then its majority says so without a re
 	const lacking = file.getByTitle('node-c owns it and is dead');
 	assert.match(await lacking.nth(3).textContent(), /away/);
 	await file.unrouteAll({ behavior: 'wait' });
-	assert.deepEqual(await violations(page), []);
+	assert.deepEqual(await violations(page, { coveredBy: 'unattended' }), []);
 	await b.kill();
 	await word(page, 'Unavailable');
 	await page.getByText('1 of 3 running').waitFor();
 	// What this node knows is shown all the same, and marked.
 	await file.getByText(/Too few machines answered/).waitFor();
 	assert.deepEqual(await violations(page), []);
-	assert.deepEqual(await violations(file), []);
+	assert.deepEqual(await violations(file, { coveredBy: 'cluster' }), []);
 	// It takes what needs no more than itself.
 	const folder = await open(browser, `${a.url}/files/sick`);
 	await chooseDurability(folder, 'fast');
