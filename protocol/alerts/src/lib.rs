@@ -11,7 +11,7 @@
 //! | `episode` | how long one problem has lasted, or has been gone |
 //! | `evidence` | whether the absence of a problem proves its end |
 //! | `ledger`, [`records`] | what has been announced, by any node; its stored form |
-//! | `message` | the text |
+//! | `message`, `wording` | the text; plain words for a problem |
 //! | `delivery` | the backoff after a receiver's failure |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
@@ -26,6 +26,7 @@ pub mod records;
 #[cfg(test)]
 mod tests;
 mod watcher;
+mod wording;
 
 pub use self::message::{MAX_TEXT, Message, Occasion};
 pub use self::watcher::{Check, WATCHERS, Watcher, announced_status, check_period};

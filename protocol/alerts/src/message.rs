@@ -1,6 +1,6 @@
 //! The text of a message.
 
-use kepler_api::{HealthStatus, ProblemKind, Summary, SummaryTone};
+use kepler_api::{HealthStatus, ProblemKind, Summary};
 use kepler_types::node_id::NodeId;
 
 use crate::records::{Notice, Severity};
@@ -8,22 +8,26 @@ use crate::records::{Notice, Severity};
 /// The most bytes of a message. Discord accepts 2,000 characters, and ntfy 4,096 bytes.
 pub const MAX_TEXT: usize = 1_800;
 
-/// The part of a message that the summary and the changes may take. The rest is for the headline, the headings and the advice.
+/// The part of a message that the summary and the changes may take. The rest is for the headings and the footer.
 const MAX_CHANGES: usize = 1_500;
 
-/// The most bytes of each of the summary's three answers. They leave room for one problem.
+/// The most bytes of the summary, which leave room for one problem, and of its lines.
+const MAX_LEAD: usize = 890;
+const MAX_HEADLINE: usize = 100;
 const MAX_ANSWER: usize = 290;
+
+const MAX_REMEDIES: usize = 3;
 
 /// The most bytes about a problem that has started, and about any other.
 const MAX_REASON: usize = 600;
 const MAX_SUMMARY: usize = 160;
 
-const ADVICE: &str = "\nRun `kepler doctor` for the cause and its fix.";
+const ADVICE: &str = " Run `kepler doctor` for the cause and its fix.";
 
 /// A message that is due. Report its fate to the [`Watcher`](crate::Watcher) before the next check.
 #[derive(Clone, Debug)]
 pub struct Message {
-    /// A headline, the summary, and then a line for each problem.
+    /// The summary, which starts with its headline, and then a line for each problem.
     pub text: String,
     /// Why it is sent.
     pub occasion: Occasion,
@@ -74,10 +78,18 @@ pub struct UnchangedProblem {
     pub summary: String,
 }
 
-/// The lines that follow the headline. Saving comes first, because its answer names the machines that are away.
-fn answers(summary: &Summary) -> String {
-    let texts = [&summary.saving.text, &summary.files.text, &summary.room.text];
-    texts.map(|text| format!("\n{}", one_line(text, MAX_ANSWER))).concat()
+/// The summary's headline, remedies and answers. The answer on saving is first, because it names the machines that are away.
+fn lead(summary: &Summary) -> String {
+    let mut lines = vec![one_line(&summary.headline, MAX_HEADLINE)];
+    if !summary.remedies.is_empty() {
+        let remedies: Vec<&str> =
+            summary.remedies.iter().take(MAX_REMEDIES).map(|it| it.text.as_str()).collect();
+        lines.push(one_line(&format!("What to do: {}", remedies.join(" ")), MAX_ANSWER));
+    }
+    for answer in [&summary.saving.text, &summary.files.text, &summary.room.text] {
+        lines.push(one_line(answer, MAX_ANSWER));
+    }
+    shortened(lines.join("\n"), MAX_LEAD)
 }
 
 /// The line about a problem that has started.
@@ -92,12 +104,15 @@ pub fn summary(text: &str) -> String {
 
 /// Paths and errors in a text must not start lines of their own.
 fn one_line(text: &str, most: usize) -> String {
-    let mut line = text.replace(char::is_control, " ");
-    if line.len() > most {
-        line.truncate(line.floor_char_boundary(most - '…'.len_utf8()));
-        line.push('…');
+    shortened(text.replace(char::is_control, " "), most)
+}
+
+fn shortened(mut text: String, most: usize) -> String {
+    if text.len() > most {
+        text.truncate(text.floor_char_boundary(most - '…'.len_utf8()));
+        text.push('…');
     }
-    line
+    text
 }
 
 /// Keeps the most urgent changes that fit one message. The others stay due, and get the next.
@@ -107,7 +122,7 @@ pub fn fit(summary: &Summary, changes: &mut Vec<Change>) {
         let is_consequence = change.notice.problem().kind != ProblemKind::MEMBER_AWAY;
         (change.section, is_consequence, std::cmp::Reverse(change.notice.severity))
     });
-    let mut length = answers(summary).len();
+    let mut length = lead(summary).len();
     changes.retain(|change| {
         length += item(&change.line).len();
         length <= MAX_CHANGES
@@ -123,11 +138,11 @@ pub fn compose(
 ) -> Message {
     let changed =
         changes.iter().filter_map(|change| Some((change.notice.problem().kind, change.notice.severity?)));
-    let open: Vec<_> =
-        changed.chain(unchanged.iter().map(|problem| (problem.kind.clone(), problem.severity))).collect();
-    let worst = open.iter().map(|(_, severity)| *severity).max();
+    let open = changed.chain(unchanged.iter().map(|problem| (problem.kind.clone(), problem.severity)));
     let status = monitor_status(open);
-    let mut text = format!("KeplerFS {} (reported by {node}).{}", state(worst, summary), answers(summary));
+    let advice = if status == HealthStatus::Ok { "" } else { ADVICE };
+    let footer = format!("\nReported by KeplerFS on {node}.{advice}");
+    let mut text = lead(summary);
     for (section, heading) in [
         (Section::Started, ""),
         (Section::Resolved, "\nResolved:"),
@@ -144,11 +159,9 @@ pub fn compose(
         text += "\nStill open:";
         text += &reminders;
         unchanged.sort_by_key(|problem| std::cmp::Reverse(problem.severity));
-        list_while_they_fit(&mut text, &unchanged);
+        list_while_they_fit(&mut text, &unchanged, MAX_TEXT - footer.len());
     }
-    if worst.is_some() {
-        text += ADVICE;
-    }
+    text += &footer;
     debug_assert!(text.len() <= MAX_TEXT, "{text}");
     Message {
         text,
@@ -163,27 +176,15 @@ pub fn monitor_status(open: impl IntoIterator<Item = (ProblemKind, Severity)>) -
     breakages.map(|(_, severity)| severity.status()).max().unwrap_or(HealthStatus::Ok)
 }
 
-fn list_while_they_fit(text: &mut String, problems: &[UnchangedProblem]) {
+fn list_while_they_fit(text: &mut String, problems: &[UnchangedProblem], most: usize) {
     let more = |count: usize| item(&format!("and {count} more"));
-    let limit = MAX_TEXT - ADVICE.len() - more(problems.len()).len();
+    let limit = most - more(problems.len()).len();
     for (listed, problem) in problems.iter().enumerate() {
         let line = item(&problem.summary);
         if text.len() + line.len() > limit {
             return text.push_str(&more(problems.len() - listed));
         }
         text.push_str(&line);
-    }
-}
-
-fn state(worst: Option<Severity>, summary: &Summary) -> &'static str {
-    match worst {
-        // The summary also knows the problems that are too young to be announced.
-        None if summary.files.tone.max(summary.saving.tone) >= SummaryTone::Warn => "has recovered in part",
-        None => "is healthy again",
-        Some(Severity::Noteworthy) => "needs attention",
-        Some(Severity::Degraded) => "is degraded",
-        Some(Severity::AtRisk) => "is at risk: one more failure may lose data",
-        Some(Severity::Unavailable) => "cannot read or write some files",
     }
 }
 

@@ -3,15 +3,13 @@
 use std::time::Duration;
 
 use kepler_api::HealthStatus::{AtRisk, Degraded};
-use kepler_api::{
-    AlertInfo, Health, HealthProblem, HealthStatus, NodeHealth, ProblemKind, Summary, SummaryTone,
-};
+use kepler_api::{AlertInfo, Health, HealthProblem, HealthStatus, NodeHealth, ProblemKind, Remedy, Summary};
 use kepler_types::node_id::NodeId;
 use kepler_types::time::{Instant, UnixMillis};
 
 use crate::announcer::MAX_PROBLEMS;
 use crate::ledger::MAX_UNSAVED;
-use crate::records::Notice;
+use crate::records::{Notice, Severity};
 use crate::{Check, MAX_TEXT, Occasion, Watcher, announced_status};
 
 const WEEK: u64 = 7 * 24 * 60;
@@ -28,10 +26,12 @@ fn one_machine() -> HealthProblem {
     HealthProblem::new(ProblemKind::TOO_FEW_MEMBERS, AtRisk, "one member")
 }
 
-const ANSWERS: &str = "Saving works.\nAll safe.\n1 GiB free.";
+const SENDER: &str = "Reported by KeplerFS on a.";
+const LEAD: &str = "Everything works.\nSaving works.\nAll safe.\n1 GiB free.";
 
 fn summary(saving: &str, files: &str, room: &str) -> Summary {
     let mut summary = Summary::default();
+    summary.headline = "Everything works.".to_owned();
     summary.saving.text = saving.to_owned();
     summary.files.text = files.to_owned();
     summary.room.text = room.to_owned();
@@ -133,14 +133,11 @@ fn a_problem_is_announced_with_its_end_beside_a_worse_one() {
     rig.run(60, &[one_machine()]);
     rig.run(180, &[]);
     assert_eq!(rig.minutes(), [10, 70, 121, 181]);
-    let at_risk = "KeplerFS is at risk: one more failure may lose data (reported by a).";
-    let rest = "Still open:\n- one member\nRun `kepler doctor` for the cause and its fix.";
-    assert_eq!(rig.text(1), format!("{at_risk}\n{ANSWERS}\n- usb is late: plug it in\n{rest}"));
-    assert_eq!(rig.text(2), format!("{at_risk}\n{ANSWERS}\nResolved:\n- usb is late\n{rest}"));
-    assert_eq!(
-        rig.text(3),
-        format!("KeplerFS is healthy again (reported by a).\n{ANSWERS}\nResolved:\n- one member")
-    );
+    let rest = format!("Still open:\n- one member\n{SENDER}");
+    let advice = "Run `kepler doctor` for the cause and its fix.";
+    assert_eq!(rig.text(1), format!("{LEAD}\n- usb is late: plug it in\n{rest} {advice}"));
+    assert_eq!(rig.text(2), format!("{LEAD}\nResolved:\n- usb is late\n{rest}"));
+    assert_eq!(rig.text(3), format!("{LEAD}\nResolved:\n- one member\n{SENDER}"));
     let ok = HealthStatus::Ok;
     assert_eq!(
         rig.occasions,
@@ -179,7 +176,7 @@ fn a_flapping_problem_is_announced_once() {
     }
     rig.run(120, &[]);
     assert_eq!(rig.received.len(), 2, "{:?}", rig.received);
-    assert!(rig.text(0).contains("keeps coming back: usb is late") && rig.text(1).contains("healthy again"));
+    assert!(rig.text(0).contains("keeps coming back: usb is late") && rig.text(1).contains("Resolved:"));
 }
 
 #[test]
@@ -196,6 +193,7 @@ fn a_problem_that_returns_after_its_end_is_announced_once_more() {
 #[test]
 fn a_problem_that_gets_worse_is_announced_again_and_then_weekly() {
     let mut rig = Rig::new(false);
+    rig.summary.other_problems = vec![0];
     let margin = |severity| HealthProblem::new(ProblemKind::MARGIN, severity, "margin");
     rig.run(60, &[margin(AtRisk)]);
     rig.run(60, &[margin(HealthStatus::Unavailable)]);
@@ -258,7 +256,7 @@ fn a_stuck_sync_is_announced_although_it_is_only_a_note() {
         20,
         &[HealthProblem::new(ProblemKind::SYNC_STUCK, HealthStatus::Ok, "a sync is stuck").about("1")],
     );
-    assert!(rig.text(0).starts_with("KeplerFS needs attention"), "{}", rig.text(0));
+    assert_eq!(rig.occasions[0], Occasion::News(Degraded));
     assert!(rig.text(0).contains("\n- a sync is stuck"), "{}", rig.text(0));
 }
 
@@ -271,7 +269,7 @@ fn corruption_is_announced_at_once_and_ends_with_a_clean_scrub() {
     rig.nodes[1].scrub.running = false;
     rig.run(60, &[]);
     assert_eq!(rig.minutes(), [0, 60]);
-    assert!(rig.text(0).starts_with("KeplerFS needs attention"), "{}", rig.text(0));
+    assert_eq!(rig.occasions[0], Occasion::News(Degraded));
 }
 
 #[test]
@@ -284,7 +282,7 @@ fn a_restart_repeats_nothing_and_still_announces_the_end() {
     rig.restart();
     rig.run(20, &[]);
     assert_eq!(rig.minutes(), [10, 55]);
-    assert!(rig.text(1).ends_with("Resolved:\n- usb is late"), "{}", rig.text(1));
+    assert!(rig.text(1).contains("Resolved:\n- usb is late"), "{}", rig.text(1));
 }
 
 #[test]
@@ -301,7 +299,7 @@ fn a_problem_that_ended_while_the_receiver_was_down_is_still_reported() {
     rig.run(60, &[]);
     assert_eq!(rig.received.len(), 1);
     assert!(
-        rig.text(0).ends_with("Started and ended since the last message:\n- usb is late"),
+        rig.text(0).contains("Started and ended since the last message:\n- usb is late"),
         "{}",
         rig.text(0)
     );
@@ -317,7 +315,7 @@ fn a_message_that_is_delivered_late_has_the_severity_of_its_problem() {
     rig.run(18, &[]);
     rig.run(60, &[one_machine()]);
     assert_eq!(rig.minutes(), [30]);
-    assert!(rig.text(0).starts_with("KeplerFS is at risk"), "{}", rig.text(0));
+    assert_eq!(rig.stored[0].severity, Some(Severity::AtRisk));
 }
 
 #[test]
@@ -367,7 +365,7 @@ fn a_fault_that_an_earlier_release_announced_gets_its_recovery() {
     let mut rig = Rig::new(false);
     rig.is_status_open = true;
     rig.run(60, &[]);
-    assert_eq!(rig.received, [(10, format!("KeplerFS is healthy again (reported by a).\n{ANSWERS}"))]);
+    assert_eq!(rig.received, [(10, format!("{LEAD}\n{SENDER}"))]);
 }
 
 #[test]
@@ -397,6 +395,8 @@ fn an_overlong_summary_leaves_room_for_the_longest_problem() {
     let mut rig = Rig::new(false);
     let long = "é".repeat(MAX_TEXT);
     rig.summary = summary(&long, &long, &long);
+    rig.summary.headline.clone_from(&long);
+    rig.summary.remedies = vec![Remedy::new("any", &long)];
     rig.run(20, &[late("usb").remedy(&long), late("cloud").remedy(&long)]);
     assert!(rig.text(0).contains("- cloud is late: é") && rig.text(1).contains("- usb is late: é"));
     assert!(rig.received.iter().all(|(_, text)| text.len() <= MAX_TEXT));
@@ -406,7 +406,27 @@ fn an_overlong_summary_leaves_room_for_the_longest_problem() {
 fn an_end_beside_a_young_problem_is_not_called_healthy() {
     let mut rig = Rig::new(false);
     rig.run(20, &[late("usb")]);
-    rig.summary.saving.tone = SummaryTone::Warn;
+    rig.summary.headline = "Saving may fail.".to_owned();
     rig.run(5, &[]);
-    assert!(rig.text(1).starts_with("KeplerFS has recovered in part"), "{}", rig.text(1));
+    assert!(rig.text(1).starts_with("Saving may fail.\n"), "{}", rig.text(1));
+}
+
+#[test]
+fn a_message_leads_with_the_headline_and_the_most_urgent_remedies() {
+    let mut rig = Rig::new(false);
+    rig.summary.remedies = ["One.", "Two.", "Three.", "Four."].map(|text| Remedy::new("any", text)).into();
+    rig.run(20, &[one_machine()]);
+    assert!(rig.text(0).starts_with("Everything works.\nWhat to do: One. Two. Three.\n"), "{}", rig.text(0));
+}
+
+#[test]
+fn only_a_problem_that_the_summary_explains_gets_plain_words() {
+    let problems = [HealthProblem::new(ProblemKind::NO_MAJORITY, Degraded, "home replicas").about("names")];
+    for (other_problems, line) in [(vec![], "\n- too few machines answer"), (vec![0], "\n- home replicas")] {
+        let mut rig = Rig::new(false);
+        rig.summary.other_problems = other_problems;
+        rig.run(20, &problems);
+        rig.run(20, &[]);
+        assert!(rig.text(0).contains(line) && rig.text(1).contains(line), "{:?}", rig.received);
+    }
 }

@@ -11,6 +11,7 @@ use crate::delivery::Outage;
 use crate::ledger::Ledger;
 use crate::message::{Message, monitor_status};
 use crate::records::Notice;
+use crate::wording;
 
 /// How many members watch health: the first that are reachable, in the order of their names.
 pub const WATCHERS: usize = 3;
@@ -140,12 +141,9 @@ impl Watcher {
         let is_own_failure = |problem: &HealthProblem| {
             problem.kind == ProblemKind::ALERT_FAILING && problem.subject == self.alert.id
         };
-        let problems: Vec<&HealthProblem> = check
-            .health
-            .problems
-            .iter()
-            .filter(|problem| problem.needs_attention() && !is_own_failure(problem))
-            .collect();
+        let reworded = wording::problems(check.health, check.summary);
+        let problems: Vec<&HealthProblem> =
+            reworded.iter().filter(|problem| problem.needs_attention() && !is_own_failure(problem)).collect();
         self.announcer.observe(check.now, check.health, &problems);
 
         let mut others = self.able_watchers(check);

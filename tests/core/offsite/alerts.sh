@@ -22,7 +22,7 @@ eventually grep 'n3 stopped answering.*Saving works' slack
 start 3
 eventually announced resolved ntfy 'n3 '
 kepler scrub --resume
-eventually grep 'healthy again' ntfy
+eventually grep 'Resolved:.*KeplerFS on n[1-3]\.$' ntfy
 [ "$(announced started ntfy 'scrubbing is paused on n1' | wc -l)" = 1 ] || fail "$(cat ntfy)"
 ok 'a second problem and its end are announced, and the first only once'
 
@@ -30,6 +30,7 @@ export KEPLER_URL=http://127.0.0.1:3003
 for number in {4..16}; do kepler alert add "$server/other/$number" >/dev/null; done
 refuses 'at most 16' kepler alert add $server/other/17
 crash 1 2
-eventually grep 'cannot read or write.*reported by n3.*Saving does not work' ntfy
+eventually grep 'What to do: Check the power.*Saving does not work.*too few machines answer.*KeplerFS on n3' ntfy
+if grep 'Saving does not work.*KeplerFS on n3' ntfy | grep -E 'home replicas|of the roster'; then fail 'a message has jargon'; fi
 if grep -raF secret-topic kepler-data ./*.log <(kepler alert list --json); then fail 'a URL shows'; fi
 ok 'a node without a majority reports that'
