@@ -8,15 +8,18 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use anyhow::{Context as _, Result};
-use futures::future::join_all;
+use futures::FutureExt as _;
+use futures::future::select_all;
 use kepler_alerts::records::{Alert, AnnouncedStatus, Notice};
-use kepler_alerts::{Check, Occasion, WATCHERS, Watcher, check_period};
+use kepler_alerts::{Check, Message, Occasion, WATCHERS, Watcher, check_period};
 use kepler_api::{AlertInfo, Durability, ProblemKind, SummaryReport};
 use kepler_base::clock::wall_clock;
 use kepler_base::tasks::{Spec, Step, Worker};
 use kepler_offsite::webhook;
+use kepler_offsite::webhook::DeliveryFailure;
 use kepler_types::level;
 use kepler_types::node_id::NodeId;
+use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
 use super::Alerts;
@@ -37,6 +40,8 @@ struct WatchedAlert {
     watcher: Watcher,
     /// Whether an earlier release's record of the status exists.
     has_status: bool,
+    /// The message that is being sent. It has a task of its own, so that a silent receiver delays no other alert.
+    delivery: Option<AbortOnDropHandle<Result<Message, DeliveryFailure>>>,
 }
 
 impl Alerts {
@@ -78,7 +83,12 @@ impl Worker for Watch {
 
     async fn wait(&mut self) {
         match self.watched.values().map(|watched| check_period(&watched.info)).min() {
-            Some(period) => tokio::time::sleep(period).await,
+            Some(period) => {
+                let deliveries =
+                    self.watched.values_mut().map(|watched| watched.finish_delivery(&self.alerts).boxed());
+                // The next step records a delivered message, before another watcher repeats it.
+                let _ = tokio::time::timeout(period, select_all(deliveries)).await;
+            }
             None => self.alerts.handles.store.activity().pause(LOOK_EVERY).await,
         }
     }
@@ -117,8 +127,13 @@ impl Watch {
         let alerts = &*self.alerts;
         let health = alerts.cluster.health().await;
         let SummaryReport { summary, health, .. } = &alerts.cluster.summarize(health, true).await;
+        for watched in self.watched.values_mut() {
+            watched.finish_delivery(alerts).now_or_never();
+        }
         let check = Check { now: alerts.handles.store.now(), wall: wall_clock(), health, summary, watchers };
-        join_all(self.watched.values_mut().map(|watched| watched.send(alerts, check))).await;
+        for watched in self.watched.values_mut() {
+            watched.start_delivery(check);
+        }
 
         let has = |kind: ProblemKind| health.problems.iter().any(|problem| problem.kind == kind);
         // A deletion needs a majority, and one node is enough for it.
@@ -150,19 +165,39 @@ impl WatchedAlert {
             url: alerts.url(alert).await?,
             watcher: Watcher::new(alerts.handles.me, alert.info.clone(), alerts.handles.store.now(), seed),
             has_status: false,
+            delivery: None,
         })
     }
 
-    async fn send(&mut self, alerts: &Alerts, check: Check<'_>) {
+    /// Begins to send the message that is due. The watcher gets no check until it knows the outcome.
+    fn start_delivery(&mut self, check: Check<'_>) {
+        if self.delivery.is_some() {
+            return;
+        }
         let Some(message) = self.watcher.handle_check(check) else { return };
         let occasion = match message.occasion {
             Occasion::Heartbeat => webhook::Occasion::Heartbeat,
             Occasion::News(status) => webhook::Occasion::News(status),
         };
-        let sent = webhook::post(&self.url, webhook::Message { text: &message.text, occasion }).await;
+        let url = self.url.clone();
+        let task = tokio::spawn(async move {
+            webhook::post(&url, webhook::Message { text: &message.text, occasion }).await?;
+            Ok(message)
+        });
+        self.delivery = Some(AbortOnDropHandle::new(task));
+    }
+
+    /// Waits until a delivery ends, and tells the watcher its outcome. It may be dropped at any moment.
+    async fn finish_delivery(&mut self, alerts: &Alerts) {
+        let Some(delivery) = &mut self.delivery else { return std::future::pending().await };
+        let sent = match delivery.await {
+            Ok(sent) => sent,
+            Err(panic) => Err(DeliveryFailure { reason: panic.to_string(), retry_after: None }),
+        };
+        self.delivery = None;
         let now = alerts.handles.store.now();
         match sent {
-            Ok(()) => {
+            Ok(message) => {
                 if let Occasion::News(status) = message.occasion {
                     info!(alert = self.info.id, ?status, "sent an alert");
                 }
