@@ -8,6 +8,7 @@
 //! | `storage` | what the two kinds of target share: their operations, the bandwidth limit and the stall timeout |
 //! | `disk`, `s3` | a folder below `BACKUP_DIRS`; a bucket |
 //! | `http`, [`webhook`] | the HTTP client; delivering an alert to ntfy, Gotify, Slack, Discord, healthchecks or Uptime Kuma; updating dynamic DNS |
+//! | [`email`] | delivering an alert to an SMTP server |
 //! | [`acme`] | ordering a certificate, and asking when to renew it |
 //! | `quote` | the words of an outside service in an error |
 //!
@@ -17,6 +18,7 @@ pub mod acme;
 mod blob_map;
 mod connection;
 mod disk;
+pub mod email;
 mod http;
 mod quote;
 mod s3;

@@ -74,7 +74,7 @@ pub struct DeliveryFailure {
 }
 
 impl DeliveryFailure {
-    const fn new(reason: String) -> Self {
+    pub(crate) const fn new(reason: String) -> Self {
         Self { reason, retry_after: None }
     }
 }

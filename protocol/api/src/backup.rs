@@ -305,6 +305,25 @@ pub struct NewAlert {
     pub after_secs: Option<u64>,
 }
 
+/// `POST /v1/email-alerts`
+#[derive(Default, Serialize, Deserialize, JsonSchema)]
+#[serde(deny_unknown_fields)]
+#[non_exhaustive]
+pub struct NewEmailAlert {
+    /// The recipient's address.
+    pub to: String,
+    /// The SMTP server, as `HOST` or `HOST:PORT`. The default port is 587. Port 465 and `smtps://HOST:PORT` start with TLS.
+    pub server: String,
+    /// The account on the server; the sender's address if absent.
+    pub user: Option<String>,
+    /// The account's password, which is sent only over TLS. Absent for a server that needs no login.
+    pub password: Option<String>,
+    /// The sender's address. If absent, it is `user` if that is an address, and otherwise `to`.
+    pub from: Option<String>,
+    /// How long a problem must last before it is announced; 600 if absent.
+    pub after_secs: Option<u64>,
+}
+
 /// An alert, without the secret part of its URL.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema, Encode, Decode)]
 #[cbor(map)]
@@ -312,7 +331,7 @@ pub struct AlertInfo {
     /// Its id.
     #[n(0)]
     pub id: String,
-    /// The scheme, host and port of its URL.
+    /// The scheme, host and port of its URL. The scheme of an e-mail alert is `smtp` or `smtps`.
     #[n(1)]
     pub server: String,
     /// Whether it is a heartbeat.
