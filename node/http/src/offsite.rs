@@ -3,8 +3,8 @@
 use futures::StreamExt as _;
 use kepler_api as api;
 use kepler_api::endpoint::{
-    AddAlert, AddBackup, CancelBackupTasks, ChangeBackup, CheckBackupTarget, CheckNewBackup, ListAlerts,
-    ListBackupSnapshots, ListBackups, QueueBackupTask, RemoveAlert, RemoveBackup, RestoreBackup,
+    AddAlert, AddBackup, AddEmailAlert, CancelBackupTasks, ChangeBackup, CheckBackupTarget, CheckNewBackup,
+    ListAlerts, ListBackupSnapshots, ListBackups, QueueBackupTask, RemoveAlert, RemoveBackup, RestoreBackup,
     RestoreBackupSnapshot, TestAlert,
 };
 
@@ -99,6 +99,14 @@ pub(crate) async fn add_alert(
     new: api::NewAlert,
 ) -> Result<api::AlertInfo, Failure> {
     Ok(call.services.add_alert(new).await?)
+}
+
+pub(crate) async fn add_email_alert(
+    call: Call,
+    _: AddEmailAlert,
+    new: api::NewEmailAlert,
+) -> Result<api::AlertInfo, Failure> {
+    Ok(call.services.add_email_alert(new).await?)
 }
 
 pub(crate) async fn test_alert(call: Call, params: TestAlert) -> Result<(), Failure> {

@@ -156,6 +156,7 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle_json(offsite::restore),
         handle(offsite::alerts),
         handle_json(offsite::add_alert),
+        handle_json(offsite::add_email_alert),
         handle(offsite::test_alert),
         handle(offsite::remove_alert),
     ]

@@ -182,5 +182,5 @@ operations! {
 
     CheckBackupTarget, ListBackupSnapshots, RestoreBackupSnapshot,
     ListBackups, AddBackup, ChangeBackup, QueueBackupTask, CancelBackupTasks, RemoveBackup, RestoreBackup,
-    ListAlerts, AddAlert, TestAlert, RemoveAlert,
+    ListAlerts, AddAlert, AddEmailAlert, TestAlert, RemoveAlert,
 }

@@ -218,6 +218,8 @@ def alerts(_):
     admin("POST /v1/alerts/{id}", id=alert["id"])
     admin("GET /v1/alerts")
     admin("DELETE /v1/alerts/{id}", id=alert["id"])
+    alert = admin("POST /v1/email-alerts", {"to": "anna@home.test", "server": "127.0.0.1"})
+    admin("DELETE /v1/alerts/{id}", id=alert["id"])
 
 
 @scenario

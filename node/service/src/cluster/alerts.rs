@@ -6,9 +6,10 @@ use std::sync::Arc;
 
 use kepler_alerts::announced_status;
 use kepler_alerts::records::{Alert, AnnouncedStatus, Notice};
-use kepler_api::{AlertInfo, DAY, Durability, HealthStatus, NewAlert};
-use kepler_offsite::webhook;
-use kepler_offsite::webhook::{Message, Occasion};
+use kepler_api::{AlertInfo, DAY, Durability, HealthStatus, NewAlert, NewEmailAlert};
+use kepler_offsite::email::EmailSettings;
+use kepler_offsite::webhook::{DeliveryFailure, Message, Occasion};
+use kepler_offsite::{email, webhook};
 use kepler_replication::Handles;
 use kepler_types::level;
 use tracing::info;
@@ -42,21 +43,36 @@ impl Alerts {
         &self,
         NewAlert { url, heartbeat, after_secs }: NewAlert,
     ) -> Result<AlertInfo, AdminError> {
-        let invalid = |why: &str| AdminError::Invalid(why.to_owned());
         let url = webhook::as_pasted(&url);
         let server = webhook::server(url)
             .ok_or_else(|| invalid("expected an http or https URL on one line, of up to 2,048 bytes"))?;
+        self.store(url, server, heartbeat, after_secs).await
+    }
+
+    pub(crate) async fn add_email(&self, new: NewEmailAlert) -> Result<AlertInfo, AdminError> {
+        let settings = EmailSettings::new(&new).map_err(invalid)?;
+        self.store(&settings.to_url(), settings.server().to_owned(), false, new.after_secs).await
+    }
+
+    async fn store(
+        &self,
+        url: &str,
+        server: String,
+        heartbeat: bool,
+        after_secs: Option<u64>,
+    ) -> Result<AlertInfo, AdminError> {
         let after_secs = after_secs.unwrap_or(DEFAULT_AFTER_SECS);
         if !(1..=30 * DAY.as_secs()).contains(&after_secs) {
             return Err(invalid("the delay of an alert must be from a second to 30 days"));
         }
         self.names.requires(level::BACKUPS).await?;
+        let receiver = if EmailSettings::from_url(url).is_some() { "address" } else { "URL" };
         let url = url.as_bytes();
         let others = self.list().await?;
         for other in &others {
             if self.keys.unseal(&other.sealed).await? == url {
                 return Err(AdminError::Conflict(format!(
-                    "the alert {} has this URL already",
+                    "the alert {} has this {receiver} already",
                     other.info.id
                 )));
             }
@@ -100,9 +116,9 @@ impl Alerts {
             HealthStatus::Ok => Occasion::Test,
             status => Occasion::News(status),
         };
-        webhook::post(&self.url(&alert).await?, Message { text: &text, occasion })
+        deliver(&self.url(&alert).await?, Message { text: &text, occasion })
             .await
-            .map_err(|error| AdminError::Target(format!("post to {}: {error}", alert.info.server)))
+            .map_err(|error| AdminError::Target(format!("send to {}: {error}", alert.info.server)))
     }
 
     async fn url(&self, alert: &Alert) -> Result<String, ReadError> {
@@ -125,4 +141,16 @@ impl Alerts {
             || AdminError::NotFound("no alert has this id: `kepler alert list` shows them".to_owned());
         Ok(self.records.get_local_first(id).await?.ok_or_else(missing)?.value)
     }
+}
+
+/// Sends a message by the protocol that the URL's scheme names.
+async fn deliver(url: &str, message: Message<'_>) -> Result<(), DeliveryFailure> {
+    match EmailSettings::from_url(url) {
+        Some(settings) => email::send(&settings, message.text).await,
+        None => webhook::post(url, message).await,
+    }
+}
+
+fn invalid(why: &str) -> AdminError {
+    AdminError::Invalid(why.to_owned())
 }

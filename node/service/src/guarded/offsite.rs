@@ -135,6 +135,12 @@ impl GuardedServices {
         self.services.alerts.add(new).boxed().await
     }
 
+    /// Adds an alert that is sent by e-mail.
+    pub async fn add_email_alert(&self, new: api::NewEmailAlert) -> Result<api::AlertInfo, AdminError> {
+        self.check_operator().await?;
+        self.services.alerts.add_email(new).boxed().await
+    }
+
     /// Sends a test message.
     pub async fn test_alert(&self, id: String) -> Result<(), AdminError> {
         self.check_operator().await?;

@@ -171,6 +171,7 @@ does POST /v1/backup-snapshots {"backup": "a"}
 does POST /v1/backup-snapshots/restore {"from": {"backup": "a"}}
 does GET /v1/alerts
 does POST /v1/alerts {"url": "http://127.0.0.1:9/"}
+does POST /v1/email-alerts {"to": "a@home.test", "server": "127.0.0.1:9"}
 does POST /v1/alerts/a
 does DELETE /v1/alerts/a
 does DELETE /v1/records/$VERSION

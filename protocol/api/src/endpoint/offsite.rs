@@ -141,6 +141,17 @@ endpoint! {
 }
 
 endpoint! {
+    /// Adds an alert that is sent by e-mail.
+    ///
+    /// It is listed, tested and removed like any other alert.
+    pub struct AddEmailAlert;
+    Post "/v1/email-alerts": Json<api::NewEmailAlert> => Json<api::AlertInfo>,
+    max_json_bytes: 16 << 10,
+    example: r#"{"to": "anna@example.org", "server": "smtp.example.org", "password": "app password"}"#,
+    success: "The new alert.",
+}
+
+endpoint! {
     /// Sends a test message to an alert.
     ///
     /// If the alert's server does not accept the message, the response is 424.

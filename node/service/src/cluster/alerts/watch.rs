@@ -22,7 +22,7 @@ use kepler_types::node_id::NodeId;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
-use super::Alerts;
+use super::{Alerts, deliver};
 use crate::random;
 
 /// How often a node that does not watch looks for a reason to begin.
@@ -181,7 +181,7 @@ impl WatchedAlert {
         };
         let url = self.url.clone();
         let task = tokio::spawn(async move {
-            webhook::post(&url, webhook::Message { text: &message.text, occasion }).await?;
+            deliver(&url, webhook::Message { text: &message.text, occasion }).await?;
             Ok(message)
         });
         self.delivery = Some(AbortOnDropHandle::new(task));
