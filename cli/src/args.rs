@@ -29,7 +29,7 @@ pub use kepler_setup::flags::Setup;
 pub use kepler_terminal::flags::{Durability, Replace};
 
 pub use self::access::{Create, Key, Share};
-pub use self::backup::{AddBackup, Alert, Backup};
+pub use self::backup::{AddBackup, Alert, Backup, EmailFlags};
 pub use self::backup_restore::{BackupRepository, BackupSnapshots, RestoreBackup};
 pub use self::cluster::{Cluster, Dev, Recode, Steer};
 pub use self::disk::{Disk, DiskFlags};

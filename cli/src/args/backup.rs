@@ -194,16 +194,19 @@ impl BackupSettings {
 
 #[derive(Subcommand, Debug)]
 pub enum Alert {
-    /// Post to a URL when a problem has lasted for a while, and when it has ended.
+    /// Send an e-mail or post to a URL when a problem has lasted for a while, and when it has ended.
     #[command(after_help = "Examples:
+  kepler alert add --email anna@example.org --server smtp.example.org
   kepler alert add https://ntfy.example.org/my-topic
   kepler alert add --heartbeat https://monitor.example.org/ping/1234")]
     Add {
         /// An ntfy topic, a Gotify message URL, a Slack or Discord webhook, or a healthchecks or Uptime Kuma URL.
-        #[arg(value_name = "URL")]
-        address: String,
+        #[arg(value_name = "URL", required_unless_present = "EmailFlags", conflicts_with = "EmailFlags")]
+        address: Option<String>,
+        #[command(flatten)]
+        email: EmailFlags,
         /// Post regularly while there is no problem instead, so that a monitor notices a dead cluster.
-        #[arg(long)]
+        #[arg(long, conflicts_with = "email")]
         heartbeat: bool,
         /// How long a problem must last. A heartbeat is sent twice in that time [default: 10min].
         #[arg(long, value_name = "TIME", value_parser = typed::duration)]
@@ -225,6 +228,25 @@ pub enum Alert {
         #[arg(value_parser = word)]
         id: String,
     },
+}
+
+#[derive(Args, Debug)]
+pub struct EmailFlags {
+    /// Send e-mail to this address. A terminal asks for the password of the sending account.
+    #[arg(long, value_name = "ADDRESS", requires = "server")]
+    pub email: Option<String>,
+    /// The mail provider's SMTP server, with :PORT unless that is 587.
+    #[arg(long, value_name = "HOST", requires = "email")]
+    pub server: Option<String>,
+    /// The account on that server [default: the sender's address].
+    #[arg(long, value_name = "NAME", requires = "email")]
+    pub user: Option<String>,
+    /// Read the account's password from this file.
+    #[arg(long, value_name = "FILE", requires = "email")]
+    pub password_file: Option<PathBuf>,
+    /// The sender [default: --user if that is an address, or else --email].
+    #[arg(long, value_name = "ADDRESS", requires = "email")]
+    pub from: Option<String>,
 }
 
 fn bytes_per_second(text: &str) -> Result<u64, &'static str> {

@@ -1,15 +1,18 @@
 //! `kepler alert`: messages about the cluster's health.
 
-use anyhow::Result;
-use kepler_protocol::api::endpoint::{AddAlert, ListAlerts, RemoveAlert, TestAlert};
-use kepler_protocol::api::{AlertInfo, Alerts, NewAlert};
-use kepler_requests::{Client, Failure};
+use std::io::IsTerminal as _;
+
+use anyhow::{Result, bail};
+use kepler_protocol::api::endpoint::{AddAlert, AddEmailAlert, ListAlerts, RemoveAlert, TestAlert};
+use kepler_protocol::api::{AlertInfo, Alerts, NewAlert, NewEmailAlert};
+use kepler_requests::{Client, ErrorExt as _, Failure};
 use kepler_terminal::output::{Output, period, table};
 use serde_json::json;
 
-use crate::args::Alert;
+use super::backup::secrets;
+use crate::args::{Alert, EmailFlags};
 
-const NONE: &str = "there are no alerts: add one with `kepler alert add URL`";
+const NONE: &str = "there are no alerts: add one with `kepler alert add URL`, or with --email";
 
 /// Runs a subcommand.
 ///
@@ -17,12 +20,18 @@ const NONE: &str = "there are no alerts: add one with `kepler alert add URL`";
 /// A request fails, or a test message was not accepted.
 pub async fn run(client: &Client, output: &Output, command: Alert) -> Result<()> {
     match command {
-        Alert::Add { address, heartbeat, after } => {
-            let new = NewAlert { url: address, heartbeat, after_secs: after.map(|after| after.as_secs()) };
-            let added = client.call_with(AddAlert, &new).send().await?;
+        Alert::Add { address, email, heartbeat, after } => {
+            let after_secs = after.map(|after| after.as_secs());
+            let verb = if address.is_some() { "posts to" } else { "sends e-mail through" };
+            let added = match address {
+                Some(url) => {
+                    client.call_with(AddAlert, &NewAlert { url, heartbeat, after_secs }).send().await?
+                }
+                None => add_email(client, email, after_secs).await?,
+            };
             output.print(&added, |it| {
                 format!(
-                    "added {}: it posts to {} {}. Try it with `kepler alert test`",
+                    "added {}: it {verb} {} {}. Try it with `kepler alert test`",
                     it.id,
                     it.server,
                     when(it)
@@ -55,6 +64,33 @@ pub async fn run(client: &Client, output: &Output, command: Alert) -> Result<()>
             output.print(&json!({ "removed": id }), |_| format!("removed {id}"))
         }
     }
+}
+
+async fn add_email(client: &Client, flags: EmailFlags, after_secs: Option<u64>) -> Result<AlertInfo> {
+    let mut new = NewEmailAlert::default();
+    new.password = email_password(&flags)?;
+    new.to = flags.email.unwrap_or_default();
+    new.server = flags.server.unwrap_or_default();
+    new.user = flags.user;
+    new.from = flags.from;
+    new.after_secs = after_secs;
+    match client.call_with(AddEmailAlert, &new).send().await {
+        Err(error) if error.status() == Some(404) => bail!("this node cannot send e-mail: upgrade it first"),
+        added => added,
+    }
+}
+
+/// `None` for a server that needs no login.
+fn email_password(flags: &EmailFlags) -> Result<Option<String>> {
+    if let Some(file) = &flags.password_file {
+        return secrets::read_password(file).map(Some);
+    }
+    if flags.user.is_none() && !std::io::stdin().is_terminal() {
+        return Ok(None);
+    }
+    let password =
+        secrets::ask_without_echo("The password of the mail account (empty if the server needs none):")?;
+    Ok(if password.is_empty() { None } else { Some(password) })
 }
 
 async fn test(client: &Client, output: &Output, id: &str) -> Result<()> {

@@ -1,7 +1,7 @@
 //! `kepler backup`: off-site backups. The nodes do the work, and these commands queue and follow it.
 
 mod restore;
-mod secrets;
+pub(super) mod secrets;
 mod snapshots;
 mod status;
 

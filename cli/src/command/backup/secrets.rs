@@ -71,9 +71,13 @@ pub fn read_password(path: &Path) -> Result<String> {
 }
 
 pub fn ask_password() -> Result<String> {
+    ask_without_echo("The password on the recovery sheet:")
+}
+
+pub fn ask_without_echo(question: &str) -> Result<String> {
     let mut line = String::new();
     let read = without_echo(|| {
-        complain("The password on the recovery sheet:");
+        complain(question);
         std::io::stdin().read_line(&mut line)
     });
     read.map_err(|_| {
