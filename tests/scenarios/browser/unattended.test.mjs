@@ -4,13 +4,14 @@ import { execFileSync } from 'node:child_process';
 import { once } from 'node:events';
 import { mkdtempSync, rmSync, writeFileSync } from 'node:fs';
 import { createServer } from 'node:http';
+import { createServer as createTcpServer } from 'node:net';
 import { tmpdir } from 'node:os';
 import { dirname, join } from 'node:path';
 import { text } from 'node:stream/consumers';
 import { after, test } from 'node:test';
 import { open, violations } from '../../harness/browser/browser.mjs';
 import { BIN } from '../../harness/browser/cluster.mjs';
-import { inspect } from '../../harness/browser/inspect.mjs';
+import { inspect, inspectIfFull } from '../../harness/browser/inspect.mjs';
 import { suite } from '../../harness/browser/suite.mjs';
 
 const disk = mkdtempSync(join(tmpdir(), 'kepler-backup-'));
@@ -101,6 +102,38 @@ test('an admin adds, tests and removes an alert and a heartbeat, and never sees 
 		await each.waitFor({ state: 'detached' });
 	}
 	assert.deepEqual(await node.json('/v1/alerts'), { alerts: [] });
+	assert.deepEqual(page.complaints, []);
+});
+
+test('an admin adds an e-mail alert, whose password a server without encryption does not get', async (t) => {
+	let received = '';
+	const server = createTcpServer((socket) => {
+		socket.write('220 ready\r\n');
+		socket.on('data', (command) => {
+			received += command;
+			socket.write('250-mail.test\r\n250 AUTH PLAIN\r\n');
+		});
+	});
+	await once(server.listen(0, '127.0.0.1'), 'listening');
+	t.after(() => server.close());
+
+	const page = await open(browser, `${node.url}/settings?add-alert`, { allow: [/status of 424 .*\/v1\/alerts/] });
+	const dialog = page.getByRole('dialog');
+	await dialog.getByRole('radio', { name: /^E-mail/ }).check();
+	await dialog.getByLabel('Send to').fill('anna@home.test');
+	await dialog.getByLabel('Mail server').fill(`127.0.0.1:${server.address().port}`);
+	await dialog.getByLabel('Mail password').fill('Tr0ub4dor');
+	await dialog.getByText('Send from another account').click();
+	await inspect(page, 'add-email-alert');
+	await dialog.getByRole('button', { name: 'Add and test' }).click();
+	const row = page.locator('[data-alert]').filter({ hasText: 'E-mail through' });
+	await row.getByText(/The test failed: .*the password was not sent/).waitFor();
+	assert.match(received, /^EHLO \S+\r\n$/);
+	await inspectIfFull(page, 'email-alert');
+
+	await row.getByRole('button', { name: /^Remove/ }).click();
+	await dialog.getByRole('button', { name: 'Remove' }).click();
+	await row.waitFor({ state: 'detached' });
 	assert.deepEqual(page.complaints, []);
 });
 

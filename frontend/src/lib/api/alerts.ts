@@ -1,7 +1,7 @@
 /** Alerts and heartbeats. All calls need admin permission on the whole store. */
 import { post } from './client';
 import { json, request } from './http';
-import type { AlertInfo, Alerts, NewAlert } from './types';
+import type { AlertInfo, Alerts, NewAlert, NewEmailAlert } from './types';
 
 const path = (id: string): string => `/v1/alerts/${encodeURIComponent(id)}`;
 
@@ -9,6 +9,8 @@ export const list = async (signal?: AbortSignal): Promise<AlertInfo[]> => (await
 
 /** @throws {ApiError} with status 409 if another alert has the URL, or there are too many. */
 export const add = (alert: NewAlert): Promise<AlertInfo> => post('/v1/alerts', alert);
+
+export const addEmail = (alert: NewEmailAlert): Promise<AlertInfo> => post('/v1/email-alerts', alert);
 
 /** Sends a test message. @throws {ApiError} with the receiver's answer, if it refuses the message. */
 export async function test(id: string): Promise<void> {

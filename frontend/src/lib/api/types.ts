@@ -62,6 +62,7 @@ export type Me = Schemas['Me'];
 export type Member = Schemas['MemberInfo'];
 export type MemberStatus = Schemas['State'];
 export type NewAlert = Schemas['NewAlert'];
+export type NewEmailAlert = Schemas['NewEmailAlert'];
 export type NewBackup = Schemas['NewBackup'];
 export type NewFollow = Schemas['NewFollow'];
 export type NewKey = Schemas['NewKey'];

@@ -3,7 +3,7 @@
 	import { onMount, untrack } from 'svelte';
 	import { SvelteMap } from 'svelte/reactivity';
 	import { api, type AlertInfo } from '$lib/api';
-	import { deliveryProblems, schedule } from '$lib/format/alerts';
+	import { deliveryProblems, isEmail, schedule } from '$lib/format/alerts';
 	import { live } from '$lib/state/live.svelte';
 	import { dropQuery } from '$lib/state/query';
 	import { Remote } from '$lib/state/remote.svelte';
@@ -70,7 +70,7 @@
 					<li data-alert={alert.id}>
 						<div class="row wrap">
 							<div class="description">
-								<h3>{alert.server}</h3>
+								<h3>{isEmail(alert) ? `E-mail through ${alert.server}` : alert.server}</h3>
 								<p class="muted">{nameOf(alert)}, {schedule(alert)}</p>
 							</div>
 							<div class="row">
@@ -84,7 +84,7 @@
 							{:else if tested?.error}
 								<p class="notice tone-bad break"><Icon name="warn" />The test failed: {tested.error}</p>
 							{:else if tested}
-								<p class="notice tone-good"><Icon name="check" />The receiver accepted the test.</p>
+								<p class="notice tone-good"><Icon name="check" />{isEmail(alert) ? 'The mail server accepted the test. Check your inbox and your spam folder.' : 'The receiver accepted the test.'}</p>
 							{/if}
 						</div>
 						{#if problems.length}<div class="problems"><ProblemList {problems} /></div>{/if}
@@ -101,7 +101,11 @@
 {:else if dialog?.kind === 'remove'}
 	{@const { alert } = dialog}
 	<Dialog title="Remove {nameOf(alert).toLowerCase()}?" {onclose}>
-		<p class="break">Nothing more is sent to its URL on {alert.server}. To add it again, you need that URL.</p>
+		{#if isEmail(alert)}
+			<p class="break">It sends no more e-mail through {alert.server}.</p>
+		{:else}
+			<p class="break">Nothing more is sent to its URL on {alert.server}. To add it again, you need that URL.</p>
+		{/if}
 		{#snippet actions()}
 			<button class="button" onclick={onclose}>Cancel</button>
 			<button class="button danger" onclick={() => void remove(alert)}><Icon name="trash" />Remove</button>
