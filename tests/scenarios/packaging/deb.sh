@@ -5,7 +5,7 @@
 # A host is a set of namespaces with private overlays on /etc, /usr and /var. Hosts need root, so without it only the
 # contents of both archives are checked.
 . "$(dirname "$0")/../../harness/shell/base.sh"
-demand npm dpkg-deb curl zgrep
+demand npm dpkg-deb curl strip zgrep
 isolate
 
 hosts=(nas attic pi)
@@ -40,7 +40,8 @@ check_links() {
   test -s "$1/guide/INSTALL.md"
 }
 
-boot() {
+# create_host HOST NUMBER
+create_host() {
   local host=$1 place=$work/$1
   mkdir -p "$place/home"
   unshare --net --mount --uts sleep infinity &
@@ -56,7 +57,7 @@ boot() {
     hostname $host
     mount -t tmpfs -o mode=755 tmpfs /run && mkdir -p /run/systemd/system /run/lock
     printf '127.0.0.1 localhost\n192.0.2.1 nas\n192.0.2.2 attic\n192.0.2.3 pi\n' > /etc/hosts
-    sed '1c#!$(python3 -c 'import os, sys; print(os.path.realpath(sys.executable))')' '$root/tests/scenarios/packaging/systemctl' > /usr/bin/systemctl
+    sed '1c#!$(python3 -c 'import os, sys; print(os.path.realpath(sys.executable))') -IS' '$root/tests/scenarios/packaging/systemctl' > /usr/bin/systemctl
     # Whatever this machine has of KeplerFS, and what slows apt down or keeps it from stopping services.
     rm -rf /etc/kepler /var/lib/kepler /usr/local/bin/kepler* /var/lib/apt/lists/* /usr/sbin/policy-rc.d
     rm -f /etc/dpkg/dpkg.cfg.d/* && echo force-unsafe-io > /etc/dpkg/dpkg.cfg.d/fast
@@ -65,7 +66,10 @@ boot() {
     mount -t tmpfs tmpfs '$root'"
 }
 
-package "$built"
+# Symbols are two fifths of a debug build, and every step below copies or hashes the programs.
+mkdir "$work/stripped"
+for program in kepler kepler-node; do strip -o "$work/stripped/$program" "$built/$program"; done
+package "$work/stripped"
 mkdir "$work/unpacked"
 dpkg-deb --extract "$work"/dist/*.deb "$work/unpacked"
 tar --extract --file "$work"/dist/*.tar.gz --directory "$work/unpacked"
@@ -81,11 +85,10 @@ ok "the package and the tarball have the programs, manual pages, completions and
 
 demand_root "the package's system user"
 demand apt-get openssl nsenter setpriv useradd systemd-analyze
-for number in 1 2 3; do boot "${hosts[number - 1]}" $number; done
-for host in nas attic; do
-  ln "$work"/dist/*.deb "$work/$host/home/"
-  follow $host INSTALL "Install the package" >"$work/apt.log" 2>&1 || fail "$(cat "$work/apt.log")"
-done
+for number in 1 2 3; do create_host "${hosts[number - 1]}" $number; done
+for host in nas attic; do ln "$work"/dist/*.deb "$work/$host/home/"; done
+follow nas INSTALL "Install the package" >"$work/apt.log" 2>&1 || fail "$(cat "$work/apt.log")"
+on attic sh -c 'dpkg --install keplerfs_*.deb' >/dev/null
 ln "$work"/dist/*.tar.gz "$work/pi/home/"
 follow pi DEPLOYMENT "Install the tarball"
 [ "$(on nas stat -c '%U:%G %a' /etc/kepler /var/lib/kepler | xargs)" = "root:kepler 750 kepler:kepler 700" ] || fail "wrong owners or modes"
