@@ -2,7 +2,7 @@
 # A backup to a disk, from its first run to the loss of all nodes.
 . "$(dirname "$0")/../../harness/shell/offsite.sh"
 demand restic
-export RESTIC_REPOSITORY=$work/usb/repo
+export RESTIC_REPOSITORY=$work/usb/first
 mount -t tmpfs -o size=20m tmpfs usb
 cluster 3
 kepler cluster redundancy 2+1 --wait
@@ -34,6 +34,14 @@ if grep -raF -e private -e a.txt -e ledger usb; then fail 'the target has readab
 if grep -raFf password kepler-data ./*.log <(kepler backup status --json); then fail 'the password shows'; fi
 ok 'restic restores a coded cluster with a node down'
 
+# The rest opens the repository some twenty times.
+kepler backup remove usb
+echo 'correct horse' >password
+eventually rm -r usb/first
+RESTIC_REPOSITORY=$work/usb/repo
+cheap_repository usb/repo
+kepler backup add usb "n2:$RESTIC_REPOSITORY" --password-file password >/dev/null
+kepler backup run usb --wait
 kepler mv home moved
 kepler backup run usb --wait --json | jq --exit-status '.last.read_bytes == 0'
 kepler mv moved home
