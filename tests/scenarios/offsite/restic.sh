@@ -1,5 +1,5 @@
 #!/usr/bin/env bash
-# After each restic command that writes, both restores equal the original. What a repair has removed is reported.
+# After the restic commands that write, both restores equal the original. What a repair has removed is reported.
 . "$(dirname "$0")/../../harness/shell/offsite.sh"
 . "$root/tests/vectors/lib.sh"
 demand restic-current
@@ -54,7 +54,7 @@ kepler backup remove usb
 after tag --add checked
 after rewrite --forget --exclude /files/mistake
 refuses 'has no mistake' restore mistake
-after forget --keep-last 1
+current forget --keep-last 1
 after prune --max-unused 0
 after backup password
 after repair index --read-all-packs
@@ -65,7 +65,7 @@ after copy --from-repo usb/repo --from-password-file password
 export RESTIC_REPOSITORY=$work/usb/repo
 cp -r usb/repo/keys keys
 echo second >second
-after key add --new-password-file second
+current key add --new-password-file second
 after key passwd --new-password-file password
 # restic's own keys take long to open.
 rm -r usb/repo/keys
