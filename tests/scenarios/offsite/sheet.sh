@@ -1,6 +1,6 @@
 #!/usr/bin/env bash
 # The lines of the recovery sheet work as printed: on a read-only disk, and with a region and read-only credentials.
-. "$(dirname "$0")/../../harness/shell/nodes.sh"
+. "$(dirname "$0")/../../harness/shell/offsite.sh"
 demand restic
 mount -t tmpfs tmpfs usb
 
@@ -17,13 +17,9 @@ follow() {
 }
 
 # The bucket is on a cluster of its own.
-mkdir provider
-(cd provider && API_TOKEN=$api_token NODE_ID=provider HTTP_PORT=3009 GOSSIP_PORT=4009 TRANSFER_PORT=5009 \
-  CLUSTER_KEY=$(kepler key generate) exec kepler-node >log 2>&1) &
+other_cluster 9
 cluster 1
-# More files than a restore compares or writes at a time.
-mkdir -p home/many
-seq 600 | split --lines 1 - home/many/
+mkdir home
 ln -s nowhere home/dangling
 store_home
 
@@ -33,6 +29,7 @@ for target in "$work/usb" n1:usb n7:/usb s3://bucket; do
 done
 ok 'a malformed target gets no sheet'
 
+cheap_repository "usb/anna's disk"
 kepler backup add usb "n1:$work/usb/anna's disk" --password-file password >disk-sheet
 kepler backup run usb --wait
 kepler backup remove usb
@@ -40,11 +37,11 @@ eventually remount ro usb
 follow disk-sheet
 ok 'a read-only disk'
 
-rm -r home/many
 crash 1
 cluster 1
 kepler sync --quiet home kepler:home
-eventually curl --fail --silent http://127.0.0.1:3009/readyz
+cheap_repository repo
+kepler --url http://127.0.0.1:3009 sync --quiet repo kepler:bucket
 export AWS_ACCESS_KEY_ID=root AWS_SECRET_ACCESS_KEY=$api_token
 AWS_DEFAULT_REGION=attic kepler backup add cloud s3:http://127.0.0.1:3009/bucket --password-file password \
   --sample 5 >bucket-sheet 2>said
