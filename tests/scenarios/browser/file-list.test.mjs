@@ -228,7 +228,7 @@ test('a member finds a family photo under Recent, gets the permission to send it
 	await press(page, 'Create link');
 	await page.getByTestId('link').press('Escape');
 	await row(page, 'Family/lake.jpg').getByRole('img', { name: 'Has a link' }).waitFor();
-	await inspect(page, 'badges', { coveredBy: 'family' });
+	await inspect(page, 'badges');
 	await longPress(row(page, 'Family/lake.jpg'));
 	await choose(page, 'Rename…');
 	await page.getByRole('textbox').fill('July/lake.jpg');
