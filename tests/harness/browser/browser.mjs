@@ -64,9 +64,9 @@ const idle = new WeakMap();
  * A page with its complaints; `allow`: patterns of further ones that are no fault.
  *
  * It is one that an earlier test has left if there is any; `options` that a context has from its beginning, or
- * `fresh`, ask for a new one.
+ * `fresh`, ask for a new one. With `token`, the tab starts signed in.
  */
-export async function open(browser, url, { allow = [], viewport = { width: 1366, height: 850 }, colorScheme = 'light', reducedMotion = FULL ? 'no-preference' : 'reduce', permissions = [], fresh = false, ...options } = {}) {
+export async function open(browser, url, { allow = [], viewport = { width: 1366, height: 850 }, colorScheme = 'light', reducedMotion = FULL ? 'no-preference' : 'reduce', permissions = [], fresh = false, token, ...options } = {}) {
 	const known = [...USUAL, ...allow];
 	const plain = !fresh && Object.keys(options).length === 0;
 	let page = plain ? idle.get(browser)?.pop() : undefined;
@@ -87,7 +87,10 @@ export async function open(browser, url, { allow = [], viewport = { width: 1366,
 	});
 	page.on('pageerror', (error) => page.complaints.push(String(error)));
 	page.on('request', (request) => page.requests.push(request.url()));
-	await page.goto(url);
+	const script = token && (await page.addInitScript((token) => sessionStorage.setItem('kepler.token', JSON.stringify(token)), token));
+	// A reused page is blank already.
+	if (url !== 'about:blank') await page.goto(url);
+	await script?.dispose();
 	return page;
 }
 

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { execFileSync } from 'node:child_process';
 import { test } from 'node:test';
-import { ALLOW, open, signIn } from '../../harness/browser/browser.mjs';
+import { ALLOW, open } from '../../harness/browser/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY } from '../../harness/browser/cluster.mjs';
 import { demand } from '../../harness/browser/demand.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
@@ -35,11 +35,7 @@ suite({ nodes: 1, env: { CLUSTER_KEY, API_TOKEN } }, async (begun) => {
 });
 
 /** A signed-in page. */
-async function visit(path, token = API_TOKEN, options = {}) {
-	const page = await open(browser, node.url + path, { allow, ...options });
-	await signIn(page, token);
-	return page;
-}
+const visit = (path, token = API_TOKEN) => open(browser, node.url + path, { allow, token });
 
 /** The names in the ZIP file that a click on `button` downloads. */
 async function zipped(page, button) {
@@ -176,7 +172,9 @@ test('a friend enters the password of a link, swipes through the photos and down
 	await owner.getByLabel('Password').fill('sea gull');
 	await inspect(owner, 'share-dialog');
 	await owner.getByRole('button', { name: 'Create link' }).click();
-	const page = await open(browser, await owner.getByTestId('link').inputValue(), { allow, ...PHONE });
+	const link = await owner.getByTestId('link').inputValue();
+	await close(owner);
+	const page = await open(browser, link, { allow, ...PHONE });
 	await page.getByLabel('Password').fill('albatross');
 	await page.keyboard.press('Enter');
 	await page.getByText('This password is wrong.').waitFor();
@@ -199,7 +197,6 @@ test('a friend enters the password of a link, swipes through the photos and down
 	await page.reload();
 	assert.equal((await zipped(page, page.getByRole('button', { name: 'Download all' }))).length, PHOTOS + 3);
 	await close(page);
-	await close(owner);
 });
 
 test('the link of a deleted file says that it no longer works', async () => {

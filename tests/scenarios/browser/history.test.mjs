@@ -1,7 +1,7 @@
 /** The trash, a folder's past, snapshots and the history policy in a browser. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ALLOW, open, signIn } from '../../harness/browser/browser.mjs';
+import { open } from '../../harness/browser/browser.mjs';
 import { API_TOKEN, Cluster } from '../../harness/browser/cluster.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
 import { act, row, stored } from '../../harness/browser/files.mjs';
@@ -23,11 +23,7 @@ async function contents(prefix) {
 	return Object.fromEntries(await Promise.all(files.map(async ({ name }) => [name.slice(prefix.length), String(await stored(node, name))])));
 }
 
-async function visit(path, token = API_TOKEN, allow = []) {
-	const page = await open(browser, node.url + path, { allow: [ALLOW.token, ...allow] });
-	await signIn(page, token);
-	return page;
-}
+const visit = (path, token = API_TOKEN, allow = []) => open(browser, node.url + path, { allow, token });
 
 test('the trash holds what any client has deleted; a family member restores from it, and an admin empties it', async () => {
 	const grants = ['read', 'write'].map((right) => ({ right, on: 'home/' }));

@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { ALLOW, open, signIn, violations } from '../../harness/browser/browser.mjs';
+import { open, violations } from '../../harness/browser/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY } from '../../harness/browser/cluster.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
 import { Machine } from '../../harness/browser/machine.mjs';
@@ -12,8 +12,7 @@ let browser, cluster, node;
 suite({ nodes: 1, env: { CLUSTER_KEY, API_TOKEN } }, (begun) => ({ browser, cluster, node } = begun));
 
 async function clusterPage(token) {
-	const page = await open(browser, `${node.url}/cluster`, { allow: [ALLOW.token] });
-	await signIn(page, token);
+	const page = await open(browser, `${node.url}/cluster`, { token });
 	await page.locator('[data-member="node-a"]').waitFor();
 	return page;
 }

@@ -64,6 +64,7 @@ test('a member shares 20 photos with a relative and with another member', async 
 	assert.equal(await row(relative, 'anna/IMG_0.png').count(), 0);
 	await inspectIfFull(relative, 'member-relative');
 	await Promise.all([relative.waitForEvent('download'), see(relative, 'Downloading 20 files'), press(relative, 'Download all')]);
+	await close(relative);
 
 	await choose(anna, 'More actions for the selection', 'Copy to…');
 	await anna.getByLabel('New folder in here').fill('Trip');
@@ -101,7 +102,7 @@ test('a member shares 20 photos with a relative and with another member', async 
 	await inspectIfFull(anna, 'member-link');
 	await press(anna, 'Save');
 	await see(anna.getByRole('dialog'), /^never$/);
-	for (const page of [anna, ben, relative]) await close(page);
+	for (const page of [anna, ben]) await close(page);
 });
 
 test('a member gets out of a full quota, and signs a lost phone out', async () => {

@@ -1,7 +1,7 @@
 /** A partition in a browser: both sides write, and what they wrote is shown side by side and resolved. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ALLOW, open, signIn, violations } from '../../harness/browser/browser.mjs';
+import { open, violations } from '../../harness/browser/browser.mjs';
 import { API_TOKEN } from '../../harness/browser/cluster.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
 import { suite } from '../../harness/browser/suite.mjs';
@@ -38,8 +38,7 @@ async function diverge(names, left, right) {
 }
 
 async function conflict(node, name) {
-	const page = await open(browser, `${node.url}/files/split`, { allow: [ALLOW.token] });
-	await signIn(page, API_TOKEN);
+	const page = await open(browser, `${node.url}/files/split`, { token: API_TOKEN });
 	const row = page.locator(`[data-row="${name}"]`);
 	await row.getByRole('button', { name: '1 conflict' }).click();
 	const dialog = page.getByRole('dialog');
@@ -85,8 +84,7 @@ test('a partition is shown as what it is on either side, and is over when it is'
 	const [a, b] = cluster.nodes;
 	const pages = [];
 	for (const node of [a, b]) {
-		const page = await open(browser, `${node.url}/cluster`, { allow: [ALLOW.token] });
-		await signIn(page, API_TOKEN);
+		const page = await open(browser, `${node.url}/cluster`, { token: API_TOKEN });
 		await page.locator('[data-member="node-a"]').waitFor();
 		pages.push(page);
 	}

@@ -1,7 +1,7 @@
 /** What a member sees while one of two machines is off. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { ALLOW, open, signIn, violations } from '../../harness/browser/browser.mjs';
+import { open, violations } from '../../harness/browser/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY } from '../../harness/browser/cluster.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
 
@@ -14,8 +14,7 @@ test('a folder says that the store is read-only until the second machine is back
 	const { code } = await post('/v1/users', { name: 'anna', grants: [] });
 	const { token } = await post('/v1/sessions', { user: 'anna', password: 'correct horse', device: 'laptop', code });
 	await node.put('anna/notes.txt', Buffer.from('saved'));
-	const page = await open(browser, `${node.url}/files/anna`, { allow: [ALLOW.token] });
-	await signIn(page, token);
+	const page = await open(browser, `${node.url}/files/anna`, { token });
 	const file = page.locator('[data-row]').getByRole('link', { name: 'notes.txt', exact: true });
 	const notice = page.getByTestId('read-only');
 	await file.waitFor();

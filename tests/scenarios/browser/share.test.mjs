@@ -39,7 +39,7 @@ async function link(grants, more = {}) {
 
 /** Opens a link as somebody does who was never here. All that the page asks for is kept. */
 async function visit(address, options = {}) {
-	const page = await open(browser, 'about:blank', { fresh: true, allow: [ALLOW.token], ...options });
+	const page = await open(browser, 'about:blank', { allow: [ALLOW.token], ...options });
 	page.asked = [];
 	page.on('request', (request) => page.asked.push({ url: new URL(request.url()), key: request.headers().authorization }));
 	await page.goto(address);
@@ -64,6 +64,7 @@ async function isDiscreet(page, address) {
 test('a friend who opens the link of a file sees its name, size and preview, downloads it, and learns of nothing else', async () => {
 	const owner = await open(browser, `${node.url}/files/photos/2026`);
 	const address = await share(owner, 'photos/2026/transit.png');
+	await close(owner);
 	const page = await visit(address);
 	await page.getByRole('heading', { level: 1, name: 'transit.png' }).waitFor();
 	await eventually('the picture is drawn', () => page.locator('main img').evaluate((img) => img.naturalWidth === 720));
@@ -74,12 +75,12 @@ test('a friend who opens the link of a file sees its name, size and preview, dow
 	await isDiscreet(page, address);
 	assert.deepEqual(await violations(page), []);
 	await close(page);
-	await close(owner);
 });
 
 test('a shared folder is walked through, and what is beside it is not there', async () => {
 	const owner = await open(browser, `${node.url}/files/`);
 	const address = await share(owner, 'photos/');
+	await close(owner);
 	const page = await visit(address);
 	await page.getByRole('heading', { level: 1, name: 'photos' }).waitFor();
 	await row(page, 'photos/cover.png').waitFor();
@@ -104,7 +105,6 @@ test('a shared folder is walked through, and what is beside it is not there', as
 	await page.goto(`${address}/../notes/todo.txt`);
 	await page.getByText('This file no longer exists').waitFor();
 	await close(page);
-	await close(owner);
 });
 
 test('friends drop files into a folder that they do not see, small ones and one in parts', async () => {
@@ -113,6 +113,7 @@ test('friends drop files into a folder that they do not see, small ones and one 
 	await node.put('inbox/hello.txt', 'mine', 'text/plain');
 	await row(owner, 'inbox/').waitFor();
 	const address = await share(owner, 'inbox/', (dialog) => dialog.getByLabel('Only upload new files').check());
+	await close(owner);
 	const page = await visit(address);
 	await page.getByRole('heading', { level: 1, name: 'Send files to inbox' }).waitFor();
 	assert.equal(await page.getByText('hello.txt').count(), 0);
@@ -139,7 +140,6 @@ test('friends drop files into a folder that they do not see, small ones and one 
 	assert.equal(String(await stored(node, named(/^inbox\/hello .+\.txt$/)[0])), 'dropped');
 	assert.equal(sha(await stored(node, named(/^inbox\/large .+\.bin$/)[0])), sha(large));
 	await close(page);
-	await close(owner);
 });
 
 test('where friends may also add files, they see them arrive', async () => {
