@@ -94,10 +94,13 @@ function webm(frames, { width, height, duration }) {
 	return Buffer.concat([head, element('18538067', info, tracks, cuesAt(start), ...bodies)]);
 }
 
+/** The frames of one second, encoded once for all films. */
+let encoded;
+
 /** A film of noise, encoded by the browser itself: `seconds` long and some megabytes large. Every second is the first again. */
 export async function film(page, seconds = 24) {
 	const [width, height, rate] = [320, 240, 10];
-	const frames = await page.evaluate(
+	encoded ??= await page.evaluate(
 		async ({ width, height, rate }) => {
 			const found = [];
 			const encoder = new VideoEncoder({
@@ -126,7 +129,7 @@ export async function film(page, seconds = 24) {
 		},
 		{ width, height, rate }
 	);
-	const second = frames.map((frame) => ({ ...frame, data: Buffer.from(frame.data, 'base64') }));
+	const second = encoded.map((frame) => ({ ...frame, data: Buffer.from(frame.data, 'base64') }));
 	const all = Array.from({ length: seconds }, (_, i) => second.map((frame) => ({ ...frame, at: frame.at + i * 1000 }))).flat();
 	return webm(all, { width, height, duration: seconds * 1000 });
 }

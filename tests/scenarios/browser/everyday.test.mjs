@@ -328,7 +328,7 @@ test('an edit keeps the byte order mark and line ends, and a conflict loses neit
 	await page.getByRole('heading', { level: 1, name: 'shopping (1).txt' }).waitFor();
 	assert.deepEqual([String(await stored(node, name)), String(await stored(node, 'notes/shopping (1).txt'))], ['theirs\n', '\ufeffmilk\r\nmine\r\n']);
 
-	for (const [bytes, refusal] of [[Buffer.from('grün', 'latin1'), 'is not UTF-8 text'], [Buffer.alloc((1 << 20) + 1, 'a line\n'), 'limit of 1 MiB']]) {
+	for (const [bytes, refusal] of [[Buffer.from('grün', 'latin1'), 'is not UTF-8 text'], [Buffer.alloc((1 << 20) + 1, `${'a line'.repeat(12)}\n`), 'limit of 1 MiB']]) {
 		await node.put('notes/shopping (1).txt', bytes, 'text/plain');
 		await page.getByRole('button', { name: 'Edit' }).click();
 		await page.getByText(refusal).waitFor();

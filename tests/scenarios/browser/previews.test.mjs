@@ -57,7 +57,7 @@ test('hostile HTML and SVG are shown and stay inert', async () => {
 
 test('sound and text have previews', async () => {
 	await node.put('media/siren.wav', wav(20), 'audio/wav');
-	await node.put('media/long.txt', 'line\n'.repeat(200_000), 'text/plain');
+	await node.put('media/long.txt', `${'x'.repeat(79)}\n`.repeat(12_500), 'text/plain');
 	await node.put('media/bare', 'just words', 'application/octet-stream');
 	const page = await open(browser, `${node.url}/file/media/siren.wav`);
 	await eventually('its length is known', () => page.locator('audio').evaluate((a) => Math.abs(a.duration - 20) < 0.1));

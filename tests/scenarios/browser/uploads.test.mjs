@@ -97,6 +97,15 @@ test('an upload is cancelled, leaves nothing, and succeeds when tried again', as
 	await close(page);
 });
 
+/** Runs in a page: uploads to matching URLs never start. `page.route` would copy the body of every part into this process. */
+function holdRequests(pattern) {
+	const { open } = XMLHttpRequest.prototype;
+	XMLHttpRequest.prototype.open = function (method, url, ...rest) {
+		if (pattern.test(url)) this.send = () => {};
+		open.call(this, method, url, ...rest);
+	};
+}
+
 test('a large file goes on where it was when the page was closed over it', async () => {
 	const path = join(folder, 'large.bin');
 	const bytes = randomBytes(65 << 20);
@@ -104,7 +113,7 @@ test('a large file goes on where it was when the page was closed over it', async
 	const put = [];
 	const choose = async (heldParts) => {
 		const page = await open(browser, `${node.url}/files/parts`);
-		if (heldParts) await page.route(heldParts, () => {});
+		if (heldParts) await page.evaluate(holdRequests, heldParts);
 		page.on('requestfinished', (request) => request.method() === 'PUT' && put.push(request.url().split('/').pop()));
 		await page.getByTestId('file-input').setInputFiles(path);
 		return page;
@@ -113,6 +122,7 @@ test('a large file goes on where it was when the page was closed over it', async
 	await eventually('two parts are there', async () => put.length >= 2);
 	await first.close();
 	const before = put.length;
+	assert.equal(before, 2, 'the other parts were held');
 	const second = await choose();
 	await eventually('it is stored', async () => (await state(second, 'parts/large.bin')) === 'done');
 	assert.ok(put.length - before <= 3, `sent again: ${put}`);
