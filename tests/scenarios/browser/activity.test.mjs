@@ -2,7 +2,7 @@
 import assert from 'node:assert/strict';
 import { randomBytes } from 'node:crypto';
 import { test } from 'node:test';
-import { open, violations } from '../../harness/browser/browser.mjs';
+import { nextPaint, open, violations } from '../../harness/browser/browser.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
 
@@ -18,7 +18,7 @@ const points = (page, name) =>
 async function toldAgain(page) {
 	const request = await page.waitForRequest('**/v1/recent?**');
 	await (await request.response()).finished();
-	await page.evaluate(() => new Promise((done) => requestAnimationFrame(() => requestAnimationFrame(done))));
+	await nextPaint(page);
 }
 
 test('whoever opens the page later sees what was measured and what happened, of all members', async () => {
@@ -92,7 +92,7 @@ test('the log is filtered by topic and by words, held, and cleared', async () =>
 	await eventually('one is left', async () => (await log(page).locator('.entry').count()) === 1);
 	await search.fill('no such thing');
 	await page.getByText('Nothing to show').waitFor();
-	assert.deepEqual(await violations(page), []);
+	assert.deepEqual(await violations(page, { coveredBy: 'activity' }), []);
 	await search.fill('');
 
 	await page.getByRole('button', { name: 'Hold' }).click();

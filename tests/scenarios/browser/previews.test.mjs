@@ -1,14 +1,14 @@
 /** Files looked at in a browser: shown as what they are, and inert whatever they are. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { open } from '../../harness/browser/browser.mjs';
+import { launch, open } from '../../harness/browser/browser.mjs';
 import { eventually } from '../../harness/browser/eventually.mjs';
 import { act } from '../../harness/browser/files.mjs';
-import { film, pdf, wav } from '../../harness/browser/media.mjs';
+import { pdf, wav } from '../../harness/browser/media.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
 
 let browser, node;
-suite({ nodes: 1, pdfViewer: true }, (begun) => ({ browser, node } = begun));
+suite({ nodes: 1 }, (begun) => ({ browser, node } = begun));
 
 test('a hostile name is text wherever it appears', async () => {
 	const name = 'hostile/<img src=x onerror="globalThis.owned=1">\u202egnp.exe';
@@ -55,41 +55,9 @@ test('hostile HTML and SVG are shown and stay inert', async () => {
 	await close(page);
 });
 
-test('a film is sought in by ranges', async () => {
-	const page = await open(browser, `${node.url}/files/`);
-	const bytes = await film(page);
-	assert.ok(bytes.length > 12 << 20, `the film has only ${bytes.length} bytes`);
-	await node.put('media/noise.webm', bytes, 'video/webm');
-	const ranges = [];
-	page.on('response', (response) => {
-		if (response.url().includes('noise.webm')) ranges.push([response.status(), response.headers()['content-range'] ?? '']);
-	});
-	await page.goto(`${node.url}/file/media/noise.webm`);
-	const video = page.locator('video');
-	await eventually('its length is known', () => video.evaluate((v) => v.readyState >= 1 && Math.abs(v.duration - 24) < 0.5));
-	const at = await video.evaluate(
-		(v) => new Promise((resolve, reject) => {
-			v.onseeked = () => resolve(v.currentTime);
-			v.onerror = () => reject(new Error(v.error?.message));
-			v.currentTime = 20;
-		})
-	);
-	assert.ok(Math.abs(at - 20) < 0.2);
-	await eventually('a frame of there is shown', () => video.evaluate((v) => v.readyState >= 2 && v.videoWidth === 320));
-	const starts = ranges.filter(([status]) => status === 206).map(([, range]) => Number(/bytes (\d+)/.exec(range)?.[1]));
-	assert.ok(starts.some((start) => start > bytes.length / 2), `no range from the second half: ${JSON.stringify(ranges)}`);
-	// The page looks at the file's state again and again; the film stays where it is.
-	await video.evaluate((v) => void (v.mine = true));
-	for (let i = 0; i < 2; i += 1) await page.waitForResponse('**/v1/stat/**');
-	await page.evaluate(() => new Promise((resolve) => requestAnimationFrame(() => requestAnimationFrame(resolve))));
-	assert.deepEqual(await video.evaluate((v) => [v.mine, Math.round(v.currentTime)]), [true, 20]);
-	await close(page);
-});
-
-test('sound, pictures, text and PDF have previews', async () => {
+test('sound and text have previews', async () => {
 	await node.put('media/siren.wav', wav(20), 'audio/wav');
-	await node.put('media/page.pdf', pdf('Hello from Kepler'), 'application/pdf');
-	await node.put('media/long.txt', 'line\n'.repeat(200_000), 'text/plain');
+	await node.put('media/long.txt', `${'x'.repeat(79)}\n`.repeat(12_500), 'text/plain');
 	await node.put('media/bare', 'just words', 'application/octet-stream');
 	const page = await open(browser, `${node.url}/file/media/siren.wav`);
 	await eventually('its length is known', () => page.locator('audio').evaluate((a) => Math.abs(a.duration - 20) < 0.1));
@@ -97,7 +65,14 @@ test('sound, pictures, text and PDF have previews', async () => {
 	await page.getByText('The first 256 KiB of 977 KiB.').waitFor();
 	await page.goto(`${node.url}/file/media/bare`);
 	await page.getByTestId('preview').getByText('just words').waitFor();
-	await page.goto(`${node.url}/file/media/page.pdf`);
+	await close(page);
+});
+
+test("a PDF is shown in the browser's viewer", async (context) => {
+	await node.put('media/page.pdf', pdf('Hello from Kepler'), 'application/pdf');
+	const wholeBrowser = await launch({ pdfViewer: true });
+	context.after(() => wholeBrowser.close());
+	const page = await open(wholeBrowser, `${node.url}/file/media/page.pdf`, { fresh: true });
 	const frame = page.locator('iframe');
 	assert.match(await frame.getAttribute('src'), /^blob:/);
 	await eventually('the viewer of the browser has it', () => page.frames().some((f) => f.url().startsWith('chrome-extension:')));

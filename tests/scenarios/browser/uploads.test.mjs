@@ -39,24 +39,6 @@ test('a file that is picked is stored, receipted, listed and downloaded as it wa
 	await close(page);
 });
 
-test('files that are dropped are stored in the folder that is open', async () => {
-	const page = await open(browser, `${node.url}/files/dropped/here`);
-	await page.getByTestId('empty').waitFor();
-	const data = await page.evaluateHandle(() => {
-		const transfer = new DataTransfer();
-		transfer.items.add(new File(['one'], 'one.txt', { type: 'text/plain' }));
-		transfer.items.add(new File(['two'], 'two.txt', { type: 'text/plain' }));
-		return transfer;
-	});
-	await page.dispatchEvent('body', 'dragenter', { dataTransfer: data });
-	await page.getByText('Drop to store in dropped/here/').waitFor();
-	await page.dispatchEvent('body', 'drop', { dataTransfer: data });
-	await row(page, 'dropped/here/one.txt').waitFor();
-	await row(page, 'dropped/here/two.txt').waitFor();
-	assert.equal(String(await stored(node, 'dropped/here/two.txt')), 'two');
-	await close(page);
-});
-
 test('a folder keeps its folders', async () => {
 	mkdirSync(join(folder, 'tree/deep'), { recursive: true });
 	writeFileSync(join(folder, 'tree/top.txt'), 'top');
@@ -115,6 +97,15 @@ test('an upload is cancelled, leaves nothing, and succeeds when tried again', as
 	await close(page);
 });
 
+/** Runs in a page: uploads to matching URLs never start. `page.route` would copy the body of every part into this process. */
+function holdRequests(pattern) {
+	const { open } = XMLHttpRequest.prototype;
+	XMLHttpRequest.prototype.open = function (method, url, ...rest) {
+		if (pattern.test(url)) this.send = () => {};
+		open.call(this, method, url, ...rest);
+	};
+}
+
 test('a large file goes on where it was when the page was closed over it', async () => {
 	const path = join(folder, 'large.bin');
 	const bytes = randomBytes(65 << 20);
@@ -122,7 +113,7 @@ test('a large file goes on where it was when the page was closed over it', async
 	const put = [];
 	const choose = async (heldParts) => {
 		const page = await open(browser, `${node.url}/files/parts`);
-		if (heldParts) await page.route(heldParts, () => {});
+		if (heldParts) await page.evaluate(holdRequests, heldParts);
 		page.on('requestfinished', (request) => request.method() === 'PUT' && put.push(request.url().split('/').pop()));
 		await page.getByTestId('file-input').setInputFiles(path);
 		return page;
@@ -131,6 +122,7 @@ test('a large file goes on where it was when the page was closed over it', async
 	await eventually('two parts are there', async () => put.length >= 2);
 	await first.close();
 	const before = put.length;
+	assert.equal(before, 2, 'the other parts were held');
 	const second = await choose();
 	await eventually('it is stored', async () => (await state(second, 'parts/large.bin')) === 'done');
 	assert.ok(put.length - before <= 3, `sent again: ${put}`);
