@@ -58,6 +58,9 @@ pub enum Cluster {
     /// --lost, and the remaining members become the cluster. Data that only the lost members held is gone,
     /// and one that returns joins as a new node.
     ///
+    /// A member that may have the only copy of files, because the others have not received them yet,
+    /// also needs --lost.
+    ///
     /// If the removal has to wait, the command says why and exits with 5. The node keeps the request until it
     /// is done or cancelled, or the member returns.
     #[command(after_help = "Examples:
@@ -67,7 +70,7 @@ pub enum Cluster {
         /// The members.
         #[arg(required = true, value_name = "NODE")]
         nodes: Vec<NodeId>,
-        /// A majority is permanently lost: make the remaining members the cluster.
+        /// Their disks are permanently lost: make the remaining members the cluster.
         #[arg(long)]
         lost: bool,
         /// Cancel a removal that waits. Send this to the node that accepted it.

@@ -55,12 +55,9 @@ pub async fn repair(client: &Client, output: &Output, steer: Steer, bandwidth: O
 /// Takes members that will not return from the roster.
 pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bool) -> Result<()> {
     let request = async |node: Vec<NodeId>| client.call(ForgetNode { node, lost }).send().await;
-    if lost {
-        return report(output, &request(nodes.to_vec()).await?, "the remaining members now form the cluster");
-    }
     let together = match request(nodes.to_vec()).await {
         // An earlier release takes one member at a time.
-        Err(error) if nodes.len() > 1 && error.status() == Some(400) => None,
+        Err(error) if !lost && nodes.len() > 1 && error.status() == Some(400) => None,
         accepted => Some(accepted?),
     };
     if let Some(answer) = together.as_ref().and_then(|accepted| accepted.nodes.first())
@@ -70,6 +67,9 @@ pub async fn forget(client: &Client, output: &Output, nodes: &[NodeId], lost: bo
             "the removal is not done yet: {cause}. {} keeps trying: `kepler health` says what to do, and --cancel ends it",
             answer.node
         )));
+    }
+    if lost && let Some(accepted) = &together {
+        return report(output, accepted, "the remaining members now form the cluster");
     }
     for node in nodes {
         let what = format!("{node} is being removed; `kepler cluster ring` shows the roster");

@@ -359,6 +359,14 @@ impl Driver {
                 warn!(%error, "could not record that references may be lost");
                 return;
             }
+            if self.told.is_none() {
+                match self.handles.store.cluster().last_search(roster.number).await {
+                    Ok(record) => self.machine.handle(now, Input::LastSearch(record)),
+                    Err(error) => {
+                        warn!(%error, "could not read the last check for lost chunks; repeating it")
+                    }
+                }
+            }
             self.told = Some(roster.number);
             self.machine.handle(now, Input::Roster(roster.as_ref().clone()));
         }

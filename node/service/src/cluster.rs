@@ -35,7 +35,7 @@ use kepler_api::wire::{Answer, Question, Told};
 use kepler_api::{recent, wire};
 use kepler_base::clock::wall_clock;
 use kepler_chunks::health;
-use kepler_chunks::health::{Facts, Onsets};
+use kepler_chunks::health::{Facts, Onsets, RemovalRisk};
 use kepler_members::replica::Operator;
 use kepler_replication::catalog::{CatalogHandle, CommandError};
 use kepler_replication::chunks::Chunks;
@@ -427,22 +427,28 @@ impl Cluster {
                     .to_owned(),
             ));
         }
-        if !lost {
+        // While a majority can vote, `lost` only accepts the risk to files.
+        let is_voted = !lost
+            || (self.check_forgettable(&nodes).await.is_ok() && self.removal_risk(&nodes).await.is_some());
+        if is_voted {
             self.check_forgettable(&nodes).await?;
             self.check_dispensable(&nodes).await?;
             self.recoder().await_ready().await;
+        }
+        if !lost && let Some(risk) = self.removal_risk(&nodes).await {
+            return Err(OperatorError::Conflict(risk.refusal(&nodes)));
         }
         // In a task, so that a client that disconnects does not stop it between two members.
         let catalog = self.catalog.clone();
         let named = nodes.clone();
         let forgetting = self.handles.tasks.spawn(async move {
-            if lost {
+            if !is_voted {
                 return catalog.operate(Operator::ForgetLost(nodes)).await.map_err(not_followed);
             }
             forget_each(&catalog, &nodes).await
         });
         forgetting.await??;
-        let detail = if lost { None } else { self.await_removal(&named).await? };
+        let detail = if is_voted { self.await_removal(&named).await? } else { None };
         Ok(api::Accepted { nodes: vec![api::Answered { node: self.handles.me, accepted: true, detail }] })
     }
 
@@ -488,6 +494,24 @@ impl Cluster {
         match nodes.iter().find_map(|node| health::why_not_forgettable(&roster, &answered, node)) {
             Some(why) => Err(OperatorError::Conflict(why)),
             None => Ok(()),
+        }
+    }
+
+    /// Whether files may be only on `nodes`. Waits briefly for members that are still finding that out.
+    async fn removal_risk(&self, nodes: &BTreeSet<NodeId>) -> Option<RemovalRisk> {
+        let begun = Instant::now();
+        loop {
+            let roster = self.handles.roster_status.borrow().roster().cloned()?;
+            let view = self.view();
+            let mut asked = &self.members.reachable() - &health::successors(Some(&roster), &view);
+            asked.insert(self.handles.me);
+            let mut reports = self.members.health(asked, &view).await;
+            reports.retain(|report| report.answered);
+            let risk = RemovalRisk::of(&roster, &reports, nodes);
+            if risk != Some(RemovalRisk::Unverified) || begun.elapsed() >= COMPARISON {
+                return risk;
+            }
+            tokio::time::sleep(COMPARISON / 10).await;
         }
     }
 

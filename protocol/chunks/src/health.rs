@@ -19,6 +19,7 @@ mod background;
 mod commands;
 mod copies;
 mod disks;
+mod filling;
 mod hosts;
 mod margin;
 mod network;
@@ -41,6 +42,7 @@ use kepler_types::shard::Scheme;
 use kepler_types::view::{State, View};
 
 pub use self::copies::without_backup;
+pub use self::filling::RemovalRisk;
 pub use self::onsets::Onsets;
 pub use self::summary::{SummaryFacts, summarize};
 use crate::room::ClusterRoom;

@@ -33,7 +33,7 @@
 //! | [`Action::Collect`] | [`ActionOutcome::Collected`] | does the same for each chunk, checking [`rules::collect`] |
 //! | [`Action::Refer`] | [`ActionOutcome::Referred`] | walks all surviving versions, and records their references to chunks whose references are in doubt |
 //! | [`Action::Recount`] | [`ActionOutcome::Recounted`] | does the same, and then clears the doubts |
-//! | [`Action::Search`] | [`ActionOutcome::Searched`] | walks all surviving versions for chunks that belong here, are unknown here and are on no node. Notes that they are needed, reports [`Input::Lost`] for each, and stores for which members it has searched |
+//! | [`Action::Search`] | [`ActionOutcome::Searched`] | walks all versions for chunks that belong here and are unknown here, as far as the [`SearchGoal`] says. Then stores the [`SearchRecord`] |
 //! | [`Action::SetAside`] | [`Input::Lost`], or nothing | quarantines a piece if it is still unreadable |
 //! | [`Action::Recheck`] | [`ActionOutcome::Rechecked`] | reads some of the unreadable pieces again, and of the quarantined ones that are needed and missing. Intact ones count again |
 //! | [`Action::Rebuild`] | nothing | decodes the chunk of a local shard, checks the CID, and replaces the shard if it differs |
@@ -70,7 +70,8 @@
 //! | [`dispatch`] | how answers and finished actions are handled, and how peers are answered |
 //! | [`holding`], [`message`] | the inventory of a disk, and how two nodes compare theirs; the wire format |
 //! | [`rules`] | what the store's transactions check before they mark, promise or collect |
-//! | [`scrub`] | when chunks are hashed again, and chunks that all disks have lost are searched for |
+//! | [`scrub`] | when chunks are hashed again |
+//! | [`search`] | whether this node is filled, and when the files are walked for chunks that it has never received |
 //! | [`recheck`] | when unreadable and quarantined pieces are read again |
 //! | [`departure`] | when a decommissioned node may stop, and that at least one member remains |
 //! | [`health`] | what is reported to operators |
@@ -108,6 +109,7 @@ mod rounds;
 pub mod rules;
 mod sampling;
 mod scrub;
+mod search;
 mod settling;
 mod stand_in;
 mod stripe_jobs;
@@ -145,7 +147,9 @@ use recheck::Rechecks;
 use repair_queue::{Plan, Step};
 use rings::Rings;
 use rounds::Rounds;
-use scrub::{Scrub, Search};
+use scrub::Scrub;
+use search::Search;
+pub use search::{AWAITED_FILL, AWAITED_SEARCH, SearchGoal, SearchRecord, SearchReport, SearchRequest};
 use stripe_jobs::StripeJobs;
 use stripes::Stripes;
 use survey::Survey;
@@ -207,7 +211,7 @@ impl Replicator {
             releases: Releases::new(config.limits),
             fetches: Fetches::new(config.limits),
             scrub: Scrub::new(now, config.scrub_interval),
-            search: Search::new(now),
+            search: Search::default(),
             doubts: Doubts::default(),
             rechecks: Rechecks::default(),
             ready: false,
@@ -232,12 +236,14 @@ impl Replicator {
                 let joining = view.members().filter(|member| member.state == State::Joining);
                 self.plan.joining = joining.map(|member| member.id).collect();
                 let change = self.rings.handle_view(now, view);
+                self.search.handle_absences(now, self.rings.absent_peers());
                 self.rings_changed(now, change);
             }
             Input::Roster(roster) => {
-                self.search.members = rules::databases(&roster);
+                self.search.handle_roster(now, roster.number, rules::databases(&roster));
                 self.doubts.outdate();
                 let change = self.rings.handle_roster(now, roster);
+                self.search.handle_absences(now, self.rings.absent_peers());
                 self.rings_changed(now, change);
             }
             Input::Ready(ready) => {
@@ -273,6 +279,7 @@ impl Replicator {
                     self.rechecks.hurry(now);
                 }
             }
+            Input::LastSearch(record) => self.search.record = record,
             Input::LastScrub(last) => self.scrub.rest_after(now, last),
             Input::Scrub(api::Action::Start) => self.scrub.hurry(now),
             Input::Scrub(action) => self.scrub.health.paused = action == api::Action::Pause,
@@ -408,9 +415,9 @@ impl Replicator {
             self.rounds.retry_later(now);
         }
         if self.ready
-            && let Some(members) = self.search.next(now)
+            && let Some(request) = self.search.next(now)
         {
-            self.act(Call::Search, |id| Action::Search { id, members });
+            self.act(Call::Search, |id| Action::Search { id, request });
         }
         self.start_reference_walk(now);
         if let Some((restart, limit)) = self.scrub.next(now) {

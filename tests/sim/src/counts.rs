@@ -249,7 +249,9 @@ impl World {
                 );
             }
             Action::Note(_) => {}
-            Action::Search { id, .. } => self.done(READING, at, id, ActionOutcome::Searched(true)),
+            Action::Search { id, .. } => {
+                self.done(READING, at, id, ActionOutcome::Searched(Some(Default::default())))
+            }
             // Nothing was lost, deleted or moved.
             other => panic!("n{at} wants {other:?}"),
         }

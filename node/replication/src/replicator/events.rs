@@ -26,6 +26,9 @@ const MOVED_A_SECOND: u32 = 10;
 /// Deletions of single chunks are told together, this often.
 const RELEASED_EVERY: Duration = Duration::from_secs(1);
 
+/// The most entries of [`NodeHealth::waiting`].
+const MAX_WAITING: usize = 16;
+
 impl Driver {
     /// How healed this node is, as people are told it.
     pub(super) async fn health(&self) -> NodeHealth {
@@ -47,18 +50,16 @@ impl Driver {
         };
         let room_left = usage.and_then(|usage| usage.room_left().or(refuses_shards.then(|| usage.room())));
         let for_disks = self.waiting_for_disks().await;
+        // Other members judge by what the machine waits for, so many removals must not displace that.
+        let room = MAX_WAITING.saturating_sub(health.waiting.len() + for_disks.iter().len());
+        let commands = self.waiting_commands().into_iter().take(room);
         let counts = health.counts(self.handles.me);
         NodeHealth {
             scrub,
             room_left,
             is_at_capacity: (room_left.is_some() && usage.is_some_and(|usage| usage.is_capped))
                 .then_some(true),
-            waiting: for_disks
-                .into_iter()
-                .chain(self.waiting_commands())
-                .chain(health.waiting)
-                .take(16)
-                .collect(),
+            waiting: for_disks.into_iter().chain(commands).chain(health.waiting).collect(),
             is_recount_blocked: self.worker.is_recount_blocked.load(Ordering::Relaxed),
             ..counts
         }

@@ -6,8 +6,7 @@ use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::Ordering;
 use std::time::Instant;
 
-use kepler_chunks::replicator::Input;
-use kepler_chunks::replicator::rules::Databases;
+use kepler_chunks::replicator::{Input, SearchGoal, SearchReport, SearchRequest};
 use kepler_chunks::retrieval;
 use kepler_chunks::throttle::Pace;
 use kepler_store::{DatabaseError, ReadError};
@@ -136,36 +135,29 @@ enum RecountError {
 }
 
 impl Worker {
-    /// Looks once for each set of members for what was lost with all disks that had it. Whether all files could be looked at.
-    ///
-    /// Each member fetches what belongs to it and nobody has: in vain, until somebody comes back with it, and so it is counted
-    /// as missing.
-    pub(super) async fn search(&self, members: Databases) -> bool {
-        let looked = async {
-            if self.handles.store.cluster().searched_databases().await? == members {
-                return Ok(());
-            }
-            let begun = Instant::now();
-            let lost = self.find_lost().await?;
-            self.handles.store.cluster().note_searched(members).await?;
-            debug!(lost, elapsed_ms = begun.elapsed().as_millis(), "checked all files for lost chunks");
-            if lost > 0 {
-                warn!(chunks = lost, "files need these chunks, and no reachable member has them");
-            }
-            Ok::<(), ReadError>(())
-        };
-        let looked = looked.await;
-        looked.inspect_err(|error| warn!(%error, "could not check for lost chunks; retrying later")).is_ok()
+    /// Searches all files for the chunks that belong here and are not here; `None` if that failed.
+    pub(super) async fn search(&self, request: &SearchRequest) -> Option<SearchReport> {
+        let begun = Instant::now();
+        let found = self.find_lacking(request.goal).await;
+        let report = found
+            .inspect_err(|error| warn!(%error, "could not check for lost chunks; retrying later"))
+            .ok()?;
+        let elapsed_ms = begun.elapsed().as_millis();
+        debug!(goal = ?request.goal, report.lacks_chunks, elapsed_ms, "checked all files for lost chunks");
+        if let Err(error) = self.handles.store.cluster().note_search(request.record(&report)).await {
+            warn!(%error, "could not record the check for lost chunks; the next start repeats it");
+        }
+        Some(report)
     }
 
-    /// How many chunks belong here of which the members have neither a copy nor enough shards. They are noted as needed, and so fetched for as long as they are.
-    async fn find_lost(&self) -> Result<u64, ReadError> {
+    async fn find_lacking(&self, goal: SearchGoal) -> Result<SearchReport, ReadError> {
         let mut needs = Needs::new(self);
-        let mut count = 0;
+        let mut report = SearchReport::default();
+        let mut lost = 0;
         loop {
             let mut some = needs.next().await?;
             if some.is_empty() {
-                return needs.finish().await.map(|()| count);
+                break;
             }
             {
                 let roster_status = self.handles.roster_status.borrow();
@@ -177,17 +169,35 @@ impl Worker {
                 .throttle()
                 .beside_clients(self.handles.store.references().unknown(some))
                 .await?;
+            report.lacks_chunks |= !unknown.is_empty() || needs.unreadable.is_some();
+            if report.lacks_chunks && goal == SearchGoal::Fill {
+                return Ok(report);
+            }
             if unknown.is_empty() {
                 continue;
             }
-            let ids: Vec<ChunkId> = unknown.iter().map(|(chunk, _)| *chunk).collect();
-            let asking = self.chunks.pieces(&ids, HOLDERS_WITHIN);
-            let pieces = self.handles.swarm.throttle().beside_clients(asking).await?;
-            let lost = unknown.into_iter().zip(pieces).filter(|(_, pieces)| !retrieval::is_readable(pieces));
-            let missed = self.handles.store.references().miss(lost.map(|(need, _)| need).collect()).await?;
-            count += missed.len() as u64;
-            missed.into_iter().for_each(|chunk| self.tell(Input::Lost(chunk)));
+            let unreachable = self.unreachable(unknown).await?;
+            unreachable.iter().for_each(|(chunk, _)| report.add_unreachable(*chunk));
+            if goal == SearchGoal::Losses {
+                let missed = self.handles.store.references().miss(unreachable).await?;
+                lost += missed.len();
+                missed.into_iter().for_each(|chunk| self.tell(Input::Lost(chunk)));
+            }
         }
+        needs.finish().await?;
+        if lost > 0 {
+            warn!(chunks = lost, "files need these chunks, and no reachable member has them");
+        }
+        Ok(report)
+    }
+
+    /// Those of these chunks of which the reachable members have neither a copy nor enough shards.
+    async fn unreachable(&self, needs: Vec<(ChunkId, Dot)>) -> Result<Vec<(ChunkId, Dot)>, ReadError> {
+        let ids: Vec<ChunkId> = needs.iter().map(|(chunk, _)| *chunk).collect();
+        let asking = self.chunks.pieces(&ids, HOLDERS_WITHIN);
+        let pieces = self.handles.swarm.throttle().beside_clients(asking).await?;
+        let unreachable = needs.into_iter().zip(pieces).filter(|(_, pieces)| !retrieval::is_readable(pieces));
+        Ok(unreachable.map(|(need, _)| need).collect())
     }
 
     async fn is_held(&self, id: ChunkId) -> Result<bool, ReadError> {

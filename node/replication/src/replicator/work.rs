@@ -219,8 +219,8 @@ impl Worker {
                 worker.recount().await;
                 ActionOutcome::Recounted
             }),
-            Action::Search { id, members } => {
-                self.start(id, async move { ActionOutcome::Searched(worker.search(members).await) })
+            Action::Search { id, request } => {
+                self.start(id, async move { ActionOutcome::Searched(worker.search(&request).await) })
             }
             Action::SetAside { chunk } => {
                 self.spawn(async move { worker.set_aside(chunk, Unreadable::SetAside).await })

@@ -6,7 +6,8 @@ use std::{fs, io};
 
 use kepler_base::clock::wall_millis;
 use kepler_catalog::roster::council::stored_cluster;
-use kepler_chunks::replicator::rules::{DatabaseBindings, Databases, DroppedDatabases};
+use kepler_chunks::replicator::SearchRecord;
+use kepler_chunks::replicator::rules::{DatabaseBindings, DroppedDatabases};
 use kepler_members::swim::{Record, Statement};
 use kepler_types::identity::ClusterId;
 use kepler_types::typed;
@@ -27,6 +28,9 @@ const BOUND: &str = "roster_databases";
 
 /// The members' databases for which lost chunks were last looked for.
 const SEARCHED: &str = "searched_databases";
+
+/// See [`SearchRecord::filled_under`].
+const FILLED: &str = "filled_under_roster";
 
 const DROPPED: &str = "dropped_databases";
 
@@ -137,20 +141,32 @@ impl ClusterState {
         self.db.query(|db| Ok(DatabaseBindings { databases: noted(db, BOUND)?, dropped: dropped(db)? })).await
     }
 
-    /// The members' databases for which lost chunks were last looked for in all files.
+    /// The record of the last search. Releases up to 0.4.0 did not store whether the node was filled, so their search is
+    /// recorded as having found it filled under `roster`.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn searched_databases(&self) -> Result<Databases, DatabaseError> {
-        self.db.query(|db| noted(db, SEARCHED)).await
+    pub async fn last_search(&self, roster: u64) -> Result<SearchRecord, DatabaseError> {
+        let members = self.db.query(|db| noted(db, SEARCHED)).await?;
+        let stored: Option<u64> = self.db.query(|db| noted(db, FILLED)).await?;
+        let record = SearchRecord { members, filled_under: stored.unwrap_or(roster) };
+        if stored.is_none() && !record.members.is_empty() {
+            self.note_search(record.clone()).await?;
+        }
+        Ok(record)
     }
 
-    /// Notes that they were looked for.
+    /// Stores the record of a search.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn note_searched(&self, databases: Databases) -> Result<(), DatabaseError> {
-        self.db.execute(move |db| Ok(set_meta(db, SEARCHED, encode(&databases))?)).await
+    pub async fn note_search(&self, record: SearchRecord) -> Result<(), DatabaseError> {
+        self.db
+            .execute(move |db| {
+                set_meta(db, SEARCHED, encode(&record.members))?;
+                Ok(set_meta(db, FILLED, encode(&record.filled_under))?)
+            })
+            .await
     }
 
     /// Records the bound and the dropped databases. From now on, unseen dots of a dropped database count as ended, so call

@@ -11,7 +11,7 @@ use kepler_api::{Health, HealthProblem, MarginReport, NodeHealth, ProblemKind};
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 
-use super::{Facts, Findings, count, listed, note, silent_members, verb};
+use super::{Facts, Findings, count, filling, listed, note, silent_members, verb};
 
 /// Whether shards exist, or are being made.
 pub(super) fn is_coded(health: &Health) -> bool {
@@ -44,7 +44,11 @@ pub(super) fn report(
             && counted_for.is_none_or(|number| number >= roster.number)
             && n.margin.as_ref().map(|m| m.redundancy).unwrap_or_default() == health.redundancy
     };
-    let is_known = !members.up.is_empty() && members.up.iter().all(is_current);
+    let unverified = filling::unverified(roster, nodes, &members.down);
+    if !unverified.is_empty() {
+        findings.push(filling::problem(&unverified, &members.down));
+    }
+    let is_known = unverified.is_empty() && !members.up.is_empty() && members.up.iter().all(is_current);
     if is_coded(health) {
         explain(roster, health, &members, bound, findings);
     } else if bound < 0 && health.missing == 0 {

@@ -14,7 +14,8 @@ pub use kepler_types::wire::Unreachable;
 use super::holding::{Need, Note, Page};
 use super::limits::Limits;
 use super::message::{Answer, Holds, Item, Question, StripeReport, Vouch};
-use super::rules::{Claim, Databases, GcGrace, KeepReason, PROMISE};
+use super::rules::{Claim, GcGrace, KeepReason, PROMISE};
+use super::search::{SearchRecord, SearchReport, SearchRequest};
 use super::sums::{Cuts, PassScope, Sums};
 use crate::throttle::Pace;
 
@@ -109,6 +110,8 @@ pub enum Input {
     Scrub(api::Action),
     /// Sent at startup if an earlier process completed a scrub, and no other scrub has begun since.
     LastScrub(LastScrub),
+    /// Sent before the first roster: what an earlier process stored of its search.
+    LastSearch(SearchRecord),
 }
 
 /// Work for the executor. The table in the [module](super) has the details.
@@ -237,13 +240,12 @@ pub enum Action {
         /// The id of the action.
         id: ActionId,
     },
-    /// Search all files for chunks that this node owns but has no record of, and that no node holds. Report [`Input::Lost`]
-    /// for each. Skip the search if this process or an earlier one has done it for these members.
+    /// Search all files for chunks that this node owns but has no record of. Then store [`SearchRequest::record`].
     Search {
         /// The id of the action.
         id: ActionId,
-        /// The members' databases, as the roster binds them.
-        members: Databases,
+        /// What to search for.
+        request: SearchRequest,
     },
     /// Quarantine an unreadable piece whose stripe is complete without it, unless it can be read by now; then [`Input::Lost`].
     SetAside {
@@ -315,8 +317,8 @@ pub enum ActionOutcome {
     Referred(bool),
     /// Of [`Action::Recount`], whether it succeeded or not.
     Recounted,
-    /// Of [`Action::Search`]: whether all files could be examined.
-    Searched(bool),
+    /// Of [`Action::Search`]; `None` if it failed.
+    Searched(Option<SearchReport>),
     /// Of [`Action::Recheck`].
     Rechecked(RecheckReport),
     /// Of [`Action::Scrub`].

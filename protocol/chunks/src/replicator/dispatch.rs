@@ -215,7 +215,7 @@ impl Replicator {
             }
             // The next pass finds any chunks that are still in doubt.
             (Call::Recount, ActionOutcome::Recounted) => self.recounting = false,
-            (Call::Search, ActionOutcome::Searched(whole)) => self.search.ended(now, whole),
+            (Call::Search, ActionOutcome::Searched(report)) => self.search.ended(now, report),
             (Call::Recheck, ActionOutcome::Rechecked(step)) => self.handle_rechecked(now, &step),
             (Call::Scrub, ActionOutcome::Scrubbed(step)) => {
                 let over = self.scrub.stepped(now, &step);

@@ -18,7 +18,7 @@ pub struct Health {
     /// How long this node has lacked a complete comparison with all peers, since its start or a change of the rings. While
     /// this is set, the counts may be too low.
     pub comparing: Option<Duration>,
-    /// Whether a search is outstanding: for chunks lost with the disks of former members, or for files that need an
+    /// Whether a search is outstanding: for chunks that only former or absent members had, or for files that need an
     /// unreadable chunk in doubt. Anti-entropy reveals neither.
     pub searching: bool,
     /// The number of the roster that the counts refer to.
@@ -36,7 +36,7 @@ pub struct Health {
     /// Their bytes on the wire.
     pub bytes_per_second: u64,
     /// Lost chunks. A version needs each of them, its local file is missing or corrupt, and at least two attempts to fetch it
-    /// have failed.
+    /// have failed. Also the chunks that this node has never received, and that only absent members can have.
     pub missing: BTreeSet<ChunkId>,
     /// The number of lost chunks that `missing` does not list.
     pub missing_unlisted: u64,
@@ -115,6 +115,7 @@ impl Health {
             breaker: self.breaker,
             paused: self.paused,
             awaited: self.awaited,
+            waiting: self.waiting.clone(),
             ..NodeHealth::idle(node)
         }
     }
@@ -141,6 +142,9 @@ impl Replicator {
         let mut wait = |what: &str, until: Option<Instant>| {
             waiting.push(Waiting { what: what.into(), until_secs: until.map(|at| at.since(now).as_secs()) });
         };
+        if let Some(what) = self.search.awaited() {
+            wait(what, None);
+        }
         if let Some(at) = self.rings.next_given_up() {
             wait("absent members to return before their chunks are copied", Some(at));
         }
@@ -175,7 +179,7 @@ impl Replicator {
             absent,
             replaced,
             comparing: self.rounds.incomplete.map(|since| now.since(since)),
-            searching: (self.ready && !self.search.is_over()) || self.doubts.may_hide_loss(),
+            searching: (self.ready && self.search.may_hide_loss()) || self.doubts.may_hide_loss(),
             copies_per_second,
             bytes_per_second,
             missing: self.fetches.needed_chunks(true),
@@ -193,6 +197,7 @@ impl Replicator {
             ..self.plan.health()
         };
         self.stripes.report(&mut health);
+        self.search.report(&mut health);
         health.moving += self.mending.moving();
         health
     }

@@ -23,6 +23,7 @@ use kepler_types::time::Instant;
 use kepler_types::view::{Member, State, View};
 
 use super::holding::Holding;
+use super::search::Absences;
 use super::sums::Cuts;
 use super::{rules, stand_in};
 use crate::coding::stripe::{Layout, Stripe};
@@ -271,6 +272,12 @@ impl Rings {
         let is_leaving = |id: &NodeId| view.member(id).is_some_and(|member| member.state == State::Leaving);
         let absent = roster.members.keys().copied().filter(|id| !view.ring().contains(id) && !is_leaving(id));
         (absent.clone().collect(), absent.filter(|id| !self.repair.contains(id)).collect())
+    }
+
+    /// The [absent](Rings::absences) members other than this node.
+    pub fn absent_peers(&self) -> Absences {
+        let (absent, _) = self.absences();
+        absent.into_iter().filter(|id| *id != self.me).map(|id| (id, self.is_reachable(&id))).collect()
     }
 
     /// Counts changes of either ring.

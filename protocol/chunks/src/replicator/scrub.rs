@@ -1,11 +1,7 @@
-//! The schedules of two checks for data loss: the scrub, and the search for lost chunks.
+//! The schedule of the scrub.
 //!
 //! [`Scrub`] hashes every chunk once per interval, in small steps. It ends early in the interval, so that idle disks can spin
 //! down for the rest of it.
-//!
-//! [`Search`] walks all files to find chunks that were lost with every disk that held them. An owner notices the loss of a
-//! chunk that it once had. If all owners are new, because their disks are blank or the old owners were removed, none notices.
-//! So each member searches once for each set of member databases, as soon as its catalog is ready.
 
 use std::time::Duration;
 
@@ -13,7 +9,6 @@ use kepler_types::time::Instant;
 
 use super::action::{Event, LastScrub, ScrubReport};
 use super::health::Scrub as Health;
-use super::rules::Databases;
 
 /// The number of chunks hashed in one step.
 const STEP: usize = 16;
@@ -114,56 +109,8 @@ impl Scrub {
     }
 }
 
-/// The delay before a retry, after a disk error or when an existing manifest could not be fetched.
-const RETRY: Duration = Duration::from_secs(30);
-
-/// Tracks the set of member databases for which the search for lost chunks is complete.
-#[derive(Debug)]
-pub(super) struct Search {
-    pub(super) members: Databases,
-    known: Databases,
-    under_way: Option<Databases>,
-    next: Instant,
-}
-
-impl Search {
-    /// Creates the state before any search.
-    pub const fn new(now: Instant) -> Self {
-        Self { members: Databases::new(), known: Databases::new(), under_way: None, next: now }
-    }
-
-    /// Starts a search if one is due, and returns its members. Report the result to [`Search::ended`].
-    pub fn next(&mut self, now: Instant) -> Option<Databases> {
-        if self.poll_timeout().is_none_or(|due| now < due) {
-            return None;
-        }
-        self.under_way = Some(self.members.clone());
-        self.under_way.clone()
-    }
-
-    /// Ends a search. It is retried unless it examined all files (`whole`).
-    pub fn ended(&mut self, now: Instant, whole: bool) {
-        match self.under_way.take() {
-            Some(members) if whole => self.known = members,
-            _ => self.next = now + RETRY,
-        }
-    }
-
-    /// Whether the search is complete for the current members.
-    pub fn is_over(&self) -> bool {
-        self.members == self.known
-    }
-
-    /// When the next search is due.
-    pub fn poll_timeout(&self) -> Option<Instant> {
-        (!self.is_over() && self.under_way.is_none()).then_some(self.next)
-    }
-}
-
 #[cfg(test)]
 mod tests {
-    use kepler_types::identity::DatabaseId;
-
     use super::*;
 
     #[test]
@@ -208,26 +155,5 @@ mod tests {
                 "{chunks}"
             );
         }
-    }
-
-    #[test]
-    fn it_looks_once_for_each_set_of_members_and_again_after_a_failure() {
-        let members = |database| Databases::from([("a".parse().expect("an id"), DatabaseId([database; 16]))]);
-        let now = Instant::ZERO + Duration::from_secs(1);
-        let mut search = Search::new(now);
-        assert_eq!(search.next(now), None, "nobody is a member");
-        search.members = members(1);
-        assert_eq!(search.next(now), Some(members(1)));
-        assert_eq!((search.next(now), search.poll_timeout()), (None, None), "one at a time");
-        search.ended(now, false);
-        assert_eq!((search.next(now), search.poll_timeout()), (None, Some(now + RETRY)));
-        assert_eq!(search.next(now + RETRY), Some(members(1)));
-        // Another disk was replaced meanwhile.
-        search.members = members(2);
-        search.ended(now + RETRY, true);
-        assert!(!search.is_over());
-        assert_eq!(search.next(now + RETRY), Some(members(2)));
-        search.ended(now + RETRY, true);
-        assert!(search.is_over() && search.poll_timeout().is_none());
     }
 }

@@ -7,12 +7,14 @@
 //! | [`lanes`] | when which chunk is let through by the throttle |
 //! | [`act`] | what an action does |
 //! | [`mend`] | how the pieces of a stripe are made and sent |
+//! | [`search`] | which chunks this node has never received |
 //! | [`judge`] | whether it may |
 
 mod act;
 mod judge;
 mod lanes;
 mod mend;
+mod search;
 
 use std::collections::{BTreeMap, VecDeque};
 use std::time::Duration;
@@ -35,6 +37,7 @@ use kepler_types::view::{State, View};
 use kepler_types::wire::Message;
 use lanes::{Cause, Lanes, Sending};
 use mend::Mend;
+use search::PendingSearch;
 
 use super::Node;
 use super::message::{Question, Reply};
@@ -65,6 +68,7 @@ pub struct Healing {
     lanes: Lanes,
     full_nodes: FullNodes,
     mends: BTreeMap<ActionId, Mend>,
+    search: Option<PendingSearch>,
     /// Members that died, since when, as this process saw it.
     absent: BTreeMap<NodeId, Instant>,
     view: Option<View>,
@@ -93,6 +97,7 @@ impl Healing {
         let throttle = Throttle::new(Instant::ZERO, setup.cap);
         room.witness.cap(Instant::ZERO, setup.cap);
         let mut machine = Replicator::new(Instant::ZERO, config);
+        machine.handle(Instant::ZERO, Told::LastSearch(room.last_search.clone()));
         if let Some(last) = room.rows.last_scrub() {
             machine.handle(Instant::ZERO, Told::LastScrub(last));
         }
@@ -104,6 +109,7 @@ impl Healing {
             lanes: Lanes::new(throttle),
             full_nodes: FullNodes::default(),
             mends: BTreeMap::new(),
+            search: None,
             absent: BTreeMap::new(),
             view: None,
         }

@@ -164,6 +164,9 @@ impl Node {
             Some(Sent::Heal(id)) => {
                 self.heal_answered(now, id, response);
             }
+            Some(Sent::Search(id, peer)) => {
+                self.search_answered(room, now, id, peer, response);
+            }
             Some(Sent::Push(id)) => {
                 self.note_room(now, node, response.as_ref());
                 self.heal_pushed(room, now, id, response);

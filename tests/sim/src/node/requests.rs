@@ -33,6 +33,8 @@ pub enum Sent {
     Exchange,
     /// The replicator's question.
     Heal(ActionId),
+    /// The replicator's search, and the peer that was asked.
+    Search(ActionId, NodeId),
     /// The replicator's copy.
     Push(ActionId),
     /// A request of a retrieval, by its number.

@@ -13,6 +13,7 @@ use kepler_catalog::relocation::seen_for_snapshot;
 use kepler_catalog::seen::Seen;
 use kepler_catalog::storage::Storage;
 use kepler_chunks::replicator::RecheckReport;
+use kepler_chunks::replicator::SearchRecord;
 use kepler_chunks::replicator::memory::{ChunkRows, Row};
 use kepler_chunks::replicator::rules::{DatabaseBindings, Reference};
 use kepler_members::swim;
@@ -54,6 +55,8 @@ pub struct Room {
     /// Kept in the database: which databases of members were bound and dropped.
     pub(super) bound: DatabaseBindings,
     backup_bound: DatabaseBindings,
+    /// It names the database, so it means nothing to a new or restored one.
+    pub(super) last_search: SearchRecord,
     pub(super) witness: Witness,
 }
 
@@ -78,6 +81,7 @@ impl Room {
             leaving: false,
             bound: DatabaseBindings::default(),
             backup_bound: DatabaseBindings::default(),
+            last_search: SearchRecord::default(),
             witness: Witness::default(),
         }
     }

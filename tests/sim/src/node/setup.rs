@@ -46,6 +46,8 @@ pub struct Setup {
     /// Whether commands share transactions and messages, in pages whose size each process draws, and dots are opened ahead.
     /// Without it every page has one name, which is what the recorded seeds were found with.
     pub pages: bool,
+    /// Whether nodes search their files for chunks that they have never received. Only health depends on that.
+    pub searches: bool,
 }
 
 impl Default for Setup {
@@ -69,6 +71,7 @@ impl Default for Setup {
             largest_gib: 1,
             disks: &[],
             pages: false,
+            searches: false,
         }
     }
 }

@@ -95,10 +95,15 @@ fn size_of_disk(load: &Load) -> u64 {
 impl Run<Node> {
     /// An empty cluster with a machine for each of the setup's disks, and this redundancy.
     pub(super) fn of_shape(seed: u64, setup: Setup, goal: Goal) -> Self {
+        Self::before_joins(seed, setup, goal, 0)
+    }
+
+    /// The last `late` machines are not started.
+    pub(super) fn before_joins(seed: u64, setup: Setup, goal: Goal, late: usize) -> Self {
         // The judges look for shards only in the forms that the options name.
         let forms = Vec::from_iter(goal.redundancy.scheme().map(Redundancy::Coded)).leak();
         let options =
-            Options { nodes: setup.disks.len(), forms, usual: Link::default(), ..Options::new(seed) };
+            Options { nodes: setup.disks.len(), late, forms, usual: Link::default(), ..Options::new(seed) };
         let plan = Plan { options, faults: Vec::new(), questions: Vec::new() };
         let mut run = Self::new(&plan, setup);
         run.warm_up().expect("a cluster without faults becomes ready");

@@ -15,8 +15,8 @@ use kepler_types::node_id::NodeId;
 use super::Run;
 use crate::invariants::Violation;
 use crate::network::Place;
-use crate::node::{Node, Setup};
-use crate::process::Process;
+use crate::node::{CHUNK_BYTES, Node, Setup};
+use crate::process::{Process, Word};
 use crate::rng;
 
 /// The pauses between the looks after an event: at once, before gossip has noticed it, and before and after repair.
@@ -36,6 +36,17 @@ pub struct SummaryTrial {
     pub setup: Setup,
     /// The redundancy.
     pub goal: Goal,
+}
+
+/// Why machines have to be filled.
+#[derive(Clone, Copy, Debug)]
+pub enum FillingCause {
+    /// So many machines join.
+    Joins(usize),
+    /// The last machine's disk is replaced.
+    NewDisk,
+    /// The redundancy is raised to this.
+    Redundancy(Goal),
 }
 
 /// What came of a [`SummaryTrial`].
@@ -78,6 +89,42 @@ impl SummaryTrial {
         run.end_outages();
         run.advance(Duration::from_secs(60));
         summaries.push(run.judge_summary(0, alter));
+        TrialReport { violations: run.ledger.violations, summaries }
+    }
+
+    /// Switches the first machine off while others are being filled slowly, and restarts those during its outage.
+    pub fn interrupt(&self, cause: FillingCause) -> TrialReport {
+        let nodes = self.setup.disks.len();
+        let late = if let FillingCause::Joins(late) = cause { late } else { 0 };
+        let mut run = Run::before_joins(self.seed, self.setup, self.goal, late);
+        for _ in 0..40 {
+            assert!(run.write_new_file(0), "a write fails before any fault");
+        }
+        run.advance(Duration::from_secs(10));
+        let mut summaries = vec![run.judge_summary(0, |_| ())];
+        for place in 0..nodes - late {
+            run.world.operate(place, Word::Cap(CHUNK_BYTES / 4));
+        }
+        match cause {
+            FillingCause::Joins(_) => run.end_outages(),
+            FillingCause::NewDisk => run.replace_disk(nodes - 1),
+            FillingCause::Redundancy(goal) => run.world.operate(0, Word::Recode(goal)),
+        }
+        run.advance(Duration::from_secs(30));
+        run.world.kill(0, true);
+        for _ in 0..2 {
+            for pause in PAUSE_MILLIS {
+                run.advance(Duration::from_millis(pause));
+                summaries.push(run.judge_summary(1, |_| ()));
+            }
+            for place in 1..nodes {
+                run.world.kill(place, true);
+                run.world.start(place);
+            }
+        }
+        run.end_outages();
+        run.advance(Duration::from_secs(90));
+        summaries.push(run.judge_summary(0, |_| ()));
         TrialReport { violations: run.ledger.violations, summaries }
     }
 }

@@ -4,13 +4,17 @@ use kepler_api::{FilesState, SavingState, Summary};
 use kepler_catalog::roster::recoding::Goal;
 use kepler_sim::full_or;
 use kepler_sim::node::Setup;
-use kepler_sim::run::SummaryTrial;
+use kepler_sim::run::{FillingCause, SummaryTrial};
 
 use crate::coding::{FOUR, TWO};
 
 fn trial(seed: u64, disks: &'static [u64], goal: Goal) -> SummaryTrial {
     let replication_factor = if goal.copies == Some(1) { 1 } else { 3 };
-    SummaryTrial { seed, goal, setup: Setup { disks, replication_factor, ..Setup::default() } }
+    SummaryTrial {
+        seed,
+        goal,
+        setup: Setup { disks, replication_factor, searches: true, ..Setup::default() },
+    }
 }
 
 #[test]
@@ -57,6 +61,33 @@ fn in_every_shape_the_summary_claims_only_what_is_true() {
         println!("{} of {} summaries say {words:?}", count(words), all.len());
         assert!(count(words) > 0);
     }
+}
+
+#[test]
+fn machines_that_are_not_filled_yet_do_not_count_in_an_outage() {
+    let cases: [(&[u64], Goal, FillingCause); 5] = [
+        (&[200; 3], Goal::copies(3), FillingCause::Joins(2)),
+        (&[200; 2], Goal::copies(2), FillingCause::Joins(1)),
+        (&[200; 3], Goal::copies(2), FillingCause::NewDisk),
+        (&[200; 3], TWO.into(), FillingCause::NewDisk),
+        (&[200; 3], Goal::copies(1), FillingCause::Redundancy(Goal::copies(3))),
+    ];
+    for (seed, (disks, goal, cause)) in (0..full_or(100, 5)).zip(cases.into_iter().cycle()) {
+        let report = trial(seed, disks, goal).interrupt(cause);
+        let states = Vec::from_iter(report.summaries.iter().map(|summary| summary.files.state));
+        let context = format!("seed {seed}, {goal:?}, {cause:?}: {states:?}");
+        assert!(report.violations.is_empty(), "{context}: {:#?}", report.violations);
+        assert!(states.contains(&FilesState::Unavailable), "{context}");
+        assert_eq!(states.last(), Some(&FilesState::Safe), "{context}");
+    }
+}
+
+#[test]
+fn newcomers_that_take_themselves_for_filled_are_found() {
+    let mut trial = trial(0, &[200; 3], Goal::copies(3));
+    trial.setup.searches = false;
+    let found = trial.interrupt(FillingCause::Joins(2)).violations;
+    assert!(found.iter().any(|violation| violation.invariant == "S1"), "{found:#?}");
 }
 
 #[test]

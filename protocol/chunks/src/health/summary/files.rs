@@ -1,7 +1,8 @@
 //! Are my files safe?
 //!
 //! Each member counts only the chunks that it holds. A chunk whose holders are all away is therefore in no count, and the
-//! margin proves nothing once as many machines are away as a write waits for.
+//! margin proves nothing once as many machines are away as a write waits for. For machines that are still being filled,
+//! see [`filling`].
 
 use kepler_api::FilesState::{OneCopy, Safe, Unavailable, Unknown};
 use kepler_api::SummaryTone::{Bad, Good, Note, Warn};
@@ -11,6 +12,7 @@ use kepler_types::node_id::NodeId;
 
 use super::SummaryFacts;
 use super::machines::{Machines, named, they_are};
+use crate::health::filling;
 use crate::health::margin::is_coded;
 
 pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> FilesAnswer {
@@ -48,12 +50,16 @@ fn out_of_reach(roster: &Roster, machines: &Machines, health: &Health) -> Option
     let is_unreadable = [ProblemKind::CHUNKS_MISSING, ProblemKind::MARGIN, ProblemKind::ONE_COPY]
         .iter()
         .any(|kind| severity_of(kind, health) == Some(HealthStatus::Unavailable));
+    let unverified = filling::unverified(roster, &health.nodes, &machines.missing);
     let (state, tone, text) = if is_unreadable && holders.is_empty() {
         (Unavailable, Bad, "Some files cannot be read, because no machine has an intact copy.".to_owned())
     } else if is_unreadable {
         (Unavailable, Bad, format!("Some files cannot be read {while_away}."))
     } else if holders.len() > roster.tolerates() {
         (Unknown, Bad, format!("Some files may be unreadable {while_away}."))
+    } else if !holders.is_empty() && !unverified.is_empty() {
+        let cause = format!("{} may not have received them yet", named(&unverified));
+        (Unknown, Warn, format!("Some files may be unreadable {while_away}: {cause}."))
     } else if holders.len() >= roster.copies_needed() {
         (Unknown, Warn, format!("Recently saved files may be unreadable {while_away}."))
     } else {

@@ -1,12 +1,16 @@
 //! The summary's words, tones and remedies. The simulator checks that its states are true.
 
-use kepler_api::{DiskId, DiskState, DiskStatus, FilesState, SavingState, Space, SummaryReport, SummaryTone};
+use kepler_api::{
+    DiskId, DiskState, DiskStatus, FilesState, MarginReport, SavingState, Space, SummaryReport, SummaryTone,
+    Waiting,
+};
 use kepler_testkit::samples;
 use kepler_types::level;
 use kepler_types::time::UnixMillis;
 use kepler_types::view::Member;
 
 use super::*;
+use crate::replicator::{AWAITED_FILL, AWAITED_SEARCH};
 
 const NOW: UnixMillis = UnixMillis(1_800_000_000_000);
 const FIVE_MINUTES_AGO: UnixMillis = UnixMillis(NOW.0 - 300_000);
@@ -77,6 +81,31 @@ fn one_of_two_machines_serves_all_files_and_saves_none() {
     assert_eq!(summary.room.text, "Only 0 B free for files while n1 is away.");
     assert_eq!(summary.room.used_bytes, None);
     assert_eq!(actions(&report), ["start-machine"], "deleting files is not advised in an outage");
+}
+
+#[test]
+fn a_machine_that_is_not_filled_counts_only_once_it_has_searched_without_the_absent() {
+    let roster = roster(3, 3);
+    for (awaited, has_noticed, missing, margin, state, risk) in [
+        (AWAITED_FILL, false, 0, None, FilesState::Unknown, Some(RemovalRisk::Unverified)),
+        (AWAITED_SEARCH, true, 0, None, FilesState::Unknown, Some(RemovalRisk::Unverified)),
+        (AWAITED_FILL, true, 9, Some(-1), FilesState::Unavailable, Some(RemovalRisk::MissingChunks)),
+        (AWAITED_FILL, true, 0, Some(1), FilesState::Safe, None),
+        ("something else", false, 0, Some(1), FilesState::Unknown, None),
+    ] {
+        let health = health(3, &[2], |_, node| {
+            let absent = Vec::from_iter(has_noticed.then(|| id("n2")));
+            node.margin = Some(MarginReport { absent, ..MarginReport::default() });
+            node.waiting.push(Waiting { what: awaited.to_owned(), until_secs: None });
+            node.missing = missing;
+        });
+        assert_eq!(health.margin, margin, "{awaited}");
+        let risk_of = |node| RemovalRisk::of(&roster, &health.nodes[..2], &[id(node)].into());
+        assert_eq!((risk_of("n2"), risk_of("n1")), (risk, None), "{awaited}");
+        let files = report(&roster, health, 1 << 30).summary.files;
+        assert_eq!(files.state, state, "{awaited}");
+        assert_eq!(files.text.contains("while n2 is away"), risk.is_some(), "{}", files.text);
+    }
 }
 
 #[test]

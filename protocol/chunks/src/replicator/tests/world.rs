@@ -611,7 +611,7 @@ impl World {
                 (id, ActionOutcome::Recounted, 50)
             }
             // No chunk loses all its disks here.
-            Action::Search { id, .. } => (id, ActionOutcome::Searched(true), 50),
+            Action::Search { id, .. } => (id, ActionOutcome::Searched(Some(Default::default())), 50),
             // Nothing is unreadable here.
             Action::SetAside { .. } | Action::Rebuild { .. } => return,
             Action::Recheck { id, .. } => {

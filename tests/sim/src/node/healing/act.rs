@@ -157,8 +157,11 @@ impl Node {
                 }
                 (id, ActionOutcome::Recounted)
             }
-            // No chunk loses all its disks here.
-            Action::Search { id, .. } => (id, ActionOutcome::Searched(true)),
+            Action::Search { id, request } if self.setup.searches => {
+                self.search(room, now, id, request);
+                return None;
+            }
+            Action::Search { id, .. } => (id, ActionOutcome::Searched(Some(Default::default()))),
             Action::Inspect { id, chunks } => {
                 let worth = |dot: &Dot| room.worth(self.replica.catalog().seen(), dot);
                 let of = |chunk| room.rows.pieces(&worth, chunk, |piece| room.is_named(piece));
@@ -257,7 +260,7 @@ impl Node {
 }
 
 /// The root of every surviving and past version that has content.
-fn roots(room: &Room) -> Vec<(Dot, ChunkId)> {
+pub(super) fn roots(room: &Room) -> Vec<(Dot, ChunkId)> {
     let survivors = room.db.all_survivors().map(|survivor| &survivor.version);
     let versions = survivors.chain(room.db.all_past().map(|record| &record.version));
     versions.filter_map(|version| Some((version.dot, version.content.as_ref()?.root))).collect()

@@ -1,0 +1,87 @@
+//! Members that are not filled yet, after a join, a replaced disk or a raised redundancy.
+//!
+//! The holders of a chunk count the copies that such a member lacks. When a holder goes away, its counts go with it. So
+//! nothing is known until each member that is not filled has searched its files without the members that are down.
+
+use std::collections::BTreeSet;
+
+use kepler_api::HealthStatus::Degraded;
+use kepler_api::{HealthProblem, NodeHealth, ProblemKind};
+use kepler_catalog::roster::Roster;
+use kepler_types::node_id::NodeId;
+
+use super::{listed, verb};
+use crate::replicator::{AWAITED_FILL, AWAITED_SEARCH};
+
+fn waits_for(node: &NodeHealth, what: &str) -> bool {
+    node.waiting.iter().any(|wait| wait.what == what)
+}
+
+/// The members that may lack chunks which only those that are `down` have, and that cannot tell yet.
+pub(super) fn unverified(roster: &Roster, nodes: &[NodeHealth], down: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+    if down.is_empty() {
+        return BTreeSet::new();
+    }
+    let is_up = |node: &&NodeHealth| roster.members.contains_key(&node.node) && !down.contains(&node.node);
+    let is_unverified = |node: &&NodeHealth| {
+        let has_noticed = |id| node.margin.as_ref().is_some_and(|report| report.absent.contains(id));
+        waits_for(node, AWAITED_SEARCH) || (waits_for(node, AWAITED_FILL) && !down.iter().all(has_noticed))
+    };
+    nodes.iter().filter(is_up).filter(is_unverified).map(|node| node.node).collect()
+}
+
+pub(super) fn problem(unverified: &BTreeSet<NodeId>, down: &BTreeSet<NodeId>) -> HealthProblem {
+    let text = format!(
+        "{} may not have received all chunks yet, so some may be only on {}",
+        listed(unverified),
+        listed(down)
+    );
+    HealthProblem::new(ProblemKind::COMPARING, Degraded, text)
+        .about("filling")
+        .remedy("start the nodes that are down, and keep their disks")
+}
+
+/// Why forgetting members may lose files that the others have not received yet.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum RemovalRisk {
+    /// A member that is not filled has yet to search without them.
+    Unverified,
+    /// It has found chunks that no running member has.
+    MissingChunks,
+}
+
+impl RemovalRisk {
+    /// The risk of forgetting `nodes`, by the `reports` of the members that have answered.
+    pub fn of(roster: &Roster, reports: &[NodeHealth], nodes: &BTreeSet<NodeId>) -> Option<Self> {
+        let answered: BTreeSet<NodeId> = reports.iter().map(|report| report.node).collect();
+        let down = roster.members.keys().copied().filter(|id| !answered.contains(id)).collect();
+        // The council has its own refusals for a stranger and for a live member.
+        if nodes.is_disjoint(&down) {
+            return None;
+        }
+        if reports.iter().any(|report| report.missing > 0 && waits_for(report, AWAITED_FILL)) {
+            return Some(Self::MissingChunks);
+        }
+        (!unverified(roster, reports, &down).is_empty()).then_some(Self::Unverified)
+    }
+
+    /// The answer to the operator.
+    pub fn refusal(self, nodes: &BTreeSet<NodeId>) -> String {
+        let was = verb(nodes.len() as u64, "was", "were");
+        let its = verb(nodes.len() as u64, "its", "their");
+        let named = listed(nodes);
+        let cause = match self {
+            Self::Unverified => {
+                "The other members are still checking that they have all files. Try again later, or start"
+            }
+            Self::MissingChunks => {
+                "The running members have not received all files. Do not erase anything, and start"
+            }
+        };
+        let arguments = Vec::from_iter(nodes.iter().map(NodeId::as_str)).join(" ");
+        format!(
+            "{named} {was} not removed: {its} disks may have the only copy of some files. {cause} {named}. \
+             Only if {its} disks are permanently lost, run: kepler cluster forget --lost {arguments}"
+        )
+    }
+}
