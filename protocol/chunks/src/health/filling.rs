@@ -17,6 +17,10 @@ fn waits_for(node: &NodeHealth, what: &str) -> bool {
     node.waiting.iter().any(|wait| wait.what == what)
 }
 
+fn is_ready(node: &NodeHealth) -> bool {
+    node.standing.as_ref().is_none_or(|standing| standing.waiting_for.is_none())
+}
+
 /// The members that may lack chunks which only those that are `down` have, and that cannot tell yet.
 pub(super) fn unverified(roster: &Roster, nodes: &[NodeHealth], down: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
     if down.is_empty() {
@@ -62,7 +66,14 @@ impl RemovalRisk {
         if reports.iter().any(|report| report.missing > 0 && waits_for(report, AWAITED_FILL)) {
             return Some(Self::MissingChunks);
         }
-        (!unverified(roster, reports, &down).is_empty()).then_some(Self::Unverified)
+        let mut unverified = unverified(roster, reports, &down);
+        // With so many members down, a newcomer may need this removal to become ready. It cannot search before that.
+        if down.len() >= roster.majority() {
+            for report in reports.iter().filter(|report| !is_ready(report)) {
+                unverified.remove(&report.node);
+            }
+        }
+        (!unverified.is_empty()).then_some(Self::Unverified)
     }
 
     /// The answer to the operator.

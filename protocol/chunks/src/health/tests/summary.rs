@@ -1,8 +1,8 @@
 //! The summary's words, tones and remedies. The simulator checks that its states are true.
 
 use kepler_api::{
-    DiskId, DiskState, DiskStatus, FilesState, MarginReport, SavingState, Space, SummaryReport, SummaryTone,
-    Waiting,
+    DiskId, DiskState, DiskStatus, FilesState, MarginReport, SavingState, Space, Standing, SummaryReport,
+    SummaryTone, Waiting,
 };
 use kepler_testkit::samples;
 use kepler_types::level;
@@ -106,6 +106,20 @@ fn a_machine_that_is_not_filled_counts_only_once_it_has_searched_without_the_abs
         assert_eq!(files.state, state, "{awaited}");
         assert_eq!(files.text.contains("while n2 is away"), risk.is_some(), "{}", files.text);
     }
+}
+
+#[test]
+fn a_newcomer_does_not_block_the_removal_that_it_waits_for() {
+    let health = health(6, &[], |n, node| {
+        if n == 0 {
+            node.waiting.push(Waiting { what: AWAITED_SEARCH.to_owned(), until_secs: None });
+            node.standing =
+                Some(Standing { waiting_for: Some("the floor".to_owned()), ..Standing::default() });
+        }
+    });
+    let risk = |up: usize| RemovalRisk::of(&roster(6, 3), &health.nodes[..up], &[id("n5")].into());
+    assert_eq!(risk(5), Some(RemovalRisk::Unverified));
+    assert_eq!(risk(4), None);
 }
 
 #[test]
