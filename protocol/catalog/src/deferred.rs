@@ -1,7 +1,7 @@
-//! Deferred references: those of a move or copy that counted on the copies of an absent member.
+//! Deferred references: those of a write that reused stored chunks, and missed the copies or shards of an absent member.
 //!
-//! That member knows only the source's references, which may end while it is away. The other holder cannot be relied on to
-//! tell it, because that disk may be lost by then. So the version has [a flag](kepler_types::version::DEFERRED), which a
+//! That member knows only the source's references, which may end while it is away. The other holders cannot be relied on to
+//! tell it, because they may be off or lost. So the version has [a flag](kepler_types::version::DEFERRED), which a
 //! majority stores. A node lists such a version in the transaction that stores it. It adds the references of all listed
 //! versions to its own chunks before it deletes any chunk.
 

@@ -2,12 +2,15 @@
 
 use kepler_catalog::roster::Roster;
 use kepler_types::chunk::ChunkId;
+use kepler_types::level::DEFERRED_REFERENCES;
 use kepler_types::link::Link;
 use kepler_types::node_id::NodeId;
 use kepler_types::ring::Ring;
 use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 use kepler_types::view::{State, View};
+
+use crate::reference::may_defer;
 
 /// The cluster as one node sees it.
 #[derive(Clone, Copy)]
@@ -46,6 +49,11 @@ impl Cluster<'_> {
         let holder = self.roster?.sole_holder_among_several()?;
         let is_leaving = self.view.member(&holder).is_some_and(|member| member.state.is_departing());
         (!is_leaving).then_some(holder)
+    }
+
+    /// Whether a holder that misses a write's reference [adds it by itself](kepler_catalog::deferred) if the version is flagged.
+    pub(crate) fn defers_references(&self) -> bool {
+        self.roster.is_some_and(|roster| may_defer(roster) && roster.level(self.view) >= DEFERRED_REFERENCES)
     }
 
     pub(crate) fn is_reachable(&self, node: NodeId) -> bool {

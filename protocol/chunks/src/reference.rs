@@ -4,18 +4,18 @@
 //! present one first. Conversion carries a reference over, because a piece is released only after its successors have it.
 //!
 //! If no form is complete enough, k shards suffice. Such a write brings no new bytes, so the new name is as safe as the old
-//! one. Making copies instead would fill the disks whenever a folder is renamed while a member is away. That member keeps its
-//! shard, because a shard is collected only if no other holder has a reference. It gets the reference by anti-entropy.
+//! one. Making copies instead would fill the disks whenever a folder is renamed while a member is away.
 //!
 //! That is the last resort: k shards may be the remains of a failed write, beside a complete set of pieces in another form.
 //!
-//! For the same reason, one of two copies suffices while the other owner is absent. Only one disk then has the reference, so
-//! the absent owner [adds it by itself](kepler_catalog::deferred).
+//! For the same reason, one of two copies suffices while the other owner is absent.
+//!
+//! When the absent member returns, the holders that took the reference may be off or have lost their disks. So it
+//! [adds the reference by itself](kepler_catalog::deferred).
 
 use kepler_api::Durability;
 use kepler_catalog::roster::Roster;
 use kepler_types::chunk::ChunkId;
-use kepler_types::level::DEFERRED_REFERENCES;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Redundancy, Scheme, Shard};
 use kepler_types::view::View;
@@ -37,10 +37,10 @@ pub enum Attempt {
     Copies,
     /// The owners have enough shards for a deduplication hit.
     Stripe(Scheme),
-    /// The owners and their possible stand-ins have k shards.
+    /// The owners and their possible stand-ins have k shards. They need a spare one if an absent holder would not add the
+    /// reference by itself.
     Remains(Scheme),
-    /// One of two owners has a copy, and the other is absent. The caller must check that the chunk belongs to a
-    /// [published version](kepler_catalog::deferred::published_version), or it may never have had a second copy.
+    /// One of two owners has a copy, and the other is absent.
     AbsentOwner,
 }
 
@@ -48,8 +48,9 @@ impl Attempt {
     /// The attempts of a write, in order.
     pub fn all(cluster: &Cluster<'_>, durability: Durability) -> Vec<Self> {
         let mut all = Self::on_running_nodes(cluster, durability);
-        let defers = |roster: &Roster| may_defer(roster) && roster.level(cluster.view) >= DEFERRED_REFERENCES;
-        if durability == Durability::Quorum && cluster.roster.is_some_and(defers) {
+        let may_count_absent_owner =
+            cluster.roster.is_some_and(writes_without_second_owner) && cluster.defers_references();
+        if durability == Durability::Quorum && may_count_absent_owner {
             all.push(Self::AbsentOwner);
         }
         all
@@ -109,6 +110,8 @@ impl Attempt {
     }
 
     /// Where the chunk is, if the attempt has succeeded. `referred` has the targets that have answered.
+    ///
+    /// The caller must check the source of a result that [counts on an absent holder](PlacedChunk::counts_on_absent_holder).
     pub fn judge(
         self,
         cluster: &Cluster<'_>,
@@ -138,12 +141,15 @@ impl Attempt {
                 if holders.len() < quorum::Config::of(durability, cluster.roster?, cluster.view).needed() {
                     return None;
                 }
-                let owed =
+                let owed: Vec<NodeId> =
                     cluster.owners(chunk).into_iter().filter(|owner| !holders.contains(owner)).collect();
-                return Some(PlacedChunk::copies(chunk, holders, owed));
+                // A `fast` version is published only after its owners have the reference.
+                let misses_owner = durability != Durability::Fast && !owed.is_empty();
+                let is_deferred = misses_owner && cluster.defers_references();
+                return Some(PlacedChunk { is_deferred, ..PlacedChunk::copies(chunk, holders, owed) });
             }
-            Self::Stripe(scheme) => (scheme, hit_needs(scheme, durability)),
-            Self::Remains(scheme) => (scheme, scheme.data()),
+            Self::Remains(scheme) if cluster.defers_references() => (scheme, scheme.data()),
+            Self::Stripe(scheme) | Self::Remains(scheme) => (scheme, hit_needs(scheme, durability)),
         };
         let mut stripe = Stripe::new(chunk);
         let piece = |shard: &Option<Shard>| Piece { shard: *shard, references: 0, kept: true };
@@ -152,13 +158,19 @@ impl Attempt {
             Layout { redundancy: Redundancy::Coded(scheme), owners: holders, wanted: scheme.width() };
         let slots = stripe.assign(&layout).into_iter().filter(|slot| slot.held.is_some());
         let distinct: Vec<NodeId> = slots.map(|slot| slot.node).collect();
-        (distinct.len() >= needed).then(|| PlacedChunk::shards(cluster.now, chunk, scheme, distinct))
+        (distinct.len() >= needed).then(|| PlacedChunk::shards(cluster, chunk, scheme, distinct))
     }
 }
 
-/// Whether a roster's writes may [defer references](kepler_catalog::deferred). With more copies, one absent member leaves a
-/// quorum. With fewer voters, it stops the writes.
+/// Whether a roster's writes may [defer references](kepler_catalog::deferred). A cluster that was ever coded may still have
+/// shards, whatever its redundancy is now.
 pub fn may_defer(roster: &Roster) -> bool {
+    roster.redundancy.is_some() || writes_without_second_owner(roster)
+}
+
+/// Whether names can be written while one of a chunk's two owners is absent. With more copies, one absent member leaves a
+/// quorum. With fewer voters, it stops the writes.
+fn writes_without_second_owner(roster: &Roster) -> bool {
     roster.copies() == 2 && roster.replicas() > 2
 }
 
@@ -171,6 +183,7 @@ pub fn must_sync_to_collect(roster: &Roster, view: &View) -> bool {
 
 #[cfg(test)]
 mod tests {
+    use kepler_types::level::DEFERRED_REFERENCES;
     use kepler_types::view::State::{Alive, Dead, Suspect};
 
     use super::*;
@@ -181,6 +194,7 @@ mod tests {
 
     fn members() -> Members {
         Members::new(&[Alive, Alive, Alive, Alive, Suspect, Dead], Some(Redundancy::Coded(SCHEME)))
+            .at_level(DEFERRED_REFERENCES)
     }
 
     /// How many holders count if the nodes have referred the pieces with these indexes.
@@ -219,14 +233,68 @@ mod tests {
         assert_eq!(counted(Attempt::Stripe(SCHEME), &[&[0], &[1], &[]]), None);
     }
 
-    /// Three members with two copies, of which the last announces `level`.
+    /// The result if the first `count` nodes have each referred another shard.
+    fn with_shards(members: &Members, attempt: Attempt, count: usize) -> Option<PlacedChunk> {
+        let scheme = attempt.scheme()?;
+        let referred: Vec<ReferencedPieces> =
+            (0..count).map(|at| (node(at), vec![scheme.shard(at)])).collect();
+        attempt.judge(&members.seen_by(node(0)), chunk(), Durability::Quorum, &referred)
+    }
+
+    #[test]
+    fn a_reference_that_misses_a_shard_is_deferred_also_during_a_conversion() {
+        for scheme in Scheme::ALL {
+            for present in [Redundancy::Coded(scheme), Redundancy::Copies] {
+                let members = Members::new(&[Alive; 11], Some(present)).at_level(DEFERRED_REFERENCES);
+                for count in scheme.data()..=scheme.width() {
+                    let placed = with_shards(&members, Attempt::Remains(scheme), count).unwrap();
+                    assert_eq!(placed.is_deferred, count < scheme.width(), "{count} of {scheme:?}");
+                    assert_eq!(placed.counts_on_absent_holder(), count == scheme.data());
+                }
+            }
+        }
+    }
+
+    #[test]
+    fn beside_a_member_that_ignores_the_flag_a_spare_shard_must_take_the_reference() {
+        let members = members().at_level(DEFERRED_REFERENCES - 1);
+        let attempt = Attempt::Remains(Scheme::FourPlusTwo);
+        assert_eq!(with_shards(&members, attempt, 4), None);
+        assert!(!with_shards(&members, attempt, 5).unwrap().is_deferred);
+    }
+
+    #[test]
+    fn a_reference_that_misses_a_copy_in_a_coded_cluster_is_deferred() {
+        let members = members();
+        let cluster = members.seen_by(node(0));
+        let referred: Vec<ReferencedPieces> =
+            cluster.owners(chunk()).into_iter().map(|owner| (owner, vec![None])).collect();
+        let judge = |count, durability| {
+            Attempt::Copies.judge(&cluster, chunk(), durability, &referred[..count]).unwrap()
+        };
+        assert!(judge(2, Durability::Quorum).is_deferred);
+        assert!(!judge(2, Durability::Quorum).counts_on_absent_holder());
+        assert!(!judge(3, Durability::Quorum).is_deferred);
+        assert!(!judge(1, Durability::Fast).is_deferred);
+    }
+
+    #[test]
+    fn a_cluster_that_may_have_shards_syncs_before_it_collects_without_a_member() {
+        let must_sync = |third, redundancy| {
+            let members = Members::new(&[Alive, Alive, third], redundancy);
+            must_sync_to_collect(&members.roster, &members.view)
+        };
+        assert!(must_sync(Dead, Some(Redundancy::Coded(SCHEME))));
+        assert!(must_sync(Dead, Some(Redundancy::Copies)));
+        assert!(!must_sync(Alive, Some(Redundancy::Coded(SCHEME))));
+        assert!(!must_sync(Dead, None));
+    }
+
+    /// Three members with two copies, of which one announces `level`.
     fn two_copies(level: u16) -> Members {
         let mut members = Members::new(&[Alive; 3], None);
         members.roster.arrangement.copies = Some(2);
-        let mut gossiped: Vec<_> = members.view.members().cloned().collect();
-        gossiped.iter_mut().for_each(|member| member.metadata.key = [0; 32]);
-        gossiped[2].metadata.level = level;
-        Members { view: View::new(1 << 30, gossiped), ..members }
+        members.at_level(level)
     }
 
     #[test]
@@ -248,7 +316,7 @@ mod tests {
         let judge = |referred: &[ReferencedPieces]| {
             Attempt::AbsentOwner.judge(&cluster, chunk(), Durability::Quorum, referred)
         };
-        assert!(judge(&[(owners[0], vec![None])]).is_some_and(|placed| placed.is_deferred));
+        assert!(judge(&[(owners[0], vec![None])]).is_some_and(|placed| placed.counts_on_absent_holder()));
         assert_eq!(judge(&[(owners[0], vec![None]), (owners[1], vec![])]), None, "the other owner lacks it");
         assert_eq!(judge(&[(owners[0], vec![])]), None);
         assert_eq!(judge(&[]), None);

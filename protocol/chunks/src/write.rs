@@ -10,6 +10,7 @@ use std::time::Duration;
 use kepler_api::Durability;
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
+use kepler_types::planted::Bug;
 use kepler_types::shard::{Scheme, Shard};
 use kepler_types::time::Instant;
 
@@ -91,26 +92,35 @@ pub struct PlacedChunk {
     pub progressed: Option<Instant>,
     /// Whether the chunk's stripe is incomplete, so that a replicator should review it.
     pub needs_review: bool,
-    /// Whether an absent owner's copy was counted, so that the version needs [deferred references](kepler_catalog::deferred).
+    /// Whether a holder may have missed the reference, so that the version needs [deferred references](kepler_catalog::deferred).
     pub is_deferred: bool,
 }
 
 impl PlacedChunk {
+    /// Whether the chunk survives a lost disk only with the piece of a holder that has not answered. The writer must then
+    /// check that it belongs to a [published version](kepler_catalog::deferred::published_version), or that piece may not exist.
+    pub fn counts_on_absent_holder(&self) -> bool {
+        let needed_to_read = self.scheme.map_or(1, Scheme::data);
+        self.is_deferred && self.acked.len() <= needed_to_read
+    }
+
     pub(crate) fn copies(id: ChunkId, acked: Vec<NodeId>, owed: Vec<NodeId>) -> Self {
         Self { id, acked, scheme: None, owed, progressed: None, needs_review: false, is_deferred: false }
     }
 
-    pub(crate) fn shards(now: Instant, id: ChunkId, scheme: Scheme, acked: Vec<NodeId>) -> Self {
+    pub(crate) fn shards(cluster: &Cluster<'_>, id: ChunkId, scheme: Scheme, acked: Vec<NodeId>) -> Self {
         debug_assert!(acked.len() >= scheme.data(), "a coded write succeeds with fewer than k shards");
-        let needs_review = acked.len() < scheme.width();
+        let misses_shard = acked.len() < scheme.width();
         Self {
             id,
             acked,
             scheme: Some(scheme),
             owed: Vec::new(),
-            progressed: Some(now),
-            needs_review,
-            is_deferred: false,
+            progressed: Some(cluster.now),
+            needs_review: misses_shard,
+            is_deferred: misses_shard
+                && cluster.defers_references()
+                && !Bug::AbsentShardsUnflagged.is_planted(),
         }
     }
 }
@@ -174,7 +184,7 @@ impl ChunkWrite {
             Stage::Shards(shards) => match (shards.outcome(), within) {
                 (None, _) => Step::Wait(within.and(shards.poll_timeout()).min(Some(now + CHECK_EVERY))),
                 (Some(placement::Outcome::Coded(holders)), _) => {
-                    Step::End(Ok(PlacedChunk::shards(now, self.chunk, shards.scheme(), holders.clone())))
+                    Step::End(Ok(PlacedChunk::shards(cluster, self.chunk, shards.scheme(), holders.clone())))
                 }
                 (Some(placement::Outcome::Copies), None) => Step::End(Err(Failure::NotTried)),
                 (Some(placement::Outcome::Copies), Some(within)) => {
@@ -301,6 +311,7 @@ impl ChunkWrite {
 
 #[cfg(test)]
 mod tests {
+    use kepler_types::level::DEFERRED_REFERENCES;
     use kepler_types::shard::Redundancy;
     use kepler_types::view::State;
 
@@ -322,15 +333,13 @@ mod tests {
         }
     }
 
+    fn terms(within: Option<Duration>) -> Terms {
+        Terms { leaf_size: Some(1 << 20), durability: Durability::Quorum, ack_grace: CHECK_EVERY, within }
+    }
+
     /// A write of a new chunk, with the shards that it has sent.
     fn sending(cluster: &Cluster<'_>, within: Option<Duration>) -> (ChunkWrite, Vec<(NodeId, Request)>) {
-        let terms = Terms {
-            leaf_size: Some(1 << 20),
-            durability: Durability::Quorum,
-            ack_grace: CHECK_EVERY,
-            within,
-        };
-        let mut write = ChunkWrite::new(cluster, chunk(), terms);
+        let mut write = ChunkWrite::new(cluster, chunk(), terms(within));
         let references = sends(&mut write, cluster);
         answer(&mut write, &references, &Answer::Referred(Vec::new()));
         let shards = sends(&mut write, cluster);
@@ -352,6 +361,20 @@ mod tests {
             write.poll(&cluster),
             Step::End(Ok(PlacedChunk { scheme: None, needs_review: true, .. }))
         ));
+    }
+
+    #[test]
+    fn a_deduplication_hit_that_misses_a_holder_is_deferred() {
+        let scheme = Scheme::FourPlusTwo;
+        let mut states = [State::Alive; 6];
+        states[5] = State::Dead;
+        let members = Members::new(&states, Some(Redundancy::Coded(scheme))).at_level(DEFERRED_REFERENCES);
+        let cluster = members.seen_by(node(0));
+        let mut write = ChunkWrite::new(&cluster, chunk(), terms(Some(PLACEMENT_DEADLINE)));
+        for (request, shard) in sends(&mut write, &cluster).into_iter().zip(scheme.shards()) {
+            answer(&mut write, &[request], &Answer::Referred(vec![shard]));
+        }
+        assert!(matches!(write.poll(&cluster), Step::End(Ok(PlacedChunk { is_deferred: true, .. }))));
     }
 
     #[test]

@@ -142,6 +142,8 @@ pub enum Bug {
     EqualShardsCount,
     /// A deduplication hit counts although only k shard holders have recorded its reference.
     ReferenceMissesHolder,
+    /// A write whose reference has missed a shard does not flag its version, so the absent holder collects that shard.
+    AbsentShardsUnflagged,
     // In moves.
     /// The home replicas are told that the old name has ended before they are told of the new one.
     TombstoneEarly,

@@ -95,6 +95,13 @@ pub enum Fault {
         /// Until it starts again.
         down: Duration,
     },
+    /// The disk with the chunks is replaced by an empty one; the database stays.
+    EmptyChunkDisk {
+        /// Where.
+        place: Place,
+        /// Until it starts again.
+        down: Duration,
+    },
     /// The next writes and syncs of chunk files fail.
     DiskErrors {
         /// Where.

@@ -73,6 +73,8 @@ pub struct Run<P: Process> {
     harm: Harm,
     /// N at the node that each operation was asked of, when it was.
     began_with: BTreeMap<u64, usize>,
+    /// The operations that move or copy a stored file.
+    relocations: BTreeSet<u64>,
     started_at: Instant,
     healed: bool,
     healed_at: Instant,
@@ -116,6 +118,7 @@ impl<P: Process> Run<P> {
             ledger: Ledger::default(),
             harm: Harm::default(),
             began_with: BTreeMap::new(),
+            relocations: BTreeSet::new(),
             started_at: Instant::ZERO,
             healed: false,
             healed_at: Instant::ZERO,

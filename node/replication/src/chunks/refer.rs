@@ -22,7 +22,7 @@ const FEW_CHUNKS: usize = MAX_REFERENCES / 4;
 
 impl Chunks {
     /// Adds a reference to each of these chunks, which come with their sizes. Returns where each is then; `None` if too few
-    /// owners hold it, answered or have verified it lately: place it. See [`Attempt::AbsentOwner`] for a deferred result.
+    /// owners hold it, answered or have verified it lately: place it. See also [`PlacedChunk::counts_on_absent_holder`].
     pub async fn refer(
         &self,
         leaves: &[(ChunkId, usize)],

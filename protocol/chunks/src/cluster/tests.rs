@@ -38,6 +38,14 @@ impl Members {
         }
     }
 
+    /// The same members under the roster's keys, of which the first announces `level`.
+    pub(crate) fn at_level(self, level: u16) -> Self {
+        let mut gossiped: Vec<_> = self.view.members().cloned().collect();
+        gossiped.iter_mut().for_each(|member| member.metadata.key = [0; 32]);
+        gossiped[0].metadata.level = level;
+        Self { view: View::new(1 << 30, gossiped), ..self }
+    }
+
     /// The cluster at time zero, with no link measured.
     pub(crate) fn seen_by(&self, me: NodeId) -> Cluster<'_> {
         let (view, roster) = (&self.view, Some(&self.roster));

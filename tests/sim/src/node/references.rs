@@ -1,6 +1,6 @@
-//! The references of moves and copies in a cluster of two copies. Other clusters place each chunk again.
+//! The references of moves and copies in a cluster that has two copies or was coded. Other clusters place each chunk again.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
 use kepler_catalog::command::Command;
 use kepler_catalog::deferred;
@@ -10,6 +10,7 @@ use kepler_chunks::replicator::ActionId;
 use kepler_chunks::upload::Progress;
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
+use kepler_types::shard::Shard;
 use kepler_types::time::Instant;
 
 use super::Node;
@@ -21,11 +22,15 @@ use super::uploads::DEADLINE;
 use crate::client::shared_of;
 use crate::process::Clocks;
 
-/// The references of one chunk. One round of requests serves both attempts.
+/// The references of one chunk. Each attempt has a round of requests.
 struct ReferenceRound {
     upload: Upload,
     progress: Progress,
     chunk: ChunkId,
+    /// The present attempt, and those after it.
+    attempts: VecDeque<Attempt>,
+    /// The nodes that have failed a request, and are not asked again.
+    silent: BTreeSet<NodeId>,
     outstanding: usize,
     answers: Vec<ReferencedPieces>,
 }
@@ -50,29 +55,46 @@ impl Node {
         chunk: ChunkId,
     ) {
         let attempts = self.with_cluster(now, |cluster| Attempt::all(cluster, upload.durability));
-        if !upload.is_copy || attempts != [Attempt::Copies, Attempt::AbsentOwner] {
+        if !upload.is_copy || attempts == [Attempt::Copies] {
             return self.place(room, now, upload, progress, chunk);
         }
-        let mut targets = self.with_cluster(now, |cluster| {
-            Vec::from_iter(attempts.iter().flat_map(|it| it.targets(cluster, chunk, upload.durability)))
-        });
-        targets.sort();
-        targets.dedup();
+        let round = ReferenceRound {
+            upload,
+            progress,
+            chunk,
+            attempts: attempts.into(),
+            silent: BTreeSet::new(),
+            outstanding: 0,
+            answers: Vec::new(),
+        };
+        self.start_attempt(room, now, round);
+    }
+
+    /// Sends the requests of the next attempt, or places the chunk if none is left.
+    fn start_attempt(&mut self, room: &mut Room, now: Instant, mut round: ReferenceRound) {
+        let ReferenceRound { upload, chunk, .. } = round;
+        let Some(&attempt) = round.attempts.front() else {
+            return self.place(room, now, upload, round.progress, chunk);
+        };
+        let mut targets =
+            self.with_cluster(now, |cluster| attempt.targets(cluster, chunk, upload.durability));
+        targets.retain(|node| !round.silent.contains(node));
         self.references.last += 1;
         let key = self.references.last;
-        let mut round = ReferenceRound { upload, progress, chunk, outstanding: 0, answers: Vec::new() };
         for node in targets {
             if node == self.seat.id {
-                round.answers.push(answer_of(node, room.adopt(chunk, &[upload.dot])));
-            } else {
-                round.outstanding += 1;
-                self.request(
-                    node,
-                    Question::Adopt(chunk, vec![upload.dot]),
-                    now + DEADLINE,
-                    Sent::Refer(key),
-                );
+                round.answers.push(match attempt.scheme() {
+                    Some(scheme) => shards_of(node, room.refer(chunk, scheme, upload.dot)),
+                    None => copy_of(node, room.adopt(chunk, &[upload.dot])),
+                });
+                continue;
             }
+            let question = match attempt.scheme() {
+                Some(scheme) => Question::Refer(chunk, scheme, upload.dot),
+                None => Question::Adopt(chunk, vec![upload.dot]),
+            };
+            round.outstanding += 1;
+            self.request(node, question, now + DEADLINE, Sent::Refer(key));
         }
         self.references.rounds.insert(key, round);
     }
@@ -81,8 +103,12 @@ impl Node {
     pub(super) fn referred(&mut self, key: u64, node: NodeId, reply: Option<Reply>) {
         let Some(round) = self.references.rounds.get_mut(&key) else { return };
         round.outstanding -= 1;
-        if let Some(Reply::Pushed { stored, .. }) = reply {
-            round.answers.push(answer_of(node, stored));
+        match reply {
+            Some(Reply::Pushed { stored, .. }) => round.answers.push(copy_of(node, stored)),
+            Some(Reply::Referred(shards)) => round.answers.push(shards_of(node, shards)),
+            _ => {
+                round.silent.insert(node);
+            }
         }
     }
 
@@ -94,18 +120,18 @@ impl Node {
     ) -> Result<bool, StorageError> {
         let ended = Vec::from_iter(self.references.rounds.extract_if(.., |_, round| round.outstanding == 0));
         let any = !ended.is_empty();
-        for (_, ReferenceRound { mut upload, mut progress, chunk, answers, .. }) in ended {
-            let placed = self.with_cluster(clocks.now, |cluster| {
-                let judge = |attempt: Attempt| attempt.judge(cluster, chunk, upload.durability, &answers);
-                judge(Attempt::Copies).or_else(|| judge(Attempt::AbsentOwner))
-            });
-            match placed {
-                Some(placed) if !placed.is_deferred || is_published(room, upload.value) => {
-                    upload.is_deferred |= placed.is_deferred;
-                    progress.placed(chunk, &placed.acked, &placed.owed);
-                    self.after_chunk(room, clocks, upload, progress, chunk)?;
+        for (_, mut round) in ended {
+            let ReferenceRound { upload, chunk, .. } = round;
+            let attempt = round.attempts.pop_front().expect("a round has an attempt");
+            let answers = std::mem::take(&mut round.answers);
+            match self.with_cluster(clocks.now, |cluster| {
+                attempt.judge(cluster, chunk, upload.durability, &answers)
+            }) {
+                None => self.start_attempt(room, clocks.now, round),
+                Some(placed) if placed.counts_on_absent_holder() && !is_published(room, upload.value) => {
+                    self.place(room, clocks.now, upload, round.progress, chunk);
                 }
-                _ => self.place(room, clocks.now, upload, progress, chunk),
+                Some(placed) => self.after_chunk(room, clocks, upload, round.progress, &placed)?,
             }
         }
         Ok(any)
@@ -130,7 +156,11 @@ pub(super) fn add_deferred(room: &mut Room) {
     deferred::finish(&mut room.db, &page).expect("memory does not fail");
 }
 
-fn answer_of(node: NodeId, has_copy: bool) -> ReferencedPieces {
+fn shards_of(node: NodeId, shards: Vec<Shard>) -> ReferencedPieces {
+    (node, shards.into_iter().map(Some).collect())
+}
+
+fn copy_of(node: NodeId, has_copy: bool) -> ReferencedPieces {
     (node, Vec::from_iter(has_copy.then_some(None)))
 }
 

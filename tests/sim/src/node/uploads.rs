@@ -142,22 +142,17 @@ impl Node {
     /// Goes on with the writes whose placement has ended; whether there were any.
     pub(super) fn end_placements(&mut self, room: &mut Room, clocks: Clocks) -> Result<bool, StorageError> {
         let any = !self.uploads.ended.is_empty();
-        for (Placing { upload, mut progress, chunk, is_hit, .. }, placed) in
-            std::mem::take(&mut self.uploads.ended)
-        {
-            let Some(PlacedChunk { acked, scheme, owed, .. }) = placed else {
+        for (Placing { upload, progress, is_hit, .. }, placed) in std::mem::take(&mut self.uploads.ended) {
+            let Some(placed) = placed else {
                 let issued = Issued::Abort { operation: upload.operation };
                 self.command(room, clocks.now, Command::Abort { dot: upload.dot }, issued)?;
                 continue;
             };
-            if let Some(scheme) = scheme {
+            if placed.scheme.is_some() {
                 room.witness.hits += u64::from(is_hit);
                 room.witness.coded += u64::from(!is_hit);
-                progress.coded(scheme, &acked);
-            } else {
-                progress.placed(chunk, &acked, &owed);
             }
-            self.after_chunk(room, clocks, upload, progress, chunk)?;
+            self.after_chunk(room, clocks, upload, progress, &placed)?;
         }
         Ok(any)
     }
@@ -167,11 +162,16 @@ impl Node {
         &mut self,
         room: &mut Room,
         clocks: Clocks,
-        upload: Upload,
-        progress: Progress,
-        chunk: ChunkId,
+        mut upload: Upload,
+        mut progress: Progress,
+        placed: &PlacedChunk,
     ) -> Result<(), StorageError> {
-        if chunk == upload.value {
+        upload.is_deferred |= placed.is_deferred;
+        match placed.scheme {
+            Some(scheme) => progress.coded(scheme, &placed.acked),
+            None => progress.placed(placed.id, &placed.acked, &placed.owed),
+        }
+        if placed.id == upload.value {
             self.publish(room, clocks, upload, progress)?;
         } else if self.setup.slow_uploads && upload.value.digest()[1] < 32 {
             self.uploads.slow.push_back((clocks.now + SLOW, upload, progress));

@@ -10,7 +10,7 @@ use kepler_types::shard::Scheme;
 use kepler_types::time::Instant;
 
 use super::{Options, Run, UNDO};
-use crate::disk::Outage;
+use crate::disk::{Disk, Outage};
 use crate::faults::{Damage, Fault};
 use crate::network::Place;
 use crate::process::{Durable, Process, Word};
@@ -127,6 +127,12 @@ impl<P: Process> Run<P> {
                 self.harm.lost.insert(place, self.world.now());
                 self.later(index, down);
             }
+            Fault::EmptyChunkDisk { place, down } => {
+                self.world.kill(place, false);
+                *self.world.nodes[place].durable.disk() = Disk::default();
+                self.harm.lost.insert(place, self.world.now());
+                self.later(index, down);
+            }
             Fault::CommitFails { place, down } => {
                 self.world.nodes[place].durable.fail_commit();
                 self.later(index, down);
@@ -214,6 +220,7 @@ impl<P: Process> Run<P> {
             self.plan.faults.iter().any(|(_, fault)| match fault {
                 Fault::LoseDatabase { place, .. }
                 | Fault::RestoreDatabase { place, .. }
+                | Fault::EmptyChunkDisk { place, .. }
                 | Fault::EmptyDisk { place, .. } => *place == at,
                 _ => false,
             })
@@ -260,6 +267,7 @@ impl<P: Process> Run<P> {
             | Fault::LoseDatabase { place, .. }
             | Fault::RestoreDatabase { place, .. }
             | Fault::EmptyDisk { place, .. }
+            | Fault::EmptyChunkDisk { place, .. }
             | Fault::CommitFails { place, .. } => self.start(place),
             Fault::Freeze { place, .. } => self.world.thaw(place),
             Fault::Cut { .. } | Fault::Lossy { .. } => self.lay_network(),

@@ -195,16 +195,19 @@ impl<P: Process> Run<P> {
                 self.ledger.violations.push(self.violation("I4", detail));
             }
         }
+        // Only a move or copy may count a holder that will add the reference by itself.
+        let is_deferred = version.has_deferred_references() && self.relocations.contains(&operation);
         let chunk = version.content.as_ref().map(|c| c.root);
         let hold = chunk.map_or(needed, |root| {
             let of = |chunk: ChunkId| {
                 let mut pieces = self.pieces(&chunk, Some(began));
                 pieces.retain(|(at, piece)| {
-                    piece.shard().is_none() || self.world.nodes[*at].durable.may_refer(piece, &version.dot)
+                    is_deferred
+                        || piece.shard().is_none()
+                        || self.world.nodes[*at].durable.may_refer(piece, &version.dot)
                 });
                 // A move cannot know that the copy which it counts on was lost before it began.
-                let is_counted =
-                    |at: Place| version.has_deferred_references() && self.harm.lost.contains_key(&at);
+                let is_counted = |at: Place| is_deferred && self.harm.lost.contains_key(&at);
                 self.strength(&pieces, |at| lost(at) || is_counted(at))
             };
             if process.owners(&root).is_empty() { of(root) } else { of(root).min(of(shared_of(&root))) }

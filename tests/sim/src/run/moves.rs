@@ -26,6 +26,7 @@ impl<P: Process> Run<P> {
             next.or_else(|| self.clients.copy_on(operation, answer, session, now, &self.ledger.stored_at));
         let Some((operation, ask)) = next else { return };
         self.began_with.insert(operation, process.copies());
+        self.relocations.insert(operation);
         self.send(place, operation, ask);
     }
 

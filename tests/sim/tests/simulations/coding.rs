@@ -4,6 +4,8 @@
 use std::env;
 use std::time::Duration;
 
+use kepler_api::Durability;
+use kepler_sim::client::{Kind, Planned};
 use kepler_sim::disk::Outage;
 use kepler_sim::faults::Fault;
 use kepler_sim::node::Setup;
@@ -272,4 +274,53 @@ fn a_deduplication_hit_on_a_rotten_shard_is_found() {
 #[test]
 fn intact_shards_that_stay_in_the_quarantine_are_found() {
     found(Bug::QuarantineForgotten, &["I24"], second_faults);
+}
+
+/// Files are moved while m members are off. Then m others lose their chunk disks, and the first ones run while the rest is
+/// off. So no running member has a shard with the references of the new names.
+fn moved_before_chunk_disks_are_lost(seed: u64, forms: &'static [Redundancy]) -> Plan {
+    let scheme = forms[0].scheme().expect("the cluster is coded");
+    let options = mixed(seed, scheme.width(), forms);
+    let secs = Duration::from_secs;
+    let at = |time| Instant::ZERO + secs(time);
+    let mut faults = vec![(at(0), Fault::Recode { by: 0, goal: forms[0].into() })];
+    for first in (0..scheme.width()).step_by(3) {
+        faults.push((at(30), Fault::Kill { place: first + 2, power: true, down: secs(40) }));
+        faults.push((at(60), Fault::Kill { place: first + 1, power: true, down: secs(110) }));
+        faults.push((at(60), Fault::EmptyChunkDisk { place: first, down: secs(5) }));
+    }
+    faults.sort_by_key(|(at, _)| *at);
+    let ask =
+        |time, name, kind| Planned { at: at(time), place: 0, name, kind, durability: Durability::Quorum };
+    let names = 0..options.workload.names;
+    let puts = names.clone().map(|name| ask(20, name, Kind::Put));
+    let moves = names.map(|name| ask(50, name, Kind::Move { to: 1_000 + name }));
+    Plan { options, faults, questions: puts.chain(moves).collect() }
+}
+
+fn moved_files_survive_lost_chunk_disks(forms: &'static [Redundancy]) {
+    let setup = Setup { repair_delay: Duration::from_secs(120), slow_uploads: false, ..setup() };
+    for seed in 0..full_or(20, 1) {
+        let mut plan = moved_before_chunk_disks_are_lost(seed, forms);
+        let sound = run(&plan, setup);
+        assert_eq!(sound.violations, []);
+        assert_eq!(sound.moved, plan.options.workload.names as u64);
+        // The comparison of the disks would end the run before the clients read their files.
+        plan.options.heal = false;
+        let _planted = Bugs::from([Bug::AbsentShardsUnflagged]).plant();
+        let broken = run(&plan, setup).violations;
+        let failed_reads = broken.iter().filter(|violation| violation.invariant == "I1").count();
+        println!("seed {seed}: with the bug, {failed_reads} of {} moved files are unreadable", sound.moved);
+        assert!(failed_reads > 0, "{broken:#?}");
+    }
+}
+
+#[test]
+fn a_returning_member_keeps_the_shards_of_moved_files_at_two_plus_one() {
+    moved_files_survive_lost_chunk_disks(&[TWO]);
+}
+
+#[test]
+fn returning_members_keep_the_shards_of_moved_files_at_four_plus_two() {
+    moved_files_survive_lost_chunk_disks(&[FOUR]);
 }

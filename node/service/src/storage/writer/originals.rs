@@ -112,7 +112,7 @@ impl Originals {
         let mut referred = self.chunks.refer(&sized, dot, durability).await;
         let mut published = None;
         for (leaf, placed) in leaves.iter().zip(&mut referred) {
-            if !placed.as_ref().is_some_and(|placed| placed.is_deferred) {
+            if !placed.as_ref().is_some_and(PlacedChunk::counts_on_absent_holder) {
                 continue;
             }
             match &leaf.of {
@@ -120,7 +120,7 @@ impl Originals {
                 Some((_, source)) if self.store.catalog().published_version(*source).await?.is_some() => {
                     published = Some(source)
                 }
-                // The absent owner may not have got the chunks of a `fast` write, and may have collected those of an ended one.
+                // The absent holder may not have got the chunks of a `fast` write, and may have collected those of an ended one.
                 _ => *placed = None,
             }
         }
