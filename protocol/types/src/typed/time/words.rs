@@ -104,8 +104,7 @@ impl Fields {
     fn resolve(&self, now: Timestamp, local: &TimeZone) -> Result<Timestamp, InvalidTime> {
         let zone =
             self.offset.or(self.is_utc.then_some(Offset::UTC)).map_or_else(|| local.clone(), TimeZone::fixed);
-        let civil =
-            self.date(zone.to_datetime(now).date())?.to_datetime(self.clock.unwrap_or(Time::midnight()));
+        let civil = self.date(zone.to_datetime(now).date())?.to_datetime(self.clock.unwrap_or_default());
         match &self.zone {
             // A word that follows no time is no zone. It may be a part of the date in another language.
             Some(_) if self.clock.is_none() => Err(Unknown),
