@@ -2,6 +2,7 @@
 
 mod clients;
 mod conversion;
+mod renames;
 mod repair;
 mod s3;
 mod second_faults;

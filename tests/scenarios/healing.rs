@@ -8,6 +8,7 @@ mod forgotten;
 mod growth;
 mod leaving;
 mod mixed;
+mod newcomers;
 mod pace;
 mod replaced;
 mod restarts;
