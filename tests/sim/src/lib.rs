@@ -29,6 +29,7 @@ pub mod world;
 #[cfg(test)]
 mod toy;
 
+pub use kepler_testkit::effort::full_or;
 pub use kepler_testkit::network;
 use node::{Node, Setup};
 use run::{Plan, Report};
@@ -41,9 +42,4 @@ pub fn run(plan: &Plan, setup: Setup) -> Report {
 /// The smallest plan found within so many attempts that breaks the same invariant.
 pub fn shrink(plan: &Plan, setup: &Setup, attempts: usize) -> Plan {
     run::shrink::<Node>(plan, setup, attempts)
-}
-
-/// `full` with `FULL=1`, and otherwise `small`: the least that still shows what the test is about.
-pub fn full_or<T>(full: T, small: T) -> T {
-    if std::env::var("FULL").is_ok_and(|value| value == "1") { full } else { small }
 }

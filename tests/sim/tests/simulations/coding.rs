@@ -1,7 +1,7 @@
 //! Erasure coding under mixed faults: coded writes, deduplication hits, reads from shards, and an operator who changes the
 //! redundancy about every half minute. In the end every needed chunk is exactly one piece on each owner.
 
-use std::env;
+use std::ops::Range;
 use std::time::Duration;
 
 use kepler_api::Durability;
@@ -9,23 +9,19 @@ use kepler_sim::client::{Kind, Planned};
 use kepler_sim::disk::Outage;
 use kepler_sim::faults::Fault;
 use kepler_sim::node::Setup;
+use kepler_sim::run;
 use kepler_sim::run::{Options, Plan, Report};
-use kepler_sim::{full_or, run};
+use kepler_testkit::effort::seeds;
 use kepler_types::planted::{Bug, Bugs};
 use kepler_types::shard::{Redundancy, Scheme};
 use kepler_types::time::Instant;
+
+use crate::search::found;
 
 const COPIES: Redundancy = Redundancy::Copies;
 pub const TWO: Redundancy = Redundancy::Coded(Scheme::TwoPlusOne);
 pub const FOUR: Redundancy = Redundancy::Coded(Scheme::FourPlusTwo);
 const EIGHT: Redundancy = Redundancy::Coded(Scheme::EightPlusThree);
-
-/// Within how many seeds each planted bug is found.
-const BUDGET: u64 = 40;
-
-fn number(name: &str, usual: u64) -> u64 {
-    env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(usual)
-}
 
 pub fn setup() -> Setup {
     Setup {
@@ -47,14 +43,14 @@ pub fn mixed(seed: u64, nodes: usize, forms: &'static [Redundancy]) -> Options {
 }
 
 /// 2+1 throughout, on three to five nodes.
-fn steady(seed: u64) -> Options {
+pub fn steady(seed: u64) -> Options {
     let mut options = mixed(seed, [4, 5, 3][(seed % 3) as usize], &[TWO]);
     options.workload.moves = Some(Duration::from_secs(10));
     options
 }
 
 /// Conversions. Without 2+1, no release may leave a margin below two.
-fn converting(seed: u64) -> Options {
+pub fn converting(seed: u64) -> Options {
     match seed % 4 {
         0 => mixed(seed, 4, &[TWO, COPIES]),
         1 => mixed(seed, 6, &[FOUR, COPIES]),
@@ -64,7 +60,7 @@ fn converting(seed: u64) -> Options {
 }
 
 /// Members join late, leave, and are forgotten.
-fn changing(seed: u64) -> Options {
+pub fn changing(seed: u64) -> Options {
     let mut options = mixed(seed, 5, if seed.is_multiple_of(2) { &[TWO] } else { &[TWO, COPIES] });
     (options.late, options.budget.operators, options.budget.drains) = (1, true, true);
     options.budget.every = Duration::from_secs(8);
@@ -78,11 +74,10 @@ fn rotting(seed: u64) -> Options {
     options
 }
 
-/// Runs `count` seeds, prints those that break something, and fails if any does.
-pub fn sweep(title: &str, count: u64, setup: Setup, plan: impl Fn(u64) -> Plan) -> Report {
+/// Runs the seeds, prints those that break something, and fails if any does.
+pub fn sweep(title: &str, seeds: Range<u64>, setup: Setup, plan: impl Fn(u64) -> Plan) -> Report {
     let mut sum = Report::default();
-    let first = number("SEED", 0);
-    for seed in first..first + number("SEEDS", count) {
+    for seed in seeds {
         let report = run(&plan(seed), setup);
         if let Some(violation) = report.violations.first() {
             println!("{title}, {violation}");
@@ -96,32 +91,32 @@ pub fn sweep(title: &str, count: u64, setup: Setup, plan: impl Fn(u64) -> Plan) 
 
 #[test]
 fn coded_writes_survive_mixed_faults_and_end_as_complete_stripes() {
-    let sum = sweep("2+1", full_or(120, 3), setup(), |seed| Plan::new(steady(seed)));
-    assert!(sum.coded.iter().all(|count| *count > 50), "hardly anything was coded: {:?}", sum.coded);
+    let sum = sweep("2+1", seeds(120, 1), setup(), |seed| Plan::new(steady(seed)));
+    assert!(sum.coded.iter().all(|count| *count > 15), "hardly anything was coded: {:?}", sum.coded);
 }
 
 #[test]
 fn conversions_keep_the_margin_of_the_weaker_scheme_under_mixed_faults() {
-    let sum = sweep("conversions", full_or(120, 4), setup(), |seed| Plan::new(converting(seed)));
+    let sum = sweep("conversions", seeds(120, 1), setup(), |seed| Plan::new(converting(seed)));
     assert!(sum.coded[0] > 20 && sum.copies.iter().all(|count| *count > 100), "hardly any conversion: {sum}");
 }
 
 #[test]
 fn shards_follow_members_that_join_leave_and_are_forgotten() {
     let setup = Setup { forget_after: Duration::from_secs(25), ..setup() };
-    let sum = sweep("changing members", full_or(120, 2), setup, |seed| Plan::new(changing(seed)));
+    let sum = sweep("changing members", seeds(120, 1), setup, |seed| Plan::new(changing(seed)));
     assert!(sum.gone.iter().sum::<u64>() > 0, "no member went: {sum}");
 }
 
 #[test]
 fn rotten_shards_are_rebuilt() {
-    let sum = sweep("rot", full_or(80, 2), setup(), |seed| Plan::new(rotting(seed)));
+    let sum = sweep("rot", seeds(80, 1), setup(), |seed| Plan::new(rotting(seed)));
     assert!(sum.rot.iter().all(|count| *count > 2), "hardly anything rotted: {sum}");
 }
 
 #[test]
 fn health_reports_the_margin_that_is_left_while_members_are_down() {
-    let sum = sweep("members down", full_or(20, 2), setup(), |seed| {
+    let sum = sweep("members down", seeds(20, 2), setup(), |seed| {
         let (nodes, forms): (_, &[_]) = if seed.is_multiple_of(2) { (3, &[TWO]) } else { (6, &[FOUR]) };
         let mut plan = Plan::new(mixed(seed, nodes, forms));
         plan.faults.retain(|(_, fault)| matches!(fault, Fault::Recode { .. }));
@@ -137,7 +132,7 @@ fn health_reports_the_margin_that_is_left_while_members_are_down() {
 }
 
 /// One disk fills up, and then another node dies. Both last until the faults end, and clients go on writing for a while.
-fn full_and_dead(seed: u64, nodes: usize, forms: &'static [Redundancy]) -> Plan {
+pub fn full_and_dead(seed: u64, nodes: usize, forms: &'static [Redundancy]) -> Plan {
     let mut plan = Plan::new(mixed(seed, nodes, forms));
     let (at, long) = (|secs| Instant::ZERO + Duration::from_secs(secs), plan.options.chaos);
     plan.faults.retain(|(_, fault)| matches!(fault, Fault::Recode { .. }));
@@ -150,17 +145,17 @@ fn full_and_dead(seed: u64, nodes: usize, forms: &'static [Redundancy]) -> Plan 
 
 #[test]
 fn a_member_with_room_stands_in_for_a_full_owner_and_restores_the_margin() {
-    let sum = sweep("stand-ins", full_or(40, 2), setup(), |seed| match seed % 2 {
+    let sum = sweep("stand-ins", seeds(40, 1), setup(), |seed| match seed % 2 {
         0 => full_and_dead(seed, 5, &[TWO]),
         _ => full_and_dead(seed, 8, &[FOUR]),
     });
     assert!(sum.degraded == 0 && sum.coded[0] > 0, "{} stripes stayed degraded: {sum}", sum.degraded);
-    let sum = sweep("no stand-in", 1, setup(), |seed| full_and_dead(seed, 4, &[TWO]));
+    let sum = sweep("no stand-in", 0..1, setup(), |seed| full_and_dead(seed, 4, &[TWO]));
     assert!(sum.degraded > 0, "the full node was to get no shard: {sum}");
 }
 
 /// One or two disks are full at any time.
-fn filling(seed: u64, options: Options) -> Plan {
+pub fn filling(seed: u64, options: Options) -> Plan {
     let mut plan = Plan::new(options);
     for turn in 0..9 {
         let (place, time) = ((seed + 2 * turn) as usize % plan.options.nodes, Duration::from_secs(30));
@@ -172,7 +167,7 @@ fn filling(seed: u64, options: Options) -> Plan {
 
 #[test]
 fn stand_ins_lose_nothing_while_disks_fill_and_empty_under_mixed_faults() {
-    let sum = sweep("full disks", full_or(30, 1), setup(), |seed| {
+    let sum = sweep("full disks", seeds(30, 1), setup(), |seed| {
         filling(
             seed,
             match seed % 3 {
@@ -185,20 +180,8 @@ fn stand_ins_lose_nothing_while_disks_fill_and_empty_under_mixed_faults() {
     assert!(sum.copies[1] > 50, "hardly anything was converted: {sum}");
 }
 
-#[test]
-fn members_finish_leaving_while_disks_fill_and_empty() {
-    let setup = Setup { forget_after: Duration::from_secs(25), ..setup() };
-    // In the first two seeds a leaver is forgotten and returns: with the last shards of deleted files, and with a shard whose
-    // references were lost.
-    let sum = sweep("leaving with full disks", full_or(30, 2), setup, |number| {
-        let seed = 16 + 7 * number;
-        filling(seed, changing(seed))
-    });
-    assert!(sum.gone.iter().sum::<u64>() > 0, "no member went: {sum}");
-}
-
 /// A node is down while the other disks have outages, fill up and rot. The outages overlap.
-fn second_faults(seed: u64) -> Plan {
+pub fn second_faults(seed: u64) -> Plan {
     let outages = [Outage::ReadErrors, Outage::Garbled, Outage::Unplugged];
     let forms: &[_] = if seed % 4 == 3 { &[] } else { &[TWO] };
     let mut options = mixed(seed, [3, 4][(seed % 2) as usize], forms);
@@ -223,57 +206,41 @@ fn second_faults(seed: u64) -> Plan {
 
 #[test]
 fn files_become_readable_again_after_disks_fail_while_a_node_is_down() {
-    let sum = sweep("second faults", full_or(200, 8), setup(), second_faults);
-    assert!(sum.rot[1] > 20, "hardly anything was set aside: {sum}");
+    let sum = sweep("second faults", seeds(200, 3), setup(), second_faults);
+    assert!(sum.rot[1] > 7, "hardly anything was set aside: {sum}");
 }
 
 #[test]
 #[ignore = "repeats the conversions with eleven nodes"]
 fn conversions_to_and_from_the_widest_scheme_keep_their_margin() {
-    sweep("8+3", 10, setup(), |seed| Plan::new(mixed(seed, 11, &[EIGHT, FOUR])));
-}
-
-/// The bug breaks one of `invariants` in a seed that passes without it.
-fn found(bug: Bug, invariants: &[&str], plan: fn(u64) -> Plan) {
-    for seed in 0..BUDGET {
-        let plan = plan(seed);
-        let report = {
-            let _planted = Bugs::from([bug]).plant();
-            run(&plan, setup())
-        };
-        if let Some(violation) = report.violations.iter().find(|found| invariants.contains(&found.invariant))
-        {
-            println!("{bug:?}: found at {}", violation.to_string().lines().next().unwrap_or_default());
-            assert_eq!(run(&plan, setup()).violations, [], "seed {seed} fails without {bug:?} too");
-            return;
-        }
-    }
-    panic!("{bug:?} was not found in {BUDGET} seeds");
+    sweep("8+3", seeds(10, 10), setup(), |seed| Plan::new(mixed(seed, 11, &[EIGHT, FOUR])));
 }
 
 #[test]
 fn copies_released_before_their_shards_are_durable_are_found() {
-    found(Bug::ReleasedBeforeShards, &["I8"], |seed| Plan::new(converting(4 * seed)));
+    found(Bug::ReleasedBeforeShards, 2, &["I8"], |seed| run(&Plan::new(converting(4 * seed)), setup()));
 }
 
 #[test]
 fn two_equal_shards_counted_as_two_are_found() {
-    found(Bug::EqualShardsCount, &["I4", "I5", "I8", "I23"], |seed| Plan::new(steady(seed)));
+    found(Bug::EqualShardsCount, 0, &["I4", "I5", "I8", "I23"], |seed| {
+        run(&Plan::new(steady(seed)), setup())
+    });
 }
 
 #[test]
 fn a_reference_that_misses_a_shard_holder_is_found() {
-    found(Bug::ReferenceMissesHolder, &["I4"], |seed| Plan::new(steady(seed)));
+    found(Bug::ReferenceMissesHolder, 0, &["I4"], |seed| run(&Plan::new(steady(seed)), setup()));
 }
 
 #[test]
 fn a_deduplication_hit_on_a_rotten_shard_is_found() {
-    found(Bug::HitUnread, &["I4"], second_faults);
+    found(Bug::HitUnread, 0, &["I4"], |seed| run(&second_faults(seed), setup()));
 }
 
 #[test]
 fn intact_shards_that_stay_in_the_quarantine_are_found() {
-    found(Bug::QuarantineForgotten, &["I24"], second_faults);
+    found(Bug::QuarantineForgotten, 0, &["I24"], |seed| run(&second_faults(seed), setup()));
 }
 
 /// Files are moved while m members are off. Then m others lose their chunk disks, and the first ones run while the rest is
@@ -300,7 +267,7 @@ fn moved_before_chunk_disks_are_lost(seed: u64, forms: &'static [Redundancy]) ->
 
 fn moved_files_survive_lost_chunk_disks(forms: &'static [Redundancy]) {
     let setup = Setup { repair_delay: Duration::from_secs(120), slow_uploads: false, ..setup() };
-    for seed in 0..full_or(20, 1) {
+    for seed in seeds(20, 1) {
         let mut plan = moved_before_chunk_disks_are_lost(seed, forms);
         let sound = run(&plan, setup);
         assert_eq!(sound.violations, []);

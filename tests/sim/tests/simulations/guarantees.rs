@@ -1,6 +1,7 @@
 //! The real machines under faults, seed by seed. `SEEDS=10000` runs more than CI does.
 
 use std::env;
+use std::ops::Range;
 use std::process::Command;
 use std::time::Duration;
 
@@ -8,32 +9,22 @@ use kepler_sim::network::Link;
 use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan, Report};
 use kepler_sim::{full_or, run, shrink};
+use kepler_testkit::effort::seeds;
 use kepler_types::level::DATED_TIES;
 use kepler_types::time::Instant;
 
 /// I10: from when all faults end, whatever a node has to do before it is ready.
 const EQUAL_WITHIN: Duration = Duration::from_secs(30);
 
-/// How many seeds a test runs, of what `SEEDS` asks for in all.
-fn seeds(usual: u64) -> u64 {
-    let asked = env::var("SEEDS").ok().and_then(|text| text.parse().ok());
-    asked.map_or(usual, |asked: u64| asked.max(1))
-}
-
-/// The first seed: `SEED=17` begins with that one.
-fn first() -> u64 {
-    env::var("SEED").ok().and_then(|text| text.parse().ok()).unwrap_or(0)
-}
-
 /// Runs seeds with pages of random sizes; at the first that breaks something, prints its options, shrinks it, and fails.
-fn sweep(title: &str, count: u64, options: impl Fn(u64) -> Options) -> Report {
-    sweep_with(title, count, Setup::default(), options)
+fn sweep(title: &str, seeds: Range<u64>, options: impl Fn(u64) -> Options) -> Report {
+    sweep_with(title, seeds, Setup::default(), options)
 }
 
-fn sweep_with(title: &str, count: u64, setup: Setup, options: impl Fn(u64) -> Options) -> Report {
+fn sweep_with(title: &str, seeds: Range<u64>, setup: Setup, options: impl Fn(u64) -> Options) -> Report {
     let setup = Setup { pages: true, ..setup };
     let mut sum = Report::default();
-    for seed in first()..first() + count {
+    for seed in seeds {
         let plan = Plan::new(options(seed));
         let report = run(&plan, setup);
         sum.add(&report);
@@ -52,8 +43,12 @@ fn sweep_with(title: &str, count: u64, setup: Setup, options: impl Fn(u64) -> Op
 
 #[test]
 fn every_promise_holds_under_mixed_faults() {
-    let count = seeds(full_or(1000, 50));
-    let sum = sweep("mixed faults", count, |seed| {
+    mixed_faults(seeds(1000, 12));
+}
+
+pub fn mixed_faults(seeds: Range<u64>) {
+    let count = seeds.end - seeds.start;
+    let sum = sweep("mixed faults", seeds, |seed| {
         let mut options = Options::new(seed);
         options.workload.moves = Some(Duration::from_secs(5));
         options
@@ -64,7 +59,7 @@ fn every_promise_holds_under_mixed_faults() {
 
 #[test]
 fn every_promise_holds_with_half_of_all_messages_doubled() {
-    sweep("half of all messages doubled", seeds(full_or(60, 18)), |seed| Options {
+    sweep("half of all messages doubled", seeds(60, 4), |seed| Options {
         usual: Link { duplication: 500_000, ..Link::default() },
         ..Options::new(seed)
     });
@@ -74,7 +69,7 @@ fn every_promise_holds_with_half_of_all_messages_doubled() {
 /// ones lead to. (What clients see of races and faults depends on which request comes first, so no two such runs end alike.)
 #[test]
 fn doubled_messages_change_nothing_in_the_end() {
-    for seed in first()..first() + seeds(full_or(30, 8)) {
+    for seed in seeds(30, 2) {
         let of = |duplication| {
             let mut options = Options::new(seed);
             options.usual = Link { duplication, ..Link::default() };
@@ -103,7 +98,7 @@ fn doubled_messages_change_nothing_in_the_end() {
 
 #[test]
 fn every_promise_holds_where_writers_race() {
-    sweep("racing writers", seeds(full_or(60, 18)), |seed| {
+    sweep("racing writers", seeds(60, 4), |seed| {
         let mut options = Options::new(seed);
         options.workload.every = Duration::from_millis(150);
         (options.workload.names, options.workload.conditional) = (2, 60);
@@ -116,8 +111,13 @@ fn every_promise_holds_where_writers_race() {
 /// all they had.
 #[test]
 fn every_promise_holds_where_members_are_removed_and_return() {
+    changing_members(seeds(60, 4));
+}
+
+pub fn changing_members(seeds: Range<u64>) {
+    let count = seeds.end - seeds.start;
     let setup = Setup { forget_after: Duration::from_secs(6), zones: 2, ..Setup::default() };
-    let sum = sweep_with("changing members", seeds(full_or(60, 18)), setup, |seed| {
+    let sum = sweep_with("changing members", seeds, setup, |seed| {
         let mut options = Options::new(seed);
         // A member that is given up counts as lost, so no other may lose anything meanwhile.
         (options.budget.losses, options.budget.operators) = (0, true);
@@ -125,7 +125,7 @@ fn every_promise_holds_where_members_are_removed_and_return() {
         options.nodes = [3, 4, 5, 5, 4, 5][(seed % 6) as usize];
         options
     });
-    assert!(sum.rosters > full_or(10, 8) * seeds(full_or(60, 18)), "hardly any roster was decided: {sum}");
+    assert!(sum.rosters > full_or(10, 8) * count, "hardly any roster was decided: {sum}");
 }
 
 /// In these seeds a member restarts in another zone, and copies are made before the roster has its new zone.
@@ -144,25 +144,25 @@ fn repair_follows_a_zone_that_the_roster_has_not_learned() {
 #[test]
 fn every_promise_holds_where_three_members_shrink_to_two() {
     let setup = Setup { replication_factor: 2, forget_after: Duration::from_secs(3), ..Setup::default() };
-    let sum = sweep_with("three members with two copies", seeds(20), setup, |seed| {
+    let sum = sweep_with("three members with two copies", seeds(20, 6), setup, |seed| {
         let mut options = Options { nodes: 3, ..Options::new(seed) };
         options.budget.losses = 0;
         options
     });
-    assert!(sum.gone[2] > seeds(20) / 3, "hardly any member was removed: {sum}");
+    assert!(sum.gone[2] > seeds(20, 6).count() as u64 / 3, "hardly any member was removed: {sum}");
 }
 
 /// Below [`DATED_TIES`] ties go by node id, so no clock may decide anything.
 #[test]
 fn wall_clocks_decide_nothing_but_ties() {
-    for seed in first()..first() + seeds(full_or(4, 1)) {
+    for seed in seeds(4, 1) {
         let of = |clocks| {
             let mut options = Options { clocks, ..Options::new(seed) };
             options.chaos = Duration::from_secs(40);
             run(&Plan::new(options), Setup { level: DATED_TIES - 1, ..Setup::default() })
         };
         let one = of(1);
-        for clocks in 2..=20 {
+        for clocks in 2..=full_or(20, 6) {
             let other = of(clocks);
             assert_eq!((one.state, one.trace), (other.state, other.trace), "seed {seed}, clocks {clocks}");
         }

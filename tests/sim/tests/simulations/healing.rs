@@ -3,29 +3,24 @@
 //! every chunk on its owners and nowhere else, nothing kept that nothing refers to, and then quiet.
 
 use std::env;
+use std::ops::Range;
 use std::time::Duration;
 
 use kepler_sim::faults::Fault;
 use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan, Report};
 use kepler_sim::{counts, full_or, run, shrink};
+use kepler_testkit::effort::seeds;
 use kepler_types::planted::{Bug, Bugs};
 use kepler_types::time::Instant;
 
-fn number(name: &str, usual: u64) -> u64 {
-    env::var(name).ok().and_then(|text| text.parse().ok()).unwrap_or(usual)
-}
+use crate::search::breaking_seed;
 
-/// Within how many seeds each planted bug is found.
-const BUDGET: u64 = 40;
-
-/// How many seeds a sweep runs. Twelve have every number of nodes with every number of late joiners.
-fn seeds() -> u64 {
-    full_or(40, 12)
-}
+/// How many seeds a sweep runs without `FULL=1`.
+const CORE_SEEDS: u64 = 2;
 
 /// Four to six nodes, of which some join late; absences up to a minute and a half.
-fn healing(seed: u64) -> Options {
+pub fn healing(seed: u64) -> Options {
     let mut options = Options::new(seed);
     options.nodes = [4, 5, 5, 6][(seed % 4) as usize];
     options.late = (seed / 4 % 3) as usize;
@@ -39,7 +34,7 @@ fn healing(seed: u64) -> Options {
 }
 
 /// The same while chunk files rot and vanish: each has another good copy that stays.
-fn rotting(seed: u64) -> Options {
+pub fn rotting(seed: u64) -> Options {
     let mut options = healing(seed);
     options.budget.rot = true;
     options.budget.every = Duration::from_secs(6);
@@ -47,7 +42,7 @@ fn rotting(seed: u64) -> Options {
 }
 
 /// Databases are lost and replaced by older copies all the time, on two nodes of a run.
-fn forgetful(seed: u64) -> Options {
+pub fn forgetful(seed: u64) -> Options {
     let mut options = healing(seed);
     (options.budget.network, options.budget.clocks, options.budget.disks) = (false, false, false);
     options.budget.every = Duration::from_secs(10);
@@ -57,7 +52,7 @@ fn forgetful(seed: u64) -> Options {
 
 /// Members leave for good, are forgotten and given up while all that goes on. A node that left has lost its disk, so
 /// nobody else may lose anything.
-fn changing(seed: u64) -> Options {
+pub fn changing(seed: u64) -> Options {
     let mut options = healing(seed);
     (options.budget.losses, options.budget.operators, options.budget.drains) = (0, true, true);
     options.budget.every = Duration::from_secs(7);
@@ -65,7 +60,7 @@ fn changing(seed: u64) -> Options {
 }
 
 /// All are told to leave at once, now and then but one, and some to stay after all.
-fn deserted(seed: u64) -> Options {
+pub fn deserted(seed: u64) -> Options {
     let mut options = changing(seed);
     options.budget.crowd = true;
     options.budget.every = Duration::from_secs(10);
@@ -82,7 +77,7 @@ fn hasty(seed: u64) -> Options {
 
 /// All of it together: disks and databases are lost while members leave, are forgotten, stay away for long and come back,
 /// and files are copied and moved meanwhile.
-fn everything(seed: u64) -> Options {
+pub fn everything(seed: u64) -> Options {
     let mut options = changing(seed);
     options.budget.losses = 1;
     options.workload.moves = Some(Duration::from_secs(2));
@@ -90,35 +85,12 @@ fn everything(seed: u64) -> Options {
     options
 }
 
-/// The same for hours: absences of up to one, and long times in which nothing goes wrong.
-fn long(seed: u64) -> Options {
-    let mut options = everything(seed);
-    options.chaos = Duration::from_secs(3600 * full_or(12, 2));
-    (options.budget.scale, options.budget.every) = (40, Duration::from_secs(360));
-    options.workload.every = Duration::from_secs(30);
-    options.workload.moves = Some(Duration::from_secs(300));
-    options
-}
-
-/// The settings that ship.
-fn shipped_setup() -> Setup {
-    Setup {
-        forget_after: Duration::from_secs(3600),
-        repair_delay: Duration::from_secs(30),
-        handoff_grace: Duration::from_secs(600),
-        gc_grace: Duration::from_secs(3600),
-        inventory_interval: Duration::from_secs(600),
-        scrub_interval: Duration::from_secs(604_800),
-        ..changing_setup()
-    }
-}
-
 /// As [`setup`], with members that are given up after a while.
-fn changing_setup() -> Setup {
+pub fn changing_setup() -> Setup {
     Setup { forget_after: Duration::from_secs(25), drains: true, ..setup() }
 }
 
-fn setup() -> Setup {
+pub fn setup() -> Setup {
     Setup { slow_uploads: true, gc_grace: Duration::from_secs(8), ..Setup::default() }
 }
 
@@ -127,16 +99,15 @@ fn short_setup() -> Setup {
     Setup { lost_grace: setup().gc_grace, ..setup() }
 }
 
-fn rotting_setup() -> Setup {
+pub fn rotting_setup() -> Setup {
     Setup { scrub_interval: Duration::from_secs(20), ..setup() }
 }
 
 /// Runs seeds; prints those that break something, shrinks the first of them, and fails.
-fn sweep(title: &str, count: u64, setup: Setup, options: impl Fn(u64) -> Options) -> Report {
+pub fn sweep(title: &str, seeds: Range<u64>, setup: Setup, options: impl Fn(u64) -> Options) -> Report {
     let mut sum = Report::default();
-    let first = number("SEED", 0);
     let mut broken = Vec::new();
-    for seed in first..first + number("SEEDS", count) {
+    for seed in seeds.clone() {
         let plan = Plan::new(options(seed));
         let report = run(&plan, setup);
         sum.add(&report);
@@ -152,8 +123,8 @@ fn sweep(title: &str, count: u64, setup: Setup, options: impl Fn(u64) -> Options
     println!("{title}: {sum}");
     // Only members that are given up take anything with them. (Until catalogs are equal no bound holds as in the other
     // simulations: a leaving node drains first, for minutes, and joins again.)
-    let count = number("SEEDS", count);
-    let ceiling = if options(first).budget.operators { count } else { 0 };
+    let count = seeds.end - seeds.start;
+    let ceiling = if options(seeds.start).budget.operators { count } else { 0 };
     assert!(sum.excused <= ceiling, "{title}: more than {ceiling} excused: {sum}");
     if let Some(plan) = broken.first() {
         let small = shrink(plan, &setup, if env::var("SHRINK").is_ok() { 200 } else { 0 });
@@ -164,54 +135,51 @@ fn sweep(title: &str, count: u64, setup: Setup, options: impl Fn(u64) -> Options
 
 #[test]
 fn copies_end_where_they_belong_after_whatever_went_wrong() {
-    let sum = sweep("healing", seeds(), setup(), healing);
-    assert!(sum.copies.iter().all(|count| *count > 100), "hardly anything was healed: {sum}");
+    let sum = sweep("healing", seeds(40, CORE_SEEDS), setup(), healing);
+    assert!(sum.copies.iter().all(|count| *count > full_or(100, 15)), "hardly anything was healed: {sum}");
 }
 
 #[test]
 fn rot_and_lost_files_are_mended_from_whatever_good_copy_there_is() {
-    let sum = sweep("rot", seeds(), rotting_setup(), rotting);
-    assert!(sum.rot.iter().all(|count| *count > full_or(100, 50)), "hardly anything rotted: {sum}");
+    let sum = sweep("rot", seeds(40, CORE_SEEDS), rotting_setup(), rotting);
+    assert!(sum.rot.iter().all(|count| *count > full_or(100, 8)), "hardly anything rotted: {sum}");
 }
 
 #[test]
 fn references_of_lost_databases_end_and_nothing_else_does() {
-    let sum = sweep("lost databases", seeds(), setup(), forgetful);
-    assert!(sum.rebound > seeds() && sum.copies[2] > 100, "hardly any database was dropped: {sum}");
+    let sum = sweep("lost databases", seeds(40, CORE_SEEDS), setup(), forgetful);
+    assert!(
+        sum.rebound > full_or(40, 2) && sum.copies[2] > full_or(100, 15),
+        "hardly any database was dropped: {sum}"
+    );
 }
 
 #[test]
 fn copies_end_where_they_belong_while_members_leave_and_are_forgotten() {
-    let sum = sweep("changing rosters", seeds(), changing_setup(), changing);
+    let sum = sweep("changing rosters", seeds(40, CORE_SEEDS), changing_setup(), changing);
     assert!(sum.gone.iter().all(|count| *count > full_or(5, 0)), "hardly anybody went: {sum}");
 }
 
 #[test]
 fn copies_end_where_they_belong_whatever_goes_wrong_together() {
-    let sum = sweep("everything together", seeds() / 2, changing_setup(), everything);
+    let sum = sweep("everything together", seeds(20, CORE_SEEDS), changing_setup(), everything);
     assert!(
-        sum.rebound > seeds() / 2 && sum.gone[0] > seeds() / 4 && sum.copies[2] > 500,
+        sum.rebound > full_or(20, 0) && sum.gone[0] > full_or(10, 0) && sum.copies[2] > full_or(500, 80),
         "hardly anything happened: {sum}"
     );
 }
 
 #[test]
-fn copies_end_where_they_belong_after_hours_with_the_settings_that_ship() {
-    let sum = sweep("the settings that ship", full_or(40, 1), shipped_setup(), long);
-    assert!(sum.faults > 10 && sum.copies[2] > 20, "hardly anything happened: {sum}");
-}
-
-#[test]
 fn copies_end_where_they_belong_while_members_leave_in_the_midst_of_fast_writes() {
-    let sum = sweep("changing rosters and fast writes", full_or(40, 6), changing_setup(), hasty);
-    assert!(sum.gone[0] > full_or(10, 3), "hardly anybody left: {sum}");
+    let sum = sweep("changing rosters and fast writes", seeds(40, 1), changing_setup(), hasty);
+    assert!(sum.gone[0] > full_or(10, 0), "hardly anybody left: {sum}");
 }
 
 #[test]
 fn where_all_are_told_to_leave_somebody_stays_and_nothing_is_lost() {
-    let sum = sweep("all leave at once", full_or(200, 8), changing_setup(), deserted);
+    let sum = sweep("all leave at once", seeds(200, CORE_SEEDS), changing_setup(), deserted);
     assert!(
-        sum.gone[0] > full_or(40, 12) && sum.stayed > full_or(20, 6),
+        sum.gone[0] > full_or(40, 3) && sum.stayed > full_or(20, 1),
         "hardly anybody left or stayed: {sum}"
     );
 }
@@ -219,7 +187,7 @@ fn where_all_are_told_to_leave_somebody_stays_and_nothing_is_lost() {
 /// While a member is away that has lost its disk, another leaves. Both are soon back, though nobody is given up for an hour.
 #[test]
 fn a_lost_disk_is_replaced_while_another_member_leaves() {
-    for seed in 0..full_or(30, 3) {
+    for seed in seeds(30, 1) {
         let mut options = everything(seed);
         (options.nodes, options.late) = (6, 0);
         options.chaos = Duration::from_secs(600);
@@ -237,16 +205,7 @@ fn a_lost_disk_is_replaced_while_another_member_leaves() {
     }
 }
 
-/// Of an even number of copies a majority is more than half.
-#[test]
-fn copies_end_where_they_belong_with_two_copies_and_with_four() {
-    for replication_factor in [2, 4] {
-        let setup = Setup { replication_factor, ..changing_setup() };
-        sweep(&format!("{replication_factor} copies"), seeds() / 4, setup, everything);
-    }
-}
-
-/// Seeds far beyond those of the sweep above that have found something, each another mistake.
+/// Seeds far beyond those of the sweep with two copies and with four that have found something, each another mistake.
 #[test]
 #[ignore = "further seeds of the sweep with two copies and with four"]
 fn copies_end_where_they_belong_with_what_once_broke_something() {
@@ -274,13 +233,14 @@ fn without_queue() -> Setup {
 
 #[test]
 fn copies_end_where_they_belong_without_a_queue_too() {
-    sweep("healing without a queue", seeds(), without_queue(), healing);
+    sweep("healing without a queue", seeds(40, CORE_SEEDS), without_queue(), healing);
 }
 
 /// Every list that ships is far too short for it.
 #[test]
+#[ignore = "repeats the tests of full lists in kepler-chunks, with the limits that ship"]
 fn more_chunks_than_any_list_holds_come_back_to_a_blank_disk_and_health_counts_them() {
-    let chunks = full_or(1_000_000, 100_000);
+    let chunks = full_or(1_000_000, 40_000);
     let within = Duration::from_secs(chunks as u64 / 1_000);
     let took = counts::refill(chunks, within).unwrap_or_else(|why| panic!("{why}"));
     println!("{chunks} chunks were back after {took} s");
@@ -292,103 +252,6 @@ fn more_chunks_than_any_list_holds_come_back_to_a_blank_disk_and_health_counts_t
         let found = counts::refill(chunks, within).expect_err(name);
         println!("{name}: found: {found}");
     }
-}
-
-/// Runs the seeds with a bug until one of `invariants` is found to be broken. (What needs nodes that differ
-/// for minutes, or a healer that stalls, is planted in the machine's own tests. The sweeps show
-/// that these seeds pass without a bug: the first twelve in every run, and all with `FULL=1`.)
-fn missed(name: &str, invariants: &[&str], bug: Bug) -> Option<String> {
-    missed_in(name, invariants, without_queue(), healing, bug)
-}
-
-fn missed_in(
-    name: &str,
-    invariants: &[&str],
-    setup: Setup,
-    options: fn(u64) -> Options,
-    bug: Bug,
-) -> Option<String> {
-    let _planted = Bugs::from([bug]).plant();
-    // The search begins with a seed that is known to find the bug.
-    let known = match bug {
-        Bug::LostIsEnded => 15,
-        Bug::LeavesUndrained => 21,
-        Bug::LeavesUnshared => 9,
-        Bug::QuarantinedIsHeld => 7,
-        Bug::StalePromises => 6,
-        Bug::VouchesUnhashed => 5,
-        Bug::GraceNotDurable => 3,
-        Bug::RecountsNothing => 2,
-        Bug::DowntimeCounts | Bug::GraceNotReset | Bug::CollectWhenCutOff | Bug::SendsUnhashed => 1,
-        _ => 0,
-    };
-    for seed in (known..BUDGET).chain(0..known) {
-        let report = run(&Plan::new(options(seed)), setup);
-        let hit = report.violations.iter().find(|v| invariants.contains(&v.invariant));
-        if let Some(violation) = hit {
-            let what = violation.to_string();
-            println!("{name}: found at seed {seed} of {BUDGET}: {}", what.lines().next().unwrap_or_default());
-            return None;
-        }
-    }
-    println!("{name}: missed");
-    Some(format!("{name} was not found in {BUDGET} seeds"))
-}
-
-#[test]
-fn planted_bugs_of_rot_are_found() {
-    let missed = |name, invariants, bug| missed_in(name, invariants, rotting_setup(), rotting, bug);
-    let missed: Vec<String> = [
-        missed("a promise without hashing", &["I8"], Bug::VouchesUnhashed),
-        missed("a chunk sent without hashing", &["I2"], Bug::SendsUnhashed),
-        missed("a quarantined chunk counted as held", &["I5"], Bug::QuarantinedIsHeld),
-    ]
-    .into_iter()
-    .flatten()
-    .collect();
-    assert!(missed.is_empty(), "{missed:#?}");
-}
-
-#[test]
-fn planted_bugs_of_lost_databases_are_found() {
-    let missed = |name, invariants, bug| missed_in(name, invariants, setup(), forgetful, bug);
-    let missed: Vec<String> = [
-        missed("logs of a lost database never ended", &["I5"], Bug::LostLogsLive),
-        missed_in(
-            "logs of its successor ended too",
-            &["I7"],
-            short_setup(),
-            forgetful,
-            Bug::SuccessorIsDropped,
-        ),
-        missed("lost references taken for none", &["I7"], Bug::RecountsNothing),
-    ]
-    .into_iter()
-    .flatten()
-    .collect();
-    assert!(missed.is_empty(), "{missed:#?}");
-}
-
-#[test]
-fn planted_bugs_of_leaving_are_found() {
-    let missed = |name, invariants, bug| missed_in(name, invariants, changing_setup(), changing, bug);
-    let missed: Vec<String> = [
-        missed("leaving undrained", &["I8"], Bug::LeavesUndrained),
-        missed("references left behind", &["I7"], Bug::ReferencesLeftBehind),
-        missed("breaker ignored with changing rosters", &["I20"], Bug::BreakerIgnored),
-        missed("what was given up never waited for", &["I7"], Bug::LostIsEnded),
-        missed_in(
-            "leaving with what nobody else knows",
-            &["I1"],
-            changing_setup(),
-            hasty,
-            Bug::LeavesUnshared,
-        ),
-    ]
-    .into_iter()
-    .flatten()
-    .collect();
-    assert!(missed.is_empty(), "{missed:#?}");
 }
 
 /// Of three members, each leave is confirmed, so none gives way to another. Random plans seldom have that.
@@ -404,55 +267,52 @@ fn members_that_all_leave_and_wait_for_each_other_are_found() {
     assert!(run(&plan, changing_setup()).violations.iter().any(|violation| violation.invariant == "I17"));
 }
 
-/// Schedules that once broke an invariant.
-fn holds(seed: u64, nodes: usize) {
-    let plan = Plan::new(changing(seed));
-    assert_eq!(plan.options.nodes, nodes, "another schedule than the one that is meant");
-    let report = run(&plan, changing_setup());
-    assert!(report.violations.is_empty(), "seed {seed}: {:#?}", report.violations);
+/// The bug breaks one of `invariants` in a seed that passes without it. The `known` seed is tried first. What needs nodes that
+/// differ for minutes, or a healer that stalls, is planted in the machine's own tests.
+fn found(bug: Bug, known: u64, invariants: &[&str], setup: Setup, options: fn(u64) -> Options) {
+    let run_seed = |seed| run(&Plan::new(options(seed)), setup);
+    let seed = breaking_seed([bug], known, invariants, run_seed);
+    // The sweeps run the first seeds without a bug.
+    if seed >= CORE_SEEDS {
+        assert_eq!(run_seed(seed).violations, [], "seed {seed} fails without {bug:?} too");
+    }
 }
 
 #[test]
-fn a_node_removed_while_it_was_leaving_gets_to_leave() {
-    holds(13, 5);
-    holds(15, 6);
+fn planted_bugs_of_rot_are_found() {
+    found(Bug::VouchesUnhashed, 5, &["I8"], rotting_setup(), rotting);
+    found(Bug::SendsUnhashed, 1, &["I2"], rotting_setup(), rotting);
+    found(Bug::QuarantinedIsHeld, 7, &["I5"], rotting_setup(), rotting);
 }
 
 #[test]
-fn a_leaving_node_takes_no_copy_that_it_would_take_along() {
-    holds(61, 5);
-    holds(84, 4);
+fn planted_bugs_of_lost_databases_are_found() {
+    found(Bug::LostLogsLive, 0, &["I5"], setup(), forgetful);
+    found(Bug::SuccessorIsDropped, 0, &["I7"], short_setup(), forgetful);
+    found(Bug::RecountsNothing, 2, &["I7"], setup(), forgetful);
 }
 
 #[test]
-fn promises_for_a_smaller_n_are_void_once_n_has_grown() {
-    holds(0, 4);
+fn planted_bugs_of_leaving_are_found() {
+    found(Bug::LeavesUndrained, 21, &["I8"], changing_setup(), changing);
+    found(Bug::ReferencesLeftBehind, 0, &["I7"], changing_setup(), changing);
+    found(Bug::BreakerIgnored, 1, &["I20"], changing_setup(), changing);
+    found(Bug::LostIsEnded, 15, &["I7"], changing_setup(), changing);
+    found(Bug::LeavesUnshared, 9, &["I1"], changing_setup(), hasty);
 }
 
 #[test]
 fn planted_bugs_of_healing_are_found() {
-    let missed: Vec<String> = [
-        missed("collection of an unseen dot", &["I7"], Bug::UnseenIsEnded),
-        missed("collection without grace", &["I7"], Bug::NoGcGrace),
-        missed("grace by wall clock and downtime", &["I7", "I8"], Bug::DowntimeCounts),
-        missed("hand-off deadline not reset", &["I8"], Bug::GraceNotReset),
-        missed("breaker ignored", &["I20"], Bug::BreakerIgnored),
-        missed("repair without delay", &["I5"], Bug::NoRepairDelay),
-        missed("hit without a reference", &["I7"], Bug::HitWithoutReference),
-        missed("surplus counted instead of asked", &["I8"], Bug::SurplusCounted),
-        missed("collection when cut off", &["I7"], Bug::CollectWhenCutOff),
-        missed("a burst of a whole second", &["I18"], Bug::Bursts),
-        missed("stale promises", &["I8", "I7"], Bug::StalePromises),
-        missed_in(
-            "hand-off deadline lost over a restart",
-            &["I8"],
-            rotting_setup(),
-            rotting,
-            Bug::GraceNotDurable,
-        ),
-    ]
-    .into_iter()
-    .flatten()
-    .collect();
-    assert!(missed.is_empty(), "{missed:#?}");
+    found(Bug::UnseenIsEnded, 0, &["I7"], without_queue(), healing);
+    found(Bug::NoGcGrace, 0, &["I7"], without_queue(), healing);
+    found(Bug::DowntimeCounts, 1, &["I7", "I8"], without_queue(), healing);
+    found(Bug::GraceNotReset, 1, &["I8"], without_queue(), healing);
+    found(Bug::BreakerIgnored, 0, &["I20"], without_queue(), healing);
+    found(Bug::NoRepairDelay, 0, &["I5"], without_queue(), healing);
+    found(Bug::HitWithoutReference, 0, &["I7"], without_queue(), healing);
+    found(Bug::SurplusCounted, 3, &["I8"], without_queue(), healing);
+    found(Bug::CollectWhenCutOff, 1, &["I7"], without_queue(), healing);
+    found(Bug::Bursts, 0, &["I18"], without_queue(), healing);
+    found(Bug::StalePromises, 6, &["I8", "I7"], without_queue(), healing);
+    found(Bug::GraceNotDurable, 3, &["I8"], rotting_setup(), rotting);
 }

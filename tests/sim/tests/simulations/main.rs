@@ -8,6 +8,8 @@ mod past;
 mod planted_bugs;
 mod records;
 mod room;
+mod scenarios;
+mod search;
 mod shapes;
 mod slow_links;
 mod summary;

@@ -56,7 +56,7 @@ fn report(n: usize, times: &[Duration], net: &Net) {
 #[test]
 fn at_50_nodes_a_killed_one_leaves_every_ring_within_6_seconds() {
     let mut times = Vec::new();
-    for seed in 0..4 {
+    for seed in 0..full_or(4, 1) {
         let (more, net) = detection(seed, 50, 25);
         times.extend(more);
         report(50, &times, &net);
@@ -111,9 +111,9 @@ fn starved(seed: u64, n: usize, rate: f64, kills: bool) -> (usize, usize) {
 }
 
 /// Events a second that a starved node handles.
-const RATES: [f64; 3] = [20.0, 10.0, 7.0];
+pub const RATES: [f64; 3] = [20.0, 10.0, 7.0];
 
-fn starvation(seeds: std::ops::Range<u64>, sizes: &[usize], rates: &[f64]) {
+pub fn starvation(seeds: std::ops::Range<u64>, sizes: &[usize], rates: &[f64]) {
     for &n in sizes {
         for &rate in rates {
             let (mut healthy, mut themselves) = (0, 0);
@@ -133,8 +133,7 @@ fn starvation(seeds: std::ops::Range<u64>, sizes: &[usize], rates: &[f64]) {
 
 #[test]
 fn no_healthy_node_dies_while_a_quarter_of_the_cluster_is_starved() {
-    starvation(0..full_or(4, 2), &[16, 50], &RATES);
-    starvation(full_or(0, 1)..2, &[128], &RATES[full_or(0, 2)..]);
+    starvation(0..full_or(4, 2), full_or(&[16, 50], &[16]), &RATES);
 }
 
 #[test]
@@ -167,9 +166,9 @@ fn lossy(seed: u64, n: usize, loss: f64, time: Duration) {
 
 #[test]
 fn nobody_dies_of_lost_datagrams() {
-    lossy(1, 50, 0.05, secs(300));
-    lossy(2, 20, 0.30, secs(300));
-    lossy(3, 5, 0.05, secs(1_800));
+    lossy(1, 50, 0.05, secs(full_or(300, 100)));
+    lossy(2, 20, 0.30, secs(full_or(300, 100)));
+    lossy(3, 5, 0.05, secs(full_or(1_800, 600)));
 }
 
 #[test]
@@ -188,7 +187,7 @@ fn nobody_dies_of_lost_datagrams_in_24_hours() {
 fn a_pause_of_2_seconds_never_kills() {
     let mut pauses = 0;
     let cases = [(1, 3, 60), (2, 5, 60), (3, 16, 40), (4, 50, 25), (5, 1_000, 5)];
-    for (seed, n, rounds) in cases.into_iter().take(full_or(5, 4)) {
+    for (seed, n, rounds) in cases.into_iter().take(full_or(5, 3)) {
         let mut net = Net::formed(seed, n);
         let mut rng = fastrand::Rng::with_seed(seed);
         net.run(secs(5));
@@ -232,7 +231,8 @@ fn a_node_paused_for_a_minute_accuses_nobody_and_is_back_within_2_seconds() {
 #[test]
 fn a_partition_of_ten_minutes_heals_within_10_seconds() {
     let mut times = Vec::new();
-    for (seed, n, parts) in [(1, 50, 2), (2, 50, 3), (3, 5, 2), (4, 3, 3), (5, 20, 2)] {
+    let cases = [(3, 5, 2), (4, 3, 3), (5, 20, 2), (1, 50, 2), (2, 50, 3)];
+    for (seed, n, parts) in cases.into_iter().take(full_or(5, 3)) {
         let mut net = Net::formed(seed, n);
         net.keep_seen = false;
         net.run(secs(5));
@@ -267,7 +267,9 @@ fn one_node_against_all_the_others_finds_back() {
 #[test]
 fn news_reaches_everybody_by_gossip_alone() {
     let largest = full_or(Some((1_000, 2, 0.0)), None);
-    for (n, rounds, loss) in [(10, 60, 0.05), (50, 40, 0.05), (200, 10, 0.05)].into_iter().chain(largest) {
+    for (n, rounds, loss) in
+        [(10, 60, 0.05), (50, 40, 0.05), (200, full_or(10, 3), 0.05)].into_iter().chain(largest)
+    {
         let mut net = Net::formed(n as u64, n);
         net.keep_seen = false;
         net.streams = false;
@@ -514,7 +516,7 @@ fn hostile_datagrams_change_nothing() {
 
 #[test]
 fn datagrams_stay_under_1400_bytes_and_idle_traffic_is_small() {
-    for n in [3, 50, 500] {
+    for n in [3, 50, full_or(500, 150)] {
         let mut net = Net::formed(1, n);
         net.keep_seen = false;
         net.run(secs(20));

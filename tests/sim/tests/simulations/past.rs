@@ -1,13 +1,14 @@
 //! Past versions and purges under the simulator's mixed faults. `SEEDS=1000` runs more than CI does.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan, Report};
-use kepler_types::planted::{Bug, Bugs};
+use kepler_testkit::effort::seeds;
+use kepler_types::planted::Bug;
 
-/// Within how many seeds a planted bug is found.
-const BUDGET: u64 = 40;
+use crate::search::found;
 
 /// Concurrent writers on few names, partitions, crashes, and lost or restored databases.
 fn crowded(seed: u64) -> Report {
@@ -19,7 +20,7 @@ fn crowded(seed: u64) -> Report {
 }
 
 /// Members also join late, leave, and return after they were removed. In the end every chunk must be on its owners.
-fn changing(seed: u64) -> Report {
+pub fn changing(seed: u64) -> Report {
     let mut options = Options::new(seed);
     (options.nodes, options.late, options.heal) = (4 + (seed % 2) as usize, (seed / 2 % 2) as usize, true);
     options.chaos = Duration::from_secs(150);
@@ -30,14 +31,9 @@ fn changing(seed: u64) -> Report {
     kepler_sim::run(&Plan::new(options), Setup { forget_after, gc_grace, drains: true, ..Setup::default() })
 }
 
-fn number(variable: &str) -> Option<u64> {
-    std::env::var(variable).ok()?.parse().ok()
-}
-
-fn holds(run: fn(u64) -> Report, usual: u64) {
-    let usual = if std::env::var("FULL").is_ok_and(|full| full == "1") { usual * 25 } else { usual };
-    let (first, count) = (number("SEED").unwrap_or(0), number("SEEDS").unwrap_or(usual));
-    let reports: Vec<Report> = (first..first + count).map(run).collect();
+pub fn holds(run: fn(u64) -> Report, seeds: Range<u64>) {
+    let reports: Vec<Report> = seeds.map(run).collect();
+    let count = reports.len() as u64;
     let violations: Vec<String> =
         reports.iter().filter_map(|report| Some(report.violations.first()?.to_string())).collect();
     assert!(violations.is_empty(), "{violations:#?}");
@@ -47,43 +43,32 @@ fn holds(run: fn(u64) -> Report, usual: u64) {
     assert!(purges >= count && collected >= count, "hardly anything was purged");
 }
 
-/// The bug breaks `invariant` in a seed that passes without it.
-fn found(run: fn(u64) -> Report, bug: Bug, invariant: &str) {
-    let finding = (0..BUDGET).find_map(|seed| {
-        let _planted = Bugs::from([bug]).plant();
-        run(seed).violations.into_iter().find(|violation| violation.invariant == invariant)
-    });
-    let finding = finding.unwrap_or_else(|| panic!("{bug:?} was not found in {BUDGET} seeds"));
-    println!("{bug:?}: {finding}");
-    assert_eq!(run(finding.seed).violations, [], "the seed fails without {bug:?} too");
-}
-
 #[test]
 fn history_is_kept_until_it_is_purged() {
-    holds(crowded, 8);
+    holds(crowded, seeds(200, 3));
 }
 
 #[test]
 fn history_and_its_chunks_survive_changes_of_members() {
-    holds(changing, 4);
+    holds(changing, seeds(100, 1));
 }
 
 #[test]
 fn collected_chunks_of_history_are_found() {
-    found(crowded, Bug::HistoryCollected, "I7");
+    found(Bug::HistoryCollected, 0, &["I7"], crowded);
 }
 
 #[test]
 fn a_record_that_an_exchange_leaves_behind_is_found() {
-    found(crowded, Bug::PastVersionLeftBehind, "H1");
+    found(Bug::PastVersionLeftBehind, 0, &["H1"], crowded);
 }
 
 #[test]
 fn a_purged_version_that_returns_is_found() {
-    found(crowded, Bug::PurgedReturns, "H2");
+    found(Bug::PurgedReturns, 1, &["H2"], crowded);
 }
 
 #[test]
 fn a_purge_that_a_returning_node_has_missed_is_found() {
-    found(changing, Bug::MissedEndingsIgnored, "H2");
+    found(Bug::MissedEndingsIgnored, 2, &["H2"], changing);
 }

@@ -6,78 +6,65 @@ use std::time::Duration;
 
 use kepler_sim::faults::Fault;
 use kepler_sim::node::Setup;
-use kepler_sim::run::{Options, Plan};
+use kepler_sim::run::{Options, Plan, Report};
 use kepler_sim::{full_or, run};
+use kepler_testkit::effort::{find_seed, seeds};
 use kepler_types::level::DATED_TIES;
 use kepler_types::planted::{Bug, Bugs};
 use kepler_types::time::Instant;
 
-/// Within how many seeds a bug is found among replicas that lag.
-const LAGGING_BUDGET: u64 = 100;
+use crate::search::{breaking_seed, found};
 
 /// How the clusters are set up in which bugs are planted.
 fn setup() -> Setup {
     Setup { queue: false, ..Setup::default() }
 }
 
-/// Runs up to `budget` seeds with the bug, which must be found by one of `invariants`, and by none without it.
-fn found(name: &str, budget: u64, invariants: &[&str], options: fn(u64) -> Options, bugs: impl Into<Bugs>) {
-    found_in(name, budget, invariants, |seed| Plan::new(options(seed)), bugs);
-}
-
-/// The same of plans in which not everything is left to chance.
-fn found_in(name: &str, budget: u64, invariants: &[&str], plan: impl Fn(u64) -> Plan, bugs: impl Into<Bugs>) {
-    let bugs = bugs.into();
-    for seed in 0..budget {
-        let plan = plan(seed);
-        let report = {
-            let _planted = bugs.plant();
-            run(&plan, setup())
-        };
-        let hit = report.violations.iter().find(|v| invariants.contains(&v.invariant));
-        let Some(violation) = hit else { continue };
-        println!("{name}: found at seed {seed} of {budget}: {violation}");
-        let without = run(&plan, setup()).violations;
-        assert!(without.is_empty(), "{name}: seed {seed} complains without it too: {without:#?}");
-        return;
-    }
-    panic!("{name} was not found in {budget} seeds");
+/// Runs a schedule for any seed.
+fn runner(options: fn(u64) -> Options) -> impl Fn(u64) -> Report {
+    move |seed| run(&Plan::new(options(seed)), setup())
 }
 
 /// Without a bug every seed passes.
 fn holds(schedule: &str, plan: impl Fn(u64) -> Plan) {
-    for seed in 0..full_or(60, 6) {
+    for seed in seeds(60, 1) {
         let report = run(&plan(seed), setup());
         assert!(report.violations.is_empty(), "{schedule}, seed {seed}: {:#?}", report.violations);
     }
 }
 
 #[test]
+#[ignore = "further seeds: each search below runs its own seed without the bug"]
 fn without_a_bug_every_seed_of_crowded_names_holds() {
     holds("crowded", |seed| Plan::new(crowded(seed)));
 }
 
 #[test]
+#[ignore = "further seeds: each search below runs its own seed without the bug"]
 fn without_a_bug_every_seed_of_lost_state_holds() {
     holds("lossy", |seed| Plan::new(lossy(seed)));
 }
 
 #[test]
+#[ignore = "further seeds: each search below runs its own seed without the bug"]
 fn without_a_bug_every_seed_of_late_messages_holds() {
     holds("lagging", |seed| Plan::new(lagging(seed)));
 }
 
 #[test]
+#[ignore = "further seeds: each search below runs its own seed without the bug"]
 fn without_a_bug_every_seed_of_doubled_messages_holds() {
     holds("doubled", |seed| Plan::new(doubled(seed)));
 }
 
 #[test]
+#[ignore = "further seeds: each search below runs its own seed without the bug"]
 fn without_a_bug_every_seed_of_moves_holds() {
     holds("moving", |seed| Plan::new(moving(seed)));
 }
 
 #[test]
+#[ignore = "further seeds: each search below runs its own seed without the bug"]
 fn without_a_bug_every_seed_of_old_databases_holds() {
     holds("amnesia", amnesia);
 }
@@ -108,8 +95,7 @@ fn lagging(seed: u64) -> Options {
 /// What searching for bugs among lagging replicas rests on: without any, every seed of it holds.
 #[test]
 fn every_promise_holds_where_replicas_lag() {
-    let asked = std::env::var("SEEDS").ok().and_then(|text| text.parse().ok());
-    for seed in 0..asked.unwrap_or(full_or(LAGGING_BUDGET, 16)) {
+    for seed in seeds(100, 3) {
         let report = run(&Plan::new(lagging(seed)), Setup::default());
         assert!(report.violations.is_empty(), "lagging, seed {seed}: {:#?}", report.violations);
     }
@@ -117,28 +103,22 @@ fn every_promise_holds_where_replicas_lag() {
 
 #[test]
 fn majorities_counted_over_the_view_are_found() {
-    found(
-        "majority over the view",
-        60,
-        &["I1", "I4", "I6", "I9", "I14", "I21"],
-        crowded,
-        [Bug::MajorityOverView],
-    );
+    found(Bug::MajorityOverView, 2, &["I1", "I4", "I6", "I9", "I14", "I21"], runner(crowded));
 }
 
 #[test]
 fn dots_reused_after_a_lost_database_are_found() {
-    found("dot reuse", 60, &["I22", "I9", "I1"], lossy, [Bug::ReuseDots]);
+    found(Bug::ReuseDots, 0, &["I22", "I9", "I1"], runner(lossy));
 }
 
 #[test]
 fn a_context_of_the_local_state_alone_is_found() {
-    found("local context", LAGGING_BUDGET, &["I9", "I6"], lagging, [Bug::LocalContextOnly]);
+    found(Bug::LocalContextOnly, 18, &["I9", "I6"], runner(lagging));
 }
 
 #[test]
 fn a_tombstone_chosen_as_head_is_found() {
-    found("tombstone as head", 40, &["I9", "I6", "I14", "I1", "I17"], crowded, [Bug::TombstoneAsHead]);
+    found(Bug::TombstoneAsHead, 0, &["I9", "I6", "I14", "I1", "I17"], runner(crowded));
 }
 
 /// Three nodes: one is cut off and falls behind; when it is back another one starts on an old copy of
@@ -180,18 +160,14 @@ fn amnesia(seed: u64) -> Plan {
 #[test]
 fn a_replica_that_votes_before_it_knows_is_found() {
     let invariants = ["I1", "I6", "I9", "I10", "I14", "I21", "I4"];
-    found_in(
-        "amnesiac replica",
-        60,
-        &invariants,
-        amnesia,
-        [Bug::AnswerBeforeReady, Bug::ReadyWithoutNonces, Bug::KeepDatabaseIdWhenBehind],
-    );
+    let bugs = [Bug::AnswerBeforeReady, Bug::ReadyWithoutNonces, Bug::KeepDatabaseIdWhenBehind];
+    let seed = breaking_seed(bugs, 1, &invariants, |seed| run(&amnesia(seed), setup()));
+    assert_eq!(run(&amnesia(seed), setup()).violations, [], "seed {seed} fails without the bugs too");
 }
 
 #[test]
 fn a_folder_that_is_not_synced_is_found() {
-    found("no folder sync", 5, &["I4"], crowded, [Bug::NoFolderSync]);
+    found(Bug::NoFolderSync, 0, &["I4"], runner(crowded));
 }
 
 /// Half of all messages come twice. (A repeated *vote* does not reach the catalog through the replica,
@@ -204,12 +180,12 @@ fn doubled(seed: u64) -> Options {
 
 #[test]
 fn a_repeated_acknowledgement_of_a_chunk_that_counts_again_is_found() {
-    found("repeated acknowledgements", 60, &["I4"], doubled, [Bug::CountRepeats]);
+    found(Bug::CountRepeats, 3, &["I4"], runner(doubled));
 }
 
 #[test]
 fn a_chunk_acknowledged_one_short_is_found() {
-    found("acknowledge one short", 20, &["I4"], crowded, [Bug::AckOneShort]);
+    found(Bug::AckOneShort, 2, &["I4"], runner(crowded));
 }
 
 /// Files are moved all the time, while databases and disks are lost.
@@ -222,22 +198,22 @@ fn moving(seed: u64) -> Options {
 
 #[test]
 fn a_move_that_ends_the_old_name_before_a_majority_knows_the_new_one_is_found() {
-    found("tombstone before the majority", 60, &["I1", "I4"], moving, [Bug::TombstoneEarly]);
+    found(Bug::TombstoneEarly, 0, &["I1", "I4"], runner(moving));
 }
 
 #[test]
 fn a_delete_that_follows_a_move_is_found() {
-    found("delete follows move", 60, &["M1"], moving, [Bug::DeleteFollowsMove]);
+    found(Bug::DeleteFollowsMove, 0, &["M1"], runner(moving));
 }
 
 #[test]
 fn a_copy_of_a_folder_that_makes_anew_what_was_deleted_is_found() {
-    found("copied anew", 60, &["I6"], moving, [Bug::CopiesAnew]);
+    found(Bug::CopiesAnew, 0, &["I6"], runner(moving));
 }
 
 #[test]
 fn a_move_of_what_a_node_remembers_is_found() {
-    found("moved from memory", 60, &["I1", "I6", "I14"], moving, [Bug::FromMemory]);
+    found(Bug::FromMemory, 2, &["I1", "I6", "I14"], runner(moving));
 }
 
 #[test]
@@ -253,9 +229,7 @@ fn a_stamp_from_the_wall_clock_is_found() {
         };
         of(1) == of(2)
     };
-    let found = (0..10).find(|seed| !ends_alike(*seed, true));
-    let found = found.expect("a stamp from the wall clock was not found in 10 seeds");
-    println!("wall clock stamp: found at seed {found} of 10 (I12)");
+    let found = find_seed(Bug::WallClockStamp, 0, 10, |seed| (!ends_alike(seed, true)).then_some("I12"));
     assert!(
         (0..=full_or(9, found)).all(|seed| ends_alike(seed, false)),
         "the clocks decide something without it"

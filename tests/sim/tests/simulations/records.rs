@@ -1,5 +1,6 @@
 //! Folder jobs, uploads, locks, invitations and the rules of history under the simulator's faults. `SEEDS=1000` runs more than CI does.
 
+use std::ops::Range;
 use std::time::Duration;
 
 use kepler_sim::client::Records;
@@ -7,11 +8,11 @@ use kepler_sim::faults::{Fault, any_wall};
 use kepler_sim::node::Setup;
 use kepler_sim::rng;
 use kepler_sim::run::{Options, Plan, Report};
+use kepler_testkit::effort::{find_seed, seeds};
 use kepler_types::planted::{Bug, Bugs};
 use kepler_types::time::Instant;
 
-/// Within how many seeds a planted bug is found.
-const BUDGET: u64 = 120;
+use crate::search::{BUDGET, found};
 
 fn run(records: Records, seed: u64) -> Report {
     run_on(Setup::default(), records, seed)
@@ -62,37 +63,19 @@ fn give_one_node_a_wrong_clock(plan: &mut Plan) {
     plan.faults.sort_by_key(|(at, _)| *at);
 }
 
-fn number(variable: &str) -> Option<u64> {
-    std::env::var(variable).ok()?.parse().ok()
+fn holds(records: Records) {
+    holds_in(records, seeds(300, 2));
 }
 
-fn holds(records: Records) {
-    let usual = if std::env::var("FULL").is_ok_and(|full| full == "1") { 300 } else { 8 };
-    let (first, count) = (number("SEED").unwrap_or(0), number("SEEDS").unwrap_or(usual));
-    let reports: Vec<Report> = (first..first + count).map(|seed| run_in_pages(records, seed)).collect();
+pub fn holds_in(records: Records, seeds: Range<u64>) {
+    let reports: Vec<Report> = seeds.map(|seed| run_in_pages(records, seed)).collect();
+    let count = reports.len() as u64;
     let violations: Vec<String> =
         reports.iter().filter_map(|report| Some(report.violations.first()?.to_string())).collect();
     assert!(violations.is_empty(), "{records:?}: {violations:#?}");
     let succeeded: u64 = reports.iter().map(|report| report.procedures).sum();
     println!("{records:?}: {succeeded} succeeded in {count} seeds");
     assert!(succeeded >= count, "{records:?}: hardly anything succeeded");
-}
-
-/// The bug breaks one of `invariants` in a seed that passes without it.
-fn found(records: Records, bug: Bug, invariants: &[&str]) {
-    found_from(0, records, bug, invariants);
-}
-
-/// The same, searching from a seed that found the bug when the test was written. `SEED` overrides it.
-fn found_from(known: u64, records: Records, bug: Bug, invariants: &[&str]) {
-    let first = number("SEED").unwrap_or(known);
-    let finding = (first..first + BUDGET).find_map(|seed| {
-        let _planted = Bugs::from([bug]).plant();
-        run(records, seed).violations.into_iter().find(|violation| invariants.contains(&violation.invariant))
-    });
-    let finding = finding.unwrap_or_else(|| panic!("{bug:?} was not found in {BUDGET} seeds"));
-    println!("{bug:?}: {finding}");
-    assert_eq!(run(records, finding.seed).violations, [], "the seed fails without {bug:?} too");
 }
 
 #[test]
@@ -102,13 +85,10 @@ fn folder_jobs_keep_their_promises() {
 
 #[test]
 fn a_page_whose_names_share_one_outcome_is_found() {
-    let breaks = |seed: &u64| {
+    let seed = find_seed(Bug::BatchSharesAnswer, 126, BUDGET, |seed| {
         let _planted = Bugs::from([Bug::BatchSharesAnswer]).plant();
-        !run_in_pages(Records::Folders, *seed).violations.is_empty()
-    };
-    let first = number("SEED").unwrap_or(126);
-    let seed = (first..first + BUDGET).find(breaks).expect("no seed finds it");
-    println!("found at seed {seed}");
+        run_in_pages(Records::Folders, seed).violations.into_iter().next()
+    });
     assert_eq!(run_in_pages(Records::Folders, seed).violations, [], "seed {seed} fails without it too");
 }
 
@@ -129,7 +109,7 @@ fn a_one_time_secret_is_used_once() {
 
 #[test]
 fn an_invitation_that_admits_two_machines_is_found() {
-    found_from(102, Records::Invitations, Bug::CommitsOnce, &["J1"]);
+    found(Bug::CommitsOnce, 102, &["J1"], |seed| run(Records::Invitations, seed));
 }
 
 #[test]
@@ -139,7 +119,7 @@ fn a_snapshot_has_a_file_that_is_being_renamed() {
 
 #[test]
 fn a_snapshot_that_misses_a_renamed_file_is_found() {
-    found_from(73, Records::Renames, Bug::SnapshotMissesMoves, &["R5"]);
+    found(Bug::SnapshotMissesMoves, 73, &["R5"], |seed| run(Records::Renames, seed));
 }
 
 #[test]
@@ -149,22 +129,22 @@ fn deleting_s3_versions_leaves_the_latest_other_one_current() {
 
 #[test]
 fn a_deleted_s3_version_that_stays_current_is_found() {
-    found(Records::Versions, Bug::RepairsOnce, &["V1"]);
+    found(Bug::RepairsOnce, 6, &["V1"], |seed| run(Records::Versions, seed));
 }
 
 #[test]
 fn overlapping_folder_jobs_are_found() {
-    found(Records::Folders, Bug::JobIgnoresAnnounced, &["F1"]);
+    found(Bug::JobIgnoresAnnounced, 0, &["F1"], |seed| run(Records::Folders, seed));
 }
 
 #[test]
 fn an_upload_that_stays_open_is_found() {
-    found(Records::Uploads, Bug::CompletionLeavesMarker, &["U1"]);
+    found(Bug::CompletionLeavesMarker, 0, &["U1"], |seed| run(Records::Uploads, seed));
 }
 
 #[test]
 fn a_lock_that_a_late_write_hides_is_found() {
-    found_from(254, Records::Locks, Bug::LocksOfHeadOnly, &["L1", "L2"]);
+    found(Bug::LocksOfHeadOnly, 254, &["L1", "L2"], |seed| run(Records::Locks, seed));
 }
 
 #[test]
@@ -184,30 +164,30 @@ fn history_keeps_a_locked_version_from_every_purge() {
 
 #[test]
 fn history_dropped_by_a_stale_policy_is_found() {
-    found(Records::Policies, Bug::StalePolicy, &["R1"]);
+    found(Bug::StalePolicy, 4, &["R1"], |seed| run(Records::Policies, seed));
 }
 
 #[test]
 fn history_dropped_while_its_snapshot_is_taken_is_found() {
-    found(Records::Snapshots, Bug::SnapshotUnannounced, &["R2"]);
+    found(Bug::SnapshotUnannounced, 0, &["R2"], |seed| run(Records::Snapshots, seed));
 }
 
 #[test]
 fn history_purged_in_a_race_with_its_hold_is_found() {
-    found_from(28, Records::ObjectLock, Bug::PurgeUnmarked, &["R3"]);
+    found(Bug::PurgeUnmarked, 55, &["R3"], |seed| run(Records::ObjectLock, seed));
 }
 
 #[test]
 fn history_held_after_its_removal_is_found() {
-    found(Records::ObjectLock, Bug::HoldOverridesMark, &["R3"]);
+    found(Bug::HoldOverridesMark, 2, &["R3"], |seed| run(Records::ObjectLock, seed));
 }
 
 #[test]
 fn history_unlocked_by_a_late_mark_is_found() {
-    found_from(103, Records::ObjectLock, Bug::CommitsOnce, &["R3"]);
+    found(Bug::CommitsOnce, 103, &["R3"], |seed| run(Records::ObjectLock, seed));
 }
 
 #[test]
 fn history_unlocked_by_one_clock_is_found() {
-    found(Records::ObjectLock, Bug::OneClockExpires, &["R3"]);
+    found(Bug::OneClockExpires, 2, &["R3"], |seed| run(Records::ObjectLock, seed));
 }

@@ -8,14 +8,15 @@ use kepler_catalog::roster::recoding::Goal;
 use kepler_sim::client::{Kind, Planned};
 use kepler_sim::faults::Fault;
 use kepler_sim::node::Setup;
+use kepler_sim::run;
 use kepler_sim::run::{Options, Plan};
-use kepler_sim::{full_or, run};
+use kepler_testkit::effort::seeds;
 use kepler_types::planted::{Bug, Bugs};
 use kepler_types::time::Instant;
 
-use crate::coding::{FOUR, TWO, mixed, setup, sweep};
+use crate::coding::{mixed, setup, sweep};
 
-fn unequal(replication_factor: u8) -> Setup {
+pub fn unequal(replication_factor: u8) -> Setup {
     Setup { replication_factor, largest_gib: 1_000, ..setup() }
 }
 
@@ -24,7 +25,7 @@ fn at(secs: u64) -> Instant {
 }
 
 /// The plan without the operator's first command, which would come before any fault.
-fn in_the_midst(options: Options) -> Plan {
+pub fn in_the_midst(options: Options) -> Plan {
     let mut plan = Plan::new(options);
     plan.faults.retain(|(when, _)| *when > Instant::ZERO);
     plan
@@ -32,7 +33,7 @@ fn in_the_midst(options: Options) -> Plan {
 
 #[test]
 fn a_cluster_of_one_copy_and_one_voter_grows_under_faults() {
-    let sum = sweep("from one copy", full_or(150, 4), unequal(1), |seed| {
+    let sum = sweep("from one copy", seeds(150, 2), unequal(1), |seed| {
         let mut options = Options { copies: &[1, 2, 3], ..mixed(seed, 3 + seed as usize % 3, &[]) };
         options.late = seed as usize / 3 % 3;
         options.budget.losses = 0;
@@ -44,7 +45,7 @@ fn a_cluster_of_one_copy_and_one_voter_grows_under_faults() {
 
 #[test]
 fn two_and_three_copies_alternate_while_a_disk_is_lost_and_members_change() {
-    let sum = sweep("two and three copies", full_or(150, 3), unequal(3), |seed| {
+    let sum = sweep("two and three copies", seeds(150, 2), unequal(3), |seed| {
         let mut options = Options { copies: &[2, 3, 2], ..mixed(seed, 3 + seed as usize % 4, &[]) };
         options.budget.operators = options.nodes > 4;
         options.budget.drains = true;
@@ -52,14 +53,6 @@ fn two_and_three_copies_alternate_while_a_disk_is_lost_and_members_change() {
         Plan::new(options)
     });
     assert!(sum.copies.iter().all(|count| *count > 20), "hardly anything moved: {sum}");
-}
-
-#[test]
-fn a_wider_scheme_raises_the_voters_under_faults() {
-    let sum = sweep("five voters", full_or(80, 1), unequal(3), |seed| {
-        in_the_midst(Options { copies: &[2], ..mixed(seed, 6 + seed as usize % 2, &[TWO, FOUR]) })
-    });
-    assert!(sum.coded[0] > 5, "hardly anything was coded: {sum}");
 }
 
 /// The only voter of some names is cut off, and goes on writing them while the others raise the voters.
@@ -91,7 +84,7 @@ fn voters_that_are_raised_without_a_joint_majority_are_found() {
 
 #[test]
 fn files_with_two_copies_are_moved_and_copied_under_faults() {
-    sweep("moves with two copies", full_or(150, 3), unequal(3), |seed| {
+    sweep("moves with two copies", seeds(150, 1), unequal(3), |seed| {
         let mut options = Options { copies: &[2], ..mixed(seed, 3 + seed as usize % 3, &[]) };
         options.workload.moves = Some(Duration::from_secs(3));
         options.workload.history = seed % 2 == 1;
@@ -119,7 +112,7 @@ fn moved_before_a_disk_is_lost(seed: u64) -> Plan {
 #[test]
 fn a_returning_member_keeps_the_last_copies_of_moved_files() {
     let setup = Setup { repair_delay: Duration::from_secs(120), slow_uploads: false, ..setup() };
-    for plan in (0..full_or(20, 2)).map(moved_before_a_disk_is_lost) {
+    for plan in seeds(20, 2).map(moved_before_a_disk_is_lost) {
         let sound = run(&plan, setup).violations;
         assert!(sound.is_empty(), "{sound:#?}");
         let _planted = Bugs::from([Bug::DeferredReferencesIgnored]).plant();

@@ -10,6 +10,7 @@ use kepler_sim::network::{Link, Network, Place};
 use kepler_sim::node::Setup;
 use kepler_sim::run::{Options, Plan};
 use kepler_sim::stepped::SteppedRun;
+use kepler_testkit::effort::seeds;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::{Bug, Bugs};
 use kepler_types::time::Instant;
@@ -121,7 +122,7 @@ fn homes(seed: u64, has_faults: bool) -> SteppedRun {
 
 #[test]
 fn every_promise_holds_on_full_uplinks() {
-    for seed in 0..8 {
+    for seed in seeds(8, 3) {
         let has_faults = seed % 8 < 4;
         let report = homes(seed, has_faults).finish();
         assert!(report.violations.is_empty(), "seed {seed}: {:#?}", report.violations);
@@ -138,7 +139,7 @@ fn on_full_uplinks_a_dead_member_is_reported_within_ten_seconds_and_no_other() {
         let views = run.world().nodes.iter().filter_map(|node| Some(node.process.as_ref()?.view()));
         views.map(|view| view.members().filter(|m| m.state == State::Dead).map(|m| m.id).collect()).collect()
     };
-    for seed in 0..8 {
+    for seed in seeds(8, 3) {
         let mut run = homes(seed, false);
         let nodes = run.world().nodes.len();
         (0..nodes).for_each(|place| run.start(place));
