@@ -333,23 +333,6 @@ fn retry_after_is_obeyed_for_up_to_a_day() {
 }
 
 #[test]
-fn more_problems_than_fit_get_further_messages() {
-    let mut rig = Rig::new(false);
-    let problem = |n: usize| {
-        HealthProblem::new(ProblemKind::BACKUP_LATE, Degraded, format!("<{n}>\n{}", "é".repeat(400)))
-            .about(n.to_string())
-    };
-    let problems: Vec<HealthProblem> = (0..=MAX_PROBLEMS).map(problem).collect();
-    let was_named =
-        |rig: &Rig, n: usize| rig.received.iter().any(|(_, text)| text.contains(&format!("\n- <{n}> é")));
-    rig.run(80, &problems);
-    assert!((0..MAX_PROBLEMS).all(|n| was_named(&rig, n)) && !was_named(&rig, MAX_PROBLEMS));
-    rig.run(40, &problems[1..]);
-    assert!(was_named(&rig, MAX_PROBLEMS));
-    assert!(rig.received.iter().all(|(_, text)| text.len() <= MAX_TEXT && text.ends_with("its fix.")));
-}
-
-#[test]
 fn a_full_disk_causes_no_repeated_message() {
     let mut rig = Rig::new(false);
     rig.is_disk_full = true;
@@ -409,4 +392,25 @@ fn an_end_beside_a_young_problem_is_not_called_healthy() {
     rig.summary.saving.tone = SummaryTone::Warn;
     rig.run(5, &[]);
     assert!(rig.text(1).starts_with("KeplerFS has recovered in part"), "{}", rig.text(1));
+}
+
+mod scenarios {
+    use super::*;
+
+    #[test]
+    fn more_problems_than_fit_get_further_messages() {
+        let mut rig = Rig::new(false);
+        let problem = |n: usize| {
+            HealthProblem::new(ProblemKind::BACKUP_LATE, Degraded, format!("<{n}>\n{}", "é".repeat(400)))
+                .about(n.to_string())
+        };
+        let problems: Vec<HealthProblem> = (0..=MAX_PROBLEMS).map(problem).collect();
+        let was_named =
+            |rig: &Rig, n: usize| rig.received.iter().any(|(_, text)| text.contains(&format!("\n- <{n}> é")));
+        rig.run(80, &problems);
+        assert!((0..MAX_PROBLEMS).all(|n| was_named(&rig, n)) && !was_named(&rig, MAX_PROBLEMS));
+        rig.run(40, &problems[1..]);
+        assert!(was_named(&rig, MAX_PROBLEMS));
+        assert!(rig.received.iter().all(|(_, text)| text.len() <= MAX_TEXT && text.ends_with("its fix.")));
+    }
 }

@@ -457,3 +457,17 @@ impl Replicator {
         }
     }
 }
+
+/// What a toy cluster needs to know of the placement.
+#[cfg(feature = "test-store")]
+impl Replicator {
+    /// The nodes to which this node would upload a chunk.
+    pub fn upload_owners(&self, chunk: &ChunkId) -> Vec<NodeId> {
+        self.rings.present_owners(chunk)
+    }
+
+    /// The nodes to which repair brings the pieces of a chunk.
+    pub fn repair_owners(&self, chunk: &ChunkId) -> Vec<NodeId> {
+        self.rings.layout(chunk, self.rings.redundancy()).owners
+    }
+}

@@ -9,6 +9,7 @@ mod world;
 
 use std::collections::{BTreeMap, BTreeSet};
 
+use kepler_testkit::effort::{find_seed, seeds};
 use kepler_types::chunk::ChunkId;
 
 use crate::planted::{Bug, PLANTED};
@@ -72,15 +73,9 @@ fn folder(files: u64, recent_deletions: u64) -> Folder<'static> {
     }
 }
 
-fn seeds() -> std::ops::Range<u64> {
-    let number = |name| std::env::var(name).ok().and_then(|text| text.parse().ok());
-    let first = number("SEED").unwrap_or(0);
-    first..first + number("SEEDS").unwrap_or(1_000)
-}
-
 #[test]
 fn the_invariants_hold_in_the_simulation() {
-    for seed in seeds() {
+    for seed in seeds(1_000, 100) {
         assert_eq!(world::run(seed), Ok(()), "seed {seed}");
     }
 }
@@ -91,37 +86,38 @@ fn the_simulation_finds_each_planted_bug() {
         Conflict, DeletedEarly, FalselyUpToDate, HalfWritten, HeldUp, LeftBehind, Lost, NotMovedWhole,
         RemovedByRestore, Resurrected,
     };
-    for (bug, violation) in [
-        (Bug::Unconditional, Lost),
-        (Bug::DeleteWins, Lost),
-        (Bug::AbsenceIsDeletion, RemovedByRestore),
-        (Bug::TrustsReceipt, RemovedByRestore),
-        (Bug::ForgetsSent, Conflict),
-        (Bug::ForgetsFetched, Conflict),
-        (Bug::KeepsSent, Resurrected),
-        (Bug::ForgetsBase, Resurrected),
-        (Bug::SendsOpenFiles, HalfWritten),
-        (Bug::SkipsFlush, Lost),
-        (Bug::TrustsCopiedState, RemovedByRestore),
-        (Bug::DropsLateWrites, Lost),
-        (Bug::KeepsOnlyHeldFiles, Lost),
-        (Bug::EntersNestedFolder, Lost),
-        (Bug::OneLane, HeldUp),
-        (Bug::QuestionHoldsAll, HeldUp),
-        (Bug::MoveHoldsSaves, HeldUp),
-        (Bug::IgnoresMoves, LeftBehind),
-        (Bug::LeavesSavesBehind, LeftBehind),
-        (Bug::IgnoresFolderIds, NotMovedWhole),
-        (Bug::StoresOwnFolders, Resurrected),
-        (Bug::DeletesBeforeSuccessor, DeletedEarly),
-        (Bug::SkipsUnsentFiles, FalselyUpToDate),
+    for (bug, known, violation) in [
+        (Bug::Unconditional, 29, Lost),
+        (Bug::DeleteWins, 1, Lost),
+        (Bug::AbsenceIsDeletion, 6, RemovedByRestore),
+        (Bug::TrustsReceipt, 26, RemovedByRestore),
+        (Bug::ForgetsSent, 64, Conflict),
+        (Bug::ForgetsFetched, 116, Conflict),
+        (Bug::KeepsSent, 400, Resurrected),
+        (Bug::ForgetsBase, 12, Resurrected),
+        (Bug::SendsOpenFiles, 1, HalfWritten),
+        (Bug::SkipsFlush, 0, Lost),
+        (Bug::TrustsCopiedState, 7, RemovedByRestore),
+        (Bug::DropsLateWrites, 1, Lost),
+        (Bug::KeepsOnlyHeldFiles, 1, Lost),
+        (Bug::EntersNestedFolder, 9, Lost),
+        (Bug::OneLane, 79, HeldUp),
+        (Bug::QuestionHoldsAll, 24, HeldUp),
+        (Bug::MoveHoldsSaves, 37, HeldUp),
+        (Bug::IgnoresMoves, 5, LeftBehind),
+        (Bug::LeavesSavesBehind, 5, LeftBehind),
+        (Bug::IgnoresFolderIds, 0, NotMovedWhole),
+        (Bug::StoresOwnFolders, 48, Resurrected),
+        (Bug::DeletesBeforeSuccessor, 6, DeletedEarly),
+        (Bug::SkipsUnsentFiles, 27, FalselyUpToDate),
     ] {
         PLANTED.set(Some(bug));
-        let seed = (0..5_000)
-            .filter(|seed| violation.is_likely_in(*seed))
-            .find(|seed| world::run(*seed) == Err(violation));
+        let seed = find_seed(bug, known, 5_000, |seed| {
+            let is_found = violation.is_likely_in(seed) && world::run(seed) == Err(violation);
+            is_found.then(|| format!("{violation:?}"))
+        });
         PLANTED.set(None);
-        assert_eq!(seed.map(world::run), Some(Ok(())), "{bug:?} was not found");
+        assert_eq!(world::run(seed), Ok(()), "seed {seed} fails without {bug:?} too");
     }
 }
 

@@ -9,6 +9,8 @@ mod world;
 
 use std::ops::Range;
 
+use kepler_testkit::effort::{find_seed, seeds};
+
 use self::owner::Owner;
 use self::world::{AFTER, Faults, Flaw, TICK, World};
 
@@ -94,14 +96,9 @@ fn run(seed: u64, size: usize, flaw: Option<Flaw>) -> Result<(), String> {
     Ok(())
 }
 
-fn variable(name: &str, default: u64) -> u64 {
-    std::env::var(name).ok().and_then(|value| value.parse().ok()).unwrap_or(default)
-}
-
 #[test]
 fn every_lasting_problem_is_announced_with_its_end() {
-    let first = variable("SEED", 0);
-    for seed in first..first + variable("SEEDS", 15) {
+    for seed in seeds(15, 4) {
         for size in 1..=3 {
             if let Err(broken) = run(seed, size, None) {
                 panic!("seed {seed} on {size} nodes: {broken}\n{:?}", plan(seed, size));
@@ -112,13 +109,14 @@ fn every_lasting_problem_is_announced_with_its_end() {
 
 #[test]
 fn planted_flaws_are_found() {
-    for (flaw, verdict) in [
-        (Flaw::OnlyTheWorst, "not announced"),
-        (Flaw::NoRecords, "no end"),
-        (Flaw::NoRecords, "too many"),
-        (Flaw::SilentMembersVanish, "a false end"),
+    for (flaw, known, verdict) in [
+        (Flaw::OnlyTheWorst, 2, "not announced"),
+        (Flaw::NoRecords, 13, "no end"),
+        (Flaw::NoRecords, 3, "too many"),
+        (Flaw::SilentMembersVanish, 4, "a false end"),
     ] {
-        let is_found = |seed| run(seed, 3, Some(flaw)).is_err_and(|broken| broken.starts_with(verdict));
-        assert!((0..200).any(is_found), "{flaw:?} never gave the verdict {verdict:?}");
+        find_seed(flaw, known, 200, |seed| {
+            run(seed, 3, Some(flaw)).err().filter(|broken| broken.starts_with(verdict))
+        });
     }
 }

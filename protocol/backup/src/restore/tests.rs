@@ -164,26 +164,6 @@ async fn contents(reading: &mut SnapshotReader<'_>) -> Vec<String> {
 }
 
 #[test]
-fn round_trips_follow_the_depth_and_a_path_reads_only_its_trees() {
-    let names: Vec<String> = (0..AHEAD_ITEMS + 500).map(|n| format!("{:02}/{n:04}/file", n / 50)).collect();
-    let target = Target::default();
-    target.snapshot(&names, NOW, None);
-    let repository = target.repository();
-    let mut reading = target.run(SnapshotReader::open(&repository, SnapshotSelector::Newest)).unwrap();
-    target.rounds.set(0);
-    target.requests.set(0);
-    target.bytes.set(0);
-    assert_eq!(target.run(contents(&mut reading)), names);
-    assert_eq!(target.rounds.get(), 5, "three levels of trees, the last in two parts, and the data");
-    assert!(target.requests.get() < 10, "{:?}", target.requests);
-
-    let all_bytes = target.bytes.take();
-    reading.select(Selection::new(Some(&"01/0077".parse().unwrap()), None).unwrap());
-    assert_eq!(target.run(contents(&mut reading)), ["01/0077/file"]);
-    assert!(target.bytes.get() < all_bytes / 100, "{:?} of {all_bytes}", target.bytes);
-}
-
-#[test]
 fn the_read_ahead_is_parallel_and_bounded() {
     const LENGTH: u32 = 1 << 20;
     let target = Target::default();
@@ -265,5 +245,30 @@ fn a_snapshot_from_the_future_is_the_newest_only_in_a_chain() {
         target.snapshot(&[], NOW + DAY, is_child.then_some(other));
         let repository = target.repository();
         assert_eq!(target.run(SnapshotReader::open(&repository, SnapshotSelector::Newest)).is_ok(), is_child);
+    }
+}
+
+mod scenarios {
+    use super::*;
+
+    #[test]
+    fn round_trips_follow_the_depth_and_a_path_reads_only_its_trees() {
+        let names: Vec<String> =
+            (0..AHEAD_ITEMS + 500).map(|n| format!("{:02}/{n:04}/file", n / 50)).collect();
+        let target = Target::default();
+        target.snapshot(&names, NOW, None);
+        let repository = target.repository();
+        let mut reading = target.run(SnapshotReader::open(&repository, SnapshotSelector::Newest)).unwrap();
+        target.rounds.set(0);
+        target.requests.set(0);
+        target.bytes.set(0);
+        assert_eq!(target.run(contents(&mut reading)), names);
+        assert_eq!(target.rounds.get(), 5, "three levels of trees, the last in two parts, and the data");
+        assert!(target.requests.get() < 10, "{:?}", target.requests);
+
+        let all_bytes = target.bytes.take();
+        reading.select(Selection::new(Some(&"01/0077".parse().unwrap()), None).unwrap());
+        assert_eq!(target.run(contents(&mut reading)), ["01/0077/file"]);
+        assert!(target.bytes.get() < all_bytes / 100, "{:?} of {all_bytes}", target.bytes);
     }
 }

@@ -4,6 +4,7 @@ use futures::executor::block_on;
 use kepler_api::DAY;
 use kepler_backup::format::Id;
 use kepler_backup::io::{Error, Folder, Io as _};
+use kepler_testkit::effort::seeds;
 
 use crate::files;
 use crate::world::World;
@@ -32,7 +33,7 @@ fn a_damaged_snapshot_or_index_file_is_reported_and_stops_only_a_prune() {
 
 #[test]
 fn a_prune_keeps_the_good_one_of_two_copies() {
-    for seed in 0..20 {
+    for seed in seeds(20, 5) {
         let world = World::new(seed);
         let state = files(&[("f", "abcdefgh")]);
         block_on(world.back_up("a", &state)).unwrap();

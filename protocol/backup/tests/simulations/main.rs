@@ -16,16 +16,13 @@ use kepler_api::DAY;
 use kepler_backup::check::MAX_CORRUPT;
 use kepler_backup::io::{Error, Folder, Result};
 use kepler_backup::run::MAX_NAMED;
+use kepler_testkit::effort::{find_seed, seeds};
 use kepler_types::planted::{Bug, Bugs};
 
 use self::world::{Files, World};
 
 fn files(pairs: &[(&str, &str)]) -> Files {
     pairs.iter().map(|(name, text)| ((*name).to_owned(), (*text).to_owned())).collect()
-}
-
-fn seeds() -> u64 {
-    std::env::var("SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(30)
 }
 
 /// Two runners and a prune, day after day. An operator forgets snapshots, whose leaves then come back in new files.
@@ -67,46 +64,20 @@ fn play(seed: u64) -> Result<usize> {
 
 #[test]
 fn every_snapshot_survives_kills_lost_answers_two_runners_and_a_prune() {
-    let seeds = seeds();
+    let seeds = seeds(30, 8);
     let taken: usize =
-        (0..seeds).map(|seed| play(seed).unwrap_or_else(|error| panic!("seed {seed}: {error}"))).sum();
-    assert!(taken as u64 > seeds, "hardly any run finished");
+        seeds.clone().map(|seed| play(seed).unwrap_or_else(|error| panic!("seed {seed}: {error}"))).sum();
+    assert!(taken > seeds.count(), "hardly any run finished");
 }
 
 #[test]
 fn planted_bugs_are_found() {
-    for bug in [Bug::IndexBeforePack, Bug::BackupIgnoresLocks] {
-        let finds = |seed: &u64| {
+    for (bug, known) in [(Bug::IndexBeforePack, 0), (Bug::BackupIgnoresLocks, 1)] {
+        let seed = find_seed(bug, known, 100, |seed| {
             let _planted = Bugs::from([bug]).plant();
-            play(*seed).is_err()
-        };
-        let seed = (0..100).find(finds).unwrap_or_else(|| panic!("{bug:?} was not found"));
+            play(seed).err()
+        });
         assert!(play(seed).is_ok(), "seed {seed} fails without {bug:?} too");
-    }
-}
-
-#[test]
-fn a_kill_at_any_step_leaves_a_repository_that_the_next_run_completes() {
-    let (old, new) = (files(&[("f", "abcdefgh")]), files(&[("f", "aeijk")]));
-    for steps in 0.. {
-        let (world, mut has_finished) = (World::new(1), false);
-        let life = async {
-            world.back_up("a", &old).await.unwrap();
-            world.back_up("a", &new).await.unwrap();
-            for _ in 0..2 {
-                world.wait(DAY);
-                world.prune().await.unwrap();
-            }
-            has_finished = true;
-        };
-        world.interleave(vec![(steps, life.boxed_local())]);
-        world.wait(DAY);
-        block_on(world.check()).and_then(|()| block_on(world.back_up("a", &new))).unwrap();
-        assert_eq!(block_on(world.restore(None)), Ok(new.clone()), "killed after {steps} steps");
-        assert!(world.paths(Folder::Locks).is_empty());
-        if has_finished {
-            break;
-        }
     }
 }
 
@@ -271,5 +242,34 @@ fn the_last_run_is_the_latest_whatever_the_clock_said() {
             assert_eq!(block_on(world.restore(None)), Ok(state));
         }
         assert_eq!(world.paths(Folder::Snapshots).len(), 4, "each day keeps its snapshot");
+    }
+}
+
+mod scenarios {
+    use super::*;
+
+    #[test]
+    fn a_kill_at_any_step_leaves_a_repository_that_the_next_run_completes() {
+        let (old, new) = (files(&[("f", "abcdefgh")]), files(&[("f", "aeijk")]));
+        for steps in 0.. {
+            let (world, mut has_finished) = (World::new(1), false);
+            let life = async {
+                world.back_up("a", &old).await.unwrap();
+                world.back_up("a", &new).await.unwrap();
+                for _ in 0..2 {
+                    world.wait(DAY);
+                    world.prune().await.unwrap();
+                }
+                has_finished = true;
+            };
+            world.interleave(vec![(steps, life.boxed_local())]);
+            world.wait(DAY);
+            block_on(world.check()).and_then(|()| block_on(world.back_up("a", &new))).unwrap();
+            assert_eq!(block_on(world.restore(None)), Ok(new.clone()), "killed after {steps} steps");
+            assert!(world.paths(Folder::Locks).is_empty());
+            if has_finished {
+                break;
+            }
+        }
     }
 }

@@ -6,6 +6,7 @@ use futures::executor::block_on;
 use kepler_api::{BackupTask, DAY};
 use kepler_backup::io::Folder;
 use kepler_backup::schedule::State;
+use kepler_testkit::effort::seeds;
 
 use crate::home::{Home, PACK};
 
@@ -37,7 +38,7 @@ fn plan_outages(home: &mut Home, up: Duration, down: Duration) {
 }
 
 fn a_run_ends_and_repeats_little(pack_time: Duration, up: Duration, down: Duration) {
-    for seed in 0..crate::seeds() / 10 {
+    for seed in seeds(3, 1) {
         let mut home = settled(seed, DAY, 1);
         let old_packs = home.world.paths(Folder::Data);
         let data: usize = (0..10).map(|number| home.add(&format!("photos/{number}"), 9)).sum();
@@ -68,11 +69,6 @@ fn a_run_ends_and_repeats_little(pack_time: Duration, up: Duration, down: Durati
 #[test]
 fn a_run_ends_under_outages_every_few_minutes() {
     a_run_ends_and_repeats_little(MINUTE / 2, MINUTE * 6, MINUTE * 3);
-}
-
-#[test]
-fn a_run_ends_on_a_line_that_never_lasts_for_a_whole_pack() {
-    a_run_ends_and_repeats_little(MINUTE * 6, MINUTE * 6, MINUTE);
 }
 
 #[test]
@@ -160,17 +156,6 @@ fn percent_sampled(every: Duration, percent: Option<u8>) -> usize {
 }
 
 #[test]
-fn the_sample_follows_the_time_and_the_setting_and_not_the_runs() {
-    for every in [HOUR * 4, DAY] {
-        let read = percent_sampled(every, None);
-        assert!((2..=5).contains(&read), "{read} % with a run every {every:?}");
-    }
-    let read = percent_sampled(DAY, Some(100));
-    assert!((13..=17).contains(&read), "{read} %");
-    assert_eq!(percent_sampled(DAY, Some(0)), 0);
-}
-
-#[test]
 fn the_sample_finds_a_rotten_pack_and_the_run_replaces_it() {
     let mut home = settled(1, DAY, 3);
     home.backup.options.sample_percent = Some(100);
@@ -180,4 +165,24 @@ fn the_sample_finds_a_rotten_pack_and_the_run_replaces_it() {
     drop(target);
     assert!(home.live(DAY * 40, |state| state.replaced_packs > 0));
     assert!(block_on(home.world.restore(None)).unwrap() == home.files);
+}
+
+mod scenarios {
+    use super::*;
+
+    #[test]
+    fn a_run_ends_on_a_line_that_never_lasts_for_a_whole_pack() {
+        a_run_ends_and_repeats_little(MINUTE * 6, MINUTE * 6, MINUTE);
+    }
+
+    #[test]
+    fn the_sample_follows_the_time_and_the_setting_and_not_the_runs() {
+        for every in [HOUR * 4, DAY] {
+            let read = percent_sampled(every, None);
+            assert!((2..=5).contains(&read), "{read} % with a run every {every:?}");
+        }
+        let read = percent_sampled(DAY, Some(100));
+        assert!((13..=17).contains(&read), "{read} %");
+        assert_eq!(percent_sampled(DAY, Some(0)), 0);
+    }
 }

@@ -15,6 +15,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kepler_testkit::chance::PERCENT;
+use kepler_testkit::effort::{find_seed, seeds};
 use kepler_types::identity::{ClusterId, DatabaseId};
 use kepler_types::level;
 use kepler_types::planted::{Bug, Bugs};
@@ -68,7 +69,7 @@ fn five_nodes_join_one_after_another() {
 
 #[test]
 fn seven_nodes_join_all_at_once_under_loss() {
-    for seed in 0..20 {
+    for seed in seeds(20, 5) {
         let mut world = World::of(seed, 7);
         (world.network.usual.loss, world.network.usual.duplication) = (20 * PERCENT, 20 * PERCENT);
         world.writing = true;
@@ -81,7 +82,7 @@ fn seven_nodes_join_all_at_once_under_loss() {
 
 #[test]
 fn a_cluster_that_was_down_as_a_whole_comes_back_in_any_order() {
-    for seed in 0..30 {
+    for seed in seeds(30, 7) {
         let mut world = cluster(seed, 5);
         all(5).into_iter().for_each(|index| world.crash(index));
         world.run(MINUTE);
@@ -102,7 +103,7 @@ fn a_cluster_that_was_down_as_a_whole_comes_back_in_any_order() {
 
 #[test]
 fn a_member_that_is_dead_for_long_enough_is_removed_and_rejoins_as_a_newcomer() {
-    for seed in 0..10 {
+    for seed in seeds(10, 2) {
         let mut world = cluster(seed, 4);
         let database = world.council(3).database();
         world.crash(3);
@@ -125,7 +126,7 @@ fn two_dead_members_of_five_are_removed_one_after_the_other() {
 
 #[test]
 fn two_halves_never_forget_each_other() {
-    for seed in 0..10 {
+    for seed in seeds(10, 2) {
         let mut world = cluster(seed, 4);
         world.writing = true;
         world.network.sides = vec![0, 0, 1, 1];
@@ -154,7 +155,7 @@ fn the_larger_part_goes_on_without_the_smaller() {
 
 #[test]
 fn a_blank_node_takes_over_the_id_of_a_dead_one_but_not_of_a_live_one() {
-    for seed in 0..10 {
+    for seed in seeds(10, 2) {
         let mut world = cluster(seed, 4);
         let number = world.council(0).roster().unwrap().number;
         // Another node under the id of node 3, which is up: a stranger's key.
@@ -186,7 +187,7 @@ fn a_blank_node_takes_over_the_id_of_a_dead_one_but_not_of_a_live_one() {
 /// The node keeps its disk and its database. Only its identity key has changed.
 #[test]
 fn who_lost_its_identity_key_alone_is_soon_back() {
-    for (seed, members) in (0..10).zip([4, 1].into_iter().cycle()) {
+    for (seed, members) in seeds(10, 4).zip([4, 1].into_iter().cycle()) {
         let (mut world, last) = (cluster(seed, members), members - 1);
         world.crash(last);
         world.nodes[last].key = [99; 32];
@@ -197,7 +198,7 @@ fn who_lost_its_identity_key_alone_is_soon_back() {
 
 #[test]
 fn a_lost_database_gets_a_new_id_and_is_ready_only_when_it_has_seen_the_floor() {
-    for seed in 0..10 {
+    for seed in seeds(10, 2) {
         let mut world = cluster(seed, 4);
         world.writing = true;
         world.run(Duration::from_secs(5));
@@ -223,7 +224,7 @@ fn a_lost_database_gets_a_new_id_and_is_ready_only_when_it_has_seen_the_floor() 
 /// With an even number of copies too, progress does not wait until a lost member is given up.
 #[test]
 fn whoever_lost_its_database_is_soon_back_however_many_copies_there_are() {
-    for (seed, factor) in (0..12).zip([2, 3, 4].into_iter().cycle()) {
+    for (seed, factor) in seeds(12, 4).zip([2, 3, 4].into_iter().cycle()) {
         let mut world = World::of(seed, 5);
         world.forget_after = 60 * MINUTE;
         world.nodes.iter_mut().for_each(|node| node.replication_factor = factor);
@@ -245,7 +246,7 @@ fn whoever_lost_its_database_is_soon_back_however_many_copies_there_are() {
 /// The two may have acknowledged a write that only they had. It is lost with them, so waiting would not help.
 #[test]
 fn two_that_lost_their_databases_together_are_soon_back() {
-    for (seed, factor) in (0..20).zip([2, 3].into_iter().cycle()) {
+    for (seed, factor) in seeds(20, 4).zip([2, 3].into_iter().cycle()) {
         let mut world = World::of(seed, 5);
         world.forget_after = 60 * MINUTE;
         world.nodes.iter_mut().for_each(|node| node.replication_factor = factor);
@@ -265,7 +266,7 @@ fn two_that_lost_their_databases_together_are_soon_back() {
 /// The absent member may have the lost database's writes, so it is awaited until an operator forgets it.
 #[test]
 fn who_lost_its_database_is_ready_once_another_that_is_away_is_forgotten() {
-    for seed in 0..10 {
+    for seed in seeds(10, 2) {
         let mut world = World::of(seed, 5);
         world.forget_after = 60 * MINUTE;
         world.start_all();
@@ -287,7 +288,7 @@ fn who_lost_its_database_is_ready_once_another_that_is_away_is_forgotten() {
 /// It was cut off while two rosters were decided, and has confirmed neither.
 #[test]
 fn who_was_removed_without_hearing_of_it_returns_with_another_database() {
-    for seed in 0..10 {
+    for seed in seeds(10, 2) {
         let mut world = cluster(seed, 5);
         let databases = [3, 4].map(|node| world.council(node).database());
         world.network.sides = vec![0, 0, 0, 1, 1];
@@ -316,7 +317,7 @@ fn nobody_resigns_who_leaves_too_few_behind() {
 
 #[test]
 fn a_restored_older_database_is_caught_by_a_mark() {
-    for seed in 0..20 {
+    for seed in seeds(20, 5) {
         let mut world = cluster(seed, 3);
         world.writing = true;
         world.run(Duration::from_secs(2));
@@ -502,7 +503,7 @@ fn heal(world: &mut World) {
 #[test]
 fn rosters_and_acknowledged_writes_survive_chaos() {
     let (mut acknowledged, mut reads) = (0, 0);
-    for seed in 0..25 {
+    for seed in seeds(25, 6) {
         let mut world = chaos(seed);
         world.check();
         heal(&mut world);
@@ -627,7 +628,7 @@ fn decided_unheard(seed: u64) -> World {
 
 #[test]
 fn what_one_member_has_decided_is_decided_for_all() {
-    for seed in 0..20 {
+    for seed in seeds(20, 5) {
         let world = decided_unheard(seed);
         world.check();
         assert!(world.council(2).roster().unwrap().members.contains_key(&id(3)), "seed {seed}");
@@ -636,7 +637,7 @@ fn what_one_member_has_decided_is_decided_for_all() {
 
 #[test]
 fn a_name_is_not_read_from_who_lost_it_or_never_had_it() {
-    for seed in 0..20 {
+    for seed in seeds(20, 5) {
         restored(seed).check();
         removed_unconfirmed(seed).check();
     }
@@ -645,7 +646,7 @@ fn a_name_is_not_read_from_who_lost_it_or_never_had_it() {
 #[test]
 fn duelling_proposers_that_crash_decide_one_roster_for_each_number() {
     let mut greatest = 0;
-    for seed in 0..8 {
+    for seed in seeds(8, 8) {
         let world = duel(seed);
         world.check();
         greatest = greatest.max(world.decided.len());
@@ -667,8 +668,6 @@ fn planted_mistakes_are_found() {
     ];
     for (bug, run) in plants {
         let _planted = Bugs::from([bug]).plant();
-        let found = (0..5).find(|seed| !run(*seed).violations.is_empty());
-        eprintln!("{bug:?}: found at seed {found:?}");
-        assert!(found.is_some(), "{bug:?} was not found");
+        find_seed(bug, 0, 5, |seed| run(seed).violations.first().cloned());
     }
 }

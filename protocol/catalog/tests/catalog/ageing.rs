@@ -3,11 +3,12 @@
 use std::time::Duration;
 
 use kepler_catalog::{Config, Limits};
+use kepler_testkit::effort::seeds;
 use kepler_types::version::{Context, Version};
 
 use super::audit::{held, lose};
 use super::exchange::{alone, cost, merge};
-use super::net::{Net, seeds};
+use super::net::Net;
 
 const HOUR: Duration = Duration::from_secs(3_600);
 
@@ -75,7 +76,7 @@ fn the_missed_writes_of_one_busy_file_are_read_in_parts() {
 
 #[test]
 fn nothing_is_left_out_when_the_missed_names_exceed_their_memory_and_writes_go_on() {
-    for seed in seeds(20) {
+    for seed in seeds(20, 5) {
         let mut net = pair(seed, 1_000, |config| {
             small_pages(config);
             config.limits.search_bytes = 1_000;
@@ -98,31 +99,35 @@ fn nothing_is_left_out_when_the_missed_names_exceed_their_memory_and_writes_go_o
     }
 }
 
-#[test]
-fn a_large_catalog_rests_between_audits_also_across_restarts() {
-    let mut net = pair(1, 5_000, |config| config.audit_rest = 2 * HOUR);
-    net.run_for(HOUR / 60);
-    let all = held(&net, 0);
-    let last = (1..=5_000).map(scattered).max_by_key(|version| version.name.clone()).unwrap();
-    lose(&mut net, 1, &last.dot);
-    restart(&mut net);
-    let rows = rows_for(&mut net, |net| net.run_for(HOUR + HOUR / 60));
-    assert!(rows < 1_000, "{rows} rows in an idle hour");
-    restart(&mut net);
-    net.run_for(HOUR + HOUR / 60);
-    assert_eq!(held(&net, 1), all);
-}
+mod scenarios {
+    use super::*;
 
-#[test]
-fn the_rest_ends_on_machines_that_never_run_for_an_hour() {
-    let mut net = pair(1, 5_000, |config| config.audit_rest = HOUR / 2);
-    net.run_for(HOUR / 60);
-    let all = held(&net, 0);
-    let last = (1..=5_000).map(scattered).max_by_key(|version| version.name.clone()).unwrap();
-    lose(&mut net, 1, &last.dot);
-    for _ in 0..3 {
+    #[test]
+    fn a_large_catalog_rests_between_audits_also_across_restarts() {
+        let mut net = pair(1, 5_000, |config| config.audit_rest = 2 * HOUR);
+        net.run_for(HOUR / 60);
+        let all = held(&net, 0);
+        let last = (1..=5_000).map(scattered).max_by_key(|version| version.name.clone()).unwrap();
+        lose(&mut net, 1, &last.dot);
         restart(&mut net);
-        net.run_for(HOUR / 5);
+        let rows = rows_for(&mut net, |net| net.run_for(HOUR + HOUR / 60));
+        assert!(rows < 1_000, "{rows} rows in an idle hour");
+        restart(&mut net);
+        net.run_for(HOUR + HOUR / 60);
+        assert_eq!(held(&net, 1), all);
     }
-    assert_eq!(held(&net, 1), all);
+
+    #[test]
+    fn the_rest_ends_on_machines_that_never_run_for_an_hour() {
+        let mut net = pair(1, 5_000, |config| config.audit_rest = HOUR / 2);
+        net.run_for(HOUR / 60);
+        let all = held(&net, 0);
+        let last = (1..=5_000).map(scattered).max_by_key(|version| version.name.clone()).unwrap();
+        lose(&mut net, 1, &last.dot);
+        for _ in 0..3 {
+            restart(&mut net);
+            net.run_for(HOUR / 5);
+        }
+        assert_eq!(held(&net, 1), all);
+    }
 }

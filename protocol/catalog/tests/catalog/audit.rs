@@ -6,11 +6,12 @@ use std::time::Duration;
 use kepler_catalog::command::{Outcome, Precondition};
 use kepler_catalog::internals;
 use kepler_catalog::storage::{Storage, Survivor};
+use kepler_testkit::effort::seeds;
 use kepler_types::durability::Durability;
 use kepler_types::version::{Context, Dot, Version};
 
 use super::exchange::{alone, cost, merge};
-use super::net::{Net, seeds};
+use super::net::Net;
 
 pub(super) fn held(net: &Net, node: usize) -> BTreeSet<Dot> {
     net.nodes[node].storage.all_survivors().map(|s| s.version.dot).collect()
@@ -35,7 +36,7 @@ fn trio(seed: u64, names: u64) -> Net {
 
 #[test]
 fn rows_that_a_disk_lost_are_put_back() {
-    for seed in seeds(5) {
+    for seed in seeds(5, 1) {
         let mut net = trio(seed, 1500);
         let all = held(&net, 1);
         let lost: Vec<Dot> = all.iter().copied().filter(|_| net.rng.u8(..40) == 0).collect();
@@ -88,7 +89,7 @@ fn of_two_nodes_the_one_that_lost_a_row_gets_it_back() {
 /// A full audit pass would take too long to wait for.
 #[test]
 fn a_lost_row_that_a_read_meets_is_put_back_at_once() {
-    for seed in seeds(20) {
+    for seed in seeds(20, 5) {
         let mut net = Net::new(seed, 3, 3);
         net.audit_interval = Duration::from_secs(3600);
         (0..3).for_each(|node| {

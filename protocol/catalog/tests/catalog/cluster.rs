@@ -5,12 +5,13 @@ use std::time::Duration;
 use kepler_catalog::command::{Command, Consistency, Outcome, Precondition, Refusal};
 use kepler_catalog::storage::Storage;
 use kepler_catalog::{Electorate, Step};
+use kepler_testkit::effort::seeds;
 use kepler_types::durability::Durability;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Moved, Version, head};
 
-use super::net::{Net, Workload, content, electorate, seeds};
+use super::net::{Net, Workload, content, electorate};
 
 fn name(text: &str) -> Name {
     text.parse().unwrap()
@@ -271,7 +272,7 @@ fn a_fast_version_that_was_superseded_is_not_shown_by_an_older_copy_of_its_datab
 #[test]
 fn a_conditional_write_outlasts_the_reservations_of_a_node_that_died() {
     let (mut published, mut waited) = (0, 0);
-    for seed in seeds(300) {
+    for seed in seeds(300, 300) {
         let mut net = Net::new(seed, 3, 3);
         let file = name("x");
         let precondition = Precondition::Head(dot_of(&net.put(0, &file, 1, NONE, QUORUM)));
@@ -470,7 +471,7 @@ fn a_failing_disk_fails_the_step_and_a_new_machine_goes_on() {
 
 #[test]
 fn operations_go_on_under_a_new_roster() {
-    for seed in seeds(30) {
+    for seed in seeds(30, 7) {
         let mut net = Net::new(seed, 4, 3);
         let file = name("x");
         let base = dot_of(&net.put(0, &file, 1, NONE, QUORUM));
@@ -559,7 +560,7 @@ fn storm(seed: u64) -> Result<usize, String> {
 #[test]
 fn acknowledged_writes_survive_storms_and_catalogs_end_equal() {
     let mut acked = 0;
-    for seed in seeds(16) {
+    for seed in seeds(16, 16) {
         acked += storm(seed).unwrap();
     }
     assert!(acked > 500, "only {acked} writes were acknowledged");
@@ -567,7 +568,7 @@ fn acknowledged_writes_survive_storms_and_catalogs_end_equal() {
 
 #[test]
 fn no_acknowledged_write_is_lost_with_the_databases_of_a_minority() {
-    for seed in seeds(8) {
+    for seed in seeds(8, 2) {
         let mut net = Net::new(seed, 3, 3);
         let mut workload = Workload::new(3, 2, [0.1, 0.1, 0.2, 0.0]);
         for _ in 0..3 {
@@ -586,7 +587,7 @@ fn no_acknowledged_write_is_lost_with_the_databases_of_a_minority() {
 #[test]
 fn two_conditional_writers_on_one_base_never_both_succeed() {
     let (mut one, mut none) = (0, 0);
-    for seed in seeds(1000) {
+    for seed in seeds(1000, 250) {
         let mut net = Net::new(seed, 3 + (seed % 3) as usize, 3);
         let file = name("x");
         let base = dot_of(&net.put(0, &file, 1, NONE, QUORUM));

@@ -88,18 +88,6 @@ fn thousands_of_origins_exchange_within_the_limits_and_in_proportion_to_what_dif
     assert!(longest < 512 << 10);
 }
 
-#[test]
-fn a_blank_node_learns_thousands_of_origins_in_messages_of_bounded_length() {
-    const ORIGINS: u64 = 20_000;
-    let mut net = two(1);
-    merge(&mut net, 0, (0..ORIGINS).map(|number| alone(number, 1)));
-    let (bytes, requests) = cost(&mut net);
-    println!("{ORIGINS} unknown origins: {bytes} bytes in {requests} requests, longest {}", net.longest);
-    assert!(net.longest <= 512 << 10, "one message has {} bytes", net.longest);
-    assert_eq!(net.nodes[1].storage.all_survivors().count() as u64, ORIGINS);
-    assert_eq!(net.nodes[1].storage.seen().unwrap(), net.nodes[0].storage.seen().unwrap());
-}
-
 /// While one dot is open, all that follows it lies above a gap; that must not cost anything each.
 #[test]
 fn a_dot_left_open_for_long_costs_the_exchange_nothing() {
@@ -109,23 +97,6 @@ fn a_dot_left_open_for_long_costs_the_exchange_nothing() {
     merge(&mut net, 0, [alone(7, 5_000)]);
     let (bytes, _) = cost(&mut net);
     assert!(bytes < 1_000, "{bytes} bytes for one version");
-}
-
-/// The seen set is then very fragmented, and must still fit into a message.
-#[test]
-fn a_blank_node_learns_names_in_another_order_than_they_were_written_in() {
-    const VERSIONS: u64 = 32_000;
-    let mut net = two(3);
-    let version = |number: u64| {
-        let mut version = alone(0, (1 << 50) + number);
-        // Every other one comes first.
-        version.name = format!("{}/{number}", number % 2).parse().unwrap();
-        version
-    };
-    merge(&mut net, 0, (0..VERSIONS).map(version));
-    let (bytes, requests) = cost(&mut net);
-    println!("{VERSIONS} versions in another order: {bytes} bytes in {requests} requests");
-    assert_eq!(net.nodes[1].storage.all_survivors().count() as u64, VERSIONS);
 }
 
 #[test]
@@ -142,4 +113,37 @@ fn a_newcomer_checks_nothing_that_it_was_just_told() {
     assert!(net.nodes[1].electorate.standing.is_ok(), "it has caught up");
     // One comparison, and a page for each thousand names.
     assert_eq!(net.sent - before, 1 + VERSIONS / 1_000 + 1);
+}
+
+mod scenarios {
+    use super::*;
+
+    #[test]
+    fn a_blank_node_learns_thousands_of_origins_in_messages_of_bounded_length() {
+        const ORIGINS: u64 = 20_000;
+        let mut net = two(1);
+        merge(&mut net, 0, (0..ORIGINS).map(|number| alone(number, 1)));
+        let (bytes, requests) = cost(&mut net);
+        println!("{ORIGINS} unknown origins: {bytes} bytes in {requests} requests, longest {}", net.longest);
+        assert!(net.longest <= 512 << 10, "one message has {} bytes", net.longest);
+        assert_eq!(net.nodes[1].storage.all_survivors().count() as u64, ORIGINS);
+        assert_eq!(net.nodes[1].storage.seen().unwrap(), net.nodes[0].storage.seen().unwrap());
+    }
+
+    /// The seen set is then very fragmented, and must still fit into a message.
+    #[test]
+    fn a_blank_node_learns_names_in_another_order_than_they_were_written_in() {
+        const VERSIONS: u64 = 32_000;
+        let mut net = two(3);
+        let version = |number: u64| {
+            let mut version = alone(0, (1 << 50) + number);
+            // Every other one comes first.
+            version.name = format!("{}/{number}", number % 2).parse().unwrap();
+            version
+        };
+        merge(&mut net, 0, (0..VERSIONS).map(version));
+        let (bytes, requests) = cost(&mut net);
+        println!("{VERSIONS} versions in another order: {bytes} bytes in {requests} requests");
+        assert_eq!(net.nodes[1].storage.all_survivors().count() as u64, VERSIONS);
+    }
 }

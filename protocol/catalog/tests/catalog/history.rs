@@ -7,6 +7,7 @@ use kepler_catalog::command::{Command, Outcome, Precondition, Refusal};
 use kepler_catalog::history::{End, Fate, Note, PastVersion, Position, Why};
 use kepler_catalog::message::{Base, Request, Reserve, Response};
 use kepler_catalog::storage::{Storage, Table, keeps_history};
+use kepler_testkit::effort::seeds;
 use kepler_types::attributes::Attributes;
 use kepler_types::durability::Durability;
 use kepler_types::name::Name;
@@ -15,7 +16,7 @@ use kepler_types::time::UnixMillis;
 use kepler_types::version::{Context, Dot, Version};
 
 use super::exchange::{alone, merge};
-use super::net::{Net, Workload, seeds};
+use super::net::{Net, Workload};
 
 /// Long enough for exchanges and for stubs to be collected.
 const SETTLED: Duration = Duration::from_secs(40);
@@ -123,7 +124,7 @@ fn records_reach_everybody(seed: u64) -> bool {
 
 #[test]
 fn records_reach_a_member_that_was_away_and_a_new_database() {
-    seeds(3).for_each(|seed| assert!(records_reach_everybody(seed), "seed {seed}"));
+    seeds(3, 1).for_each(|seed| assert!(records_reach_everybody(seed), "seed {seed}"));
     let _planted = Bugs::from([Bug::PastVersionLeftBehind]).plant();
     assert!(!records_reach_everybody(0));
 }
@@ -267,7 +268,7 @@ fn the_review_restores_a_lost_record_and_drops_one_that_a_disk_brought_back() {
 
 #[test]
 fn under_faults_every_superseded_version_has_one_record_everywhere_until_it_is_ended() {
-    for seed in seeds(6) {
+    for seed in seeds(6, 1) {
         let mut net = trio(seed);
         net.run_for(Duration::from_secs(1));
         (net.loss, net.duplicates, net.slow) = (0.1, 0.1, 0.05);

@@ -5,6 +5,7 @@ use std::time::Duration;
 
 use kepler_catalog::internals::{self, Census, Knowledge, LearnOutcome};
 use kepler_catalog::storage::Storage;
+use kepler_testkit::effort::seeds;
 use kepler_testkit::memory::MemoryStorage;
 use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
@@ -51,7 +52,7 @@ fn held(storage: &MemoryStorage) -> BTreeSet<Dot> {
 
 #[test]
 fn survivors_depend_on_what_was_merged_and_on_nothing_else() {
-    for seed in 0..500 {
+    for seed in seeds(500, 125) {
         let mut rng = fastrand::Rng::with_seed(seed);
         let versions = history(&mut rng, 25, 3);
         for _ in 0..3 {
@@ -143,12 +144,12 @@ fn converge(seed: u64, nodes: usize, length: usize, names: usize) {
 
 #[test]
 fn two_catalogs_exchange_to_equal_survivors() {
-    (0..150).for_each(|seed| converge(seed, 2, 30, 4));
+    seeds(150, 40).for_each(|seed| converge(seed, 2, 30, 4));
 }
 
 #[test]
 fn three_catalogs_exchange_to_equal_survivors() {
-    (0..100).for_each(|seed| converge(seed, 3, 30, 4));
+    seeds(100, 30).for_each(|seed| converge(seed, 3, 30, 4));
 }
 
 #[test]

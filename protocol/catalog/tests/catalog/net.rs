@@ -24,12 +24,6 @@ use kepler_types::version::{Content, Dot, Version, head};
 
 use super::wire;
 
-/// How many seeds a test runs: `count`, or that many times `KEPLER_SEEDS`.
-pub(super) fn seeds(count: u64) -> std::ops::Range<u64> {
-    let factor = std::env::var("KEPLER_SEEDS").ok().and_then(|text| text.parse().ok()).unwrap_or(1);
-    0..count * factor
-}
-
 pub(super) fn content(number: u64) -> Content {
     let root = ChunkId::of(Codec::Raw, &number.to_be_bytes());
     Content { root, size: number, chunks: 1, content_type: None, attributes: Default::default() }

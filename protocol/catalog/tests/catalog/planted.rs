@@ -6,6 +6,7 @@ use kepler_catalog::command::{Command, Consistency, Outcome, Precondition};
 use kepler_catalog::internals;
 use kepler_catalog::message::{Push, Request};
 use kepler_catalog::storage::Storage;
+use kepler_testkit::effort::{find_seed, full_or};
 use kepler_types::durability::Durability;
 use kepler_types::name::Name;
 use kepler_types::planted::{Bug, Bugs};
@@ -15,13 +16,15 @@ use kepler_types::version::head;
 use super::audit::{held, lose};
 use super::net::{Net, Workload, content};
 
-/// Runs the harness over its budget with the bug and without.
-fn finds(budget: u64, bug: Bug, harness: fn(u64) -> Result<(), String>) {
-    for seed in 0..budget {
+/// The harness finds the bug in a seed that passes without it. The `known` seed is tried first.
+fn finds(budget: u64, bug: Bug, known: u64, harness: fn(u64) -> Result<(), String>) {
+    let found = find_seed(bug, known, budget, |seed| {
+        let _planted = Bugs::from([bug]).plant();
+        harness(seed).err()
+    });
+    for seed in (0..full_or(budget, 0)).chain([found]) {
         harness(seed).unwrap();
     }
-    let _planted = Bugs::from([bug]).plant();
-    assert!((0..budget).any(|seed| harness(seed).is_err()), "not found in {budget} seeds");
 }
 
 fn split(seed: u64) -> Result<(), String> {
@@ -38,7 +41,7 @@ fn split(seed: u64) -> Result<(), String> {
 
 #[test]
 fn majorities_over_the_view_are_found() {
-    finds(20, Bug::MajorityOverView, split);
+    finds(20, Bug::MajorityOverView, 0, split);
 }
 
 fn lose_databases(seed: u64) -> Result<(), String> {
@@ -60,7 +63,7 @@ fn lose_databases(seed: u64) -> Result<(), String> {
 
 #[test]
 fn reused_dots_are_found() {
-    finds(20, Bug::ReuseDots, lose_databases);
+    finds(20, Bug::ReuseDots, 1, lose_databases);
 }
 
 /// Each write is followed at once by a listing through another node, while messages are lost and a member is frozen or dead.
@@ -102,7 +105,7 @@ fn list_after_write(seed: u64) -> Result<(), String> {
 
 #[test]
 fn listings_that_ask_nobody_are_found() {
-    finds(20, Bug::ListsWhatIsHere, list_after_write);
+    finds(20, Bug::ListsWhatIsHere, 0, list_after_write);
 }
 
 /// One row on one disk says that more was seen of a log than was written, as one flipped bit does.
@@ -135,7 +138,7 @@ fn see_too_much(seed: u64) -> Result<(), String> {
 
 #[test]
 fn dots_that_were_seen_before_they_were_written_are_found() {
-    finds(3, Bug::ReuseDots, see_too_much);
+    finds(3, Bug::ReuseDots, 1, see_too_much);
 }
 
 /// One disk loses a row, and the name is read before any audit.
@@ -154,7 +157,7 @@ fn read_what_one_lost(seed: u64) -> Result<(), String> {
 
 #[test]
 fn a_loss_that_spreads_by_reading_is_found() {
-    finds(10, Bug::LossSpreads, read_what_one_lost);
+    finds(10, Bug::LossSpreads, 0, read_what_one_lost);
 }
 
 /// A write reaches two of three; one of these loses its database, the other is cut off.
@@ -176,7 +179,7 @@ fn forget_and_split(seed: u64) -> Result<(), String> {
 
 #[test]
 fn an_amnesiac_replica_that_votes_is_found() {
-    finds(10, Bug::AnswerBeforeReady, forget_and_split);
+    finds(10, Bug::AnswerBeforeReady, 0, forget_and_split);
 }
 
 /// One writer after another: each supersedes the one before, so nothing is ever in conflict.
@@ -197,7 +200,7 @@ fn take_turns(seed: u64) -> Result<(), String> {
 
 #[test]
 fn contexts_from_the_local_state_are_found() {
-    finds(20, Bug::LocalContextOnly, take_turns);
+    finds(20, Bug::LocalContextOnly, 4, take_turns);
 }
 
 fn create_after_delete(seed: u64) -> Result<(), String> {
@@ -213,7 +216,7 @@ fn create_after_delete(seed: u64) -> Result<(), String> {
 
 #[test]
 fn a_tombstone_as_head_is_found() {
-    finds(3, Bug::TombstoneAsHead, create_after_delete);
+    finds(3, Bug::TombstoneAsHead, 0, create_after_delete);
 }
 
 /// A file is deleted, written and deleted again, and one replica hears of the first end last.
@@ -250,7 +253,7 @@ fn late_end(seed: u64) -> Result<(), String> {
 
 #[test]
 fn a_last_tombstone_that_goes_before_earlier_ends_are_seen_is_found() {
-    finds(3, Bug::TombstoneGoesFirst, late_end);
+    finds(3, Bug::TombstoneGoesFirst, 0, late_end);
 }
 
 #[test]
@@ -319,7 +322,7 @@ fn race(seed: u64) -> Result<(), String> {
 
 #[test]
 fn repeated_votes_that_count_are_found() {
-    finds(200, Bug::CountRepeatedVotes, race);
+    finds(200, Bug::CountRepeatedVotes, 5, race);
 }
 
 /// One seed under several clock assignments ends with one head.
@@ -345,5 +348,5 @@ fn clocks(seed: u64) -> Result<(), String> {
 
 #[test]
 fn stamps_from_the_wall_clock_are_found() {
-    finds(5, Bug::WallClockStamp, clocks);
+    finds(5, Bug::WallClockStamp, 0, clocks);
 }

@@ -1,5 +1,6 @@
 use std::collections::BTreeMap;
 
+use kepler_testkit::effort::{full_or, seeds};
 use kepler_testkit::samples::{GB, grown_roster};
 use kepler_types::wire::Load;
 
@@ -11,17 +12,17 @@ const TWO_PLUS_ONE: Goal =
 
 /// The part of the reported free space that is filled when the first member is full, by placing evenly spaced chunks.
 fn filled(roster: &Roster) -> f64 {
-    const CHUNKS: u64 = 200_000;
+    let chunks: u64 = full_or(200_000, 50_000);
     let ring = roster.ring();
     let scheme = roster.scheme_in_use();
     let mut pieces: BTreeMap<NodeId, u64> = BTreeMap::new();
-    for key in (0..CHUNKS).map(|step| step * (u64::MAX / CHUNKS)) {
+    for key in (0..chunks).map(|step| step * (u64::MAX / chunks)) {
         let owners =
             scheme.map_or_else(|| ring.owners(key, roster.copies()), |it| ring.spread(key, it.width()));
         owners.into_iter().for_each(|owner| *pieces.entry(owner).or_default() += 1);
     }
     let piece_bytes = pieces.iter().map(|(id, held)| roster.members[id].capacity / held).min().unwrap();
-    let content = piece_bytes * CHUNKS * scheme.map_or(1, Scheme::data) as u64;
+    let content = piece_bytes * chunks * scheme.map_or(1, Scheme::data) as u64;
     let empty = |entry: &Entry| Load { used: 0, room: Some(entry.capacity), disk: None, foreign: None };
     let loads: Vec<Load> = roster.members.values().map(empty).collect();
     content as f64 / space::of(&loads, roster.copies(), scheme).unwrap().free as f64
@@ -72,7 +73,7 @@ fn unequal_disks_fill_to_their_reported_space() {
 
 #[test]
 fn disks_that_differ_a_thousandfold_fill_to_nine_tenths() {
-    for seed in 0..20 {
+    for seed in seeds(20, 5) {
         let mut random = fastrand::Rng::with_seed(seed);
         let sizes: Vec<u64> = (0..random.usize(3..10)).map(|_| 1_000_f64.powf(random.f64()) as u64).collect();
         let goal = [Goal::copies(1), Goal::copies(2), Goal::copies(3), TWO_PLUS_ONE][seed as usize % 4];

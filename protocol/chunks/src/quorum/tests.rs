@@ -1,3 +1,4 @@
+use kepler_testkit::effort::full_or;
 use kepler_types::planted::{Bug, Bugs};
 use proptest::prelude::*;
 
@@ -448,7 +449,7 @@ fn run(case: &Case, tick: Option<u64>) -> Result<(u64, Outcome), TestCaseError> 
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(800))]
+    #![proptest_config(ProptestConfig::with_cases(full_or(800, 200)))]
 
     #[test]
     fn placements_end_as_a_brute_force_model_says(case in case()) {

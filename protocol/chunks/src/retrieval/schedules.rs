@@ -3,12 +3,12 @@
 use std::collections::{BTreeMap, VecDeque};
 
 use fastrand::Rng;
+use kepler_testkit::effort::seeds;
 
 use super::tests::{CODED, NODES, measured};
 use super::*;
 use crate::cluster::tests::{chunk, node};
 
-const SEEDS: u64 = 3_000;
 const NOW: Instant = Instant::ZERO;
 
 /// Far more steps than any read takes.
@@ -237,7 +237,9 @@ impl World {
 fn every_read_ends_with_exactly_the_wanted_bytes_unless_too_few_pieces_are_reachable() {
     // How often reads have joined, taken, decoded and given up.
     let mut endings = [0; 4];
-    for seed in 0..SEEDS {
+    let seeds = seeds(3_000, 700);
+    let least = seeds.clone().count() / 20;
+    for seed in seeds {
         let mut world = World::new(seed);
         let last = world.run().unwrap_or_else(|fault| panic!("seed {seed}: {fault}\n{:?}", world.read));
         assert!(world.is_right(&last), "seed {seed}: {last:?}\n{:?}\nheld: {:?}", world.read, world.held);
@@ -248,5 +250,5 @@ fn every_read_ends_with_exactly_the_wanted_bytes_unless_too_few_pieces_are_reach
             _ => 3,
         }] += 1;
     }
-    assert!(endings.iter().all(|count| *count > SEEDS / 20), "the schedules are one-sided: {endings:?}");
+    assert!(endings.iter().all(|count| *count > least), "the schedules are one-sided: {endings:?}");
 }

@@ -2,6 +2,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kepler_catalog::roster::Entry;
+use kepler_testkit::effort::full_or;
 use kepler_types::view::Metadata;
 use proptest::prelude::*;
 
@@ -408,7 +409,7 @@ fn a_huge_exchange_is_taken_over_in_parts() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
+    #![proptest_config(ProptestConfig::with_cases(full_or(300, 80)))]
 
     /// Arbitrary messages under a member's key cause no panic, and queues stay bounded.
     #[test]

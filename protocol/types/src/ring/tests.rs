@@ -1,5 +1,6 @@
 use std::collections::{BTreeMap, BTreeSet};
 
+use kepler_testkit::effort::full_or;
 use proptest::prelude::*;
 
 use super::*;
@@ -170,7 +171,7 @@ fn telling_keys(rings: &[&Ring], seed: u64) -> Vec<u64> {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(48))]
+    #![proptest_config(ProptestConfig::with_cases(full_or(48, 16)))]
 
     #[test]
     fn the_same_members_make_the_same_ring_in_any_order(members in members(), seed: u64) {
@@ -293,18 +294,6 @@ fn imbalance(ring: &Ring, n: usize) -> f64 {
 }
 
 #[test]
-fn equal_nodes_bear_equal_loads_within_a_tenth() {
-    for (nodes, sets) in [(3, 2), (4, 8), (10, 8), (30, 4), (100, 3), (300, 1), (1000, 1)] {
-        let measured: Vec<f64> = (0..sets)
-            .map(|set| imbalance(&Ring::build(REFERENCE, equal_nodes(&format!("set{set}"), nodes)), 3))
-            .collect();
-        let mean = measured.iter().sum::<f64>() / f64::from(sets);
-        println!("{nodes} nodes: max/mean {mean:.3} over {sets} sets of ids");
-        assert!(mean <= 1.10, "{nodes} nodes: {measured:?}");
-    }
-}
-
-#[test]
 fn tokens_at_one_position_are_ordered_by_node_id_and_the_walk_wraps() {
     let token = |position, node| Token { position, node, zone: node };
     let far = u64::MAX - 3;
@@ -409,5 +398,21 @@ fn owned_shares_match_the_owners_of_random_keys() {
     for (id, share) in ids.iter().zip(ring.owned_shares(2, false)) {
         let owned = (0..20_000).filter(|_| ring.is_owner(random.u64(..), 2, id)).count();
         assert!((owned as f64 / 20_000.0 - share).abs() < 0.01, "{id}: {owned} keys for a share of {share}");
+    }
+}
+
+mod scenarios {
+    use super::*;
+
+    #[test]
+    fn equal_nodes_bear_equal_loads_within_a_tenth() {
+        for (nodes, sets) in [(3, 2), (4, 8), (10, 8), (30, 4), (100, 3), (300, 1), (1000, 1)] {
+            let measured: Vec<f64> = (0..sets)
+                .map(|set| imbalance(&Ring::build(REFERENCE, equal_nodes(&format!("set{set}"), nodes)), 3))
+                .collect();
+            let mean = measured.iter().sum::<f64>() / f64::from(sets);
+            println!("{nodes} nodes: max/mean {mean:.3} over {sets} sets of ids");
+            assert!(mean <= 1.10, "{nodes} nodes: {measured:?}");
+        }
     }
 }

@@ -1,5 +1,7 @@
 //! Members that are switched off for longer than `FORGET_AFTER_SECS`.
 
+use kepler_testkit::effort::seeds;
+
 use super::world::{World, id};
 use super::{MINUTE, all, cluster};
 use crate::roster::council::Bootstrap;
@@ -10,7 +12,7 @@ fn members(world: &World, at: usize) -> usize {
 
 #[test]
 fn any_two_of_three_are_a_majority_however_long_one_was_away() {
-    for seed in 0..10 {
+    for seed in seeds(10, 2) {
         let mut world = cluster(seed, 3);
         world.writing = true;
         world.crash(1);
@@ -30,7 +32,7 @@ fn any_two_of_three_are_a_majority_however_long_one_was_away() {
 
 #[test]
 fn automatic_removal_stops_at_three_members() {
-    for seed in 0..5 {
+    for seed in seeds(5, 1) {
         let mut world = cluster(seed, 4);
         world.crash(3);
         world.run_until("the fourth is removed", MINUTE, |w| w.settled(&all(3)));
@@ -54,7 +56,7 @@ fn with_fewer_than_three_copies_the_third_member_is_removed_too() {
 
 #[test]
 fn a_long_silent_member_is_removed_before_a_newcomer_is_admitted() {
-    for seed in 0..10 {
+    for seed in seeds(10, 2) {
         let mut world = cluster(seed, 3);
         world.crash(2);
         world.run(world.forget_after * 2);

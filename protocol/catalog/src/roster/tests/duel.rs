@@ -1,5 +1,6 @@
 //! Proposers and acceptors alone, in any order of messages: thousands of schedules.
 
+use kepler_testkit::effort::{find_seed, seeds};
 use kepler_types::time::Instant;
 
 use super::world::id;
@@ -89,16 +90,19 @@ fn agreed(decided: &[Change]) -> bool {
 #[test]
 fn whatever_is_decided_is_decided_once_in_thousands_of_schedules() {
     let mut decisions = 0;
-    for seed in 0..6_000 {
+    let seeds = seeds(6_000, 2_000);
+    for seed in seeds.clone() {
         let members = 1 + seed as usize % 5;
         let decided = schedule(seed, members, true);
         assert!(agreed(&decided), "seed {seed}: {decided:?}");
         decisions += usize::from(!decided.is_empty());
     }
-    assert!(decisions > 3_000, "only {decisions} schedules decided anything");
+    assert!(decisions > seeds.count() / 2, "only {decisions} schedules decided anything");
 }
 
 #[test]
 fn acceptors_that_forget_are_found() {
-    assert!((0..2_000).any(|seed| !agreed(&schedule(seed, 3, false))));
+    find_seed("forgetful acceptors", 0, 2_000, |seed| {
+        (!agreed(&schedule(seed, 3, false))).then_some("two decisions")
+    });
 }

@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use kepler_testkit::effort::seeds;
+
 use super::world::{Disk, World, id};
 use super::{MINUTE, all, cluster};
 use crate::roster::LOST_STEP;
@@ -53,7 +55,7 @@ fn of_two_members_the_one_whose_disk_is_not_gone_goes_on_by_an_operators_word() 
 
 #[test]
 fn two_survivors_of_five_are_the_roster_and_whoever_returns_is_a_newcomer() {
-    for seed in 0..10 {
+    for seed in seeds(10, 2) {
         let mut world = cluster(seed, 5);
         world.writing = true;
         world.run(Duration::from_secs(2));
@@ -135,7 +137,7 @@ fn an_operator_who_names_one_of_two_lost_members_is_told_of_the_other() {
 
 #[test]
 fn members_that_were_restored_together_do_not_confirm_each_other_before_a_late_survivor_answers() {
-    for seed in 0..10 {
+    for seed in seeds(10, 2) {
         let mut world = cluster(seed, 3);
         let backups = [1, 2].map(|index| (index, world.nodes[index].disk.clone()));
         world.write_to("later", &[0, 1, 2]);

@@ -188,17 +188,21 @@ fn all_cases(slack: usize) -> impl Iterator<Item = Case> {
 }
 
 #[test]
-fn no_reader_misses_a_write_acknowledged_across_a_roster_change() {
-    let mut states = 0;
-    for (number, case) in all_cases(0).enumerate() {
-        for writing in STAGES {
-            states += case.explore(writing).unwrap_or_else(|| panic!("case {number} misses a write"));
-        }
-    }
-    assert!(states > 10_000, "only {states} states were explored");
-}
-
-#[test]
 fn a_floor_that_lets_one_more_be_missing_is_found() {
     assert!(all_cases(1).any(|case| STAGES.into_iter().any(|s| case.explore(s).is_none())));
+}
+
+mod scenarios {
+    use super::*;
+
+    #[test]
+    fn no_reader_misses_a_write_acknowledged_across_a_roster_change() {
+        let mut states = 0;
+        for (number, case) in all_cases(0).enumerate() {
+            for writing in STAGES {
+                states += case.explore(writing).unwrap_or_else(|| panic!("case {number} misses a write"));
+            }
+        }
+        assert!(states > 10_000, "only {states} states were explored");
+    }
 }

@@ -2,6 +2,7 @@
 
 use std::collections::BTreeSet;
 
+use kepler_testkit::effort::seeds;
 use kepler_types::identity::ClusterId;
 use kepler_types::level;
 use kepler_types::shard::{Redundancy, Scheme};
@@ -86,7 +87,7 @@ fn a_cluster_that_was_ever_coded_admits_no_older_program() {
 
 #[test]
 fn an_older_newcomer_and_a_scheme_never_meet_in_one_roster() {
-    for seed in 0..20 {
+    for seed in seeds(20, 5) {
         let mut world = cluster(seed, 3);
         let older = world.add(Bootstrap::Join);
         world.nodes[older].level = level::CODING - 1;

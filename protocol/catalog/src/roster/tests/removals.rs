@@ -1,5 +1,7 @@
 //! An operator's `forget` that has to wait.
 
+use kepler_testkit::effort::seeds;
+
 use super::world::{World, id};
 use super::{MINUTE, all};
 use crate::roster::council::{Bootstrap, OperatorRefused};
@@ -53,7 +55,7 @@ fn a_removal_outlasts_a_long_wait_and_a_restart() {
 
 #[test]
 fn no_later_floor_waits_for_a_member_that_is_being_forgotten() {
-    for seed in 0..3 {
+    for seed in seeds(3, 1) {
         let mut world = with_waiting_removal(seed);
         forget(&mut world, 3);
         world.run_until("both are removed", MINUTE, |w| w.settled(&[0, 1, 2, 5]));

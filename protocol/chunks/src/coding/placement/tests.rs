@@ -217,14 +217,19 @@ fn upload(rates: [u64; 2], round_trip_ms: u64, depth: usize) -> Option<Vec<NodeI
     }
 }
 
-#[test]
-fn an_owner_that_is_a_few_times_slower_sets_the_pace_and_a_far_slower_one_does_not() {
-    for depth in [1, 3, 5, 12] {
-        for rates in [[125_000, 125_000], [1_500_000, 1_000_000], [2_000_000, 500_000], [2_000_000, 250_000]]
-        {
-            assert_eq!(upload(rates, 40, depth), None, "{rates:?}, {depth} at a time");
+mod scenarios {
+    use super::*;
+
+    #[test]
+    fn an_owner_that_is_a_few_times_slower_sets_the_pace_and_a_far_slower_one_does_not() {
+        for depth in [1, 3, 5, 12] {
+            for rates in
+                [[125_000, 125_000], [1_500_000, 1_000_000], [2_000_000, 500_000], [2_000_000, 250_000]]
+            {
+                assert_eq!(upload(rates, 40, depth), None, "{rates:?}, {depth} at a time");
+            }
+            assert_eq!(upload([2_000_000, 50_000], 40, depth), Some(vec![node(2)]), "{depth} at a time");
+            assert_eq!(upload([500_000, 100_000_000], 1, depth), Some(vec![node(1)]), "{depth} at a time");
         }
-        assert_eq!(upload([2_000_000, 50_000], 40, depth), Some(vec![node(2)]), "{depth} at a time");
-        assert_eq!(upload([500_000, 100_000_000], 1, depth), Some(vec![node(1)]), "{depth} at a time");
     }
 }

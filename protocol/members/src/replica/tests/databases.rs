@@ -5,6 +5,7 @@ use std::time::Duration;
 use kepler_catalog::roster::council::stored_mark;
 use kepler_catalog::roster::message::Mark;
 use kepler_catalog::storage::{Storage, Table};
+use kepler_testkit::effort::{find_seed, seeds};
 use kepler_testkit::memory::MemoryStorage;
 use kepler_types::planted::{Bug, Bugs};
 use kepler_types::version::Dot;
@@ -17,8 +18,7 @@ fn finds(bug: Bug, schedule: fn(u64) -> Result<(), String>) {
         assert_eq!(schedule(seed), Ok(()), "seed {seed}");
     }
     let _planted = Bugs::from([bug]).plant();
-    let found = (0..3).find_map(|seed| schedule(seed).err());
-    println!("{bug:?}: {}", found.expect("it was not found"));
+    find_seed(bug, 0, 3, |seed| schedule(seed).err());
 }
 
 /// A node starts on a backup and takes a write before any peer can tell it that its database is old.
@@ -70,7 +70,7 @@ fn what_was_written_before_and_after_an_unnoticed_restore_is_kept() {
 /// The same, but the backup was taken of a node that went on writing to the same log.
 #[test]
 fn what_was_written_after_a_backup_is_kept_though_it_goes_unnoticed() {
-    for seed in 0..8 {
+    for seed in seeds(8, 2) {
         let mut world = World::new(seed, 3);
         world.put(0, "old", 1).unwrap();
         world.run_for(Duration::from_secs(5));

@@ -1,4 +1,5 @@
 use ed25519_dalek::SigningKey;
+use kepler_testkit::effort::full_or;
 use kepler_testkit::vectors;
 use kepler_testkit::vectors::MESSAGES;
 use kepler_types::view::Metadata;
@@ -220,7 +221,7 @@ fn an_exchange_takes_memory_by_what_it_says_and_not_by_how_it_says_it() {
 }
 
 proptest! {
-    #![proptest_config(ProptestConfig::with_cases(2_000))]
+    #![proptest_config(ProptestConfig::with_cases(full_or(2_000, 500)))]
 
     #[test]
     fn arbitrary_and_mutated_bytes_never_panic(

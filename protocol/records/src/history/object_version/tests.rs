@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use kepler_catalog::history::Position;
+use kepler_testkit::effort::seeds;
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::name::Name;
 use kepler_types::version::Origin;
@@ -154,7 +155,7 @@ impl History {
 
 #[test]
 fn any_series_of_calls_gives_the_versions_that_s3_would() {
-    for seed in 0..100 {
+    for seed in seeds(100, 25) {
         let (mut rng, mut history) = (fastrand::Rng::with_seed(seed), History::new("b/k"));
         // The id of each version and whether it has content, the latest first.
         let mut model: Vec<(VersionId, bool)> = Vec::new();
@@ -257,7 +258,7 @@ fn the_deletion_of_a_conflict_is_no_marker() {
 
 #[test]
 fn every_deletion_through_another_interface_is_listed_once_in_pages_of_any_size() {
-    for seed in 0..100 {
+    for seed in seeds(100, 25) {
         let (mut rng, mut history) = (fastrand::Rng::with_seed(seed), History::new("b/k"));
         let mut model = Vec::new();
         for _ in 0..15 {

@@ -1,5 +1,7 @@
 //! Passes that follow an agenda do what passes over everything do, and read only what has changed.
 
+use kepler_testkit::effort::seeds;
+
 use super::*;
 use crate::history::agenda::Agenda;
 use crate::history::ledger::CHECKS_A_ROUND;
@@ -73,7 +75,7 @@ fn act(world: &mut World, rng: &mut fastrand::Rng) {
 
 #[test]
 fn a_pass_over_everything_finds_nothing_that_the_agenda_has_missed() {
-    for seed in 0..8 {
+    for seed in seeds(8, 1) {
         let mut rng = fastrand::Rng::with_seed(seed);
         let mut world = World::new(4);
         let mut follower = Follower::default();

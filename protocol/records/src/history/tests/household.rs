@@ -5,6 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use fastrand::Rng;
+use kepler_testkit::effort::{find_seed, seeds};
 use kepler_types::access::CallerId;
 use kepler_types::chunk::ChunkId;
 use kepler_types::name::Name;
@@ -283,8 +284,7 @@ fn play(seed: u64) -> Result<(usize, usize), String> {
 
 #[test]
 fn a_restore_gives_the_exact_state_or_names_each_file_for_which_it_cannot() {
-    let seeds = if std::env::var("FULL").is_ok_and(|full| full == "1") { 100 } else { 3 };
-    let counts = (0..seeds).map(|seed| play(seed).unwrap());
+    let counts = seeds(100, 1).map(|seed| play(seed).unwrap());
     let (exact, reported) = counts.fold((0, 0), |sum, one| (sum.0 + one.0, sum.1 + one.1));
     println!("{exact} names were exact, and {reported} were reported");
     assert!(reported > 0 && reported * 20 < exact);
@@ -292,9 +292,8 @@ fn a_restore_gives_the_exact_state_or_names_each_file_for_which_it_cannot() {
 
 #[test]
 fn the_household_notices_thinning_by_the_clock_and_a_gap_that_is_taken_for_absence() {
-    for bug in [Bug::ThinsByClock, Bug::GapIsAbsence] {
+    for (bug, known) in [(Bug::ThinsByClock, 0), (Bug::GapIsAbsence, 0)] {
         let _planted = Bugs::from([bug]).plant();
-        let fault = (0..4).find_map(|seed| play(seed).err());
-        println!("{bug:?}: {}", fault.expect("the bug is not noticed"));
+        find_seed(bug, known, 4, |seed| play(seed).err());
     }
 }

@@ -35,28 +35,6 @@ fn sweep(spans: &[Span], keep: Duration, now: UnixMillis) -> Vec<Span> {
 }
 
 #[test]
-fn a_name_that_is_written_every_second_for_over_a_week_stays_under_300_versions() {
-    let database = save;
-    let journal = |spans: &mut Vec<Span>, now| spans.push(journal(now));
-    let two_keys = |spans: &mut Vec<Span>, now| {
-        spans.last_mut().into_iter().for_each(|last| last.is_taken_over = true);
-        save(spans, now);
-    };
-    let writers: [fn(&mut Vec<Span>, UnixMillis); 3] = [database, journal, two_keys];
-    for (number, write) in writers.into_iter().enumerate() {
-        let mut spans = Vec::new();
-        for second in 5..9 * 86_400 {
-            write(&mut spans, at(second));
-            if second % 1_700 == 0 {
-                spans = sweep(&spans, WEEK, at(second));
-                assert!(spans.len() < 300, "writer {number} has {} after {second} s", spans.len());
-            }
-        }
-        assert!(sweep(&spans, WEEK, at(16 * 86_400 + 1)).iter().all(|span| span.end.is_none()));
-    }
-}
-
-#[test]
 fn quick_saves_leave_the_original_and_the_last_overwritten_version() {
     let spans = saves((0..10_000).map(|second| at(5 + second)));
     // Also those at one and at two o'clock.
@@ -153,6 +131,32 @@ proptest! {
             }
             // A file that existed when the history begins has a version for that time.
             prop_assert!(all[0].began > reach || kept[0].began <= reach);
+        }
+    }
+}
+
+mod scenarios {
+    use super::*;
+
+    #[test]
+    fn a_name_that_is_written_every_second_for_over_a_week_stays_under_300_versions() {
+        let database = save;
+        let journal = |spans: &mut Vec<Span>, now| spans.push(journal(now));
+        let two_keys = |spans: &mut Vec<Span>, now| {
+            spans.last_mut().into_iter().for_each(|last| last.is_taken_over = true);
+            save(spans, now);
+        };
+        let writers: [fn(&mut Vec<Span>, UnixMillis); 3] = [database, journal, two_keys];
+        for (number, write) in writers.into_iter().enumerate() {
+            let mut spans = Vec::new();
+            for second in 5..9 * 86_400 {
+                write(&mut spans, at(second));
+                if second % 1_700 == 0 {
+                    spans = sweep(&spans, WEEK, at(second));
+                    assert!(spans.len() < 300, "writer {number} has {} after {second} s", spans.len());
+                }
+            }
+            assert!(sweep(&spans, WEEK, at(16 * 86_400 + 1)).iter().all(|span| span.end.is_none()));
         }
     }
 }

@@ -3,16 +3,13 @@
 use std::collections::BTreeSet;
 use std::time::Duration;
 
+use kepler_chunks::replicator::Config;
 use kepler_testkit::chance::PERCENT;
+use kepler_testkit::effort::seeds;
 use kepler_types::planted::Bug;
-use kepler_types::time::Instant;
 
 use super::world::{LIMITS, World, chunk, quick};
 use super::{SECOND, found};
-use crate::replicator::Config;
-use crate::replicator::holding::{Prefix, Summary};
-use crate::replicator::message::{Answer, Compare, Range};
-use crate::replicator::rounds::Rounds;
 
 /// A cluster with this many files of one chunk each, and an hour between two rounds.
 fn filled(seed: u64, nodes: usize, files: u64) -> World {
@@ -80,12 +77,6 @@ fn a_blank_disk_is_filled_at_once_however_much_it_lacks_and_health_says_so() {
     refill(0).unwrap_or_else(|why| panic!("{why}"));
 }
 
-/// A round soon after the repair resolves what the first rounds left unknown.
-#[test]
-fn health_says_ok_soon_after_a_disk_that_took_long_to_fill() {
-    refill_slowly(0, 30).unwrap_or_else(|why| panic!("{why}"));
-}
-
 /// The scan for overflow resumes at its cursor, however long the repair takes.
 #[test]
 fn disks_are_read_through_a_few_times_while_another_fills_and_not_again_and_again() {
@@ -106,49 +97,19 @@ fn disks_are_read_through_a_few_times_while_another_fills_and_not_again_and_agai
     assert!(times <= 40, "all that is held was shown {times} times within {seconds} s");
 }
 
-/// The refill must not delay a peer, which learns from the reply what this node lacks.
-#[test]
-fn who_takes_up_a_full_list_answers_peers_by_what_it_counted_last() {
-    let peer = "peer".parse().unwrap();
-    let mut rounds = Rounds::new(Instant::ZERO, 600 * SECOND, LIMITS.listed_at_once);
-    assert!(rounds.begin(Instant::ZERO, 1));
-    rounds.end(Instant::ZERO, 1, false, std::iter::empty());
-    let mut theirs = Summary::default();
-    theirs.add(&chunk(1), 0);
-    let range = Range { prefix: Prefix::ROOT, fingerprint: theirs.fingerprint(Prefix::ROOT) };
-    let (later, compare) = (Instant::ZERO + 400 * SECOND, Compare { ranges: vec![range] });
-    rounds.held = true;
-    assert_eq!(rounds.compare(later, 1, &peer, &compare), Answer::Differ(vec![Prefix::ROOT]));
-    rounds.held = false;
-    assert_eq!(rounds.compare(later, 1, &peer, &compare), Answer::Later, "it counts anew");
-}
-
 /// A node that has just received a replica does not know that others lack it, so no holder relies on that node.
 #[test]
 fn health_is_not_ok_while_one_of_two_blank_disks_lacks_anything() {
     let wrong: Vec<String> =
-        (0..3).filter_map(|seed| refill_all(seed, 1 + 10 * seed as u32, 0, &[1, 2]).err()).collect();
+        seeds(3, 1).filter_map(|seed| refill_all(seed, 1 + 10 * seed as u32, 0, &[1, 2]).err()).collect();
     assert!(wrong.is_empty(), "{wrong:#?}");
 }
 
-/// An overloaded node answers late or never. Its known missing replicas are still counted and sent.
-#[test]
-fn what_a_busy_node_lacks_is_not_forgotten_while_it_does_not_answer() {
-    let wrong: Vec<String> =
-        (0..3).filter_map(|seed| refill_all(seed, 10, 5 * PERCENT, &[2]).err()).collect();
-    assert!(wrong.is_empty(), "{wrong:#?}");
-}
-
+/// The slow run without its bug also shows that a round soon after the repair resolves what the first rounds left unknown.
 #[test]
 fn planted_bugs_of_full_lists_are_found() {
-    let missed: Vec<String> = [
-        found("health reports its list", 4, |seed| refill_slowly(seed, 30), Bug::HealthReportsItsList),
-        found("a full list waits for the interval", 1, refill, Bug::FullListWaits),
-    ]
-    .into_iter()
-    .flatten()
-    .collect();
-    assert!(missed.is_empty(), "{missed:#?}");
+    found(Bug::HealthReportsItsList, 0, 4, |seed| refill_slowly(seed, 30));
+    found(Bug::FullListWaits, 0, 1, refill);
 }
 
 /// Two disks are lost, and the repair queues overflow. Chunks with a single replica still go first, across the whole disk.
@@ -250,27 +211,6 @@ fn lost_files_come_back_without_waiting_for_an_interval() {
     assert_eq!((lacking, told), (0, 0));
 }
 
-/// The same with more unrecoverable chunks than the queue holds. The others are fetched, and all lost ones are counted.
-#[test]
-fn what_nobody_has_keeps_no_place_from_what_can_be_had() {
-    let lost = 3 * LIMITS.fetches as u64;
-    let files = lost + 2 * LIMITS.fetches as u64;
-    let mut world = filled(7, 3, files);
-    for node in &mut world.nodes {
-        (0..lost).for_each(|number| _ = node.files.remove(&chunk(number)));
-    }
-    world.nodes[2].files.clear();
-    (0..3).for_each(|at| world.restart(at));
-    world.run(600 * SECOND);
-    let lacking = (lost..files).filter(|number| world.holders(&chunk(*number)).len() < 3).count();
-    assert_eq!(lacking, 0);
-    for at in 0..3 {
-        let health = world.health(at);
-        let told = (health.all_missing(), health.fetching.len() as u64 + health.to_fetch);
-        assert_eq!(told, (lost, 0), "by node {at}");
-    }
-}
-
 /// Garbage is collected as soon as its grace period ends, however much there is.
 #[test]
 fn more_than_fits_is_collected_without_waiting_for_an_interval() {
@@ -285,4 +225,37 @@ fn more_than_fits_is_collected_without_waiting_for_an_interval() {
     let left = (0..files).filter(|number| !world.holders(&chunk(*number)).is_empty()).count();
     assert_eq!(left, 0, "of {files} chunks that nothing refers to");
     assert!(world.broken.is_empty(), "{:#?}", world.broken);
+}
+
+mod scenarios {
+    use super::*;
+
+    /// An overloaded node answers late or never. Its known missing replicas are still counted and sent.
+    #[test]
+    fn what_a_busy_node_lacks_is_not_forgotten_while_it_does_not_answer() {
+        let wrong: Vec<String> =
+            seeds(3, 1).filter_map(|seed| refill_all(seed, 10, 5 * PERCENT, &[2]).err()).collect();
+        assert!(wrong.is_empty(), "{wrong:#?}");
+    }
+
+    /// The same with more unrecoverable chunks than the queue holds. The others are fetched, and all lost ones are counted.
+    #[test]
+    fn what_nobody_has_keeps_no_place_from_what_can_be_had() {
+        let lost = 3 * LIMITS.fetches as u64;
+        let files = lost + 2 * LIMITS.fetches as u64;
+        let mut world = filled(7, 3, files);
+        for node in &mut world.nodes {
+            (0..lost).for_each(|number| _ = node.files.remove(&chunk(number)));
+        }
+        world.nodes[2].files.clear();
+        (0..3).for_each(|at| world.restart(at));
+        world.run(600 * SECOND);
+        let lacking = (lost..files).filter(|number| world.holders(&chunk(*number)).len() < 3).count();
+        assert_eq!(lacking, 0);
+        for at in 0..3 {
+            let health = world.health(at);
+            let told = (health.all_missing(), health.fetching.len() as u64 + health.to_fetch);
+            assert_eq!(told, (lost, 0), "by node {at}");
+        }
+    }
 }

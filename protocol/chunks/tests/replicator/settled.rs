@@ -1,8 +1,9 @@
 //! The work of a pass follows what has changed.
 
+use kepler_chunks::replicator::{Event, Input};
+
 use super::world::{World, chunk};
 use super::{SECOND, assert_placed, filled};
-use crate::replicator::{Event, Input};
 
 const FILES: u64 = 600;
 

@@ -2,11 +2,11 @@
 
 use std::time::Duration;
 
+use kepler_chunks::replicator::Input;
 use kepler_types::view::State;
 
 use super::world::{World, chunk};
 use super::{SECOND, filled};
-use crate::replicator::Input;
 
 fn stand_in_bytes(world: &World) -> Option<u64> {
     world.stand_in_bytes(0, Duration::ZERO)

@@ -3,14 +3,15 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
+use kepler_chunks::replicator::memory::{ChunkRows, Judge};
+use kepler_chunks::replicator::rules::{self, Claim, Facts, GcGrace, KeepReason, PROMISE, Reference};
+use kepler_testkit::effort::seeds;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::Scheme;
 use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 
 use super::world::chunk;
-use crate::replicator::memory::{ChunkRows, Judge};
-use crate::replicator::rules::{self, Claim, Facts, GcGrace, KeepReason, PROMISE, Reference};
 
 /// Nodes with arbitrary views of the owners request promises, promise, release, restart and receive copies, in any order and
 /// with pauses. Every release must leave N copies on other nodes.
@@ -106,7 +107,7 @@ fn promises_of(seed: u64, periods: &[Duration]) -> Result<(), String> {
 
 #[test]
 fn whoever_releases_leaves_enough_copies_in_any_order_of_steps() {
-    for seed in 0..1000 {
+    for seed in seeds(1000, 250) {
         assert_eq!(promises(seed), Ok(()), "seed {seed}");
     }
 }
@@ -114,7 +115,7 @@ fn whoever_releases_leaves_enough_copies_in_any_order_of_steps() {
 #[test]
 fn nodes_with_different_promise_periods_leave_enough_copies() {
     let periods = [4, 10, 10, 30, 120, 120].map(Duration::from_secs);
-    for seed in 0..200 {
+    for seed in seeds(200, 50) {
         assert_eq!(promises_of(seed, &periods), Ok(()), "seed {seed}");
     }
 }

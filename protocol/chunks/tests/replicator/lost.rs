@@ -1,15 +1,13 @@
 //! Tests of lost databases and lost chunks.
 
 use kepler_catalog::roster::{Constants, Entry, Roster};
+use kepler_chunks::replicator::Input;
+use kepler_chunks::replicator::rules::{self, DatabaseBindings, Databases, DroppedDatabases};
 use kepler_types::identity::{ClusterId, DatabaseId};
-use kepler_types::time::Instant;
 use kepler_types::version::Origin;
 
 use super::world::{LIMITS, chunk};
 use super::{SECOND, filled};
-use crate::replicator::Input;
-use crate::replicator::fetches::Fetches;
-use crate::replicator::rules::{self, DatabaseBindings, Databases, DroppedDatabases};
 
 /// A member keeps its database, loses it, is removed, joins.
 #[test]
@@ -35,43 +33,6 @@ fn the_logs_of_a_database_that_the_roster_dropped_are_told_from_those_of_its_suc
         assert!(rules::is_dropped(&origin(d, old), &dropped), "it came and went while no roster was seen");
     }
     assert_ne!(old.generation(1), old.generation(2), "each start draws another");
-}
-
-/// An owner that lost the last replica reports the chunk for as long as it stays lost.
-#[test]
-fn a_chunk_that_nobody_has_is_missing_until_it_is_here_or_nothing_refers_to_it() {
-    let mut fetches = Fetches::default();
-    let (lost, mut now) = (chunk(1), Instant::ZERO);
-    fetches.want(now, lost);
-    for _ in 0..20 {
-        now = fetches.poll_timeout().expect("it is tried on and on");
-        assert_eq!(fetches.next(now), Some(lost));
-        fetches.fetched(now, lost, false);
-        // A pass finds it lacking.
-        fetches.want(now, lost);
-        fetches.end_of_pass();
-    }
-    assert_eq!((fetches.needed_chunks(true), fetches.needed_chunks(false)), ([lost].into(), [].into()));
-    assert!(now.since(Instant::ZERO) < 20 * 64 * SECOND, "and not too seldom");
-    fetches.end_of_pass();
-    assert_eq!((fetches.needed_chunks(true), fetches.needed_chunks(false)), ([lost].into(), [].into()));
-    fetches.end_of_pass();
-    assert!(fetches.wanted.is_empty(), "two passes did not find it lacking");
-
-    // The file was deleted just when the disk was lost. The chunk must not be reported as missing for minutes.
-    fetches.want(now, lost);
-    while fetches.needed_chunks(true).is_empty() {
-        now = fetches.poll_timeout().expect("it is tried again");
-        assert_eq!(fetches.next(now), Some(lost));
-        fetches.fetched(now, lost, false);
-    }
-    (0..3).for_each(|_| fetches.end_of_pass());
-    assert!(fetches.wanted.is_empty(), "it is not tried until it may be forgotten");
-
-    fetches.want(now, lost);
-    assert_eq!(fetches.next(now), Some(lost));
-    fetches.fetched(now, lost, true);
-    assert!(fetches.wanted.is_empty());
 }
 
 #[test]

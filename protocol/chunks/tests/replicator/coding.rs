@@ -4,18 +4,19 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use kepler_api as api;
+use kepler_chunks::coding::MIN_CODED_BYTES;
+use kepler_chunks::replicator::health::Health;
+use kepler_chunks::replicator::{Config, Event, Input};
 use kepler_testkit::chance::PERCENT;
+use kepler_testkit::effort::{full_or, seeds};
 use kepler_types::chunk::ChunkId;
+use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Redundancy, Scheme};
 use kepler_types::version::Dot;
 use kepler_types::view::State;
 
 use super::SECOND;
 use super::world::{LIMITS, World, chunk, quick};
-use crate::coding::MIN_CODED_BYTES;
-use crate::coding::stripe::Layout;
-use crate::replicator::health::Health;
-use crate::replicator::{Config, Event, Input};
 
 const COPIES: Redundancy = Redundancy::Copies;
 const TWO: Redundancy = Redundancy::Coded(Scheme::TwoPlusOne);
@@ -70,9 +71,9 @@ impl World {
         (0..self.nodes.len()).for_each(|at| self.input(at, Input::Repair(api::Action::Start)));
     }
 
-    fn layout(&self, chunk: &ChunkId) -> Layout {
+    fn repair_owners(&self, chunk: &ChunkId) -> Vec<NodeId> {
         let machine = self.nodes.iter().find_map(|node| node.machine.as_ref()).unwrap();
-        machine.rings.layout(chunk, self.roster.redundancy())
+        machine.repair_owners(chunk)
     }
 
     /// The pieces of a chunk on running nodes.
@@ -87,7 +88,7 @@ impl World {
         needed.map(|(dot, chunks)| (dot, chunks[0])).find_map(|(dot, chunk)| {
             let (held, goal) = (self.held(&chunk), self.roster.redundancy());
             let mut owners: Vec<usize> =
-                self.layout(&chunk).owners.iter().map(|id| self.place_of(id)).collect();
+                self.repair_owners(&chunk).iter().map(|id| self.place_of(id)).collect();
             owners.sort_unstable_by_key(|at| self.nodes[*at].id);
             let distinct: BTreeSet<ChunkId> = held.iter().map(|(_, piece)| *piece).collect();
             let is_right = |(at, piece): &(usize, ChunkId)| {
@@ -156,34 +157,6 @@ impl World {
 }
 
 #[test]
-fn every_form_is_converted_to_every_other_and_each_piece_is_made_once() {
-    let files = 6;
-    let mut world = World::with_copies(1, 12, files);
-    for form in [TWO, FOUR, EIGHT, COPIES, FOUR, TWO, EIGHT, FOUR, COPIES, EIGHT, TWO, COPIES] {
-        world.sent = 0;
-        world.recode(form);
-        world.settle(LONG);
-        assert_eq!(world.sent, files * form.scheme().map_or(3, Scheme::width) as u64, "to {form}");
-    }
-}
-
-#[test]
-fn a_conversion_that_is_redirected_halfway_ends_in_the_last_form() {
-    for (seed, last) in [(0, COPIES), (1, TWO), (2, FOUR)] {
-        let mut world = World::with_copies(seed, 7, 40);
-        (world.lag, world.network.usual.loss) = (5, 2 * PERCENT);
-        for form in [FOUR, TWO, COPIES, TWO, last] {
-            world.recode(form);
-            world.least_margin = 1;
-            world.run(2 * SECOND);
-        }
-        assert!(world.misplaced().is_some(), "it was over before");
-        world.network.usual.loss = 0;
-        world.settle(2 * LONG);
-    }
-}
-
-#[test]
 fn a_healthy_coded_cluster_surveys_and_sends_nothing() {
     let mut world = World::coded(2, 7, 30, FOUR);
     // The first round that finds the shards in order is the last that looks at them.
@@ -199,7 +172,7 @@ fn a_healthy_coded_cluster_surveys_and_sends_nothing() {
 
 #[test]
 fn the_shards_of_dead_nodes_are_rebuilt_after_the_delay() {
-    for seed in 0..2 {
+    for seed in seeds(2, 1) {
         let mut world = World::coded(seed, 8, 30, FOUR);
         let lost = (world.nodes[6].files.len() + world.nodes[7].files.len()) as u64;
         world.kill(6);
@@ -415,20 +388,6 @@ fn a_leaving_node_keeps_a_shard_while_its_upload_may_be_storing_the_others() {
 }
 
 #[test]
-fn a_full_owner_costs_no_copy_and_few_partial_stripes() {
-    let mut world = World::with_copies(10, 6, 200);
-    world.full = Some(5);
-    world.recode(FOUR);
-    world.run(10 * SECOND);
-    assert!(world.sent < 200 * 5 / 2, "{} shards beside the copies", world.sent);
-    world.run(50 * SECOND);
-    assert!((0..200).all(|number| world.holders(&chunk(number)).len() == 3));
-    assert_eq!(world.unconverted(), 3 * 200);
-    world.full = None;
-    world.settle(LONG);
-}
-
-#[test]
 fn shards_on_a_disk_that_is_awaited_are_counted_and_rebuilt_only_after_the_wait() {
     let mut world = World::coded(21, 4, 30, TWO);
     world.start_rounds();
@@ -536,7 +495,7 @@ fn chunks_of_a_full_owner_are_converted_if_another_node_has_room() {
 fn a_stand_in_that_missed_a_reference_keeps_its_shard_and_gets_the_reference() {
     let mut world = World::with_copies(18, 7, 1);
     world.recode(FOUR);
-    let owners: Vec<usize> = world.layout(&chunk(0)).owners.iter().map(|id| world.place_of(id)).collect();
+    let owners: Vec<usize> = world.repair_owners(&chunk(0)).iter().map(|id| world.place_of(id)).collect();
     world.full = Some(owners[0]);
     world.run(LONG);
     let (old, held) = (world.first_dot(), world.held(&chunk(0)));
@@ -654,4 +613,50 @@ fn more_unreadable_chunks_than_are_listed_are_counted_until_their_shards_return(
     world.run(5 * SECOND);
     world.settle(60 * SECOND);
     assert_eq!(world.sent, 0);
+}
+
+mod scenarios {
+    use super::*;
+
+    #[test]
+    fn every_form_is_converted_to_every_other_and_each_piece_is_made_once() {
+        let files = full_or(6, 2);
+        let mut world = World::with_copies(1, 12, files);
+        for form in [TWO, FOUR, EIGHT, COPIES, FOUR, TWO, EIGHT, FOUR, COPIES, EIGHT, TWO, COPIES] {
+            world.sent = 0;
+            world.recode(form);
+            world.settle(LONG);
+            assert_eq!(world.sent, files * form.scheme().map_or(3, Scheme::width) as u64, "to {form}");
+        }
+    }
+
+    #[test]
+    fn a_conversion_that_is_redirected_halfway_ends_in_the_last_form() {
+        for (seed, last) in [(0, COPIES), (1, TWO), (2, FOUR)] {
+            let mut world = World::with_copies(seed, 7, 40);
+            (world.lag, world.network.usual.loss) = (5, 2 * PERCENT);
+            for form in [FOUR, TWO, COPIES, TWO, last] {
+                world.recode(form);
+                world.least_margin = 1;
+                world.run(2 * SECOND);
+            }
+            assert!(world.misplaced().is_some(), "it was over before");
+            world.network.usual.loss = 0;
+            world.settle(2 * LONG);
+        }
+    }
+
+    #[test]
+    fn a_full_owner_costs_no_copy_and_few_partial_stripes() {
+        let mut world = World::with_copies(10, 6, 200);
+        world.full = Some(5);
+        world.recode(FOUR);
+        world.run(10 * SECOND);
+        assert!(world.sent < 200 * 5 / 2, "{} shards beside the copies", world.sent);
+        world.run(50 * SECOND);
+        assert!((0..200).all(|number| world.holders(&chunk(number)).len() == 3));
+        assert_eq!(world.unconverted(), 3 * 200);
+        world.full = None;
+        world.settle(LONG);
+    }
 }

@@ -1,11 +1,19 @@
 //! A toy cluster: replicators with their stores, delayed and lost messages, and crashes. Each node has its own view, which
 //! may be wrong.
 
+use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_catalog::roster::{Constants, Entry, Roster};
+use kepler_chunks::coding::stripe::{Piece, Stripe};
+use kepler_chunks::replicator::health::Health;
+use kepler_chunks::replicator::memory::{ChunkRows, Judge};
+use kepler_chunks::replicator::message::{Answer, Question, StripeReport, Vouch};
+use kepler_chunks::replicator::rules::{GcGrace, Reference};
+use kepler_chunks::replicator::*;
+use kepler_chunks::throttle::Pace;
 use kepler_testkit::clock_heap::ClockHeap;
 use kepler_testkit::network::{Link, Network};
 use kepler_types::chunk::{ChunkId, Codec};
@@ -17,13 +25,6 @@ use kepler_types::time::Instant;
 use kepler_types::version::{Dot, Origin};
 use kepler_types::view::{Member, State, View};
 use kepler_types::wire::Message;
-
-use crate::coding::stripe::{Piece, Stripe};
-use crate::replicator::health::Health;
-use crate::replicator::memory::{ChunkRows, Judge};
-use crate::replicator::message::{Answer, Question, StripeReport, Vouch};
-use crate::replicator::rules::{GcGrace, Reference};
-use crate::replicator::*;
 
 pub const SIZE: u64 = 1000;
 
@@ -62,7 +63,7 @@ pub struct Node {
     pub files: BTreeSet<ChunkId>,
     pub rotten: BTreeSet<ChunkId>,
     pub believes: Vec<State>,
-    pub events: Vec<super::super::Event>,
+    pub events: Vec<kepler_chunks::replicator::Event>,
     origin: Instant,
     died: Instant,
     run: u64,
@@ -122,6 +123,8 @@ pub struct World {
     tokens: u64,
     /// A ring that all nodes reuse where theirs is equal. Otherwise building rings would dominate the test time.
     ring: Ring,
+    /// The ring of the nodes that were running when [`World::owners`] was last called.
+    running_ring: RefCell<Ring>,
 }
 
 pub fn chunk(number: u64) -> ChunkId {
@@ -209,6 +212,7 @@ impl World {
             broken: Vec::new(),
             events: ClockHeap::starting_at(Instant::from_micros(1_000_000)),
             tokens: 0,
+            running_ring: RefCell::new(ring.clone()),
             ring,
         };
         for at in 0..ids.len() {
@@ -395,7 +399,8 @@ impl World {
         let members =
             self.roster.members.keys().map(|id| self.nodes.iter().position(|n| n.id == *id).unwrap());
         let on: Vec<usize> = members.filter(|at| self.is_up(*at)).collect();
-        let ring = self.ring.rebuild(1 << 30, on.into_iter().map(|at| weighted(self.nodes[at].id)));
+        let mut ring = self.running_ring.borrow_mut();
+        *ring = ring.rebuild(1 << 30, on.into_iter().map(|at| weighted(self.nodes[at].id)));
         let owners = ring.owners(chunk.key(), self.roster.replicas());
         owners.iter().map(|id| self.nodes.iter().position(|n| n.id == *id).unwrap()).collect()
     }
@@ -410,7 +415,7 @@ impl World {
         for chunk in chunks {
             let Some(machine) = &self.nodes[through].machine else { continue };
             let mut copies = 0;
-            for owner in machine.rings.present_owners(chunk) {
+            for owner in machine.upload_owners(chunk) {
                 let to = self.nodes.iter().position(|n| n.id == owner).unwrap();
                 if self.is_up(to) && self.nodes[to].rows.enter(*chunk, self.size, &[dot], false) {
                     self.nodes[to].files.insert(*chunk);
@@ -615,7 +620,7 @@ impl World {
             // Nothing is unreadable here.
             Action::SetAside { .. } | Action::Rebuild { .. } => return,
             Action::Recheck { id, .. } => {
-                (id, ActionOutcome::Rechecked(crate::replicator::RecheckReport::default()), 2)
+                (id, ActionOutcome::Rechecked(kepler_chunks::replicator::RecheckReport::default()), 2)
             }
             Action::Inspect { id, chunks } => {
                 self.inspected += chunks.len();
