@@ -331,23 +331,6 @@ fn retry_after_is_obeyed_for_up_to_a_day() {
 }
 
 #[test]
-fn more_problems_than_fit_get_further_messages() {
-    let mut rig = Rig::new(false);
-    let problem = |n: usize| {
-        HealthProblem::new(ProblemKind::BACKUP_LATE, Degraded, format!("<{n}>\n{}", "é".repeat(400)))
-            .about(n.to_string())
-    };
-    let problems: Vec<HealthProblem> = (0..=MAX_PROBLEMS).map(problem).collect();
-    let was_named =
-        |rig: &Rig, n: usize| rig.received.iter().any(|(_, text)| text.contains(&format!("\n- <{n}> é")));
-    rig.run(80, &problems);
-    assert!((0..MAX_PROBLEMS).all(|n| was_named(&rig, n)) && !was_named(&rig, MAX_PROBLEMS));
-    rig.run(40, &problems[1..]);
-    assert!(was_named(&rig, MAX_PROBLEMS));
-    assert!(rig.received.iter().all(|(_, text)| text.len() <= MAX_TEXT && text.ends_with("its fix.")));
-}
-
-#[test]
 fn a_full_disk_causes_no_repeated_message() {
     let mut rig = Rig::new(false);
     rig.is_disk_full = true;
@@ -428,5 +411,26 @@ fn only_a_problem_that_the_summary_explains_gets_plain_words() {
         rig.run(20, &problems);
         rig.run(20, &[]);
         assert!(rig.text(0).contains(line) && rig.text(1).contains(line), "{:?}", rig.received);
+    }
+}
+
+mod scenarios {
+    use super::*;
+
+    #[test]
+    fn more_problems_than_fit_get_further_messages() {
+        let mut rig = Rig::new(false);
+        let problem = |n: usize| {
+            HealthProblem::new(ProblemKind::BACKUP_LATE, Degraded, format!("<{n}>\n{}", "é".repeat(400)))
+                .about(n.to_string())
+        };
+        let problems: Vec<HealthProblem> = (0..=MAX_PROBLEMS).map(problem).collect();
+        let was_named =
+            |rig: &Rig, n: usize| rig.received.iter().any(|(_, text)| text.contains(&format!("\n- <{n}> é")));
+        rig.run(80, &problems);
+        assert!((0..MAX_PROBLEMS).all(|n| was_named(&rig, n)) && !was_named(&rig, MAX_PROBLEMS));
+        rig.run(40, &problems[1..]);
+        assert!(was_named(&rig, MAX_PROBLEMS));
+        assert!(rig.received.iter().all(|(_, text)| text.len() <= MAX_TEXT && text.ends_with("its fix.")));
     }
 }
