@@ -10,8 +10,6 @@ use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 use kepler_types::view::{State, View};
 
-use crate::reference::may_defer;
-
 /// The cluster as one node sees it.
 #[derive(Clone, Copy)]
 pub struct Cluster<'a> {
@@ -63,6 +61,18 @@ impl Cluster<'_> {
     pub(crate) fn is_suspect(&self, node: NodeId) -> bool {
         self.view.member(&node).is_some_and(|member| member.state == State::Suspect)
     }
+}
+
+/// Whether a roster's writes may [defer references](kepler_catalog::deferred). A cluster that was ever coded may still have
+/// shards, whatever its redundancy is now.
+pub(crate) fn may_defer(roster: &Roster) -> bool {
+    roster.redundancy.is_some() || writes_without_second_owner(roster)
+}
+
+/// Whether names can be written while one of a chunk's two owners is absent. With more copies, one absent member leaves a
+/// quorum. With fewer voters, it stops the writes.
+pub(crate) fn writes_without_second_owner(roster: &Roster) -> bool {
+    roster.copies() == 2 && roster.replicas() > 2
 }
 
 #[cfg(test)]

@@ -20,7 +20,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Redundancy, Scheme, Shard};
 use kepler_types::view::View;
 
-use crate::cluster::Cluster;
+use crate::cluster::{Cluster, may_defer, writes_without_second_owner};
 use crate::coding::FORMER_OWNERS;
 use crate::coding::placement::hit_needs;
 use crate::coding::stripe::{Layout, Piece, Stripe};
@@ -160,18 +160,6 @@ impl Attempt {
         let distinct: Vec<NodeId> = slots.map(|slot| slot.node).collect();
         (distinct.len() >= needed).then(|| PlacedChunk::shards(cluster, chunk, scheme, distinct))
     }
-}
-
-/// Whether a roster's writes may [defer references](kepler_catalog::deferred). A cluster that was ever coded may still have
-/// shards, whatever its redundancy is now.
-pub fn may_defer(roster: &Roster) -> bool {
-    roster.redundancy.is_some() || writes_without_second_owner(roster)
-}
-
-/// Whether names can be written while one of a chunk's two owners is absent. With more copies, one absent member leaves a
-/// quorum. With fewer voters, it stops the writes.
-fn writes_without_second_owner(roster: &Roster) -> bool {
-    roster.copies() == 2 && roster.replicas() > 2
 }
 
 /// Whether a node must learn every acknowledged version before it collects garbage. An absent member may be the only other
