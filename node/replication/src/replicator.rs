@@ -360,7 +360,7 @@ impl Driver {
                 return;
             }
             if self.told.is_none() {
-                match self.handles.store.cluster().last_search(roster.number).await {
+                match self.handles.store.cluster().last_search().await {
                     Ok(record) => self.machine.handle(now, Input::LastSearch(record)),
                     Err(error) => {
                         warn!(%error, "could not read the last check for lost chunks; repeating it")

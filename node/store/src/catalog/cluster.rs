@@ -141,19 +141,14 @@ impl ClusterState {
         self.db.query(|db| Ok(DatabaseBindings { databases: noted(db, BOUND)?, dropped: dropped(db)? })).await
     }
 
-    /// The record of the last search. Releases up to 0.4.0 did not store whether the node was filled, so their search is
-    /// recorded as having found it filled under `roster`.
+    /// The record of the last search. Releases up to 0.4.0 did not store whether the node was filled, so it searches again.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn last_search(&self, roster: u64) -> Result<SearchRecord, DatabaseError> {
+    pub async fn last_search(&self) -> Result<SearchRecord, DatabaseError> {
         let members = self.db.query(|db| noted(db, SEARCHED)).await?;
-        let stored: Option<u64> = self.db.query(|db| noted(db, FILLED)).await?;
-        let record = SearchRecord { members, filled_under: stored.unwrap_or(roster) };
-        if stored.is_none() && !record.members.is_empty() {
-            self.note_search(record.clone()).await?;
-        }
-        Ok(record)
+        let filled_under = self.db.query(|db| noted(db, FILLED)).await?;
+        Ok(SearchRecord { members, filled_under })
     }
 
     /// Stores the record of a search.
