@@ -58,8 +58,7 @@ pub enum Cluster {
     /// --lost, and the remaining members become the cluster. Data that only the lost members held is gone,
     /// and one that returns joins as a new node.
     ///
-    /// A member that may have the only copy of files, because the others have not received them yet,
-    /// also needs --lost.
+    /// A member that may have the only copy of files also needs --lost.
     ///
     /// If the removal has to wait, the command says why and exits with 5. The node keeps the request until it
     /// is done or cancelled, or the member returns.

@@ -29,7 +29,11 @@ pub(super) fn unverified(roster: &Roster, nodes: &[NodeHealth], down: &BTreeSet<
     let is_up = |node: &&NodeHealth| roster.members.contains_key(&node.node) && !down.contains(&node.node);
     let is_unverified = |node: &&NodeHealth| {
         let has_noticed = |id| node.margin.as_ref().is_some_and(|report| report.absent.contains(id));
-        waits_for(node, AWAITED_SEARCH) || (waits_for(node, AWAITED_FILL) && !down.iter().all(has_noticed))
+        // After a chunk disk is replaced, the node knows what it lacks, but not yet whether a running member has it.
+        let may_fetch_in_vain = !node.fetching.is_empty() && down.len() >= roster.tolerates();
+        may_fetch_in_vain
+            || waits_for(node, AWAITED_SEARCH)
+            || (waits_for(node, AWAITED_FILL) && !down.iter().all(has_noticed))
     };
     nodes.iter().filter(is_up).filter(is_unverified).map(|node| node.node).collect()
 }
@@ -45,13 +49,15 @@ pub(super) fn problem(unverified: &BTreeSet<NodeId>, down: &BTreeSet<NodeId>) ->
         .remedy("start the nodes that are down, and keep their disks")
 }
 
-/// Why forgetting members may lose files that the others have not received yet.
+/// Why forgetting members may lose files.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum RemovalRisk {
     /// A member that is not filled has yet to search without them.
     Unverified,
-    /// It has found chunks that no running member has.
+    /// Files need chunks that no running member has.
     MissingChunks,
+    /// The cluster keeps one copy, so no other member counts their chunks.
+    OneCopy,
 }
 
 impl RemovalRisk {
@@ -63,8 +69,11 @@ impl RemovalRisk {
         if nodes.is_disjoint(&down) {
             return None;
         }
-        if reports.iter().any(|report| report.missing > 0 && waits_for(report, AWAITED_FILL)) {
+        if reports.iter().any(|report| report.missing > 0) {
             return Some(Self::MissingChunks);
+        }
+        if roster.tolerates() == 0 && roster.sole_holder().is_none_or(|holder| nodes.contains(&holder)) {
+            return Some(Self::OneCopy);
         }
         let mut unverified = unverified(roster, reports, &down);
         // With so many members down, a newcomer may need this removal to become ready. It cannot search before that.
@@ -86,8 +95,9 @@ impl RemovalRisk {
                 "The other members are still checking that they have all files. Try again later, or start"
             }
             Self::MissingChunks => {
-                "The running members have not received all files. Do not erase anything, and start"
+                "The running members do not have all files. Do not erase anything, and start"
             }
+            Self::OneCopy => "This cluster keeps one copy of each file. Do not erase anything, and start",
         };
         let arguments = Vec::from_iter(nodes.iter().map(NodeId::as_str)).join(" ");
         format!(

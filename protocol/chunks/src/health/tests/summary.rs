@@ -91,6 +91,7 @@ fn a_machine_that_is_not_filled_counts_only_once_it_has_searched_without_the_abs
         (AWAITED_SEARCH, true, 0, None, FilesState::Unknown, Some(RemovalRisk::Unverified)),
         (AWAITED_FILL, true, 9, Some(-1), FilesState::Unavailable, Some(RemovalRisk::MissingChunks)),
         (AWAITED_FILL, true, 0, Some(1), FilesState::Safe, None),
+        ("something else", true, 9, Some(-1), FilesState::Unavailable, Some(RemovalRisk::MissingChunks)),
         ("something else", false, 0, Some(1), FilesState::Unknown, None),
     ] {
         let health = health(3, &[2], |_, node| {
@@ -106,6 +107,28 @@ fn a_machine_that_is_not_filled_counts_only_once_it_has_searched_without_the_abs
         assert_eq!(files.state, state, "{awaited}");
         assert_eq!(files.text.contains("while n2 is away"), risk.is_some(), "{}", files.text);
     }
+}
+
+#[test]
+fn a_machine_with_a_new_chunk_disk_is_no_copy_while_the_other_holder_is_away() {
+    use kepler_types::chunk::{ChunkId, Codec};
+
+    let mut roster = roster(3, 3);
+    let health = health(3, &[2], |_, node| node.fetching.push(ChunkId::of(Codec::Raw, b"photo")));
+    let absent = [id("n2")].into();
+    assert_eq!(RemovalRisk::of(&roster, &health.nodes[..2], &absent), None, "a third copy is running");
+    roster.arrangement.copies = Some(2);
+    assert_eq!(RemovalRisk::of(&roster, &health.nodes[..2], &absent), Some(RemovalRisk::Unverified));
+    let files = report(&roster, health, 1 << 30).summary.files;
+    assert!(files.text.starts_with("Some files may be unreadable while n2 is away"), "{}", files.text);
+}
+
+#[test]
+fn forgetting_a_member_of_a_cluster_with_one_copy_is_a_risk() {
+    let mut roster = roster(3, 3);
+    roster.arrangement.copies = Some(1);
+    let health = health(3, &[2], |_, _| ());
+    assert_eq!(RemovalRisk::of(&roster, &health.nodes[..2], &[id("n2")].into()), Some(RemovalRisk::OneCopy));
 }
 
 #[test]
