@@ -42,7 +42,7 @@ use kepler_types::shard::Scheme;
 use kepler_types::view::{State, View};
 
 pub use self::copies::without_backup;
-pub use self::filling::RemovalRisk;
+pub use self::filling::{RemovalRisk, needs_absent_members};
 pub use self::onsets::Onsets;
 pub use self::summary::{SummaryFacts, summarize};
 use crate::room::ClusterRoom;

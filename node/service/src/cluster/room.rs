@@ -60,12 +60,19 @@ impl Cluster {
         why.map_or(Ok(()), |why| Err(OperatorError::Conflict(why)))
     }
 
-    /// Tells the council which dead members the others have no room to replace.
+    /// Tells the council which dead members the others have no room to replace, or still need chunks from.
     pub async fn keep_indispensable(&self) {
         let Ok(roster) = self.recoder().roster() else { return };
         let view = self.view();
+        let dead = roster.dead_members(&view);
         // Files may have been deleted since a dead member's last report.
-        let members = self.last_room(&roster.dead_members(&view)).indispensable(&roster, &view);
+        let mut members = self.last_room(&dead).indispensable(&roster, &view);
+        if !dead.is_subset(&members) {
+            let own = self.members.health(BTreeSet::from([self.handles.me]), &view).await;
+            if own.iter().any(health::needs_absent_members) {
+                members.extend(dead);
+            }
+        }
         let is_new = members != *self.indispensable.lock();
         if is_new && self.catalog.tell(Input::Indispensable(members.clone())).await.is_ok() {
             *self.indispensable.lock() = members;

@@ -17,6 +17,12 @@ fn waits_for(node: &NodeHealth, what: &str) -> bool {
     node.waiting.iter().any(|wait| wait.what == what)
 }
 
+/// Whether a member that is being filled lacks chunks which no running member has. The dead members then stay on the
+/// roster, so that the summary goes on naming the machine to switch on.
+pub fn needs_absent_members(node: &NodeHealth) -> bool {
+    node.missing > 0 && waits_for(node, AWAITED_FILL)
+}
+
 fn is_ready(node: &NodeHealth) -> bool {
     node.standing.as_ref().is_none_or(|standing| standing.waiting_for.is_none())
 }

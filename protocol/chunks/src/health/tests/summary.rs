@@ -101,6 +101,8 @@ fn a_machine_that_is_not_filled_counts_only_once_it_has_searched_without_the_abs
             node.missing = missing;
         });
         assert_eq!(health.margin, margin, "{awaited}");
+        let keeps_absent = crate::health::needs_absent_members(&health.nodes[0]);
+        assert_eq!(keeps_absent, (awaited, missing) == (AWAITED_FILL, 9), "{awaited}");
         let risk_of = |node| RemovalRisk::of(&roster, &health.nodes[..2], &[id(node)].into());
         assert_eq!((risk_of("n2"), risk_of("n1")), (risk, None), "{awaited}");
         let files = report(&roster, health, 1 << 30).summary.files;
