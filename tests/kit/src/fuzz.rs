@@ -12,8 +12,6 @@ use minicbor::data::Type;
 use minicbor::{Decoder, Encoder};
 use rustix::time::{ClockId, clock_gettime};
 
-use crate::effort::full_or;
-
 /// The most CPU time of a parse, which a busy machine does not inflate: what is linear takes a hundredth of it.
 const PATIENCE: Duration = Duration::from_secs(5);
 
@@ -22,9 +20,6 @@ const LATER: u8 = 200;
 
 /// How many bytes repeat a struct's field or nest. Parsers skip those in one pass, and a recursive one would overflow its stack.
 const SKIPPED_BYTES: usize = 256 << 10;
-
-/// The most bytes that are added to a message without `FULL=1`.
-const SMALL_FORM_BYTES: usize = 32 << 10;
 
 /// A message as it goes over the wire.
 pub fn encode(message: &impl minicbor::Encode<()>) -> Vec<u8> {
@@ -97,10 +92,9 @@ fn timed<T>(what: &str, seed: u64, bytes: &[u8], parse: impl FnOnce(&[u8]) -> T)
     parsed
 }
 
-/// Gives a parser what [`hostile`] makes, and asks for no more than that it comes back soon. Without `FULL=1`, a
-/// third of the seeds run.
+/// Gives a parser what [`hostile`] makes, and asks for no more than that it comes back soon.
 pub fn bears_anything<T>(examples: &[Vec<u8>], most: usize, seeds: u64, mut parse: impl FnMut(&[u8]) -> T) {
-    for (seed, bytes) in hostile(examples, most, full_or(seeds, seeds.div_ceil(3))) {
+    for (seed, bytes) in hostile(examples, most, seeds) {
         timed("seed", seed, &bytes, &mut parse);
     }
 }
@@ -172,7 +166,6 @@ pub fn trusts_no_length<T: Debug>(examples: &[Vec<u8>], parse: impl Fn(&[u8]) ->
 pub fn is_quick_with_much<T>(examples: &[Vec<u8>], most: usize, parse: impl Fn(&[u8]) -> Option<T>) {
     for (number, example) in examples.iter().enumerate() {
         let room = most.saturating_sub(example.len() + 16);
-        let room = full_or(room, room.min(SMALL_FORM_BYTES));
         for head in heads(example).iter().filter(|head| head.count > 0) {
             let items = match head.of {
                 Type::Array => 1,
