@@ -14,7 +14,7 @@
 pub type Level = u16;
 
 /// What this program understands.
-pub const CURRENT: Level = REFERENCE_PAGES;
+pub const CURRENT: Level = LOGIN_CERTIFICATE;
 
 /// What every newcomer must understand. A cluster that keeps history or has bound a share link requires level 5, and one
 /// that has ever been coded level 6.
@@ -108,3 +108,6 @@ pub const CLEAN_STOPS: Level = 9;
 
 /// A member checks a backup's target, and manages its own disks, when another member asks it to.
 pub const REMOTE_ADMINISTRATION: Level = 9;
+
+/// A member serves the cluster's certificate, which logins pin.
+pub const LOGIN_CERTIFICATE: Level = 10;
