@@ -20,8 +20,8 @@ use anyhow::Context as _;
 use futures::FutureExt as _;
 use futures::future::{BoxFuture, Shared};
 use kepler_api as api;
-use kepler_api::NodeHealth;
 use kepler_base::tasks::{Reporter, Spec};
+use kepler_chunks::health::NodeReport;
 use kepler_chunks::replicator;
 use kepler_chunks::replicator::departure::{Departure, Stays};
 use kepler_chunks::replicator::message::Question;
@@ -56,7 +56,7 @@ const TIDY_EVERY: Duration = Duration::from_secs(5);
 /// What the replicator is told.
 #[derive(Debug)]
 enum Command {
-    Health(oneshot::Sender<NodeHealth>),
+    Health(oneshot::Sender<NodeReport>),
     StandInBytes(oneshot::Sender<Option<u64>>),
     Admit {
         piece: ChunkId,
@@ -104,7 +104,7 @@ impl Handle {
     }
 
     /// How healed this node is; without its replication queue.
-    pub async fn health(&self) -> Option<NodeHealth> {
+    pub async fn health(&self) -> Option<NodeReport> {
         self.ask(Command::Health).await
     }
 
@@ -484,7 +484,7 @@ impl Driver {
     }
 
     async fn tidy(&mut self) {
-        let mut health = self.health().await;
+        let mut health = self.health().await.health;
         health.count_awaited();
         self.teller.measure(&health);
         let forgotten = self.handles.store.release().forget_promises().await;

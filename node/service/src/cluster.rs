@@ -35,7 +35,7 @@ use kepler_api::wire::{Answer, Question, Told};
 use kepler_api::{recent, wire};
 use kepler_base::clock::wall_clock;
 use kepler_chunks::health;
-use kepler_chunks::health::{Facts, Onsets, RemovalRisk};
+use kepler_chunks::health::{Facts, NodeReport, Onsets, RemovalRisk};
 use kepler_members::replica::Operator;
 use kepler_replication::catalog::{CatalogHandle, CommandError};
 use kepler_replication::chunks::Chunks;
@@ -294,7 +294,7 @@ impl Cluster {
         let usage = self.handles.store.space().usage().await.map_err(|e| ReadError::Store(e.into()))?;
         let queue = self.handles.store.queue().status().await.map_err(|e| ReadError::Store(e.into()))?;
         let waiting_for = self.readiness().err();
-        let mut healing = self.responder.own_health().await;
+        let mut healing = self.responder.own_report().await.map(|report| report.health);
         healing.iter_mut().for_each(api::NodeHealth::count_awaited);
         Ok(api::NodeStatus {
             id: self.handles.me,
@@ -489,7 +489,7 @@ impl Cluster {
         let mut asked = &self.members.reachable() - &health::successors(Some(&roster), &view);
         asked.remove(&self.handles.me);
         let answers = self.members.health(asked, &view).await;
-        let others = answers.iter().filter(|answer| answer.answered).map(|answer| answer.node);
+        let others = answers.iter().filter(|answer| answer.health.answered).map(|answer| answer.health.node);
         let answered = others.chain([self.handles.me]).collect();
         match nodes.iter().find_map(|node| health::why_not_forgettable(&roster, &answered, node)) {
             Some(why) => Err(OperatorError::Conflict(why)),
@@ -505,9 +505,9 @@ impl Cluster {
             let view = self.view();
             let mut asked = &self.members.reachable() - &health::successors(Some(&roster), &view);
             asked.insert(self.handles.me);
-            let mut reports = self.members.health(asked, &view).await;
+            let (mut reports, conditions) = NodeReport::split(self.members.health(asked, &view).await);
             reports.retain(|report| report.answered);
-            let risk = RemovalRisk::of(&roster, &reports, nodes);
+            let risk = RemovalRisk::of(&roster, &reports, &conditions, nodes);
             if risk != Some(RemovalRisk::Unverified) || begun.elapsed() >= COMPARISON {
                 return risk;
             }
@@ -526,7 +526,7 @@ impl Cluster {
         let roster = roster_status.roster().map(AsRef::as_ref);
         let mut asked = health::members(roster, &states);
         asked.insert(self.handles.me);
-        let nodes = self.members.health(asked, &view).await;
+        let (nodes, conditions) = NodeReport::split(self.members.health(asked, &view).await);
         let keys_at_risk = self.keys.at_risk().await;
         let mut failed = FailedReads::default();
         let keeps_history = self.handles.store.catalog().keeps_history().await;
@@ -552,6 +552,7 @@ impl Cluster {
             roster,
             states: &states,
             successors: &successors,
+            conditions: &conditions,
             standing,
             keys_at_risk,
             undecodable: &undecodable,

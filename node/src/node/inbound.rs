@@ -62,6 +62,12 @@ pub(super) async fn answer(
 /// Answers a call of `/kepler/operations/1`.
 async fn answer_operator(call: Inbound, services: Arc<Services>) {
     let answer = if let Ok(question) = minicbor::decode::<Question>(&call.body) {
+        if question == Question::Health {
+            if let Some(report) = services.responder.own_report().await {
+                call.reply.send(report.into_answer().into());
+            }
+            return;
+        }
         let Some(answer) = services.responder.answer(question).await else { return };
         minicbor::to_vec(answer)
     } else if let Ok(question) = minicbor::decode::<DiskQuestion>(&call.body) {

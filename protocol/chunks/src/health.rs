@@ -25,6 +25,7 @@ mod margin;
 mod network;
 mod onsets;
 mod recovery;
+mod report;
 mod summary;
 mod work;
 
@@ -44,6 +45,7 @@ use kepler_types::view::{State, View};
 pub use self::copies::without_backup;
 pub use self::filling::{RemovalRisk, needs_absent_members};
 pub use self::onsets::Onsets;
+pub use self::report::{FillStage, NodeCondition, NodeConditions, NodeReport};
 pub use self::summary::{SummaryFacts, summarize};
 use crate::room::ClusterRoom;
 
@@ -62,6 +64,8 @@ pub struct Facts<'a> {
     pub states: &'a BTreeMap<NodeId, State>,
     /// Members whose id gossip shows with another identity: the successor of a lost disk, which is not admitted yet.
     pub successors: &'a BTreeSet<NodeId>,
+    /// What the members have reported beside their [`NodeHealth`].
+    pub conditions: &'a NodeConditions,
     /// `Ok` if this node serves requests, else what it waits for.
     pub standing: Result<(), &'a str>,
     /// A threat to the access keys, if there is one.

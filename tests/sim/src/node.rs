@@ -41,10 +41,11 @@ use std::time::Duration;
 use commands::Commands;
 use healing::Healing;
 use hints::Delivery;
-use kepler_api::{NodeHealth, Standing};
+use kepler_api::Standing;
 use kepler_catalog::roster::Roster;
 use kepler_catalog::seen::Seen;
 use kepler_chunks::cluster::Cluster;
+use kepler_chunks::health::{NodeCondition, NodeReport};
 use kepler_chunks::replicator::Replicator;
 use kepler_chunks::replicator::departure::Departure;
 use kepler_chunks::replicator::health::Health;
@@ -126,8 +127,9 @@ impl Node {
     }
 
     /// This node's answer to a health query.
-    pub fn report(&self, room: &Room) -> NodeHealth {
-        let mut report = self.health().counts(self.seat.id);
+    pub fn report(&self, room: &Room) -> NodeReport {
+        let health = self.health();
+        let mut report = health.counts(self.seat.id);
         report.queue_depth = room.queue.len() as u64;
         if let Some(margin) = &mut report.margin {
             margin.owed_to = room.queue.0.keys().map(|(target, _)| *target).collect();
@@ -136,7 +138,7 @@ impl Node {
         // A file has two chunks.
         report.room_left = room.load().room.filter(|left| *left < 2 * CHUNK_BYTES);
         report.standing = Some(Standing { waiting_for: self.ready().err(), ..Standing::default() });
-        report
+        NodeReport { health: report, condition: NodeCondition { fill: health.fill } }
     }
 
     fn place_of(&self, node: &NodeId) -> Option<Place> {

@@ -7,6 +7,7 @@ use std::time::{Duration, Instant};
 use kepler_api as api;
 use kepler_api::NodeHealth;
 use kepler_base::telemetry::Metrics;
+use kepler_chunks::health::{NodeCondition, NodeReport};
 use kepler_chunks::replicator::Event;
 use kepler_types::node_id::NodeId;
 use prometheus_client::metrics::counter::Counter;
@@ -31,7 +32,7 @@ const MAX_WAITING: usize = 16;
 
 impl Driver {
     /// How healed this node is, as people are told it.
-    pub(super) async fn health(&self) -> NodeHealth {
+    pub(super) async fn health(&self) -> NodeReport {
         let health = self.machine.health(self.handles.store.now());
         let usage = self.handles.store.space().usage().await;
         let usage = usage.inspect_err(|error| warn!(%error, "health lacks the disk usage")).ok();
@@ -54,7 +55,8 @@ impl Driver {
         let room = MAX_WAITING.saturating_sub(health.waiting.len() + for_disks.iter().len());
         let commands = self.waiting_commands().into_iter().take(room);
         let counts = health.counts(self.handles.me);
-        NodeHealth {
+        let condition = NodeCondition { fill: health.fill };
+        let health = NodeHealth {
             scrub,
             room_left,
             is_at_capacity: (room_left.is_some() && usage.is_some_and(|usage| usage.is_capped))
@@ -62,7 +64,8 @@ impl Driver {
             waiting: for_disks.into_iter().chain(commands).chain(health.waiting).collect(),
             is_recount_blocked: self.worker.is_recount_blocked.load(Ordering::Relaxed),
             ..counts
-        }
+        };
+        NodeReport { health, condition }
     }
 
     /// The accepted leave and removals that cannot go on.

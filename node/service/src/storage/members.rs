@@ -14,6 +14,7 @@ use kepler_api::NodeHealth;
 use kepler_api::wire::{Answer, Copied, MAX_REPLACED, Question, Replaced};
 use kepler_base::clock::wall_clock;
 use kepler_catalog::seen::Seen;
+use kepler_chunks::health::NodeReport;
 use kepler_net::swarm;
 use kepler_replication::Handles;
 use kepler_types::chunk::ChunkId;
@@ -203,10 +204,10 @@ impl Members {
     }
 
     /// The health of each of `nodes`, by id, completed by what gossip knows of them.
-    pub async fn health(&self, nodes: BTreeSet<NodeId>, view: &View) -> Vec<NodeHealth> {
+    pub async fn health(&self, nodes: BTreeSet<NodeId>, view: &View) -> Vec<NodeReport> {
         let asking = futures::stream::iter(nodes).map(|node| self.health_of(node, view.member(&node)));
-        let mut answers: Vec<NodeHealth> = asking.buffer_unordered(ASKED_AT_ONCE).collect().await;
-        answers.sort_by_key(|health| health.node);
+        let mut answers: Vec<NodeReport> = asking.buffer_unordered(ASKED_AT_ONCE).collect().await;
+        answers.sort_by_key(|report| report.health.node);
         answers
     }
 
@@ -224,12 +225,22 @@ impl Members {
         api::Tasks { nodes: nodes.collect() }
     }
 
-    async fn health_of(&self, node: NodeId, member: Option<&Member>) -> NodeHealth {
-        let mut health = match self.ask_one(node, &Question::Health, ANSWER_WITHIN).await {
-            // The transport has proved which node answered, whatever the answer says.
-            Some(Answer::Health(health)) => NodeHealth { node, answered: true, ..*health },
-            _ => NodeHealth::silent(node),
-        };
+    async fn ask_for_report(&self, node: NodeId) -> Option<NodeReport> {
+        if node == self.me {
+            return tokio::time::timeout(ANSWER_WITHIN, self.responder.own_report()).await.ok()?;
+        }
+        let body = minicbor::to_vec(Question::Health).expect("writing to memory cannot fail");
+        let answer =
+            self.swarm.call(node, swarm::Service::Operations, body.into(), ANSWER_WITHIN).await.ok()?;
+        NodeReport::from_answer(&answer)
+    }
+
+    async fn health_of(&self, node: NodeId, member: Option<&Member>) -> NodeReport {
+        let answer = Box::pin(self.ask_for_report(node)).await;
+        let answered = answer.is_some();
+        let NodeReport { health, condition } = answer.unwrap_or_else(|| NodeReport::silent(node));
+        // The transport has proved which node answered, whatever the answer says.
+        let mut health = NodeHealth { node, answered, ..health };
         if let Some(host) = &mut health.host {
             host.clock_offset_ms = host.clock.0.checked_signed_diff(wall_clock().0).unwrap_or(i64::MAX);
             host.zone = member.and_then(|member| member.metadata.zone.clone());
@@ -239,7 +250,7 @@ impl Members {
             Some(host) => host.clock.is_unset(),
             None => member.is_some_and(|m| m.state.is_reachable() && m.metadata.clock_unset == Some(true)),
         };
-        health
+        NodeReport { health, condition }
     }
 }
 

@@ -31,7 +31,7 @@ impl RecentActivity {
 
     async fn measure(&self) {
         let Handles { metrics, store, .. } = &self.handles;
-        let healing = self.replicator.health().await;
+        let healing = self.replicator.health().await.map(|report| report.health);
         let counts = Counts {
             received: metrics.http.bytes_in.get(),
             sent: metrics.http.content_out.get(),

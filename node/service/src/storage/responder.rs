@@ -14,6 +14,7 @@ use kepler_base::config::ApiTokens;
 use kepler_base::machine;
 use kepler_base::tasks::Tasks;
 use kepler_chunks::coding::codec::fold;
+use kepler_chunks::health::NodeReport;
 use kepler_media::{Sandbox, UnsupportedKinds};
 use kepler_net::swarm;
 use kepler_replication::{Handles, RosterStatus, replicator};
@@ -99,10 +100,7 @@ impl Responder {
             None => refused("this node is shutting down"),
         };
         match question {
-            Question::Health => {
-                let health = self.own_health().await?;
-                Some(Answer::Health(Box::new(api::NodeHealth { node: self.me, ..health })))
-            }
+            Question::Health => Some(Answer::Health(Box::new(self.own_report().await?.health))),
             Question::Scrub(action) => Some(done(self.replicator.scrub(action).await)),
             Question::Repair(action, cap) => {
                 if let Some(cap) = cap {
@@ -150,8 +148,12 @@ impl Responder {
     }
 
     /// The state of this node's chunks, queue and machine; `None` once it is stopping.
-    pub(crate) async fn own_health(&self) -> Option<api::NodeHealth> {
-        let mut health = self.replicator.health().await?;
+    pub fn own_report(&self) -> BoxFuture<'_, Option<NodeReport>> {
+        Box::pin(self.own_report_unboxed())
+    }
+
+    async fn own_report_unboxed(&self) -> Option<NodeReport> {
+        let NodeReport { mut health, condition } = self.replicator.health().await?;
         match self.store.queue().status().await {
             Ok(queue) => {
                 health.queue_depth = queue.depth;
@@ -186,7 +188,7 @@ impl Responder {
         health.lagging = Vec::from_iter(self.swarm.links().lagging());
         health.tasks = self.tasks.statuses();
         health.failing_alerts = self.failing_alerts.lock().clone();
-        Some(health)
+        Some(NodeReport { health, condition })
     }
 
     /// What this node stores in each form. The asker may be waiting for copies to be coded, so that begins now.

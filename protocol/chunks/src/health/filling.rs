@@ -6,21 +6,19 @@
 use std::collections::BTreeSet;
 
 use kepler_api::HealthStatus::Degraded;
-use kepler_api::{HealthProblem, NodeHealth, ProblemKind};
+use kepler_api::{Health, HealthProblem, NodeHealth, ProblemKind};
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 
-use super::{listed, verb};
-use crate::replicator::{AWAITED_FILL, AWAITED_SEARCH};
+use super::{FillStage, NodeConditions, NodeReport, listed, verb};
 
-fn waits_for(node: &NodeHealth, what: &str) -> bool {
-    node.waiting.iter().any(|wait| wait.what == what)
-}
+/// The subject of the [`problem`].
+const SUBJECT: &str = "filling";
 
 /// Whether a member that is being filled lacks chunks which no running member has. The dead members then stay on the
 /// roster, so that the summary goes on naming the machine to switch on.
-pub fn needs_absent_members(node: &NodeHealth) -> bool {
-    node.missing > 0 && waits_for(node, AWAITED_FILL)
+pub fn needs_absent_members(report: &NodeReport) -> bool {
+    report.health.missing > 0 && report.condition.fill == Some(FillStage::Receiving)
 }
 
 fn is_ready(node: &NodeHealth) -> bool {
@@ -28,7 +26,12 @@ fn is_ready(node: &NodeHealth) -> bool {
 }
 
 /// The members that may lack chunks which only those that are `down` have, and that cannot tell yet.
-pub(super) fn unverified(roster: &Roster, nodes: &[NodeHealth], down: &BTreeSet<NodeId>) -> BTreeSet<NodeId> {
+pub(super) fn unverified(
+    roster: &Roster,
+    nodes: &[NodeHealth],
+    conditions: &NodeConditions,
+    down: &BTreeSet<NodeId>,
+) -> BTreeSet<NodeId> {
     if down.is_empty() {
         return BTreeSet::new();
     }
@@ -37,9 +40,10 @@ pub(super) fn unverified(roster: &Roster, nodes: &[NodeHealth], down: &BTreeSet<
         let has_noticed = |id| node.margin.as_ref().is_some_and(|report| report.absent.contains(id));
         // After a chunk disk is replaced, the node knows what it lacks, but not yet whether a running member has it.
         let may_fetch_in_vain = !node.fetching.is_empty() && down.len() >= roster.tolerates();
+        let fill = conditions.get(&node.node).and_then(|condition| condition.fill);
         may_fetch_in_vain
-            || waits_for(node, AWAITED_SEARCH)
-            || (waits_for(node, AWAITED_FILL) && !down.iter().all(has_noticed))
+            || fill == Some(FillStage::Searching)
+            || (fill == Some(FillStage::Receiving) && !down.iter().all(has_noticed))
     };
     nodes.iter().filter(is_up).filter(is_unverified).map(|node| node.node).collect()
 }
@@ -51,8 +55,13 @@ pub(super) fn problem(unverified: &BTreeSet<NodeId>, down: &BTreeSet<NodeId>) ->
         listed(down)
     );
     HealthProblem::new(ProblemKind::COMPARING, Degraded, text)
-        .about("filling")
+        .about(SUBJECT)
         .remedy("start the nodes that are down, and keep their disks")
+}
+
+/// Whether `health` has found members that are [`unverified`].
+pub(super) fn has_unverified(health: &Health) -> bool {
+    health.problems.iter().any(|problem| problem.kind == ProblemKind::COMPARING && problem.subject == SUBJECT)
 }
 
 /// Why forgetting members may lose files.
@@ -68,7 +77,12 @@ pub enum RemovalRisk {
 
 impl RemovalRisk {
     /// The risk of forgetting `nodes`, by the `reports` of the members that have answered.
-    pub fn of(roster: &Roster, reports: &[NodeHealth], nodes: &BTreeSet<NodeId>) -> Option<Self> {
+    pub fn of(
+        roster: &Roster,
+        reports: &[NodeHealth],
+        conditions: &NodeConditions,
+        nodes: &BTreeSet<NodeId>,
+    ) -> Option<Self> {
         let answered: BTreeSet<NodeId> = reports.iter().map(|report| report.node).collect();
         let down = roster.members.keys().copied().filter(|id| !answered.contains(id)).collect();
         // The council has its own refusals for a stranger and for a live member.
@@ -81,7 +95,7 @@ impl RemovalRisk {
         if roster.tolerates() == 0 && roster.sole_holder().is_none_or(|holder| nodes.contains(&holder)) {
             return Some(Self::OneCopy);
         }
-        let mut unverified = unverified(roster, reports, &down);
+        let mut unverified = unverified(roster, reports, conditions, &down);
         // With so many members down, a newcomer may need this removal to become ready. It cannot search before that.
         if down.len() >= roster.majority() {
             for report in reports.iter().filter(|report| !is_ready(report)) {

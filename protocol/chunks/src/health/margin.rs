@@ -44,7 +44,7 @@ pub(super) fn report(
             && counted_for.is_none_or(|number| number >= roster.number)
             && n.margin.as_ref().map(|m| m.redundancy).unwrap_or_default() == health.redundancy
     };
-    let unverified = filling::unverified(roster, nodes, &members.down);
+    let unverified = filling::unverified(roster, nodes, facts.conditions, &members.down);
     if !unverified.is_empty() {
         findings.push(filling::problem(&unverified, &members.down));
     }

@@ -42,6 +42,15 @@ fn health(members: usize, down: &[usize], change: impl Fn(usize, &mut NodeHealth
 }
 
 fn health_of(roster: &Roster, down: &[usize], change: impl Fn(usize, &mut NodeHealth)) -> Health {
+    health_with(roster, down, &NodeConditions::new(), change)
+}
+
+fn health_with(
+    roster: &Roster,
+    down: &[usize],
+    conditions: &NodeConditions,
+    change: impl Fn(usize, &mut NodeHealth),
+) -> Health {
     let nodes: Vec<NodeHealth> = roster
         .members
         .keys()
@@ -69,6 +78,7 @@ fn health_of(roster: &Roster, down: &[usize], change: impl Fn(usize, &mut NodeHe
             standing: Ok(()),
             keys_at_risk: None,
             undecodable: &[],
+            conditions,
             keeps_history: false,
         },
         nodes,
@@ -299,6 +309,7 @@ fn too_few_members_for_the_copies_asked_for_is_said() {
         standing: Ok(()),
         keys_at_risk: None,
         undecodable: &[],
+        conditions: &NodeConditions::new(),
         keeps_history: false,
     };
     assert_eq!(judge(facts, nodes).status, HealthStatus::Ok, "one copy was asked for");
@@ -319,6 +330,7 @@ fn that_a_leave_takes_copies_along_is_said_while_it_lasts() {
                 standing: Ok(()),
                 keys_at_risk: None,
                 undecodable: &[],
+                conditions: &NodeConditions::new(),
                 keeps_history: false,
             },
             nodes,
@@ -341,6 +353,7 @@ fn a_member_that_is_alive_and_silent_counts_as_down() {
         standing: Ok(()),
         keys_at_risk: None,
         undecodable: &[],
+        conditions: &NodeConditions::new(),
         keeps_history: false,
     };
     let health = judge(facts, nodes);
@@ -368,6 +381,7 @@ fn the_successor_of_a_lost_disk_is_no_part_of_a_majority() {
                 standing: Ok(()),
                 keys_at_risk: None,
                 undecodable: &[],
+                conditions: &NodeConditions::new(),
                 keeps_history: false,
             };
             judge(facts, nodes.clone())
@@ -386,6 +400,7 @@ fn the_successor_of_a_lost_disk_is_no_part_of_a_majority() {
             standing: Ok(()),
             keys_at_risk: None,
             undecodable: &[],
+            conditions: &NodeConditions::new(),
             keeps_history: false,
         };
         assert_eq!(
@@ -405,6 +420,7 @@ fn who_is_not_admitted_cannot_say_more_than_that() {
         standing: Err("no seed answers"),
         keys_at_risk: None,
         undecodable: &[],
+        conditions: &NodeConditions::new(),
         keeps_history: false,
     };
     let health = judge(facts, vec![NodeHealth::idle(id("a"))]);
@@ -456,6 +472,7 @@ fn keys_that_a_change_of_the_cluster_key_would_end_are_no_small_thing() {
         standing: Ok(()),
         keys_at_risk: Some("they are sealed"),
         undecodable: &[],
+        conditions: &NodeConditions::new(),
         keeps_history: false,
     };
     assert!(judge(facts, vec![]).reasons.contains(&"they are sealed".to_owned()));
@@ -539,6 +556,7 @@ fn a_member_whose_absence_stops_the_sweep_of_history_is_reported() {
             standing: Ok(()),
             keys_at_risk: None,
             undecodable: &[],
+            conditions: &NodeConditions::new(),
             keeps_history,
         };
         assert_eq!(reasons(&judge(facts, nodes)).contains("history may not expire"), expected, "{factor}");

@@ -10,6 +10,7 @@ use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 
 use super::{AWAITED_ROOM, Replicator};
+use crate::health::FillStage;
 
 /// The problems that this node knows of, and its repair work. The counts come from the last complete pass over the disk and
 /// the work that it caused.
@@ -21,6 +22,8 @@ pub struct Health {
     /// Whether a search is outstanding: for chunks that only former or absent members had, or for files that need an
     /// unreadable chunk in doubt. Anti-entropy reveals neither.
     pub searching: bool,
+    /// `None` once this node is filled.
+    pub fill: Option<FillStage>,
     /// The number of the roster that the counts refer to.
     pub roster: Option<u64>,
     /// Chunks that an owner lacks, and for which this node is the first sender.
@@ -142,8 +145,11 @@ impl Replicator {
         let mut wait = |what: &str, until: Option<Instant>| {
             waiting.push(Waiting { what: what.into(), until_secs: until.map(|at| at.since(now).as_secs()) });
         };
-        if let Some(what) = self.search.awaited() {
-            wait(what, None);
+        let fill = self.search.stage();
+        match fill {
+            Some(FillStage::Receiving) => wait("a check that it has received all its chunks", None),
+            Some(FillStage::Searching) => wait("a search for chunks that only absent members have", None),
+            None => {}
         }
         if let Some(at) = self.rings.next_given_up() {
             wait("absent members to return before their chunks are copied", Some(at));
@@ -176,6 +182,7 @@ impl Replicator {
         let mut health = Health {
             redundancy: self.rings.redundancy(),
             roster: self.rings.roster_number(),
+            fill,
             absent,
             replaced,
             comparing: self.rounds.incomplete.map(|since| now.since(since)),

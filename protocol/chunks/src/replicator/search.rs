@@ -16,12 +16,7 @@ use kepler_types::time::Instant;
 
 use super::health::Health;
 use super::rules::Databases;
-
-/// What a node waits for while it is not filled. Other members recognize these words, so they must not change.
-pub const AWAITED_FILL: &str = "a check that it has received all its chunks";
-
-/// What it waits for instead, until it has searched without the absent members. These words must not change either.
-pub const AWAITED_SEARCH: &str = "a search for chunks that only absent members have";
+use crate::health::FillStage;
 
 /// The wait after a search that failed.
 const RETRY: Duration = Duration::from_secs(30);
@@ -196,11 +191,11 @@ impl Search {
         matches!(self.goal(), Some(SearchGoal::Losses | SearchGoal::Reach)) && self.result.is_none()
     }
 
-    /// What this node waits for, unless it is filled.
-    pub fn awaited(&self) -> Option<&'static str> {
+    /// `None` if this node is filled.
+    pub fn stage(&self) -> Option<FillStage> {
         self.goal()?;
         let is_unsearched = self.result.is_none() && !self.absences.is_empty();
-        Some(if is_unsearched { AWAITED_SEARCH } else { AWAITED_FILL })
+        Some(if is_unsearched { FillStage::Searching } else { FillStage::Receiving })
     }
 
     /// Adds the unreachable chunks to a health report.
@@ -288,7 +283,7 @@ mod tests {
             assert!(!search.may_hide_loss(), "the holders count what it lacks");
             search.handle_absences(NOW, outage());
             assert!(search.may_hide_loss());
-            assert_eq!(search.awaited(), Some(AWAITED_SEARCH));
+            assert_eq!(search.stage(), Some(FillStage::Searching));
             assert_eq!(run(&mut search, NOW, unreachable()), Some(Reach));
             assert_eq!(missing(&search), 1);
             search.handle_absences(NOW, Absences::new());
@@ -318,7 +313,7 @@ mod tests {
 
         let mut search = started(search.record);
         search.handle_absences(NOW, outage());
-        assert_eq!((search.awaited(), search.poll_timeout()), (None, None));
+        assert_eq!((search.stage(), search.poll_timeout()), (None, None));
         search.handle_roster(NOW, 2, members(1));
         assert!(search.may_hide_loss());
     }

@@ -7,9 +7,9 @@
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kepler_api::{FilesState, NodeHealth, SavingState, Summary};
+use kepler_api::{FilesState, SavingState, Summary};
 use kepler_catalog::roster::recoding::Goal;
-use kepler_chunks::health::{self, Facts, SummaryFacts};
+use kepler_chunks::health::{self, Facts, NodeReport, SummaryFacts};
 use kepler_types::node_id::NodeId;
 
 use super::Run;
@@ -194,17 +194,19 @@ impl Run<Node> {
         let view = node.view();
         let states = view.members().map(|member| (member.id, member.state)).collect();
         let standing = node.ready();
+        let reports = health::members(roster, &states).into_iter().map(|id| self.report_of(id, place));
+        let (nodes, conditions) = NodeReport::split(reports);
         let facts = Facts {
             roster,
             states: &states,
             successors: &health::successors(roster, view),
             standing: standing.as_ref().copied().map_err(String::as_str),
+            conditions: &conditions,
             keys_at_risk: None,
             undecodable: &[],
             keeps_history: false,
         };
-        let reports = health::members(roster, &states).into_iter().map(|id| self.report_of(id, place));
-        let health = health::judge(facts, reports.collect());
+        let health = health::judge(facts, nodes);
         let facts = SummaryFacts {
             me: self.world.nodes[place].id,
             now: self.world.wall(place),
@@ -220,12 +222,12 @@ impl Run<Node> {
         health::summarize(facts, health).summary
     }
 
-    fn report_of(&self, id: NodeId, asker: Place) -> NodeHealth {
+    fn report_of(&self, id: NodeId, asker: Place) -> NodeReport {
         match self.world.nodes.iter().position(|node| node.id == id) {
             Some(place) if self.reaches(asker, place) => {
                 self.node(place).report(&self.world.nodes[place].durable)
             }
-            _ => NodeHealth::silent(id),
+            _ => NodeReport::silent(id),
         }
     }
 }

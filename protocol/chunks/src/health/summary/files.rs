@@ -50,15 +50,14 @@ fn out_of_reach(roster: &Roster, machines: &Machines, health: &Health) -> Option
     let is_unreadable = [ProblemKind::CHUNKS_MISSING, ProblemKind::MARGIN, ProblemKind::ONE_COPY]
         .iter()
         .any(|kind| severity_of(kind, health) == Some(HealthStatus::Unavailable));
-    let unverified = filling::unverified(roster, &health.nodes, &machines.missing);
     let (state, tone, text) = if is_unreadable && holders.is_empty() {
         (Unavailable, Bad, "Some files cannot be read, because no machine has an intact copy.".to_owned())
     } else if is_unreadable {
         (Unavailable, Bad, format!("Some files cannot be read {while_away}."))
     } else if holders.len() > roster.tolerates() {
         (Unknown, Bad, format!("Some files may be unreadable {while_away}."))
-    } else if !holders.is_empty() && !unverified.is_empty() {
-        let cause = format!("{} may not have received them yet", named(&unverified));
+    } else if !holders.is_empty() && filling::has_unverified(health) {
+        let cause = "the running machines may not have received them yet";
         (Unknown, Warn, format!("Some files may be unreadable {while_away}: {cause}."))
     } else if holders.len() >= roster.copies_needed() {
         (Unknown, Warn, format!("Recently saved files may be unreadable {while_away}."))

@@ -33,6 +33,7 @@ fn a_leave_is_a_problem_only_while_something_holds_it_up() {
             standing: Ok(()),
             keys_at_risk: None,
             undecodable: &[],
+            conditions: &NodeConditions::new(),
             keeps_history: false,
         };
         waiting_commands(&judge(facts, nodes)).concat()

@@ -2,7 +2,7 @@
 
 use kepler_api::{
     DiskId, DiskState, DiskStatus, FilesState, MarginReport, SavingState, Space, Standing, SummaryReport,
-    SummaryTone, Waiting,
+    SummaryTone,
 };
 use kepler_testkit::samples;
 use kepler_types::level;
@@ -10,7 +10,6 @@ use kepler_types::time::UnixMillis;
 use kepler_types::view::Member;
 
 use super::*;
-use crate::replicator::{AWAITED_FILL, AWAITED_SEARCH};
 
 const NOW: UnixMillis = UnixMillis(1_800_000_000_000);
 const FIVE_MINUTES_AGO: UnixMillis = UnixMillis(NOW.0 - 300_000);
@@ -86,27 +85,35 @@ fn one_of_two_machines_serves_all_files_and_saves_none() {
 #[test]
 fn a_machine_that_is_not_filled_counts_only_once_it_has_searched_without_the_absent() {
     let roster = roster(3, 3);
-    for (awaited, has_noticed, missing, margin, state, risk) in [
-        (AWAITED_FILL, false, 0, None, FilesState::Unknown, Some(RemovalRisk::Unverified)),
-        (AWAITED_SEARCH, true, 0, None, FilesState::Unknown, Some(RemovalRisk::Unverified)),
-        (AWAITED_FILL, true, 9, Some(-1), FilesState::Unavailable, Some(RemovalRisk::MissingChunks)),
-        (AWAITED_FILL, true, 0, Some(1), FilesState::Safe, None),
-        ("something else", true, 9, Some(-1), FilesState::Unavailable, Some(RemovalRisk::MissingChunks)),
-        ("something else", false, 0, Some(1), FilesState::Unknown, None),
+    for (fill, has_noticed, missing, margin, state, risk) in [
+        (Some(FillStage::Receiving), false, 0, None, FilesState::Unknown, Some(RemovalRisk::Unverified)),
+        (Some(FillStage::Searching), true, 0, None, FilesState::Unknown, Some(RemovalRisk::Unverified)),
+        (
+            Some(FillStage::Receiving),
+            true,
+            9,
+            Some(-1),
+            FilesState::Unavailable,
+            Some(RemovalRisk::MissingChunks),
+        ),
+        (Some(FillStage::Receiving), true, 0, Some(1), FilesState::Safe, None),
+        (None, true, 9, Some(-1), FilesState::Unavailable, Some(RemovalRisk::MissingChunks)),
+        (None, false, 0, Some(1), FilesState::Unknown, None),
     ] {
-        let health = health(3, &[2], |_, node| {
+        let condition = NodeCondition { fill };
+        let conditions = [(id("n0"), condition.clone())].into();
+        let health = health_with(&roster, &[2], &conditions, |_, node| {
             let absent = Vec::from_iter(has_noticed.then(|| id("n2")));
             node.margin = Some(MarginReport { absent, ..MarginReport::default() });
-            node.waiting.push(Waiting { what: awaited.to_owned(), until_secs: None });
             node.missing = missing;
         });
-        assert_eq!(health.margin, margin, "{awaited}");
-        let keeps_absent = crate::health::needs_absent_members(&health.nodes[0]);
-        assert_eq!(keeps_absent, (awaited, missing) == (AWAITED_FILL, 9), "{awaited}");
-        let risk_of = |node| RemovalRisk::of(&roster, &health.nodes[..2], &[id(node)].into());
-        assert_eq!((risk_of("n2"), risk_of("n1")), (risk, None), "{awaited}");
+        assert_eq!(health.margin, margin, "{fill:?}");
+        let keeps_absent = needs_absent_members(&NodeReport { health: health.nodes[0].clone(), condition });
+        assert_eq!(keeps_absent, (fill, missing) == (Some(FillStage::Receiving), 9), "{fill:?}");
+        let risk_of = |node| RemovalRisk::of(&roster, &health.nodes[..2], &conditions, &[id(node)].into());
+        assert_eq!((risk_of("n2"), risk_of("n1")), (risk, None), "{fill:?}");
         let files = report(&roster, health, 1 << 30).summary.files;
-        assert_eq!(files.state, state, "{awaited}");
+        assert_eq!(files.state, state, "{fill:?}");
         assert_eq!(files.text.contains("while n2 is away"), risk.is_some(), "{}", files.text);
     }
 }
@@ -118,9 +125,16 @@ fn a_machine_with_a_new_chunk_disk_is_no_copy_while_the_other_holder_is_away() {
     let mut roster = roster(3, 3);
     let health = health(3, &[2], |_, node| node.fetching.push(ChunkId::of(Codec::Raw, b"photo")));
     let absent = [id("n2")].into();
-    assert_eq!(RemovalRisk::of(&roster, &health.nodes[..2], &absent), None, "a third copy is running");
+    assert_eq!(
+        RemovalRisk::of(&roster, &health.nodes[..2], &NodeConditions::new(), &absent),
+        None,
+        "a third copy is running"
+    );
     roster.arrangement.copies = Some(2);
-    assert_eq!(RemovalRisk::of(&roster, &health.nodes[..2], &absent), Some(RemovalRisk::Unverified));
+    assert_eq!(
+        RemovalRisk::of(&roster, &health.nodes[..2], &NodeConditions::new(), &absent),
+        Some(RemovalRisk::Unverified)
+    );
     let files = report(&roster, health, 1 << 30).summary.files;
     assert!(files.text.starts_with("Some files may be unreadable while n2 is away"), "{}", files.text);
 }
@@ -130,19 +144,23 @@ fn forgetting_a_member_of_a_cluster_with_one_copy_is_a_risk() {
     let mut roster = roster(3, 3);
     roster.arrangement.copies = Some(1);
     let health = health(3, &[2], |_, _| ());
-    assert_eq!(RemovalRisk::of(&roster, &health.nodes[..2], &[id("n2")].into()), Some(RemovalRisk::OneCopy));
+    assert_eq!(
+        RemovalRisk::of(&roster, &health.nodes[..2], &NodeConditions::new(), &[id("n2")].into()),
+        Some(RemovalRisk::OneCopy)
+    );
 }
 
 #[test]
 fn a_newcomer_does_not_block_the_removal_that_it_waits_for() {
     let health = health(6, &[], |n, node| {
         if n == 0 {
-            node.waiting.push(Waiting { what: AWAITED_SEARCH.to_owned(), until_secs: None });
             node.standing =
                 Some(Standing { waiting_for: Some("the floor".to_owned()), ..Standing::default() });
         }
     });
-    let risk = |up: usize| RemovalRisk::of(&roster(6, 3), &health.nodes[..up], &[id("n5")].into());
+    let conditions = [(id("n0"), NodeCondition { fill: Some(FillStage::Searching) })].into();
+    let risk =
+        |up: usize| RemovalRisk::of(&roster(6, 3), &health.nodes[..up], &conditions, &[id("n5")].into());
     assert_eq!(risk(5), Some(RemovalRisk::Unverified));
     assert_eq!(risk(4), None);
 }

@@ -1,0 +1,100 @@
+//! A member's answer to the health query. [`NodeHealth`] is frozen, so later facts travel beside it.
+
+use std::collections::BTreeMap;
+
+use kepler_api::NodeHealth;
+use kepler_types::node_id::NodeId;
+use minicbor::{Decode, Encode};
+
+/// How far a member that is not filled yet has checked its chunks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum FillStage {
+    /// It may lack chunks, and reports those that only the absent members have.
+    #[n(0)]
+    Receiving,
+    /// It has yet to search without the absent members.
+    #[n(1)]
+    Searching,
+}
+
+/// The facts that releases before 0.5.0 do not report.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
+#[cbor(map)]
+pub struct NodeCondition {
+    /// `None` once the member is filled.
+    #[n(0)]
+    pub fill: Option<FillStage>,
+}
+
+/// The condition of each member.
+pub type NodeConditions = BTreeMap<NodeId, NodeCondition>;
+
+/// All that a member says of its health.
+#[derive(Clone, Debug, PartialEq)]
+pub struct NodeReport {
+    /// The part that the API shows.
+    pub health: NodeHealth,
+    /// The part that only members see.
+    pub condition: NodeCondition,
+}
+
+/// [`Answer::Health`](kepler_api::wire::Answer::Health) with a second field, which a reader of that type skips.
+#[derive(Encode, Decode)]
+enum HealthAnswer {
+    #[n(0)]
+    Health(#[n(0)] NodeHealth, #[n(1)] Option<NodeCondition>),
+}
+
+impl NodeReport {
+    /// The report of a member that did not answer.
+    pub fn silent(node: NodeId) -> Self {
+        Self { health: NodeHealth::silent(node), condition: NodeCondition::default() }
+    }
+
+    /// Encodes the answer to the health query.
+    pub fn into_answer(self) -> Vec<u8> {
+        let answer = HealthAnswer::Health(self.health, Some(self.condition));
+        minicbor::to_vec(answer).expect("writing to memory cannot fail")
+    }
+
+    /// Decodes the answer of any release; `None` if the bytes are no such answer.
+    pub fn from_answer(bytes: &[u8]) -> Option<Self> {
+        let HealthAnswer::Health(health, condition) = minicbor::decode(bytes).ok()?;
+        Some(Self { health, condition: condition.unwrap_or_default() })
+    }
+
+    /// Separates the two parts of each report.
+    pub fn split(reports: impl IntoIterator<Item = Self>) -> (Vec<NodeHealth>, NodeConditions) {
+        let mut nodes = Vec::new();
+        let mut conditions = NodeConditions::new();
+        for Self { health, condition } in reports {
+            conditions.insert(health.node, condition);
+            nodes.push(health);
+        }
+        (nodes, conditions)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use kepler_api::wire::Answer;
+    use kepler_types::wire::Message as _;
+
+    use super::*;
+
+    #[test]
+    fn releases_with_and_without_the_condition_read_each_other() {
+        let health = NodeHealth::idle("a".parse().unwrap());
+        let condition = NodeCondition { fill: Some(FillStage::Searching) };
+        let report = NodeReport { health: health.clone(), condition };
+        let earlier = Answer::Health(Box::new(health.clone()));
+
+        let bytes = report.clone().into_answer();
+        assert_eq!(NodeReport::from_answer(&bytes), Some(report));
+        assert_eq!(Answer::from_bytes(&bytes).unwrap(), earlier);
+        let expected = NodeReport { health, condition: NodeCondition::default() };
+        assert_eq!(NodeReport::from_answer(&earlier.to_bytes()), Some(expected));
+        assert_eq!(NodeReport::from_answer(&Answer::Accepted.to_bytes()), None);
+    }
+}
