@@ -9,3 +9,4 @@ pub(crate) mod probe;
 pub(crate) mod set;
 pub(crate) mod space;
 pub(crate) mod watch;
+pub(crate) mod write_check;

@@ -118,8 +118,8 @@ impl From<rusqlite::Error> for OpenError {
 #[error("{action} {path}")]
 pub struct DiskError {
     action: &'static str,
-    path: PathBuf,
-    source: io::Error,
+    pub(crate) path: PathBuf,
+    pub(crate) source: io::Error,
 }
 
 impl DiskError {

@@ -29,6 +29,7 @@ mod spare;
 mod statements;
 mod sums;
 mod unreadable;
+mod unwritable;
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::Ordering;

@@ -42,6 +42,7 @@ use tokio::sync::{Mutex, MutexGuard, OwnedMutexGuard};
 use tracing::warn;
 
 pub(crate) use self::blocks::{block_sums, has_block_sums, note_block_sums};
+pub(crate) use self::files::create_folder;
 pub(crate) use self::files::{DurableFile, Sink};
 use self::hashed::{FileState, VerifiedFiles};
 use self::open_files::{OpenChunk, OpenFiles};
@@ -215,6 +216,11 @@ impl Blobs {
     /// is the inner error, because it leaves the transaction intact.
     pub fn write_small(&self, db: &Connection, bytes: &[u8]) -> rusqlite::Result<Result<i64, DiskError>> {
         let place = if bytes.len() > IN_DATABASE { self.packs.append(bytes) } else { Ok(None) };
+        if let Err(error) = &place {
+            self.disks
+                .data_dir()
+                .update(|state| state.failed_writes.pack = Some(error.path.as_path().into()));
+        }
         match place.transpose() {
             Some(place) => Ok(place),
             None => {

@@ -14,6 +14,7 @@ use kepler_types::time::Instant;
 use parking_lot::{Mutex, RwLock};
 
 use super::gate::{Gate, Turn};
+use super::write_check::FailedWrites;
 use crate::error::StalledDiskError;
 use crate::layout::Layout;
 
@@ -153,6 +154,7 @@ pub(crate) struct State {
     pub volume: Volume,
     /// An operation has failed, and no test write has been made since.
     pub is_suspect: bool,
+    pub failed_writes: FailedWrites,
     /// Its marker has gone since the last check. Repair waits for that check, which starts the repair delay.
     pub is_unmounted: bool,
     /// It may have files that the database does not place on it.
@@ -217,6 +219,7 @@ impl Disk {
             role: Role::InUse,
             volume: Volume::default(),
             is_suspect: false,
+            failed_writes: FailedWrites::default(),
             is_unmounted: false,
             needs_scan: false,
             is_scanning: false,
@@ -270,6 +273,12 @@ impl Disk {
     /// through its database instead.
     pub fn suspect(&self) {
         self.state.lock().is_suspect = self.id != DiskId::DATA_DIR;
+    }
+
+    /// Notes that the file of a chunk could not be written.
+    pub fn note_failed_file(&self, id: ChunkId, bytes: u64) {
+        self.suspect();
+        self.update(|state| state.failed_writes.file = Some((id, bytes)));
     }
 
     /// Whether its marker is still there; between two checks it may have been unmounted. If so, whatever was just done in

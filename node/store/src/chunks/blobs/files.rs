@@ -96,7 +96,7 @@ impl Sink {
             .create_new(true)
             .mode(0o600)
             .open(&path)
-            .inspect_err(|_| claim.disk.suspect())
+            .inspect_err(|_| claim.disk.note_failed_file(id, expected))
             .map_err(DiskError::when("create", &path))?;
         let (verifier, is_cached) = ((!verified).then(|| Verifier::new(id, expected, None)), verified);
         let appender = if verified { Appender::buffered(file) } else { Appender::direct(file) };
@@ -141,7 +141,7 @@ impl Sink {
                 None => self.blocks.update(bytes),
             }
         }
-        let appended = self.appender.append(pieces).inspect_err(|_| self.claim.disk.suspect());
+        let appended = self.appender.append(pieces).inspect_err(|_| self.note_failure());
         Ok(appended.map_err(DiskError::when("write", &self.path))?)
     }
 
@@ -151,7 +151,7 @@ impl Sink {
             return Err(self.wrong_size());
         }
         self.verifier.take().map_or(Ok(()), Verifier::finish)?;
-        self.make_durable().inspect_err(|_| self.claim.disk.suspect())?;
+        self.make_durable().inspect_err(|_| self.note_failure())?;
         let (sums, room) = (std::mem::take(&mut self.blocks).finish(), std::mem::take(&mut self.room));
         Ok(DurableFile { disk: self.claim.disk.id, sums, _held: Some((room, self.claim.clone())) })
     }
@@ -187,6 +187,10 @@ impl Sink {
         synced.map_err(DiskError::when("sync", &folder))
     }
 
+    fn note_failure(&self) {
+        self.claim.disk.note_failed_file(self.id, self.expected);
+    }
+
     fn wrong_size(&self) -> WriteError {
         WriteError::Size { id: self.id, expected: self.expected, actual: self.written }
     }
@@ -202,7 +206,7 @@ impl Drop for Sink {
 }
 
 /// Creates `chunks/ab/cd` and makes both entries durable.
-fn create_folder(folder: &Path) -> Result<(), DiskError> {
+pub(crate) fn create_folder(folder: &Path) -> Result<(), DiskError> {
     let outer = folder.parent().expect("a chunk's folder has a parent");
     let chunks = outer.parent().expect("it lies in chunks/");
     for (path, parent) in [(outer, chunks), (folder, outer)] {
