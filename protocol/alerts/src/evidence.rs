@@ -6,7 +6,7 @@
 use kepler_api::{Health, NodeHealth, ProblemId, ProblemKind as Kind, TaskState};
 
 /// Problems whose subject is a member, or `member:part`, and which only that member can report.
-const SELF_REPORTED: [Kind; 12] = [
+const SELF_REPORTED: [Kind; 13] = [
     Kind::ADOPTED_DISK,
     Kind::CHUNKS_UNREADABLE,
     Kind::CLOCK,
@@ -19,6 +19,7 @@ const SELF_REPORTED: [Kind; 12] = [
     Kind::SCRUB_PAUSED,
     Kind::SLOW_DISK,
     Kind::TASK,
+    Kind::WRITES_FAILING,
 ];
 
 /// Whether `health` would show the problem if it still existed.

@@ -225,6 +225,8 @@ kinds! {
 
     /// A member has no room left.
     FULL = "full";
+    /// A member cannot store chunks, although it has room.
+    WRITES_FAILING = "writes-failing";
     /// A disk is not in normal use.
     DISK = "disk";
     /// A member's disk takes long for each commit.

@@ -6,7 +6,7 @@
 //! | --- | --- |
 //! | `unavailable` | chunks without a reachable copy; names whose home replicas have no majority that can vote; no majority of the roster; the asked node is not admitted |
 //! | `at-risk` | chunks with one reachable copy where there should be more; a cluster of one that should keep several |
-//! | `degraded` | a member away, silent, not ready, or not compared with yet; an owner without its copy; fewer members than copies; one copy on several members; copies owed for long; a node that is full; a disk that is missing, has failed or has read errors; repair or scrub paused; a leave or a removal that cannot go on; a wrong clock; nodes on one machine without a common `ZONE`; members without a common API token; a background task or an alert that keeps failing |
+//! | `degraded` | a member away, silent, not ready, or not compared with yet; an owner without its copy; fewer members than copies; one copy on several members; copies owed for long; a node that is full or cannot write; a disk that is missing, has failed or has read errors; repair or scrub paused; a leave or a removal that cannot go on; a wrong clock; nodes on one machine without a common `ZONE`; members without a common API token; a background task or an alert that keeps failing |
 //! | `ok` | none of it. Chunks that move after a join or a decommission are no fault |
 //!
 //! While chunks are coded, a [`margin`] of zero is `at-risk` too, and one below zero `unavailable`.

@@ -68,6 +68,8 @@ pub struct Disk {
     pub failing: u32,
     /// Whether writes fail with ENOSPC.
     pub full: bool,
+    /// Whether no file can be created, also after a crash.
+    pub is_read_only: bool,
     /// The outage that lasts now, also across a crash.
     pub outage: Option<Outage>,
 }
@@ -89,7 +91,7 @@ impl Disk {
     /// # Errors
     /// EIO and ENOSPC, as set; the file may then hold anything.
     pub fn write(&mut self, path: &str, chunk: ChunkId) -> Result<(), DiskError> {
-        if self.outage == Some(Outage::Unplugged) {
+        if self.outage == Some(Outage::Unplugged) || self.is_read_only {
             return Err(DiskError::Io);
         }
         self.next += 1;

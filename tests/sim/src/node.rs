@@ -138,7 +138,8 @@ impl Node {
         // A file has two chunks.
         report.room_left = room.load().room.filter(|left| *left < 2 * CHUNK_BYTES);
         report.standing = Some(Standing { waiting_for: self.ready().err(), ..Standing::default() });
-        NodeReport { health: report, condition: NodeCondition { fill: health.fill } }
+        let write_failure = room.disk.is_read_only.then(|| "read-only".to_owned());
+        NodeReport { health: report, condition: NodeCondition { fill: health.fill, write_failure } }
     }
 
     fn place_of(&self, node: &NodeId) -> Option<Place> {

@@ -55,7 +55,7 @@ impl Driver {
         let room = MAX_WAITING.saturating_sub(health.waiting.len() + for_disks.iter().len());
         let commands = self.waiting_commands().into_iter().take(room);
         let counts = health.counts(self.handles.me);
-        let condition = NodeCondition { fill: health.fill };
+        let condition = NodeCondition { fill: health.fill, ..NodeCondition::default() };
         let health = NodeHealth {
             scrub,
             room_left,

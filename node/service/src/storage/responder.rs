@@ -153,7 +153,8 @@ impl Responder {
     }
 
     async fn own_report_unboxed(&self) -> Option<NodeReport> {
-        let NodeReport { mut health, condition } = self.replicator.health().await?;
+        let NodeReport { mut health, mut condition } = self.replicator.health().await?;
+        condition.write_failure = self.store.space().write_failure().await;
         match self.store.queue().status().await {
             Ok(queue) => {
                 health.queue_depth = queue.depth;

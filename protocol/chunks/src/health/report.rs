@@ -25,6 +25,9 @@ pub struct NodeCondition {
     /// `None` once the member is filled.
     #[n(0)]
     pub fill: Option<FillStage>,
+    /// Why it cannot store chunks although it has room.
+    #[n(1)]
+    pub write_failure: Option<String>,
 }
 
 /// The condition of each member.
@@ -86,7 +89,8 @@ mod tests {
     #[test]
     fn releases_with_and_without_the_condition_read_each_other() {
         let health = NodeHealth::idle("a".parse().unwrap());
-        let condition = NodeCondition { fill: Some(FillStage::Searching) };
+        let condition =
+            NodeCondition { fill: Some(FillStage::Searching), write_failure: Some("read-only".to_owned()) };
         let report = NodeReport { health: health.clone(), condition };
         let earlier = Answer::Health(Box::new(health.clone()));
 

@@ -21,6 +21,7 @@ pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], health: &Health, f
     // Each member has problems of its own here, so that the first full disk does not hide the second.
     findings.extend(nodes.iter().filter_map(paused_repair));
     findings.extend(nodes.iter().filter_map(|node| full(facts, nodes, node)));
+    findings.extend(nodes.iter().filter_map(|node| failing_writes(facts, node.node)));
     for check in [paused_scrub, slow_disk] {
         findings.extend(nodes.iter().filter_map(check));
     }
@@ -149,6 +150,13 @@ fn full(facts: &Facts<'_>, nodes: &[NodeHealth], node: &NodeHealth) -> Option<He
         "{first}{make_room}, or delete files with `kepler rm --purge`, which frees their space after GC_GRACE_SECS{better}"
     );
     Some(HealthProblem::new(ProblemKind::FULL, Degraded, text).on(id).remedy(remedy))
+}
+
+fn failing_writes(facts: &Facts<'_>, node: NodeId) -> Option<HealthProblem> {
+    let cause = facts.conditions.get(&node)?.write_failure.as_ref()?;
+    let text = format!("{node} cannot write to its disk");
+    let problem = HealthProblem::new(ProblemKind::WRITES_FAILING, Degraded, text).on(node).caused_by(cause);
+    Some(problem.remedy("Check that its folders are writable, and that `df -i` shows free inodes"))
 }
 
 fn slow_disk(node: &NodeHealth) -> Option<HealthProblem> {

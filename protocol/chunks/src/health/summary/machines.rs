@@ -28,6 +28,8 @@ pub(super) struct Machines {
     pub voting: BTreeSet<NodeId>,
     /// Those without room.
     pub full: BTreeSet<NodeId>,
+    /// Those whose writes fail although they have room.
+    pub unwritable: BTreeSet<NodeId>,
     /// Those with several disks, of which the database's is full.
     pub with_full_database: BTreeSet<NodeId>,
     /// Those with a disk that cannot be read.
@@ -43,12 +45,15 @@ impl Machines {
             facts.roster.iter().flat_map(|roster| roster.members.keys().copied()).collect();
         let present = &those(&|node| node.answered) - &successors(facts.roster, facts.view);
         let ready = those(&|node| present.contains(&node.node) && is_ready(facts, node));
+        let write_failures =
+            health.problems.iter().filter(|problem| problem.kind == ProblemKind::WRITES_FAILING);
         Self {
             all: health.nodes.iter().map(|node| presence(facts, node)).collect(),
             away: those(&|node| !node.answered),
             missing: &members - &present,
             voting: &members & &ready,
             full: those(&|node| node.room_left.is_some()),
+            unwritable: write_failures.filter_map(|problem| problem.node).collect(),
             with_full_database: those(&|node| node.disks.iter().any(has_full_database)),
             with_missing_disk: those(&|node| node.disks.iter().any(is_missing)),
         }

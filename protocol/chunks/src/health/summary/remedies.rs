@@ -77,6 +77,10 @@ fn for_problem(problem: &HealthProblem) -> Option<Remedy> {
         Remedy::new("resume-repair", "Resume the repair.").command("kepler repair --resume --all")
     } else if is(&[Kind::SCRUB_PAUSED]) {
         Remedy::new("resume-scrub", "Resume the check of the disks.").command("kepler scrub --resume --all")
+    } else if is(&[Kind::WRITES_FAILING]) {
+        let node = problem.node?;
+        let text = format!("Make the disk of {node} writable: it may be read-only, or hold too many files.");
+        Remedy::new("fix-writes", text).about(node.as_str())
     } else if is(&[Kind::DISK, Kind::SLOW_DISK, Kind::CORRUPTION, Kind::CHUNKS_UNREADABLE]) {
         let node = problem.node?;
         check_disks(node, format!("Check the disks of {node}."))

@@ -8,7 +8,7 @@ use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 
 use super::SummaryFacts;
-use super::machines::Machines;
+use super::machines::{Machines, named};
 use crate::health::{ALL_NAMES, hosts, names_without_majority};
 use crate::quorum;
 
@@ -22,11 +22,14 @@ pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Hea
         None => (Stopped, "Saving does not work on this machine yet."),
     };
     let tone = match state {
-        Works if machines.away.is_empty() => SummaryTone::Good,
+        Works if machines.away.is_empty() && machines.unwritable.is_empty() => SummaryTone::Good,
         Works => SummaryTone::Warn,
         _ => SummaryTone::Bad,
     };
     let mut sentences = machines.absences(facts);
+    if !machines.unwritable.is_empty() {
+        sentences.push(format!("{} cannot write to disk.", named(&machines.unwritable)));
+    }
     sentences.push(verdict.to_owned());
     SavingAnswer::new(state, tone, sentences.join(" "))
 }
@@ -45,9 +48,11 @@ fn verdict(
     let needed = quorum::Config::of(Durability::Quorum, roster, facts.view).needed();
     let holders = roster.sole_holder().map_or(members, |holder| [holder].into());
     let present = &holders - &machines.missing;
-    let with_room = &present - &machines.full;
+    let writable = &present - &machines.unwritable;
+    let refusing = &machines.full | &machines.unwritable;
+    let with_room = &writable - &machines.full;
     let with_any_room =
-        health.nodes.iter().filter(|node| present.contains(&node.node) && node.room_left != Some(0));
+        health.nodes.iter().filter(|node| writable.contains(&node.node) && node.room_left != Some(0));
     let full_databases = &machines.with_full_database;
     let needs_full_database = full_databases.contains(&facts.me)
         || names_without_majority(roster, &(&not_voting | full_databases)) > blocked
@@ -56,6 +61,8 @@ fn verdict(
 
     if blocked_by_absence >= ALL_NAMES || present.len() < needed {
         (Stopped, "Saving does not work, because too few machines are running.")
+    } else if writable.len() < needed {
+        (Stopped, "Saving does not work.")
     } else if with_any_room.count() < needed {
         (Stopped, "Saving does not work, because there is no room.")
     } else if with_room.len() < needed {
@@ -68,8 +75,8 @@ fn verdict(
         (Limited, "Saving may fail, because this machine is not ready.")
     } else if blocked > 0.0 || with_room.iter().filter(is_on_ring).count() < needed {
         (Limited, "Saving may fail, because too few machines are ready.")
-    } else if machines.full.len() + machines.missing.len() > quorum::FALLBACKS {
-        (Limited, "Saving may fail, because many machines are full or away.")
+    } else if refusing.len() + machines.missing.len() > quorum::FALLBACKS {
+        (Limited, "Saving may fail, because many machines are full, faulty or away.")
     } else if roster.members.len() == 2 {
         (Works, "Saving works, as long as both machines are on.")
     } else {

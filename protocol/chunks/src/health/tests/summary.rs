@@ -100,7 +100,7 @@ fn a_machine_that_is_not_filled_counts_only_once_it_has_searched_without_the_abs
         (None, true, 9, Some(-1), FilesState::Unavailable, Some(RemovalRisk::MissingChunks)),
         (None, false, 0, Some(1), FilesState::Unknown, None),
     ] {
-        let condition = NodeCondition { fill };
+        let condition = NodeCondition { fill, ..NodeCondition::default() };
         let conditions = [(id("n0"), condition.clone())].into();
         let health = health_with(&roster, &[2], &conditions, |_, node| {
             let absent = Vec::from_iter(has_noticed.then(|| id("n2")));
@@ -158,7 +158,8 @@ fn a_newcomer_does_not_block_the_removal_that_it_waits_for() {
                 Some(Standing { waiting_for: Some("the floor".to_owned()), ..Standing::default() });
         }
     });
-    let conditions = [(id("n0"), NodeCondition { fill: Some(FillStage::Searching) })].into();
+    let conditions =
+        [(id("n0"), NodeCondition { fill: Some(FillStage::Searching), ..NodeCondition::default() })].into();
     let risk =
         |up: usize| RemovalRisk::of(&roster(6, 3), &health.nodes[..up], &conditions, &[id("n5")].into());
     assert_eq!(risk(5), Some(RemovalRisk::Unverified));
@@ -223,4 +224,26 @@ fn a_full_witness_is_no_reason_to_delete_files() {
     roster.arrangement.tokens.insert(id("n2"), 0);
     let health = health_of(&roster, &[], |n, node| node.room_left = (n == 2).then_some(0));
     assert_eq!(report(&roster, health, 1 << 30).summary.remedies, []);
+}
+
+#[test]
+fn a_machine_whose_writes_fail_does_not_count_for_saving() {
+    let condition = NodeCondition { write_failure: Some("/data: read-only".to_owned()), fill: None };
+    let conditions = [(id("n0"), condition)].into();
+    for (machines, down, state) in [
+        (1, &[][..], SavingState::Stopped),
+        (2, &[], SavingState::Stopped),
+        (3, &[], SavingState::Works),
+        (3, &[2], SavingState::Stopped),
+    ] {
+        let roster = roster(machines, 3);
+        let mut report = report(&roster, health_with(&roster, down, &conditions, |_, _| ()), 1 << 30);
+        let saving = &report.summary.saving;
+        assert_eq!(saving.state, state, "{machines} without {down:?}");
+        assert!(saving.tone >= SummaryTone::Warn && saving.text.contains("n0 cannot write"), "{saving:?}");
+        assert!(actions(&report).contains(&"fix-writes"));
+        assert!(reasons(&report.health).contains("/data: read-only"));
+        report.health.redact();
+        assert!(!reasons(&report.health).contains("/data"), "only an admin sees paths");
+    }
 }
