@@ -1,6 +1,6 @@
 //! Gathers what the members hold and have free, for the decisions of [`kepler_chunks::room`].
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kepler_api as api;
 use kepler_catalog::roster::Roster;
@@ -22,12 +22,16 @@ impl Cluster {
         self.last_room(&BTreeSet::new())
     }
 
-    fn last_room(&self, except: &BTreeSet<NodeId>) -> ClusterRoom {
+    pub(super) fn last_room(&self, except: &BTreeSet<NodeId>) -> ClusterRoom {
+        ClusterRoom::new(self.last_loads(except))
+    }
+
+    fn last_loads(&self, except: &BTreeSet<NodeId>) -> BTreeMap<NodeId, Load> {
         let view = self.view();
         let has_left = |node: &NodeId| view.member(node).is_none_or(|member| member.state == State::Left);
         let heard = self.heard.lock();
         let reports = heard.iter().filter(|(node, _)| !except.contains(node) && !has_left(node));
-        ClusterRoom::new(reports.map(|(node, heard)| (*node, heard.load)).collect())
+        reports.map(|(node, heard)| (*node, heard.load)).collect()
     }
 
     /// By the members that answer now. The periodic figures may be from before a large upload.
@@ -86,20 +90,15 @@ impl Cluster {
         kept.into_iter().collect()
     }
 
-    /// The bytes of files that are stored, and that still fit on the members that are up.
+    /// The bytes of files that are stored, and that still fit.
     pub(super) fn space(&self, roster_status: &RosterStatus, view: &View) -> Option<api::Space> {
         let roster = roster_status.roster()?;
-        let load_of = |node: &NodeId| self.heard.lock().get(node).map(|heard| heard.load).unwrap_or_default();
-        let own_room = load_of(&self.handles.me).room.unwrap_or(u64::MAX);
-        let loads = view.members().filter(|member| member.state.is_on_ring()).map(|member| {
-            let load = load_of(&member.id);
-            // A member that has not reported its room, or is too old to, is assumed to have no more than this node.
-            let assumed = member.metadata.capacity.saturating_sub(load.used).min(own_room);
-            Load { room: load.room.or(Some(assumed)), ..load }
-        });
-        let api::Space { used, free } =
-            space::of(&Vec::from_iter(loads), roster.copies(), roster.redundancy().scheme())?;
-        let usable = self.last_room(&BTreeSet::new()).usable_bytes(roster, roster_status.ring());
-        Some(api::Space { used, free: free.min(usable.saturating_sub(used)) })
+        space::of_cluster(
+            self.handles.me,
+            roster,
+            roster_status.ring(),
+            view,
+            self.last_loads(&BTreeSet::new()),
+        )
     }
 }

@@ -8,20 +8,25 @@ use kepler_testkit::samples;
 use kepler_types::level;
 use kepler_types::time::UnixMillis;
 use kepler_types::view::Member;
+use kepler_types::wire::Load;
 
 use super::*;
 
 const NOW: UnixMillis = UnixMillis(1_800_000_000_000);
 const FIVE_MINUTES_AGO: UnixMillis = UnixMillis(NOW.0 - 300_000);
 
-/// If `n1` is away, it has stopped cleanly. Any other has crashed. A second backup has failed.
-fn report(roster: &Roster, health: Health, free: u64) -> SummaryReport {
+fn view_of(roster: &Roster, health: &Health) -> View {
     let members = health.nodes.iter().map(|node| {
         let metadata = samples::metadata(roster.members[&node.node].key, level::CURRENT);
         let state = if node.answered { State::Alive } else { State::Dead };
         Member { id: node.node, state, incarnation: 1, metadata }
     });
-    let view = View::new(1 << 30, members);
+    View::new(1 << 30, members)
+}
+
+/// If `n1` is away, it has stopped cleanly. Any other has crashed. A second backup has failed.
+fn report(roster: &Roster, health: Health, free: u64) -> SummaryReport {
+    let view = view_of(roster, &health);
     let failed_backups = Vec::from_iter((health.backups > Some(1)).then(|| "usb".to_owned()));
     let facts = SummaryFacts {
         me: id("n0"),
@@ -245,5 +250,31 @@ fn a_machine_whose_writes_fail_does_not_count_for_saving() {
         assert!(reasons(&report.health).contains("/data: read-only"));
         report.health.redact();
         assert!(!reasons(&report.health).contains("/data"), "only an admin sees paths");
+    }
+}
+
+#[test]
+fn the_room_does_not_grow_when_machines_go_off() {
+    let mut random = fastrand::Rng::with_seed(1);
+    for _ in 0..200 {
+        let machines = random.usize(2..=5);
+        let mut roster = roster(machines, random.u8(1..=3));
+        roster.redundancy = (machines > 2 && random.bool()).then(|| "2+1".parse().unwrap());
+        let mut loads = BTreeMap::new();
+        for node in roster.members.keys() {
+            let disk = random.bool().then_some(1);
+            loads.insert(
+                *node,
+                Load { used: random.u64(..1 << 28), room: Some(random.u64(..1 << 30)), disk, foreign: None },
+            );
+        }
+        let ring = roster.ring();
+        let free_with = |running: usize| {
+            let down = Vec::from_iter(running..machines);
+            let view = view_of(&roster, &health_of(&roster, &down, |_, _| ()));
+            crate::space::of_cluster(id("n0"), &roster, &ring, &view, loads.clone()).unwrap().free
+        };
+        let rooms = Vec::from_iter((1..=machines).map(free_with));
+        assert!(rooms.is_sorted(), "{rooms:?} of {loads:?}");
     }
 }
