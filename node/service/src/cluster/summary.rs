@@ -49,7 +49,8 @@ impl Cluster {
                 is_ready: self.readiness().is_ok(),
                 clean_stops: &clean_stops,
                 last_heard: &last_heard,
-                space: if shows_space { self.space(&roster_status, &view) } else { None },
+                space: self.space(&roster_status, &view),
+                shows_space,
                 last_backup,
                 failed_backups: &failed_backups,
             };

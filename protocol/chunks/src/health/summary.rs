@@ -49,8 +49,10 @@ pub struct SummaryFacts<'a> {
     pub clean_stops: &'a BTreeMap<NodeId, UnixMillis>,
     /// When each member was last heard.
     pub last_heard: &'a BTreeMap<NodeId, UnixMillis>,
-    /// `None` if it is unknown, or hidden from the caller.
+    /// `None` if it is unknown.
     pub space: Option<Space>,
+    /// Whether the caller may see the space.
+    pub shows_space: bool,
     /// The time of the newest complete snapshot of any backup.
     pub last_backup: Option<UnixMillis>,
     /// The backups whose last run failed. Health reports one only when it is late.

@@ -216,6 +216,7 @@ impl Run<Node> {
             clean_stops: &BTreeMap::new(),
             last_heard: &BTreeMap::new(),
             space: None,
+            shows_space: false,
             last_backup: None,
             failed_backups: &[],
         };

@@ -18,7 +18,8 @@ pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines) -> RoomAnswe
     let meanwhile =
         if is_complete { String::new() } else { format!(" while {} away", they_are(&machines.missing)) };
     let free = |space: Space| format!("{} free for files{meanwhile}.", ByteSize(space.free));
-    let (mut tone, mut text) = match facts.space {
+    let space = if facts.shows_space { facts.space } else { None };
+    let (mut tone, mut text) = match space {
         None => (SummaryTone::Note, "The free room is not shown.".to_owned()),
         Some(space) if is_short(space) => (SummaryTone::Warn, format!("Only {}", free(space))),
         Some(space) => (SummaryTone::Good, free(space)),
@@ -32,7 +33,7 @@ pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines) -> RoomAnswe
         tone = SummaryTone::Warn;
         text += &format!(" The system disk of {} is full.", named(&machines.with_full_database));
     }
-    let mut answer = RoomAnswer::new(facts.space, tone, text);
+    let mut answer = RoomAnswer::new(space, tone, text);
     if !is_complete {
         // The sum lacks the absent disks, which would look like lost files.
         answer.used_bytes = None;

@@ -12,6 +12,9 @@ use super::machines::{Machines, named};
 use crate::health::{ALL_NAMES, hosts, names_without_majority};
 use crate::quorum;
 
+/// A mount shows less room than this as none.
+const BLOCK_BYTES: u64 = 4 << 10;
+
 pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> SavingAnswer {
     if hosts::is_cut_off(&health.nodes) {
         let text = format!("Saving does not work, because the clock of {} is not set.", facts.me);
@@ -77,6 +80,8 @@ fn verdict(
         (Limited, "Saving may fail, because too few machines are ready.")
     } else if refusing.len() + machines.missing.len() > quorum::FALLBACKS {
         (Limited, "Saving may fail, because many machines are full, faulty or away.")
+    } else if facts.space.is_some_and(|space| space.free < BLOCK_BYTES) {
+        (Limited, "Saving may fail, because there is no room for all copies of a new file.")
     } else if roster.members.len() == 2 {
         (Works, "Saving works, as long as both machines are on.")
     } else {

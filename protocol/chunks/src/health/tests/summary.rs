@@ -26,9 +26,18 @@ fn view_of(roster: &Roster, health: &Health) -> View {
 
 /// If `n1` is away, it has stopped cleanly. Any other has crashed. A second backup has failed.
 fn report(roster: &Roster, health: Health, free: u64) -> SummaryReport {
+    report_with(roster, health, free, |_| ())
+}
+
+fn report_with(
+    roster: &Roster,
+    health: Health,
+    free: u64,
+    change: impl Fn(&mut SummaryFacts<'_>),
+) -> SummaryReport {
     let view = view_of(roster, &health);
     let failed_backups = Vec::from_iter((health.backups > Some(1)).then(|| "usb".to_owned()));
-    let facts = SummaryFacts {
+    let mut facts = SummaryFacts {
         me: id("n0"),
         now: NOW,
         roster: Some(roster),
@@ -37,9 +46,11 @@ fn report(roster: &Roster, health: Health, free: u64) -> SummaryReport {
         clean_stops: &[(id("n1"), FIVE_MINUTES_AGO)].into(),
         last_heard: &[(id("n2"), FIVE_MINUTES_AGO)].into(),
         space: Some(Space { used: 1 << 30, free }),
+        shows_space: true,
         last_backup: Some(FIVE_MINUTES_AGO),
         failed_backups: &failed_backups,
     };
+    change(&mut facts);
     summarize(facts, health)
 }
 
@@ -276,5 +287,15 @@ fn the_room_does_not_grow_when_machines_go_off() {
         };
         let rooms = Vec::from_iter((1..=machines).map(free_with));
         assert!(rooms.is_sorted(), "{rooms:?} of {loads:?}");
+    }
+}
+
+#[test]
+fn saving_is_not_said_to_work_without_room() {
+    for shows_space in [true, false] {
+        let health = health(3, &[], |n, node| node.room_left = (n == 2).then_some(0));
+        let summary = report_with(&roster(3, 3), health, 0, |facts| facts.shows_space = shows_space).summary;
+        assert_eq!(summary.saving.state, SavingState::Limited);
+        assert_eq!(summary.room.free_bytes, shows_space.then_some(0));
     }
 }
