@@ -72,6 +72,18 @@ pub fn advise(roster: &Roster, room: &ClusterRoom) -> Option<Advice> {
     (gain(&now, &coded) > GAIN_FOR_CODING).then(|| advice("erasure coding would save space", coded, false))
 }
 
+/// Whether two copies may multiply the present space of `usable` bytes. Unlike [`advise`], it fits no ring.
+pub fn may_gain_by_two_copies(roster: &Roster, room: &ClusterRoom, usable: u64) -> bool {
+    let best = fitting::best_possible(room.sizes(roster), 2).unwrap_or(0);
+    roster.tolerates() > 0 && best as f64 > usable as f64 * GAIN_FOR_FEWER_COPIES
+}
+
+/// Whether `advice` is to keep two copies, and multiplies the present space of `usable` bytes.
+pub fn gains_by_two_copies(advice: &Advice, usable: u64) -> bool {
+    advice.outlook.setting == "2"
+        && advice.outlook.usable_bytes as f64 > usable as f64 * GAIN_FOR_FEWER_COPIES
+}
+
 /// The advice to fit the ring, if that gives more space with the present setting.
 pub fn advise_fit(roster: &Roster, room: &ClusterRoom) -> Option<Advice> {
     if roster.arrangement.fits {

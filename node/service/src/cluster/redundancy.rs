@@ -1,5 +1,6 @@
 //! Shows, plans and changes the cluster's redundancy.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use kepler_api as api;
@@ -71,6 +72,20 @@ impl Cluster {
             catalog: self.catalog.clone(),
             members: self.members.clone(),
         }
+    }
+
+    /// The advice to keep two copies, if a small machine costs most of the room.
+    pub(super) async fn room_advice(&self) -> Option<api::Advice> {
+        let status = self.handles.roster_status.borrow().clone();
+        let roster = status.roster()?;
+        let room = self.last_room(&BTreeSet::new());
+        let usable = room.usable_bytes(roster, status.ring());
+        if !outlook::may_gain_by_two_copies(roster, &room, usable) {
+            return None;
+        }
+        // It fails only while this node stops.
+        let advice = self.assess(roster, room).await.ok()?.advice?;
+        outlook::gains_by_two_copies(&advice, usable).then_some(advice)
     }
 
     async fn assess(&self, roster: &Arc<Roster>, room: ClusterRoom) -> Result<Assessment, OperatorError> {

@@ -20,6 +20,7 @@ impl Cluster {
                     running.map(|node| self.refresh_load(node.node, HEARD_WITHIN)).collect();
                 join_all(refreshes).await;
             }
+            let room_advice = if shows_space { self.room_advice().await } else { None };
             let mut last_backup = None;
             let mut failed_backups = Vec::new();
             if health.backups > Some(0) {
@@ -51,6 +52,7 @@ impl Cluster {
                 last_heard: &last_heard,
                 space: self.space(&roster_status, &view),
                 shows_space,
+                room_advice: room_advice.as_ref(),
                 last_backup,
                 failed_backups: &failed_backups,
             };

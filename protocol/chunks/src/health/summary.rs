@@ -19,7 +19,8 @@ mod saving;
 use std::collections::BTreeMap;
 
 use kepler_api::{
-    FilesState, Health, HealthProblem, ProblemKind, SavingState, Space, Summary, SummaryReport, SummaryTone,
+    Advice, FilesState, Health, HealthProblem, ProblemKind, SavingState, Space, Summary, SummaryReport,
+    SummaryTone,
 };
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
@@ -53,6 +54,8 @@ pub struct SummaryFacts<'a> {
     pub space: Option<Space>,
     /// Whether the caller may see the space.
     pub shows_space: bool,
+    /// The advice to keep two copies, if a small machine costs most of the room.
+    pub room_advice: Option<&'a Advice>,
     /// The time of the newest complete snapshot of any backup.
     pub last_backup: Option<UnixMillis>,
     /// The backups whose last run failed. Health reports one only when it is late.

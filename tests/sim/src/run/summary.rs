@@ -217,6 +217,7 @@ impl Run<Node> {
             last_heard: &BTreeMap::new(),
             space: None,
             shows_space: false,
+            room_advice: None,
             last_backup: None,
             failed_backups: &[],
         };

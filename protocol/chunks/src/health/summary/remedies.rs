@@ -2,7 +2,8 @@
 
 use std::collections::BTreeSet;
 
-use kepler_api::{Health, HealthProblem, MachinePresence, MachineState, ProblemKind, Remedy};
+use bytesize::ByteSize;
+use kepler_api::{Advice, Health, HealthProblem, MachinePresence, MachineState, ProblemKind, Remedy};
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 
@@ -11,6 +12,9 @@ use super::{SummaryFacts, room};
 
 pub(super) fn list(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> Vec<Remedy> {
     let mut remedies: Vec<Remedy> = machines.all.iter().filter_map(for_machine).collect();
+    if machines.away.is_empty() {
+        remedies.extend(facts.room_advice.map(regain_room));
+    }
     remedies.extend(for_room(facts, machines, health));
     remedies.extend(facts.failed_backups.iter().map(|name| check_backup(name)));
     remedies
@@ -38,6 +42,13 @@ fn for_machine(machine: &MachinePresence) -> Option<Remedy> {
         _ => return None,
     };
     Some(Remedy::new("start-machine", text).about(id.as_str()))
+}
+
+fn regain_room(advice: &Advice) -> Remedy {
+    let room = ByteSize(advice.outlook.usable_bytes);
+    let text =
+        format!("Keep two copies of every file, for {room} of room in all. One machine may then fail.");
+    Remedy::new("choose-redundancy", text).command(&advice.command)
 }
 
 fn for_room(facts: &SummaryFacts<'_>, machines: &Machines, health: &Health) -> Option<Remedy> {

@@ -24,6 +24,10 @@ pub(super) fn answer(facts: &SummaryFacts<'_>, machines: &Machines) -> RoomAnswe
         Some(space) if is_short(space) => (SummaryTone::Warn, format!("Only {}", free(space))),
         Some(space) => (SummaryTone::Good, free(space)),
     };
+    if facts.room_advice.is_some() {
+        tone = SummaryTone::Warn;
+        text += " The smallest machine limits the room.";
+    }
     let full = &machines.full - &machines.with_full_database;
     if !full.is_empty() {
         tone = SummaryTone::Warn;

@@ -47,6 +47,7 @@ fn report_with(
         last_heard: &[(id("n2"), FIVE_MINUTES_AGO)].into(),
         space: Some(Space { used: 1 << 30, free }),
         shows_space: true,
+        room_advice: None,
         last_backup: Some(FIVE_MINUTES_AGO),
         failed_backups: &failed_backups,
     };
