@@ -81,7 +81,7 @@ fn missing_safeguards(health: &Health) -> Vec<String> {
     }
     if health.alerts == Some(0) {
         lines.push(
-            "alerts  none, so nobody is told of a problem: add one with `kepler alert add URL`".to_owned(),
+            "alerts  none, so nobody is told of a problem: add one with `kepler alert add URL`, or with --email".to_owned(),
         );
     }
     lines

@@ -20,7 +20,7 @@ const RECORDS: &[(Coverage, &[&str])] = &[
     // In the attributes of its file.
     (BackedUp, &["VersionState"]),
     (Manual("add the backup again: `kepler backup add NAME TARGET --password-file FILE`"), &["Backup"]),
-    (Manual("add your alerts again: `kepler alert add URL`"), &["Alert"]),
+    (Manual("add your alerts again: `kepler alert add URL`, or with --email"), &["Alert"]),
     (
         Manual("if you used automatic https, turn it on again: `kepler https enable`"),
         &["IssuedCertificate", "Renewal"],

@@ -26,8 +26,8 @@ pub(super) fn list(facts: &SummaryFacts<'_>, machines: &Machines, health: &Healt
         remedies.push(Remedy::new("add-backup", "Add a backup.").command("kepler backup add --help"));
     }
     if health.alerts == Some(0) {
-        let text = "Add an alert, to hear of problems.";
-        remedies.push(Remedy::new("add-alert", text).command("kepler alert add URL"));
+        let text = "Add an alert, to hear of problems by e-mail or on your phone.";
+        remedies.push(Remedy::new("add-alert", text).command("kepler alert add --help"));
     }
     let mut listed = BTreeSet::new();
     remedies.retain(|remedy| listed.insert((remedy.action.clone(), remedy.subject.clone())));
