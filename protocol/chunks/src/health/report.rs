@@ -82,9 +82,24 @@ impl NodeReport {
 #[cfg(test)]
 mod tests {
     use kepler_api::wire::Answer;
+    use kepler_testkit::vectors::{self, MESSAGES};
     use kepler_types::wire::Message as _;
 
     use super::*;
+
+    #[test]
+    fn conditions_are_written_as_recorded() {
+        let examples = [
+            NodeCondition::default(),
+            NodeCondition { fill: Some(FillStage::Receiving), write_failure: None },
+            NodeCondition { fill: Some(FillStage::Searching), write_failure: Some("a".to_owned()) },
+        ];
+        let kind = |condition: &NodeCondition| format!("{condition:?}");
+        let write = |condition: &NodeCondition| minicbor::to_vec(condition).unwrap();
+        vectors::hold(MESSAGES, "health.report", &examples, kind, write, |bytes| {
+            minicbor::decode(bytes).ok()
+        });
+    }
 
     #[test]
     fn releases_with_and_without_the_condition_read_each_other() {
