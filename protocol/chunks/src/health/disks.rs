@@ -1,9 +1,16 @@
 //! Findings about the disks of nodes that have `CHUNK_DIRS`.
 
-use kepler_api::{DiskState, HealthProblem, HealthStatus, NodeHealth, ProblemKind, describe_disk};
+use kepler_api::{
+    DiskState, DiskStatus, HealthProblem, HealthStatus, NodeHealth, ProblemKind, describe_disk,
+};
 
 use super::Findings;
 use super::recovery::safeguards;
+
+/// Whether a disk that holds chunks cannot be read.
+pub(super) fn is_missing(disk: &DiskStatus) -> bool {
+    disk.id.is_some() && disk.state.is_fault() && !disk.state.is_readable()
+}
 
 /// Names each disk that is not in normal use. A fault degrades the cluster until an operator has dealt with it, also once its
 /// chunks are repaired. While `chunks_are_missing`, a disk that cannot be read may hold their last copies.
@@ -33,7 +40,7 @@ pub(super) fn report(nodes: &[NodeHealth], chunks_are_missing: bool, findings: &
 
 #[cfg(test)]
 mod tests {
-    use kepler_api::{DiskId, DiskStatus};
+    use kepler_api::DiskId;
 
     use super::*;
 

@@ -2,6 +2,9 @@
 //!
 //! It is a lower bound: the minimum of the margins of copies and of shards. A member that is down counts as a lost disk until
 //! all others have dropped it from their repair rings. From then on, their counts show what is still missing.
+//!
+//! Each member counts only the chunks that it holds. So the margin is unknown once the members that are down may have all
+//! copies of a chunk.
 
 use std::collections::BTreeSet;
 
@@ -11,7 +14,7 @@ use kepler_api::{Health, HealthProblem, MarginReport, NodeHealth, ProblemKind};
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 
-use super::{Facts, Findings, count, filling, listed, note, silent_members, verb};
+use super::{Facts, Findings, count, disks, filling, listed, note, silent_members, verb};
 
 /// Whether shards exist, or are being made.
 pub(super) fn is_coded(health: &Health) -> bool {
@@ -35,7 +38,9 @@ pub(super) fn report(
     let members = Members { up, down, replaced, awaited };
 
     let shards = members.of_shards(roster);
-    let unreadable = (health.missing > 0).then_some(-1);
+    let lacks_only_copy = roster.copies() == 1 && members.down.iter().any(|id| !roster.is_witness(id));
+    let is_unreadable = health.missing > 0 || lacks_only_copy;
+    let unreadable = is_unreadable.then_some(-1);
     let bound = shards.into_iter().chain(unreadable).fold(members.of_copies(roster, health), i64::min);
     // A member that has not adopted the redundancy yet has counted for another one.
     let is_current = |n: &&NodeHealth| {
@@ -51,10 +56,11 @@ pub(super) fn report(
     let is_known = unverified.is_empty() && !members.up.is_empty() && members.up.iter().all(is_current);
     if is_coded(health) {
         explain(roster, health, &members, bound, findings);
-    } else if bound < 0 && health.missing == 0 {
+    } else if bound < 0 && !is_unreadable {
         // It is not certain that any chunk had all its copies on the members that are down.
         return None;
     }
+    let bound = if bound < 0 { bound } else { members.proven(roster, facts, bound)? };
     is_known.then(|| i8::try_from(bound).unwrap_or(if bound < 0 { i8::MIN } else { i8::MAX }))
 }
 
@@ -69,6 +75,34 @@ struct Members<'a> {
 }
 
 impl Members<'_> {
+    /// Corrects the `counted` margin for the losses that no member's counts show; `None` if chunks may be unreadable.
+    fn proven(&self, roster: &Roster, facts: &Facts<'_>, counted: i64) -> Option<i64> {
+        let lacks_disk = |node: &NodeHealth| node.disks.iter().any(disks::is_missing);
+        let count_up =
+            |which: &dyn Fn(&NodeHealth) -> bool| self.up.iter().filter(|node| which(node)).count();
+        let is_holder = |id: &&NodeId| roster.sole_holder().is_none_or(|holder| holder == **id);
+        let out_of_reach = self.down.iter().filter(is_holder).count() + count_up(&lacks_disk);
+        let fewest_holders = match roster.scheme_in_use() {
+            Some(_) => roster.tolerates() + 1,
+            None => roster.copies_needed(),
+        };
+        // A member that has just failed took its queue of owed copies along. One that has just returned may lack copies.
+        let is_outdated = |node: &NodeHealth| {
+            node.margin.as_ref().is_some_and(|report| report.absent.iter().ne(&self.down))
+        };
+        if out_of_reach >= fewest_holders || count_up(&is_outdated) > 0 {
+            return None;
+        }
+        let refuses_copies = |node: &NodeHealth| {
+            let condition = facts.conditions.get(&node.node);
+            node.room_left.is_some() || condition.is_some_and(|condition| condition.write_failure.is_some())
+        };
+        // The record of the refused copies may be on a member that is down.
+        let refusing = if self.down.is_empty() { 0 } else { count_up(&refuses_copies) };
+        let failing = count_up(&|node| node.unreadable.is_some() || lacks_disk(node));
+        Some((counted - signed(refusing + failing)).max(0))
+    }
+
     /// The margin of the chunks that are stored as copies.
     fn of_copies(&self, roster: &Roster, health: &Health) -> i64 {
         let owners = roster.copies().min(roster.members.len() - self.replaced.len());

@@ -6,7 +6,7 @@
 
 use kepler_api::FilesState::{OneCopy, Safe, Unavailable, Unknown};
 use kepler_api::SummaryTone::{Bad, Good, Note, Warn};
-use kepler_api::{FilesAnswer, Health, HealthStatus, NodeHealth, ProblemKind};
+use kepler_api::{FilesAnswer, Health, HealthStatus, ProblemKind};
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 
@@ -93,23 +93,11 @@ fn proven_margin(roster: &Roster, machines: &Machines, health: &Health) -> Optio
     if roster.tolerates() == 0 {
         return reports.all(|node| !node.comparing).then_some(0);
     }
-    // A machine that has just failed took its queue of owed copies along. One that has just returned may lack copies.
-    let has_counted = |node: &NodeHealth| {
-        node.margin.as_ref().is_none_or(|report| report.absent.iter().eq(&machines.missing))
-    };
-    if !reports.all(has_counted) {
-        return None;
-    }
     let margin = usize::try_from(health.margin?).ok()?;
     if severity_of(&ProblemKind::SHARED_MACHINE, health).is_some() {
         return Some(0);
     }
-    let has_failing_disk =
-        |node: &&NodeHealth| node.unreadable.is_some() || machines.with_missing_disk.contains(&node.node);
-    let failing_disks = health.nodes.iter().filter(has_failing_disk).count();
-    // A full machine has refused copies, and the record of them may be on a machine that is away.
-    let full_machines = if machines.missing.is_empty() { 0 } else { machines.full.len() };
-    Some(margin.saturating_sub(failing_disks + full_machines))
+    Some(margin)
 }
 
 fn without_spare(roster: &Roster, machines: &Machines, health: &Health) -> FilesAnswer {

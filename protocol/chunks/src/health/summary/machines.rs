@@ -9,6 +9,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::view::State;
 
 use super::SummaryFacts;
+use crate::health::disks::is_missing;
 use crate::health::{successors, verb};
 
 /// A sentence counts more machines than these, so that it fits into an alert.
@@ -97,10 +98,6 @@ pub(super) fn they_are(nodes: &BTreeSet<NodeId>) -> String {
 
 fn has_full_database(disk: &DiskStatus) -> bool {
     disk.id == Some(DiskId::DATA_DIR) && disk.state == DiskState::Full && disk.free < DATABASE_ROOM
-}
-
-fn is_missing(disk: &DiskStatus) -> bool {
-    disk.id.is_some() && disk.state.is_fault() && !disk.state.is_readable()
 }
 
 fn state_in_gossip(facts: &SummaryFacts<'_>, node: &NodeHealth) -> Option<State> {

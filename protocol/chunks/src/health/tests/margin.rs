@@ -14,7 +14,8 @@ fn coded(
 ) -> Health {
     let redundancy = redundancy.parse().unwrap();
     health_of(&Roster { redundancy: Some(redundancy), ..roster(members, 3) }, down, |_, node| {
-        let mut report = MarginReport { redundancy, ..MarginReport::default() };
+        let absent = down.iter().map(|n| id(&format!("n{n}"))).collect();
+        let mut report = MarginReport { redundancy, absent, ..MarginReport::default() };
         change(node, &mut report);
         node.margin = Some(report);
     })
@@ -40,8 +41,8 @@ fn each_member_that_is_down_costs_one_disk() {
 
 #[test]
 fn a_survey_counts_the_members_that_went_down_after_it_and_no_others() {
-    let before = coded("4+2", 6, &[5], |_, report| report.surveyed = Some(1));
-    assert_eq!(verdict(&before), (Some(0), AtRisk));
+    let before = coded("4+2", 6, &[5], |_, report| (report.surveyed, report.absent) = (Some(1), Vec::new()));
+    assert_eq!(verdict(&before), (None, AtRisk));
     let after =
         coded("4+2", 6, &[5], |_, report| (report.surveyed, report.absent) = (Some(1), vec![id("n5")]));
     assert_eq!(verdict(&after), (Some(1), Degraded));
@@ -117,4 +118,22 @@ fn a_full_node_of_a_coded_cluster_is_named_with_what_becomes_of_its_shards() {
         assert_eq!((health.status, reason.is_some()), (Degraded, start.is_some()), "{redundancy}");
         assert!(reason.zip(start).is_none_or(|(reason, start)| reason.starts_with(start)), "{reason:?}");
     }
+}
+
+#[test]
+fn with_one_copy_an_absent_holder_leaves_no_margin_also_once_it_is_replaced() {
+    let health = health_of(&roster(3, 1), &[2], |_, node| {
+        node.margin = Some(MarginReport {
+            absent: vec![id("n2")],
+            replaced: vec![id("n2")],
+            ..MarginReport::default()
+        });
+    });
+    assert_eq!(verdict(&health), (Some(-1), Unavailable));
+}
+
+#[test]
+fn an_outage_may_hide_copies_that_were_never_made() {
+    assert_eq!(health(3, &[2], |n, node| node.room_left = (n == 1).then_some(0)).margin, Some(0));
+    assert_eq!(health(3, &[1, 2], |_, _| ()).margin, None, "a write waits for only two copies");
 }

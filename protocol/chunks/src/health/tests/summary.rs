@@ -115,7 +115,7 @@ fn a_machine_that_is_not_filled_counts_only_once_it_has_searched_without_the_abs
         ),
         (Some(FillStage::Receiving), true, 0, Some(1), FilesState::Safe, None),
         (None, true, 9, Some(-1), FilesState::Unavailable, Some(RemovalRisk::MissingChunks)),
-        (None, false, 0, Some(1), FilesState::Unknown, None),
+        (None, false, 0, None, FilesState::Unknown, None),
     ] {
         let condition = NodeCondition { fill, ..NodeCondition::default() };
         let conditions = [(id("n0"), condition.clone())].into();
@@ -140,7 +140,8 @@ fn a_machine_with_a_new_chunk_disk_is_no_copy_while_the_other_holder_is_away() {
     use kepler_types::chunk::{ChunkId, Codec};
 
     let mut roster = roster(3, 3);
-    let health = health(3, &[2], |_, node| node.fetching.push(ChunkId::of(Codec::Raw, b"photo")));
+    let fetch = |_, node: &mut NodeHealth| node.fetching.push(ChunkId::of(Codec::Raw, b"photo"));
+    let health = health(3, &[2], fetch);
     let absent = [id("n2")].into();
     assert_eq!(
         RemovalRisk::of(&roster, &health.nodes[..2], &NodeConditions::new(), &absent),
@@ -152,7 +153,7 @@ fn a_machine_with_a_new_chunk_disk_is_no_copy_while_the_other_holder_is_away() {
         RemovalRisk::of(&roster, &health.nodes[..2], &NodeConditions::new(), &absent),
         Some(RemovalRisk::Unverified)
     );
-    let files = report(&roster, health, 1 << 30).summary.files;
+    let files = report(&roster, health_of(&roster, &[2], fetch), 1 << 30).summary.files;
     assert!(files.text.starts_with("Some files may be unreadable while n2 is away"), "{}", files.text);
 }
 
