@@ -13,6 +13,7 @@ use kepler_api::HealthStatus::{AtRisk, Degraded, Unavailable};
 use kepler_api::{Health, HealthProblem, MarginReport, NodeHealth, ProblemKind};
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
+use kepler_types::view::State;
 
 use super::{Facts, Findings, count, disks, filling, listed, note, silent_members, verb};
 
@@ -35,7 +36,9 @@ pub(super) fn report(
     let is_replaced =
         |id: &NodeId| up.iter().all(|n| n.margin.as_ref().is_some_and(|m| m.replaced.contains(id)));
     let (replaced, awaited) = down.iter().copied().partition(is_replaced);
-    let members = Members { up, down, replaced, awaited };
+    let leaving =
+        up.iter().filter(|n| facts.states.get(&n.node).copied().is_some_and(State::is_departing)).count();
+    let members = Members { up, down, replaced, awaited, leaving };
 
     let shards = members.of_shards(roster);
     let lacks_only_copy = roster.copies() == 1 && members.down.iter().any(|id| !roster.is_witness(id));
@@ -72,6 +75,8 @@ struct Members<'a> {
     replaced: BTreeSet<NodeId>,
     /// The others that are down.
     awaited: BTreeSet<NodeId>,
+    /// How many of those that are up are leaving, and so take no copies.
+    leaving: usize,
 }
 
 impl Members<'_> {
@@ -105,7 +110,8 @@ impl Members<'_> {
 
     /// The margin of the chunks that are stored as copies.
     fn of_copies(&self, roster: &Roster, health: &Health) -> i64 {
-        let owners = roster.copies().min(roster.members.len() - self.replaced.len());
+        let staying = roster.members.len() - self.replaced.len() - self.leaving;
+        let owners = roster.copies().min(staying.max(1));
         let whole = signed(owners) - 1 - signed(self.awaited.len());
         // A chunk that is owed or lacking somewhere has one copy at least, or it would be missing.
         let less = |lacking: usize| (whole - signed(lacking)).max(0);
