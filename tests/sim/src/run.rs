@@ -48,7 +48,7 @@ use requests::Requests;
 use rosters::{Rosters, Thrown};
 pub use shrink::shrink;
 use stripes::Margins;
-pub use summary::{FillingCause, SummaryTrial, TrialReport};
+pub use summary::{ClusterChange, SummaryTrial, TrialReport};
 
 use super::client::{Clients, Planned, name_of};
 use super::invariants::{Ledger, Violation};

@@ -3,20 +3,23 @@
 //! - S1: if it calls the files safe, each survives the loss of any machine that the asked node reaches. If it calls them
 //!   available, each can be read from those machines.
 //! - S2: if it says that saving works, the next write succeeds.
+//!
+//! Health has the same judge. Its margin is a claim of S1, and the word `ok` one of both.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
 
-use kepler_api::{FilesState, SavingState, Summary};
+use kepler_api::{FilesState, Health, HealthStatus, SavingState, Summary, SummaryReport};
 use kepler_catalog::roster::recoding::Goal;
 use kepler_chunks::health::{self, Facts, NodeReport, SummaryFacts};
 use kepler_types::node_id::NodeId;
+use kepler_types::shard::Redundancy;
 
 use super::Run;
 use crate::invariants::Violation;
 use crate::network::Place;
 use crate::node::{CHUNK_BYTES, Node, Setup};
-use crate::process::{Process, Word};
+use crate::process::{Durable as _, Process, Word};
 use crate::rng;
 
 /// The pauses between the looks after an event: at once, before gossip has noticed it, and before and after repair.
@@ -26,6 +29,8 @@ const EVENTS: usize = 8;
 
 /// They last until the machine is admitted again and has its pieces.
 const LOOKS_AT_A_NEW_DISK: usize = 20;
+
+const LOOKS_AT_A_CHANGE: u32 = 2;
 
 /// A cluster whose summary is judged.
 #[derive(Clone, Copy, Debug)]
@@ -38,15 +43,19 @@ pub struct SummaryTrial {
     pub goal: Goal,
 }
 
-/// Why machines have to be filled.
+/// What an outage interrupts.
 #[derive(Clone, Copy, Debug)]
-pub enum FillingCause {
+pub enum ClusterChange {
     /// So many machines join.
     Joins(usize),
     /// The last machine's disk is replaced.
     NewDisk,
-    /// The redundancy is raised to this.
+    /// The redundancy is changed to this.
     Redundancy(Goal),
+    /// The machine at this place leaves.
+    Leave(Place),
+    /// The last machine's disk refuses all writes.
+    FailingWrites,
 }
 
 /// What came of a [`SummaryTrial`].
@@ -92,10 +101,10 @@ impl SummaryTrial {
         TrialReport { violations: run.ledger.violations, summaries }
     }
 
-    /// Switches the first machine off while others are being filled slowly, and restarts those during its outage.
-    pub fn interrupt(&self, cause: FillingCause) -> TrialReport {
+    /// Switches the first machine off when a slow change has run for the time `after`, and restarts the others during its outage.
+    pub fn interrupt(&self, change: ClusterChange, after: Duration) -> TrialReport {
         let nodes = self.setup.disks.len();
-        let late = if let FillingCause::Joins(late) = cause { late } else { 0 };
+        let late = if let ClusterChange::Joins(late) = change { late } else { 0 };
         let mut run = Run::before_joins(self.seed, self.setup, self.goal, late);
         for _ in 0..40 {
             assert!(run.write_new_file(0), "a write fails before any fault");
@@ -105,28 +114,42 @@ impl SummaryTrial {
         for place in 0..nodes - late {
             run.world.operate(place, Word::Cap(CHUNK_BYTES / 4));
         }
-        match cause {
-            FillingCause::Joins(_) => run.end_outages(),
-            FillingCause::NewDisk => run.replace_disk(nodes - 1),
-            FillingCause::Redundancy(goal) => run.world.operate(0, Word::Recode(goal)),
+        match change {
+            ClusterChange::Joins(_) => run.end_outages(),
+            ClusterChange::NewDisk => run.replace_disk(nodes - 1),
+            ClusterChange::Redundancy(goal) => run.recode(goal),
+            ClusterChange::Leave(place) => run.leave(place),
+            ClusterChange::FailingWrites => run.world.nodes[nodes - 1].durable.disk().is_read_only = true,
         }
-        run.advance(Duration::from_secs(30));
+        for _ in 0..LOOKS_AT_A_CHANGE {
+            run.advance(after / LOOKS_AT_A_CHANGE);
+            summaries.push(run.judge_summary(1, |_| ()));
+        }
         run.world.kill(0, true);
         for _ in 0..2 {
             for pause in PAUSE_MILLIS {
                 run.advance(Duration::from_millis(pause));
                 summaries.push(run.judge_summary(1, |_| ()));
             }
-            for place in 1..nodes {
+            for place in run.places_that_are_up(true) {
                 run.world.kill(place, true);
                 run.world.start(place);
             }
         }
+        run.world.nodes[nodes - 1].durable.disk().is_read_only = false;
         run.end_outages();
         run.advance(Duration::from_secs(90));
-        summaries.push(run.judge_summary(0, |_| ()));
+        summaries.push(run.judge_summary(1, |_| ()));
         TrialReport { violations: run.ledger.violations, summaries }
     }
+}
+
+/// The fewest machines whose loss makes a file unreadable, if `health` is right.
+fn strength_claimed_by(health: &Health) -> usize {
+    let by_margin =
+        health.margin.and_then(|margin| usize::try_from(margin).ok()).map_or(0, |margin| margin + 1);
+    let by_status = usize::from(health.status == HealthStatus::Ok);
+    by_margin.max(by_status)
 }
 
 impl Run<Node> {
@@ -141,10 +164,26 @@ impl Run<Node> {
         self.world.start(place);
     }
 
+    fn recode(&mut self, goal: Goal) {
+        // The judge looks for shards only in the forms that the options name.
+        let mut forms = self.plan.options.forms.to_vec();
+        forms.extend(goal.redundancy.scheme().map(Redundancy::Coded));
+        self.plan.options.forms = forms.leak();
+        self.world.operate(0, Word::Recode(goal));
+    }
+
+    fn leave(&mut self, place: Place) {
+        // It would join again after this time.
+        self.harm.leaving.insert(place, Duration::from_secs(86_400));
+        self.world.operate(place, Word::Leave);
+    }
+
     fn end_outages(&mut self) {
         self.world.network.heal();
         for place in self.places_that_are_up(false) {
-            self.world.start(place);
+            if !self.harm.left.contains_key(&place) {
+                self.world.start(place);
+            }
         }
     }
 
@@ -164,31 +203,34 @@ impl Run<Node> {
     }
 
     fn judge_summary(&mut self, place: Place, alter: fn(&mut Summary)) -> Summary {
-        let mut summary = self.summary(place);
+        let SummaryReport { mut summary, health, .. } = self.summary(place);
         alter(&mut summary);
         let claimed_strength = match summary.files.state {
             FilesState::Safe => 2,
             FilesState::OneCopy => 1,
             _ => 0,
         };
+        let claimed_strength = claimed_strength.max(strength_claimed_by(&health));
+        let claims = format!(
+            "n{place} says {:?} {:?} (health {:?}, margin {:?})",
+            summary.saving.text, summary.files.text, health.status, health.margin
+        );
         let weaker = self.promised_chunks().map(|(_, chunk)| self.pieces(&chunk, None)).find(|pieces| {
             let reached = Vec::from_iter(pieces.iter().copied().filter(|(at, _)| self.reaches(place, *at)));
             self.strength(&reached, |_| false) < claimed_strength
         });
         if let Some(pieces) = weaker {
-            let detail =
-                format!("n{place} says {:?} {:?} of {pieces:?}", summary.saving.text, summary.files.text);
-            self.ledger.violations.push(self.violation("S1", detail));
+            self.ledger.violations.push(self.violation("S1", format!("{claims} of {pieces:?}")));
         }
-        if summary.saving.state == SavingState::Works && !self.write_new_file(place) {
-            let detail = format!("n{place} says {:?}, and a write fails", summary.saving.text);
-            self.ledger.violations.push(self.violation("S2", detail));
+        let claims_saving = summary.saving.state == SavingState::Works || health.status == HealthStatus::Ok;
+        if claims_saving && !self.write_new_file(place) {
+            self.ledger.violations.push(self.violation("S2", format!("{claims}, and a write fails")));
         }
         summary
     }
 
     /// The summary as a real node gathers it.
-    fn summary(&self, place: Place) -> Summary {
+    fn summary(&self, place: Place) -> SummaryReport {
         let node = self.node(place);
         let roster = node.held_roster();
         let view = node.view();
@@ -221,7 +263,7 @@ impl Run<Node> {
             last_backup: None,
             failed_backups: &[],
         };
-        health::summarize(facts, health).summary
+        health::summarize(facts, health)
     }
 
     fn report_of(&self, id: NodeId, asker: Place) -> NodeReport {

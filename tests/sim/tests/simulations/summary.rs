@@ -1,19 +1,24 @@
 //! The owner's summary never says "safe" or "saving works" when that is false.
 
+use std::time::Duration;
+
 use kepler_api::{FilesState, SavingState, Summary};
 use kepler_catalog::roster::recoding::Goal;
 use kepler_sim::full_or;
 use kepler_sim::node::Setup;
-use kepler_sim::run::{FillingCause, SummaryTrial};
+use kepler_sim::run::{ClusterChange, SummaryTrial};
 
 use crate::coding::{FOUR, TWO};
+
+/// By then a newcomer is admitted, and has a part of its chunks.
+const HALF_FILLED: Duration = Duration::from_secs(30);
 
 fn trial(seed: u64, disks: &'static [u64], goal: Goal) -> SummaryTrial {
     let replication_factor = if goal.copies == Some(1) { 1 } else { 3 };
     SummaryTrial {
         seed,
         goal,
-        setup: Setup { disks, replication_factor, searches: true, ..Setup::default() },
+        setup: Setup { disks, replication_factor, searches: true, drains: true, ..Setup::default() },
     }
 }
 
@@ -65,17 +70,17 @@ fn in_every_shape_the_summary_claims_only_what_is_true() {
 
 #[test]
 fn machines_that_are_not_filled_yet_do_not_count_in_an_outage() {
-    let cases: [(&[u64], Goal, FillingCause); 5] = [
-        (&[200; 3], Goal::copies(3), FillingCause::Joins(2)),
-        (&[200; 2], Goal::copies(2), FillingCause::Joins(1)),
-        (&[200; 3], Goal::copies(2), FillingCause::NewDisk),
-        (&[200; 3], TWO.into(), FillingCause::NewDisk),
-        (&[200; 3], Goal::copies(1), FillingCause::Redundancy(Goal::copies(3))),
+    let cases: [(&[u64], Goal, ClusterChange); 5] = [
+        (&[200; 3], Goal::copies(3), ClusterChange::Joins(2)),
+        (&[200; 2], Goal::copies(2), ClusterChange::Joins(1)),
+        (&[200; 3], Goal::copies(2), ClusterChange::NewDisk),
+        (&[200; 3], TWO.into(), ClusterChange::NewDisk),
+        (&[200; 3], Goal::copies(1), ClusterChange::Redundancy(Goal::copies(3))),
     ];
-    for (seed, (disks, goal, cause)) in (0..full_or(100, 5)).zip(cases.into_iter().cycle()) {
-        let report = trial(seed, disks, goal).interrupt(cause);
+    for (seed, (disks, goal, change)) in (0..full_or(100, 5)).zip(cases.into_iter().cycle()) {
+        let report = trial(seed, disks, goal).interrupt(change, HALF_FILLED);
         let states = Vec::from_iter(report.summaries.iter().map(|summary| summary.files.state));
-        let context = format!("seed {seed}, {goal:?}, {cause:?}: {states:?}");
+        let context = format!("seed {seed}, {goal:?}, {change:?}: {states:?}");
         assert!(report.violations.is_empty(), "{context}: {:#?}", report.violations);
         assert!(states.contains(&FilesState::Unavailable), "{context}");
         assert_eq!(states.last(), Some(&FilesState::Safe), "{context}");
@@ -83,10 +88,45 @@ fn machines_that_are_not_filled_yet_do_not_count_in_an_outage() {
 }
 
 #[test]
+fn an_outage_at_any_time_of_a_change_makes_no_claim_false() {
+    // The core runs the first few.
+    let cases: [(&[u64], Goal, ClusterChange); 16] = [
+        (&[200; 3], Goal::copies(3), ClusterChange::FailingWrites),
+        (&[200; 3], Goal::copies(2), ClusterChange::Leave(2)),
+        (&[200; 3], Goal::copies(3), ClusterChange::Redundancy(TWO.into())),
+        (&[200; 4], Goal::copies(3), ClusterChange::Leave(0)),
+        (&[200; 2], Goal::copies(2), ClusterChange::FailingWrites),
+        (&[200; 3], Goal::copies(2), ClusterChange::FailingWrites),
+        (&[200; 3], TWO.into(), ClusterChange::FailingWrites),
+        (&[200; 4], TWO.into(), ClusterChange::Leave(3)),
+        (&[200; 4], Goal::copies(3), ClusterChange::Leave(3)),
+        (&[200; 3], Goal::copies(3), ClusterChange::Redundancy(Goal::copies(2))),
+        (&[200; 3], Goal::copies(2), ClusterChange::Redundancy(Goal::copies(3))),
+        (&[200; 3], TWO.into(), ClusterChange::Redundancy(Goal::copies(3))),
+        (&[200; 3], Goal::copies(3), ClusterChange::Joins(1)),
+        (&[200; 4], TWO.into(), ClusterChange::Joins(1)),
+        (&[200; 4], Goal::copies(2), ClusterChange::Joins(2)),
+        (&[200; 3], Goal::copies(3), ClusterChange::NewDisk),
+    ];
+    let mut violations = Vec::new();
+    for (seed, (disks, goal, change)) in (0..full_or(160, 5)).zip(cases.into_iter().cycle()) {
+        let after = Duration::from_millis(fastrand::Rng::with_seed(seed).u64(..40_000));
+        let report = trial(seed, disks, goal).interrupt(change, after);
+        let context = format!("seed {seed}, {goal:?}, {change:?} for {after:?}");
+        violations.extend(report.violations.iter().map(|found| format!("{context}: {found:?}")));
+        let last = report.summaries.last().unwrap();
+        if (last.files.state, last.saving.state) != (FilesState::Safe, SavingState::Works) {
+            violations.push(format!("{context}, without a fault: {last:?}"));
+        }
+    }
+    assert!(violations.is_empty(), "{violations:#?}");
+}
+
+#[test]
 fn newcomers_that_take_themselves_for_filled_are_found() {
     let mut trial = trial(0, &[200; 3], Goal::copies(3));
     trial.setup.searches = false;
-    let found = trial.interrupt(FillingCause::Joins(2)).violations;
+    let found = trial.interrupt(ClusterChange::Joins(2), HALF_FILLED).violations;
     assert!(found.iter().any(|violation| violation.invariant == "S1"), "{found:#?}");
 }
 
