@@ -46,8 +46,9 @@ fn for_machine(machine: &MachinePresence) -> Option<Remedy> {
 
 fn regain_room(advice: &Advice) -> Remedy {
     let room = ByteSize(advice.outlook.usable_bytes);
-    let text =
-        format!("Keep two copies of every file, for {room} of room in all. One machine may then fail.");
+    let text = format!(
+        "Keep two copies of every file, for {room} of room in all. Files then survive the loss of one machine."
+    );
     Remedy::new("choose-redundancy", text).command(&advice.command)
 }
 
