@@ -21,6 +21,7 @@ pub(crate) mod restored;
 pub(crate) mod scrub;
 pub(crate) mod sums;
 pub(crate) mod unclaimed;
+mod write_check;
 
 use std::ops::Range;
 use std::sync::Arc;
@@ -46,6 +47,7 @@ pub use self::incoming::IncomingChunk;
 use self::pieces::Pieces;
 use self::references::{ChunkReferences, Judge, References, insert_references};
 pub use self::repair::AwaitsDisk;
+use self::write_check::WriteCheck;
 use crate::database::Database;
 use crate::database::columns::{all, chunk_at, one, saturate, time_at, unsigned_at};
 use crate::database::schema::in_snapshot;
@@ -205,11 +207,18 @@ pub struct StoredChunks {
     space: Space,
     references: References,
     caching: Arc<PageCachePolicy>,
+    write_check: WriteCheck,
 }
 
 impl StoredChunks {
     pub(crate) fn new(db: Database, blobs: Arc<Blobs>, space: Space, references: References) -> Self {
-        Self { db, blobs, space, references, caching: Arc::new(PageCachePolicy::new()) }
+        let write_check = WriteCheck::new(blobs.clone());
+        Self { db, blobs, space, references, caching: Arc::new(PageCachePolicy::new()), write_check }
+    }
+
+    /// Why chunks cannot be stored although there is room; `None` if they can.
+    pub async fn write_failure(&self) -> Option<String> {
+        self.write_check.failure(&self.space).await
     }
 
     #[cfg(test)]

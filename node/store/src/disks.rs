@@ -9,4 +9,3 @@ pub(crate) mod probe;
 pub(crate) mod set;
 pub(crate) mod space;
 pub(crate) mod watch;
-pub(crate) mod write_check;

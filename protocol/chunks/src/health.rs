@@ -45,7 +45,7 @@ use kepler_types::view::{State, View};
 pub use self::copies::without_backup;
 pub use self::filling::{RemovalRisk, needs_absent_members};
 pub use self::onsets::Onsets;
-pub use self::report::{FillStage, NodeCondition, NodeConditions, NodeReport};
+pub use self::report::{NodeCondition, NodeConditions, NodeReport};
 pub use self::summary::{SummaryFacts, summarize};
 use crate::room::ClusterRoom;
 

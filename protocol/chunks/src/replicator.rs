@@ -149,7 +149,7 @@ use rings::Rings;
 use rounds::Rounds;
 use scrub::Scrub;
 use search::Search;
-pub use search::{SearchGoal, SearchRecord, SearchReport, SearchRequest};
+pub use search::{FillStage, SearchGoal, SearchRecord, SearchReport, SearchRequest};
 use stripe_jobs::StripeJobs;
 use stripes::Stripes;
 use survey::Survey;

@@ -1,54 +1,9 @@
 //! How many bytes of files a cluster holds and can still store: what `df` on a mount and WebDAV show.
 
-use std::collections::BTreeMap;
-
 use kepler_api::Space;
-use kepler_catalog::roster::{Roster, fitting};
-use kepler_types::node_id::NodeId;
-use kepler_types::ring::Ring;
+use kepler_catalog::roster::fitting;
 use kepler_types::shard::Scheme;
-use kepler_types::view::{Member, View};
 use kepler_types::wire::Load;
-
-use crate::room::ClusterRoom;
-
-/// The space that the node `me` shows, by each member's last report. `ring` is that of the roster.
-///
-/// New files must fit on the members that are up, and later on those that are away. So an outage never adds room.
-pub fn of_cluster(
-    me: NodeId,
-    roster: &Roster,
-    ring: &Ring,
-    view: &View,
-    loads: BTreeMap<NodeId, Load>,
-) -> Option<Space> {
-    let own_room = loads.get(&me).and_then(|load| load.room).unwrap_or(u64::MAX);
-    let load_of = |member: &Member| {
-        let load = loads.get(&member.id).copied().unwrap_or_default();
-        // A member that has not reported its room, or is too old to, is assumed to have no more than this node.
-        let assumed = member.metadata.capacity.saturating_sub(load.used).min(own_room);
-        Load { room: load.room.or(Some(assumed)), ..load }
-    };
-    let space_of = |loads: &[Load]| of(loads, roster.copies(), roster.redundancy().scheme());
-    let stays = |member: &Member| roster.members.contains_key(&member.id) && !member.state.is_departing();
-    let (running, others): (Vec<&Member>, Vec<&Member>) =
-        view.members().partition(|member| member.state.is_on_ring());
-    let up = running.len();
-    let absent = others.into_iter().filter(|member| stays(member));
-    let mut all = Vec::from_iter(running.into_iter().chain(absent).map(load_of));
-    for (room, load) in rooms(&all).into_iter().zip(&mut all) {
-        load.room = Some(room);
-        load.disk = None;
-    }
-    // The room is least if the fullest of the absent members return first.
-    all[up..].sort_by_key(|load| load.room);
-    let least_free =
-        (up..=all.len()).filter_map(|count| space_of(&all[..count])).map(|space| space.free).min()?;
-
-    let usable = ClusterRoom::new(loads).usable_bytes(roster, ring);
-    let unused = usable.saturating_sub(space_of(&all)?.used);
-    Some(Space { used: space_of(&all[..up])?.used, free: least_free.min(unused) })
-}
 
 /// The space of a cluster whose members that are up report `loads`; `None` if there is none.
 ///

@@ -4,8 +4,8 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use kepler_api as api;
 use kepler_catalog::roster::Roster;
-use kepler_chunks::room::ClusterRoom;
-use kepler_chunks::{health, space};
+use kepler_chunks::health;
+use kepler_chunks::room::{ClusterRoom, shown_space};
 use kepler_members::replica::Input;
 use kepler_replication::RosterStatus;
 use kepler_types::node_id::NodeId;
@@ -93,12 +93,6 @@ impl Cluster {
     /// The bytes of files that are stored, and that still fit.
     pub(super) fn space(&self, roster_status: &RosterStatus, view: &View) -> Option<api::Space> {
         let roster = roster_status.roster()?;
-        space::of_cluster(
-            self.handles.me,
-            roster,
-            roster_status.ring(),
-            view,
-            self.last_loads(&BTreeSet::new()),
-        )
+        shown_space(self.handles.me, roster, roster_status.ring(), view, self.last_loads(&BTreeSet::new()))
     }
 }

@@ -154,7 +154,7 @@ impl Responder {
 
     async fn own_report_unboxed(&self) -> Option<NodeReport> {
         let NodeReport { mut health, mut condition } = self.replicator.health().await?;
-        condition.write_failure = self.store.space().write_failure().await;
+        condition.write_failure = self.store.chunks().write_failure().await;
         match self.store.queue().status().await {
             Ok(queue) => {
                 health.queue_depth = queue.depth;

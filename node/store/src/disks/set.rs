@@ -2,6 +2,7 @@
 //!
 //! `watch` examines the folders and sets what is known of each.
 
+use std::path::Path;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -14,7 +15,6 @@ use kepler_types::time::Instant;
 use parking_lot::{Mutex, RwLock};
 
 use super::gate::{Gate, Turn};
-use super::write_check::FailedWrites;
 use crate::error::StalledDiskError;
 use crate::layout::Layout;
 
@@ -34,6 +34,15 @@ impl Adoption {
         let failure = self.failure.as_ref().map(|failure| failure.cause.clone());
         Adopted { bytes: self.bytes, complete: self.is_complete, failure }
     }
+}
+
+/// The writes that have failed on a disk, and that no test write has followed successfully.
+#[derive(Clone, Debug, Default, PartialEq, Eq)]
+pub(crate) struct FailedWrites {
+    /// The last chunk whose file failed, with its size.
+    pub file: Option<(ChunkId, u64)>,
+    /// The open pack that last refused a small chunk.
+    pub pack: Option<Arc<Path>>,
 }
 
 /// All disks of a node.

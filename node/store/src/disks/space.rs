@@ -32,7 +32,6 @@ use crate::database::columns::unsigned_at;
 use crate::database::{Database, Room};
 use crate::disks::file_system::FileSystem;
 use crate::disks::set::{Claim, Disk, DiskSet};
-use crate::disks::write_check::WriteCheck;
 use crate::error::{DiskError, WriteError};
 use crate::threads::blocking;
 
@@ -104,7 +103,6 @@ pub struct Space {
     min_free: u64,
     capacity: Capacity,
     last_measurement: LastMeasurement,
-    write_check: WriteCheck,
     /// For which writes this clone checks the space.
     class: WriteClass,
 }
@@ -121,7 +119,6 @@ impl Space {
         Self {
             db,
             root: Arc::new(root),
-            write_check: WriteCheck::new(disks.clone()),
             disks,
             file_system,
             min_free,
@@ -195,11 +192,6 @@ impl Space {
             disk: disk.filter(|_| is_disk_the_limit),
             foreign: None,
         })
-    }
-
-    /// Why chunks cannot be stored although there is room; `None` if they can.
-    pub async fn write_failure(&self) -> Option<String> {
-        self.write_check.failure(self).await
     }
 
     /// The file system of the data directory.

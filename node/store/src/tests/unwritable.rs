@@ -7,7 +7,7 @@ use super::*;
 
 async fn until_failure_names(store: &Store, folder: &Path) {
     let names_folder = |cause: String| cause.contains(folder.to_str().unwrap());
-    eventually("the failure shows", async || store.space().write_failure().await.is_some_and(names_folder))
+    eventually("the failure shows", async || store.chunks().write_failure().await.is_some_and(names_folder))
         .await;
 }
 
@@ -17,7 +17,7 @@ async fn a_failed_write_is_reported_until_a_test_write_succeeds() {
     for (folder, refused) in [("data/chunks", large("photo")), ("data/packs", packed)] {
         let dir = tempfile::tempdir().unwrap();
         let (store, _) = open(dir.path());
-        assert_eq!(store.space().write_failure().await, None);
+        assert_eq!(store.chunks().write_failure().await, None);
         let folder = dir.path().join(folder);
         let away = dir.path().join("away");
         fs::rename(&folder, &away).unwrap();
@@ -28,7 +28,7 @@ async fn a_failed_write_is_reported_until_a_test_write_succeeds() {
 
         fs::remove_file(&folder).unwrap();
         fs::rename(&away, &folder).unwrap();
-        eventually("the failure ends", async || store.space().write_failure().await.is_none()).await;
+        eventually("the failure ends", async || store.chunks().write_failure().await.is_none()).await;
         assert!(!folder.join("write-check.tmp").exists());
         store.chunks().put(refused, &[dot(1)]).await.unwrap();
     }
@@ -48,5 +48,5 @@ async fn a_refusal_for_room_is_no_failure() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = Store::open(Config { capacity: Some(1_000), ..config(dir.path()) }).unwrap();
     store.chunks().put(large("photo"), &[dot(1)]).await.unwrap_err();
-    assert_eq!(store.space().write_failure().await, None);
+    assert_eq!(store.chunks().write_failure().await, None);
 }

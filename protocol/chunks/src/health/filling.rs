@@ -10,7 +10,8 @@ use kepler_api::{Health, HealthProblem, NodeHealth, ProblemKind};
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 
-use super::{FillStage, NodeConditions, NodeReport, listed, verb};
+use super::{NodeConditions, NodeReport, listed, verb};
+use crate::replicator::FillStage;
 
 /// The subject of the [`problem`].
 const SUBJECT: &str = "filling";

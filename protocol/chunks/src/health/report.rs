@@ -6,17 +6,7 @@ use kepler_api::NodeHealth;
 use kepler_types::node_id::NodeId;
 use minicbor::{Decode, Encode};
 
-/// How far a member that is not filled yet has checked its chunks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-#[cbor(index_only)]
-pub enum FillStage {
-    /// It may lack chunks, and reports those that only the absent members have.
-    #[n(0)]
-    Receiving,
-    /// It has yet to search without the absent members.
-    #[n(1)]
-    Searching,
-}
+use crate::replicator::FillStage;
 
 /// The facts that releases before 0.5.0 do not report.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]

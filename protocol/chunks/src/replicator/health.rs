@@ -9,8 +9,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 
-use super::{AWAITED_ROOM, Replicator};
-use crate::health::FillStage;
+use super::{AWAITED_ROOM, FillStage, Replicator};
 
 /// The problems that this node knows of, and its repair work. The counts come from the last complete pass over the disk and
 /// the work that it caused.

@@ -13,10 +13,10 @@ use kepler_api::MAX_LISTED;
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
+use minicbor::{Decode, Encode};
 
 use super::health::Health;
 use super::rules::Databases;
-use crate::health::FillStage;
 
 /// The wait after a search that failed.
 const RETRY: Duration = Duration::from_secs(30);
@@ -30,6 +30,18 @@ const LONGEST_PAUSE_IN_OUTAGE: Duration = Duration::from_secs(600);
 
 /// A pause is at least this many times as long as the search before it.
 const PAUSE_FACTOR: u32 = 10;
+
+/// How far a member that is not filled yet has checked its chunks.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
+#[cbor(index_only)]
+pub enum FillStage {
+    /// It may lack chunks, and reports those that only the absent members have.
+    #[n(0)]
+    Receiving,
+    /// It has yet to search without the absent members.
+    #[n(1)]
+    Searching,
+}
 
 /// What a node stores of its last complete search.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]

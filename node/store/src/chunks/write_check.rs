@@ -14,9 +14,9 @@ use kepler_types::time::Instant;
 use rustix::fs::{Access, access, statvfs};
 use tokio::sync::Mutex;
 
-use super::set::DiskSet;
-use super::space::Space;
-use crate::chunks::blobs::create_folder;
+use super::blobs::{Blobs, create_folder};
+use crate::disks::set::FailedWrites;
+use crate::disks::space::Space;
 use crate::error::{DiskError, is_full};
 use crate::layout::{Layout, if_there};
 use crate::threads::blocking;
@@ -30,26 +30,17 @@ const RETEST_AFTER: Duration = Duration::from_secs(1);
 /// A chunk may need a file and two folders.
 const INODES_OF_A_CHUNK: u64 = 3;
 
-/// The writes that have failed on a disk, and that no test write has followed successfully.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(crate) struct FailedWrites {
-    /// The last chunk whose file failed, with its size.
-    pub file: Option<(ChunkId, u64)>,
-    /// The open pack that last refused a small chunk.
-    pub pack: Option<Arc<Path>>,
-}
-
 /// Runs one test at a time; cheap to clone.
 #[derive(Clone)]
 pub(crate) struct WriteCheck {
-    disks: Arc<DiskSet>,
+    blobs: Arc<Blobs>,
     /// When and why the last test failed.
     last_failure: Arc<Mutex<Option<(Instant, String)>>>,
 }
 
 impl WriteCheck {
-    pub fn new(disks: Arc<DiskSet>) -> Self {
-        Self { disks, last_failure: Arc::default() }
+    pub fn new(blobs: Arc<Blobs>) -> Self {
+        Self { blobs, last_failure: Arc::default() }
     }
 
     /// Why writes fail, if they do.
@@ -58,20 +49,20 @@ impl WriteCheck {
             return failure;
         }
         let has_failed =
-            self.disks.all().iter().any(|disk| disk.state().failed_writes != FailedWrites::default());
+            self.blobs.disks().all().iter().any(|disk| disk.state().failed_writes != FailedWrites::default());
         has_failed.then(|| "a write has failed, and the disk is slow to answer a test".to_owned())
     }
 
     async fn run(self, space: Space) -> Option<String> {
         let mut last_failure = self.last_failure.clone().lock_owned().await;
         if let Some((at, cause)) = &*last_failure
-            && self.disks.now() < *at + RETEST_AFTER
+            && self.blobs.disks().now() < *at + RETEST_AFTER
         {
             return Some(cause.clone());
         }
         blocking(move || {
             let cause = self.test(&space).err();
-            *last_failure = cause.clone().map(|cause| (self.disks.now(), cause));
+            *last_failure = cause.clone().map(|cause| (self.blobs.disks().now(), cause));
             cause
         })
         .await
@@ -79,7 +70,7 @@ impl WriteCheck {
 
     /// Blocks.
     fn test(&self, space: &Space) -> Result<(), String> {
-        for disk in self.disks.all() {
+        for disk in self.blobs.disks().all() {
             let state = disk.state();
             if let Some((id, bytes)) = state.failed_writes.file {
                 test_any_disk(space, &id, bytes)?;
@@ -101,10 +92,10 @@ impl WriteCheck {
 
     /// Whether a fault shows before any write, as it must after a restart. `watch` examines the other disks. Blocks.
     fn looks_unwritable(&self) -> bool {
-        if self.disks.others().iter().any(|disk| disk.state().takes_chunks()) {
+        if self.blobs.disks().others().iter().any(|disk| disk.state().takes_chunks()) {
             return false;
         }
-        let layout = self.disks.data_dir().state().layout;
+        let layout = self.blobs.disks().data_dir().state().layout;
         lacks_inodes(&layout) || check_access(&layout.chunks()).is_err()
     }
 }
