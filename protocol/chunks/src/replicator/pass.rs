@@ -17,6 +17,9 @@ use super::sums::PassScope;
 use super::survey::Sheet;
 use super::{Action, Event, Replicator};
 
+/// The most passes that grace periods cause within the length of one.
+const PASSES_PER_GRACE: u32 = 4;
+
 /// What a pass over the disk has counted.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Counts {
@@ -167,14 +170,14 @@ impl Replicator {
             (true, Some(_)) => note.referenced.push(chunk),
             (false, None) => {
                 note.unreferenced.push(chunk);
-                self.schedule_grace_end(now, gc_grace);
+                self.schedule_collection(now, gc_grace);
             }
             (false, Some(waited)) => {
                 if !self.collect(holding) {
                     self.resume.mark_overflow(List::Collection, self.pass.last);
                 }
                 if let Some(wait) = gc_grace.checked_sub(waited).filter(|wait| !wait.is_zero()) {
-                    self.schedule_grace_end(now, wait);
+                    self.schedule_collection(now, wait);
                 }
             }
             (true, None) => {}
@@ -289,7 +292,8 @@ impl Replicator {
         if !self.rings.is_leaving() {
             let waited = known.unwrap_or_default();
             if waited < self.config.handoff_grace {
-                self.schedule_grace_end(now, self.config.handoff_grace.saturating_sub(waited));
+                let wait = self.config.handoff_grace.saturating_sub(waited);
+                self.schedule_grace_end(now, wait.max(self.shortest_wait(self.config.handoff_grace)));
                 return false;
             }
             let after = self.rings.grace_after_death(now, &owners);
@@ -301,8 +305,19 @@ impl Replicator {
         true
     }
 
+    /// Schedules a pass for garbage that can be collected after `wait`.
+    pub(super) fn schedule_collection(&mut self, now: Instant, wait: Duration) {
+        self.schedule_grace_end(now, wait.max(self.shortest_wait(self.config.gc_grace.ended)));
+    }
+
+    /// The shortest time until the end of a `grace` period causes a pass. During steady saves each pass starts new periods, so
+    /// without this limit the passes would multiply.
+    fn shortest_wait(&self, grace: Duration) -> Duration {
+        (grace / PASSES_PER_GRACE).min(self.config.inventory_interval)
+    }
+
     /// Schedules a pass for when a grace period ends, after `wait`.
-    pub(super) fn schedule_grace_end(&mut self, now: Instant, wait: Duration) {
+    fn schedule_grace_end(&mut self, now: Instant, wait: Duration) {
         let at = now + wait;
         if !self.rounds.is_reading() {
             // This page refills the release queue outside a pass, so no end of a pass will schedule the next one.

@@ -39,7 +39,7 @@ impl Replicator {
         let lacks_files = sums.as_ref().is_none_or(|sums| sums.lacks_files);
         let sums = sums.unwrap_or_default();
         if let Some(wait) = sums.next_due {
-            self.schedule_grace_end(now, wait);
+            self.schedule_collection(now, wait);
         }
         let surveys_all = self.rounds.is_counting() && self.survey_ranges(now, &sums);
         self.pass.reads_all = std::mem::take(&mut self.pass.must_read_all) || lacks_files;

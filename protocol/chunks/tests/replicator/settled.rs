@@ -1,8 +1,9 @@
 //! The work of a pass follows what has changed.
 
-use kepler_chunks::replicator::{Event, Input};
+use kepler_chunks::replicator::rules::GcGrace;
+use kepler_chunks::replicator::{Config, Event, Input};
 
-use super::world::{World, chunk};
+use super::world::{World, chunk, quick};
 use super::{SECOND, assert_placed, filled};
 
 const FILES: u64 = 600;
@@ -100,4 +101,21 @@ fn a_store_without_sums_is_scrubbed_within_the_interval() {
     world.restart(0);
     world.run(600 * SECOND);
     assert!(world.nodes[0].events.iter().any(|event| matches!(event, Event::Scrubbed { .. })));
+}
+
+#[test]
+fn steady_saves_cause_no_passes_beyond_the_regular_ones() {
+    const INTERVALS: usize = 40;
+    let mut world = filled(1, 1, 1);
+    world.config = |node| Config { gc_grace: GcGrace::new(370 * SECOND), ..quick(node) };
+    world.restart(0);
+    world.passes = 0;
+    for number in FILES..FILES + 12 * INTERVALS as u64 {
+        let dot = world.upload(0, number, &[chunk(number)]);
+        world.publish(dot);
+        world.run(5 * SECOND);
+        world.end(dot);
+    }
+    assert!(world.passes <= INTERVALS + 3, "{} passes", world.passes);
+    assert!(world.holders(&chunk(FILES)).is_empty());
 }

@@ -112,6 +112,8 @@ pub struct World {
     pub looked: usize,
     /// The number of holdings that the replicators have read.
     pub shown: usize,
+    /// The passes that all nodes have begun.
+    pub passes: usize,
     /// The fate of each dot. `chunks` has the chunks that each dot references.
     pub fates: BTreeMap<Dot, Fate>,
     pub chunks: BTreeMap<Dot, Vec<ChunkId>>,
@@ -205,6 +207,7 @@ impl World {
             without_sums: None,
             looked: 0,
             shown: 0,
+            passes: 0,
             fates: BTreeMap::new(),
             chunks: BTreeMap::new(),
             sent: 0,
@@ -497,6 +500,7 @@ impl World {
             }
             Action::Sum { id, .. } if self.without_sums == Some(at) => (id, ActionOutcome::Summed(None), 1),
             Action::Sum { id, cuts, may_prune } => {
+                self.passes += 1;
                 let sums = node.rows.sums(&judge, &cuts, may_prune, |chunk| node.files.contains(chunk));
                 (id, ActionOutcome::Summed(Some(sums)), 1)
             }
