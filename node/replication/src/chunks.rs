@@ -228,6 +228,8 @@ struct SharedState {
     stragglers: Budget,
     background: Budget,
     coding: Budget,
+    /// Stored chunks that their holders are hashing for a move or copy.
+    hashing: Budget,
     /// Repairs that readers are queueing.
     repairs: Arc<Semaphore>,
     reports: broadcast::Sender<Report>,
@@ -251,6 +253,7 @@ impl Chunks {
             stragglers: Budget::new(STRAGGLING_BYTES),
             background: Budget::new(BACKGROUND_BYTES),
             coding: Budget::new(CODING_BYTES),
+            hashing: Budget::new(refer::HASHING_BYTES),
             repairs: Arc::new(Semaphore::new(REPAIRS_AT_ONCE)),
             reports: broadcast::Sender::new(REPORTS),
             located: HolderCache::default(),

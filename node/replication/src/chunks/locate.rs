@@ -111,12 +111,7 @@ impl Chunks {
     /// are waited for only briefly.
     pub(super) async fn look_up(&self, id: ChunkId, following: &[ChunkId]) -> Lookup {
         let ids = &[&[id][..], following].concat();
-        let ask = |node: NodeId| async move {
-            match node == self.me() {
-                true => (node, self.list_local(ids).await.ok()),
-                false => (node, self.list_remote(node, ids).await),
-            }
-        };
+        let ask = |node: NodeId| async move { (node, self.list_at(node, ids).await) };
         let mut answers: FuturesUnordered<_> = self.peers().into_iter().chain([self.me()]).map(ask).collect();
         let (mut found, mut is_complete, mut due) = (vec![Vec::new(); ids.len()], true, None);
         loop {
@@ -140,6 +135,14 @@ impl Chunks {
     fn peers(&self) -> Vec<NodeId> {
         let view = self.view();
         view.members().filter(|m| m.state.is_reachable() && m.id != self.me()).map(|m| m.id).collect()
+    }
+
+    /// The pieces on one node, which may be this one. `None` if it fails.
+    pub(super) async fn list_at(&self, node: NodeId, ids: &[ChunkId]) -> Option<Listing> {
+        match node == self.me() {
+            true => self.list_local(ids).await.ok(),
+            false => self.list_remote(node, ids).await,
+        }
     }
 
     async fn list_local(&self, ids: &[ChunkId]) -> Result<Listing, DatabaseError> {

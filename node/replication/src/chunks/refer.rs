@@ -3,12 +3,14 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use futures::future::join_all;
+use futures::{StreamExt as _, stream};
 use kepler_api::Durability;
 use kepler_chunks::coding::inspection::FoundPieces;
 use kepler_chunks::coding::is_codable;
 use kepler_chunks::reference::{Attempt, ReferencedPieces};
+use kepler_chunks::replicator::SendOutcome;
 use kepler_net::swarm::MAX_REFERENCES;
-use kepler_types::chunk::ChunkId;
+use kepler_types::chunk::{ChunkId, SMALL_BYTES};
 use kepler_types::level::REFERENCE_PAGES;
 use kepler_types::node_id::NodeId;
 use kepler_types::shard::{Scheme, Shard};
@@ -20,30 +22,93 @@ use crate::Handles;
 /// A write with at most this many chunks on a node shares its request with other writes.
 const FEW_CHUNKS: usize = MAX_REFERENCES / 4;
 
+/// The bytes that holders hash at a time, over all writes. A folder job has hundreds in flight.
+pub(super) const HASHING_BYTES: usize = 16 << 20;
+
+/// The pieces that one node hashes at a time for one write.
+const HASHED_AT_ONCE: usize = 4;
+
 impl Chunks {
     /// Adds a reference to each of these chunks, which come with their sizes. Returns where each is then; `None` if too few
-    /// owners hold it, answered or have verified it lately: place it. See also [`PlacedChunk::counts_on_absent_holder`].
+    /// owners have answered that they hold it: place it. See also [`PlacedChunk::counts_on_absent_holder`].
     pub async fn refer(
         &self,
         leaves: &[(ChunkId, usize)],
         dot: Dot,
         durability: Durability,
     ) -> Vec<Option<PlacedChunk>> {
-        let (mut placed, mut silent) = (vec![None; leaves.len()], BTreeSet::new());
+        let mut placed = vec![None; leaves.len()];
+        let mut silent = BTreeSet::new();
+        self.try_all_forms(leaves, &mut placed, dot, durability, &mut silent).await;
+        let open = leaves.iter().zip(&placed).filter(|(_, placed)| placed.is_none());
+        let open: Vec<(ChunkId, usize)> = open.map(|(leaf, _)| *leaf).collect();
+        if open.is_empty() || durability == Durability::Fast {
+            return placed;
+        }
+        // A piece that was not verified lately takes no reference. Hashing it where it is costs less than sending it.
+        let mut holders = self.targets_of_all_forms(&open, durability);
+        holders.retain(|node| !silent.contains(node));
+        if join_all(holders.into_iter().map(|node| self.hash_at(node, &open))).await.contains(&true) {
+            Box::pin(self.try_all_forms(leaves, &mut placed, dot, durability, &mut silent)).await;
+            let now = self.handles.store.now();
+            placed.iter_mut().flatten().for_each(|placed| placed.progressed = Some(now));
+        }
+        placed
+    }
+
+    fn targets_of_all_forms(&self, leaves: &[(ChunkId, usize)], durability: Durability) -> BTreeSet<NodeId> {
+        self.with_cluster(|cluster| {
+            let mut targets = BTreeSet::new();
+            for attempt in Attempt::all(cluster, durability) {
+                targets.extend(leaves.iter().flat_map(|(id, _)| attempt.targets(cluster, *id, durability)));
+            }
+            targets
+        })
+    }
+
+    /// Makes each [`Attempt`] for the chunks that are not `placed` yet.
+    async fn try_all_forms(
+        &self,
+        leaves: &[(ChunkId, usize)],
+        placed: &mut [Option<PlacedChunk>],
+        dot: Dot,
+        durability: Durability,
+        silent: &mut BTreeSet<NodeId>,
+    ) {
         for attempt in self.with_cluster(|cluster| Attempt::all(cluster, durability)) {
             let may_have =
                 |(id, size): (ChunkId, usize)| attempt.scheme().is_none() || is_codable(&id, size as u64);
             let open: Vec<usize> =
                 (0..leaves.len()).filter(|at| placed[*at].is_none() && may_have(leaves[*at])).collect();
             let ids: Vec<ChunkId> = open.iter().map(|at| leaves[*at].0).collect();
-            let referred = self.attempt(attempt, &ids, dot, durability, &mut silent).await;
+            let referred = self.attempt(attempt, &ids, dot, durability, silent).await;
             for (at, referred) in open.into_iter().zip(referred) {
                 let judged =
                     self.with_cluster(|cluster| attempt.judge(cluster, leaves[at].0, durability, &referred));
                 placed[at] = judged.map(|placed| self.note_placed(placed));
             }
         }
-        placed
+    }
+
+    /// Has a node hash its pieces of these chunks, and returns whether any was intact. It stops at the node's first failure.
+    async fn hash_at(&self, node: NodeId, leaves: &[(ChunkId, usize)]) -> bool {
+        let ids: Vec<ChunkId> = leaves.iter().map(|(id, _)| *id).collect();
+        let mut pieces = Vec::new();
+        for ((id, size), held) in leaves.iter().zip(self.list_at(node, &ids).await.unwrap_or_default()) {
+            pieces.extend(held.into_iter().map(|shard| (id.piece(shard), *size)));
+        }
+        let hash = |(piece, size): (ChunkId, usize)| async move {
+            let _share = self.shared.hashing.take(size.max(SMALL_BYTES)).await;
+            self.add_references(node, piece, &[]).await
+        };
+        let mut outcomes = stream::iter(pieces).map(hash).buffer_unordered(HASHED_AT_ONCE);
+        let mut is_any_intact = false;
+        while let Some(outcome) = outcomes.next().await
+            && outcome != Some(SendOutcome::Failed)
+        {
+            is_any_intact |= outcome.is_some();
+        }
+        is_any_intact
     }
 
     /// Adds a reference to the shards of an owed chunk. Returns whether they make the copy needless.
