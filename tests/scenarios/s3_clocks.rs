@@ -121,9 +121,9 @@ async fn one_wrong_clock_ends_no_lock_and_lifecycle_rules_follow_the_majority() 
     ensure!(s3.ok(Method::GET, &unlocked, "").await? == "old");
 
     for node in &cluster.nodes {
-        write_clock(node, 3)?;
+        write_clock(node, 2)?;
     }
-    let s3 = Clocked::set(&cluster.nodes[1], 3).await?;
+    let s3 = Clocked::set(&cluster.nodes[1], 2).await?;
     let is_aborted =
         async || s3.ok(Method::GET, "?uploads=", "").await.is_ok_and(|xml| !xml.contains("unfinished"));
     eventually("the upload is aborted", is_aborted).await.inspect_err(|_| cluster.print_logs())?;

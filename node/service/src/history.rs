@@ -7,13 +7,12 @@
 //! | `policies`, `snapshots`, `buckets` | the settings that decide what is kept |
 //! | `object_versions` | changing S3's versions, delete markers and object locks |
 //! | `sweeper`, `purges` | ending past versions, in the background and on request |
-//! | `counter`, `clock_watch` | counting the history under quotas; noticing a clock that has jumped |
+//! | `counter` | counting the history under quotas |
 //! | `drift` | checking the index of the trash, and reporting what any check has corrected |
 //!
 //! Writes and procedures need past versions too, so [`Past`] and the cache of bucket settings are in `storage`.
 
 mod buckets;
-mod clock_watch;
 mod counter;
 mod drift;
 pub(crate) mod object_versions;

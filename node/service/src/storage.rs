@@ -8,6 +8,7 @@
 //! | `past_versions`, `timeline`, `chains` | reading and ending past versions; the procedures' queries about them; S3's versions |
 //! | `bucket_cache`, `leases` | the cached bucket settings that every write follows, and how long they are valid |
 //! | `members`, `responder` | asking other members about themselves; answering their questions |
+//! | `clock_watch` | whether this node believes its wall clock |
 //! | `disks` | listing and changing the disks of any member |
 //! | `change_log`, `recent` | this node's log of changes and its last hour of measurements, which members ask for |
 //! | `inspection`, `recoder` | finding the copies and shards of chunks; the vote on a new redundancy |
@@ -16,6 +17,7 @@ pub(crate) mod admission;
 pub(crate) mod bucket_cache;
 pub(crate) mod chains;
 pub(crate) mod change_log;
+pub(crate) mod clock_watch;
 pub(crate) mod disks;
 pub(crate) mod inspection;
 pub(crate) mod leases;
@@ -33,6 +35,7 @@ pub(crate) mod writer;
 
 use std::sync::Arc;
 
+use kepler_records::history::steady_clock::ClockPurpose;
 use kepler_replication::catalog::CatalogHandle;
 use kepler_replication::chunks::Chunks;
 use kepler_replication::{Handles, replicator};
@@ -42,6 +45,7 @@ pub(crate) use self::admission::Admission;
 use self::bucket_cache::LocalBuckets;
 use self::chains::Chains;
 use self::change_log::ChangeLog;
+use self::clock_watch::ClockWatch;
 pub use self::disks::MemberDisks;
 use self::leases::Leases;
 pub(crate) use self::members::Members;
@@ -78,6 +82,7 @@ pub struct Storage {
     pub responder: Arc<Responder>,
     pub disks: Arc<MemberDisks>,
     pub(crate) change_log: ChangeLog,
+    pub(crate) expiry_clock: Arc<ClockWatch>,
     pub recent: Arc<RecentActivity>,
 }
 
@@ -98,6 +103,7 @@ impl Storage {
         let recent = Arc::new(RecentActivity::new(handles, replicator.clone()));
         let leases = Arc::new(Leases::new(names.clone()));
         let change_log = ChangeLog { store: store.clone(), names: names.clone() };
+        let expiry_clock = Arc::new(ClockWatch::new(store.clone(), ClockPurpose::Expiry));
         let responder =
             Responder::new(handles, replicator.clone(), recent.clone(), leases.clone(), change_log.clone());
         let responder = Arc::new(responder);
@@ -148,6 +154,7 @@ impl Storage {
             responder,
             disks,
             change_log,
+            expiry_clock,
             recent,
         }
     }

@@ -129,7 +129,7 @@ impl Runner {
             let Some(task) = due else { continue };
             // After a jump of the clock, a periodic run waits until it is clear which date its snapshot has.
             let is_periodic = task == BackupTask::Run && state.queued.is_empty() && state.last.is_some();
-            if is_periodic && !self.backups.sweeper.is_clock_steady().await? {
+            if is_periodic && !self.backups.sweeper.backup_clock.is_steady().await? {
                 continue;
             }
             let job = Arc::new(Job {
@@ -262,7 +262,7 @@ impl Job {
         }
         let mut time = backups.sweeper.agreed_time().await.map_err(failed)?;
         if self.task == BackupTask::Run {
-            time = backups.sweeper.without_jump(time).await.map_err(failed)?;
+            time = backups.sweeper.backup_clock.without_jump(time).await.map_err(failed)?;
         }
         let is_restored = backups.has_restored(repository.id).await?;
         let has_old_readers = backups.names.requires(level::BACKUP_OPTIONS).await.is_err();

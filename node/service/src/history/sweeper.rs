@@ -12,7 +12,7 @@ use kepler_records::history::agenda::Agenda;
 use kepler_records::history::calls::agreed_time;
 use kepler_records::history::home;
 use kepler_records::history::schedule::{Schedule, Situation, Space};
-use kepler_records::history::steady_clock::ClockReading;
+use kepler_records::history::steady_clock::{ClockPurpose, ClockReading};
 use kepler_records::history::sweep::{Conditions, Pass, Report, sweep_by};
 use kepler_store::{DatabaseError, Usage};
 use kepler_types::level;
@@ -20,7 +20,6 @@ use kepler_types::quota::Quota;
 use kepler_types::time::UnixMillis;
 use tracing::{debug, info, warn};
 
-use super::clock_watch::ClockWatch;
 use super::counter::{Counter, Recounter};
 use super::drift::{self, TrashCheck};
 use super::object_versions::ObjectVersions;
@@ -28,6 +27,7 @@ use super::{CHECK_EVERY, History, OVERDUE_AFTER};
 use crate::common::steps::step_after;
 use crate::files::multipart::Multipart;
 use crate::storage::Storage;
+use crate::storage::clock_watch::ClockWatch;
 use crate::{ReadError, WriteError};
 
 /// The background work of history. The first reachable home replica of one fixed name sweeps for the whole cluster, so the
@@ -39,7 +39,8 @@ pub struct Sweeper {
     object_versions: Arc<ObjectVersions>,
     /// How long the chunks of an ended past version take to be collected.
     frees_after: Duration,
-    clock: ClockWatch,
+    /// Each sweep reads it, so that its doubt does not begin only when a backup is due.
+    pub(crate) backup_clock: ClockWatch,
     /// Whether the last check found this node short of space, but only because it stands in for others.
     is_sparing_history: AtomicBool,
 }
@@ -52,14 +53,14 @@ impl Sweeper {
         object_versions: Arc<ObjectVersions>,
     ) -> Self {
         let frees_after = base.config.frees_after;
-        let clock = ClockWatch::new(base.handles.store.clone());
+        let backup_clock = ClockWatch::new(base.handles.store.clone(), ClockPurpose::Backups);
         Self {
             base,
             history,
             multipart,
             object_versions,
             frees_after,
-            clock,
+            backup_clock,
             is_sparing_history: false.into(),
         }
     }
@@ -87,7 +88,7 @@ impl Sweeper {
 
     /// Whether this node's clock may end what has a date. It may not for a while after it has jumped ahead.
     pub(crate) async fn is_clock_steady(&self) -> Result<bool, DatabaseError> {
-        let (_, is_ahead) = self.clock.read().await?;
+        let (_, is_ahead) = self.read_clocks().await?;
         Ok(!is_ahead)
     }
 
@@ -97,10 +98,10 @@ impl Sweeper {
         agreed_time(&clocks).ok_or_else(|| self.base.names.no_quorum())
     }
 
-    /// `time`, or the earlier time that this node believes after its clock has jumped ahead.
-    pub(crate) async fn without_jump(&self, time: UnixMillis) -> Result<UnixMillis, DatabaseError> {
-        let (believed, is_ahead) = self.clock.read().await?;
-        Ok(if is_ahead { time.min(believed.time) } else { time })
+    /// Reads both clocks, and returns the [reading](ClockWatch::read) for expiry.
+    async fn read_clocks(&self) -> Result<(ClockReading, bool), DatabaseError> {
+        self.backup_clock.read().await?;
+        self.base.expiry_clock.read().await
     }
 
     async fn sweep_if_due(
@@ -111,7 +112,7 @@ impl Sweeper {
     ) -> Result<(), WriteError> {
         let store = &self.base.handles.store;
         let is_sweeper = self.base.names.looks_after(&home());
-        let (believed, _) = self.clock.read().await?;
+        let (believed, _) = self.read_clocks().await?;
         let (usage, mut shortage) = self.usage_and_shortage().await?;
         if shortage > 0 {
             shortage = self.own_shortage().await?;

@@ -6,27 +6,25 @@ use crate::Store;
 use crate::database::columns::{meta, set_meta};
 use crate::error::DatabaseError;
 
-const CLOCK_OFFSET: &str = "clock_offset";
-
 impl Store {
     /// All the time that processes have run on this database.
     pub fn running(&self) -> Duration {
         self.database().clock().running()
     }
 
-    /// The offset that was saved last, in milliseconds.
+    /// The offset that was saved last under `key`, in milliseconds.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn clock_offset(&self) -> Result<Option<i64>, DatabaseError> {
-        self.database().query(|db| meta(db, CLOCK_OFFSET)).await
+    pub async fn clock_offset(&self, key: &'static str) -> Result<Option<i64>, DatabaseError> {
+        self.database().query(move |db| meta(db, key)).await
     }
 
     /// Saves the offset.
     ///
     /// # Errors
     /// The database failed.
-    pub async fn save_clock_offset(&self, offset: i64) -> Result<(), DatabaseError> {
-        self.database().execute(move |db| Ok(set_meta(db, CLOCK_OFFSET, offset)?)).await
+    pub async fn save_clock_offset(&self, key: &'static str, offset: i64) -> Result<(), DatabaseError> {
+        self.database().execute(move |db| Ok(set_meta(db, key, offset)?)).await
     }
 }

@@ -10,14 +10,28 @@ use std::time::Duration;
 use kepler_types::time::{Instant, UnixMillis};
 
 use super::calls::Time;
-use super::{DAY, SKEW, later, millis};
+use super::{DAY, HOUR, SKEW, later, millis};
 
 /// The longest time for which a clock is doubted.
 const LONGEST_DOUBT: Duration = DAY;
 
+/// After a longer jump, expiry waits for at least [`SHORTEST_DOUBT_OF_EXPIRY`].
+const LONG_JUMP: Duration = DAY.saturating_mul(2);
+const SHORTEST_DOUBT_OF_EXPIRY: Duration = HOUR;
+
+/// What a clock is read for.
+#[derive(Clone, Copy, Debug, PartialEq, Eq)]
+pub enum ClockPurpose {
+    /// Deleting by date, which cannot be undone.
+    Expiry,
+    /// Starting and dating backups. A machine that runs for a few minutes each week must get to make one.
+    Backups,
+}
+
 /// The wall clock of one node.
 #[derive(Clone, Copy, Debug)]
 pub struct SteadyClock {
+    purpose: ClockPurpose,
     believed: Option<i64>,
     /// Another offset that the clock has shown since this running time.
     doubted: Option<(i64, Duration)>,
@@ -34,8 +48,8 @@ pub struct ClockReading {
 
 impl SteadyClock {
     /// Continues from a stored [offset](Self::offset). Without one, the first reading is believed.
-    pub const fn new(offset: Option<i64>) -> Self {
-        Self { believed: offset, doubted: None }
+    pub const fn new(purpose: ClockPurpose, offset: Option<i64>) -> Self {
+        Self { purpose, believed: offset, doubted: None }
     }
 
     /// The believed offset in milliseconds, which the node stores whenever it changes.
@@ -55,7 +69,7 @@ impl SteadyClock {
         };
         let (_, since) = self.doubted.filter(|(doubted, _)| agrees(*doubted)).unwrap_or((offset, running));
         let jump = Duration::from_millis(believed.abs_diff(offset));
-        if !wall.is_unset() && running.saturating_sub(since) >= doubt_after(jump) {
+        if !wall.is_unset() && running.saturating_sub(since) >= doubt_after(jump, self.purpose) {
             (self.believed, self.doubted) = (Some(offset), None);
             return wall;
         }
@@ -72,11 +86,15 @@ impl ClockReading {
     }
 }
 
-/// How long a clock is doubted after a jump of *d* days: *d*² seconds. A node that was off for a weekend hardly waits, and a
-/// jump that would empty a long history gets time to be corrected.
-fn doubt_after(jump: Duration) -> Duration {
+/// How long a clock is doubted after a jump of *d* days: *d*² seconds. So a jump that would empty a long history gets
+/// time to be corrected.
+fn doubt_after(jump: Duration, purpose: ClockPurpose) -> Duration {
     let days = jump.as_secs() / DAY.as_secs();
-    Duration::from_secs(days.saturating_mul(days)).min(LONGEST_DOUBT)
+    let doubt = Duration::from_secs(days.saturating_mul(days)).min(LONGEST_DOUBT);
+    match purpose {
+        ClockPurpose::Expiry if jump > LONG_JUMP + SKEW => doubt.max(SHORTEST_DOUBT_OF_EXPIRY),
+        ClockPurpose::Expiry | ClockPurpose::Backups => doubt,
+    }
 }
 
 #[cfg(test)]
@@ -94,7 +112,7 @@ mod tests {
     }
 
     fn steady() -> SteadyClock {
-        let mut clock = SteadyClock::new(None);
+        let mut clock = SteadyClock::new(ClockPurpose::Backups, None);
         assert_eq!(read(&mut clock, 0, 0), 0);
         clock
     }
@@ -103,6 +121,15 @@ mod tests {
     fn a_jump_is_believed_once_it_has_lasted() {
         for (days, wait) in [(3, 9), (30, 900), (365, 86_400), (-30, 900)] {
             let mut clock = steady();
+            let believed = [100, 99 + wait, 100 + wait].map(|second| read(&mut clock, second, days));
+            assert_eq!(believed, [0, 0, days]);
+        }
+    }
+
+    #[test]
+    fn expiry_waits_for_at_least_an_hour_after_a_jump_of_over_two_days() {
+        for (days, wait) in [(2, 4), (3, 3_600), (8, 3_600), (100, 10_000), (365, 86_400)] {
+            let mut clock = SteadyClock::new(ClockPurpose::Expiry, steady().offset());
             let believed = [100, 99 + wait, 100 + wait].map(|second| read(&mut clock, second, days));
             assert_eq!(believed, [0, 0, days]);
         }
@@ -118,14 +145,14 @@ mod tests {
 
     #[test]
     fn a_node_that_starts_with_a_wrong_clock_remembers_the_right_one() {
-        let mut restarted = SteadyClock::new(steady().offset());
+        let mut restarted = SteadyClock::new(ClockPurpose::Backups, steady().offset());
         assert_eq!([read(&mut restarted, 5, 365), read(&mut restarted, 3_600, 365)], [0, 0]);
         assert_eq!((read(&mut restarted, 3_601, 0), restarted.offset()), (0, steady().offset()));
     }
 
     #[test]
     fn a_clock_that_was_never_set_is_not_remembered() {
-        for mut clock in [SteadyClock::new(None), steady()] {
+        for mut clock in [SteadyClock::new(ClockPurpose::Backups, None), steady()] {
             for days in [0, 2] {
                 clock.read(later(UnixMillis(0), DAY * days), DAY * days);
             }

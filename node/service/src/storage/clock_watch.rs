@@ -2,14 +2,16 @@
 
 use kepler_base::clock::wall_clock;
 use kepler_records::history::calls::Time;
-use kepler_records::history::steady_clock::{ClockReading, SteadyClock};
+use kepler_records::history::steady_clock::{ClockPurpose, ClockReading, SteadyClock};
 use kepler_store::{DatabaseError, Store};
+use kepler_types::time::UnixMillis;
 use tokio::sync::Mutex;
 use tracing::{info, warn};
 
 /// The time that this node believes.
 pub struct ClockWatch {
     store: Store,
+    purpose: ClockPurpose,
     /// `None` until the stored offset was read.
     state: Mutex<Option<State>>,
 }
@@ -21,8 +23,20 @@ struct State {
 }
 
 impl ClockWatch {
-    pub fn new(store: Store) -> Self {
-        Self { store, state: Mutex::new(None) }
+    pub fn new(store: Store, purpose: ClockPurpose) -> Self {
+        Self { store, purpose, state: Mutex::new(None) }
+    }
+
+    /// Whether the clock is believed. It is not for a while after it has jumped ahead.
+    pub async fn is_steady(&self) -> Result<bool, DatabaseError> {
+        let (_, is_ahead) = self.read().await?;
+        Ok(!is_ahead)
+    }
+
+    /// `time`, or the earlier time that this node believes after its clock has jumped ahead.
+    pub async fn without_jump(&self, time: UnixMillis) -> Result<UnixMillis, DatabaseError> {
+        let (believed, is_ahead) = self.read().await?;
+        Ok(if is_ahead { time.min(believed.time) } else { time })
     }
 
     /// Reads the clock. Returns the believed time, and whether the clock is ahead of it.
@@ -31,14 +45,20 @@ impl ClockWatch {
         let state = match &mut *state {
             Some(state) => state,
             unread => {
-                let saved = self.store.clock_offset().await?;
-                unread.insert(State { clock: SteadyClock::new(saved), saved, is_ahead: false })
+                let saved = match self.store.clock_offset(key_of(self.purpose)).await? {
+                    // Releases up to 0.4.0 saved one offset for both purposes.
+                    None => self.store.clock_offset(key_of(ClockPurpose::Expiry)).await?,
+                    saved => saved,
+                };
+                unread.insert(State { clock: SteadyClock::new(self.purpose, saved), saved, is_ahead: false })
             }
         };
         let (wall, at) = (wall_clock(), self.store.now());
         let believed = ClockReading { time: state.clock.read(wall, self.store.running()), at };
         let is_ahead = believed.doubts(Time { agreed: wall, own: wall }, at);
         match (std::mem::replace(&mut state.is_ahead, is_ahead), is_ahead) {
+            // Expiry waits longer than backups, so its messages cover both.
+            _ if self.purpose == ClockPurpose::Backups => {}
             (false, true) => warn!(
                 clock = %wall,
                 expected = %believed.time,
@@ -49,11 +69,18 @@ impl ClockWatch {
         }
         if let Some(offset) = state.clock.offset().filter(|offset| state.saved != Some(*offset)) {
             // The offset in memory still protects this process, and a full disk must not stop the eviction.
-            match self.store.save_clock_offset(offset).await {
+            match self.store.save_clock_offset(key_of(self.purpose), offset).await {
                 Ok(()) => state.saved = Some(offset),
                 Err(error) => warn!(%error, "deferred saving the clock's offset"),
             }
         }
         Ok((believed, is_ahead))
+    }
+}
+
+const fn key_of(purpose: ClockPurpose) -> &'static str {
+    match purpose {
+        ClockPurpose::Expiry => "clock_offset",
+        ClockPurpose::Backups => "backup_clock_offset",
     }
 }
