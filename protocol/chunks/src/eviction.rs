@@ -3,15 +3,39 @@
 //! An eviction ends versions on every member, so it must help. A node that is too small for its share gains nothing: repair
 //! fills the freed space with the chunks that the node still lacks. Nor may a node evict for space that it gets back anyway.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 
 use kepler_api::headroom;
+use kepler_catalog::hold::is_hold;
 use kepler_catalog::roster::{Roster, fitting};
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
+use kepler_types::version::Dot;
 use kepler_types::wire::Load;
 
 use crate::disks::LITTLE;
+use crate::replicator::rules::Reference;
+
+/// The result of a search for [transient](is_transient) pieces.
+#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
+pub struct TransientBytes {
+    /// The size of those that were found.
+    pub bytes: u64,
+    /// The pieces that the search has read.
+    pub examined: u64,
+}
+
+/// Whether a piece is no reason to evict: it is garbage, or only unfinished uploads need it. Those may yet be refused.
+/// `parts` are the stored parts of multipart uploads.
+pub fn is_transient(references: &BTreeMap<Dot, Reference>, parts: &BTreeSet<Dot>) -> bool {
+    references.iter().all(|(dot, reference)| match reference {
+        Reference::Ended => true,
+        Reference::Unseen => !is_hold(dot),
+        Reference::Live => parts.contains(dot),
+        // Its grace period lasts for days.
+        Reference::Lost => false,
+    })
+}
 
 /// The part of a node's `shortage` that would remain without its
 /// [stand-in bytes](crate::replicator::Replicator::stand_in_bytes). While those are unknown, they may explain all of it.

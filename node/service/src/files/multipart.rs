@@ -1,6 +1,7 @@
 //! Multipart uploads ([`kepler_records::multipart`]). Any node takes any part, and any node completes the upload by referring
 //! to the parts' chunks.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -37,6 +38,9 @@ const DELETE_CONCURRENCY: usize = 8;
 
 /// After this time an unfinished upload is aborted and a completed one forgotten.
 const KEPT_FOR: Duration = Duration::from_secs(7 * 86_400);
+
+/// An upload without a new part for this long was interrupted.
+const RUNNING_FOR: Duration = Duration::from_secs(3_600);
 
 /// A multipart upload.
 #[derive(Clone, Debug)]
@@ -179,6 +183,19 @@ impl Multipart {
             }
         }
         Ok(open)
+    }
+
+    /// The parts of the uploads that are still running. It catches up with the other members first.
+    pub(crate) async fn running_parts(&self) -> Result<BTreeSet<Dot>, ReadError> {
+        let since = UnixMillis(wall_clock().0.saturating_sub(RUNNING_FOR.as_millis() as u64));
+        let mut running = BTreeSet::new();
+        for upload in self.uploads().await? {
+            let parts = self.contents(upload.id).await?;
+            if parts.iter().any(|part| part.created_at > since) {
+                running.extend(parts.iter().map(|part| part.dot));
+            }
+        }
+        Ok(running)
     }
 
     /// Makes a file of the parts. A repeated request gets the same answer from any node.

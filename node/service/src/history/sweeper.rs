@@ -136,7 +136,7 @@ impl Sweeper {
             wall: wall_clock(),
         };
         failed.forget_unneeded(situation);
-        let Some(pass) = schedule.next(store.now(), situation) else { return Ok(()) };
+        let Some(pass) = self.next_pass(schedule, situation).await? else { return Ok(()) };
         let report = self.run(pass, believed, agenda).await;
         schedule.finished(store.now(), pass, situation, report.as_ref().ok());
         let result = match report {
@@ -148,6 +148,29 @@ impl Sweeper {
         };
         failed.record(pass, result.is_err());
         result
+    }
+
+    /// The pass that is due. An eviction frees only what is lacking without the [transient](eviction::is_transient) pieces.
+    async fn next_pass(
+        &self,
+        schedule: &mut Schedule,
+        situation: Situation<'_>,
+    ) -> Result<Option<Pass>, WriteError> {
+        let store = &self.base.handles.store;
+        let pass = schedule.next(store.now(), situation);
+        let Some(Pass::Evict(wanted)) = pass else { return Ok(pass) };
+        let parts = self.multipart.running_parts().await?;
+        let arriving = store.space().arriving();
+        let transient = store.holdings().transient(parts, situation.shortage).await?;
+        // Garbage may have been collected between the first measurement and the count.
+        let shortage = situation.shortage.min(self.own_shortage().await?);
+        let lasting = shortage.saturating_sub(transient.bytes + arriving);
+        if lasting > 0 {
+            return Ok(Some(Pass::Evict(wanted.min(lasting))));
+        }
+        let now = store.now();
+        schedule.skip_eviction(now, transient.examined);
+        Ok(schedule.next(now, situation))
     }
 
     /// See [`eviction::own_shortage`].

@@ -7,6 +7,7 @@ mod pages;
 mod rest;
 mod summing;
 pub(crate) mod tally;
+mod transient;
 
 use std::collections::HashSet;
 use std::sync::Arc;

@@ -147,6 +147,11 @@ impl Space {
         self.capacity.most()
     }
 
+    /// The part of `CAPACITY` that is taken for chunks whose bytes are still arriving.
+    pub fn arriving(&self) -> u64 {
+        self.capacity.arriving()
+    }
+
     /// Used and free space.
     ///
     /// # Errors

@@ -413,3 +413,36 @@ async fn chunks_whose_references_were_lost_go_once_they_are_counted_and_none_of_
     let (store, _) = open(dir.path());
     assert!(store.cluster().is_home(other).await.unwrap(), "nothing is here");
 }
+
+#[tokio::test]
+async fn garbage_and_unfinished_uploads_are_transient_before_any_pass_has_seen_them() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path());
+    keep(
+        &store,
+        vec![survivor("deleted", 1, 1, true), survivor("kept", 2, 1, true), survivor("part", 3, 1, true)],
+    )
+    .await;
+    end(&store, 3).await;
+    let put = async |size: usize, dots: &[Dot]| {
+        store.chunks().put(Chunk::new(Codec::Raw, vec![0; size].into()), dots).await.unwrap();
+    };
+    put(1, &[dot(1)]).await;
+    put(10, &[dot(1), dot(2)]).await;
+    put(100, &[dot(3)]).await;
+    store
+        .database()
+        .execute(|db| Ok(db.execute_batch("DELETE FROM pending_chunks; DELETE FROM ended_dots")?))
+        .await
+        .unwrap();
+    let transient = async |parts: &[Dot]| {
+        store.holdings().transient(parts.iter().copied().collect(), u64::MAX).await.unwrap()
+    };
+    assert_eq!(transient(&[]).await.examined, 0);
+
+    remove_where(&store, "name = 'deleted'").await;
+    assert_eq!(transient(&[]).await.bytes, 1);
+    put(1_000, &[dot(4)]).await;
+    assert_eq!(transient(&[]).await.bytes, 1_001);
+    assert_eq!(transient(&[dot(3)]).await.bytes, 1_101);
+}

@@ -153,6 +153,11 @@ impl Schedule {
         (now >= self.full_at && (is_due || has_news)).then_some(Pass::Full)
     }
 
+    /// Skips an eviction, because a look at `examined` chunks has shown that the space may return without it.
+    pub fn skip_eviction(&mut self, now: Instant, examined: u64) {
+        self.evict_at = now + pause(examined);
+    }
+
     /// Takes the report of a pass that began in `situation`; `None` if it failed.
     pub fn finished(&mut self, now: Instant, pass: Pass, situation: Situation<'_>, report: Option<&Report>) {
         let resume_at = now + report.map_or(RETRY_AFTER, |report| pause(report.examined));

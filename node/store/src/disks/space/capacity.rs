@@ -43,6 +43,11 @@ impl Capacity {
         Some(self.most?.saturating_sub(held).saturating_sub(arriving))
     }
 
+    /// The bytes that are taken for files without a row. They are counted only where there is a limit.
+    pub(crate) fn arriving(&self) -> u64 {
+        self.bytes.lock().arriving
+    }
+
     /// Takes room for a file.
     ///
     /// # Errors
