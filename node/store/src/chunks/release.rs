@@ -9,6 +9,7 @@
 //!   anew meanwhile waits until the old bytes are gone.
 //! - A crash in between is finished when the store is opened, before anything else is done.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
 
@@ -29,12 +30,15 @@ use crate::chunks::queue::forget_dot_of;
 use crate::chunks::references::{Judge, insert_references};
 use crate::chunks::{HeldChunk, StoredChunks, delete_row, find};
 use crate::database::Database;
-use crate::database::columns::{all, one, saturate};
+use crate::database::columns::{all, chunk_at, one, saturate};
 use crate::error::{DatabaseError, ReadError};
 use crate::threads::joined;
 
 /// Chunks of one collection that are deleted at the same time.
 const DELETED_AT_ONCE: usize = 16;
+
+/// The pieces of an abandoned write that are listed at a time.
+pub(crate) const DISCARDED_AT_ONCE: usize = 256;
 
 /// Deletions that are tried again at a time.
 const RETRIED: usize = 64;
@@ -152,6 +156,27 @@ impl Release {
         Ok((count, freed))
     }
 
+    /// Deletes the pieces that came with `abandoned` writes, as far as [`rules::discard`] allows. Returns their bytes.
+    ///
+    /// # Errors
+    /// The database failed; some may be deleted.
+    pub async fn discard(&self, abandoned: BTreeSet<Dot>, breaker: bool) -> Result<u64, DatabaseError> {
+        let abandoned = Arc::new(abandoned);
+        let mut freed = 0;
+        for &dot in abandoned.iter() {
+            let mut next = Some(String::new());
+            while let Some(after) = next {
+                let pieces = self.db.query(move |db| brought_by(db, &dot, &after)).await?;
+                next = pieces.get(DISCARDED_AT_ONCE - 1).map(ChunkId::to_string);
+                let abandoned = abandoned.clone();
+                let rule = move |facts: &Facts, now| rules::discard(facts, &abandoned, now, breaker);
+                let (_, bytes) = self.delete_all(pieces, rule).await?;
+                freed += bytes;
+            }
+        }
+        Ok(freed)
+    }
+
     /// Deletes a chunk if `rule`, asked in the transaction that begins it, agrees to the facts; returns the bytes freed, or
     /// why it stays.
     ///
@@ -207,6 +232,12 @@ impl Release {
         }
         Ok(next)
     }
+}
+
+/// The next pieces that were first stored for this write.
+fn brought_by(db: &Connection, dot: &Dot, after: &str) -> Result<Vec<ChunkId>, DatabaseError> {
+    let sql = "SELECT id FROM chunks WHERE file_id = ?1 AND id > ?2 ORDER BY id LIMIT ?3";
+    all(db, sql, params![dot.to_string(), after, saturate(DISCARDED_AT_ONCE)], |row| chunk_at(row, 0))
 }
 
 /// How long a commit may take after its transaction looked at the clock: 10 s for a promise of the default length.

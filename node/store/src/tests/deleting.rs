@@ -446,3 +446,38 @@ async fn garbage_and_unfinished_uploads_are_transient_before_any_pass_has_seen_t
     assert_eq!(transient(&[]).await.bytes, 1_001);
     assert_eq!(transient(&[dot(3)]).await.bytes, 1_101);
 }
+
+#[tokio::test]
+async fn an_abandoned_write_takes_along_only_what_nothing_else_has_referred_to() {
+    let dir = tempfile::tempdir().unwrap();
+    let (store, _) = open(dir.path());
+    let [ended, live, abandoned, running] = [1, 2, 3, 4].map(dot);
+    keep(&store, vec![survivor("live", 2, 1, true)]).await;
+    end(&store, 2).await;
+    let kept = [
+        ("published after all", vec![live]),
+        ("in its grace period", vec![abandoned, ended]),
+        ("of a running upload", vec![abandoned, running]),
+        ("in doubt", vec![abandoned]),
+        ("promised", vec![abandoned]),
+    ];
+    for (text, dots) in &kept {
+        store.chunks().put(chunk(text), dots).await.unwrap();
+    }
+    store.references().mark_recovered(chunk("in doubt").id()).await.unwrap();
+    assert!(store.release().promise(chunk("promised").id(), Vec::new(), PROMISE).await.unwrap());
+    let own = (0..=crate::chunks::release::DISCARDED_AT_ONCE).map(|number| chunk(&number.to_string()));
+    let own = own.chain([large("own")]).map(|chunk| Entry { chunk, dots: vec![abandoned], recovered: false });
+    assert!(store.chunks().put_all(own.collect()).await.iter().all(Result::is_ok));
+
+    assert_eq!(
+        store.release().discard([abandoned].into(), true).await.unwrap(),
+        0,
+        "too many members are dead"
+    );
+    assert!(store.release().discard([abandoned, live].into(), false).await.unwrap() > 0);
+    assert_eq!(store.space().usage().await.unwrap().chunks, kept.len() as u64);
+    for (text, _) in kept {
+        assert!(is_here(&store, chunk(text).id()).await, "{text}");
+    }
+}

@@ -294,6 +294,26 @@ pub fn collect(
     Ok(())
 }
 
+/// Whether a piece that came with one of the `abandoned` writes may be marked gone without a grace period. No file will have
+/// their dots, and nothing else has referred to the piece. So the node ends as if they had never reached it.
+///
+/// # Errors
+/// Why the piece must be kept.
+pub fn discard(
+    facts: &Facts,
+    abandoned: &BTreeSet<Dot>,
+    now: Instant,
+    breaker: bool,
+) -> Result<(), KeepReason> {
+    facts.free(now, breaker)?;
+    let is_abandoned =
+        |(dot, worth): (&Dot, &Reference)| abandoned.contains(dot) && *worth != Reference::Live;
+    if facts.recovered || facts.references.is_empty() || !facts.references.iter().all(is_abandoned) {
+        return Err(KeepReason::Referenced);
+    }
+    Ok(())
+}
+
 /// Whether a reference may be deleted from a chunk that others keep. It waits as long as an unshared chunk would, because a
 /// version can look ended until its history arrives. Garbage keeps its references until it is collected.
 pub fn prune(worth: Reference, ended_for: Duration, gc_grace: GcGrace) -> bool {
