@@ -25,6 +25,8 @@ pub struct Services {
     pub responder: Arc<storage::Responder>,
     /// The disks of this node and of other members.
     pub disks: Arc<storage::MemberDisks>,
+    /// Gives back the room of refused writes.
+    pub discards: Arc<storage::Discards>,
     pub(crate) names: Arc<storage::Names>,
     pub(crate) reader: Arc<storage::Reader>,
     pub(crate) writer: Arc<storage::Writer>,
@@ -93,6 +95,7 @@ impl Services {
             past: storage.past,
             responder: storage.responder,
             disks: storage.disks,
+            discards: storage.discards,
             names: storage.names,
             reader: storage.reader,
             writer: storage.writer,

@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `names`, `reader` | reading the versions of names; streaming a file's bytes |
 //! | `writer`, `admission` | storing chunks and publishing versions; reserving quota for writes in progress |
+//! | `discards` | giving back the room of refused writes |
 //! | `records`, `procedures` | typed records under system names; the calls of the procedures that use them |
 //! | `past_versions`, `timeline`, `chains` | reading and ending past versions; the procedures' queries about them; S3's versions |
 //! | `bucket_cache`, `leases` | the cached bucket settings that every write follows, and how long they are valid |
@@ -18,6 +19,7 @@ pub(crate) mod bucket_cache;
 pub(crate) mod chains;
 pub(crate) mod change_log;
 pub(crate) mod clock_watch;
+pub(crate) mod discards;
 pub(crate) mod disks;
 pub(crate) mod inspection;
 pub(crate) mod leases;
@@ -46,6 +48,7 @@ use self::bucket_cache::LocalBuckets;
 use self::chains::Chains;
 use self::change_log::ChangeLog;
 use self::clock_watch::ClockWatch;
+pub use self::discards::Discards;
 pub use self::disks::MemberDisks;
 use self::leases::Leases;
 pub(crate) use self::members::Members;
@@ -73,6 +76,7 @@ pub struct Storage {
     pub reader: Arc<Reader>,
     pub writer: Arc<Writer>,
     pub admission: Arc<Admission>,
+    pub discards: Arc<Discards>,
     pub records: Records,
     pub procedures: Arc<Procedures>,
     pub past: Arc<Past>,
@@ -111,6 +115,7 @@ impl Storage {
         let disks = Arc::new(MemberDisks::new(handles, names.clone(), config.backup_dirs.clone()));
 
         let admission = Arc::new(Admission::new(store.clone()));
+        let discards = Arc::new(Discards::new(handles));
         let writer = Arc::new(Writer::new(
             handles,
             catalog.clone(),
@@ -118,6 +123,7 @@ impl Storage {
             names.clone(),
             LocalBuckets::new(names.clone(), members.clone(), &leases),
             admission.clone(),
+            discards.clone(),
             chunk_size,
             queue_grew,
         ));
@@ -145,6 +151,7 @@ impl Storage {
             reader,
             writer,
             admission,
+            discards,
             records,
             procedures,
             past,

@@ -7,6 +7,7 @@ use bytes::Bytes;
 use kepler_api::wire::Question;
 use kepler_base::telemetry::Metrics;
 use kepler_chunks::disks::message::DiskQuestion;
+use kepler_chunks::room::message::RoomRequest;
 use kepler_net::swarm;
 use kepler_net::swarm::{Inbound, Refusal};
 use kepler_replication::catalog::CatalogHandle;
@@ -72,6 +73,8 @@ async fn answer_operator(call: Inbound, services: Arc<Services>) {
         minicbor::to_vec(answer)
     } else if let Ok(question) = minicbor::decode::<DiskQuestion>(&call.body) {
         minicbor::to_vec(services.disks.answer(question).await)
+    } else if let Ok(request) = minicbor::decode::<RoomRequest>(&call.body) {
+        minicbor::to_vec(services.discards.answer(request).await)
     } else {
         debug!(peer = %call.from.node, "unknown peer request");
         return;

@@ -287,6 +287,23 @@ impl WriteError {
         )
     }
 
+    /// Whether the disks or `CAPACITY` had no room for the write.
+    pub const fn is_lack_of_room(&self) -> bool {
+        matches!(
+            self,
+            Self::DiskFull { .. } | Self::AtCapacity { .. } | Self::NoRoom | Self::SoleHolderFull(_)
+        )
+    }
+
+    /// Whether the write was refused for its size. Nothing was published then.
+    pub(crate) const fn is_too_large(&self) -> bool {
+        self.is_lack_of_room()
+            || matches!(
+                self,
+                Self::OverQuota(_) | Self::FullOfHistory(_) | Self::Body(BodyError::TooLarge(_))
+            )
+    }
+
     /// The message without its claim that nothing was changed, which holds only for the step that failed.
     fn reason(&self) -> String {
         match self {

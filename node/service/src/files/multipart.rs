@@ -27,7 +27,7 @@ use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Version};
 use tracing::warn;
 
-use crate::storage::{Admission, Names, Options, Procedures, Records, Storage, Writer};
+use crate::storage::{Admission, Discards, Names, Options, Procedures, Records, Storage, Writer};
 use crate::{
     Description, Limits, MissingResource, Piece, ReadError, Receipt, SumsLater, WriteError, WriteRequest,
     random,
@@ -104,14 +104,16 @@ pub struct Multipart {
     procedures: Arc<Procedures>,
     writer: Arc<Writer>,
     admission: Arc<Admission>,
+    discards: Arc<Discards>,
     limits: Limits,
 }
 
 impl Multipart {
     pub fn new(storage: &Storage) -> Self {
-        let Storage { handles, names, records, procedures, writer, admission, limits, .. } = storage.clone();
+        let Storage { handles, names, records, procedures, writer, admission, discards, limits, .. } =
+            storage.clone();
         let Handles { store, tasks, .. } = handles;
-        Self { store, tasks, names, records, procedures, writer, admission, limits }
+        Self { store, tasks, names, records, procedures, writer, admission, discards, limits }
     }
 
     pub async fn begin_upload(
@@ -212,10 +214,14 @@ impl Multipart {
     pub async fn abort_upload(self: &Arc<Self>, id: &UploadId) -> Result<(), WriteError> {
         let (this, id) = (self.clone(), *id);
         let aborting = async move {
+            let parts = this.contents(id).await?;
             let aborted = this.procedures.run(multipart::abort(id), None).await;
             // An abort that is repeated after an unknown outcome finds the upload gone, and its parts still there.
             if matches!(aborted, Ok(()) | Err(WriteError::NotFound(_))) {
                 this.clean_up(id).await;
+            }
+            if aborted.is_ok() {
+                this.discards.discard(parts.iter().map(|part| part.dot).collect()).await;
             }
             aborted
         };
@@ -284,6 +290,10 @@ impl Multipart {
         // Clients abort while parts are under way. If that cannot be told now, the sweep finds the part.
         if let Ok(false) = self.is_open(&id).await {
             self.clean_up(id).await;
+            // A completed upload keeps its record.
+            if let Err(WriteError::NotFound(_)) = self.upload(&id).await {
+                self.discards.discard([version].into()).await;
+            }
             return Err(unknown(id));
         }
         Ok(UploadPart { number, size, cid, version, created_at, sums: None })

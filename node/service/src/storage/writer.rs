@@ -43,6 +43,7 @@ use self::pieces::Pieces;
 use crate::common::error::refused;
 use crate::storage::admission::Admission;
 use crate::storage::bucket_cache::LocalBuckets;
+use crate::storage::discards::Discards;
 use crate::storage::names::Names;
 use crate::{Piece, Receipt, Source, WriteError, WriteRequest};
 
@@ -51,6 +52,7 @@ pub struct Writer {
     backend: Arc<Backend>,
     names: Arc<Names>,
     admission: Arc<Admission>,
+    discards: Arc<Discards>,
     buckets: LocalBuckets,
     chunk_size: usize,
     /// Writes that clients have started; shutdown waits for them.
@@ -81,6 +83,7 @@ impl Writer {
         names: Arc<Names>,
         buckets: LocalBuckets,
         admission: Arc<Admission>,
+        discards: Arc<Discards>,
         chunk_size: usize,
         queue_grew: Arc<Notify>,
     ) -> Self {
@@ -88,7 +91,7 @@ impl Writer {
         let clock = Clock::default();
         let backend = Backend { handles: handles.clone(), catalog, chunks, originals, queue_grew, clock };
         let in_progress = TaskTracker::new();
-        Self { backend: Arc::new(backend), names, admission, buckets, chunk_size, in_progress }
+        Self { backend: Arc::new(backend), names, admission, discards, buckets, chunk_size, in_progress }
     }
 
     /// The size into which this node cuts new files.
@@ -167,7 +170,13 @@ impl Writer {
             (Ok(stored), Some(sums)) => stored.with_sums(sums).await,
             (stored, _) => stored,
         };
-        write.finish(stored, source_file, by).await
+        let dot = write.dot();
+        let result = write.finish(stored, source_file, by).await;
+        drop(admitted);
+        if result.as_ref().is_err_and(WriteError::is_too_large) {
+            self.discards.discard([dot].into()).await;
+        }
+        result
     }
 
     /// Deletes a name, or only its surviving version `version`.

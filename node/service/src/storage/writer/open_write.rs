@@ -164,6 +164,10 @@ impl OpenWrite {
         }
     }
 
+    pub const fn dot(&self) -> Dot {
+        self.dot.dot
+    }
+
     /// Stores the new leaves, adds references to the others, and stores the manifest.
     pub async fn store(
         &mut self,
