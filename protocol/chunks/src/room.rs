@@ -3,6 +3,7 @@
 //! A member's *size* is what it holds plus what is really free. Other data on its disks does not count, although the
 //! capacity in the roster includes it.
 
+pub mod admission;
 pub mod message;
 
 use std::collections::{BTreeMap, BTreeSet};

@@ -1,0 +1,192 @@
+//! Whether an upload is refused for room before its body.
+//!
+//! Content that is stored already needs no room, and only the body shows what is. So an upload that exceeds the free room gets
+//! one attempt. If that fills the disks, its repeats are refused until there is more room. An upload that exceeds the whole
+//! store gets no attempt.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::time::Duration;
+
+use kepler_catalog::roster::Roster;
+use kepler_types::name::Name;
+use kepler_types::node_id::NodeId;
+use kepler_types::time::Instant;
+use kepler_types::wire::Load;
+
+use super::ClusterRoom;
+use crate::space::Overhead;
+
+/// The most attempts that a node remembers, and for how long.
+const MAX_ATTEMPTS: usize = 4_096;
+const REMEMBERED_FOR: Duration = Duration::from_secs(86_400);
+
+/// So much more room is worth another attempt, as is an eighth of the upload. Other programs free a little all the time.
+const NOTABLE_BYTES: u64 = 256 << 20;
+
+/// The latest uploads that were admitted although they exceeded the free room.
+#[derive(Debug, Default)]
+pub struct OversizedUploads(VecDeque<UploadAttempt>);
+
+#[derive(Debug)]
+struct UploadAttempt {
+    name: Name,
+    bytes: u64,
+    began: Instant,
+    /// The free bytes of all members when it began.
+    free: u64,
+    has_failed: bool,
+}
+
+impl OversizedUploads {
+    /// Whether an upload of `bytes` may send its body. `room` has the members that have just answered.
+    pub fn admit(
+        &mut self,
+        now: Instant,
+        roster: &Roster,
+        room: &ClusterRoom,
+        name: &Name,
+        bytes: u64,
+    ) -> bool {
+        if room.fits_new_content(roster, bytes) {
+            return true;
+        }
+        if bytes > room.largest_file(roster) {
+            return false;
+        }
+        let free = room.free_bytes(roster).into_iter().fold(0, u64::saturating_add);
+        let attempt = UploadAttempt { name: name.clone(), bytes, began: now, free, has_failed: false };
+        if self.0.iter().any(|earlier| earlier.has_failed && attempt.repeats(earlier)) {
+            return false;
+        }
+        self.0.retain(|earlier| earlier.name != *name);
+        self.0.push_front(attempt);
+        self.0.truncate(MAX_ATTEMPTS);
+        true
+    }
+
+    /// An upload to `name` has run out of room.
+    pub fn handle_no_room(&mut self, name: &Name) {
+        if let Some(attempt) = self.0.iter_mut().find(|attempt| attempt.name == *name) {
+            attempt.has_failed = true;
+        }
+    }
+}
+
+impl UploadAttempt {
+    /// Whether it has no better chance than an earlier one.
+    fn repeats(&self, earlier: &Self) -> bool {
+        let has_more_room = self.free.saturating_sub(earlier.free) >= (self.bytes / 8).min(NOTABLE_BYTES);
+        let is_recent = self.began.since(earlier.began) < REMEMBERED_FOR;
+        self.name == earlier.name && self.bytes >= earlier.bytes && is_recent && !has_more_room
+    }
+}
+
+impl ClusterRoom {
+    /// From the members' free bytes alone.
+    pub fn of_free_bytes(free: BTreeMap<NodeId, u64>) -> Self {
+        let load = |(node, room)| (node, Load { room: Some(room), ..Load::default() });
+        Self { loads: free.into_iter().map(load).collect() }
+    }
+
+    /// Whether the members that have reported are likely to take `bytes` of new content.
+    pub fn fits_new_content(&self, roster: &Roster, bytes: u64) -> bool {
+        let free = self.free_bytes(roster);
+        let in_full = Overhead::of(roster.copies(), roster.scheme_in_use()).capacity(free.clone());
+        Some(bytes) <= in_full.max(on_a_quorum(roster, free))
+    }
+
+    /// An upper bound on the size of a file without repeated chunks, even if it shares all that is stored.
+    fn largest_file(&self, roster: &Roster) -> u64 {
+        let sizes = self.sizes(roster);
+        let bound = match roster.redundancy().scheme() {
+            Some(scheme) => Overhead::of(roster.copies(), Some(scheme))
+                .content(sizes.into_iter().fold(0, u64::saturating_add)),
+            // Every member gets every chunk for as long as it has room.
+            None if sizes.len() <= roster.copies() => on_a_quorum(roster, sizes),
+            None => Overhead::of(roster.copies_needed(), None).capacity(sizes),
+        };
+        // A member's chunks all differ, so that much content is stored.
+        bound.unwrap_or(u64::MAX).max(self.least_stored())
+    }
+
+    /// The free bytes of each member that takes new content. A silent member has none.
+    fn free_bytes(&self, roster: &Roster) -> Vec<u64> {
+        let sole_holder = roster.sole_holder();
+        let holders = roster.members.keys().filter(|node| sole_holder.is_none_or(|holder| holder == **node));
+        holders.map(|node| self.loads.get(node).and_then(|load| load.room).unwrap_or(0)).collect()
+    }
+}
+
+/// The most bytes that fit into as many of these `rooms` as a write needs copies.
+fn on_a_quorum(roster: &Roster, mut rooms: Vec<u64>) -> Option<u64> {
+    rooms.sort_unstable();
+    rooms.into_iter().nth_back(roster.copies_needed().checked_sub(1)?)
+}
+
+#[cfg(test)]
+mod tests {
+    use kepler_catalog::roster::recoding::Goal;
+    use kepler_testkit::samples::{GB, grown_roster};
+
+    use super::*;
+
+    const NOW: Instant = Instant::ZERO;
+
+    /// Three copies on three machines of 100 GB. Those that answer have the GB in `free`.
+    fn admits(uploads: &mut OversizedUploads, now: Instant, free: &[u64], name: &str, size: u64) -> bool {
+        let roster = Goal::copies(3).outcome(&grown_roster(&[100; 3]));
+        let loads = free.iter().map(|free| Load {
+            used: (100 - free) * GB,
+            room: Some(free * GB),
+            ..Load::default()
+        });
+        let room = ClusterRoom::new(roster.members.keys().copied().zip(loads).collect());
+        uploads.admit(now, &roster, &room, &name.parse().unwrap(), size * GB)
+    }
+
+    fn after_a_failure() -> OversizedUploads {
+        let mut uploads = OversizedUploads::default();
+        assert!(admits(&mut uploads, NOW, &[10; 3], "a", 50));
+        assert!(admits(&mut uploads, NOW, &[10; 3], "a", 50), "the first attempt may have been interrupted");
+        uploads.handle_no_room(&"a".parse().unwrap());
+        uploads
+    }
+
+    #[test]
+    fn a_first_attempt_is_refused_only_if_it_exceeds_the_whole_store() {
+        for free in [&[0, 0, 0][..], &[100, 100, 100], &[10]] {
+            assert!(admits(&mut OversizedUploads::default(), NOW, free, "a", 100));
+            assert!(!admits(&mut OversizedUploads::default(), NOW, free, "a", 101));
+        }
+    }
+
+    #[test]
+    fn a_failed_upload_is_refused_until_it_has_a_better_chance() {
+        assert!(!admits(&mut after_a_failure(), NOW, &[10; 3], "a", 50));
+        assert!(!admits(&mut after_a_failure(), NOW, &[9; 3], "a", 51));
+        assert!(admits(&mut after_a_failure(), NOW, &[11; 3], "a", 50));
+        assert!(admits(&mut after_a_failure(), NOW, &[10; 3], "a", 49));
+        assert!(admits(&mut after_a_failure(), NOW, &[10; 3], "b", 50));
+        assert!(admits(&mut after_a_failure(), NOW + REMEMBERED_FOR, &[10; 3], "a", 50));
+    }
+
+    #[test]
+    fn an_upload_that_lost_its_room_to_another_is_admitted_again() {
+        let mut uploads = OversizedUploads::default();
+        assert!(admits(&mut uploads, NOW, &[60, 60, 0], "a", 50));
+        uploads.handle_no_room(&"a".parse().unwrap());
+        assert!(admits(&mut uploads, NOW, &[60, 60, 0], "a", 50));
+    }
+
+    #[test]
+    fn the_oldest_attempt_is_forgotten_at_the_limit() {
+        let mut uploads = after_a_failure();
+        for number in 1..MAX_ATTEMPTS {
+            let name = number.to_string().parse().unwrap();
+            uploads.0.push_front(UploadAttempt { name, bytes: 0, began: NOW, free: 0, has_failed: true });
+        }
+        assert!(admits(&mut uploads, NOW, &[10; 3], "b", 50));
+        assert!(admits(&mut uploads, NOW, &[10; 3], "a", 50));
+        assert_eq!(uploads.0.len(), MAX_ATTEMPTS);
+    }
+}
