@@ -293,6 +293,7 @@ impl Trouble {
             WriteError::DiskFull { .. }
             | WriteError::AtCapacity { .. }
             | WriteError::NoRoom
+            | WriteError::NoRoomFor(_)
             | WriteError::SoleHolderFull(_)
             | WriteError::TooManyLocks
             | WriteError::OverQuota(_)

@@ -333,6 +333,7 @@ impl From<WriteError> for Failure {
             }
             WriteError::AtCapacity { .. }
             | WriteError::NoRoom
+            | WriteError::NoRoomFor(_)
             | WriteError::SoleHolderFull(_)
             | WriteError::TooManyLocks => Self::disk_full(&error.to_string()),
             WriteError::OverQuota(ref quota) => {

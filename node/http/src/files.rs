@@ -78,6 +78,7 @@ pub(crate) async fn patch(call: Call, params: PatchFile) -> Result<WithHeaders<a
         }
         other => other,
     };
+    let announced = call.body.announced.unwrap_or(0);
     let body = body_of(&call.shared, call.body)?;
     let pieces = match places {
         Some(places) => {
@@ -86,7 +87,7 @@ pub(crate) async fn patch(call: Call, params: PatchFile) -> Result<WithHeaders<a
         }
         None => vec![
             Piece::Part { from: Source::Version(Box::new(head)), offset: 0, length: None },
-            Piece::Bytes(body),
+            Piece::Announced(announced, body),
         ],
     };
     let request = WriteRequest { name, pieces, description, precondition, durability, sums: None };

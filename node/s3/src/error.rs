@@ -115,9 +115,10 @@ pub fn write_error(error: WriteError) -> S3Error {
         | WriteError::Conflicted(_)
         | WriteError::TooManyConflicts(_) => s3_error!(OperationAborted, "{error}"),
         WriteError::History(refused) => refusal(&refused),
-        WriteError::DiskFull { .. } | WriteError::AtCapacity { .. } | WriteError::NoRoom => {
-            full(format_args!("{error}: {MAKE_ROOM}"))
-        }
+        WriteError::DiskFull { .. }
+        | WriteError::AtCapacity { .. }
+        | WriteError::NoRoom
+        | WriteError::NoRoomFor(_) => full(format_args!("{error}: {MAKE_ROOM}")),
         WriteError::SoleHolderFull(_)
         | WriteError::TooManyLocks
         | WriteError::OverQuota(_)

@@ -4,7 +4,7 @@
 //! | --- | --- |
 //! | `names`, `reader` | reading the versions of names; streaming a file's bytes |
 //! | `writer`, `admission` | storing chunks and publishing versions; reserving quota for writes in progress |
-//! | `discards` | giving back the room of refused writes |
+//! | `room_check`, `discards` | refusing uploads that do not fit the disks; giving back the room of refused writes |
 //! | `records`, `procedures` | typed records under system names; the calls of the procedures that use them |
 //! | `past_versions`, `timeline`, `chains` | reading and ending past versions; the procedures' queries about them; S3's versions |
 //! | `bucket_cache`, `leases` | the cached bucket settings that every write follows, and how long they are valid |
@@ -32,6 +32,7 @@ pub(crate) mod recent;
 pub(crate) mod recoder;
 pub(crate) mod records;
 pub(crate) mod responder;
+pub(crate) mod room_check;
 pub(crate) mod timeline;
 pub(crate) mod writer;
 
@@ -60,6 +61,7 @@ pub(crate) use self::reader::{Dag, Reader};
 use self::recent::RecentActivity;
 pub use self::records::Records;
 pub use self::responder::Responder;
+pub(crate) use self::room_check::RoomCheck;
 pub(crate) use self::writer::{Options, Role, Writer};
 use crate::{Config, Limits};
 
@@ -76,6 +78,7 @@ pub struct Storage {
     pub reader: Arc<Reader>,
     pub writer: Arc<Writer>,
     pub admission: Arc<Admission>,
+    pub room_check: Arc<RoomCheck>,
     pub discards: Arc<Discards>,
     pub records: Records,
     pub procedures: Arc<Procedures>,
@@ -115,6 +118,7 @@ impl Storage {
         let disks = Arc::new(MemberDisks::new(handles, names.clone(), config.backup_dirs.clone()));
 
         let admission = Arc::new(Admission::new(store.clone()));
+        let room_check = Arc::new(RoomCheck::new(handles, chunks.clone(), members.clone()));
         let discards = Arc::new(Discards::new(handles));
         let writer = Arc::new(Writer::new(
             handles,
@@ -123,6 +127,7 @@ impl Storage {
             names.clone(),
             LocalBuckets::new(names.clone(), members.clone(), &leases),
             admission.clone(),
+            room_check.clone(),
             discards.clone(),
             chunk_size,
             queue_grew,
@@ -151,6 +156,7 @@ impl Storage {
             reader,
             writer,
             admission,
+            room_check,
             discards,
             records,
             procedures,

@@ -89,6 +89,11 @@ impl FullNodes {
         };
     }
 
+    /// The free bytes that each member has reported last.
+    pub const fn rooms(&self) -> &BTreeMap<NodeId, u64> {
+        &self.rooms
+    }
+
     /// The node is back, perhaps with a larger disk.
     pub fn handle_returned(&mut self, node: &NodeId) {
         self.refusals.remove(node);

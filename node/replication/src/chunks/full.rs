@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use kepler_chunks::coding::is_codable;
+use kepler_chunks::room::ClusterRoom;
 use kepler_net::swarm::MAX_PACK_BYTES;
 use kepler_store::DueRow;
 use kepler_types::chunk::{Chunk, ChunkId};
@@ -24,6 +25,14 @@ impl Chunks {
     /// Notes how much room a member has reported.
     pub fn note_room(&self, node: NodeId, room: Option<u64>) {
         self.shared.full_nodes.lock().handle_room(node, room);
+    }
+
+    /// The room that the reachable members have reported last.
+    pub fn reported_room(&self) -> ClusterRoom {
+        let view = self.view();
+        let mut rooms = self.shared.full_nodes.lock().rooms().clone();
+        rooms.retain(|node, _| view.member(node).is_some_and(|member| member.state.is_reachable()));
+        ClusterRoom::of_free_bytes(rooms)
     }
 
     /// Whether a pack is worth sending. A node can refuse it only after all its bytes have arrived.

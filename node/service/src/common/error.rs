@@ -250,6 +250,9 @@ pub enum WriteError {
     /// The members that should store it are full.
     #[error("the nodes that should store it have full disks or have used up their CAPACITY")]
     NoRoom,
+    /// An upload of so many bytes was refused before its body.
+    #[error("{} do not fit on the nodes' disks or within their CAPACITY", ByteSize(*.0))]
+    NoRoomFor(u64),
     /// The member that holds everything until a redundancy is chosen is full.
     #[error("{0} is full, and the other members store nothing until you run `kepler cluster redundancy`")]
     SoleHolderFull(NodeId),
@@ -291,7 +294,11 @@ impl WriteError {
     pub const fn is_lack_of_room(&self) -> bool {
         matches!(
             self,
-            Self::DiskFull { .. } | Self::AtCapacity { .. } | Self::NoRoom | Self::SoleHolderFull(_)
+            Self::DiskFull { .. }
+                | Self::AtCapacity { .. }
+                | Self::NoRoom
+                | Self::NoRoomFor(_)
+                | Self::SoleHolderFull(_)
         )
     }
 

@@ -26,6 +26,7 @@ pub(crate) const fn is_no_fault_of_task(error: &WriteError) -> bool {
             | WriteError::DiskFull { .. }
             | WriteError::AtCapacity { .. }
             | WriteError::NoRoom
+            | WriteError::NoRoomFor(_)
             | WriteError::SoleHolderFull(_)
             | WriteError::Read(
                 ReadError::NotReady(_)

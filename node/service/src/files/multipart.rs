@@ -27,7 +27,7 @@ use kepler_types::time::UnixMillis;
 use kepler_types::version::{Dot, Version};
 use tracing::warn;
 
-use crate::storage::{Admission, Discards, Names, Options, Procedures, Records, Storage, Writer};
+use crate::storage::{Admission, Discards, Names, Options, Procedures, Records, RoomCheck, Storage, Writer};
 use crate::{
     Description, Limits, MissingResource, Piece, ReadError, Receipt, SumsLater, WriteError, WriteRequest,
     random,
@@ -104,16 +104,27 @@ pub struct Multipart {
     procedures: Arc<Procedures>,
     writer: Arc<Writer>,
     admission: Arc<Admission>,
+    room_check: Arc<RoomCheck>,
     discards: Arc<Discards>,
     limits: Limits,
 }
 
 impl Multipart {
     pub fn new(storage: &Storage) -> Self {
-        let Storage { handles, names, records, procedures, writer, admission, discards, limits, .. } =
-            storage.clone();
+        let Storage {
+            handles,
+            names,
+            records,
+            procedures,
+            writer,
+            admission,
+            room_check,
+            discards,
+            limits,
+            ..
+        } = storage.clone();
         let Handles { store, tasks, .. } = handles;
-        Self { store, tasks, names, records, procedures, writer, admission, discards, limits }
+        Self { store, tasks, names, records, procedures, writer, admission, room_check, discards, limits }
     }
 
     pub async fn begin_upload(
@@ -124,6 +135,7 @@ impl Multipart {
         let id = UploadId(random::id()?);
         let NewUpload { name, content_type, mut attributes, size } = new;
         self.admission.admit(&name, None, size.unwrap_or(0)).await?;
+        self.room_check.admit(&name, size.unwrap_or(0)).await?;
         // Attributes that were copied from another file may name its upload.
         attributes.remove(UPLOAD_ATTRIBUTE);
         let label = protection.map(|protection| Label { protection, ..Label::default() });
@@ -286,7 +298,9 @@ impl Multipart {
             sums,
         };
         let options = Options { chunk_size: Some(upload.part_bytes as usize), ..Options::default() };
-        let Receipt { size, cid, version, created_at, .. } = self.writer.write(request, options).await?;
+        let written = self.writer.write(request, options).await;
+        let Receipt { size, cid, version, created_at, .. } =
+            written.inspect_err(|error| self.room_check.note_failure(&upload.name, error))?;
         // Clients abort while parts are under way. If that cannot be told now, the sweep finds the part.
         if let Ok(false) = self.is_open(&id).await {
             self.clean_up(id).await;

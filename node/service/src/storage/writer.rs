@@ -45,6 +45,7 @@ use crate::storage::admission::Admission;
 use crate::storage::bucket_cache::LocalBuckets;
 use crate::storage::discards::Discards;
 use crate::storage::names::Names;
+use crate::storage::room_check::RoomCheck;
 use crate::{Piece, Receipt, Source, WriteError, WriteRequest};
 
 /// The catalog's write side.
@@ -52,6 +53,7 @@ pub struct Writer {
     backend: Arc<Backend>,
     names: Arc<Names>,
     admission: Arc<Admission>,
+    room_check: Arc<RoomCheck>,
     discards: Arc<Discards>,
     buckets: LocalBuckets,
     chunk_size: usize,
@@ -83,6 +85,7 @@ impl Writer {
         names: Arc<Names>,
         buckets: LocalBuckets,
         admission: Arc<Admission>,
+        room_check: Arc<RoomCheck>,
         discards: Arc<Discards>,
         chunk_size: usize,
         queue_grew: Arc<Notify>,
@@ -91,7 +94,16 @@ impl Writer {
         let clock = Clock::default();
         let backend = Backend { handles: handles.clone(), catalog, chunks, originals, queue_grew, clock };
         let in_progress = TaskTracker::new();
-        Self { backend: Arc::new(backend), names, admission, discards, buckets, chunk_size, in_progress }
+        Self {
+            backend: Arc::new(backend),
+            names,
+            admission,
+            room_check,
+            discards,
+            buckets,
+            chunk_size,
+            in_progress,
+        }
     }
 
     /// The size into which this node cuts new files.
@@ -162,6 +174,7 @@ impl Writer {
             Role::New(_) if is_admitted => self.admission.exempt(&name),
             Role::New(_) => self.admission.admit(&name, ends, pieces.size()).await?,
         };
+        self.room_check.admit(&name, pieces.announced()).await?;
         // The deadline of an upload starts with its last byte.
         let due = pieces.are_stored().then_some(due);
         let mut write = OpenWrite::begin(&self.backend, &name, precondition, durability, due, moved).await?;
@@ -173,7 +186,10 @@ impl Writer {
         let dot = write.dot();
         let result = write.finish(stored, source_file, by).await;
         drop(admitted);
-        if result.as_ref().is_err_and(WriteError::is_too_large) {
+        if let Err(error) = &result
+            && error.is_too_large()
+        {
+            self.room_check.note_failure(&name, error);
             self.discards.discard([dot].into()).await;
         }
         result

@@ -137,6 +137,15 @@ impl Pieces {
         sizes.fold(0, u64::saturating_add)
     }
 
+    /// The bytes that the client has announced to send.
+    pub fn announced(&self) -> u64 {
+        let sizes = self.rest.iter().map(|found| match found {
+            ResolvedPiece::Bytes(announced, _) => *announced,
+            ResolvedPiece::Part(_) => 0,
+        });
+        sizes.fold(0, u64::saturating_add)
+    }
+
     /// The content type and attributes of the first stored source.
     pub fn description(&self) -> Description {
         self.sources().next().map_or_else(Description::default, |Original { content, .. }| Description {
