@@ -123,6 +123,11 @@ pub trait ErrorExt {
         self.problem().is_some_and(|problem| problem.kind == kind)
     }
 
+    /// Whether a node refused the request because its disks or a quota have no room for it.
+    fn is_lack_of_room(&self) -> bool {
+        self.status() == Some(507)
+    }
+
     /// What became of the request. A local error, such as an unreadable file, means that it was not applied.
     fn effect(&self) -> Effect {
         self.failure().map_or(Effect::NotApplied, Failure::effect)

@@ -47,16 +47,15 @@ const PAUSE: Duration = Duration::from_secs(1);
 /// The CIDs of the parts that the cluster has, by their numbers.
 type SentParts = BTreeMap<u32, ChunkId>;
 
-/// Stores a file of `length` bytes, or standard input. What was sent of a file is kept if this fails.
+/// Stores a file of `length` bytes, or standard input. What was sent of a file is kept if this fails, unless the store has no room for the file.
 pub async fn store(request: Request<'_>, length: Option<u64>) -> Result<Receipt> {
     let upload = begin(request, length).await?;
     let multipart = Multipart { request, upload };
-    let sent = match (&request.upload.source, length) {
-        (Source::File(path), Some(length)) => multipart.send_file(path, length).await?,
-        (Source::Piped(first), _) => multipart.send_stdin(first.clone()).await?,
-        (source, _) => bail!("{source} cannot be sent in parts"),
-    };
-    multipart.complete(&sent).await.with_context(|| format!("put {}", request.upload.name))
+    let stored = multipart.send_and_complete(length).await;
+    if stored.as_ref().is_err_and(Error::is_lack_of_room) {
+        multipart.abort().await;
+    }
+    stored
 }
 
 /// The next part of a pipe; less at its end.
@@ -135,8 +134,23 @@ impl Part<'_> {
 }
 
 impl Multipart<'_> {
+    async fn send_and_complete(&self, length: Option<u64>) -> Result<Receipt> {
+        let upload = self.request.upload;
+        let sent = match (&upload.source, length) {
+            (Source::File(path), Some(length)) => self.send_file(path, length).await?,
+            (Source::Piped(first), _) => self.send_stdin(first.clone()).await?,
+            (source, _) => bail!("{source} cannot be sent in parts"),
+        };
+        self.complete(&sent).await.with_context(|| format!("put {}", upload.name))
+    }
+
+    async fn abort(&self) {
+        // If this fails, the parts expire after a week.
+        let _ = self.request.client.call(AbortUpload { id: self.upload.id.clone() }).send().await;
+    }
+
     async fn send_file(&self, path: &Path, length: u64) -> Result<SentParts> {
-        let Request { client, upload, snapshot, bar, .. } = self.request;
+        let Request { upload, snapshot, bar, .. } = self.request;
         if !self.upload.parts.is_empty() {
             bar.set_message(format!("{} (resumed)", upload.name));
         }
@@ -154,6 +168,11 @@ impl Multipart<'_> {
             }
             match running.next().await {
                 Some(Ok((number, cid))) => drop(sent.insert(number, cid)),
+                Some(Err(error)) if error.is_lack_of_room() => {
+                    // A part that is cut off keeps its room until garbage collection.
+                    while running.next().await.is_some() {}
+                    return Err(error.context(format!("put {}", upload.name)));
+                }
                 Some(Err(error)) => break Err(error),
                 None => break Ok(()),
             }
@@ -168,8 +187,7 @@ impl Multipart<'_> {
                 bar.dec(
                     sent.keys().map(|number| range_of(*number)).map(|range| range.end - range.start).sum(),
                 );
-                // If this fails, the parts expire after a week.
-                let _ = client.call(AbortUpload { id: self.upload.id.clone() }).send().await;
+                self.abort().await;
             }
             return Err(error);
         }

@@ -5,7 +5,7 @@
  * anew. Each part is asked for again while that may help.
  */
 import { cidOf } from '$lib/content/cid';
-import { authHeaders, ApiError, json, Unreachable } from './http';
+import { authHeaders, ApiError, json, request, Unreachable } from './http';
 import type { Receipt, StagedUpload, StagedUploads, UploadPart } from './types';
 import { put, type UploadOptions } from './upload';
 
@@ -39,18 +39,30 @@ async function persist<T>(signal: AbortSignal, attempt: () => Promise<T>): Promi
 }
 
 /** An upload of this file that broke off, or a new one. */
-async function begin({ name, contentType, attributes, signal }: UploadOptions): Promise<StagedUpload> {
+async function begin({ name, body: file, contentType, attributes, signal }: UploadOptions): Promise<StagedUpload> {
 	const { uploads } = await json<StagedUploads>('/v1/uploads', { signal });
 	const known = uploads.find((one) => one.name === name && one.content_type === contentType && JSON.stringify(one.attributes ?? {}) === JSON.stringify(attributes));
 	if (known) return json<StagedUpload>(`/v1/uploads/${known.id}`, { signal });
-	const body = JSON.stringify({ name, content_type: contentType, attributes });
+	const body = JSON.stringify({ name, content_type: contentType, attributes, size: file.size });
 	return json<StagedUpload>('/v1/uploads', { method: 'POST', body, signal });
 }
 
-/** Stores a file as `upload` does. */
+const isLackOfRoom = (error: unknown): boolean => error instanceof ApiError && error.status === 507;
+
+/** Stores a file as `upload` does. If the store has no room for it, its parts are deleted. */
 export async function uploadInParts(options: UploadOptions): Promise<Receipt> {
+	const staged = await persist(options.signal, () => begin(options));
+	try {
+		return await sendAndComplete(staged, options);
+	} catch (error) {
+		// If the abort fails too, the parts expire after a week.
+		if (isLackOfRoom(error)) await request(`/v1/uploads/${staged.id}`, { method: 'DELETE' }).catch(() => {});
+		throw error;
+	}
+}
+
+async function sendAndComplete(staged: StagedUpload, options: UploadOptions): Promise<Receipt> {
 	const { body, over, durability, onProgress, signal } = options;
-	const staged = await persist(signal, () => begin(options));
 	const length = partBytes(body.size, staged.part_bytes);
 	const count = Math.ceil(body.size / length);
 	const there = new Map(staged.parts?.map((part) => [part.number, part]));
@@ -74,7 +86,12 @@ export async function uploadInParts(options: UploadOptions): Promise<Receipt> {
 			progress(index, part.size);
 		}
 	};
-	await Promise.all(Array.from({ length: AT_ONCE }, work));
+	try {
+		await Promise.all(Array.from({ length: AT_ONCE }, work));
+	} finally {
+		// No part starts after a failure.
+		next = count;
+	}
 	signal.throwIfAborted();
 	const condition: Record<string, string> = over ? { 'If-Match': `"${over}"` } : over === null ? { 'If-None-Match': '*' } : {};
 	onProgress(body.size);
