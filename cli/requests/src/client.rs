@@ -24,6 +24,7 @@ mod sending;
 mod tls;
 mod watchdog;
 
+use std::sync::atomic::AtomicBool;
 use std::sync::{Arc, Once};
 use std::time::Duration;
 
@@ -70,6 +71,8 @@ pub struct Client {
     is_watchful: bool,
     /// See [`Client::limited`].
     pub limiter: Option<Arc<Limiter>>,
+    /// Whether an upload was refused for room, and no large one has succeeded since.
+    pub lacked_room: Arc<AtomicBool>,
     /// See [`Client::reading_as_of`].
     pub as_of: Option<Arc<Past>>,
     /// See [`Client::warning_on`].
@@ -113,6 +116,7 @@ impl Client {
             unused_login: None,
             is_watchful: false,
             limiter: None,
+            lacked_room: Arc::default(),
             as_of: None,
             listener: Arc::new(|_| {}),
             outdated_notice: Arc::new(Once::new()),

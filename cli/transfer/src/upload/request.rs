@@ -4,13 +4,16 @@ use std::fs::File;
 use std::io::Cursor;
 use std::ops::Range;
 use std::pin::Pin;
+use std::sync::atomic::Ordering;
+use std::time::Duration;
 
 use anyhow::{Context as _, Result, bail};
+use futures::FutureExt as _;
 use indicatif::ProgressBar;
 use kepler_protocol::api::Receipt;
 use kepler_protocol::api::endpoint::{PatchFile, PutFile};
 use kepler_protocol::attributes::Attributes;
-use kepler_requests::Client;
+use kepler_requests::{Client, ErrorExt as _};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 
@@ -20,6 +23,10 @@ use super::{LARGE, Source, Upload, parts};
 
 /// The bytes that are percent-encoded in `Kepler-Attributes`.
 const ESCAPED: &AsciiSet = &NON_ALPHANUMERIC.remove(b'-').remove(b'.').remove(b'_').remove(b'~').remove(b'/');
+
+/// After a refusal for room, a body from this size on waits so long for another refusal before it is sent.
+const HELD_BACK_BYTES: u64 = 256 << 10;
+const HELD_BACK_FOR: Duration = Duration::from_millis(1_500);
 
 /// How the source relates to the stored file.
 #[derive(Clone, Debug)]
@@ -79,7 +86,14 @@ impl Request<'_> {
         }
         let _admitted = client.admit(length).await;
         let pieces = pieces(self.open().await?, length, snapshot.cloned(), client.limiter.clone());
-        let (sending, body) = UploadProgress::new(pieces, bar);
+        let is_held_back = length >= Some(HELD_BACK_BYTES) && client.lacked_room.load(Ordering::Relaxed);
+        let pieces = async move {
+            if is_held_back {
+                tokio::time::sleep(HELD_BACK_FOR).await;
+            }
+            pieces
+        };
+        let (sending, body) = UploadProgress::new(pieces.flatten_stream(), bar);
         let name = upload.name.clone();
         let durability = upload.durability;
         let mut call = match change {
@@ -105,7 +119,15 @@ impl Request<'_> {
         {
             call = call.header("Content-Type", media_type);
         }
+        if is_held_back {
+            call = call.header("Expect", "100-continue");
+        }
         let receipt = sending.watch(client, call.send()).await;
+        match &receipt {
+            Err(error) if error.is_lack_of_room() => client.lacked_room.store(true, Ordering::Relaxed),
+            Ok(_) if is_held_back => client.lacked_room.store(false, Ordering::Relaxed),
+            _ => {}
+        }
         match sending.broken() {
             // The node was not to blame.
             Some(error) => Err(error).with_context(|| format!("read {}: nothing was stored", upload.source)),
