@@ -1,0 +1,62 @@
+//! An upload that does not fit harms no other upload.
+
+use anyhow::{Result, ensure};
+use kepler_protocol::api::NodeStatus;
+use kepler_tests::cluster::{Cluster, Node, random_bytes};
+use kepler_tests::command::{run, text, user};
+use kepler_tests::files::MIB;
+use kepler_tests::settings::with;
+use kepler_tests::waits::try_eventually;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
+use tokio::net::TcpStream;
+
+/// The first status that a client gets which asks before it sends its body.
+async fn status_before_body(node: &Node, name: &str, bytes: usize) -> Result<u16> {
+    let address = node.url().replace("http://", "");
+    let head = format!(
+        "PUT /v1/files/{name} HTTP/1.1\r\nHost: {address}\r\nContent-Length: {bytes}\r\nExpect: 100-continue\r\n\r\n"
+    );
+    let mut stream = TcpStream::connect(&address).await?;
+    stream.write_all(head.as_bytes()).await?;
+    let mut line = *b"HTTP/1.1 000";
+    stream.read_exact(&mut line).await?;
+    Ok(str::from_utf8(&line[9..])?.parse()?)
+}
+
+async fn until_each_holds(cluster: &Cluster, mib: usize) -> Result<()> {
+    for node in &cluster.nodes {
+        let holds =
+            async || Ok(node.json::<NodeStatus>("/v1/status").await?.storage.bytes as usize / MIB == mib);
+        try_eventually(&format!("{} holds {mib} MiB", node.id), holds).await?;
+    }
+    Ok(())
+}
+
+#[tokio::test(flavor = "multi_thread")]
+async fn a_refused_upload_gives_its_room_back_evicts_nothing_and_is_not_tried_again() -> Result<()> {
+    let settings = with(&[("CAPACITY", "46MiB"), ("HISTORY_DAYS", "7"), ("GC_GRACE_SECS", "3600")]);
+    let cluster = Cluster::start_with(2, &settings).await?;
+    let node = &cluster.nodes[0];
+    run(node, 0, "history --keep 7d --min 0").await?;
+    node.put("deleted", random_bytes(1, 8 * MIB)).await?;
+    run(node, 0, "rm deleted").await?;
+    let folder = tempfile::tempdir()?;
+    std::fs::write(folder.path().join("large"), random_bytes(2, 44 * MIB))?;
+    let user = user(node, folder.path());
+
+    ensure!(status_before_body(node, "large", 47 * MIB).await? == 507);
+    ensure!(status_before_body(node, "large", 44 * MIB).await? == 100, "its content may be stored");
+    user.exits(1, &["put", "large", "large"])?;
+    until_each_holds(&cluster, 8).await?;
+    ensure!(status_before_body(node, "large", 44 * MIB).await? == 507);
+
+    // A pipe goes in parts, of which the first fits.
+    let piped = user.sh("cat large | kepler put - piped")?;
+    ensure!(text(&piped.stderr).contains("CAPACITY"), "{piped:?}");
+    until_each_holds(&cluster, 8).await?;
+
+    node.put("fits", random_bytes(3, 20 * MIB)).await?;
+    node.put("needs-no-room", random_bytes(3, 20 * MIB)).await?;
+    run(node, 0, "restore deleted").await?;
+    Ok(())
+}
