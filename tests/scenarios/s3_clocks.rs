@@ -155,6 +155,8 @@ async fn a_lone_node_keeps_its_history_when_its_clock_jumps_a_year_ahead_or_star
     cluster.settle().await?;
     let node = &cluster.nodes[0];
     eventually("the sweep is refused after a restart", async || has_refused_a_sweep(node).await).await?;
+    let health: kepler_protocol::api::Health = node.json("/v1/health").await?;
+    ensure!(health.problems.iter().any(|note| note.text.contains("expiry of history waits")), "{health:?}");
     write_clock(node, 0)?;
     let history: kepler_protocol::api::HistoryUsages = node.json("/v1/history/usage").await?;
     ensure!(history.folders[0].versions == 1, "{history:?}");

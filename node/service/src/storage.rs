@@ -111,8 +111,14 @@ impl Storage {
         let leases = Arc::new(Leases::new(names.clone()));
         let change_log = ChangeLog { store: store.clone(), names: names.clone() };
         let expiry_clock = Arc::new(ClockWatch::new(store.clone(), ClockPurpose::Expiry));
-        let responder =
-            Responder::new(handles, replicator.clone(), recent.clone(), leases.clone(), change_log.clone());
+        let responder = Responder::new(
+            handles,
+            replicator.clone(),
+            recent.clone(),
+            leases.clone(),
+            change_log.clone(),
+            expiry_clock.clone(),
+        );
         let responder = Arc::new(responder);
         let members = Arc::new(Members::new(handles, responder.clone()));
         let disks = Arc::new(MemberDisks::new(handles, names.clone(), config.backup_dirs.clone()));

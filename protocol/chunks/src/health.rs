@@ -127,6 +127,7 @@ pub fn judge(facts: Facts<'_>, mut nodes: Vec<NodeHealth>) -> Health {
         findings.push(hosts::problem(status, &finding));
         host_findings.push(finding);
     }
+    findings.extend(hosts::clock_jumps(facts.conditions));
     // A node that its own clock cuts off knows nothing about the others, and must not blame them.
     if !hosts::is_cut_off(&nodes) {
         report_chunks(&facts, &health, &nodes, &mut findings);

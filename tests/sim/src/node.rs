@@ -139,7 +139,10 @@ impl Node {
         report.room_left = room.load().room.filter(|left| *left < 2 * CHUNK_BYTES);
         report.standing = Some(Standing { waiting_for: self.ready().err(), ..Standing::default() });
         let write_failure = room.disk.is_read_only.then(|| "read-only".to_owned());
-        NodeReport { health: report, condition: NodeCondition { fill: health.fill, write_failure } }
+        NodeReport {
+            health: report,
+            condition: NodeCondition { fill: health.fill, write_failure, clock_jump_ms: None },
+        }
     }
 
     fn place_of(&self, node: &NodeId) -> Option<Place> {

@@ -33,6 +33,12 @@ impl ClockWatch {
         Ok(!is_ahead)
     }
 
+    /// By how many milliseconds the clock is ahead of the believed time, if it is.
+    pub async fn jump_ms(&self) -> Result<Option<u64>, DatabaseError> {
+        let (believed, is_ahead) = self.read().await?;
+        Ok(is_ahead.then(|| wall_clock().0.saturating_sub(believed.time.0)))
+    }
+
     /// `time`, or the earlier time that this node believes after its clock has jumped ahead.
     pub async fn without_jump(&self, time: UnixMillis) -> Result<UnixMillis, DatabaseError> {
         let (believed, is_ahead) = self.read().await?;

@@ -27,6 +27,7 @@ use tokio::sync::{Semaphore, watch};
 use tracing::warn;
 
 use crate::storage::change_log::ChangeLog;
+use crate::storage::clock_watch::ClockWatch;
 use crate::storage::leases::Leases;
 use crate::storage::recent::RecentActivity;
 
@@ -50,6 +51,7 @@ pub struct Responder {
     recent: Arc<RecentActivity>,
     leases: Arc<Leases>,
     change_log: ChangeLog,
+    expiry_clock: Arc<ClockWatch>,
     hashing: Semaphore,
     token_fingerprints: Mutex<Vec<u32>>,
     tasks: Tasks,
@@ -64,6 +66,7 @@ impl Responder {
         recent: Arc<RecentActivity>,
         leases: Arc<Leases>,
         change_log: ChangeLog,
+        expiry_clock: Arc<ClockWatch>,
     ) -> Self {
         let Handles { me, store, swarm, view, roster_status, tasks, .. } = handles.clone();
         let hashing = Semaphore::new(PAGES_AT_ONCE);
@@ -77,6 +80,7 @@ impl Responder {
             recent,
             leases,
             change_log,
+            expiry_clock,
             hashing,
             token_fingerprints: Mutex::default(),
             tasks,
@@ -155,6 +159,10 @@ impl Responder {
     async fn own_report_unboxed(&self) -> Option<NodeReport> {
         let NodeReport { mut health, mut condition } = self.replicator.health().await?;
         condition.write_failure = self.store.chunks().write_failure().await;
+        match self.expiry_clock.jump_ms().await {
+            Ok(jump) => condition.clock_jump_ms = jump,
+            Err(error) => warn!(%error, "health lacks the state of the clock"),
+        }
         match self.store.queue().status().await {
             Ok(queue) => {
                 health.queue_depth = queue.depth;

@@ -7,7 +7,7 @@ use kepler_api::{
 };
 use kepler_types::node_id::NodeId;
 
-use super::{listed, roughly};
+use super::{NodeConditions, listed, note, roughly};
 
 /// Clocks may differ by this much. Beyond it, locks, keys and links expire at visibly different times on different nodes.
 const CLOCK_TOLERANCE_MS: u64 = 60_000;
@@ -40,6 +40,15 @@ pub(super) fn problem(severity: HealthStatus, finding: &HostFinding) -> HealthPr
         }
         (HostFindingKind::ApiTokens, _) => problem(ProblemKind::API_TOKENS),
     }
+}
+
+/// A note for each member whose expiry waits. It is no fault, because a long shutdown looks the same.
+pub(super) fn clock_jumps(conditions: &NodeConditions) -> impl Iterator<Item = HealthProblem> {
+    conditions.iter().filter_map(|(node, condition)| {
+        let jump = roughly(condition.clock_jump_ms?);
+        let text = format!("the clock of {node} has jumped {jump} ahead, or {node} was off for that long, so the expiry of history waits");
+        Some(note(ProblemKind::CLOCK, text).on_part(*node, "jump").remedy("if its date is wrong, correct it now"))
+    })
 }
 
 /// Whether the node that was asked reaches no other because its clock is unset. No other node with such a clock can answer.

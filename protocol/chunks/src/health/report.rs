@@ -18,6 +18,9 @@ pub struct NodeCondition {
     /// Why it cannot store chunks although it has room.
     #[n(1)]
     pub write_failure: Option<String>,
+    /// By how many milliseconds its clock has jumped ahead, for as long as expiry waits because of that.
+    #[n(2)]
+    pub clock_jump_ms: Option<u64>,
 }
 
 /// The condition of each member.
@@ -81,8 +84,13 @@ mod tests {
     fn conditions_are_written_as_recorded() {
         let examples = [
             NodeCondition::default(),
-            NodeCondition { fill: Some(FillStage::Receiving), write_failure: None },
-            NodeCondition { fill: Some(FillStage::Searching), write_failure: Some("a".to_owned()) },
+            NodeCondition { fill: Some(FillStage::Receiving), ..NodeCondition::default() },
+            NodeCondition {
+                fill: Some(FillStage::Searching),
+                write_failure: Some("a".to_owned()),
+                ..NodeCondition::default()
+            },
+            NodeCondition { clock_jump_ms: Some(1), ..NodeCondition::default() },
         ];
         let kind = |condition: &NodeCondition| format!("{condition:?}");
         let write = |condition: &NodeCondition| minicbor::to_vec(condition).unwrap();
@@ -94,8 +102,11 @@ mod tests {
     #[test]
     fn releases_with_and_without_the_condition_read_each_other() {
         let health = NodeHealth::idle("a".parse().unwrap());
-        let condition =
-            NodeCondition { fill: Some(FillStage::Searching), write_failure: Some("read-only".to_owned()) };
+        let condition = NodeCondition {
+            fill: Some(FillStage::Searching),
+            write_failure: Some("read-only".to_owned()),
+            ..NodeCondition::default()
+        };
         let report = NodeReport { health: health.clone(), condition };
         let earlier = Answer::Health(Box::new(health.clone()));
 

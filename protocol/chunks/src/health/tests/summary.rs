@@ -247,7 +247,8 @@ fn a_full_witness_is_no_reason_to_delete_files() {
 
 #[test]
 fn a_machine_whose_writes_fail_does_not_count_for_saving() {
-    let condition = NodeCondition { write_failure: Some("/data: read-only".to_owned()), fill: None };
+    let condition =
+        NodeCondition { write_failure: Some("/data: read-only".to_owned()), ..NodeCondition::default() };
     let conditions = [(id("n0"), condition)].into();
     for (machines, down, state) in [
         (1, &[][..], SavingState::Stopped),
