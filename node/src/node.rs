@@ -141,6 +141,7 @@ impl Node {
             thumbnail_cache_bytes: config.storage.thumbnail_cache,
             backup_dirs: config.node.backup_dirs.clone(),
             http_bind: config.network.http_bind,
+            mdns: config.network.mdns,
             forget_after: config.timing.forget_after,
             chunk_size: config.storage.chunk_size,
             gc_grace: config.timing.gc_grace,

@@ -106,6 +106,8 @@ pub struct NetworkConfig {
     pub use_relay: UseRelay,
     /// `UPNP`.
     pub upnp: bool,
+    /// `MDNS`. It has no effect on loopback.
+    pub mdns: bool,
 }
 
 /// When a node asks other members to relay connections to it.

@@ -36,6 +36,7 @@ use kepler_api::{recent, wire};
 use kepler_base::clock::wall_clock;
 use kepler_chunks::health;
 use kepler_chunks::health::{Facts, Onsets, RemovalRisk};
+use kepler_members::local_names;
 use kepler_members::replica::Operator;
 use kepler_replication::catalog::{CatalogHandle, CommandError};
 use kepler_replication::chunks::Chunks;
@@ -134,6 +135,8 @@ pub struct Cluster {
     syncs: Arc<Syncs>,
     /// `FORGET_AFTER_SECS`.
     forget_after: Duration,
+    /// `MDNS`.
+    mdns: bool,
     started: time::Instant,
     heard: Mutex<BTreeMap<NodeId, LastContact>>,
     /// The dead members that the council was told to keep.
@@ -160,6 +163,7 @@ impl Cluster {
             records,
             syncs: people.syncs.clone(),
             forget_after: storage.config.forget_after,
+            mdns: storage.config.mdns,
             heard: Mutex::default(),
             indispensable: Mutex::default(),
             id_refused_at: Mutex::default(),
@@ -170,6 +174,12 @@ impl Cluster {
 
     fn view(&self) -> Arc<View> {
         self.handles.view.borrow().clone()
+    }
+
+    /// The cluster's name in the local network, such as `kepler-3f9a.local`; `None` if this node uses no multicast DNS.
+    pub fn local_name(&self) -> Option<String> {
+        let cluster = self.handles.roster_status.borrow().roster()?.constants.cluster;
+        self.mdns.then(|| local_names::cluster_name(cluster))
     }
 
     /// Notes that a member was heard from just now.

@@ -124,6 +124,11 @@ pub struct NetworkArgs {
     /// Whether to ask the router to forward GOSSIP_PORT and TRANSFER_PORT to this node: on or off.
     #[arg(long, env = "UPNP", hide_env_values = true, default_value = "off")]
     pub upnp: String,
+
+    /// Whether to use multicast DNS in the local network, to answer for kepler-XXXX.local and to find members whose address
+    /// has changed: on or off.
+    #[arg(long, env = "MDNS", hide_env_values = true, default_value = "off")]
+    pub mdns: String,
 }
 
 #[derive(Args, Clone, Debug)]

@@ -232,6 +232,11 @@ impl Reader {
             "on" | "yes" | "true" | "1" => Ok(true),
             _ => Err(format!("{} is not on or off", parse::quoted(text))),
         });
+        let mdns = self.read("MDNS", Some(&args.mdns), |text| match &*text.to_lowercase() {
+            "off" | "no" | "false" | "0" => Ok(false),
+            "on" | "yes" | "true" | "1" => Ok(true),
+            _ => Err(format!("{} is not on or off", parse::quoted(text))),
+        });
         let public_urls =
             self.read("PUBLIC_URL", args.public_url.as_deref(), PublicUrl::parse_list).unwrap_or_default();
         let trusted_proxies = self
@@ -251,6 +256,7 @@ impl Reader {
             trusted_proxies,
             use_relay,
             upnp: upnp.unwrap_or_default(),
+            mdns: mdns.unwrap_or_default() && !bind.is_loopback(),
         }
     }
 

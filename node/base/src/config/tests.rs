@@ -145,6 +145,7 @@ fn each_variable_refuses_what_it_cannot_be() {
         ("GC_GRACE_SECS", &["1 moon", "1.5s", "11y"]),
         ("FORGET_AFTER_SECS", &["0"]),
         ("USE_RELAY", &["sometimes"]),
+        ("MDNS", &["maybe"]),
         ("UPNP", &["maybe", "on"]),
         ("SCRUB_INTERVAL_SECS", &["0"]),
         ("DATABASE_COPY_INTERVAL_SECS", &["-1", "daily"]),

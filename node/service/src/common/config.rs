@@ -17,6 +17,8 @@ pub struct Config {
     pub backup_dirs: Vec<PathBuf>,
     /// `HTTP_BIND_ADDR`.
     pub http_bind: IpAddr,
+    /// `MDNS`.
+    pub mdns: bool,
     /// `FORGET_AFTER_SECS`.
     pub forget_after: Duration,
     /// `CHUNK_SIZE_MB`, in bytes.
