@@ -1,7 +1,9 @@
 //! Handlers that create, list and revoke keys, and report the caller's permissions.
 
-use kepler_api::endpoint::{CreateCredentials, CreateKey, GetMe, ListKeys, RevokeKey};
-use kepler_api::{CreatedKey, Keys, Me, NewCredentials, NewKey};
+use kepler_api::endpoint::{
+    CreateCredentials, CreateKey, GetLogin, GetMe, IssueLoginCertificate, ListKeys, RevokeKey,
+};
+use kepler_api::{CreatedKey, Keys, LoginCertificate, LoginInfo, Me, NewCredentials, NewKey};
 use kepler_base::config::Authority;
 use kepler_base::interfaces;
 use kepler_types::access::Caller;
@@ -29,6 +31,17 @@ fn home_url(call: &Call) -> Option<String> {
     let is_local = asked.host.is_loopback() && call.arrival.client.to_canonical().is_loopback();
     let bound = config.bound.filter(|_| is_local && call.caller.knows_cluster && config.tls.is_none())?;
     Some(format!("http://{}:{}", interfaces::private(bound.ip())?, bound.port()))
+}
+
+pub(crate) async fn login_certificate(
+    call: Call,
+    _: IssueLoginCertificate,
+) -> Result<LoginCertificate, Failure> {
+    Ok(call.shared.services.keys.issue_login_certificate().await?)
+}
+
+pub(crate) async fn login(call: Call, _: GetLogin) -> Result<LoginInfo, Failure> {
+    Ok(call.shared.services.cluster.login_info())
 }
 
 pub(crate) async fn list(call: Call, params: ListKeys) -> Result<Keys, Failure> {

@@ -83,6 +83,8 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle(shares::get),
         handle_json(shares::change),
         handle(shares::ended),
+        handle(keys::login_certificate),
+        handle(keys::login),
         handle_json(signins::unlock),
         handle_json(signins::create),
         handle_json(signins::redeem),

@@ -5,7 +5,8 @@ use std::pin::Pin;
 use std::sync::Arc;
 use std::task::{Context, Poll};
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, bail};
+use kepler_api::LoginCertificate;
 use kepler_base::config::{Certificate, Host};
 use kepler_service::Https;
 use parking_lot::RwLock;
@@ -19,6 +20,12 @@ use crate::ListenerState;
 
 /// The first byte of a TLS handshake.
 const HANDSHAKE: u8 = 0x16;
+
+/// The answer to a handshake on a node without https. It shows the client that plain HTTP is spoken here.
+const ONLY_PLAIN: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
+
+/// The fatal TLS alert `no_application_protocol`, for a login of another cluster.
+const UNKNOWN_LOGIN: &[u8] = &[0x15, 3, 3, 0, 2, 2, 120];
 
 /// A certificate from files, which can be replaced while the node runs. Clones share it.
 #[derive(Clone, Debug)]
@@ -49,13 +56,24 @@ pub async fn open(
     ListenerState { config, services, .. }: &ListenerState,
 ) -> Result<Option<Socket>> {
     let mut first = [0];
-    if config.tls.is_some() || config.https.is_enabled() {
-        stream.peek(&mut first).await?;
-    }
+    stream.peek(&mut first).await?;
     if first != [HANDSHAKE] {
         return Ok(Some(Socket::Plain(stream)));
     }
-    let handshake = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+    let mut handshake = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
+    let is_login = |protocol: &&[u8]| protocol.starts_with(LoginCertificate::PROTOCOL_PREFIX.as_bytes());
+    let login = handshake.client_hello().alpn().into_iter().flatten().find(is_login).map(<[u8]>::to_vec);
+    if let Some(protocol) = login {
+        let Some(certificate) = Box::pin(services.keys.login_certificate(&protocol)).await? else {
+            handshake.io.write_all(UNKNOWN_LOGIN).await?;
+            bail!("the client's login is for another cluster");
+        };
+        return Ok(Some(Socket::Tls(Box::new(handshake.into_stream(certificate.server()).await?))));
+    }
+    if config.tls.is_none() && !config.https.is_enabled() {
+        handshake.io.write_all(ONLY_PLAIN).await?;
+        bail!("https is off");
+    }
     let is_challenge = handshake.client_hello().alpn().into_iter().flatten().eq([Https::CHALLENGE_PROTOCOL]);
     if is_challenge && config.https.is_enabled() {
         handshake.into_stream(services.https.challenge().await?.server()).await?.shutdown().await?;

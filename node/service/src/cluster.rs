@@ -41,6 +41,7 @@ use kepler_members::replica::Operator;
 use kepler_replication::catalog::{CatalogHandle, CommandError};
 use kepler_replication::chunks::Chunks;
 use kepler_replication::{Handles, RosterStatus, replicator};
+use kepler_types::invitation::host_and_port;
 use kepler_types::node_id::NodeId;
 use kepler_types::time;
 use kepler_types::time::UnixMillis;
@@ -238,6 +239,25 @@ impl Cluster {
         }
         times.insert(self.handles.me, now);
         times
+    }
+
+    /// Where a login can reach the cluster. An address may lead to another machine, which the certificate exposes.
+    pub fn login_info(&self) -> api::LoginInfo {
+        let view = self.view();
+        let roster = self.handles.roster_status.borrow().roster().cloned();
+        let ids: Vec<&NodeId> = roster.iter().flat_map(|roster| roster.members.keys()).collect();
+        let mut members: Vec<_> = ids.iter().filter_map(|id| view.member(id)).collect();
+        let mut info = api::LoginInfo::default();
+        info.is_complete = members.len() == ids.len() && self.reaches_majority();
+        info.local_name = self.local_name();
+        members.retain(|member| member.metadata.http_port != 0);
+        members.sort_by_key(|member| !member.state.is_reachable());
+        for member in members {
+            let metadata = &member.metadata;
+            let hosts = [metadata.addr.to_string()].into_iter().chain(metadata.host.clone());
+            info.addresses.extend(hosts.map(|host| host_and_port(&host, metadata.http_port)));
+        }
+        info
     }
 
     /// The members and the roster.

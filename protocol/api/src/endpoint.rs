@@ -170,6 +170,7 @@ operations! {
     ChangePassword, ListQuotas, SetQuota, RemoveQuota,
 
     CreateShare, GetShare, ChangeShare, ListEndedLinks, ConfirmPassword, CreateCredentials,
+    IssueLoginCertificate, GetLogin,
 
     CheckLiveness, CheckReadiness, GetMetrics, GetOpenApi, GetCluster, GetRing, GetStatus, GetHealth,
     GetSummary,

@@ -18,6 +18,7 @@
 //! | `summary` | the three answers for a cluster's owner |
 //! | `problems`, `tasks` | the problems that make up health; each node's background tasks |
 //! | `backup`, `backup_restore`, `https` | off-site backups and alerts; restoring a backup; automatic https |
+//! | `login` | what a saved login knows of its cluster |
 //! | `setup`, `backup_check` | a cluster's first run; checking a backup before it is added |
 //! | `recovery` | chunks that no file names, and where a node stands in the roster |
 //! | `host`, `disks`, `link` | a node's machine, its disks, and its links to other nodes |
@@ -46,6 +47,7 @@ mod host;
 mod https;
 mod invitation;
 mod link;
+mod login;
 mod operations;
 mod pages;
 mod problems;
@@ -85,6 +87,7 @@ use kepler_types::shard::Redundancy;
 use kepler_types::time::UnixMillis;
 pub use kepler_types::view::State as Status;
 pub use link::*;
+pub use login::*;
 pub use operations::*;
 pub use pages::*;
 pub use problems::*;

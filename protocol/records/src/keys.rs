@@ -1,5 +1,6 @@
 //! Spends sign-in codes, binds share links to their files, and finds the user behind a key.
 
+mod login_secrets;
 mod selection;
 
 use std::collections::BTreeMap;
@@ -15,6 +16,7 @@ use kepler_types::record::{self, Cbor, Record, StoredRecord};
 use kepler_types::time::UnixMillis;
 use minicbor::{Decode, Encode};
 
+pub use self::login_secrets::LoginSecrets;
 pub use self::selection::LinkSelection;
 use crate::procedure::{Call, Calls, Procedure, Stop};
 use crate::records::{delete_if_unchanged, get, update};

@@ -279,6 +279,8 @@ def sign_in_codes(_):
     admin("POST /v1/setup-code", status=409)
     new = {"grants": [{"right": "read", "on": "anna/"}]}
     member("DELETE /v1/signins/{id}", id=member("POST /v1/signins", new)["id"])
+    member("POST /v1/login-certificate")
+    member("GET /v1/login")
     code = member("POST /v1/signins", new)
     member("POST /v1/signins/redeem", {"code": code["code"]}, wrong_body={"code": f"{code['id']}.wrong"})
     member("DELETE /v1/keys/{id}", id=code["id"])

@@ -7,10 +7,15 @@ use rustls::client::verify_server_name;
 use rustls::crypto::aws_lc_rs;
 use rustls::pki_types::pem::PemObject as _;
 use rustls::pki_types::{CertificateDer, PrivateKeyDer, ServerName};
-use rustls::server::{ParsedCertificate, ServerConfig};
+use rustls::server::{
+    AlwaysResolvesServerRawPublicKeys, ParsedCertificate, ResolvesServerCert, ServerConfig,
+};
 use rustls::sign::{CertifiedKey, SingleCertAndKey};
 
 use super::{Host, parse};
+
+/// What precedes the 32 bytes of an Ed25519 private key in PKCS #8 (RFC 8410).
+const ED25519_PREFIX: &[u8] = b"\x30\x2e\x02\x01\x00\x30\x05\x06\x03\x2b\x65\x70\x04\x22\x04\x20";
 
 /// A certificate with the chain up to its authority, and the private key that belongs to it.
 #[derive(Clone)]
@@ -24,12 +29,31 @@ impl Certificate {
     pub const HTTP: &[u8] = b"http/1.1";
 
     fn new(pair: CertifiedKey, protocol: &[u8]) -> Self {
-        let (pair, provider) = (Arc::new(pair), Arc::new(aws_lc_rs::default_provider()));
+        let pair = Arc::new(pair);
+        Self::served_by(Arc::new(SingleCertAndKey::from(pair.clone())), pair, protocol)
+    }
+
+    fn served_by(resolver: Arc<dyn ResolvesServerCert>, pair: Arc<CertifiedKey>, protocol: &[u8]) -> Self {
+        let provider = Arc::new(aws_lc_rs::default_provider());
         let versions = ServerConfig::builder_with_provider(provider).with_safe_default_protocol_versions();
         let server = versions.expect("the provider knows both versions").with_no_client_auth();
-        let mut server = server.with_cert_resolver(Arc::new(SingleCertAndKey::from(pair.clone())));
+        let mut server = server.with_cert_resolver(resolver);
         server.alpn_protocols = vec![protocol.to_vec()];
         Self { pair, server: Arc::new(server) }
+    }
+
+    /// The Ed25519 raw public key (RFC 7250) of a secret. It has no name and no dates, so a client has to pin it.
+    pub fn derive(secret: &[u8; 32]) -> Self {
+        let pkcs8 = [ED25519_PREFIX, secret].concat();
+        let key = aws_lc_rs::sign::any_eddsa_type(&pkcs8.into()).expect("any 32 bytes are a key");
+        let public_key = key.public_key().expect("Ed25519 has a public key").to_vec();
+        let pair = Arc::new(CertifiedKey::new(vec![public_key.into()], key));
+        Self::served_by(Arc::new(AlwaysResolvesServerRawPublicKeys::new(pair.clone())), pair, Self::HTTP)
+    }
+
+    /// What a client is shown, without the chain.
+    pub fn der(&self) -> &[u8] {
+        self.pair.cert.first().map_or(&[], |own| own.as_ref())
     }
 
     /// Takes both from one text, to serve the ALPN `protocol`. The certificate is not parsed, because rustls refuses the
@@ -81,5 +105,20 @@ impl Certificate {
 impl fmt::Debug for Certificate {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         f.write_str("Certificate(hidden)")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// Saved logins depend on it. The numbers are those of the first test in RFC 8032.
+    #[test]
+    fn a_secret_always_gives_the_same_certificate() {
+        let secret = hex::decode("9d61b19deffd5a60ba844af492ec2cc44449c5697b326919703bac031cae7f60").unwrap();
+        assert_eq!(
+            hex::encode(Certificate::derive(&secret.try_into().unwrap()).der()),
+            "302a300506032b6570032100d75a980182b10ab7d54bfed3c964073a0ee172f3daa62325af021a68f707511a"
+        );
     }
 }

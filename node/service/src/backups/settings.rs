@@ -59,11 +59,14 @@ pub(super) struct Settings {
     /// By access key. Those of revoked keys are included, so that `S3_ACCESS_KEY` does not create them again.
     #[n(21)]
     chosen_keys: Option<BTreeMap<String, ChosenKey>>,
+    /// The secrets of the certificates that logins have pinned.
+    #[n(22)]
+    login_secrets: Option<Vec<[u8; 32]>>,
 }
 
 impl Settings {
-    /// Leaves out the redundancy, and the rules that can expire files or history. A cluster that has changed one must not get
-    /// it back with its files.
+    /// Leaves out the redundancy, the logins' certificates, and the rules that can expire files or history. A cluster that has
+    /// changed one must not get it back with its files.
     pub fn without_rules(self) -> Self {
         let Self { secrets, keys, buckets, users, chosen_keys, .. } = self;
         Self { secrets, keys, buckets, users, chosen_keys, ..Self::default() }
@@ -107,6 +110,7 @@ impl Backups {
         }
         Ok(to_cbor(&Settings {
             chosen_keys: Some(chosen_keys),
+            login_secrets: Some(Box::pin(self.keys.login_secrets()).await?),
             secrets,
             keys,
             quotas: self.all::<QuotaLimit>().await?.map(|(folder, limit)| (folder, limit.0)).collect(),
@@ -174,6 +178,9 @@ impl Backups {
         }
         for (name, ChosenKey { id, secret }) in settings.chosen_keys.iter().flatten() {
             Box::pin(self.keys.set_alias(&name.parse()?, id, secret, None)).await?;
+        }
+        if let Some(secrets) = &settings.login_secrets {
+            Box::pin(self.keys.restore_login_secrets(secrets)).await?;
         }
         Ok(written)
     }

@@ -10,6 +10,7 @@
 //! | `links`, `selections`, `shares` | the check that a share link's file, folder or selection is still there; changing a link |
 //! | `ended_links` | the links that stay listed after their file or folder is gone |
 //! | `users`, `memberships`, `folders` | users, the shared folders that they belong to, and the records of those folders |
+//! | `login_certificates` | the certificates that saved logins pin |
 //! | `refusals` | the words with which a caller is refused |
 //! | `passwords`, `sessions`, `confirmations`, `signins`, `welcomes` | signing in with a password or a one-time code |
 
@@ -19,6 +20,7 @@ mod ended_links;
 mod folders;
 mod known;
 mod links;
+mod login_certificates;
 mod memberships;
 mod passwords;
 mod refusals;

@@ -62,6 +62,8 @@ open GET /readyz?writes=true
 open GET /minio/health/cluster
 open GET /v1/openapi.json
 open GET /v1/me
+open POST /v1/login-certificate
+open GET /v1/login
 open GET /v1/cluster
 open GET /v1/cluster/redundancy
 open GET /v1/ring

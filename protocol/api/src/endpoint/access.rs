@@ -14,6 +14,22 @@ endpoint! {
 }
 
 endpoint! {
+    /// Returns the certificate that logins pin. The first call creates it, which needs a majority.
+    pub struct IssueLoginCertificate;
+    Post "/v1/login-certificate": Nothing => Json<api::LoginCertificate>,
+    audience: Audience::Public,
+    success: "The certificate, which every member serves.",
+}
+
+endpoint! {
+    /// Shows where a login can reach the cluster.
+    pub struct GetLogin;
+    Get "/v1/login": Nothing => Json<api::LoginInfo>,
+    audience: Audience::Cluster,
+    success: "The members' addresses.",
+}
+
+endpoint! {
     /// Lists the keys and share links that the caller may revoke.
     #[derive(Default)]
     pub struct ListKeys {
