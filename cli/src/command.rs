@@ -110,7 +110,19 @@ async fn run_with(given: LoginOptions, output: &Output, command: Command) -> Res
         _ => {}
     }
     let client = client.await?.warning_on(output.listener());
+    let client = if is_for_one_node(&command) { client.without_members()? } else { client };
     run_on(client, output, command).await
+}
+
+/// Whether a command acts on the node that receives it, so that no other member may take that node's place.
+const fn is_for_one_node(command: &Command) -> bool {
+    match command {
+        Command::Cluster(args::Cluster::Leave { .. }) => true,
+        Command::Disk(flags) => flags.machine.is_none(),
+        Command::Scrub { steer } | Command::Repair { steer, .. } => !steer.all,
+        Command::Verify { all } => !*all,
+        _ => false,
+    }
 }
 
 /// Runs a command that needs a cluster.

@@ -79,7 +79,7 @@ impl Builder {
     /// An address, the token or the CA file is invalid.
     pub fn build(self) -> Result<Client, Error> {
         let LoginOptions { url, token, ca_file } = self.0.cleaned();
-        Client::of(&Login { url: url.unwrap_or_default(), token, ca_file })
+        Client::of(&Login { url: url.unwrap_or_default(), token, ca_file, cluster: None })
     }
 }
 

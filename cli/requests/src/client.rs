@@ -8,7 +8,8 @@
 //! | [`listings`], [`changes`], [`past`] | pages, the change feed, and reads of history |
 //! | [`members`] | clients of the cluster's other members |
 //! | [`watchdog`] | leaving a node that has stopped responding |
-//! | [`tls`] | which certificates are trusted |
+//! | [`roaming`] | following a pinned cluster to other addresses |
+//! | [`tls`], [`pin`] | which certificates are trusted |
 
 mod answers;
 mod call;
@@ -20,6 +21,8 @@ mod listings;
 mod members;
 mod nodes;
 mod past;
+mod pin;
+mod roaming;
 mod sending;
 mod tls;
 mod watchdog;
@@ -29,6 +32,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result};
 use kepler_protocol::api::endpoint::GetMe;
+use parking_lot::Mutex;
 
 pub use self::call::Call;
 pub use self::changes::ScopedPage;
@@ -39,6 +43,7 @@ pub use self::listings::{Page, files, paged};
 pub use self::members::has_open_gateway;
 use self::nodes::Nodes;
 use self::past::Past;
+use self::roaming::RoamingState;
 pub use self::tls::peer_certificate;
 use crate::address;
 use crate::bandwidth::{Limiter, Rate};
@@ -64,6 +69,10 @@ pub struct Client {
     /// The addresses that requests go to.
     pub nodes: Nodes,
     login: Login,
+    /// `None` if requests keep to the given addresses.
+    roaming: Option<Arc<RoamingState>>,
+    /// An address that has answered without the pinned certificate since the last response.
+    stranger: Arc<Mutex<Option<String>>>,
     /// The addresses of a saved login that is not used, because others were given.
     unused_login: Option<String>,
     /// See [`Client::watchful`].
@@ -84,12 +93,15 @@ impl Client {
     /// # Errors
     /// An address or the token is malformed, or the CA file cannot be used.
     pub fn new(login: &Login) -> Result<Self> {
-        let nodes = Nodes::parse(&login.url)?;
+        let mut nodes = Nodes::parse(&login.url)?;
+        nodes.is_pinned = login.cluster.is_some();
+        let followed = login.cluster.clone().filter(|cluster| !cluster.keeps_to_url);
+        let roaming = followed.map(|cluster| Arc::new(RoamingState::new(cluster, &nodes)));
         if login.token.as_ref().is_some_and(|token| !token.bytes().all(|byte| byte.is_ascii_graphic())) {
             let why = "KEPLER_TOKEN or --token contains a space, a control character or a non-ASCII character: copy it again";
             return Err(Failure::Usage(why.to_owned()).into());
         }
-        let trust = tls::Trust::new(&nodes, login.ca_file.as_deref())?;
+        let trust = tls::Trust::new(&nodes, login)?;
         let builder = || {
             trust
                 .builder()
@@ -110,6 +122,8 @@ impl Client {
             upload,
             nodes,
             login: login.clone(),
+            roaming,
+            stranger: Arc::default(),
             unused_login: None,
             is_watchful: false,
             limiter: None,

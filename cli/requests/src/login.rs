@@ -1,6 +1,8 @@
 //! Which cluster is asked, and what lets us in: as flags and variables say, else as `kepler login` keeps it.
 //!
-//! Invariant: a key that is kept goes to no address but those that it is kept with.
+//! Invariant: a saved key goes only to nodes that have the pinned certificate, or without one, to the saved addresses.
+
+mod cluster;
 
 use std::fs::File;
 use std::io::{self, Read as _};
@@ -12,6 +14,7 @@ use kepler_local::replace::{Readers, replace};
 use kepler_protocol::typed;
 use serde::{Deserialize, Serialize};
 
+pub use self::cluster::PinnedCluster;
 use crate::address;
 use crate::failure::Failure;
 
@@ -32,6 +35,9 @@ pub struct Login {
     /// Certificates of the authorities that sign theirs, where those are not the system's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_file: Option<PathBuf>,
+    /// With it, all requests use TLS under the cluster's certificate, although the addresses begin with `http://`.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<PinnedCluster>,
 }
 
 /// What flags and variables say.
@@ -76,10 +82,16 @@ impl Login {
     pub fn choose(given: LoginOptions, kept: Option<Self>) -> Self {
         let kept = kept.filter(|kept| given.url.as_ref().is_none_or(|url| kept.is_for(url)));
         let kept = kept.unwrap_or_else(|| Self { url: DEFAULT_URL.to_owned(), ..Self::default() });
+        let cluster = match (&given.url, &given.token) {
+            (None, _) => kept.cluster,
+            (Some(_), None) => kept.cluster.map(PinnedCluster::keeping_to_url),
+            (Some(_), Some(_)) => None,
+        };
         Self {
             url: given.url.unwrap_or(kept.url),
             token: given.token.or(kept.token),
             ca_file: given.ca_file.or(kept.ca_file),
+            cluster,
         }
     }
 
@@ -88,7 +100,8 @@ impl Login {
         let each =
             |urls: &str| urls.split(',').map(|url| url.trim().trim_end_matches('/').to_owned()).collect();
         let (own, asked): (Vec<String>, Vec<String>) = (each(&self.url), each(urls));
-        asked.iter().all(|url| own.contains(url))
+        let is_member = |url| self.cluster.as_ref().is_some_and(|cluster| cluster.addresses.contains(url));
+        asked.iter().all(|url| own.contains(url) || is_member(url))
     }
 
     /// What the file holds; `None` where there is none.
@@ -96,6 +109,14 @@ impl Login {
     /// # Errors
     /// It cannot be read, or holds something else.
     pub fn load(path: &Path) -> Result<Option<Self>> {
+        let Some(mut login) = Self::read(path)? else { return Ok(None) };
+        if let Some(cluster) = &mut login.cluster {
+            cluster.file = Some(path.to_owned());
+        }
+        Ok(Some(login))
+    }
+
+    fn read(path: &Path) -> Result<Option<Self>> {
         let mut json = Vec::new();
         let read = File::open(path).and_then(|file| file.take(MAX_FILE).read_to_end(&mut json));
         match read {
@@ -164,6 +185,7 @@ mod tests {
             url: "https://a:1,https://b:2".to_owned(),
             token: Some("secret".to_owned()),
             ca_file: Some("/ca.pem".into()),
+            cluster: None,
         }
     }
 
@@ -174,6 +196,18 @@ mod tests {
         let token = LoginOptions { token: Some("other".to_owned()), ..LoginOptions::default() };
         let chosen = Login::choose(token, Some(kept()));
         assert!(chosen == Login { token: Some("other".to_owned()), ..kept() });
+    }
+
+    #[test]
+    fn a_saved_key_never_goes_without_its_pin() {
+        let mut cluster = PinnedCluster::new(kepler_protocol::api::LoginCertificate::new(String::new()));
+        cluster.addresses.push("http://c:3".to_owned());
+        let pinned = Login { cluster: Some(cluster), ..kept() };
+        let mut given = LoginOptions { url: Some("http://c:3".to_owned()), ..LoginOptions::default() };
+        let chosen = Login::choose(given.clone(), Some(pinned.clone()));
+        assert!(chosen.token.is_some() && chosen.cluster.is_some_and(|cluster| cluster.keeps_to_url));
+        given.token = Some("other".to_owned());
+        assert!(Login::choose(given, Some(pinned)).cluster.is_none());
     }
 
     #[test]

@@ -28,6 +28,12 @@ pub enum Notice {
         /// Why the manifest is not available.
         problem: String,
     },
+    /// The login's file could not be updated.
+    #[error("the current addresses of the cluster are not saved: {problem}")]
+    UnsavedAddresses {
+        /// What went wrong.
+        problem: String,
+    },
     /// The node has answered from its own catalog.
     #[error(
         "the node cannot reach a majority of the cluster, so names and contents may be outdated; see `kepler status`"

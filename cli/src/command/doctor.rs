@@ -38,6 +38,8 @@ struct Report {
 /// # Errors
 /// Exit code 1 if there is a warning or a problem; the error of the request if the cluster cannot be asked.
 pub async fn run(client: Client, output: &Output, given: LoginOptions) -> Result<()> {
+    // Another member must not answer for the node on this machine.
+    let client = if client.nodes.is_local() { client.without_members()? } else { client };
     let mut machine = Machine::examine(&client, &given);
     let survey = match (survey::take(&client, output).await, &mut machine) {
         (Err(error), Some(machine)) => survey_by_settings(machine, output, given, error).await,

@@ -28,7 +28,7 @@ impl Base {
         let Me { public_url, home_url, .. } = client.call(GetMe).send().await?;
         Ok(match public_url.or(home_url) {
             Some(url) => Self { url, is_local: false },
-            None => Self { url: client.nodes.address().to_owned(), is_local: client.nodes.is_local() },
+            None => Self { url: client.nodes.link_address(), is_local: client.nodes.is_local() },
         })
     }
 

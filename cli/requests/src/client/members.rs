@@ -8,7 +8,7 @@ use kepler_protocol::invitation::{host_and_port, is_private_host};
 use super::Client;
 use crate::address;
 use crate::failure::Cause;
-use crate::login::Login;
+use crate::login::{Login, PinnedCluster};
 
 impl Client {
     /// A client of another node of the same cluster.
@@ -19,20 +19,33 @@ impl Client {
         let scheme = self.nodes.scheme();
         Self::new(&Login {
             url: format!("{scheme}://{}", host_and_port(addr, http_port)),
+            cluster: self.login.cluster.clone().map(PinnedCluster::keeping_to_url),
             ..self.login.clone()
         })
+    }
+
+    /// The same client with only the addresses that the user gave, for a command that acts on the node that receives it.
+    ///
+    /// # Errors
+    /// As [`Client::new`].
+    pub fn without_members(&self) -> Result<Self> {
+        if self.roaming.is_none() {
+            return Ok(self.clone());
+        }
+        let cluster = self.login.cluster.clone().map(PinnedCluster::keeping_to_url);
+        Ok(Self::new(&Login { cluster, ..self.login.clone() })?.warning_on(self.listener.clone()))
     }
 
     /// The same client, which fails over to the other members. If several addresses were given, or one uses https, it keeps
     /// to those.
     pub async fn with_members(self) -> Self {
-        if self.nodes.count() > 1 || self.nodes.any_https() {
+        if self.roaming.is_some() || self.nodes.count() > 1 || self.nodes.any_https() {
             return self;
         }
         let cluster = self.call(GetCluster).send().await;
         let members = cluster.map(|cluster| cluster.members).unwrap_or_default();
         let url = |member: &MemberInfo| format!("http://{}", host_and_port(&member.addr, member.http_port));
-        let own = self.nodes.address().to_owned();
+        let own = self.nodes.address();
         let stays_at_home = address::is_private(&own) && self.may_have_automatic_https().await;
         let is_usable = |member: &&MemberInfo| {
             has_open_gateway(member) && (!stays_at_home || is_private_host(&member.addr))

@@ -2,11 +2,13 @@
 //!
 //! After a node fails, all requests go to the next one, so that a client waits only once for a node that is down.
 
+use std::collections::BTreeMap;
 use std::fmt;
 use std::net::IpAddr;
 use std::sync::Arc;
-use std::sync::atomic::{AtomicUsize, Ordering};
+use std::time::{Duration, Instant};
 
+use parking_lot::Mutex;
 use reqwest::{Request, Url};
 
 use crate::failure::Failure;
@@ -14,11 +16,53 @@ use crate::failure::Failure;
 /// The placeholder for the address in a request that is not directed yet.
 pub const ANY_NODE: &str = "http://node";
 
+/// How often a long-running command asks for the members' addresses.
+const REFRESH_EVERY: Duration = Duration::from_secs(300);
+
 /// Addresses of nodes of one cluster; at least one.
 #[derive(Clone, Debug)]
 pub struct Nodes {
-    urls: Arc<[String]>,
-    current: Arc<AtomicUsize>,
+    table: Arc<Mutex<AddressTable>>,
+    cursor: Arc<Mutex<Cursor>>,
+    /// Whether requests use TLS under the cluster's certificate, whatever the scheme of an address.
+    pub(super) is_pinned: bool,
+}
+
+/// The addresses by number. No number is reused, so a request under way keeps its node while the list changes.
+#[derive(Debug)]
+struct AddressTable {
+    urls: BTreeMap<usize, String>,
+    /// How many the user gave. They have the first numbers, and are never removed.
+    given: usize,
+    next_number: usize,
+    /// The node that takes the place of removed ones.
+    fallback: usize,
+}
+
+impl AddressTable {
+    /// The number of an address, which is added if it is new.
+    fn insert(&mut self, url: &str) -> usize {
+        if let Some((number, _)) = self.urls.iter().find(|(_, known)| *known == url) {
+            return *number;
+        }
+        let number = self.next_number;
+        self.next_number += 1;
+        self.urls.insert(number, url.to_owned());
+        number
+    }
+
+    fn or_fallback(&self, node: usize) -> usize {
+        if self.urls.contains_key(&node) { node } else { self.fallback }
+    }
+}
+
+#[derive(Clone, Copy, Debug, Default)]
+struct Cursor {
+    node: usize,
+    /// How many nodes were passed over since the last response.
+    misses: usize,
+    /// The node that was last asked for the members' addresses, and when.
+    refreshed: Option<(usize, Instant)>,
 }
 
 impl Nodes {
@@ -37,42 +81,60 @@ impl Nodes {
                 "{bad:?} is not a valid address: use http://HOST:PORT or https://HOST:PORT"
             )));
         }
-        Ok(Self { urls: urls.into(), current: Arc::default() })
+        let given = urls.len();
+        let urls = urls.into_iter().enumerate().collect();
+        let table = AddressTable { urls, given, next_number: given, fallback: 0 };
+        Ok(Self { table: Arc::new(Mutex::new(table)), cursor: Arc::default(), is_pinned: false })
     }
 
     /// The number of addresses.
     pub fn count(&self) -> usize {
-        self.urls.len()
+        self.table.lock().urls.len()
     }
 
     /// The number of the current node.
     pub fn current(&self) -> usize {
-        self.current.load(Ordering::Relaxed)
+        let node = self.cursor.lock().node;
+        self.table.lock().or_fallback(node)
     }
 
     /// The address of the current node.
-    pub fn address(&self) -> &str {
+    pub fn address(&self) -> String {
         self.address_of(self.current())
     }
 
-    /// The address of the node with this number.
-    pub fn address_of(&self, node: usize) -> &str {
-        &self.urls[node]
+    /// The address of the node with this number. The first that the user gave has 0.
+    pub fn address_of(&self, node: usize) -> String {
+        let table = self.table.lock();
+        table.urls[&table.or_fallback(node)].clone()
+    }
+
+    /// All addresses.
+    pub fn addresses(&self) -> Vec<String> {
+        self.table.lock().urls.values().cloned().collect()
+    }
+
+    /// The address for a link. A browser has no pin, so it is not sent across the internet to an address that was learned.
+    pub fn link_address(&self) -> String {
+        let node = self.current();
+        let address = self.address_of(node);
+        let is_given = node < self.table.lock().given;
+        if is_given || crate::address::is_private(&address) { address } else { self.address_of(0) }
     }
 
     /// The current node's scheme: `http` or `https`.
-    pub fn scheme(&self) -> &str {
-        self.address().split(':').next().unwrap_or("http")
+    pub fn scheme(&self) -> &'static str {
+        if self.address().starts_with("https:") { "https" } else { "http" }
     }
 
     /// Whether any address uses https.
     pub fn any_https(&self) -> bool {
-        self.urls.iter().any(|url| url.starts_with("https:"))
+        self.addresses().iter().any(|url| url.starts_with("https:"))
     }
 
     /// Whether the current node's address works only on this machine.
     pub fn is_local(&self) -> bool {
-        let url = Url::parse(self.address()).ok();
+        let url = Url::parse(&self.address()).ok();
         let host = url.as_ref().and_then(Url::host_str).unwrap_or_default();
         match host.trim_matches(['[', ']']).parse::<IpAddr>() {
             Ok(ip) => ip.is_loopback(),
@@ -82,20 +144,72 @@ impl Nodes {
 
     /// Makes the node after `failed` current, unless another request has already moved on.
     pub fn pass_over(&self, failed: usize) {
-        let next = (failed + 1) % self.urls.len();
-        let _ = self.current.compare_exchange(failed, next, Ordering::Relaxed, Ordering::Relaxed);
+        let table = self.table.lock();
+        let mut cursor = self.cursor.lock();
+        if table.or_fallback(cursor.node) == failed {
+            cursor.node = table.urls.range(failed + 1..).next().map_or(0, |(next, _)| *next);
+            cursor.misses += 1;
+        }
+    }
+
+    /// Replaces the learned addresses by `members` and `preferred`, and returns the number of the latter.
+    pub(super) fn set_learned(&self, members: &[String], preferred: &str) -> usize {
+        let mut table = self.table.lock();
+        let given = table.given;
+        table.urls.retain(|number, url| *number < given || url == preferred || members.contains(url));
+        table.fallback = table.insert(preferred);
+        for url in members {
+            table.insert(url);
+        }
+        table.fallback
+    }
+
+    pub(super) fn move_to(&self, node: usize) {
+        self.cursor.lock().node = node;
+    }
+
+    /// Whether every address has failed since [`Nodes::forget_misses`].
+    pub(super) fn have_all_failed(&self) -> bool {
+        let misses = self.cursor.lock().misses;
+        misses >= self.count()
+    }
+
+    pub(super) fn forget_misses(&self) {
+        self.cursor.lock().misses = 0;
+    }
+
+    /// Whether the caller is to ask this node for the members' addresses: at first, after a failover, and now and then.
+    pub(super) fn claim_refresh(&self, node: usize, now: Instant) -> bool {
+        let mut cursor = self.cursor.lock();
+        let is_due = cursor.refreshed.is_none_or(|(asked, at)| asked != node || now - at >= REFRESH_EVERY);
+        if is_due {
+            cursor.refreshed = Some((node, now));
+        }
+        is_due
     }
 
     /// The same addresses with a current node of their own, for a request whose failure must not redirect other requests.
     #[must_use]
     pub fn detached(&self) -> Self {
-        Self { urls: Arc::clone(&self.urls), current: Arc::new(AtomicUsize::new(self.current())) }
+        let cursor = *self.cursor.lock();
+        Self { cursor: Arc::new(Mutex::new(cursor)), ..self.clone() }
+    }
+
+    /// The URL of a path and query on the node `to`.
+    pub(super) fn url_of(&self, to: usize, target: &str) -> Option<Url> {
+        let mut url = Url::parse(&format!("{}{target}", self.address_of(to))).ok()?;
+        if self.is_pinned {
+            let port = url.port_or_known_default();
+            url.set_scheme("https").ok()?;
+            url.set_port(port).ok()?;
+        }
+        Some(url)
     }
 
     /// Replaces [`ANY_NODE`] in a request with the address of the node `to`.
     pub fn direct(&self, request: &mut Request, to: usize) {
         let rest = request.url().as_str().strip_prefix(ANY_NODE).map(str::to_owned);
-        let url = rest.and_then(|rest| Url::parse(&format!("{}{rest}", self.urls[to])).ok());
+        let url = rest.and_then(|rest| self.url_of(to, &rest));
         if let Some(url) = url {
             *request.url_mut() = url;
         }
@@ -104,7 +218,7 @@ impl Nodes {
 
 impl fmt::Display for Nodes {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        f.write_str(&self.urls.join(", "))
+        f.write_str(&self.addresses().join(", "))
     }
 }
 
@@ -134,6 +248,44 @@ mod tests {
         detached.pass_over(1);
         assert_eq!(detached.current(), 2);
         assert_eq!(nodes.current(), 1);
+    }
+
+    #[test]
+    fn a_node_keeps_its_number_while_the_list_changes() {
+        let nodes = Nodes::parse("http://a").expect("an address");
+        let [b, c, d] = ["http://b", "http://c", "http://d"].map(str::to_owned);
+        nodes.move_to(nodes.set_learned(&[b.clone(), c.clone()], &b));
+        nodes.set_learned(&[d.clone(), c.clone()], &d);
+        assert_eq!(nodes.to_string(), "http://a, http://c, http://d");
+        assert_eq!(nodes.address_of(2), c);
+        for expected in [&d, "http://a", &c] {
+            assert!(!nodes.have_all_failed());
+            assert_eq!(nodes.address(), expected);
+            nodes.pass_over(nodes.current());
+        }
+        assert!(nodes.have_all_failed());
+    }
+
+    #[test]
+    fn the_list_is_refreshed_at_first_after_a_failover_and_after_a_while() {
+        let nodes = Nodes::parse("http://a,http://b").expect("two addresses");
+        let now = Instant::now();
+        assert!(nodes.claim_refresh(0, now));
+        assert!(!nodes.claim_refresh(0, now));
+        assert!(nodes.claim_refresh(1, now));
+        assert!(nodes.claim_refresh(1, now + REFRESH_EVERY));
+    }
+
+    #[test]
+    fn a_pinned_request_uses_tls_on_the_same_port_and_a_link_stays_at_home() {
+        let nodes = Nodes { is_pinned: true, ..Nodes::parse("http://nas").expect("an address") };
+        assert_eq!(nodes.url_of(0, "/x").expect("a URL").as_str(), "https://nas:80/x");
+        for (learned, link) in
+            [("http://10.0.0.2", "http://10.0.0.2"), ("http://far.example.org", "http://nas")]
+        {
+            nodes.move_to(nodes.set_learned(&[], learned));
+            assert_eq!(nodes.link_address(), link);
+        }
     }
 
     #[test]

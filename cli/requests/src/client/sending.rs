@@ -72,11 +72,14 @@ impl Client {
 
     /// The retries that one request has.
     pub fn failover(&self) -> Failover {
-        Failover::new(self.nodes.count())
+        Failover::new(self.candidates())
     }
 
     /// Sends a request to the current node. If that node is down, later requests go to the next one.
     async fn attempt(&self, http: &reqwest::Client, mut request: Request) -> Result<Response, Failure> {
+        if self.nodes.have_all_failed() {
+            Box::pin(self.find_by_local_name()).await;
+        }
         let node = self.nodes.current();
         self.nodes.direct(&mut request, node);
         let changes = !only_reads(&request);
@@ -84,7 +87,14 @@ impl Client {
         let answer = self.while_alive(node, http.execute(request));
         let answer = if is_upload { answer.await } else { self.unless_silent(node, answer).await };
         let noting_doubt = |failure| if changes { with_doubt(failure) } else { failure };
-        let failure = match answer.map_err(noting_doubt)? {
+        let answer = answer.map_err(noting_doubt)?;
+        let has_responded = answer.is_ok();
+        if has_responded {
+            *self.stranger.lock() = None;
+            self.nodes.forget_misses();
+            self.refresh_addresses(node).await;
+        }
+        let failure = match answer {
             Ok(mut response) if response.status().is_success() => {
                 response.extensions_mut().insert(AnsweredBy(node));
                 return Ok(response);
@@ -94,6 +104,10 @@ impl Client {
         };
         if failure.can_repeat(true) {
             self.nodes.pass_over(node);
+        }
+        // A refusal is no reason to search the network.
+        if has_responded {
+            self.nodes.forget_misses();
         }
         Err(failure)
     }
@@ -144,8 +158,21 @@ impl Client {
         if error.is_builder() {
             return Failure::Usage(format!("invalid request: {reason}"));
         }
-        if let Some((reason, advice)) = tls::refusal(error) {
-            return Failure::Insecure { url: self.nodes.address().to_owned(), reason, advice };
+        match tls::refusal(error) {
+            Some((reason, advice)) if !self.nodes.is_pinned => {
+                return Failure::Insecure { url: self.nodes.address(), reason, advice };
+            }
+            // In another network this is ordinary, and a sync waits as it does in any outage.
+            Some(_) if error.is_connect() => {
+                *self.stranger.lock() = error.url().map(|url| url.authority().to_owned());
+            }
+            _ => {}
+        }
+        if let Some(stranger) = &*self.stranger.lock() {
+            reason = format!(
+                "{stranger} did not show your cluster's certificate, and got no key (if the cluster was set up anew, run \
+                 `kepler login` again)"
+            );
         }
         let effect = if error.is_connect() { Effect::NotApplied } else { Effect::Unknown };
         Failure::Unreachable { url: self.nodes.to_string(), reason, effect, proxy_status: None }

@@ -3,9 +3,9 @@
 use std::error::Error;
 use std::fs::File;
 use std::io::{self, Read as _};
-use std::path::Path;
 use std::time::Duration;
 
+use kepler_protocol::api::LoginCertificate;
 use kepler_protocol::api::endpoint::{CheckLiveness, Endpoint as _};
 use kepler_protocol::typed;
 use reqwest::tls::TlsInfo;
@@ -14,6 +14,7 @@ use rustls::CertificateError;
 
 use super::nodes::Nodes;
 use crate::failure::Failure;
+use crate::login::Login;
 
 /// The most bytes that are read of a CA file.
 const MAX_FILE: u64 = 4 << 20;
@@ -26,6 +27,8 @@ pub enum Trust {
     System,
     /// Only these.
     Private(Vec<Certificate>),
+    /// None, but only the certificate of the login's cluster.
+    Pinned(LoginCertificate),
 }
 
 impl Trust {
@@ -33,8 +36,11 @@ impl Trust {
     ///
     /// # Errors
     /// [`Failure::Usage`] where the file cannot be read or holds no certificate.
-    pub fn new(nodes: &Nodes, authorities: Option<&Path>) -> Result<Self, Failure> {
-        let path = match authorities {
+    pub fn new(nodes: &Nodes, login: &Login) -> Result<Self, Failure> {
+        if let Some(cluster) = &login.cluster {
+            return Ok(Self::Pinned(cluster.certificate.clone()));
+        }
+        let path = match &login.ca_file {
             _ if !nodes.any_https() => return Ok(Self::Nobody),
             None => return Ok(Self::System),
             Some(path) => path,
@@ -58,13 +64,16 @@ impl Trust {
             Self::Nobody => builder.tls_certs_only([]),
             Self::System => builder,
             Self::Private(authorities) => builder.tls_certs_only(authorities.clone()),
+            Self::Pinned(certificate) => {
+                builder.tls_backend_preconfigured(super::pin::config(certificate)).https_only(true)
+            }
         }
     }
 
     /// The context of the error if no client can be built.
     pub const fn advice(&self) -> &'static str {
         match self {
-            Self::Nobody => "set up HTTP",
+            Self::Nobody | Self::Pinned(_) => "set up HTTP",
             Self::System => {
                 "set up https: install ca-certificates, or pass your own CA certificate with \
                  --ca-file"

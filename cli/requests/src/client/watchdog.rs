@@ -32,7 +32,8 @@ impl Client {
     pub fn watchful(&self) -> Result<Self> {
         let (nodes, as_of) = (self.nodes.clone(), self.as_of.clone());
         Ok(Self {
-            is_watchful: nodes.count() > 1,
+            is_watchful: true,
+            roaming: self.roaming.clone(),
             nodes,
             as_of,
             listener: self.listener.clone(),
@@ -95,7 +96,7 @@ impl Client {
         let silence = async {
             loop {
                 tokio::time::sleep(BETWEEN).await;
-                let url = format!("{}{}", self.nodes.address_of(node), CheckLiveness.target());
+                let Some(url) = self.nodes.url_of(node, &CheckLiveness.target()) else { return };
                 let probe = self.http.get(url).timeout(PROBE);
                 // A node that is stopping refuses connections, but still finishes its requests.
                 if probe.send().await.is_err_and(|error| !is_refused(&error)) {
@@ -106,7 +107,7 @@ impl Client {
         tokio::select! {
             biased;
             done = awaited => Ok(done),
-            () = silence, if self.is_watchful => {
+            () = silence, if self.is_watchful && self.candidates() > 1 => {
                 self.nodes.pass_over(node);
                 Err(self.silent("it stopped responding"))
             }

@@ -112,7 +112,7 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
     let members: Vec<Member> = probes.inspect(|_| bar.inc(1)).collect().await;
     bar.finish_and_clear();
 
-    let given = (0..client.nodes.count()).map(|node| client.nodes.address_of(node).to_owned());
+    let given = client.nodes.addresses().into_iter();
     let mut urls: Vec<String> = given.filter(|url| url.starts_with("https:")).collect();
     let probed = members.iter().filter(|member| obstacle(client, has_https, &member.info).is_none());
     urls.extend(probed.map(|member| https_url(&member.info)));

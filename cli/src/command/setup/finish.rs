@@ -105,7 +105,7 @@ pub fn local_login(settings: &Settings, given: LoginOptions) -> Result<Login> {
     let tokens = settings.get("API_TOKEN").or(settings.get("API_TOKEN_FILE").map(in_file).transpose()?);
     let (token, gateway) = (tokens.as_deref().and_then(login::clean_token), gateway(settings)?);
     if settings.get("TLS_CERT_FILE").is_none() {
-        return Ok(Login { url: format!("http://{gateway}"), token, ca_file: None });
+        return Ok(Login { url: format!("http://{gateway}"), token, ..Login::default() });
     }
     // A certificate is for a name, not for the loopback address.
     let saved = login::path().and_then(|path| Login::load(&path)).ok().flatten();
@@ -115,7 +115,7 @@ pub fn local_login(settings: &Settings, given: LoginOptions) -> Result<Login> {
         Login { url: format!("https://{}", host_and_port(&host, gateway.port())), ..Login::default() };
     let base = saved.unwrap_or(default);
     let ca_file = given.ca_file.map(std::path::absolute).transpose()?.or(base.ca_file);
-    Ok(Login { url: given.url.unwrap_or(base.url), token, ca_file })
+    Ok(Login { url: given.url.unwrap_or(base.url), token, ca_file, cluster: None })
 }
 
 /// Logs this user in. A saved login with another key is set aside, because it may hold the only copy of that key.

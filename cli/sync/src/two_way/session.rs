@@ -172,7 +172,7 @@ impl<'a> Session<'a> {
     }
 
     pub fn node_count(&self) -> usize {
-        self.reader.client.nodes.count()
+        self.reader.client.candidates()
     }
 
     /// Whether the last round only checked files for damage.

@@ -31,7 +31,7 @@ pub async fn send(request: Request<'_>, marked_size: Option<u64>) -> Result<Rece
     }
     if !upload.source.is_kept() {
         // The source can be read only once, so a node that is down has to be found out before.
-        if client.nodes.count() > 1 {
+        if client.candidates() > 1 {
             client.call(CheckReadiness::default()).response().await?;
         }
         return request.send().await;

@@ -31,7 +31,11 @@ pub async fn discover(given: &Client) -> Client {
     client
 }
 
+/// `None` for a login that has its own list.
 fn file(given: &Client) -> Option<PathBuf> {
+    if given.login().cluster.as_ref().is_some_and(|cluster| !cluster.keeps_to_url) {
+        return None;
+    }
     let folder = user_folder("XDG_STATE_HOME", ".local/state").ok()?;
     Some(folder.join("members").join(id_of(given.login().url.as_ref())))
 }
