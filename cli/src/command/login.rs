@@ -5,10 +5,10 @@ use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
 use anyhow::{Context as _, Result};
 use kepler_local::platform::host_name;
 use kepler_local::platform::terminal::without_echo;
-use kepler_protocol::api::endpoint::{CreateSession, GetMe};
+use kepler_protocol::api::endpoint::{CheckLiveness, CreateSession, GetLogin, GetMe, IssueLoginCertificate};
 use kepler_protocol::api::{NewSession, Problem, Token};
 use kepler_protocol::typed;
-use kepler_requests::login::{self, Login, LoginOptions};
+use kepler_requests::login::{self, Login, LoginOptions, PinnedCluster};
 use kepler_requests::{Client, Effect, ErrorExt as _, Failure, address};
 use kepler_terminal::output::{Output, complain, visible};
 use serde_json::json;
@@ -33,7 +33,8 @@ pub async fn login(
     let token = given.token.clone();
     let has_scheme = address.as_ref().is_none_or(|address| address.contains("://"));
     let url = address.map(|address| address::clean(&address)).or(given.url);
-    let mut login = Login::choose(LoginOptions { url, ..given }, kept);
+    let mut login = Login::choose(LoginOptions { url, token: None, ..given }, kept);
+    let earlier_cluster = login.cluster.take();
     if !has_scheme && needs_https(&login).await? {
         login.url = login.url.replace("http://", "https://");
     }
@@ -41,16 +42,23 @@ pub async fn login(
         // A wrong address fails before a secret is typed.
         ask_without_key(&login).await?;
     }
+    if !login.url.contains("https://") {
+        login = pin_if_possible(output, login, earlier_cluster).await?;
+    }
     let key = match (user, token) {
         (Some(user), _) => sign_in(&login, user).await?,
         (None, Some(token)) => token,
         (None, None) => ask(&login.url).context("read the key")?,
     };
     let ca_file = login.ca_file.map(std::path::absolute).transpose()?;
-    let given = LoginOptions { url: Some(login.url), token: login::clean_token(&key), ca_file };
-    let client = Client::locate(given, None).await?;
+    let client = connect(Login { token: login::clean_token(&key), ca_file, ..login }).await?;
     let me = client.call(GetMe).send().await?;
-    let login = client.login();
+    let mut login = client.login().clone();
+    if let Some(cluster) = &mut login.cluster
+        && me.knows_cluster
+    {
+        cluster.learn(&client.call(GetLogin).send().await?);
+    }
     login.save(&path)?;
     let told = json!({ "url": login.url, "id": me.id, "grants": me.grants, "file": path });
     output.print(&told, |_| {
@@ -64,6 +72,43 @@ pub async fn login(
             .note("KEPLER_URL is set to another address, so commands go there without this login: unset it");
     }
     Ok(())
+}
+
+/// Pins the cluster's certificate, or says why the login stays plain. That happens before a secret is asked for.
+async fn pin_if_possible(output: &Output, login: Login, earlier: Option<PinnedCluster>) -> Result<Login> {
+    let url = address::without_pages(&login.url).unwrap_or_else(|| login.url.clone());
+    let plain = Client::new(&Login { url: url.clone(), ..Login::default() })?;
+    let obstacle = match plain.call(IssueLoginCertificate).send().await {
+        Ok(certificate) => {
+            if earlier.is_some_and(|earlier| earlier.certificate != certificate) {
+                output.note(
+                    "warning: the certificate at this address has changed since your last login: unless the cluster was set \
+                     up anew, this is another server",
+                );
+            }
+            let cluster = Some(PinnedCluster::new(certificate).keeping_to_url());
+            let pinned = Login { url, cluster, ..Login::default() };
+            if Client::new(&pinned)?.call(CheckLiveness).response().await.is_ok() {
+                return Ok(pinned);
+            }
+            "TLS does not reach the node, as behind a proxy".to_owned()
+        }
+        Err(error) if error.is_outage() && url == login.url => return Err(error),
+        Err(error) if matches!(error.status(), Some(401 | 404)) => {
+            "the server offers no certificate; log in again once all machines are upgraded".to_owned()
+        }
+        Err(error) => format!("{error:#}"),
+    };
+    output.note(&format!("warning: this login is not encrypted, and saves no other machines: {obstacle}"));
+    Ok(login)
+}
+
+async fn connect(login: Login) -> Result<Client> {
+    if login.cluster.is_some() {
+        return Client::new(&login);
+    }
+    Client::locate(LoginOptions { url: Some(login.url), token: login.token, ca_file: login.ca_file }, None)
+        .await
 }
 
 /// Sends a request that carries no secret, and returns the node's refusal of it. It fails if no node answers.
@@ -100,8 +145,7 @@ pub fn explain_missing(error: anyhow::Error) -> anyhow::Error {
 
 /// Exchanges a user's password for a key of this machine.
 async fn sign_in(login: &Login, user: String) -> Result<String> {
-    let given = LoginOptions { url: Some(login.url.clone()), token: None, ca_file: login.ca_file.clone() };
-    let client = Client::locate(given, None).await?;
+    let client = connect(Login { token: None, ..login.clone() }).await?;
     let password = ask_password(&user).context("read the password")?;
     let new = NewSession { user, password, device: format!("kepler on {}", host_name()), code: None };
     let Token { token } = client.call_with(CreateSession, &new).send().await?;
