@@ -57,7 +57,7 @@ pub async fn login(
     if let Some(cluster) = &mut login.cluster
         && me.knows_cluster
     {
-        cluster.learn(&client.call(GetLogin).send().await?);
+        cluster.learn(&client.call(GetLogin::default()).send().await?);
     }
     login.save(&path)?;
     let told = json!({ "url": login.url, "id": me.id, "grants": me.grants, "file": path });

@@ -8,11 +8,12 @@ use std::borrow::Cow;
 use std::sync::Arc;
 
 use kepler_api::endpoint::{
-    Arguments, Audience, CreateArchiveLink, Endpoint as _, GetArchive, GetFile, GetThumbnail, VerifyChunks,
+    Arguments, Audience, CancelSignIn, CreateArchiveLink, CreateLink, CreateSignIn, Endpoint as _,
+    FindApprovals, GetArchive, GetFile, GetThumbnail, RevokeKey, VerifyChunks,
 };
 use kepler_base::clock::wall_clock;
 use kepler_base::config::{Anonymous, ApiTokens, ClusterKey};
-use kepler_service::{Keys, is_same};
+use kepler_service::{Keys, READ_ONLY_SIGN_IN, is_same};
 use kepler_types::access::{Caller, CallerId, Grant, KeyId, KeyKind, ROOT, Right};
 use parking_lot::{MappedRwLockReadGuard, RwLock, RwLockReadGuard};
 use tokio_util::sync::CancellationToken;
@@ -161,6 +162,12 @@ pub async fn identify(
     if !proved {
         check_sender(head, resource)?;
     }
+    if let Some(id) = caller.id.key()
+        && keys.read_only_until(id).is_some()
+        && !suits_temporary_key(head, resource, id)
+    {
+        return Err(Failure::forbidden(READ_ONLY_SIGN_IN).because("read-only-sign-in"));
+    }
     if resource.map(Resource::audience) == Some(Audience::Cluster) && !caller.knows_cluster {
         let why = keys.refusal(&caller, "see the cluster");
         return Err(if caller.id == CallerId::Anyone { unauthorized(&why) } else { Failure::forbidden(why) });
@@ -294,6 +301,17 @@ fn is_read(head: &Parts) -> bool {
     matches!(head.method, Method::GET | Method::HEAD)
         || head.uri.path() == CreateArchiveLink::OPERATION.path
         || is_drive(head.uri.path()) && matches!(head.method.as_str(), "OPTIONS" | "PROPFIND")
+}
+
+/// A device manages its user's account without any grant. With a temporary key it may only read, sign another device in to
+/// read, and sign itself out.
+fn suits_temporary_key(head: &Parts, resource: Option<Resource>, id: &KeyId) -> bool {
+    let harmless =
+        [CreateLink::OPERATION, FindApprovals::OPERATION, CreateSignIn::OPERATION, CancelSignIn::OPERATION];
+    let pattern = resource.map(Resource::pattern);
+    is_read(head)
+        || harmless.iter().any(|operation| pattern == Some(operation.path))
+        || head.uri.path() == RevokeKey { id: id.clone() }.target()
 }
 
 /// What no foreign page can send is demanded where a browser would ask for it without a word.

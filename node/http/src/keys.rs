@@ -40,8 +40,12 @@ pub(crate) async fn login_certificate(
     Ok(call.shared.services.keys.issue_login_certificate().await?)
 }
 
-pub(crate) async fn login(call: Call, _: GetLogin) -> Result<LoginInfo, Failure> {
-    Ok(call.shared.services.cluster.login_info())
+pub(crate) async fn login(call: Call, params: GetLogin) -> Result<LoginInfo, Failure> {
+    let services = &call.shared.services;
+    let key = params.key.as_ref().or(call.caller.id.key());
+    let mut info = services.cluster.login_info();
+    info.read_only_until = key.and_then(|id| services.keys.read_only_until(id));
+    Ok(info)
 }
 
 pub(crate) async fn list(call: Call, params: ListKeys) -> Result<Keys, Failure> {

@@ -16,7 +16,7 @@ pub(crate) async fn create(
     new: api::NewSignIn,
 ) -> Result<api::CreatedSignIn, Failure> {
     check_lifetime(new.expires_in_secs)?;
-    Ok(call.services.create_sign_in(new).await?)
+    Ok(call.services.create_sign_in(new, call.arrival.is_at_home).await?)
 }
 
 pub(crate) async fn redeem(
@@ -28,7 +28,7 @@ pub(crate) async fn redeem(
     let token = if FirstRun::is_setup_code(&request.code) {
         services.first_run.redeem(&request.code).await?
     } else {
-        services.keys.redeem_sign_in(&request.code).await?
+        services.keys.redeem_sign_in(&request.code, call.arrival.is_at_home).await?
     };
     Ok(api::Token { token })
 }

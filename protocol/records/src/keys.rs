@@ -2,6 +2,7 @@
 
 mod login_secrets;
 mod selection;
+pub mod temporary;
 
 use std::collections::BTreeMap;
 use std::time::Duration;

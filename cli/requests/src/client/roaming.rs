@@ -92,7 +92,7 @@ impl Client {
     }
 
     async fn login_info(&self, node: usize) -> Option<LoginInfo> {
-        let request = self.prepare(&self.http, Method::GET, &GetLogin.target());
+        let request = self.prepare(&self.http, Method::GET, &GetLogin::default().target());
         let mut request = request.timeout(REPORT_WITHIN).build().ok()?;
         self.nodes.direct(&mut request, node);
         let response = self.http.execute(request).await.ok()?.error_for_status().ok()?;

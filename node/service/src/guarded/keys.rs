@@ -7,7 +7,7 @@ use kepler_types::access::{CallerId, Grant, InvalidKey, Key, KeyId, KeyKind, Own
 use super::GuardedServices;
 use crate::common::error::RevokedKeyError;
 use crate::people::keys::Maker;
-use crate::{AdminError, MissingResource, ReadError, SignInError, WriteError};
+use crate::{AdminError, MissingResource, READ_ONLY_SIGN_IN, ReadError, SignInError, WriteError};
 
 impl GuardedServices {
     /// Creates a key or a share link.
@@ -80,8 +80,8 @@ impl GuardedServices {
         // An admin of everything may revoke a key that this node cannot read.
         if !self.caller.may_all(Right::Admin, "") {
             let manages = self.manages().await?;
-            let stored = self.services.records.get_local_first::<Key>(id).await?;
-            if !stored.is_some_and(|stored| manages(&stored.value)) {
+            let stored = self.services.keys.stored_key(id).await?;
+            if !stored.is_some_and(|stored| manages(&stored)) {
                 return Err(WriteError::NotFound(MissingResource::Key(id.clone())));
             }
         }
@@ -101,11 +101,21 @@ impl GuardedServices {
     }
 
     /// Issues a one-time code for a new key. Without `grants`, a user's device signs another one in.
-    pub async fn create_sign_in(&self, new: api::NewSignIn) -> Result<api::CreatedSignIn, SignInError> {
+    pub async fn create_sign_in(
+        &self,
+        new: api::NewSignIn,
+        is_at_home: bool,
+    ) -> Result<api::CreatedSignIn, SignInError> {
         let (by, api::NewSignIn { name, grants, expires_in_secs }) = (&self.caller.id, new);
         if *by != CallerId::Root && by.key().is_none_or(|id| id.kind() != KeyKind::Key) {
             let why = "only the API token and access keys can sign a device in";
             return Err(WriteError::Denied(why.to_owned()).into());
+        }
+        let keys = &self.services.keys;
+        let is_temporary = by.key().is_some_and(|id| keys.read_only_until(id).is_some());
+        let is_alone = keys.signs_in_alone(is_at_home).await?;
+        if is_temporary && !is_alone {
+            return Err(WriteError::Denied(READ_ONLY_SIGN_IN.to_owned()).into());
         }
         let (mut maker, is_device) = self.maker(grants.as_ref().unwrap_or(&self.caller.grants)).await?;
         let grants = match (grants, &mut maker.owner) {
@@ -123,7 +133,7 @@ impl GuardedServices {
             return Err(WriteError::Denied(self.refusal("pass these permissions on")).into());
         }
         let key = api::NewKey { name, grants, expires_in_secs, ..api::NewKey::default() };
-        self.services.keys.create_sign_in(key, maker).await
+        keys.create_sign_in(key, maker, is_alone).await
     }
 
     /// Cancels a code that has not been used.

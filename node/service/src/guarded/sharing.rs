@@ -88,9 +88,9 @@ impl GuardedServices {
     /// The owner of the caller's key, unless that is a link.
     pub(super) async fn key_owner(&self) -> Result<Option<Owner>, ReadError> {
         let Some(id) = self.caller.id.key().filter(|id| id.kind() == KeyKind::Key) else { return Ok(None) };
-        let key = self.services.records.get_local_first::<Key>(id).await?;
+        let key = self.services.keys.stored_key(id).await?;
         // A key that was just deleted must not pass for one without a user.
-        Ok(key.ok_or_else(|| ReadError::NotFound(MissingResource::Key(id.clone())))?.value.owner)
+        Ok(key.ok_or_else(|| ReadError::NotFound(MissingResource::Key(id.clone())))?.owner)
     }
 
     fn is_admin(&self) -> bool {

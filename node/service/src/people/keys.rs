@@ -11,6 +11,7 @@
 //! | `ended_links` | the links that stay listed after their file or folder is gone |
 //! | `users`, `memberships`, `folders` | users, the shared folders that they belong to, and the records of those folders |
 //! | `login_certificates` | the certificates that saved logins pin |
+//! | `temporary` | read-only sign-ins while one of two machines is off |
 //! | `refusals` | the words with which a caller is refused |
 //! | `passwords`, `sessions`, `confirmations`, `signins`, `welcomes` | signing in with a password or a one-time code |
 
@@ -29,6 +30,7 @@ mod selections;
 mod sessions;
 mod shares;
 mod signins;
+mod temporary;
 mod users;
 mod welcomes;
 
@@ -42,6 +44,7 @@ use kepler_api::Durability;
 use kepler_base::clock::wall_clock;
 use kepler_base::config::ClusterKey;
 use kepler_base::tasks::Tasks;
+use kepler_records::keys::temporary::{TemporaryKeys, read_only};
 use kepler_records::keys::{FormerKey, LinkSelection, TypedPassword};
 use kepler_store::Store;
 use kepler_types::access::{
@@ -51,6 +54,7 @@ use kepler_types::key_records::{Author, LastUse, RestoredSecret, Revocation, Sea
 use kepler_types::record::{Record, Singleton};
 use kepler_types::time::UnixMillis;
 use kepler_types::{level, record};
+use parking_lot::Mutex;
 use tracing::{info, warn};
 
 pub(crate) use self::folders::moved_name;
@@ -61,6 +65,7 @@ use self::passwords::Passwords;
 pub use self::secret::is_same;
 use self::secret::{Purpose, Secret};
 pub use self::signins::SignInError;
+pub use self::temporary::READ_ONLY_SIGN_IN;
 use crate::storage::{Names, Procedures, Records, Storage};
 use crate::{Limits, MissingResource, ReadError, WriteError, random};
 
@@ -99,6 +104,7 @@ pub struct Keys {
     records: Records,
     procedures: Arc<Procedures>,
     known: KnownKeys,
+    temporary: Mutex<TemporaryKeys>,
     passwords: Passwords,
     limits: Limits,
     /// Whether the links of earlier releases have been bound.
@@ -115,6 +121,7 @@ impl Keys {
             records,
             procedures,
             known: KnownKeys::default(),
+            temporary: Mutex::default(),
             passwords: Passwords::default(),
             limits,
             has_bound_links: AtomicBool::new(false),
@@ -129,6 +136,9 @@ impl Keys {
     /// The secret that proves the key `id`, whether or not that key exists; `None` before the first key is created.
     pub fn secret<'a>(&'a self, id: &'a KeyId) -> BoxFuture<'a, Result<Option<String>, ReadError>> {
         Box::pin(async move {
+            if let Some(held) = self.temporary_key(id) {
+                return Ok(Some(held.secret));
+            }
             let Some(master) = self.master_secret().await? else { return Ok(None) };
             let now = self.store.now();
             if let Some(known) = self.known.key_secret(id, now) {
@@ -266,9 +276,22 @@ impl Keys {
     /// The `grants` of a user's key are those that it has now.
     pub(crate) fn key<'a>(&'a self, id: &'a KeyId) -> BoxFuture<'a, Result<Option<Key>, ReadError>> {
         Box::pin(async move {
+            let is_temporary = self.temporary_key(id).is_some();
             let Some(key) = self.valid_key(id).await? else { return Ok(None) };
-            self.in_force(Box::pin(self.with_selection(key)).await?).await
+            let key = self.in_force(Box::pin(self.with_selection(key)).await?).await?;
+            if is_temporary {
+                return Ok(key.map(|key| Key { grants: read_only(key.grants), ..key }));
+            }
+            Ok(key)
         })
+    }
+
+    /// A key as it was created, whether or not it is in force.
+    pub(crate) async fn stored_key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
+        if let Some(held) = self.temporary_key(id) {
+            return Ok(Some(held.key));
+        }
+        Ok(self.records.get_local_first::<Key>(id).await?.map(|stored| stored.value))
     }
 
     /// Whether a caller that had admin permission on the whole store still has it.
@@ -278,6 +301,10 @@ impl Keys {
     }
 
     pub(crate) async fn revoke_key(&self, id: &KeyId, by: Option<CallerId>) -> Result<(), WriteError> {
+        if self.temporary_key(id).is_some() {
+            self.end_temporary(id);
+            return Ok(());
+        }
         // A key that cannot be read is revoked all the same.
         if let Ok(None) = self.records.get_local_first::<Key>(id).await
             && let Ok(None) = self.records.get_local_first::<Revocation>(id).await
@@ -314,6 +341,9 @@ impl Keys {
     pub(crate) async fn record_uses(&self) -> Result<(), WriteError> {
         let mut result = Ok(());
         for id in self.known.unwritten(self.store.now()) {
+            if self.temporary_key(&id).is_some() {
+                continue;
+            }
             if let Err(error) = self.records.put(&id, &LastUse, Durability::Fast).await {
                 self.known.write_failed(&id);
                 result = Err(error);
@@ -435,6 +465,9 @@ impl Keys {
 
     /// A key that is neither revoked nor expired, whatever became of its creator.
     async fn valid_key(&self, id: &KeyId) -> Result<Option<Key>, ReadError> {
+        if let Some(held) = self.temporary_key(id) {
+            return Ok(Some(held.key).filter(|key| !key.has_ended(wall_clock())));
+        }
         if self.is_revoked(id).await? {
             return Ok(None);
         }

@@ -113,6 +113,21 @@ impl Names {
         roster.members.keys().copied().find(|member| *member != self.me)
     }
 
+    /// Whether this is one of exactly two voting members, the other does not answer for `name`, and nothing shows that this
+    /// database is an old copy. It then has every acknowledged change.
+    pub async fn is_last_of_two(&self, name: &Name) -> bool {
+        let Some(partner) = self.partner() else { return false };
+        let is_restored = self.store.unclaimed().evidence().restored.is_some();
+        if self.voters() != BTreeSet::from([self.me, partner])
+            || is_restored
+            || self.check_caught_up().is_err()
+        {
+            return false;
+        }
+        // Gossip takes some seconds to notice.
+        !self.is_reachable(&partner) || matches!(self.survivors(name).await, Err(ReadError::NoQuorum { .. }))
+    }
+
     /// Reads from this node's catalog, if the rule for listings finds that it has every acknowledged write.
     async fn read_alone(&self, name: &Name) -> Result<Option<(Vec<Version>, Consistency)>, ReadError> {
         if self.check_caught_up().is_err() || self.sync().await? != Consistency::Majority {

@@ -22,8 +22,13 @@ endpoint! {
 }
 
 endpoint! {
-    /// Shows where a login can reach the cluster.
-    pub struct GetLogin;
+    /// Shows where a login can reach the cluster, and whether it is temporary.
+    #[derive(Default)]
+    pub struct GetLogin {
+        /// The key that `read_only_until` is about; by default the caller's.
+        #[error = "the parameter key is not the id of a key"]
+        pub key: Option<KeyId>,
+    }
     Get "/v1/login": Nothing => Json<api::LoginInfo>,
     audience: Audience::Cluster,
     success: "The members' addresses.",

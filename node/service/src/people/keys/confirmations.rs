@@ -17,7 +17,9 @@ impl Keys {
         name: &UserName,
         password: &str,
     ) -> Result<(), PasswordError> {
-        self.verify(name, password, &[Budget::Key(device.clone())]).await?.ok_or(PasswordError::Wrong)?;
+        self.verify(self.user(name), password, &[Budget::Key(device.clone())])
+            .await?
+            .ok_or(PasswordError::Wrong)?;
         Ok(self.note_password(device).await?)
     }
 

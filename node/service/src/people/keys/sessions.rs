@@ -2,6 +2,7 @@
 
 use std::net::IpAddr;
 
+use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use kepler_api as api;
 use kepler_base::clock::wall_clock;
@@ -15,7 +16,7 @@ use tracing::{info, warn};
 
 use super::secret::Purpose;
 use super::{Keys, Maker, PasswordError};
-use crate::WriteError;
+use crate::{ReadError, WriteError};
 
 impl Keys {
     /// Checks a password, or sets it by a welcome code. Returns the token of a new device key.
@@ -27,10 +28,12 @@ impl Keys {
     ) -> BoxFuture<'_, Result<String, PasswordError>> {
         Box::pin(async move {
             let name: UserName = new.user.parse().map_err(|_| PasswordError::WrongUserOrPassword)?;
+            let is_alone = new.code.is_none() && self.signs_in_alone(is_at_home).await?;
+            let lookup = if is_alone { self.local_user(&name).boxed() } else { self.user(&name).boxed() };
             let user = match &new.code {
                 Some(code) => self.spend_welcome(&name, code, &new.password).await?,
                 None => self
-                    .verify(&name, &new.password, &Budget::of_sign_in(&name, client, is_at_home))
+                    .verify(lookup, &new.password, &Budget::of_sign_in(&name, client, is_at_home))
                     .await?
                     .ok_or_else(|| {
                         // The name is not logged: people type their password there.
@@ -39,10 +42,14 @@ impl Keys {
                     })?,
             };
             let owner = Owner { name: user.name, id: user.id.clone(), is_device: true, epoch: user.epoch };
-            self.make_room(&owner).await?;
-            let maker = Maker { id: CallerId::Key(user.id), owner: Some(owner), until: None };
+            let maker = Maker { id: CallerId::Key(user.id), owner: Some(owner.clone()), until: None };
             let name = new.device.chars().filter(|c| !c.is_control()).take(MAX_NAME_CHARS).collect();
-            let key = self.create_key(api::NewKey { name, ..api::NewKey::default() }, maker).await?;
+            let device = api::NewKey { name, ..api::NewKey::default() };
+            if is_alone {
+                return Ok(self.add_temporary(self.draft(device, maker).await?, None)?);
+            }
+            self.make_room(&owner).await?;
+            let key = self.create_key(device, maker).await?;
             // The device is signed in all the same, and is asked for the password when it purges.
             if let Err(error) = self.note_password(&key.id).await {
                 warn!(%error, key = %key.id, "could not record that a password was typed");
@@ -59,7 +66,7 @@ impl Keys {
         change: api::PasswordChange,
     ) -> Result<(), PasswordError> {
         let user = self
-            .verify(name, &change.current, &[Budget::Key(device.clone())])
+            .verify(self.user(name), &change.current, &[Budget::Key(device.clone())])
             .await?
             .ok_or(PasswordError::Wrong)?;
         let (old, new) = (user.password, self.hash_new(&change.new).await?);
@@ -93,16 +100,16 @@ impl Keys {
         Ok(())
     }
 
-    /// The user, if this is their password.
+    /// The user that `lookup` finds, if this is their password.
     pub(super) async fn verify(
         &self,
-        name: &UserName,
+        lookup: impl Future<Output = Result<Option<User>, ReadError>>,
         password: &str,
         budgets: &[Budget],
     ) -> Result<Option<User>, PasswordError> {
         let mut user = None;
         let stored = async {
-            user = self.user(name).await?;
+            user = lookup.await?;
             Ok(user.as_ref().and_then(|user| user.password))
         };
         let matches = self.passwords.check(budgets, self.store.now(), password, stored).await?;

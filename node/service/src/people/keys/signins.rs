@@ -51,11 +51,12 @@ impl From<ReadError> for SignInError {
 }
 
 impl Keys {
-    /// Issues a code for a new key.
+    /// Issues a code for a new key, which is a temporary one if the node [`is_alone`](Keys::signs_in_alone).
     pub(crate) async fn create_sign_in(
         &self,
         new: api::NewKey,
         maker: Maker,
+        is_alone: bool,
     ) -> Result<api::CreatedSignIn, SignInError> {
         let key = self.draft(api::NewKey { kind: KeyKind::Key, ..new }, maker).await?;
         let by = key.made_by.clone();
@@ -65,20 +66,28 @@ impl Keys {
             );
             return Err(WriteError::Denied(why).into());
         }
+        let now = wall_clock();
+        let expires = UnixMillis(now.0 + LIFETIME.as_millis() as u64);
+        if is_alone {
+            return Ok(self.create_temporary_code(key, expires)?);
+        }
         self.check_room().await?;
-        let (now, stored) = (wall_clock(), self.records.scan::<SignIn>().await?.records);
+        let stored = self.records.scan::<SignIn>().await?.records;
         let open = stored.iter().filter(|open| open.value.key.made_by == by && open.value.expires > now);
         if open.count() >= MAX_OPEN {
             return Err(SignInError::TooMany);
         }
-        let (id, expires) = (key.id.clone(), UnixMillis(now.0 + LIFETIME.as_millis() as u64));
+        let id = key.id.clone();
         let code = self.create_master_secret().await?.code(Purpose::SignIn, &id);
         self.records.put(&id, &SignIn { key, expires }, Durability::Quorum).await?;
         Ok(api::CreatedSignIn { id, code, expires })
     }
 
     /// Spends a code, and returns the token of the new key.
-    pub async fn redeem_sign_in(&self, code: &str) -> Result<String, SignInError> {
+    pub async fn redeem_sign_in(&self, code: &str, is_at_home: bool) -> Result<String, SignInError> {
+        if is_at_home && let Some(token) = self.redeem_temporary_code(code) {
+            return Ok(token);
+        }
         let master = self.master_secret().await?.ok_or(SignInError::Invalid)?;
         let id = master.read_code(Purpose::SignIn, code).ok_or(SignInError::Invalid)?;
         let stored = self.records.get::<SignIn>(&id).await?.ok_or(SignInError::Invalid)?;
@@ -103,6 +112,13 @@ impl Keys {
         id: &KeyId,
         may_cancel: impl FnOnce(&Key) -> bool,
     ) -> Result<(), SignInError> {
+        if let Some(held) = self.temporary_key(id) {
+            if held.code.is_none() || !may_cancel(&held.key) {
+                return Err(SignInError::NotOpen);
+            }
+            self.end_temporary(id);
+            return Ok(());
+        }
         let stored = self.records.get::<SignIn>(id).await?;
         let stored = stored.filter(|stored| may_cancel(&stored.value.key)).ok_or(SignInError::NotOpen)?;
         if self.procedures.delete_if_unchanged(&stored).await? { Ok(()) } else { Err(SignInError::NotOpen) }

@@ -165,6 +165,12 @@ impl Keys {
             .filter(|user| !user.is_removed))
     }
 
+    /// A user, read from this node's catalog.
+    pub(super) async fn local_user(&self, name: &UserName) -> Result<Option<User>, ReadError> {
+        let stored = self.records.get_local::<User>(&self.key_of(name).await?).await?;
+        Ok(stored.map(|stored| stored.value).filter(|user| !user.is_removed))
+    }
+
     /// The key of the record that a typed name means: its own, or that of the one user whose name differs only in case.
     async fn key_of(&self, name: &UserName) -> Result<String, ReadError> {
         let typed = caseless(name);

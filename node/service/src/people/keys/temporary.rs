@@ -1,0 +1,76 @@
+//! Signs people in to read while one of two machines is off; see [`kepler_records::keys::temporary`].
+//!
+//! With more members, a lone node may have missed a change of a password, so it signs no one in.
+
+use kepler_api as api;
+use kepler_base::clock::wall_clock;
+use kepler_records::keys::temporary::TemporaryKey;
+use kepler_types::access::{Key, KeyId};
+use kepler_types::key_records::SealedSecret;
+use kepler_types::record::{self, Singleton};
+use kepler_types::time::UnixMillis;
+use tracing::info;
+
+use super::{Keys, is_same};
+use crate::{WriteError, random};
+
+/// Why a temporary key is refused a change.
+pub const READ_ONLY_SIGN_IN: &str =
+    "this sign-in can only read, because one of the two machines was off: sign in again when both run";
+
+impl Keys {
+    /// When a key ends, if it is a temporary one.
+    pub fn read_only_until(&self, id: &KeyId) -> Option<UnixMillis> {
+        self.temporary_key(id)?.key.expires
+    }
+
+    pub(super) fn temporary_key(&self, id: &KeyId) -> Option<TemporaryKey> {
+        self.temporary.lock().get(id, self.store.now()).cloned()
+    }
+
+    /// Whether a sign-in gets a temporary key now.
+    pub(crate) async fn signs_in_alone(&self, is_at_home: bool) -> Result<bool, WriteError> {
+        let any_name = record::name_of::<SealedSecret>(&Singleton)?;
+        Ok(is_at_home && Box::pin(self.names.is_last_of_two(&any_name)).await)
+    }
+
+    /// Keeps a key in memory, and returns its token.
+    pub(super) fn add_temporary(
+        &self,
+        key: Key,
+        code: Option<(String, UnixMillis)>,
+    ) -> Result<String, WriteError> {
+        let secret = hex::encode(random::bytes::<32>()?);
+        let token = format!("{}.{secret}", key.id);
+        info!(key = %key.id, by = %key.made_by, "made a temporary read-only key, since the other member is off");
+        self.temporary.lock().insert(TemporaryKey { key, secret, code }, self.store.now());
+        Ok(token)
+    }
+
+    /// Issues a one-time code for a temporary key.
+    pub(super) fn create_temporary_code(
+        &self,
+        key: Key,
+        expires: UnixMillis,
+    ) -> Result<api::CreatedSignIn, WriteError> {
+        let id = key.id.clone();
+        let code = format!("{id}.{}", hex::encode(random::bytes::<16>()?));
+        self.add_temporary(key, Some((code.clone(), expires)))?;
+        Ok(api::CreatedSignIn { id, code, expires })
+    }
+
+    /// Spends such a code, and returns its key's token.
+    pub(super) fn redeem_temporary_code(&self, code: &str) -> Option<String> {
+        let code = code.trim();
+        let id: KeyId = code.split_once('.')?.0.parse().ok()?;
+        let mut keys = self.temporary.lock();
+        let held = keys.get(&id, self.store.now())?;
+        held.code.take_if(|(issued, expires)| is_same(issued, code) && wall_clock() < *expires)?;
+        Some(format!("{id}.{}", held.secret))
+    }
+
+    pub(super) fn end_temporary(&self, id: &KeyId) {
+        self.temporary.lock().remove(id);
+        self.known.forget_all();
+    }
+}
