@@ -15,6 +15,7 @@ use serde_json::json;
 
 use super::caller::rights;
 use super::keys::ask_password;
+use super::web_links::is_temporary;
 
 /// The longest key that is read, in bytes.
 const MAX_KEY: u64 = 4096;
@@ -65,6 +66,11 @@ pub async fn login(
         let name = me.user.as_ref().map_or_else(|| me.id.to_string(), |user| user.name.to_string());
         format!("logged in at {} as {name}, with permission to {}", login.url, rights(&me.grants))
     })?;
+    if let Some(key) = me.id.key()
+        && is_temporary(&client, key).await
+    {
+        output.note("one of the two machines is off, so this login can only read, for at most 12 hours: log in again when both run");
+    }
     if elsewhere.is_some_and(|url| {
         !login.is_for(&url) && !address::without_pages(&url).is_some_and(|url| login.is_for(&url))
     }) {

@@ -3,8 +3,8 @@
 use std::io::{self, IsTerminal as _, Write as _};
 
 use anyhow::Result;
-use kepler_protocol::access::Right;
-use kepler_protocol::api::endpoint::{CreateSignIn, GetMe, GetSetup};
+use kepler_protocol::access::{KeyId, Right};
+use kepler_protocol::api::endpoint::{CreateSignIn, GetLogin, GetMe, GetSetup};
 use kepler_protocol::api::{CreatedSignIn, Me, NewSignIn, setup_link};
 use kepler_requests::{Client, address};
 use kepler_terminal::output::Output;
@@ -55,14 +55,29 @@ pub async fn open(client: &Client, output: &Output) -> Result<()> {
     let base = Base::of(client).await?;
     let new = NewSignIn { name: "browser".to_owned(), ..NewSignIn::default() };
     let CreatedSignIn { id, code, expires } = client.call_with(CreateSignIn, &new).send().await?;
-    let url = if is_first_run(client).await {
+    let is_temporary = is_temporary(client, &id).await;
+    let url = if is_temporary {
+        // Only this node knows the code, and the public address may lead to the other.
+        let home_url = client.call(GetMe).send().await?.home_url;
+        format!("{}/files/#signin={code}", home_url.unwrap_or_else(|| client.nodes.link_address()))
+    } else if is_first_run(client).await {
         setup_link(&base.url, &code)
     } else {
         format!("{}/files/#signin={code}", base.url)
     };
     output.print(&json!({ "url": url, "id": id, "expires": expires }), |_| url.clone())?;
+    if is_temporary {
+        output.note("this link works once, for ten minutes; one of the two machines is off, so it can only read, for at most 12 hours");
+        return Ok(());
+    }
     output.note("this link works once, for ten minutes, and gives all your permissions; for others, use `kepler user add`");
     Ok(())
+}
+
+/// Whether a key was made while one of two machines was off. A node that cannot tell makes no such keys.
+pub async fn is_temporary(client: &Client, key: &KeyId) -> bool {
+    let info = client.call(GetLogin { key: Some(key.clone()) }).send().await;
+    info.is_ok_and(|info| info.read_only_until.is_some())
 }
 
 /// Whether the caller is an admin of a cluster without users. A node that cannot tell has no page for the first run either.

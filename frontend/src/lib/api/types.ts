@@ -58,6 +58,7 @@ export type LinkTarget = Schemas['LinkTarget'];
 export type Listing = Schemas['Listing'];
 export type Located = Schemas['Located'];
 export type MachinePresence = Schemas['MachinePresence'];
+export type LoginInfo = Schemas['LoginInfo'];
 export type Me = Schemas['Me'];
 export type Member = Schemas['MemberInfo'];
 export type MemberStatus = Schemas['State'];

@@ -1,5 +1,6 @@
 <!-- Says that the node is gone, what is tried, and where else to go. -->
 <script lang="ts">
+	import { api } from '$lib/api';
 	import { duration } from '$lib/format/format';
 	import { failover, isAtClusterName } from '$lib/state/failover.svelte';
 	import { live } from '$lib/state/live.svelte';
@@ -24,6 +25,19 @@
 			isOffline = answer === null && !hasNetwork;
 		}, PROBE_MS);
 		return () => clearInterval(timer);
+	});
+
+	const readerId = $derived(session.signsInDevices && !session.writes ? session.me?.id : undefined);
+	let temporaryId = $state<string | null>(null);
+
+	$effect(() => {
+		const id = readerId;
+		if (id === undefined) return;
+		// Without an answer the banner is missing, and the node explains each refusal.
+		api.access.isTemporary().then(
+			(isTemporary) => (temporaryId = isTemporary ? id : null),
+			() => {},
+		);
 	});
 
 	function reconnect(): void {
@@ -71,6 +85,11 @@
 				{/if}
 				<button class="button small" onclick={() => live.retry()}>Try now</button>
 			</span>
+		</div>
+	{:else if readerId === temporaryId}
+		<div class="banner tone-warn" data-testid="read-only">
+			<Icon name="warn" />
+			<p><strong>You can only read.</strong> One of the two machines was off when you signed in. When both run, sign out and in again.</p>
 		</div>
 	{/if}
 </div>
