@@ -1,4 +1,4 @@
-//! TLS on the gateway's port. The first byte of a connection tells it from plain HTTP, so one port serves both.
+//! TLS on the gateway's port. The first bytes of a connection tell it from plain HTTP, so one port serves both.
 
 use std::io;
 use std::pin::Pin;
@@ -20,6 +20,9 @@ use crate::ListenerState;
 
 /// The first byte of a TLS handshake.
 const HANDSHAKE: u8 = 0x16;
+
+/// Its sixth byte.
+const CLIENT_HELLO: u8 = 1;
 
 /// The answer to a handshake on a node without https. It shows the client that plain HTTP is spoken here.
 const ONLY_PLAIN: &[u8] = b"HTTP/1.1 400 Bad Request\r\nconnection: close\r\ncontent-length: 0\r\n\r\n";
@@ -55,9 +58,10 @@ pub async fn open(
     stream: TcpStream,
     ListenerState { config, services, .. }: &ListenerState,
 ) -> Result<Option<Socket>> {
-    let mut first = [0];
-    stream.peek(&mut first).await?;
-    if first != [HANDSHAKE] {
+    let mut first = [0; 6];
+    let length = stream.peek(&mut first).await?;
+    let may_be_hello = length < first.len() || first[5] == CLIENT_HELLO;
+    if first[0] != HANDSHAKE || !may_be_hello {
         return Ok(Some(Socket::Plain(stream)));
     }
     let mut handshake = LazyConfigAcceptor::new(Acceptor::default(), stream).await?;
