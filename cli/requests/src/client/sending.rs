@@ -3,7 +3,9 @@
 use anyhow::Result;
 use futures::future::BoxFuture;
 use kepler_protocol::api::Problem;
-use kepler_protocol::api::endpoint::{CheckBackupTarget, Endpoint as _, ListBackupSnapshots};
+use kepler_protocol::api::endpoint::{
+    CheckBackupTarget, Endpoint as _, IssueLoginCertificate, ListBackupSnapshots,
+};
 use reqwest::header::CONTENT_TYPE;
 use reqwest::{Method, Request, RequestBuilder, Response, StatusCode};
 
@@ -15,10 +17,14 @@ use crate::failure::{Effect, Failure};
 /// The longest problem document that is read, in bytes.
 const MAX_PROBLEM: usize = 64 << 10;
 
-/// Whether a request changes nothing. Some reads are a POST, to keep secrets out of their URL.
+/// Whether a request changes nothing. Some reads are a POST, to keep secrets out of their URL, or because the first one
+/// creates what it returns.
 fn only_reads(request: &Request) -> bool {
     let path = request.url().path();
-    request.method().is_safe() || path == CheckBackupTarget.target() || path == ListBackupSnapshots.target()
+    request.method().is_safe()
+        || path == CheckBackupTarget.target()
+        || path == ListBackupSnapshots.target()
+        || path == IssueLoginCertificate.target()
 }
 
 impl Client {
