@@ -13,11 +13,6 @@ pub fn mode(found: &Metadata) -> Option<u32> {
     Some(found.mode() & 0o7777)
 }
 
-/// Whether a file belongs to the user that this process runs as.
-pub fn is_own(found: &Metadata) -> bool {
-    found.uid() == rustix::process::geteuid().as_raw()
-}
-
 /// Sets the permission bits.
 ///
 /// # Errors

@@ -109,7 +109,7 @@ fn save(cluster: &PinnedCluster, login: &Login) -> Result<()> {
         return Ok(());
     }
     // After `sudo -E`, the user could not read the file that root has written.
-    if !files::is_own(&path.metadata()?) {
+    if files::is_foreign(&path.metadata()?) {
         return Ok(());
     }
     saved.save(&path.canonicalize()?)

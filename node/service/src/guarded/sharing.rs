@@ -10,7 +10,7 @@ use kepler_api::FolderRole;
 use kepler_records::folder::{FolderWork, OverwritePolicy};
 use kepler_records::sharing::SharedFolder;
 use kepler_records::sharing::person::{Person, folders_of};
-use kepler_types::access::{Key, KeyKind, Owner, Right, User};
+use kepler_types::access::{KeyKind, Owner, Right, User};
 use kepler_types::name::Name;
 use tracing::warn;
 

@@ -94,8 +94,3 @@ pub fn create_private_folder(path: &Path) -> io::Result<()> {
 pub fn create_private(path: &Path) -> io::Result<File> {
     File::create(path)
 }
-
-/// Always true: a new file takes its permissions from its folder, whichever user writes it.
-pub const fn is_own(_: &Metadata) -> bool {
-    true
-}
