@@ -87,7 +87,7 @@
 			</span>
 		</div>
 	{:else if readerId === temporaryId}
-		<div class="banner tone-warn" data-testid="read-only">
+		<div class="banner tone-warn" data-testid="temporary-sign-in">
 			<Icon name="warn" />
 			<p><strong>You can only read.</strong> One of the two machines was off when you signed in. When both run, sign out and in again.</p>
 		</div>
