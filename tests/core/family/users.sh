@@ -82,8 +82,11 @@ kepler backup add usb "n1:$work/usb/second" --password-file password >/dev/null
 kepler backup run usb --wait
 crash 1
 cluster 1
+XDG_CONFIG_HOME=$work/owner kepler login
 kepler backup restore "n1:$work/usb/second" --password-file password
-[ "$(KEPLER_TOKEN=$(jq --raw-output .token config/kepler/login.json) kepler ls | xargs)" = 'Family/ zoe/' ]
+# Logins of the new cluster and of the lost one both find their certificates.
+XDG_CONFIG_HOME=$work/owner KEPLER_URL='' kepler ls >/dev/null
+[ "$(zoe ls | xargs)" = 'Family/ zoe/' ]
 zoe login http://127.0.0.1:3001 --user 'Zoë B' <password
 kepler sync --quiet kepler:many back
 diff --recursive many back

@@ -1,0 +1,44 @@
+#!/usr/bin/env bash
+# A saved login follows its cluster, and gives its key to no other server.
+. "$(dirname "$0")/../../harness/shell/family.sh"
+cluster 1
+saved=config/kepler/login.json
+
+# laptop ARGUMENT...: runs kepler with the saved login.
+laptop() { env -u KEPLER_TOKEN -u KEPLER_URL kepler "$@"; }
+knows() { laptop ls && grep -F "$1" $saved; }
+
+store docs/a
+laptop login 127.0.0.1:3001/files/docs <<<"$api_token"
+[ "$(jq --raw-output '.url + " " + .token' $saved)" = "$KEPLER_URL $api_token" ]
+refuses 'write http://' kepler --url https://127.0.0.1:3001 ls
+mkdir -p altered/kepler
+jq '.cluster.certificate.public_key |= .[:24] + "00000000" + .[32:]' $saved >altered/kepler/login.json
+XDG_CONFIG_HOME=$work/altered refuses 'got no key' laptop ls
+ok 'only the pinned certificate is accepted'
+
+start 2 3
+eventually kepler health
+eventually knows 127.0.0.1:3003
+mkdir docs
+env -u KEPLER_TOKEN -u KEPLER_URL kepler sync --two-way docs kepler:docs --watch >sync.log 2>&1 &
+sync=$!
+eventually test -e docs/a
+crash 1
+configure 4 HTTP_PORT=3001
+other_cluster 4
+echo text | laptop put --quiet - docs/b
+eventually test -e docs/b
+kill "$sync"
+[[ $(laptop open) == http://127.0.0.1:300[23]/* ]]
+refuses 'got no key' laptop cluster leave
+refuses 'got no key' laptop --url "$KEPLER_URL" ls
+grep 'has changed' <(XDG_CONFIG_HOME=$work/altered laptop login <<<"$api_token" 2>&1)
+ok 'commands and the sync go on at machines that joined later, past another cluster'
+
+crash 2 3 4
+CLUSTER_KEY=$(kepler key generate),$CLUSTER_KEY START_PROBE=healthz start 3
+eventually laptop cat docs/a
+grep -F 127.0.0.1:3002 $saved
+refuses 'kepler:' laptop open
+ok 'a node that restarts alone with a new cluster key serves the certificate, and one of three signs no one in'
