@@ -1,7 +1,7 @@
 /** What a member sees while one of two machines is off. */
 import assert from 'node:assert/strict';
 import { test } from 'node:test';
-import { open, violations } from '../../harness/browser/browser.mjs';
+import { ALLOW, open, violations } from '../../harness/browser/browser.mjs';
 import { API_TOKEN, CLUSTER_KEY } from '../../harness/browser/cluster.mjs';
 import { close, suite } from '../../harness/browser/suite.mjs';
 
@@ -29,5 +29,17 @@ test('a folder says that the store is read-only until the second machine is back
 
 	cluster.nodes[1].start();
 	await notice.waitFor({ state: 'detached' });
+	await close(page);
+});
+
+test('a password signs in to read while the second machine is off', async () => {
+	await cluster.nodes[1].kill();
+	const page = await open(browser, `${node.url}/files/anna`, { allow: [ALLOW.token], fresh: true });
+	await page.getByLabel('Name').fill('anna');
+	await page.getByLabel('Password').fill('correct horse');
+	await page.getByRole('button', { name: 'Sign in', exact: true }).click();
+	await page.getByTestId('temporary-sign-in').waitFor();
+	await page.locator('[data-row]').getByRole('link', { name: 'notes.txt', exact: true }).click();
+	await page.getByText('saved', { exact: true }).waitFor();
 	await close(page);
 });
