@@ -580,6 +580,9 @@ In /etc/fstab:
     /// The key is read from a prompt or from standard input. Address and key are saved in kepler/login.json
     /// under $XDG_CONFIG_HOME or ~/.config, readable only by you. Flags and environment variables override
     /// them.
+    ///
+    /// With an http address, the login also saves the cluster's certificate and its other machines. Commands are then
+    /// encrypted, and go on when a machine is off.
     #[command(after_help = "Examples:
   kepler login nas
   kepler login home.example.org --user anna
