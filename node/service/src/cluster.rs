@@ -36,7 +36,6 @@ use kepler_api::{recent, wire};
 use kepler_base::clock::wall_clock;
 use kepler_chunks::health;
 use kepler_chunks::health::{Facts, Onsets, RemovalRisk};
-use kepler_members::local_names;
 use kepler_members::replica::Operator;
 use kepler_replication::catalog::{CatalogHandle, CommandError};
 use kepler_replication::chunks::Chunks;
@@ -180,7 +179,7 @@ impl Cluster {
     /// The cluster's name in the local network, such as `kepler-3f9a.local`; `None` if this node uses no multicast DNS.
     pub fn local_name(&self) -> Option<String> {
         let cluster = self.handles.roster_status.borrow().roster()?.constants.cluster;
-        self.mdns.then(|| local_names::cluster_name(cluster))
+        self.mdns.then(|| cluster.local_name())
     }
 
     /// Notes that a member was heard from just now.

@@ -35,6 +35,20 @@ impl DatabaseId {
     }
 }
 
+impl ClusterId {
+    /// The cluster's name in a home network, such as `kepler-3f9a.local`. It has the first four digits of the id.
+    pub fn local_name(self) -> String {
+        let [first, second, ..] = self.0;
+        format!("kepler-{first:02x}{second:02x}.local")
+    }
+}
+
+/// Whether a host in lower case has the form of [`ClusterId::local_name`].
+pub fn is_local_name(host: &str) -> bool {
+    let digits = host.strip_prefix("kepler-").and_then(|rest| rest.strip_suffix(".local"));
+    digits.is_some_and(|digits| digits.len() == 4 && digits.bytes().all(|byte| byte.is_ascii_hexdigit()))
+}
+
 impl fmt::Display for ClusterId {
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{:032x}", u128::from_be_bytes(self.0))
