@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use kepler_base::clock::Clock;
 use kepler_catalog::roster::Roster;
+use kepler_members::local_names::Candidate;
 use kepler_members::swim;
 use kepler_members::swim::{Announcement, Counters, Exchange, InvalidMessage, Record, Swim};
 use kepler_members::wire::seal::{KeyRing, MAX_DATAGRAM};
@@ -159,6 +160,15 @@ impl Handle {
     /// Announces another address, and the machine's own if that is a router's.
     pub async fn set_addr(&self, addr: IpAddr, local: Option<Ipv4Addr>) -> Result<(), GossipStoppedError> {
         self.tell(move |driver| driver.swim.set_addr(addr, local)).await
+    }
+
+    /// Announces this node's offer to answer for the local name, and returns all offers.
+    pub async fn offer_name(&self, offer: Option<Ipv4Addr>) -> Result<Vec<Candidate>, GossipStoppedError> {
+        self.ask(move |driver| {
+            driver.swim.set_name_offer(offer);
+            driver.swim.name_candidates()
+        })
+        .await
     }
 
     /// Announces the members that relay for this node.

@@ -506,6 +506,7 @@ async fn peers_are_remembered() {
             state: State::Alive,
             metadata,
             stopped_at: None,
+            name_offer: None,
         };
         Record::sign(&key, statement)
     };

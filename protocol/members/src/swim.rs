@@ -186,6 +186,7 @@ impl Swim {
             state: State::Joining,
             metadata: config.metadata.clone(),
             stopped_at: None,
+            name_offer: None,
         };
         if !statement.has_room_to_grow() {
             statement.metadata.host = None;

@@ -43,6 +43,11 @@ impl Swim {
         self.update_statement(|own| own.metadata.relays = relays);
     }
 
+    /// Announces the address with which this node would answer for the cluster's local name.
+    pub fn set_name_offer(&mut self, offer: Option<Ipv4Addr>) {
+        self.update_statement(|own| own.name_offer = offer);
+    }
+
     /// Starts a decommission: this node gives up its ring tokens and drains its data.
     pub fn leave(&mut self) {
         self.update_statement(|own| own.state = State::Leaving);

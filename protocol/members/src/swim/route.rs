@@ -13,13 +13,15 @@
 //! none is forwarded twice.
 
 use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 
 use kepler_types::node_id::NodeId;
-use kepler_types::view::MAX_RELAYS;
+use kepler_types::view::{MAX_RELAYS, State};
 
 use super::member::{Member, Slot};
 use super::{Swim, Transmit};
+use crate::local_names::Candidate;
+use crate::wire::gossip::Statement;
 
 /// One way to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -40,6 +42,18 @@ impl Swim {
     /// Replaces the further addresses at which members are probed when they do not answer.
     pub fn set_resolved(&mut self, resolved: BTreeMap<NodeId, IpAddr>) {
         self.resolved = resolved;
+    }
+
+    /// The members that offer to answer for the cluster's local name, this node among them.
+    pub fn name_candidates(&self) -> Vec<Candidate> {
+        let own = self.me.statement();
+        let mut candidates = Vec::from_iter(candidate(own, own.state, own.name_offer.map(IpAddr::V4)));
+        for (_, member) in self.members.iter().filter(|(_, member)| member.state() != State::Left) {
+            let source = member.session.as_ref().and_then(|session| session.source);
+            let source = source.map(|source| source.ip().to_canonical());
+            candidates.extend(candidate(member.statement(), member.state(), source));
+        }
+        candidates
     }
 
     /// The route that most likely reaches a member.
@@ -105,4 +119,11 @@ impl Swim {
         self.counters.forwarded += 1;
         self.enqueue(true, Transmit { to, datagram: datagram.to_vec() });
     }
+}
+
+/// `source` is the address that the member's datagrams come from.
+fn candidate(statement: &Statement, state: State, source: Option<IpAddr>) -> Option<Candidate> {
+    let offer = statement.name_offer?;
+    let gateway = SocketAddrV4::new(offer, statement.metadata.http_port);
+    Some(Candidate { id: statement.id, state, gateway, is_direct: source == Some(offer.into()) })
 }

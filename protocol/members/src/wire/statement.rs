@@ -2,6 +2,7 @@
 //!
 //! Invariant: a [`Record`] holds a statement that was verified or signed here. A [`Claim`] is not verified yet.
 
+use std::net::Ipv4Addr;
 use std::sync::Arc;
 
 use ed25519_dalek::{Signature, Signer, SigningKey, VerifyingKey};
@@ -36,13 +37,17 @@ pub struct Statement {
     /// stops because of a failure leaves it out.
     #[n(4)]
     pub stopped_at: Option<UnixMillis>,
+    /// The address with which it would answer for the cluster's local name; from
+    /// [`LOCAL_NAMES`](kepler_types::level::LOCAL_NAMES) on.
+    #[n(5)]
+    pub name_offer: Option<Ipv4Addr>,
 }
 
 impl Statement {
     /// Whether members will still accept this statement once it has grown by everything that changes while a node
-    /// runs: the incarnation, an IPv6 address, a local address, relays, the time of its stop.
+    /// runs: the incarnation, an IPv6 address, a local address, relays, the time of its stop, an offer for the name.
     pub(crate) fn has_room_to_grow(&self) -> bool {
-        const GROWTH: usize = 74;
+        const GROWTH: usize = 80;
         minicbor::to_vec(self).is_ok_and(|body| body.len() + GROWTH <= MAX_STATEMENT)
     }
 }

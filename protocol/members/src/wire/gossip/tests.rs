@@ -32,6 +32,7 @@ fn statement(name: &str, key: &SigningKey) -> Statement {
             local: None,
         },
         stopped_at: None,
+        name_offer: None,
     }
 }
 
@@ -111,11 +112,12 @@ fn gossip_is_written_and_read_as_recorded() {
         ..statement("a", &key)
     };
     stopped.metadata = behind_router[0].clone();
+    let offering = Statement { name_offer: Some([192, 168, 1, 10].into()), ..stopped.clone() };
     let read = |bytes: &[u8]| minicbor::decode(bytes).ok();
     vectors::hold(
         MESSAGES,
         "gossip.statement",
-        &[stopped],
+        &[stopped, offering],
         |s| format!("{s:?}"),
         kepler_testkit::fuzz::encode,
         read,
