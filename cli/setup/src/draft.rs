@@ -136,7 +136,7 @@ impl Draft {
     /// Chooses where a new node listens. `own` is the address from which this machine reaches others, if it has one.
     ///
     /// Members must reach the node from anywhere. The gateway speaks plain HTTP, so it serves the local network only on a
-    /// machine that has no sign of being reachable from the internet.
+    /// machine that has no sign of being reachable from the internet. Multicast is only for a private network.
     ///
     /// # Errors
     /// The machine has no network, or `--address` does not resolve.
@@ -153,6 +153,9 @@ impl Draft {
         let is_sheltered = address.is_ipv4() && given.into_iter().chain(own).all(is_private);
         let serves_network = is_sheltered || self.settings.get("TLS_CERT_FILE").is_some();
         self.settings.set_default("BIND_ADDR", everywhere)?;
+        if given.into_iter().chain(own).any(|ip| matches!(ip, IpAddr::V4(ip) if ip.is_private())) {
+            self.settings.set_default("MDNS", "on")?;
+        }
         if !serves_network {
             self.settings.set_default("HTTP_BIND_ADDR", "127.0.0.1")?;
         }

@@ -177,7 +177,7 @@ impl Handle {
     }
 
     /// Replaces the further addresses at which members are probed when they do not answer.
-    pub async fn set_resolved(&self, resolved: BTreeMap<NodeId, IpAddr>) -> Result<(), GossipStoppedError> {
+    pub async fn set_resolved(&self, resolved: Vec<(NodeId, IpAddr)>) -> Result<(), GossipStoppedError> {
         self.tell(|driver| driver.swim.set_resolved(resolved)).await
     }
 

@@ -1,7 +1,9 @@
 //! Keeps addresses current while the node runs: its own, its relays, and those of members that have moved.
 //!
-//! A member that moves and can still reach the others tells them itself. Host names are for when it cannot, because they
-//! have moved too.
+//! A member that moves and can still reach the others tells them itself. Host names and multicast DNS are for when it
+//! cannot, because they have moved too.
+
+mod neighbours;
 
 use std::collections::BTreeMap;
 use std::io;
@@ -18,6 +20,7 @@ use kepler_types::view::{Member, Metadata, State, View};
 use tokio::sync::watch;
 use tracing::{debug, info, warn};
 
+use self::neighbours::NeighbourFinder;
 use super::upnp::PortForwarder;
 
 /// How often addresses are checked.
@@ -40,7 +43,8 @@ pub(super) fn follow(handles: &Handles, network: &NetworkConfig) {
         handles.tasks.spawn_worker(PortForwarder::new(handles, network.bind, public));
     }
     handles.tasks.spawn_worker(OwnAddress { handles: handles.clone(), network: network.clone(), forwarded });
-    handles.tasks.spawn_worker(MemberAddresses(handles.clone()));
+    let neighbours = network.mdns.then(|| NeighbourFinder::new(network.bind));
+    handles.tasks.spawn_worker(MemberAddresses { handles: handles.clone(), neighbours });
     handles.tasks.spawn_vital("relays", relays(handles.clone()));
 }
 
@@ -105,9 +109,13 @@ impl Worker for OwnAddress {
     }
 }
 
-/// Tells gossip where else members may be: what the host names of silent ones resolve to, and the other ends of direct
+/// Tells gossip where else members may be: what the names of silent ones resolve to, and the other ends of direct
 /// connections. Where TCP has punched a hole, probes from both sides then punch one for UDP.
-struct MemberAddresses(Handles);
+struct MemberAddresses {
+    handles: Handles,
+    /// `None` without `MDNS`.
+    neighbours: Option<NeighbourFinder>,
+}
 
 impl Worker for MemberAddresses {
     fn spec(&self) -> Spec {
@@ -115,11 +123,18 @@ impl Worker for MemberAddresses {
     }
 
     async fn step(&mut self) -> anyhow::Result<Step> {
-        let Handles { gossip, swarm, .. } = &self.0;
+        let Handles { gossip, swarm, .. } = &self.handles;
         let view = gossip.view().borrow().clone();
         let mut found = swarm.paths().direct_addresses();
         found.extend(resolve_silent(&view).await);
+        let nearby = match &mut self.neighbours {
+            Some(neighbours) => neighbours.find(&self.handles, &view).await,
+            None => Ok(Vec::new()),
+        };
+        let mut found = Vec::from_iter(found);
+        found.extend(nearby.iter().flatten());
         gossip.set_resolved(found).await?;
+        nearby.context("MDNS")?;
         Ok(Step::Idle)
     }
 
@@ -128,10 +143,13 @@ impl Worker for MemberAddresses {
     }
 }
 
+fn silent_members(view: &View) -> impl Iterator<Item = &Member> {
+    view.members().filter(|member| matches!(member.state, State::Suspect | State::Dead))
+}
+
 /// A name that does not resolve is no failure here, since health reports its member as away.
 async fn resolve_silent(view: &View) -> BTreeMap<NodeId, IpAddr> {
-    let silent = view.members().filter(|m| matches!(m.state, State::Suspect | State::Dead));
-    let named = silent.filter_map(|m| Some((m, m.metadata.host.as_deref()?)));
+    let named = silent_members(view).filter_map(|m| Some((m, m.metadata.host.as_deref()?)));
     let mut named: Vec<(&Member, &str)> = named.collect();
     fastrand::shuffle(&mut named);
     named.truncate(NAMES_AT_ONCE);

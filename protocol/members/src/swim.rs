@@ -150,7 +150,7 @@ pub struct Swim {
     round_trips: Vec<Duration>,
     members: Members,
     /// Further addresses of members, from their host names and from direct connections.
-    resolved: BTreeMap<NodeId, IpAddr>,
+    resolved: BTreeMap<NodeId, Vec<IpAddr>>,
     suspicions: Suspicions,
     broadcasts: Broadcasts,
     probes: Probes,

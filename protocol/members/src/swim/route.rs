@@ -4,7 +4,7 @@
 //!
 //! - the source address of its last datagram, which follows NATs and address changes;
 //! - the address that it announces, and its local one;
-//! - an address that the node has found for it, by its host name or from a direct connection;
+//! - addresses that the node has found for it: by its host name, by multicast DNS or from a direct connection;
 //! - through one of the relays that it announces, which forwards the sealed datagram unchanged.
 //!
 //! While the first one answers, it alone is used. Otherwise probes try all of them.
@@ -12,7 +12,6 @@
 //! Invariant: only a datagram that is authentic, fresh and part of a session changes a route or is forwarded, and
 //! none is forwarded twice.
 
-use std::collections::BTreeMap;
 use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 
 use kepler_types::node_id::NodeId;
@@ -40,8 +39,11 @@ impl Route {
 
 impl Swim {
     /// Replaces the further addresses at which members are probed when they do not answer.
-    pub fn set_resolved(&mut self, resolved: BTreeMap<NodeId, IpAddr>) {
-        self.resolved = resolved;
+    pub fn set_resolved(&mut self, resolved: impl IntoIterator<Item = (NodeId, IpAddr)>) {
+        self.resolved.clear();
+        for (id, ip) in resolved {
+            self.resolved.entry(id).or_default().push(ip);
+        }
     }
 
     /// The members that offer to answer for the cluster's local name, this node among them.
@@ -69,7 +71,8 @@ impl Swim {
             return routes;
         }
         let announced = member.announced_addr();
-        let resolved = self.resolved.get(&member.id()).map(|ip| SocketAddr::new(*ip, announced.port()));
+        let resolved = self.resolved.get(&member.id()).into_iter().flatten();
+        let resolved = resolved.map(|ip| SocketAddr::new(*ip, announced.port()));
         let local = member.statement().metadata.local.map(|ip| SocketAddr::new(ip.into(), announced.port()));
         for route in [announced]
             .into_iter()
