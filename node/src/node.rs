@@ -15,6 +15,7 @@ mod link_metrics;
 mod listening;
 mod measure;
 mod membership;
+mod name_holder;
 mod secrets;
 mod seeds;
 mod setup_link;
@@ -185,6 +186,9 @@ impl Node {
         tasks.spawn_worker(measure::Gauges::new(&handles, catalog.clone()));
         tasks.spawn_worker(AcceptedKeys::new(&config, &handles));
         addresses::follow(&handles, &config.network);
+        if config.network.mdns {
+            tasks.spawn_worker(name_holder::NameHolder::new(&config, &handles, services.address.clone()));
+        }
         disks::keep(&handles, &replicator);
         database_copies::keep(&handles, config.timing.database_copy_interval);
 

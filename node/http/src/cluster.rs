@@ -10,9 +10,9 @@ use futures::StreamExt as _;
 use kepler_api as api;
 use kepler_api::endpoint::{
     CancelForget, ChangeDisk, ChangeMemberDisk, CheckLiveness, CheckReadiness, ControlRepair, ControlScrub,
-    FollowEvents, ForgetNode, GetCluster, GetHealth, GetMetrics, GetRecent, GetRedundancy, GetRing,
-    GetStatus, GetSummary, LeaveCluster, ListDisks, ListMemberDisks, ListTasks, LocateFile, PlanRelease,
-    ReleaseChunks, SetRedundancy, VerifyChunks,
+    FollowEvents, ForgetNode, GetAddress, GetCluster, GetHealth, GetMetrics, GetRecent, GetRedundancy,
+    GetRing, GetStatus, GetSummary, LeaveCluster, ListDisks, ListMemberDisks, ListTasks, LocateFile,
+    PlanRelease, ReleaseChunks, SetRedundancy, VerifyChunks,
 };
 use kepler_api::{Event, Lagged};
 use kepler_service::EventStream;
@@ -60,6 +60,10 @@ pub(crate) async fn metrics(call: Call, _: GetMetrics) -> Result<Response, Failu
         all = all.lines().filter(is_traffic).flat_map(|line| [line, "\n"]).collect();
     }
     Ok(text("application/openmetrics-text; version=1.0.0; charset=utf-8", all))
+}
+
+pub(crate) async fn address(call: Call, _: GetAddress) -> Result<api::AddressInfo, Failure> {
+    Ok(call.shared.services.address.info())
 }
 
 pub(crate) async fn healthz(_: Call, _: CheckLiveness) -> Result<Response, Failure> {

@@ -114,6 +114,7 @@ pub(crate) static HANDLERS: LazyLock<Vec<Handler>> = LazyLock::new(|| {
         handle(cluster::metrics),
         handle(describe_api),
         handle(cluster::cluster),
+        handle(cluster::address),
         handle(cluster::ring),
         handle(cluster::status),
         handle(cluster::health),

@@ -9,8 +9,10 @@
 //! | `summary` | the facts behind the owner's summary |
 //! | `alerts`, `health_watch` | messages and events about health |
 //! | `failed_reads` | the reads that failed while health was gathered |
+//! | `address` | the address that people are given at home |
 //! | `https`, `dynamic_dns` | the certificate; the DNS name that follows a live node |
 
+pub(crate) mod address;
 pub(crate) mod alerts;
 pub(crate) mod dynamic_dns;
 mod failed_reads;
@@ -51,6 +53,7 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
+use self::address::ClusterAddress;
 use self::alerts::Alerts;
 use self::dynamic_dns::DynamicDns;
 use self::failed_reads::FailedReads;
@@ -104,6 +107,7 @@ pub(crate) struct ClusterServices {
     pub operations: Operations,
     pub alerts: Arc<Alerts>,
     pub https: Arc<Https>,
+    pub address: Arc<ClusterAddress>,
     pub dynamic_dns: Arc<DynamicDns>,
 }
 
@@ -111,11 +115,14 @@ impl ClusterServices {
     pub fn new(storage: &Storage, people: &PeopleServices) -> Self {
         let keys = &people.keys;
         let cluster = Arc::new(Cluster::new(storage, people));
+        let https = Arc::new(Https::new(storage, keys.clone()));
+        let address = Arc::new(ClusterAddress::new(storage.handles.clone(), https.served.clone()));
         Self {
             invitations: Arc::new(Invitations::new(storage, cluster.clone(), keys.clone())),
             operations: Operations::new(storage),
             alerts: Arc::new(Alerts::new(storage, keys.clone(), cluster.clone())),
-            https: Arc::new(Https::new(storage, keys.clone())),
+            https,
+            address,
             dynamic_dns: Arc::new(DynamicDns::new(storage, keys.clone())),
             cluster,
         }

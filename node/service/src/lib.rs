@@ -41,6 +41,7 @@ pub use self::browsing::archives::{Archive, ArchiveError};
 pub use self::browsing::search::{Matcher, SearchQuery};
 pub use self::browsing::thumbnails::{NoThumbnail, ThumbnailError, ThumbnailSize};
 pub use self::cluster::Cluster;
+pub use self::cluster::address::{ClusterAddress, HomeGateways};
 pub use self::cluster::alerts::Alerts;
 pub use self::cluster::https::{Https, ServedCertificate};
 pub use self::cluster::invitations::{Invitations, InviteError};

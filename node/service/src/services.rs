@@ -62,6 +62,8 @@ pub struct Services {
     pub invitations: Arc<cluster::invitations::Invitations>,
     /// Messages about health.
     pub alerts: Arc<cluster::alerts::Alerts>,
+    /// The cluster's address at home.
+    pub address: Arc<cluster::address::ClusterAddress>,
     /// Automatic https.
     pub https: Arc<cluster::https::Https>,
     pub(crate) dynamic_dns: Arc<cluster::dynamic_dns::DynamicDns>,
@@ -123,6 +125,7 @@ impl Services {
             cluster: cluster.cluster,
             invitations: cluster.invitations,
             alerts: cluster.alerts,
+            address: cluster.address,
             https: cluster.https,
             dynamic_dns: cluster.dynamic_dns,
             operations: cluster.operations,

@@ -173,7 +173,7 @@ operations! {
     IssueLoginCertificate, GetLogin,
 
     CheckLiveness, CheckReadiness, GetMetrics, GetOpenApi, GetCluster, GetRing, GetStatus, GetHealth,
-    GetSummary,
+    GetSummary, GetAddress,
     ListTasks, GetRecent, FollowEvents, LocateFile, VerifyChunks, ControlScrub, ControlRepair, ListDisks,
     ChangeDisk, LeaveCluster, ForgetNode, CancelForget, PlanRelease, ReleaseChunks, GetRedundancy, SetRedundancy,
     CreateInvitation, RevokeInvitations, GetHttps, EnableHttps, RenewHttps, DisableHttps, DiscardRecord,

@@ -15,6 +15,7 @@
 //! | `shares` | links to a selection, changing a link, and ended links |
 //! | `recent_files` | the files that were added or edited lately |
 //! | `cluster`, `redundancy` | members, health and erasure coding |
+//! | `address` | the cluster's name in the home network |
 //! | `summary` | the three answers for a cluster's owner |
 //! | `problems`, `tasks` | the problems that make up health; each node's background tasks |
 //! | `backup`, `backup_restore`, `https` | off-site backups and alerts; restoring a backup; automatic https |
@@ -33,6 +34,7 @@ pub mod recent;
 pub mod wire;
 
 mod access;
+mod address;
 mod archive;
 mod backup;
 mod backup_check;
@@ -65,6 +67,7 @@ mod users;
 mod writing;
 
 pub use access::*;
+pub use address::*;
 pub use archive::*;
 pub use backup::*;
 pub use backup_check::*;

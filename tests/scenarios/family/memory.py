@@ -275,6 +275,7 @@ def shares(_):
 
 @scenario
 def sign_in_codes(_):
+    member("GET /v1/address")
     member("GET /v1/setup")
     admin("POST /v1/setup-code", status=409)
     new = {"grants": [{"right": "read", "on": "anna/"}]}

@@ -66,6 +66,7 @@ open POST /v1/login-certificate
 open GET /v1/login
 open GET /v1/cluster
 open GET /v1/cluster/redundancy
+open GET /v1/address
 open GET /v1/ring
 open GET /v1/status
 open GET /v1/health

@@ -59,6 +59,14 @@ endpoint! {
 }
 
 endpoint! {
+    /// Shows the cluster's address in the home network.
+    pub struct GetAddress;
+    Get "/v1/address": Nothing => Json<api::AddressInfo>,
+    audience: Audience::Cluster,
+    success: "The address, as this node sees it.",
+}
+
+endpoint! {
     /// Lists the tokens of the ring.
     pub struct GetRing;
     Get "/v1/ring": Nothing => Json<api::RingDump>,

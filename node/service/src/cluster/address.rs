@@ -1,0 +1,68 @@
+//! The address that people are given for the home network. The node's workers report the facts.
+
+use std::net::{Ipv4Addr, SocketAddrV4};
+
+use kepler_api::AddressInfo;
+use kepler_replication::Handles;
+use kepler_types::identity::ClusterId;
+use kepler_types::level;
+use parking_lot::Mutex;
+
+use super::https::ServedCertificate;
+
+/// The ways to the web UI in this node's home.
+#[derive(Clone, Copy, Debug)]
+pub struct HomeGateways {
+    /// The port that goes with the local name.
+    pub name_port: u16,
+    /// This node's own gateway, if it serves the home.
+    pub own: Option<SocketAddrV4>,
+}
+
+/// How the cluster is reached in this node's home.
+pub struct ClusterAddress {
+    handles: Handles,
+    https: ServedCertificate,
+    gateways: Mutex<Option<HomeGateways>>,
+    moved_from: Mutex<Option<Ipv4Addr>>,
+}
+
+impl ClusterAddress {
+    pub(super) fn new(handles: Handles, https: ServedCertificate) -> Self {
+        Self { handles, https, gateways: Mutex::default(), moved_from: Mutex::default() }
+    }
+
+    /// `None` if the local name is not to be offered.
+    pub fn set_gateways(&self, gateways: Option<HomeGateways>) {
+        *self.gateways.lock() = gateways;
+    }
+
+    /// Sets [`AddressInfo::moved_from`].
+    pub fn set_moved_from(&self, address: Option<Ipv4Addr>) {
+        *self.moved_from.lock() = address;
+    }
+
+    /// `None` until this node is admitted.
+    pub fn cluster_id(&self) -> Option<ClusterId> {
+        Some(self.handles.roster_status.borrow().roster()?.constants.cluster)
+    }
+
+    /// Offers no name beside a member of an earlier release, which would accept a home-only key from anywhere.
+    pub fn info(&self) -> AddressInfo {
+        let view = self.handles.view.borrow().clone();
+        let level = self.handles.roster_status.borrow().roster().map_or(0, |roster| roster.level(&view));
+        let mut info = AddressInfo::default();
+        info.moved_from = *self.moved_from.lock();
+        if level >= level::LOCAL_NAMES {
+            info.cluster_id = self.cluster_id();
+        }
+        let gateways = *self.gateways.lock();
+        if let Some((cluster, gateways)) = info.cluster_id.zip(gateways)
+            && !self.https.is_enabled()
+        {
+            info.local_url = Some(format!("http://{}:{}", cluster.local_name(), gateways.name_port));
+            info.numeric_url = gateways.own.map(|own| format!("http://{own}"));
+        }
+        info
+    }
+}
