@@ -120,7 +120,7 @@ impl ClusterServices {
         Self {
             invitations: Arc::new(Invitations::new(storage, cluster.clone(), keys.clone())),
             operations: Operations::new(storage),
-            alerts: Arc::new(Alerts::new(storage, keys.clone(), cluster.clone())),
+            alerts: Arc::new(Alerts::new(storage, keys.clone(), cluster.clone(), address.clone())),
             https,
             address,
             dynamic_dns: Arc::new(DynamicDns::new(storage, keys.clone())),

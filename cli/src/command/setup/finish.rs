@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use kepler_local::platform::host_name;
 use kepler_local::platform::users::User;
-use kepler_protocol::api::endpoint::{CreateSetupCode, GetCluster, GetStatus};
+use kepler_protocol::api::endpoint::{CreateSetupCode, GetAddress, GetCluster, GetStatus};
 use kepler_protocol::api::{Cluster, MemberInfo, Status, setup_link};
 use kepler_protocol::identity::ClusterId;
 use kepler_protocol::invitation::{host_and_port, is_private};
@@ -44,6 +44,8 @@ struct Report {
     url: String,
     #[serde(skip_serializing_if = "Option::is_none")]
     setup_url: Option<String>,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    local_url: Option<String>,
     settings: String,
     data_dir: String,
     log: String,
@@ -85,6 +87,7 @@ pub async fn finish(
         members: roster.members.len(),
         url: login.url,
         setup_url,
+        local_url: local_url(output, &client).await,
         settings: draft.service.settings_file().display().to_string(),
         data_dir: draft.data_dir().display().to_string(),
         log: draft.service.log(),
@@ -207,6 +210,19 @@ async fn first_run_link(output: &Output, client: &Client, origin: &str) -> Optio
     }
 }
 
+/// The address that leads to any running machine of this home.
+async fn local_url(output: &Output, client: &Client) -> Option<String> {
+    match client.call(GetAddress).send().await {
+        Ok(address) => address.local_url,
+        // The node is of an older release.
+        Err(error) if error.status() == Some(404) => None,
+        Err(error) => {
+            output.note(&format!("could not ask for the cluster's local name: {error:#}"));
+            None
+        }
+    }
+}
+
 fn describe(report: &Report, web: &WebAddress, settings: &Settings, me: &MemberInfo) -> String {
     let Report { cluster_id, node, members, settings: file, data_dir, log, .. } = report;
     let link = match &report.setup_url {
@@ -231,6 +247,9 @@ fn describe(report: &Report, web: &WebAddress, settings: &Settings, me: &MemberI
         format!("  log       {log}"),
         format!("  web UI    {}", web.url),
     ];
+    if let Some(url) = &report.local_url {
+        lines.push(format!("  bookmark  {url} leads to any running machine at home"));
+    }
     if settings.get("SEEDS").is_none() || settings.get("ADVERTISE_ADDR").is_some() {
         let host = me.host.as_ref().unwrap_or(&me.addr);
         let (tcp, udp) = (me.transfer_port, me.gossip_port);

@@ -66,3 +66,12 @@ impl ClusterAddress {
         info
     }
 }
+
+/// Ends an alert with the address of the web UI, if there is a local name.
+pub(super) fn with_address(text: &str, info: &AddressInfo) -> String {
+    match (&info.local_url, &info.numeric_url) {
+        (Some(name), Some(number)) => format!("{text}\nAt home, open {name} or {number}"),
+        (Some(name), None) => format!("{text}\nAt home, open {name}"),
+        (None, _) => text.to_owned(),
+    }
+}

@@ -15,6 +15,7 @@ use kepler_types::level;
 use tracing::info;
 
 use crate::cluster::Cluster;
+use crate::cluster::address::{ClusterAddress, with_address};
 use crate::people::keys::Keys;
 use crate::storage::{Names, Records, Responder, Storage};
 use crate::{AdminError, ReadError, random};
@@ -30,13 +31,19 @@ pub struct Alerts {
     records: Records,
     keys: Arc<Keys>,
     cluster: Arc<Cluster>,
+    address: Arc<ClusterAddress>,
     responder: Arc<Responder>,
 }
 
 impl Alerts {
-    pub(super) fn new(storage: &Storage, keys: Arc<Keys>, cluster: Arc<Cluster>) -> Self {
+    pub(super) fn new(
+        storage: &Storage,
+        keys: Arc<Keys>,
+        cluster: Arc<Cluster>,
+        address: Arc<ClusterAddress>,
+    ) -> Self {
         let Storage { handles, names, records, responder, .. } = storage.clone();
-        Self { handles, names, records, keys, cluster, responder }
+        Self { handles, names, records, keys, cluster, address, responder }
     }
 
     pub(crate) async fn add(
@@ -111,6 +118,7 @@ impl Alerts {
     pub(crate) async fn test(&self, id: &String) -> Result<(), AdminError> {
         let alert = self.find(id).await?;
         let text = format!("This is a test of KeplerFS's alerts (sent by {}).", self.handles.me);
+        let text = with_address(&text, &self.address.info());
         // A monitor takes a test for a success, which would clear a real alarm.
         let occasion = match announced_status(self.notices(id).await?) {
             HealthStatus::Ok => Occasion::Test,

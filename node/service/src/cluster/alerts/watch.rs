@@ -22,7 +22,7 @@ use kepler_types::node_id::NodeId;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::{info, warn};
 
-use super::{Alerts, deliver};
+use super::{Alerts, deliver, with_address};
 use crate::random;
 
 /// How often a node that does not watch looks for a reason to begin.
@@ -132,7 +132,7 @@ impl Watch {
         }
         let check = Check { now: alerts.handles.store.now(), wall: wall_clock(), health, summary, watchers };
         for watched in self.watched.values_mut() {
-            watched.start_delivery(check);
+            watched.start_delivery(check, alerts);
         }
 
         let has = |kind: ProblemKind| health.problems.iter().any(|problem| problem.kind == kind);
@@ -170,7 +170,7 @@ impl WatchedAlert {
     }
 
     /// Begins to send the message that is due. The watcher gets no check until it knows the outcome.
-    fn start_delivery(&mut self, check: Check<'_>) {
+    fn start_delivery(&mut self, check: Check<'_>, alerts: &Alerts) {
         if self.delivery.is_some() {
             return;
         }
@@ -180,8 +180,9 @@ impl WatchedAlert {
             Occasion::News(status) => webhook::Occasion::News(status),
         };
         let url = self.url.clone();
+        let text = with_address(&message.text, &alerts.address.info());
         let task = tokio::spawn(async move {
-            deliver(&url, webhook::Message { text: &message.text, occasion }).await?;
+            deliver(&url, webhook::Message { text: &text, occasion }).await?;
             Ok(message)
         });
         self.delivery = Some(AbortOnDropHandle::new(task));
