@@ -7,6 +7,7 @@
 pub mod accepted_keys;
 mod addresses;
 mod connect;
+mod contact_address;
 mod database_copies;
 mod disks;
 mod founding;
@@ -53,6 +54,7 @@ use tracing::{info, warn};
 
 use self::accepted_keys::AcceptedKeys;
 use self::connect::{ConnectedNode, connect};
+use self::contact_address::ContactAddress;
 use self::founding::ForeignClusters;
 use self::listening::BoundPorts;
 use self::secrets::Secrets;
@@ -201,9 +203,25 @@ impl Node {
         tasks.spawn_vital("replicator", driver.run());
 
         let gossip_port = handles.gossip.local_addr().port();
-        let listening =
-            BoundPorts { http_port, s3_port, gossip_port, transfer_port, address: Some(advertised) };
+        let contact_address = before.and_then(|before| before.contact_address);
+        let listening = BoundPorts {
+            http_port,
+            s3_port,
+            gossip_port,
+            transfer_port,
+            address: Some(advertised),
+            contact_address,
+        };
         listening.save(&config.node.data_dir).await?;
+        if !config.network.bind.is_loopback() {
+            let data_dir = config.node.data_dir.clone();
+            tasks.spawn_worker(ContactAddress::new(
+                handles.clone(),
+                services.address.clone(),
+                data_dir,
+                listening,
+            ));
+        }
         info!(node = %id, founds, http_port, gossip_port, transfer_port, "started");
         if !config.network.http_bind.is_loopback()
             && config.security.certificate.is_none()

@@ -1,7 +1,7 @@
 //! `addresses.json`: where the node listened at its last start. That the file exists shows that the node has run before.
 
 use std::io::ErrorKind;
-use std::net::IpAddr;
+use std::net::{IpAddr, Ipv4Addr};
 use std::path::Path;
 
 use anyhow::{Context as _, Result};
@@ -20,6 +20,9 @@ pub(super) struct BoundPorts {
     pub transfer_port: u16,
     /// The address that was announced.
     pub address: Option<IpAddr>,
+    /// The private address at which the node last heard from a member.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub contact_address: Option<Ipv4Addr>,
 }
 
 impl BoundPorts {

@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use kepler_protocol::api::{
-    HealthStatus, HostFindingKind, HostStatus, MIN_OPEN_FILES, MemberInfo, Status, describe_disk,
+    HealthStatus, HostFindingKind, HostStatus, MIN_OPEN_FILES, MemberInfo, ProblemKind, Status, describe_disk,
 };
 use kepler_protocol::node_id::NodeId;
 use kepler_terminal::output::{list, size};
@@ -384,8 +384,13 @@ fn health(survey: &Survey) -> Vec<Finding> {
         return vec![finding(severity(health.status), &[], reason, SEE_HEALTH)];
     }
     let shown = health.problems.iter().filter(|problem| problem.needs_attention());
+    let has_moved = isolation::changed_address(survey).is_some();
     let findings = shown.map(|problem| {
-        let fix = problem.remedy.as_deref().unwrap_or(SEE_HEALTH);
+        let fix = if has_moved && problem.kind == ProblemKind::NO_MAJORITY {
+            "the other machines probably run at new addresses: see the check `peers`"
+        } else {
+            problem.remedy.as_deref().unwrap_or(SEE_HEALTH)
+        };
         finding(severity(problem.severity), problem.node.as_slice(), problem.text.clone(), fix)
     });
     findings.collect()
@@ -418,6 +423,7 @@ mod tests {
             &Survey {
                 https: Ok(Default::default()),
                 shows_usage: true,
+                moved_from: None,
                 advice: Ok(Vec::new()),
                 now: UnixMillis(NOW),
                 health,
@@ -451,6 +457,7 @@ mod tests {
             &Survey {
                 https: Ok(Default::default()),
                 shows_usage: true,
+                moved_from: None,
                 advice: Ok(Vec::new()),
                 now: UnixMillis(NOW),
                 health,
@@ -479,6 +486,7 @@ mod tests {
             ports(&Survey {
                 https: Ok(Default::default()),
                 shows_usage: true,
+                moved_from: None,
                 advice: Ok(Vec::new()),
                 now,
                 health,
@@ -517,6 +525,7 @@ mod tests {
         let survey = Survey {
             https: Err("502".to_owned()),
             shows_usage: true,
+            moved_from: None,
             advice: Err("502".to_owned()),
             now: UnixMillis(NOW),
             health: Health::default(),

@@ -34,6 +34,9 @@ pub fn cause(survey: &Survey, machine: Option<&Machine>) -> Option<Finding> {
             format!("copy it from another member into {file}, and run `kepler stop` and `kepler start`"),
         );
     }
+    if let Some(moved) = changed_address(survey) {
+        return Some(moved);
+    }
     // A cluster on one network needs no default route.
     let hubs: Vec<&Member> = others.iter().copied().filter(|member| is_public(&member.info)).collect();
     if machine.is_some_and(|machine| machine.address.is_none()) && (!hubs.is_empty() || is_public(me)) {
@@ -52,6 +55,21 @@ pub fn cause(survey: &Survey, machine: Option<&Machine>) -> Option<Finding> {
         return here(problem, format!("{}. If all that holds, start {names}", own_ports(me, machine)));
     }
     hubs.iter().max_by_key(|hub| hub.reach).and_then(|hub| unreachable_hub(hub))
+}
+
+/// The finding for a cluster in one home whose node has lost the others together with its address.
+pub fn changed_address(survey: &Survey) -> Option<Finding> {
+    let previous = survey.moved_from?;
+    if survey.members.iter().any(|member| is_public(&member.info)) {
+        return None;
+    }
+    let id = survey.asked;
+    let problem = format!(
+        "the address of {id} has changed from {previous}, as with a new router, and it has reached no member since"
+    );
+    let fix = "connect all machines to the same network, and run `kepler init --set MDNS=on` on each. If the network \
+               blocks multicast, put another machine's new address into SEEDS, and restart this node";
+    Some(finding(Severity::Problem, &[id], problem, fix))
 }
 
 /// What must hold for others to reach this node.

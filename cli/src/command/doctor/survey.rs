@@ -1,10 +1,11 @@
 //! Collects the facts for `kepler doctor`: what the cluster reports, and what this machine finds at each member's ports.
 
+use std::net::Ipv4Addr;
 use std::time::{Duration, SystemTime};
 
 use anyhow::Result;
 use futures::StreamExt as _;
-use kepler_protocol::api::endpoint::{GetCluster, GetHttps, GetRedundancy, GetStatus};
+use kepler_protocol::api::endpoint::{GetAddress, GetCluster, GetHttps, GetRedundancy, GetStatus};
 use kepler_protocol::api::{Advice, Cluster, Health, HttpsStatus, MemberInfo, NodeStatus, Status};
 use kepler_protocol::invitation::is_private;
 use kepler_protocol::node_id::NodeId;
@@ -43,6 +44,8 @@ pub struct Survey {
     pub shows_usage: bool,
     /// Settings that suit the machines better, the best first, or why the request failed.
     pub advice: Result<Vec<Advice>, String>,
+    /// The previous address of the node that was asked, if it has heard from no member since that changed.
+    pub moved_from: Option<Ipv4Addr>,
 }
 
 /// A member, as seen from this machine.
@@ -126,7 +129,19 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
         Ok(status) => Ok(status.advice.into_iter().chain(status.fit_advice).collect()),
         Err(error) => Err(format!("{error:#}")),
     };
-    Ok(Survey { advice, asked: status.id, now, health, members, certificates, https, shows_usage })
+    // An earlier release cannot tell. Its silent members are reported all the same.
+    let moved_from = client.call(GetAddress).send().await.ok().and_then(|address| address.moved_from);
+    Ok(Survey {
+        moved_from,
+        advice,
+        asked: status.id,
+        now,
+        health,
+        members,
+        certificates,
+        https,
+        shows_usage,
+    })
 }
 
 async fn report(client: &Client) -> Result<Report> {
