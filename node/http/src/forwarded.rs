@@ -8,6 +8,10 @@ use std::net::{IpAddr, SocketAddr};
 use kepler_base::config::TrustedProxies;
 use warp::http::HeaderMap;
 
+/// Headers by which a proxy or a tunnel shows itself.
+const PROXY_HEADERS: [&str; 6] =
+    ["forwarded", "via", "x-forwarded-for", "x-forwarded-host", "x-forwarded-proto", "x-real-ip"];
+
 /// The request as the proxy received it.
 #[derive(Debug, PartialEq, Eq)]
 pub struct ForwardedRequest<'a> {
@@ -42,6 +46,17 @@ impl<'a> ForwardedRequest<'a> {
     }
 }
 
+/// Whether the request has passed a proxy that is not trusted or does not name its client, which may then be anywhere.
+pub fn hides_client(headers: &HeaderMap, peer: IpAddr, proxies: &TrustedProxies) -> bool {
+    if !PROXY_HEADERS.iter().any(|name| headers.contains_key(*name)) {
+        return false;
+    }
+    let hops: Vec<Option<IpAddr>> = nearest_first(headers, "x-forwarded-for").map(address).collect();
+    let Some((Some(_client), between)) = hops.split_last() else { return true };
+    let is_trusted = |hop: &Option<IpAddr>| hop.is_some_and(|hop| proxies.contains(hop));
+    !(proxies.contains(peer.to_canonical()) && between.iter().all(is_trusted))
+}
+
 fn nearest_first<'a>(headers: &'a HeaderMap, name: &'static str) -> impl Iterator<Item = &'a str> {
     let lines = headers.get_all(name).into_iter().rev().map_while(|value| value.to_str().ok());
     lines.flat_map(|line| line.rsplit(',')).map(str::trim).filter(|entry| !entry.is_empty())
@@ -57,6 +72,24 @@ mod tests {
     use warp::http::{HeaderName, HeaderValue};
 
     use super::*;
+
+    #[test]
+    fn only_a_chain_of_trusted_proxies_shows_the_client() {
+        let proxies = TrustedProxies::parse("10.0.0.0/30").unwrap();
+        for (peer, name, value, is_hidden) in [
+            ("10.0.0.9", "accept", "*/*", false),
+            ("10.0.0.9", "x-forwarded-for", "10.0.0.7", true),
+            ("10.0.0.9", "forwarded", "for=10.0.0.7", true),
+            ("10.0.0.1", "x-forwarded-for", "10.0.0.7, 10.0.0.2", false),
+            ("10.0.0.1", "x-forwarded-for", "192.0.2.66, 10.0.0.9", true),
+            ("10.0.0.1", "x-forwarded-for", "unknown", true),
+            ("10.0.0.1", "x-forwarded-proto", "https", true),
+        ] {
+            let headers =
+                HeaderMap::from_iter([(HeaderName::from_static(name), HeaderValue::from_static(value))]);
+            assert_eq!(hides_client(&headers, peer.parse().unwrap(), &proxies), is_hidden, "{peer} {value}");
+        }
+    }
 
     #[test]
     fn headers_count_only_as_far_as_trusted_proxies_wrote_them() {

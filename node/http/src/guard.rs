@@ -19,7 +19,7 @@ use warp::http::{Method, StatusCode, Version};
 
 use crate::Config;
 use crate::error::Failure;
-use crate::forwarded::ForwardedRequest;
+use crate::forwarded::{ForwardedRequest, hides_client};
 use crate::routes::{Resource, is_drive};
 
 /// How the origins of browser extensions begin.
@@ -45,7 +45,7 @@ pub struct Arrival {
     pub is_known_host: bool,
     /// Whether the client used TLS, to this node or to a trusted proxy.
     pub is_https: bool,
-    /// Whether the client is in the node's home network.
+    /// Whether the client is known to be in the node's home network.
     pub is_at_home: bool,
     /// Which page had the request sent.
     pub initiator: Initiator,
@@ -81,7 +81,8 @@ pub fn check(
     let mut hosts = sent.iter().chain(original.iter().map(|(authority, _)| authority));
     let is_known_host = hosts.all(|authority| config.is_known_host(&authority.host, ends.local));
     let is_https = forwarded.is_https.unwrap_or(ends.is_tls);
-    let is_at_home = is_at_home(forwarded.client, ends.local);
+    let is_at_home = is_at_home(forwarded.client, ends.local)
+        && !hides_client(&head.headers, ends.peer, &config.trusted_proxies);
     let client = forwarded.client;
     // nginx's `$host` has no port. The same name in `Host` is then the more complete one.
     let differs = |original: &Authority| {
@@ -158,7 +159,8 @@ fn plain_http(
             let is_old_bookmark = is_browser
                 && config.https.certificate().is_some()
                 && host.is_some_and(|host| host.host == url.host);
-            if arrival.is_at_home && !is_old_bookmark {
+            // A proxy at home may use plain HTTP, wherever its client is.
+            if is_at_home(arrival.client, ends.local) && !is_old_bookmark {
                 return Ok(());
             }
             (Some(url.to_string()), format!("plain HTTP works only in the home network: use {url}"))
