@@ -100,7 +100,8 @@ async fn answer(gateway: &Gateway, ends: Endpoints, mut head: Parts, body: Incom
     let asks_first = head.headers.contains_key(header::EXPECT);
     // Taken before authentication, so that any later change of the tokens is noticed.
     let granted = shared.config.access.granted();
-    let checked = guard::check(&mut head, resource, ends, &shared.config).inspect(|arrival| {
+    let cluster = shared.services.address.cluster_id();
+    let checked = guard::check(&mut head, resource, ends, &shared.config, cluster).inspect(|arrival| {
         Span::current().record("client", field::display(arrival.client));
         head.extensions.insert(*arrival);
     });

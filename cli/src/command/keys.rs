@@ -49,7 +49,7 @@ pub async fn create(client: &Client, output: &Output, create: Create) -> Result<
         return output.print(&key, |key| format!("{for_s3}\n{}", told(key)));
     }
     let new = NewKey { name: create.name, kind, grants, expires_in_secs, password: None };
-    let key = client.call_with(CreateKey, &new).send().await?;
+    let key = client.call_with(CreateKey::default(), &new).send().await?;
     output.print(&key, told)
 }
 
@@ -198,7 +198,7 @@ async fn create_link(client: &Client, share: &Share, expires_in_secs: Option<u64
         let right = if share.upload { Right::Add } else { Right::Read };
         let grants = vec![Grant { right, on: on.clone() }];
         let new = NewKey { name: String::new(), kind: KeyKind::Link, grants, expires_in_secs, password };
-        return client.call_with(CreateKey, &new).send().await;
+        return client.call_with(CreateKey::default(), &new).send().await;
     }
     let folder = common_parent(&names).to_owned();
     let names = names.iter().map(|name| name[folder.len()..].to_owned()).collect();

@@ -54,7 +54,7 @@ impl Base {
 pub async fn open(client: &Client, output: &Output) -> Result<()> {
     let base = Base::of(client).await?;
     let new = NewSignIn { name: "browser".to_owned(), ..NewSignIn::default() };
-    let CreatedSignIn { id, code, expires } = client.call_with(CreateSignIn, &new).send().await?;
+    let CreatedSignIn { id, code, expires } = client.call_with(CreateSignIn::default(), &new).send().await?;
     let is_temporary = is_temporary(client, &id).await;
     let url = if is_temporary {
         // Only this node knows the code, and the public address may lead to the other.

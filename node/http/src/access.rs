@@ -21,7 +21,7 @@ use warp::http::request::Parts;
 use warp::http::{HeaderMap, HeaderValue, Method, StatusCode, header};
 
 use crate::error::Failure;
-use crate::guard::Arrival;
+use crate::guard::{Arrival, HOME_ONLY};
 use crate::routes::{Resource, is_drive};
 use crate::ticket::{Subject, Tickets};
 use crate::{ListenerState, url};
@@ -159,6 +159,9 @@ pub async fn identify(
             Caller { grants, ..nobody() }
         }
     };
+    if !arrival.admits(&caller) {
+        return Err(Failure::forbidden(HOME_ONLY));
+    }
     if !proved {
         check_sender(head, resource)?;
     }

@@ -11,8 +11,10 @@
 use std::net::IpAddr;
 
 use kepler_api::endpoint::CheckLiveness;
-use kepler_base::config::{Authority, PublicUrl};
+use kepler_base::config::{Authority, Host, PublicUrl};
 use kepler_records::attempts::is_at_home;
+use kepler_types::access::{Caller, KeyId};
+use kepler_types::identity::ClusterId;
 use warp::http::header::{self, HeaderMap, HeaderValue};
 use warp::http::request::Parts;
 use warp::http::{Method, StatusCode, Version};
@@ -49,6 +51,19 @@ pub struct Arrival {
     pub is_at_home: bool,
     /// Which page had the request sent.
     pub initiator: Initiator,
+    /// Whether the client used plain HTTP and the cluster's local name, which any device in any network can answer for.
+    pub is_by_local_name: bool,
+}
+
+/// Why [`Arrival::admits`] refuses a caller.
+pub const HOME_ONLY: &str = "this key was made for the cluster's local name, and works only in the home network: \
+                             sign in or create a key at the https address";
+
+impl Arrival {
+    /// Whether the caller's key may be used from where the client is.
+    pub fn admits(&self, caller: &Caller) -> bool {
+        self.is_at_home || !caller.id.key().is_some_and(KeyId::is_home_only)
+    }
 }
 
 /// Which page had a browser send a request.
@@ -72,14 +87,20 @@ pub fn check(
     resource: Option<Resource>,
     ends: Endpoints,
     config: &Config,
+    cluster: Option<ClusterId>,
 ) -> Result<Arrival, Failure> {
     framing(head, config)?;
     let sent = host(head)?;
     let forwarded = ForwardedRequest::read(&head.headers, ends.peer, &config.trusted_proxies);
     let original = forwarded.host.map(forwarded_host).transpose()?;
+    let is_local_name = |authority: &Authority| match (&authority.host, cluster) {
+        (Host::Name(name), Some(cluster)) => config.mdns && *name == cluster.local_name(),
+        _ => false,
+    };
     // Both must be known: a rebinding page can add X-Forwarded-Host to a request that a proxy passes on unchanged.
     let mut hosts = sent.iter().chain(original.iter().map(|(authority, _)| authority));
-    let is_known_host = hosts.all(|authority| config.is_known_host(&authority.host, ends.local));
+    let is_known_host =
+        hosts.all(|authority| config.is_known_host(&authority.host, ends.local) || is_local_name(authority));
     let is_https = forwarded.is_https.unwrap_or(ends.is_tls);
     let is_at_home = is_at_home(forwarded.client, ends.local)
         && !hides_client(&head.headers, ends.peer, &config.trusted_proxies);
@@ -96,7 +117,8 @@ pub fn check(
         None => sent,
     };
     let initiator = initiator(head, host.as_ref(), is_https, config);
-    let arrival = Arrival { client, is_known_host, is_https, is_at_home, initiator };
+    let is_by_local_name = !is_https && host.as_ref().is_some_and(is_local_name);
+    let arrival = Arrival { client, is_known_host, is_https, is_at_home, initiator, is_by_local_name };
     plain_http(head, resource, host.as_ref(), (ends, arrival), config)?;
     Ok(arrival)
 }

@@ -6,6 +6,7 @@ use kepler_api::endpoint::{
 use kepler_api::{CreatedKey, Keys, LoginCertificate, LoginInfo, Me, NewCredentials, NewKey};
 use kepler_base::config::Authority;
 use kepler_base::interfaces;
+use kepler_service::GuardedServices;
 use kepler_types::access::Caller;
 use warp::http::header;
 
@@ -52,9 +53,9 @@ pub(crate) async fn list(call: Call, params: ListKeys) -> Result<Keys, Failure> 
     Ok(call.services.keys(params.after).await?)
 }
 
-pub(crate) async fn create(call: Call, _: CreateKey, new: NewKey) -> Result<CreatedKey, Failure> {
+pub(crate) async fn create(call: Call, params: CreateKey, new: NewKey) -> Result<CreatedKey, Failure> {
     check_lifetime(new.expires_in_secs)?;
-    Ok(call.services.create_key(new).await?)
+    Ok(key_maker(&call, params.home_only).create_key(new).await?)
 }
 
 pub(crate) async fn create_credentials(
@@ -64,6 +65,12 @@ pub(crate) async fn create_credentials(
 ) -> Result<CreatedKey, Failure> {
     check_lifetime(new.expires_in_secs)?;
     Ok(call.services.create_credentials(new).await?)
+}
+
+/// The services that create a key for another device. That device is given the public address, if there is one.
+pub(crate) fn key_maker(call: &Call, is_home_only: bool) -> GuardedServices {
+    let is_for_local_name = call.arrival.is_by_local_name && call.shared.config.link_url().is_none();
+    call.services.with_home_only_keys(is_home_only || is_for_local_name)
 }
 
 /// Checks the `expires_in_secs` of a new key.

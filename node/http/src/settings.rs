@@ -20,6 +20,8 @@ pub struct Config {
     pub s3_domains: Vec<Host>,
     /// The peers whose `X-Forwarded-*` headers are believed.
     pub trusted_proxies: TrustedProxies,
+    /// `MDNS`: the cluster's local name leads here.
+    pub mdns: bool,
     /// Who may do what.
     pub access: AccessControl,
     /// The certificate of `TLS_CERT_FILE`. With it, the node serves only https.
@@ -51,6 +53,7 @@ impl Config {
             public_urls: network.public_urls.clone(),
             s3_domains: network.s3_domains.clone(),
             trusted_proxies: network.trusted_proxies.clone(),
+            mdns: network.mdns,
             access,
             tls: security.certificate.clone().map(Tls::new),
             ..Self::default()

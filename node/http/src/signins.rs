@@ -8,15 +8,15 @@ use warp::http::header;
 use crate::Call;
 use crate::access::{key, unauthorized};
 use crate::error::Failure;
-use crate::keys::check_lifetime;
+use crate::keys::{check_lifetime, key_maker};
 
 pub(crate) async fn create(
     call: Call,
-    _: CreateSignIn,
+    params: CreateSignIn,
     new: api::NewSignIn,
 ) -> Result<api::CreatedSignIn, Failure> {
     check_lifetime(new.expires_in_secs)?;
-    Ok(call.services.create_sign_in(new, call.arrival.is_at_home).await?)
+    Ok(key_maker(&call, params.home_only).create_sign_in(new, call.arrival.is_at_home).await?)
 }
 
 pub(crate) async fn redeem(
@@ -26,7 +26,7 @@ pub(crate) async fn redeem(
 ) -> Result<api::Token, Failure> {
     let services = &call.shared.services;
     let token = if FirstRun::is_setup_code(&request.code) {
-        services.first_run.redeem(&request.code).await?
+        services.first_run.redeem(&request.code, call.arrival.is_by_local_name).await?
     } else {
         services.keys.redeem_sign_in(&request.code, call.arrival.is_at_home).await?
     };

@@ -10,6 +10,7 @@ use kepler_types::access::KeyId;
 
 use crate::Call;
 use crate::error::Failure;
+use crate::guard::Arrival;
 
 pub(crate) async fn list(call: Call, _: ListUsers) -> Result<api::Users, Failure> {
     Ok(call.services.users().await?)
@@ -44,7 +45,8 @@ pub(crate) async fn sign_in(
     _: CreateSession,
     new: api::NewSession,
 ) -> Result<api::Token, Failure> {
-    let token = call.shared.services.keys.sign_in(new, call.arrival.client, call.arrival.is_at_home).await?;
+    let Arrival { client, is_at_home, is_by_local_name, .. } = call.arrival;
+    let token = call.shared.services.keys.sign_in(new, client, is_at_home, is_by_local_name).await?;
     Ok(api::Token { token })
 }
 

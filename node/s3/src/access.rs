@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use kepler_http::access::AccessControl;
-use kepler_http::guard::{Arrival, Initiator};
+use kepler_http::guard::{Arrival, HOME_ONLY, Initiator};
 use kepler_service::{Body, ChosenKey, Freshness, GuardedServices, ListQuery, Services, is_same};
 use kepler_types::access::{Caller, CallerId, KeyId, ROOT};
 use parking_lot::Mutex;
@@ -153,6 +153,9 @@ impl Doorkeeper {
                 return Err(s3_error!(AccessDenied, "{why}"));
             }
         };
+        if arrival.is_some_and(|arrival| !arrival.admits(&caller)) {
+            return Err(s3_error!(AccessDenied, "{HOME_ONLY}"));
+        }
         if let Some(request) = head.extensions.get::<Span>() {
             request.record("caller", field::display(&caller.id));
         }

@@ -67,13 +67,21 @@ pub struct GuardedServices {
     granted: CancellationToken,
     /// Whether the request may come from another person than the key's holder.
     is_delegated: bool,
+    makes_home_only_keys: bool,
 }
 
 /// The checks.
 impl GuardedServices {
     /// The services for an authenticated caller.
     pub fn new(services: Arc<Services>, caller: Caller, granted: CancellationToken) -> Self {
-        Self { services, by: Some(caller.id.clone()), caller, granted, is_delegated: false }
+        Self {
+            services,
+            by: Some(caller.id.clone()),
+            caller,
+            granted,
+            is_delegated: false,
+            makes_home_only_keys: false,
+        }
     }
 
     /// The services with every permission, for what a gateway looks up on its own behalf.
@@ -84,12 +92,19 @@ impl GuardedServices {
             by: None,
             granted: CancellationToken::new(),
             is_delegated: false,
+            makes_home_only_keys: false,
         }
     }
 
     /// Marks a request that the key's holder has signed for someone else, such as a presigned URL.
     pub fn mark_delegated(&mut self) {
         self.is_delegated = true;
+    }
+
+    /// The same services. With `is_home_only`, the access keys that they create work only from the home network.
+    #[must_use]
+    pub fn with_home_only_keys(&self, is_home_only: bool) -> Self {
+        Self { makes_home_only_keys: is_home_only, ..self.clone() }
     }
 
     /// Says that the caller may not do `action`. Only the holder of a key is told its user and its folders.

@@ -17,6 +17,7 @@ mod history;
 mod isolation;
 mod last_replica;
 mod links;
+mod local_name;
 mod moves;
 mod node;
 mod openapi;

@@ -11,7 +11,7 @@ fn check_one(version: Version, pairs: &[(&'static str, &str)], local: &str) -> R
     let config = Config { hosts: vec!["kepler.example".parse().unwrap()], ..Config::default() };
     let ends = Endpoints { local: local.parse().unwrap(), peer: "192.0.2.1".parse().unwrap(), is_tls: false };
     let resource = Resource::of("/v1/ring");
-    let arrival = check(&mut head, resource, ends, &config)?;
+    let arrival = check(&mut head, resource, ends, &config, None)?;
     check_browser(&head.headers, resource, arrival).map(|()| arrival)
 }
 

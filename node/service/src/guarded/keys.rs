@@ -171,7 +171,15 @@ impl GuardedServices {
         }
         let id = user.unwrap_or_else(|| self.caller.id.clone());
         let owner = owner.map(|owner| Owner { is_device: false, ..owner });
-        Ok((Maker { id, owner, until: expires.filter(|_| is_device) }, is_device))
+        Ok((
+            Maker {
+                id,
+                owner,
+                until: expires.filter(|_| is_device),
+                is_home_only: self.makes_home_only_keys,
+            },
+            is_device,
+        ))
     }
 
     /// Tells whether the caller may see and revoke a key: as its creator, as its user, or as an admin of its grants.

@@ -95,7 +95,11 @@ impl FirstRun {
     }
 
     /// Spends the code, and returns the token of a new key that may do everything. A failure leaves the code valid.
-    pub fn redeem<'a>(&'a self, code: &'a str) -> BoxFuture<'a, Result<String, SignInError>> {
+    pub fn redeem<'a>(
+        &'a self,
+        code: &'a str,
+        is_home_only: bool,
+    ) -> BoxFuture<'a, Result<String, SignInError>> {
         Box::pin(async move {
             let mut open = self.open.lock().await;
             let accepted = open.as_ref().filter(|open| open.accepts(code, wall_clock()));
@@ -110,7 +114,8 @@ impl FirstRun {
             }
             let new =
                 NewKey { name: "setup link".to_owned(), grants: Caller::root().grants, ..NewKey::default() };
-            let key = self.keys.create_key(new, Maker { id: issuer, owner: None, until: None }).await?;
+            let maker = Maker { id: issuer, owner: None, until: None, is_home_only };
+            let key = self.keys.create_key(new, maker).await?;
             *open = None;
             Ok(format!("{}.{}", key.id, key.secret.unwrap_or_default()))
         })

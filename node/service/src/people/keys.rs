@@ -94,6 +94,8 @@ pub(crate) struct Maker {
     pub owner: Option<Owner>,
     /// The end of the device that makes it, which the key must not outlast.
     pub until: Option<UnixMillis>,
+    /// Whether an access key will work only from the home network.
+    pub is_home_only: bool,
 }
 
 /// Access keys. Gateways authenticate callers with the public methods.
@@ -404,7 +406,7 @@ impl Keys {
     async fn draft(
         &self,
         new: api::NewKey,
-        Maker { id: made_by, owner, until }: Maker,
+        Maker { id: made_by, owner, until, is_home_only }: Maker,
     ) -> Result<Key, WriteError> {
         let api::NewKey { name, kind, grants, expires_in_secs, password } = new;
         let created_at = wall_clock();
@@ -418,7 +420,10 @@ impl Keys {
             Some(_) => return Err(InvalidKey::Password.into()),
             None => None,
         };
-        let id = KeyId::new(kind, random::bytes()?);
+        let id = match kind {
+            KeyKind::Key if is_home_only => KeyId::for_home(random::bytes()?),
+            _ => KeyId::new(kind, random::bytes()?),
+        };
         let key = Key { id, name, grants, created_at, expires, made_by, password, targets: None, owner };
         key.check()?;
         if let Some(owner) = key.owner.as_ref().filter(|owner| !owner.is_device) {

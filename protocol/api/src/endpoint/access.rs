@@ -51,7 +51,12 @@ endpoint! {
     ///
     /// A key needs the `admin` permission on everything that it grants. For a link, `share` and the granted permission
     /// are enough.
-    pub struct CreateKey;
+    #[derive(Default)]
+    pub struct CreateKey {
+        /// The access key works only from the home network. A request to the local name implies this, unless the cluster has a
+        /// public address.
+        pub home_only: bool,
+    }
     Post "/v1/keys": Json<api::NewKey> => Json<api::CreatedKey>,
     example: r#"{"name": "phone", "grants": [{"right": "read", "on": "photos/"}]}"#,
     success: "The new key, with its secret.",
@@ -154,7 +159,12 @@ endpoint! {
 
 endpoint! {
     /// Creates a one-time code that signs another device in.
-    pub struct CreateSignIn;
+    #[derive(Default)]
+    pub struct CreateSignIn {
+        /// The access key works only from the home network. A request to the local name implies this, unless the cluster has a
+        /// public address.
+        pub home_only: bool,
+    }
     Post "/v1/signins": Json<api::NewSignIn> => Json<api::CreatedSignIn>,
     example: r#"{"name": "phone"}"#,
     success: "A code that is valid once, on any node, for ten minutes.",

@@ -25,6 +25,10 @@ const LENGTH: usize = 20;
 /// Random ones among them: 90 bits.
 pub const RANDOM: usize = LENGTH - 2;
 
+/// How the id of a home-only key begins. The mark is in the id, so the secret, tickets and backups all carry it. One random
+/// id in 2^30 begins so by chance, and 60 random bits remain.
+const HOME_ONLY_PREFIX: &str = "KPATHOME";
+
 /// The most characters of what people call a key.
 pub const MAX_NAME_CHARS: usize = 100;
 
@@ -75,6 +79,17 @@ impl KeyId {
     pub fn new(kind: KeyKind, random: [u8; RANDOM]) -> Self {
         let letters = random.iter().map(|byte| char::from(ALPHABET[usize::from(byte % 32)]));
         Self(kind.prefix().chars().chain(letters).collect::<String>().into())
+    }
+
+    /// The id of an access key that works only from the home network.
+    pub fn for_home(random: [u8; RANDOM]) -> Self {
+        let plain = Self::new(KeyKind::Key, random);
+        Self([HOME_ONLY_PREFIX, &plain.0[HOME_ONLY_PREFIX.len()..]].concat().into())
+    }
+
+    /// Whether the key works only from the home network.
+    pub fn is_home_only(&self) -> bool {
+        self.0.starts_with(HOME_ONLY_PREFIX)
     }
 
     /// It as text.

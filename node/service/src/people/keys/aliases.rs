@@ -74,7 +74,9 @@ impl Keys {
     ) -> Result<(), WriteError> {
         let id = self.create_master_secret().await?.initial_id(name);
         let new = NewKey { name: label(name), grants, ..NewKey::default() };
-        let draft = self.draft(new, Maker { id: CallerId::Root, owner: None, until: None }).await?;
+        let draft = self
+            .draft(new, Maker { id: CallerId::Root, owner: None, until: None, is_home_only: false })
+            .await?;
         let key = Key { id: id.clone(), ..draft };
         self.procedures
             .change(id.clone(), move |stored: Option<Key>| stored.or_else(|| Some(key.clone())))

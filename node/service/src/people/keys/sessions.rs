@@ -25,6 +25,7 @@ impl Keys {
         new: api::NewSession,
         client: IpAddr,
         is_at_home: bool,
+        is_home_only: bool,
     ) -> BoxFuture<'_, Result<String, PasswordError>> {
         Box::pin(async move {
             let name: UserName = new.user.parse().map_err(|_| PasswordError::WrongUserOrPassword)?;
@@ -42,7 +43,8 @@ impl Keys {
                     })?,
             };
             let owner = Owner { name: user.name, id: user.id.clone(), is_device: true, epoch: user.epoch };
-            let maker = Maker { id: CallerId::Key(user.id), owner: Some(owner.clone()), until: None };
+            let maker =
+                Maker { id: CallerId::Key(user.id), owner: Some(owner.clone()), until: None, is_home_only };
             let name = new.device.chars().filter(|c| !c.is_control()).take(MAX_NAME_CHARS).collect();
             let device = api::NewKey { name, ..api::NewKey::default() };
             if is_alone {
