@@ -25,7 +25,8 @@ use warp::reply::{Reply, Response};
 
 use crate::answer::LineStream;
 use crate::error::Failure;
-use crate::{Call, ListenerState, fresh, slot, text};
+use crate::guard::names_cluster;
+use crate::{Call, ListenerState, fresh, set, slot, text};
 
 /// How far back the past is told, in seconds.
 const LONGEST_PAST: u64 = 3_600;
@@ -66,7 +67,14 @@ pub(crate) async fn address(call: Call, _: GetAddress) -> Result<api::AddressInf
     Ok(call.shared.services.address.info())
 }
 
-pub(crate) async fn healthz(_: Call, _: CheckLiveness) -> Result<Response, Failure> {
+pub(crate) async fn healthz(call: Call, _: CheckLiveness) -> Result<Response, Failure> {
+    if let Some(cluster) = call.shared.services.address.cluster_id()
+        && names_cluster(&call.query, cluster)
+    {
+        let mut response = text("text/plain; charset=utf-8", cluster.to_string());
+        set(&mut response, header::ACCESS_CONTROL_ALLOW_ORIGIN, "*");
+        return Ok(response);
+    }
     Ok(text("text/plain; charset=utf-8", "alive\n"))
 }
 

@@ -116,7 +116,13 @@ pub fn check(
         }
         None => sent,
     };
-    let initiator = initiator(head, host.as_ref(), is_https, config);
+    let is_probe_of_own_page = resource.is_some_and(Resource::is::<CheckLiveness>)
+        && head.uri.query().zip(cluster).is_some_and(|(query, cluster)| names_cluster(query, cluster));
+    let initiator = if is_probe_of_own_page {
+        Initiator::Trusted
+    } else {
+        initiator(head, host.as_ref(), is_https, config)
+    };
     let is_by_local_name = !is_https && host.as_ref().is_some_and(is_local_name);
     let arrival = Arrival { client, is_known_host, is_https, is_at_home, initiator, is_by_local_name };
     plain_http(head, resource, host.as_ref(), (ends, arrival), config)?;
@@ -279,6 +285,14 @@ fn is_own_origin(
     };
     let mut origins = headers.get_all(header::ORIGIN).iter().map(|value| value.to_str().unwrap_or_default());
     origins.all(|origin| PublicUrl::parse(origin).is_ok_and(is_ours))
+}
+
+/// Whether a query has the first half of the cluster's id. Only a client that knows the id is told it, so no site can track
+/// a household by it.
+pub(crate) fn names_cluster(query: &str, cluster: ClusterId) -> bool {
+    query
+        .strip_prefix("cluster=")
+        .is_some_and(|half| half.len() == 16 && cluster.to_string().starts_with(half))
 }
 
 fn foreign_origin() -> Failure {

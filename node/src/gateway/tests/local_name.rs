@@ -9,7 +9,7 @@ use super::client::Gateway;
 use super::s3_client::S3;
 use super::users::OWNER;
 
-const AWAY: &str = "X-Forwarded-For: 198.51.100.7";
+const AWAY: &str = "x-forwarded-for: 198.51.100.7";
 
 /// A gateway, and the `Host` header of its local name.
 async fn start(config: Config) -> (Gateway, String) {
@@ -64,7 +64,7 @@ async fn every_interface_refuses_a_home_only_key_from_outside() {
     let token = new_key(&gateway, "/v1/keys?home_only=1", "Host: localhost").await;
     let link = gateway.by(&token, "POST /v1/links", r#"{"name": "bucket/f"}"#).await.json();
     let ticket = link["url"].as_str().unwrap();
-    for (from, status) in [("X-Forwarded-For: 192.168.1.7", 200), (AWAY, 403)] {
+    for (from, status) in [("x-forwarded-for: 192.168.1.7", 200), (AWAY, 403)] {
         assert_eq!(gateway.by(&token, &format!("GET /dav/bucket/f\n{from}"), "").await.status, status);
         assert_eq!(gateway.send(&format!("GET {ticket} HTTP/1.1\r\n{from}"), "").await.status, status);
         assert_eq!(S3::with_token(&gateway, &token).send("GET /bucket/f", &[from], "").await.status, status);
@@ -76,4 +76,22 @@ async fn a_tab_at_the_local_name_makes_keys_for_the_public_address() {
     let public_urls = PublicUrl::parse_list("https://files.example").unwrap();
     let (gateway, name) = start(Config { public_urls, ..Config::default() }).await;
     assert!(works_away(&gateway, &new_key(&gateway, "/v1/keys", &name).await).await);
+}
+
+#[tokio::test]
+async fn a_node_confirms_its_cluster_only_to_a_page_that_knows_it() {
+    let (gateway, _) = start(Config::default()).await;
+    let address = gateway.by(OWNER, "GET /v1/address", "").await.json();
+    let id = address["cluster_id"].as_str().unwrap();
+    let ask = async |path: &str, half: &str| {
+        gateway
+            .send(&format!("GET {path}?cluster={half} HTTP/1.1\r\nOrigin: http://192.168.1.9:3000"), "")
+            .await
+    };
+    let confirmed = ask("/healthz", &id[..16]).await;
+    assert_eq!(confirmed.body, id.as_bytes());
+    assert_eq!(confirmed.header("access-control-allow-origin"), Some("*"));
+    for (path, half) in [("/healthz", &id[..4]), ("/healthz", &id[16..]), ("/readyz", &id[..16])] {
+        assert_eq!(ask(path, half).await.status, 403, "{path} {half}");
+    }
 }

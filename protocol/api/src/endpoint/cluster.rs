@@ -9,6 +9,9 @@ use crate as api;
 
 endpoint! {
     /// Checks that the process answers.
+    ///
+    /// If the query is `cluster=` and the first 16 digits of the cluster's id, the answer is the whole id, and any origin may read
+    /// it. The web UI recognizes its cluster by that.
     pub struct CheckLiveness;
     Get "/healthz": Nothing => Text,
     audience: Audience::Public,
