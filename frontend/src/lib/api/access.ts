@@ -1,13 +1,16 @@
 /** Keys and links, and the rights that they give. */
 import { post, query } from './client';
 import { ApiError, json, request } from './http';
-import type { Authors, CreatedInvitation, CreatedKey, CreatedSignIn, Grant, Keys, LoginInfo, Me, NewKey, Token } from './types';
+import type { AddressInfo, Authors, CreatedInvitation, CreatedKey, CreatedSignIn, Grant, Keys, LoginInfo, Me, NewKey, Token } from './types';
 
 /** The caller's identity and rights. @throws {ApiError} with status 401 if the node needs a key, or another one. */
 export const me = (): Promise<Me> => json('/v1/me');
 
 /** Whether this sign-in can only read, because it was made while one of two machines was off. */
 export const isTemporary = async (): Promise<boolean> => !!(await json<LoginInfo>('/v1/login')).read_only_until;
+
+/** The cluster's id, and its address in the home network. */
+export const address = (): Promise<AddressInfo> => json('/v1/address');
 
 /** A page of the keys that may be managed, by id. */
 export const keys = (after: string | null, signal?: AbortSignal): Promise<Keys> => json(`/v1/keys${query({ after })}`, { signal });

@@ -1,7 +1,6 @@
 /** Every call of the HTTP API that this app makes, by name. */
 import { encodeName } from '$lib/format/names';
 import { ApiError, currentToken, json, request, Unreachable } from './http';
-import { timeoutSignal } from './signals';
 import type { Accepted, Cluster, Link, Listing, Located, NodeStatus, Receipt, Recent, Ring, Stat, SummaryReport, Durability } from './types';
 
 export { encodeName };
@@ -241,22 +240,4 @@ export function readCounters(body: string, names: string[]): Record<string, numb
 		if (end > 0 && name in found) found[name] = (found[name] ?? 0) + Number(line.slice(line.lastIndexOf(' ') + 1));
 	}
 	return found;
-}
-
-/**
- * Whether another member answers a page of this origin at all. The answer itself cannot be read across
- * origins; that there is one is enough.
- */
-export async function answers(origin: string): Promise<boolean> {
-	try {
-		await fetch(`${origin}/healthz`, {
-			mode: 'no-cors',
-			cache: 'no-store',
-			credentials: 'omit',
-			signal: timeoutSignal(3000)
-		});
-		return true;
-	} catch {
-		return false;
-	}
 }

@@ -3,6 +3,7 @@
  *
  * The rest of `lib/api` goes through here; nothing else in the app fetches.
  */
+import { identity } from './identity';
 import { outage } from './outage';
 import { anySignal } from './signals';
 import type { Problem } from './types';
@@ -89,6 +90,7 @@ export async function request(path: string, options: RequestOptions = {}): Promi
 	let response: Response;
 	try {
 		if (outage.isOn) await outage.wait(signal);
+		if (identity.isInDoubt && !(await identity.confirm(signal))) throw new Unreachable();
 		response = await fetch(path, {
 			method,
 			headers: { ...authHeaders(options.anonymous ? null : sent), ...options.headers },
@@ -99,13 +101,15 @@ export async function request(path: string, options: RequestOptions = {}): Promi
 			redirect: 'error'
 		});
 	} catch (error) {
-		if (options.signal?.aborted) throw error;
+		if (options.signal?.aborted) throw options.signal.reason ?? error;
+		identity.doubt();
 		throw new Unreachable(deadline.signal.aborted ? 'the node did not answer in time' : undefined);
 	} finally {
 		// The deadline is for the head of the answer; a body may take as long as it flows.
 		if (timer !== null) clearTimeout(timer);
 	}
 	outage.heard();
+	identity.heard();
 	if (response.ok) return response;
 	if (response.status === 401 && sent === null && !options.anonymous && (await findToken())) return request(path, options);
 	const body = await response.text().catch(() => '');

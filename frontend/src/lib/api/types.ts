@@ -93,6 +93,7 @@ export type Right = Schemas['Right'];
 export type Ring = Schemas['RingDump'];
 export type RoleChange = Schemas['RoleChange'];
 export type S3Credentials = Schemas['S3Credentials'];
+export type AddressInfo = Schemas['AddressInfo'];
 export type SetupState = Schemas['SetupState'];
 export type ShareChange = Schemas['ShareChange'];
 export type SharedFolders = Schemas['SharedFolders'];

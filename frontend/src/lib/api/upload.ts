@@ -1,6 +1,7 @@
 /** One upload with progress, which `fetch` cannot tell. */
 import { authHeaders, problem, Unreachable } from './http';
 import { filePath } from './client';
+import { identity } from './identity';
 import { outage } from './outage';
 import type { Receipt, Durability } from './types';
 
@@ -42,6 +43,7 @@ export async function put<T>(
 	signal: AbortSignal
 ): Promise<T> {
 	if (outage.isOn) await outage.wait(signal);
+	if (identity.isInDoubt && !(await identity.confirm(signal)) && !signal.aborted) throw new Unreachable();
 	return new Promise((resolve, reject) => {
 		const xhr = new XMLHttpRequest();
 		const abort = () => xhr.abort();
@@ -63,7 +65,10 @@ export async function put<T>(
 			outage.heard();
 			onProgress(event.loaded);
 		};
-		xhr.onerror = () => settle(() => reject(new Unreachable('the connection broke while sending')));
+		xhr.onerror = () => {
+			identity.doubt();
+			settle(() => reject(new Unreachable('the connection broke while sending')));
+		};
 		xhr.onabort = () => settle(() => reject(new DOMException('cancelled', 'AbortError')));
 		xhr.onload = () =>
 			settle(() => {

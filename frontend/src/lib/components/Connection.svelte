@@ -80,7 +80,7 @@
 				{/if}
 				{#if !failover.found}
 					{#each failover.others as other (other.id)}
-						<a class="button small" href={failover.target(other.origin)} data-sveltekit-reload>Try {other.id}</a>
+						<a class="button small" href={failover.unconfirmedTarget(other.origin)} data-sveltekit-reload>Try {other.id}</a>
 					{/each}
 				{/if}
 				<button class="button small" onclick={() => live.retry()}>Try now</button>

@@ -5,6 +5,7 @@
  * go there as a whole, to the same screen. A page at the cluster's https name stays, and waits for the name to move.
  */
 import { api, type Member } from '$lib/api';
+import { identity } from '$lib/api/identity';
 import { drafts } from './drafts.svelte';
 import { live } from './live.svelte';
 import { session } from './session.svelte';
@@ -49,9 +50,14 @@ class Failover {
 		this.left = null;
 	}
 
+	/** This screen at an address that has not answered. It gets no ticket, since any machine may have that address. */
+	unconfirmedTarget(origin: string): string {
+		return `${origin}${location.pathname}${location.search}`;
+	}
+
 	/** This screen on another member. */
 	target(origin = this.found?.origin ?? ''): string {
-		return `${origin}${location.pathname}${location.search}${this.#handover}`;
+		return this.unconfirmedTarget(origin) + this.#handover;
 	}
 
 	async #renewHandover(): Promise<void> {
@@ -96,7 +102,7 @@ class Failover {
 		// With https, only an answer shows that a member has a certificate for its address.
 		this.others = location.protocol === 'https:' ? [] : places.slice(0, 3);
 		for (const { id, origin } of places) {
-			if ((await api.answers(origin))) {
+			if (await identity.isMemberAt(origin)) {
 				this.found = { id, origin };
 				return;
 			}

@@ -6,6 +6,7 @@
  */
 import { api, ApiError, type Cluster, type ClusterEvent, type Health, type NodeStatus, type Ring, type Summary } from '$lib/api';
 import { follow } from '$lib/api/events';
+import { identity } from '$lib/api/identity';
 import { outage } from '$lib/api/outage';
 import { activity } from './activity.svelte';
 import { session } from './session.svelte';
@@ -166,6 +167,7 @@ class Live {
 						this.link = 'live';
 						this.lostAt = null;
 						this.#told = false;
+						void session.learnAddress();
 						void this.#past();
 						void this.refresh();
 						void this.#poll();
@@ -187,6 +189,7 @@ class Live {
 	}
 
 	#lose(): void {
+		identity.doubt();
 		if (this.lostAt === null) {
 			this.lostAt = Date.now();
 			activity.note({ topic: 'connection', tone: 'bad', text: 'The connection to the node was lost' });

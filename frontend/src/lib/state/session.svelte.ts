@@ -6,8 +6,9 @@
  * without signing in again, and with the last tab the token is forgotten. If the user chooses to stay signed in, local storage
  * keeps the token too, until the user signs out.
  */
-import { api, ApiError, type Me, type NewSession, type Right } from '$lib/api';
+import { api, ApiError, type AddressInfo, type Me, type NewSession, type Right } from '$lib/api';
 import { currentToken, setToken, whenUnauthorized, whenWithout } from '$lib/api/http';
+import { identity } from '$lib/api/identity';
 import { deviceName } from '$lib/format/device';
 import { homeFolder, managesKeys, may } from '$lib/format/grants';
 import { load, save } from './stored';
@@ -33,6 +34,7 @@ export class Session {
 	isVisitor = $state(false);
 	/** Who asks, as the node says; null until it has said so. */
 	me = $state.raw<Me | null>(null);
+	address = $state.raw<AddressInfo | null>(null);
 	/** Whether keys for anything may be made. */
 	readonly managesKeys = $derived(this.me === null || managesKeys(this.me.grants));
 	/** Whether links to anything may be made. */
@@ -142,6 +144,13 @@ export class Session {
 		// Who is let in without a token may have one in another tab.
 		if (me.id === 'anyone' && this.#token === null) void this.#find();
 		return me;
+	}
+
+	/** Asks for the cluster's id and address. If that fails, as on an earlier release, the known ones stay. */
+	async learnAddress(): Promise<void> {
+		this.address = await api.access.address().catch(() => this.address);
+		// Under https, the certificate identifies the server.
+		if (this.address?.cluster_id && location.protocol === 'http:') await identity.learn(this.address.cluster_id);
 	}
 
 	/** A user's permissions change when folders are shared or renamed. If this fails, the known ones stay. */
