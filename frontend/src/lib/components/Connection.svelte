@@ -2,7 +2,7 @@
 <script lang="ts">
 	import { api } from '$lib/api';
 	import { duration } from '$lib/format/format';
-	import { failover, isAtClusterName } from '$lib/state/failover.svelte';
+	import { failover, isAtMovingName } from '$lib/state/failover.svelte';
 	import { live } from '$lib/state/live.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { uploads } from '$lib/state/uploads.svelte';
@@ -69,7 +69,7 @@
 					<span>
 						{failover.found.id} answers{#if uploads.unfinished > 0}: uploads that are not finished would be lost{:else if failover.left !== null}: going there in {failover.left} s{/if}.
 					</span>
-				{:else if !isAtClusterName()}
+				{:else if !isAtMovingName()}
 					<span class="muted">{failover.others.length > 0 ? 'Another machine may answer.' : 'Looking for another machine.'}</span>
 				{/if}
 			</p>

@@ -63,6 +63,9 @@ export const fragment = ({ key, path }: Fragment): string => `#${key}${path === 
 /** Whether only this machine reaches an address of this host. */
 export const isLoopback = (host: string): boolean => /^(127\.|localhost$|\[?::1\]?$)/.test(host);
 
+/** Whether a URL has a cluster's local name, which moves between the machines of a home. */
+export const hasLocalName = (url: string): boolean => /^kepler-[\da-f]{4}\.local\.?$/.test(new URL(url).hostname);
+
 /** The private, link-local and carrier-grade NAT ranges. */
 const PRIVATE_IPV4 = /^(10\.\d+|192\.168|169\.254|172\.(1[6-9]|2\d|3[01])|100\.(6[4-9]|[7-9]\d|1[01]\d|12[0-7]))\.\d+\.\d+$/;
 const PRIVATE_IPV6 = /^\[(f[cd][\da-f]|fe[89ab])[\da-f]:/;

@@ -2,10 +2,11 @@
  * Where to go when the node that served this page is gone.
  *
  * Nodes know no CORS, so this page cannot talk to another member: it can only see that there is one, and
- * go there as a whole, to the same screen. A page at the cluster's https name stays, and waits for the name to move.
+ * go there as a whole, to the same screen. A page at the cluster's https or local name stays, and waits for the name to move.
  */
 import { api, type Member } from '$lib/api';
 import { identity } from '$lib/api/identity';
+import { hasLocalName } from '$lib/format/links';
 import { drafts } from './drafts.svelte';
 import { live } from './live.svelte';
 import { session } from './session.svelte';
@@ -76,7 +77,7 @@ class Failover {
 			this.#stays = null;
 			return;
 		}
-		if (isAtClusterName()) return;
+		if (isAtMovingName()) return;
 		if (!this.found) {
 			if (!this.#looking) {
 				this.#looking = true;
@@ -114,6 +115,9 @@ class Failover {
 export function isAtClusterName(): boolean {
 	return location.protocol === 'https:' && session.me?.automatic_https === true && session.me.public_url === location.origin;
 }
+
+/** Whether another machine takes this page's address over. */
+export const isAtMovingName = (): boolean => isAtClusterName() || hasLocalName(location.origin);
 
 /** The address of a member's own page. Beside automatic https, members serve it by plain HTTP in their home network. */
 export function originOf(member: Member): string {
