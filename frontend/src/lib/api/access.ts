@@ -16,7 +16,7 @@ export const address = (): Promise<AddressInfo> => json('/v1/address');
 export const keys = (after: string | null, signal?: AbortSignal): Promise<Keys> => json(`/v1/keys${query({ after })}`, { signal });
 
 /** Makes a key. Its secret is in the answer and is told nobody again. */
-export const create = (key: NewKey): Promise<CreatedKey> => post('/v1/keys', key);
+export const create = (key: NewKey, homeOnly = false): Promise<CreatedKey> => post(`/v1/keys${query({ home_only: homeOnly })}`, key);
 
 export async function revoke(id: string): Promise<void> {
 	await request(`/v1/keys/${encodeURIComponent(id)}`, { method: 'DELETE' });
@@ -37,7 +37,7 @@ export const unlock = async (token: string, password: string): Promise<string> =
 	(await post<Token>('/v1/unlock', { token, password }, { anonymous: true })).token;
 
 /** Makes a one-time code that gives another device a key of its own. Without `grants`, it signs in as the same user. */
-export const createSignIn = (name: string, grants?: Grant[]): Promise<CreatedSignIn> => post('/v1/signins', { name, grants });
+export const createSignIn = (name: string, grants?: Grant[], homeOnly = false): Promise<CreatedSignIn> => post(`/v1/signins${query({ home_only: homeOnly })}`, { name, grants });
 
 /** Spends a code, and returns the new key. @throws {ApiError} with status 401 if the code is used or has expired. */
 export const redeemSignIn = async (code: string): Promise<string> =>

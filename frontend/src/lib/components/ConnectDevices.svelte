@@ -11,9 +11,9 @@
 	let dialog = $state<'phone' | 'key' | null>(null);
 	const onclose = () => (dialog = null);
 
-	const origin = $derived(session.publicOrigin);
+	const origin = $derived(session.deviceOrigin);
 	const dav = $derived(`${origin}/dav/`);
-	const syncCommands = $derived(`kepler login ${shellWord(origin)}\nkepler sync --two-way --install Documents ${shellWord(`kepler:${session.startFolder}Documents`)}`);
+	const syncCommands = $derived(`kepler login ${shellWord(session.programOrigin)}\nkepler sync --two-way --install Documents ${shellWord(`kepler:${session.startFolder}Documents`)}`);
 </script>
 
 {#snippet heading(icon: IconName, title: string)}

@@ -42,8 +42,9 @@
 <Dialog title={made ? `The key ${name.trim()}` : 'New key'} {onclose}>
 	{#if made}
 		<p class="notice tone-warn"><Icon name="warn" />Copy it now: the secret is shown only once.</p>
+		{#if made.id.startsWith('KPATHOME')}<p class="muted">It was made under the local name, so it works only from home.</p>{/if}
 		<Secret label="Key for the web UI" text="{made.id}.{made.secret ?? ''}" />
-		{#each keySnippets(session.publicOrigin, made.id, made.secret ?? '') as { title, code } (title)}<Secret label={title} text={code} />{/each}
+		{#each keySnippets(session.programOrigin, made.id, made.secret ?? '') as { title, code } (title)}<Secret label={title} text={code} />{/each}
 		<p class="muted">{made.expires ? `It expires on ${dateTime(made.expires)}.` : 'It does not expire.'} The id and the secret are also the access key and the secret key of S3 clients.</p>
 	{:else}
 		<form id="{id}-form" onsubmit={make} class="grid">

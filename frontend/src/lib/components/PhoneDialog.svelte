@@ -28,13 +28,13 @@
 	const submission = new Submission();
 
 	const grants = $derived(manages ? own : filesOnly);
-	const address = $derived(made ? signInAddress(session.publicOrigin, made.code) : '');
+	const address = $derived(made ? signInAddress(session.deviceOrigin, made.code) : '');
 	/** The node's clock decides when the code expires. */
 	const secondsLeft = $derived(made ? (Date.parse(made.expires) - live.now) / 1000 - (live.offset ?? 0) : 0);
 	const isWaiting = $derived(made !== null && !isSignedIn && secondsLeft > 0);
 
 	const make = submission.handler(async () => {
-		made = await api.access.createSignIn(name.trim(), session.user ? undefined : grants);
+		made = await api.access.createSignIn(name.trim(), session.user ? undefined : grants, session.localOrigin !== null);
 	});
 
 	$effect(() => {

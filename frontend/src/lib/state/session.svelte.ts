@@ -57,6 +57,12 @@ export class Session {
 	readonly writes = $derived(this.me === null || this.me.grants.some(({ right }) => right !== 'read' && right !== 'share'));
 	/** The origin for links that others will open: the node's public address, its address at home, or else this page's. */
 	readonly publicOrigin = $derived(this.me?.public_url ?? this.me?.home_url ?? location.origin);
+	/** The cluster's local name, unless there is a public address. */
+	readonly localOrigin = $derived(this.me?.public_url ? null : (this.address?.local_url ?? null));
+	/** The origin for a device that stays connected. */
+	readonly deviceOrigin = $derived(this.localOrigin ?? this.publicOrigin);
+	/** The origin for programs, many of which resolve no local names. */
+	readonly programOrigin = $derived(this.localOrigin ? (this.address?.numeric_url ?? this.publicOrigin) : this.publicOrigin);
 	#token: string | null = null;
 	#listeners = new Set<() => void>();
 	/** The owner of this tab's drafts and uploads, also after the token was revoked. Anonymous work passes to the next sign-in. */

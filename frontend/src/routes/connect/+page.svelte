@@ -1,11 +1,13 @@
 <script lang="ts">
 	import ConnectDevices from '$lib/components/ConnectDevices.svelte';
 	import Copy from '$lib/components/Copy.svelte';
+	import { hasLocalName } from '$lib/format/links';
 	import { snippets } from '$lib/format/snippets';
 	import { live } from '$lib/state/live.svelte';
 	import { session } from '$lib/state/session.svelte';
 
-	const all = $derived(snippets({ origin: location.origin, members: live.members, me: live.me, token: session.signedIn }));
+	const origin = $derived(hasLocalName(location.origin) ? session.programOrigin : location.origin);
+	const all = $derived(snippets({ origin, members: live.members, me: live.me, token: session.signedIn }));
 </script>
 
 <svelte:head><title>Connect · KeplerFS</title></svelte:head>

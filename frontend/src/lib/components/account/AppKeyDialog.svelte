@@ -27,18 +27,18 @@
 	const submission = new Submission();
 
 	const onsubmit = submission.handler(async () => {
-		made = await api.access.create({ name: name.trim(), kind: 'key', grants: scope === 'all' ? [] : grant(scope, folder) });
+		made = await api.access.create({ name: name.trim(), kind: 'key', grants: scope === 'all' ? [] : grant(scope, folder) }, session.localOrigin !== null);
 	});
 </script>
 
 <Dialog title="Connect an app" {onclose}>
 	{#if made}
 		<p>Enter these in the app now. The password is shown only once.</p>
-		<Secret label="WebDAV address" text="{session.publicOrigin}/dav/{encodeName(folder)}" />
+		<Secret label="WebDAV address" text="{session.deviceOrigin}/dav/{encodeName(folder)}" />
 		<Secret label="User name" text={made.id} />
 		<Secret label="Password" text={made.secret ?? ''} />
-		<p class="muted break">An S3 app takes them as access key and secret key, with the endpoint {session.publicOrigin} and the region us-east-1.</p>
-		<ReachNotice url={session.publicOrigin} />
+		<p class="muted break">An S3 app takes them as access key and secret key, with the endpoint {session.programOrigin} and the region us-east-1.</p>
+		<ReachNotice url={session.deviceOrigin} />
 	{:else}
 		<form id="{id}-form" class="grid" {onsubmit}>
 			<p class="muted">A WebDAV or S3 app gets a key of its own. Your password does not work there.</p>

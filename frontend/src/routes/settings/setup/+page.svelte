@@ -67,6 +67,9 @@
 				<h1>{open.length === 0 ? 'The set-up is complete' : 'That is all for now'}</h1>
 				<SummaryCard />
 				{#if open.length > 0}<p class="muted">Left for later: {open.map(({ label }) => label).join(', ')}. You find the set-up on the overview.</p>{/if}
+				{#if session.localOrigin}
+					<p class="break">Bookmark <a href={session.localOrigin}>{session.localOrigin}</a>, and sign in there. At home, it leads to any machine that is running. If a device does not find that name, use {session.programOrigin}.</p>
+				{/if}
 				{#if !session.publicOrigin.startsWith('https:')}<p class="muted">To reach your files from outside your home, <a href={OWNER_PAGES.https}>turn on https</a>.</p>{/if}
 				<a class="button primary next" href={folderHref(session.startFolder)}>Open your files</a>
 			{/if}
