@@ -65,8 +65,9 @@ impl DiskHost<'_> {
                 .map_err(explain_old_node);
         }
         // With failover, another node's disk at the same path could be changed.
-        if self.client.nodes.count() != 1 {
-            let why = "this command changes the node that receives it: give exactly one address with --url, or use --machine";
+        if !self.client.nodes.is_one_machine() {
+            let why = "this command changes the node that receives it: give exactly one address with --url, \
+                       the machine's own, or use --machine";
             return Err(Failure::Usage(why.to_owned()).into());
         }
         self.client.call_with(ChangeDisk, &request).send().await

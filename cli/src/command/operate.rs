@@ -121,15 +121,12 @@ pub async fn discard(client: &Client, output: &Output, version: Dot) -> Result<(
 
 /// Refuses where it is not clear who leaves: if the first node were down, the next would.
 fn one_node(client: &Client) -> Result<()> {
-    match client.nodes.count() {
-        1 => Ok(()),
-        _ => Err(Failure::Usage(
-            "this command decommissions the node that receives it: give exactly one address with \
-             --url"
-                .to_owned(),
-        )
-        .into()),
+    if client.nodes.is_one_machine() {
+        return Ok(());
     }
+    let why = "this command decommissions the node that receives it: give exactly one address with --url, \
+               the machine's own";
+    Err(Failure::Usage(why.to_owned()).into())
 }
 
 /// Has the node stay that is leaving.

@@ -8,6 +8,7 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
+use kepler_protocol::identity::is_local_name;
 use parking_lot::Mutex;
 use reqwest::{Request, Url};
 
@@ -90,6 +91,12 @@ impl Nodes {
     /// The number of addresses.
     pub fn count(&self) -> usize {
         self.table.lock().urls.len()
+    }
+
+    /// Whether every request goes to the same machine: there is one address, and it is not a cluster's local name.
+    pub fn is_one_machine(&self) -> bool {
+        let moves = Url::parse(&self.address()).is_ok_and(|url| url.host_str().is_some_and(is_local_name));
+        self.count() == 1 && !moves
     }
 
     /// The number of the current node.
@@ -286,6 +293,15 @@ mod tests {
             nodes.move_to(nodes.set_learned(&[], learned));
             assert_eq!(nodes.link_address(), link);
         }
+    }
+
+    #[test]
+    fn the_local_name_stands_for_no_single_machine() {
+        let urls = ["http://kepler-nas1.local", "http://Kepler-3F9A.local:3000", "http://a,http://b"];
+        assert_eq!(
+            urls.map(|url| Nodes::parse(url).expect("addresses").is_one_machine()),
+            [true, false, false]
+        );
     }
 
     #[test]
