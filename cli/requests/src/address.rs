@@ -3,6 +3,7 @@
 use std::net::Ipv6Addr;
 
 use kepler_protocol::access::KeyId;
+use kepler_protocol::identity::is_local_name;
 use kepler_protocol::invitation::is_private_host;
 use kepler_protocol::typed;
 
@@ -99,6 +100,11 @@ pub fn without_pages(urls: &str) -> Option<String> {
 /// Whether a URL works only in a home network.
 pub fn is_private(url: &str) -> bool {
     reqwest::Url::parse(url).is_ok_and(|url| url.host_str().is_some_and(is_private_host))
+}
+
+/// Whether an address has a cluster's local name, which moves between the machines of a home.
+pub fn has_local_name(url: &str) -> bool {
+    reqwest::Url::parse(url).is_ok_and(|url| url.host_str().is_some_and(is_local_name))
 }
 
 #[cfg(test)]

@@ -54,7 +54,8 @@ impl Base {
 pub async fn open(client: &Client, output: &Output) -> Result<()> {
     let base = Base::of(client).await?;
     let new = NewSignIn { name: "browser".to_owned(), ..NewSignIn::default() };
-    let CreatedSignIn { id, code, expires } = client.call_with(CreateSignIn::default(), &new).send().await?;
+    let create = CreateSignIn { home_only: address::has_local_name(&base.url) };
+    let CreatedSignIn { id, code, expires } = client.call_with(create, &new).send().await?;
     let is_temporary = is_temporary(client, &id).await;
     let url = if is_temporary {
         // Only this node knows the code, and the public address may lead to the other.

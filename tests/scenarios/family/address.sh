@@ -126,6 +126,8 @@ browser=$!
 exec 3>faults
 fault=none eventually by_tab
 app_key=$(<app-key)
+kepler login "$url" --user anna <password
+[[ $(kepler open) == "$url"*=KPATHOME* ]] || fail "a link to the local name signs in for more than the home"
 kepler login "http://$network.1:3000" --user anna <password
 mkdir drive Documents
 kepler mount --foreground drive anna >mount.log 2>&1 3>&- &

@@ -8,7 +8,6 @@ use std::net::IpAddr;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use kepler_protocol::identity::is_local_name;
 use parking_lot::Mutex;
 use reqwest::{Request, Url};
 
@@ -95,8 +94,7 @@ impl Nodes {
 
     /// Whether every request goes to the same machine: there is one address, and it is not a cluster's local name.
     pub fn is_one_machine(&self) -> bool {
-        let moves = Url::parse(&self.address()).is_ok_and(|url| url.host_str().is_some_and(is_local_name));
-        self.count() == 1 && !moves
+        self.count() == 1 && !crate::address::has_local_name(&self.address())
     }
 
     /// The number of the current node.
