@@ -7,6 +7,7 @@
 pub mod accepted_keys;
 mod addresses;
 mod connect;
+mod contact_address;
 mod database_copies;
 mod disks;
 mod founding;
@@ -15,6 +16,7 @@ mod link_metrics;
 mod listening;
 mod measure;
 mod membership;
+mod name_holder;
 mod secrets;
 mod seeds;
 mod setup_link;
@@ -52,6 +54,7 @@ use tracing::{info, warn};
 
 use self::accepted_keys::AcceptedKeys;
 use self::connect::{ConnectedNode, connect};
+use self::contact_address::ContactAddress;
 use self::founding::ForeignClusters;
 use self::listening::BoundPorts;
 use self::secrets::Secrets;
@@ -141,6 +144,7 @@ impl Node {
             thumbnail_cache_bytes: config.storage.thumbnail_cache,
             backup_dirs: config.node.backup_dirs.clone(),
             http_bind: config.network.http_bind,
+            mdns: config.network.mdns,
             forget_after: config.timing.forget_after,
             chunk_size: config.storage.chunk_size,
             gc_grace: config.timing.gc_grace,
@@ -184,6 +188,9 @@ impl Node {
         tasks.spawn_worker(measure::Gauges::new(&handles, catalog.clone()));
         tasks.spawn_worker(AcceptedKeys::new(&config, &handles));
         addresses::follow(&handles, &config.network);
+        if config.network.mdns {
+            tasks.spawn_worker(name_holder::NameHolder::new(&config, &handles, services.address.clone()));
+        }
         disks::keep(&handles, &replicator);
         database_copies::keep(&handles, config.timing.database_copy_interval);
 
@@ -196,9 +203,25 @@ impl Node {
         tasks.spawn_vital("replicator", driver.run());
 
         let gossip_port = handles.gossip.local_addr().port();
-        let listening =
-            BoundPorts { http_port, s3_port, gossip_port, transfer_port, address: Some(advertised) };
+        let contact_address = before.and_then(|before| before.contact_address);
+        let listening = BoundPorts {
+            http_port,
+            s3_port,
+            gossip_port,
+            transfer_port,
+            address: Some(advertised),
+            contact_address,
+        };
         listening.save(&config.node.data_dir).await?;
+        if !config.network.bind.is_loopback() {
+            let data_dir = config.node.data_dir.clone();
+            tasks.spawn_worker(ContactAddress::new(
+                handles.clone(),
+                services.address.clone(),
+                data_dir,
+                listening,
+            ));
+        }
         info!(node = %id, founds, http_port, gossip_port, transfer_port, "started");
         if !config.network.http_bind.is_loopback()
             && config.security.certificate.is_none()

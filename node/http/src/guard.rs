@@ -11,15 +11,17 @@
 use std::net::IpAddr;
 
 use kepler_api::endpoint::CheckLiveness;
-use kepler_base::config::{Authority, PublicUrl};
+use kepler_base::config::{Authority, Host, PublicUrl};
 use kepler_records::attempts::is_at_home;
+use kepler_types::access::{Caller, KeyId};
+use kepler_types::identity::ClusterId;
 use warp::http::header::{self, HeaderMap, HeaderValue};
 use warp::http::request::Parts;
 use warp::http::{Method, StatusCode, Version};
 
 use crate::Config;
 use crate::error::Failure;
-use crate::forwarded::ForwardedRequest;
+use crate::forwarded::{ForwardedRequest, hides_client};
 use crate::routes::{Resource, is_drive};
 
 /// How the origins of browser extensions begin.
@@ -45,10 +47,23 @@ pub struct Arrival {
     pub is_known_host: bool,
     /// Whether the client used TLS, to this node or to a trusted proxy.
     pub is_https: bool,
-    /// Whether the client is in the node's home network.
+    /// Whether the client is known to be in the node's home network.
     pub is_at_home: bool,
     /// Which page had the request sent.
     pub initiator: Initiator,
+    /// Whether the client used plain HTTP and the cluster's local name, which any device in any network can answer for.
+    pub is_by_local_name: bool,
+}
+
+/// Why [`Arrival::admits`] refuses a caller.
+pub const HOME_ONLY: &str = "this key was made for the cluster's local name, and works only in the home network: \
+                             sign in or create a key at the https address";
+
+impl Arrival {
+    /// Whether the caller's key may be used from where the client is.
+    pub fn admits(&self, caller: &Caller) -> bool {
+        self.is_at_home || !caller.id.key().is_some_and(KeyId::is_home_only)
+    }
 }
 
 /// Which page had a browser send a request.
@@ -72,16 +87,23 @@ pub fn check(
     resource: Option<Resource>,
     ends: Endpoints,
     config: &Config,
+    cluster: Option<ClusterId>,
 ) -> Result<Arrival, Failure> {
     framing(head, config)?;
     let sent = host(head)?;
     let forwarded = ForwardedRequest::read(&head.headers, ends.peer, &config.trusted_proxies);
     let original = forwarded.host.map(forwarded_host).transpose()?;
+    let is_local_name = |authority: &Authority| match (&authority.host, cluster) {
+        (Host::Name(name), Some(cluster)) => config.mdns && *name == cluster.local_name(),
+        _ => false,
+    };
     // Both must be known: a rebinding page can add X-Forwarded-Host to a request that a proxy passes on unchanged.
     let mut hosts = sent.iter().chain(original.iter().map(|(authority, _)| authority));
-    let is_known_host = hosts.all(|authority| config.is_known_host(&authority.host, ends.local));
+    let is_known_host =
+        hosts.all(|authority| config.is_known_host(&authority.host, ends.local) || is_local_name(authority));
     let is_https = forwarded.is_https.unwrap_or(ends.is_tls);
-    let is_at_home = is_at_home(forwarded.client, ends.local);
+    let is_at_home = is_at_home(forwarded.client, ends.local)
+        && !hides_client(&head.headers, ends.peer, &config.trusted_proxies);
     let client = forwarded.client;
     // nginx's `$host` has no port. The same name in `Host` is then the more complete one.
     let differs = |original: &Authority| {
@@ -94,8 +116,15 @@ pub fn check(
         }
         None => sent,
     };
-    let initiator = initiator(head, host.as_ref(), is_https, config);
-    let arrival = Arrival { client, is_known_host, is_https, is_at_home, initiator };
+    let is_probe_of_own_page = resource.is_some_and(Resource::is::<CheckLiveness>)
+        && head.uri.query().zip(cluster).is_some_and(|(query, cluster)| names_cluster(query, cluster));
+    let initiator = if is_probe_of_own_page {
+        Initiator::Trusted
+    } else {
+        initiator(head, host.as_ref(), is_https, config)
+    };
+    let is_by_local_name = !is_https && host.as_ref().is_some_and(is_local_name);
+    let arrival = Arrival { client, is_known_host, is_https, is_at_home, initiator, is_by_local_name };
     plain_http(head, resource, host.as_ref(), (ends, arrival), config)?;
     Ok(arrival)
 }
@@ -158,7 +187,8 @@ fn plain_http(
             let is_old_bookmark = is_browser
                 && config.https.certificate().is_some()
                 && host.is_some_and(|host| host.host == url.host);
-            if arrival.is_at_home && !is_old_bookmark {
+            // A proxy at home may use plain HTTP, wherever its client is.
+            if is_at_home(arrival.client, ends.local) && !is_old_bookmark {
                 return Ok(());
             }
             (Some(url.to_string()), format!("plain HTTP works only in the home network: use {url}"))
@@ -255,6 +285,14 @@ fn is_own_origin(
     };
     let mut origins = headers.get_all(header::ORIGIN).iter().map(|value| value.to_str().unwrap_or_default());
     origins.all(|origin| PublicUrl::parse(origin).is_ok_and(is_ours))
+}
+
+/// Whether a query has the first half of the cluster's id. Only a client that knows the id is told it, so no site can track
+/// a household by it.
+pub(crate) fn names_cluster(query: &str, cluster: ClusterId) -> bool {
+    query
+        .strip_prefix("cluster=")
+        .is_some_and(|half| half.len() == 16 && cluster.to_string().starts_with(half))
 }
 
 fn foreign_origin() -> Failure {

@@ -17,6 +17,7 @@ use std::time::Duration;
 
 use kepler_base::clock::Clock;
 use kepler_catalog::roster::Roster;
+use kepler_members::local_names::Candidate;
 use kepler_members::swim;
 use kepler_members::swim::{Announcement, Counters, Exchange, InvalidMessage, Record, Swim};
 use kepler_members::wire::seal::{KeyRing, MAX_DATAGRAM};
@@ -161,13 +162,22 @@ impl Handle {
         self.tell(move |driver| driver.swim.set_addr(addr, local)).await
     }
 
+    /// Announces this node's offer to answer for the local name, and returns all offers.
+    pub async fn offer_name(&self, offer: Option<Ipv4Addr>) -> Result<Vec<Candidate>, GossipStoppedError> {
+        self.ask(move |driver| {
+            driver.swim.set_name_offer(offer);
+            driver.swim.name_candidates()
+        })
+        .await
+    }
+
     /// Announces the members that relay for this node.
     pub async fn set_relays(&self, relays: Vec<u64>) -> Result<(), GossipStoppedError> {
         self.tell(|driver| driver.swim.set_relays(relays)).await
     }
 
     /// Replaces the further addresses at which members are probed when they do not answer.
-    pub async fn set_resolved(&self, resolved: BTreeMap<NodeId, IpAddr>) -> Result<(), GossipStoppedError> {
+    pub async fn set_resolved(&self, resolved: Vec<(NodeId, IpAddr)>) -> Result<(), GossipStoppedError> {
         self.tell(|driver| driver.swim.set_resolved(resolved)).await
     }
 

@@ -9,8 +9,10 @@
 //! | `summary` | the facts behind the owner's summary |
 //! | `alerts`, `health_watch` | messages and events about health |
 //! | `failed_reads` | the reads that failed while health was gathered |
+//! | `address` | the address that people are given at home |
 //! | `https`, `dynamic_dns` | the certificate; the DNS name that follows a live node |
 
+pub(crate) mod address;
 pub(crate) mod alerts;
 pub(crate) mod dynamic_dns;
 mod failed_reads;
@@ -40,6 +42,7 @@ use kepler_members::replica::Operator;
 use kepler_replication::catalog::{CatalogHandle, CommandError};
 use kepler_replication::chunks::Chunks;
 use kepler_replication::{Handles, RosterStatus, replicator};
+use kepler_types::invitation::host_and_port;
 use kepler_types::node_id::NodeId;
 use kepler_types::time;
 use kepler_types::time::UnixMillis;
@@ -50,6 +53,7 @@ use tokio::sync::broadcast::error::RecvError;
 use tokio::time::Instant;
 use tracing::{info, warn};
 
+use self::address::ClusterAddress;
 use self::alerts::Alerts;
 use self::dynamic_dns::DynamicDns;
 use self::failed_reads::FailedReads;
@@ -103,6 +107,7 @@ pub(crate) struct ClusterServices {
     pub operations: Operations,
     pub alerts: Arc<Alerts>,
     pub https: Arc<Https>,
+    pub address: Arc<ClusterAddress>,
     pub dynamic_dns: Arc<DynamicDns>,
 }
 
@@ -110,11 +115,14 @@ impl ClusterServices {
     pub fn new(storage: &Storage, people: &PeopleServices) -> Self {
         let keys = &people.keys;
         let cluster = Arc::new(Cluster::new(storage, people));
+        let https = Arc::new(Https::new(storage, keys.clone()));
+        let address = Arc::new(ClusterAddress::new(storage.handles.clone(), https.served.clone()));
         Self {
             invitations: Arc::new(Invitations::new(storage, cluster.clone(), keys.clone())),
             operations: Operations::new(storage),
-            alerts: Arc::new(Alerts::new(storage, keys.clone(), cluster.clone())),
-            https: Arc::new(Https::new(storage, keys.clone())),
+            alerts: Arc::new(Alerts::new(storage, keys.clone(), cluster.clone(), address.clone())),
+            https,
+            address,
             dynamic_dns: Arc::new(DynamicDns::new(storage, keys.clone())),
             cluster,
         }
@@ -134,6 +142,8 @@ pub struct Cluster {
     syncs: Arc<Syncs>,
     /// `FORGET_AFTER_SECS`.
     forget_after: Duration,
+    /// `MDNS`.
+    mdns: bool,
     started: time::Instant,
     heard: Mutex<BTreeMap<NodeId, LastContact>>,
     /// The dead members that the council was told to keep.
@@ -160,6 +170,7 @@ impl Cluster {
             records,
             syncs: people.syncs.clone(),
             forget_after: storage.config.forget_after,
+            mdns: storage.config.mdns,
             heard: Mutex::default(),
             indispensable: Mutex::default(),
             id_refused_at: Mutex::default(),
@@ -170,6 +181,12 @@ impl Cluster {
 
     fn view(&self) -> Arc<View> {
         self.handles.view.borrow().clone()
+    }
+
+    /// The cluster's name in the local network, such as `kepler-3f9a.local`; `None` if this node uses no multicast DNS.
+    pub fn local_name(&self) -> Option<String> {
+        let cluster = self.handles.roster_status.borrow().roster()?.constants.cluster;
+        self.mdns.then(|| cluster.local_name())
     }
 
     /// Notes that a member was heard from just now.
@@ -228,6 +245,25 @@ impl Cluster {
         }
         times.insert(self.handles.me, now);
         times
+    }
+
+    /// Where a login can reach the cluster. An address may lead to another machine, which the certificate exposes.
+    pub fn login_info(&self) -> api::LoginInfo {
+        let view = self.view();
+        let roster = self.handles.roster_status.borrow().roster().cloned();
+        let ids: Vec<&NodeId> = roster.iter().flat_map(|roster| roster.members.keys()).collect();
+        let mut members: Vec<_> = ids.iter().filter_map(|id| view.member(id)).collect();
+        let mut info = api::LoginInfo::default();
+        info.is_complete = members.len() == ids.len() && self.reaches_majority();
+        info.local_name = self.local_name();
+        members.retain(|member| member.metadata.http_port != 0);
+        members.sort_by_key(|member| !member.state.is_reachable());
+        for member in members {
+            let metadata = &member.metadata;
+            let hosts = [metadata.addr.to_string()].into_iter().chain(metadata.host.clone());
+            info.addresses.extend(hosts.map(|host| host_and_port(&host, metadata.http_port)));
+        }
+        info
     }
 
     /// The members and the roster.

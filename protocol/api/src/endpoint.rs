@@ -170,9 +170,10 @@ operations! {
     ChangePassword, ListQuotas, SetQuota, RemoveQuota,
 
     CreateShare, GetShare, ChangeShare, ListEndedLinks, ConfirmPassword, CreateCredentials,
+    IssueLoginCertificate, GetLogin,
 
     CheckLiveness, CheckReadiness, GetMetrics, GetOpenApi, GetCluster, GetRing, GetStatus, GetHealth,
-    GetSummary,
+    GetSummary, GetAddress,
     ListTasks, GetRecent, FollowEvents, LocateFile, VerifyChunks, ControlScrub, ControlRepair, ListDisks,
     ChangeDisk, LeaveCluster, ForgetNode, CancelForget, PlanRelease, ReleaseChunks, GetRedundancy, SetRedundancy,
     CreateInvitation, RevokeInvitations, GetHttps, EnableHttps, RenewHttps, DisableHttps, DiscardRecord,

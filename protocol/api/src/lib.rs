@@ -15,9 +15,11 @@
 //! | `shares` | links to a selection, changing a link, and ended links |
 //! | `recent_files` | the files that were added or edited lately |
 //! | `cluster`, `redundancy` | members, health and erasure coding |
+//! | `address` | the cluster's name in the home network |
 //! | `summary` | the three answers for a cluster's owner |
 //! | `problems`, `tasks` | the problems that make up health; each node's background tasks |
 //! | `backup`, `backup_restore`, `https` | off-site backups and alerts; restoring a backup; automatic https |
+//! | `login` | what a saved login knows of its cluster |
 //! | `setup`, `backup_check` | a cluster's first run; checking a backup before it is added |
 //! | `recovery` | chunks that no file names, and where a node stands in the roster |
 //! | `host`, `disks`, `link` | a node's machine, its disks, and its links to other nodes |
@@ -32,6 +34,7 @@ pub mod recent;
 pub mod wire;
 
 mod access;
+mod address;
 mod archive;
 mod backup;
 mod backup_check;
@@ -46,6 +49,7 @@ mod host;
 mod https;
 mod invitation;
 mod link;
+mod login;
 mod operations;
 mod pages;
 mod problems;
@@ -63,6 +67,7 @@ mod users;
 mod writing;
 
 pub use access::*;
+pub use address::*;
 pub use archive::*;
 pub use backup::*;
 pub use backup_check::*;
@@ -85,6 +90,7 @@ use kepler_types::shard::Redundancy;
 use kepler_types::time::UnixMillis;
 pub use kepler_types::view::State as Status;
 pub use link::*;
+pub use login::*;
 pub use operations::*;
 pub use pages::*;
 pub use problems::*;

@@ -150,7 +150,7 @@ pub struct Swim {
     round_trips: Vec<Duration>,
     members: Members,
     /// Further addresses of members, from their host names and from direct connections.
-    resolved: BTreeMap<NodeId, IpAddr>,
+    resolved: BTreeMap<NodeId, Vec<IpAddr>>,
     suspicions: Suspicions,
     broadcasts: Broadcasts,
     probes: Probes,
@@ -186,6 +186,7 @@ impl Swim {
             state: State::Joining,
             metadata: config.metadata.clone(),
             stopped_at: None,
+            name_offer: None,
         };
         if !statement.has_room_to_grow() {
             statement.metadata.host = None;

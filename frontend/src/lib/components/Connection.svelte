@@ -1,7 +1,8 @@
 <!-- Says that the node is gone, what is tried, and where else to go. -->
 <script lang="ts">
+	import { api } from '$lib/api';
 	import { duration } from '$lib/format/format';
-	import { failover, isAtClusterName } from '$lib/state/failover.svelte';
+	import { failover, isAtMovingName } from '$lib/state/failover.svelte';
 	import { live } from '$lib/state/live.svelte';
 	import { session } from '$lib/state/session.svelte';
 	import { uploads } from '$lib/state/uploads.svelte';
@@ -24,6 +25,19 @@
 			isOffline = answer === null && !hasNetwork;
 		}, PROBE_MS);
 		return () => clearInterval(timer);
+	});
+
+	const readerId = $derived(session.signsInDevices && !session.writes ? session.me?.id : undefined);
+	let temporaryId = $state<string | null>(null);
+
+	$effect(() => {
+		const id = readerId;
+		if (id === undefined) return;
+		// Without an answer the banner is missing, and the node explains each refusal.
+		api.access.isTemporary().then(
+			(isTemporary) => (temporaryId = isTemporary ? id : null),
+			() => {},
+		);
 	});
 
 	function reconnect(): void {
@@ -55,7 +69,7 @@
 					<span>
 						{failover.found.id} answers{#if uploads.unfinished > 0}: uploads that are not finished would be lost{:else if failover.left !== null}: going there in {failover.left} s{/if}.
 					</span>
-				{:else if !isAtClusterName()}
+				{:else if !isAtMovingName()}
 					<span class="muted">{failover.others.length > 0 ? 'Another machine may answer.' : 'Looking for another machine.'}</span>
 				{/if}
 			</p>
@@ -66,11 +80,16 @@
 				{/if}
 				{#if !failover.found}
 					{#each failover.others as other (other.id)}
-						<a class="button small" href={failover.target(other.origin)} data-sveltekit-reload>Try {other.id}</a>
+						<a class="button small" href={failover.unconfirmedTarget(other.origin)} data-sveltekit-reload>Try {other.id}</a>
 					{/each}
 				{/if}
 				<button class="button small" onclick={() => live.retry()}>Try now</button>
 			</span>
+		</div>
+	{:else if readerId === temporaryId}
+		<div class="banner tone-warn" data-testid="temporary-sign-in">
+			<Icon name="warn" />
+			<p><strong>You can only read.</strong> One of the two machines was off when you signed in. When both run, sign out and in again.</p>
 		</div>
 	{/if}
 </div>

@@ -2,9 +2,11 @@
  * Where to go when the node that served this page is gone.
  *
  * Nodes know no CORS, so this page cannot talk to another member: it can only see that there is one, and
- * go there as a whole, to the same screen. A page at the cluster's https name stays, and waits for the name to move.
+ * go there as a whole, to the same screen. A page at the cluster's https or local name stays, and waits for the name to move.
  */
 import { api, type Member } from '$lib/api';
+import { identity } from '$lib/api/identity';
+import { hasLocalName } from '$lib/format/links';
 import { drafts } from './drafts.svelte';
 import { live } from './live.svelte';
 import { session } from './session.svelte';
@@ -49,9 +51,14 @@ class Failover {
 		this.left = null;
 	}
 
+	/** This screen at an address that has not answered. It gets no ticket, since any machine may have that address. */
+	unconfirmedTarget(origin: string): string {
+		return `${origin}${location.pathname}${location.search}`;
+	}
+
 	/** This screen on another member. */
 	target(origin = this.found?.origin ?? ''): string {
-		return `${origin}${location.pathname}${location.search}${this.#handover}`;
+		return this.unconfirmedTarget(origin) + this.#handover;
 	}
 
 	async #renewHandover(): Promise<void> {
@@ -70,7 +77,7 @@ class Failover {
 			this.#stays = null;
 			return;
 		}
-		if (isAtClusterName()) return;
+		if (isAtMovingName()) return;
 		if (!this.found) {
 			if (!this.#looking) {
 				this.#looking = true;
@@ -96,7 +103,7 @@ class Failover {
 		// With https, only an answer shows that a member has a certificate for its address.
 		this.others = location.protocol === 'https:' ? [] : places.slice(0, 3);
 		for (const { id, origin } of places) {
-			if ((await api.answers(origin))) {
+			if (await identity.isMemberAt(origin)) {
 				this.found = { id, origin };
 				return;
 			}
@@ -108,6 +115,9 @@ class Failover {
 export function isAtClusterName(): boolean {
 	return location.protocol === 'https:' && session.me?.automatic_https === true && session.me.public_url === location.origin;
 }
+
+/** Whether another machine takes this page's address over. */
+export const isAtMovingName = (): boolean => isAtClusterName() || hasLocalName(location.origin);
 
 /** The address of a member's own page. Beside automatic https, members serve it by plain HTTP in their home network. */
 export function originOf(member: Member): string {

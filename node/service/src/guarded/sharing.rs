@@ -10,7 +10,7 @@ use kepler_api::FolderRole;
 use kepler_records::folder::{FolderWork, OverwritePolicy};
 use kepler_records::sharing::SharedFolder;
 use kepler_records::sharing::person::{Person, folders_of};
-use kepler_types::access::{Key, KeyKind, Owner, Right, User};
+use kepler_types::access::{KeyKind, Owner, Right, User};
 use kepler_types::name::Name;
 use tracing::warn;
 
@@ -88,9 +88,9 @@ impl GuardedServices {
     /// The owner of the caller's key, unless that is a link.
     pub(super) async fn key_owner(&self) -> Result<Option<Owner>, ReadError> {
         let Some(id) = self.caller.id.key().filter(|id| id.kind() == KeyKind::Key) else { return Ok(None) };
-        let key = self.services.records.get_local_first::<Key>(id).await?;
+        let key = self.services.keys.stored_key(id).await?;
         // A key that was just deleted must not pass for one without a user.
-        Ok(key.ok_or_else(|| ReadError::NotFound(MissingResource::Key(id.clone())))?.value.owner)
+        Ok(key.ok_or_else(|| ReadError::NotFound(MissingResource::Key(id.clone())))?.owner)
     }
 
     fn is_admin(&self) -> bool {

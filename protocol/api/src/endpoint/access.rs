@@ -14,6 +14,27 @@ endpoint! {
 }
 
 endpoint! {
+    /// Returns the certificate that logins pin. The first call creates it, which needs a majority.
+    pub struct IssueLoginCertificate;
+    Post "/v1/login-certificate": Nothing => Json<api::LoginCertificate>,
+    audience: Audience::Public,
+    success: "The certificate, which every member serves.",
+}
+
+endpoint! {
+    /// Shows where a login can reach the cluster, and whether it is temporary.
+    #[derive(Default)]
+    pub struct GetLogin {
+        /// The key that `read_only_until` is about; by default the caller's.
+        #[error = "the parameter key is not the id of a key"]
+        pub key: Option<KeyId>,
+    }
+    Get "/v1/login": Nothing => Json<api::LoginInfo>,
+    audience: Audience::Cluster,
+    success: "The members' addresses.",
+}
+
+endpoint! {
     /// Lists the keys and share links that the caller may revoke.
     #[derive(Default)]
     pub struct ListKeys {
@@ -30,7 +51,12 @@ endpoint! {
     ///
     /// A key needs the `admin` permission on everything that it grants. For a link, `share` and the granted permission
     /// are enough.
-    pub struct CreateKey;
+    #[derive(Default)]
+    pub struct CreateKey {
+        /// The access key works only from the home network. A request to the local name implies this, unless the cluster has a
+        /// public address.
+        pub home_only: bool,
+    }
     Post "/v1/keys": Json<api::NewKey> => Json<api::CreatedKey>,
     example: r#"{"name": "phone", "grants": [{"right": "read", "on": "photos/"}]}"#,
     success: "The new key, with its secret.",
@@ -133,7 +159,12 @@ endpoint! {
 
 endpoint! {
     /// Creates a one-time code that signs another device in.
-    pub struct CreateSignIn;
+    #[derive(Default)]
+    pub struct CreateSignIn {
+        /// The access key works only from the home network. A request to the local name implies this, unless the cluster has a
+        /// public address.
+        pub home_only: bool,
+    }
     Post "/v1/signins": Json<api::NewSignIn> => Json<api::CreatedSignIn>,
     example: r#"{"name": "phone"}"#,
     success: "A code that is valid once, on any node, for ten minutes.",

@@ -9,6 +9,9 @@ use crate as api;
 
 endpoint! {
     /// Checks that the process answers.
+    ///
+    /// If the query is `cluster=` and the first 16 digits of the cluster's id, the answer is the whole id, and any origin may read
+    /// it. The web UI recognizes its cluster by that.
     pub struct CheckLiveness;
     Get "/healthz": Nothing => Text,
     audience: Audience::Public,
@@ -56,6 +59,14 @@ endpoint! {
     Get "/v1/cluster": Nothing => Json<api::Cluster>,
     audience: Audience::Cluster,
     success: "The members and their states, as this node sees them.",
+}
+
+endpoint! {
+    /// Shows the cluster's address in the home network.
+    pub struct GetAddress;
+    Get "/v1/address": Nothing => Json<api::AddressInfo>,
+    audience: Audience::Cluster,
+    success: "The address, as this node sees it.",
 }
 
 endpoint! {

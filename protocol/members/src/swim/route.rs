@@ -4,7 +4,7 @@
 //!
 //! - the source address of its last datagram, which follows NATs and address changes;
 //! - the address that it announces, and its local one;
-//! - an address that the node has found for it, by its host name or from a direct connection;
+//! - addresses that the node has found for it: by its host name, by multicast DNS or from a direct connection;
 //! - through one of the relays that it announces, which forwards the sealed datagram unchanged.
 //!
 //! While the first one answers, it alone is used. Otherwise probes try all of them.
@@ -12,14 +12,15 @@
 //! Invariant: only a datagram that is authentic, fresh and part of a session changes a route or is forwarded, and
 //! none is forwarded twice.
 
-use std::collections::BTreeMap;
-use std::net::{IpAddr, SocketAddr};
+use std::net::{IpAddr, SocketAddr, SocketAddrV4};
 
 use kepler_types::node_id::NodeId;
-use kepler_types::view::MAX_RELAYS;
+use kepler_types::view::{MAX_RELAYS, State};
 
 use super::member::{Member, Slot};
 use super::{Swim, Transmit};
+use crate::local_names::Candidate;
+use crate::wire::gossip::Statement;
 
 /// One way to a node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -38,8 +39,23 @@ impl Route {
 
 impl Swim {
     /// Replaces the further addresses at which members are probed when they do not answer.
-    pub fn set_resolved(&mut self, resolved: BTreeMap<NodeId, IpAddr>) {
-        self.resolved = resolved;
+    pub fn set_resolved(&mut self, resolved: impl IntoIterator<Item = (NodeId, IpAddr)>) {
+        self.resolved.clear();
+        for (id, ip) in resolved {
+            self.resolved.entry(id).or_default().push(ip);
+        }
+    }
+
+    /// The members that offer to answer for the cluster's local name, this node among them.
+    pub fn name_candidates(&self) -> Vec<Candidate> {
+        let own = self.me.statement();
+        let mut candidates = Vec::from_iter(candidate(own, own.state, own.name_offer.map(IpAddr::V4)));
+        for (_, member) in self.members.iter().filter(|(_, member)| member.state() != State::Left) {
+            let source = member.session.as_ref().and_then(|session| session.source);
+            let source = source.map(|source| source.ip().to_canonical());
+            candidates.extend(candidate(member.statement(), member.state(), source));
+        }
+        candidates
     }
 
     /// The route that most likely reaches a member.
@@ -55,7 +71,8 @@ impl Swim {
             return routes;
         }
         let announced = member.announced_addr();
-        let resolved = self.resolved.get(&member.id()).map(|ip| SocketAddr::new(*ip, announced.port()));
+        let resolved = self.resolved.get(&member.id()).into_iter().flatten();
+        let resolved = resolved.map(|ip| SocketAddr::new(*ip, announced.port()));
         let local = member.statement().metadata.local.map(|ip| SocketAddr::new(ip.into(), announced.port()));
         for route in [announced]
             .into_iter()
@@ -105,4 +122,11 @@ impl Swim {
         self.counters.forwarded += 1;
         self.enqueue(true, Transmit { to, datagram: datagram.to_vec() });
     }
+}
+
+/// `source` is the address that the member's datagrams come from.
+fn candidate(statement: &Statement, state: State, source: Option<IpAddr>) -> Option<Candidate> {
+    let offer = statement.name_offer?;
+    let gateway = SocketAddrV4::new(offer, statement.metadata.http_port);
+    Some(Candidate { id: statement.id, state, gateway, is_direct: source == Some(offer.into()) })
 }
