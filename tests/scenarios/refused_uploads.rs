@@ -10,14 +10,19 @@ use kepler_tests::waits::try_eventually;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 
-/// The first status that a client gets which asks before it sends its body.
-async fn status_before_body(node: &Node, name: &str, bytes: usize) -> Result<u16> {
+async fn send_head(node: &Node, name: &str, bytes: usize) -> Result<TcpStream> {
     let address = node.url().replace("http://", "");
     let head = format!(
         "PUT /v1/files/{name} HTTP/1.1\r\nHost: {address}\r\nContent-Length: {bytes}\r\nExpect: 100-continue\r\n\r\n"
     );
     let mut stream = TcpStream::connect(&address).await?;
     stream.write_all(head.as_bytes()).await?;
+    Ok(stream)
+}
+
+/// The first status that a client gets which asks before it sends its body.
+async fn status_before_body(node: &Node, name: &str, bytes: usize) -> Result<u16> {
+    let mut stream = send_head(node, name, bytes).await?;
     let mut line = *b"HTTP/1.1 000";
     stream.read_exact(&mut line).await?;
     Ok(str::from_utf8(&line[9..])?.parse()?)
@@ -46,6 +51,10 @@ async fn a_refused_upload_gives_its_room_back_evicts_nothing_and_is_not_tried_ag
 
     ensure!(status_before_body(node, "large", 47 * MIB).await? == 507);
     ensure!(status_before_body(node, "large", 44 * MIB).await? == 100, "its content may be stored");
+    let mut interrupted = send_head(node, "large", 44 * MIB).await?;
+    interrupted.write_all(&random_bytes(2, 44 * MIB)[..9 * MIB]).await?;
+    until_each_holds(&cluster, 16).await?;
+    drop(interrupted);
     user.exits(1, &["put", "large", "large"])?;
     until_each_holds(&cluster, 8).await?;
     ensure!(status_before_body(node, "large", 44 * MIB).await? == 507);

@@ -233,7 +233,7 @@ impl Multipart {
                 this.clean_up(id).await;
             }
             if aborted.is_ok() {
-                this.discards.discard(parts.iter().map(|part| part.dot).collect()).await;
+                this.discards.discard_parts(id, parts.iter().map(|part| part.dot).collect()).await;
             }
             aborted
         };
@@ -288,6 +288,9 @@ impl Multipart {
         let upload = self.upload(&id).await?;
         if upload.complete {
             return Err(unknown(id));
+        }
+        if let Some(earlier) = self.names.local_head(&id.part(number)).await? {
+            self.discards.note_replaced_part(id, earlier.dot);
         }
         let request = WriteRequest {
             name: id.part(number),

@@ -2,6 +2,8 @@
 //!
 //! This is only a shortcut. Garbage collection finds whatever it misses, such as the pieces on a member that is off.
 
+mod recent;
+
 use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::time::Duration;
@@ -11,11 +13,15 @@ use futures::future::join_all;
 use kepler_chunks::replicator::rules;
 use kepler_chunks::room::message::RoomRequest;
 use kepler_net::swarm::Service;
+use kepler_records::multipart::UploadId;
 use kepler_replication::Handles;
 use kepler_types::node_id::NodeId;
 use kepler_types::version::Dot;
+use parking_lot::Mutex;
 use tokio::sync::{Semaphore, oneshot};
 use tracing::{debug, warn};
+
+use self::recent::RecentWrites;
 
 /// How long a client waits for the room. The members go on after that.
 const FREED_WITHIN: Duration = Duration::from_secs(2);
@@ -30,15 +36,33 @@ const MAX_REPEATED: usize = 256;
 pub struct Discards {
     handles: Handles,
     repeated: Semaphore,
+    recent: Mutex<RecentWrites>,
 }
 
 impl Discards {
     pub(crate) fn new(handles: &Handles) -> Self {
-        Self { handles: handles.clone(), repeated: Semaphore::new(MAX_REPEATED) }
+        Self { handles: handles.clone(), repeated: Semaphore::new(MAX_REPEATED), recent: Mutex::default() }
+    }
+
+    /// Notes a write whose body has ended early. Its pieces stay for a retry, until the next discard.
+    pub(crate) fn note_interrupted(&self, dot: Dot) {
+        self.recent.lock().insert(dot, None);
+    }
+
+    /// Notes a part that is sent again. A completion may still use it.
+    pub(crate) fn note_replaced_part(&self, upload: UploadId, dot: Dot) {
+        self.recent.lock().insert(dot, Some(upload));
+    }
+
+    /// Discards the `parts` of an aborted upload, and those that they have replaced.
+    pub(crate) async fn discard_parts(self: &Arc<Self>, upload: UploadId, mut parts: BTreeSet<Dot>) {
+        parts.extend(self.recent.lock().of(Some(upload)));
+        self.discard(parts).await;
     }
 
     /// Has all reachable members discard the pieces of these writes. It must be certain that no file comes of them.
-    pub(crate) async fn discard(self: &Arc<Self>, abandoned: BTreeSet<Dot>) {
+    pub(crate) async fn discard(self: &Arc<Self>, mut abandoned: BTreeSet<Dot>) {
+        abandoned.extend(self.recent.lock().of(None));
         let this = self.clone();
         let (done, is_done) = oneshot::channel::<()>();
         let discarding = async move {
@@ -71,7 +95,13 @@ impl Discards {
     }
 
     /// Discards the pieces on this node, and returns their bytes.
-    pub async fn answer(&self, RoomRequest::Discard(abandoned): RoomRequest) -> u64 {
+    pub async fn answer(&self, RoomRequest::Discard(mut abandoned): RoomRequest) -> u64 {
+        {
+            let mut recent = self.recent.lock();
+            let earlier = recent.of(None);
+            abandoned.difference(&earlier).for_each(|dot| recent.insert(*dot, None));
+            abandoned.extend(earlier);
+        }
         let Handles { store, view, roster_status, .. } = &self.handles;
         let view = view.borrow().clone();
         let breaker = roster_status.borrow().roster().is_none_or(|roster| rules::breaker(roster, &view));

@@ -186,11 +186,13 @@ impl Writer {
         let dot = write.dot();
         let result = write.finish(stored, source_file, by).await;
         drop(admitted);
-        if let Err(error) = &result
-            && error.is_too_large()
-        {
-            self.room_check.note_failure(&name, error);
-            self.discards.discard([dot].into()).await;
+        match &result {
+            Err(error) if error.is_too_large() => {
+                self.room_check.note_failure(&name, error);
+                self.discards.discard([dot].into()).await;
+            }
+            Err(WriteError::Body(_)) => self.discards.note_interrupted(dot),
+            _ => {}
         }
         result
     }
