@@ -16,6 +16,9 @@ use crate::storage::members::Members;
 /// An upload up to this size is simply tried.
 const UNCHECKED_BYTES: u64 = 1 << 20;
 
+/// From this size on, asking the members costs little beside the upload.
+const ALWAYS_MEASURED_BYTES: u64 = 64 << 20;
+
 /// How long an upload waits for the members' figures. Without them it is tried.
 const MEASURED_WITHIN: Duration = Duration::from_millis(800);
 
@@ -31,14 +34,14 @@ impl RoomCheck {
         Self { handles: handles.clone(), chunks, members, oversized: Mutex::default() }
     }
 
-    /// Admits an upload that will send `bytes`. The members are asked only if their last reports leave a doubt.
+    /// Admits an upload that will send `bytes`. For a small one, the members' last reports may suffice.
     pub async fn admit(&self, name: &Name, bytes: u64) -> Result<(), WriteError> {
         if bytes <= UNCHECKED_BYTES {
             return Ok(());
         }
         let Handles { me, store, roster_status, .. } = &self.handles;
         let Some(roster) = roster_status.borrow().roster().cloned() else { return Ok(()) };
-        if self.chunks.reported_room().fits_new_content(&roster, bytes) {
+        if bytes < ALWAYS_MEASURED_BYTES && self.chunks.reported_room().fits_new_content(&roster, bytes) {
             return Ok(());
         }
         let measuring =
