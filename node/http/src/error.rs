@@ -326,7 +326,7 @@ impl From<WriteError> for Failure {
             WriteError::DiskFull { free, reserve } => {
                 warn!(free, reserve, "refused a write: free disk space is down to the reserve");
                 let why = match (free, reserve) {
-                    (0, 0) => "the disk has no room for the database: free at least 32 MiB".to_owned(),
+                    (0, 0) => "the disk has no room for the database: free at least 32 MiB, and check its inodes with `df -i`".to_owned(),
                     _ => format!("{} are free and {} are kept in reserve", ByteSize(free), ByteSize(reserve)),
                 };
                 Self::disk_full(&why)
