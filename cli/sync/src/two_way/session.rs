@@ -189,7 +189,7 @@ impl<'a> Session<'a> {
     pub fn retry(&mut self) {
         self.announcer.failed.clear();
         self.failures().for_each(|(path, _)| self.folder.hints.add(path));
-        self.failed.clear();
+        self.failed.retry();
     }
 
     pub fn failures(&self) -> impl Iterator<Item = (&String, &String)> {

@@ -1,4 +1,6 @@
-//! The steps that have failed. One is not tried again until its entry changes, or until all are cleared.
+//! The steps that have failed. One is not tried again until its entry changes, or until a retry.
+
+mod room;
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::mem::discriminant;
@@ -6,7 +8,9 @@ use std::time::{Duration, Instant};
 
 use kepler_local::platform::names::NameTaken;
 use kepler_requests::{Cause, Effect, ErrorExt as _};
-use kepler_sync::{Action, Busy, Entry, Step, Task};
+use kepler_sync::{Action, Busy, Content, Entry, Step, Task};
+
+use self::room::RoomQueue;
 
 /// How long a deleted file may still seem to exist under another spelling. FUSE caches names for a second.
 const NAME_CACHED_FOR: Duration = Duration::from_millis(1_500);
@@ -19,6 +23,7 @@ pub struct Failures {
     refused_moves: BTreeSet<String>,
     /// When the last local file or folder was deleted.
     deleted_at: Option<Instant>,
+    awaiting_room: RoomQueue,
 }
 
 struct FailedStep {
@@ -28,6 +33,8 @@ struct FailedStep {
     /// Whether the store has refused it for a permission or a quota, which will not pass by itself.
     is_refused: bool,
     awaits_nodes: bool,
+    /// Its number in the [`RoomQueue`].
+    room_refusal: Option<u64>,
     /// A failover, a lost race, or a name that a delete may have freed gets one more attempt.
     is_due: bool,
 }
@@ -51,8 +58,17 @@ impl Failures {
         self.by_path.get(path).is_some_and(|failed| failed.awaits_nodes)
     }
 
-    pub fn clear(&mut self) {
-        self.by_path.clear();
+    /// Has all steps tried again, but only a few of the files that wait for room.
+    pub fn retry(&mut self) {
+        self.by_path.retain(|_, failed| failed.room_refusal.is_some());
+        let next = self.awaiting_room.take_next();
+        self.make_due(next);
+    }
+
+    fn make_due(&mut self, paths: Vec<String>) {
+        for path in paths {
+            self.by_path.entry(path).and_modify(|failed| failed.is_due = true);
+        }
     }
 
     /// The paths whose names were taken on the disk.
@@ -71,13 +87,16 @@ impl Failures {
         self.by_path.extend(before.extract_if(.., |path, _| busy.covers(path)));
         actions.retain(|action| {
             let entry = &entries[action.entry];
-            let same = before
-                .remove_entry(&entry.path)
-                .filter(|(_, failed)| failed.attempt == attempt(entry, action.step));
+            let is_same =
+                before.get(&entry.path).is_some_and(|failed| failed.attempt == attempt(entry, action.step));
+            let same = if is_same { before.remove_entry(&entry.path) } else { None };
             let is_due = same.as_ref().is_none_or(|(_, failed)| failed.is_due);
             self.by_path.extend(same);
             is_due
         });
+        for refusal in before.values().filter_map(|failed| failed.room_refusal) {
+            self.awaiting_room.remove(refusal);
+        }
     }
 
     /// Waits until the names that are about to be tried again have left the kernel's cache.
@@ -91,7 +110,15 @@ impl Failures {
 
     /// Notes how a task has ended.
     pub fn record(&mut self, task: &Task, error: Option<&anyhow::Error>) {
-        let is_first = self.by_path.remove(&task.entry.path).is_none();
+        let earlier = self.by_path.remove(&task.entry.path);
+        let is_first = earlier.is_none();
+        if let Some(refusal) = earlier.and_then(|failed| failed.room_refusal) {
+            self.awaiting_room.remove(refusal);
+            if error.is_none() {
+                let next = self.awaiting_room.take_after_success();
+                self.make_due(next);
+            }
+        }
         let Some(error) = error else {
             if matches!(task.step, Step::DeleteLocal | Step::RenameFolder { .. }) {
                 self.by_path.retain(|_, failed| !failed.is_name_taken);
@@ -110,7 +137,14 @@ impl Failures {
         // Failover may end at one of the nodes that are down. So may the download of a damaged file, which is a failure.
         let lacks_nodes =
             error.is_problem("no-quorum") || error.is_outage() && error.effect() == Effect::NotApplied;
+        let room_refusal = match task.entry.local.as_ref().map(|local| &local.content) {
+            Some(Content::File { size, .. }) if error.is_problem("disk-full") => {
+                Some(self.awaiting_room.push(task.entry.path.clone(), *size))
+            }
+            _ => None,
+        };
         let failed = FailedStep {
+            room_refusal,
             attempt: attempt(&task.entry, task.step),
             message: format!("{error:#}"),
             is_name_taken,
