@@ -26,7 +26,7 @@ fn example(parameter: &Parameter) -> String {
         (ValueKind::OneOf(words), _) => words[1].to_owned(),
         (ValueKind::List, _) => "a,b".to_owned(),
         (ValueKind::Text, "cid") => ChunkId::of(Codec::Raw, b"").to_string(),
-        (ValueKind::Text, "id" | "after") => "KPAAAAAAAAAAAAAAAAAA".to_owned(),
+        (ValueKind::Text, "id" | "after" | "key") => "KPAAAAAAAAAAAAAAAAAA".to_owned(),
         (ValueKind::Text, name) => name.to_owned(),
     }
 }
