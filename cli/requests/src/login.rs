@@ -11,10 +11,13 @@ use std::path::{Path, PathBuf};
 use anyhow::{Context as _, Result};
 use kepler_local::platform::{files, native_folder};
 use kepler_local::replace::{Readers, replace};
+use kepler_protocol::api::LoginCertificate;
 use kepler_protocol::typed;
+use reqwest::Url;
 use serde::{Deserialize, Serialize};
 
 pub use self::cluster::PinnedCluster;
+use self::cluster::has_origin_of;
 use crate::address;
 use crate::failure::Failure;
 
@@ -102,6 +105,15 @@ impl Login {
         let (own, asked): (Vec<String>, Vec<String>) = (each(&self.url), each(urls));
         let is_member = |url| self.cluster.as_ref().is_some_and(|cluster| cluster.addresses.contains(url));
         asked.iter().all(|url| own.contains(url) || is_member(url))
+    }
+
+    /// The pinned certificate, if any of these addresses uses plain HTTP and is known to lead to its cluster.
+    pub fn certificate_at(&self, urls: &str) -> Option<&LoginCertificate> {
+        let cluster = self.cluster.as_ref()?;
+        let is_typed = |url: &Url| self.url.split(',').any(|typed| has_origin_of(typed, url));
+        let mut plain =
+            urls.split(',').filter_map(|url| Url::parse(url).ok()).filter(|url| url.scheme() == "http");
+        plain.any(|url| is_typed(&url) || cluster.is_known_at(&url)).then_some(&cluster.certificate)
     }
 
     /// What the file holds; `None` where there is none.
@@ -200,7 +212,7 @@ mod tests {
 
     #[test]
     fn a_saved_key_never_goes_without_its_pin() {
-        let mut cluster = PinnedCluster::new(kepler_protocol::api::LoginCertificate::new(String::new()));
+        let mut cluster = PinnedCluster::new(LoginCertificate::new(String::new()));
         cluster.addresses.push("http://c:3".to_owned());
         let pinned = Login { cluster: Some(cluster), ..kept() };
         let mut given = LoginOptions { url: Some("http://c:3".to_owned()), ..LoginOptions::default() };
@@ -208,6 +220,23 @@ mod tests {
         assert!(chosen.token.is_some() && chosen.cluster.is_some_and(|cluster| cluster.keeps_to_url));
         given.token = Some("other".to_owned());
         assert!(Login::choose(given, Some(pinned)).cluster.is_none());
+    }
+
+    #[test]
+    fn the_certificate_is_expected_at_every_spelling_of_a_known_address() {
+        let mut cluster = PinnedCluster::new(LoginCertificate::new(String::new()));
+        cluster.addresses.push("http://b:2".to_owned());
+        cluster.set_substitute(Some("http://c:3"), 0);
+        cluster.local_name = Some("kepler-3f9a.local".to_owned());
+        let login = Login { url: "http://a:1".to_owned(), cluster: Some(cluster), ..Login::default() };
+        for known in
+            ["http://A:1/files", "https://new,http://b:2", "http://c:3", "http://kepler-3f9a.local.:1"]
+        {
+            assert!(login.certificate_at(known).is_some(), "{known}");
+        }
+        for other in ["http://a:2", "https://a:1", "https://kepler-3f9a.local"] {
+            assert!(login.certificate_at(other).is_none(), "{other}");
+        }
     }
 
     #[test]

@@ -6,10 +6,11 @@ use anyhow::{Context as _, Result};
 use kepler_local::platform::host_name;
 use kepler_local::platform::terminal::without_echo;
 use kepler_protocol::api::endpoint::{CheckLiveness, CreateSession, GetLogin, GetMe, IssueLoginCertificate};
-use kepler_protocol::api::{NewSession, Problem, Token};
+use kepler_protocol::api::{LoginCertificate, NewSession, Problem, Token};
 use kepler_protocol::typed;
 use kepler_requests::login::{self, Login, LoginOptions, PinnedCluster};
 use kepler_requests::{Client, Effect, ErrorExt as _, Failure, address};
+use kepler_terminal::confirm::{is_interactive, require_yes};
 use kepler_terminal::output::{Output, complain, visible};
 use serde_json::json;
 
@@ -34,8 +35,8 @@ pub async fn login(
     let token = given.token.clone();
     let has_scheme = address.as_ref().is_none_or(|address| address.contains("://"));
     let url = address.map(|address| address::clean(&address)).or(given.url);
-    let mut login = Login::choose(LoginOptions { url, token: None, ..given }, kept);
-    let earlier_cluster = login.cluster.take();
+    let mut login = Login::choose(LoginOptions { url, token: None, ..given }, kept.clone());
+    login.cluster = None;
     if !has_scheme && needs_https(&login).await? {
         login.url = login.url.replace("http://", "https://");
     }
@@ -43,8 +44,11 @@ pub async fn login(
         // A wrong address fails before a secret is typed.
         ask_without_key(&login).await?;
     }
+    let expected = kept.as_ref().and_then(|kept| kept.certificate_at(&login.url));
     if !login.url.contains("https://") {
-        login = pin_if_possible(output, login, earlier_cluster).await?;
+        login = pin_if_possible(output, login, expected).await?;
+    } else if expected.is_some() {
+        return Err(downgrade_refusal(login.url, "the list mixes http and https"));
     }
     let key = match (user, token) {
         (Some(user), _) => sign_in(&login, user).await?,
@@ -81,32 +85,57 @@ pub async fn login(
 }
 
 /// Pins the cluster's certificate, or says why the login stays plain. That happens before a secret is asked for.
-async fn pin_if_possible(output: &Output, login: Login, earlier: Option<PinnedCluster>) -> Result<Login> {
+async fn pin_if_possible(
+    output: &Output,
+    login: Login,
+    expected: Option<&LoginCertificate>,
+) -> Result<Login> {
     let url = address::without_pages(&login.url).unwrap_or_else(|| login.url.clone());
     let plain = Client::new(&Login { url: url.clone(), ..Login::default() })?;
     let obstacle = match plain.call(IssueLoginCertificate).send().await {
         Ok(certificate) => {
-            if earlier.is_some_and(|earlier| earlier.certificate != certificate) {
-                output.note(
-                    "warning: the certificate at this address has changed since your last login: unless the cluster was set \
-                     up anew, this is another server",
-                );
-            }
+            let has_changed = expected.is_some_and(|expected| *expected != certificate);
             let cluster = Some(PinnedCluster::new(certificate).keeping_to_url());
             let pinned = Login { url, cluster, ..Login::default() };
             if Client::new(&pinned)?.call(CheckLiveness).response().await.is_ok() {
+                if has_changed {
+                    confirm_new_certificate(output).await?;
+                }
                 return Ok(pinned);
             }
             "TLS does not reach the node, as behind a proxy".to_owned()
         }
         Err(error) if error.is_outage() && url == login.url => return Err(error),
         Err(error) if matches!(error.status(), Some(401 | 404)) => {
-            "the server offers no certificate; log in again once all machines are upgraded".to_owned()
+            let advice =
+                if expected.is_some() { "" } else { "; log in again once all machines are upgraded" };
+            format!("the server offers no certificate{advice}")
         }
         Err(error) => format!("{error:#}"),
     };
+    if expected.is_some() {
+        return Err(downgrade_refusal(login.url, &obstacle));
+    }
     output.note(&format!("warning: this login is not encrypted, and saves no other machines: {obstacle}"));
     Ok(login)
+}
+
+fn downgrade_refusal(url: String, obstacle: &str) -> anyhow::Error {
+    let reason = format!("your saved login is encrypted, and this one would not be ({obstacle})");
+    let advice =
+        "no password or key was sent. If you are at home and this is your cluster, run `kepler logout` first";
+    Failure::Insecure { url, reason, advice }.into()
+}
+
+/// A script is only warned, so that it can log in to a cluster that was set up anew.
+async fn confirm_new_certificate(output: &Output) -> Result<()> {
+    let text = "the certificate at this address has changed since your last login: unless you are at home and the \
+                cluster was set up anew, this is another server";
+    output.warn(&json!({ "type": "warning", "warning": "certificate_changed", "text": text }), text);
+    if is_interactive(output.is_json()) {
+        require_yes("Send it your password or key?").await?;
+    }
+    Ok(())
 }
 
 async fn connect(login: Login) -> Result<Client> {

@@ -1,6 +1,7 @@
 #!/usr/bin/env bash
 # A saved login follows its cluster, and gives its key to no other server.
 . "$(dirname "$0")/../../harness/shell/family.sh"
+demand python3 script
 cluster 1
 saved=config/kepler/login.json
 
@@ -25,6 +26,14 @@ env -u KEPLER_TOKEN -u KEPLER_URL kepler sync --two-way docs kepler:docs --watch
 sync=$!
 eventually test -e docs/a
 crash 1
+python3 -m http.server --bind 127.0.0.1 3001 2>stranger.log &
+stranger=$!
+eventually curl --silent "$KEPLER_URL"
+refuses 'kepler logout' laptop login --user anna <password
+refuses 'kepler logout' laptop login "$KEPLER_URL/files" <<<"$api_token"
+! grep -aE 'v1/(sessions|me)' stranger.log || fail 'a secret went out unencrypted'
+kill "$stranger"
+wait "$stranger" || true
 configure 4 HTTP_PORT=3001
 other_cluster 4
 echo text | laptop put --quiet - docs/b
@@ -33,6 +42,7 @@ kill "$sync"
 [[ $(laptop open) == http://127.0.0.1:300[23]/* ]]
 refuses 'got no key' laptop cluster leave
 refuses 'got no key' laptop --url "$KEPLER_URL" ls
+refuses cancelled script --quiet --return --command 'kepler login' /dev/null <<<n
 grep 'has changed' <(XDG_CONFIG_HOME=$work/altered laptop login <<<"$api_token" 2>&1)
 ok 'commands and the sync go on at machines that joined later, past another cluster'
 

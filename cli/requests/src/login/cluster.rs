@@ -80,6 +80,14 @@ impl PinnedCluster {
         }
     }
 
+    /// Whether this address was learned, or has the cluster's local name.
+    pub(super) fn is_known_at(&self, url: &Url) -> bool {
+        let substitute = self.substitute.iter().map(|substitute| &substitute.url);
+        let host = url.host_str().unwrap_or_default().trim_end_matches('.');
+        self.local_name.as_deref() == Some(host)
+            || self.addresses.iter().chain(substitute).any(|known| has_origin_of(known, url))
+    }
+
     /// The address to try before the typed one, at the Unix time `now`.
     pub(crate) fn substitute(&self, now: u64) -> Option<&str> {
         let substitute = self.substitute.as_ref()?;
@@ -92,6 +100,10 @@ impl PinnedCluster {
             self.substitute = url.map(|url| Substitute { url: url.to_owned(), since: now });
         }
     }
+}
+
+pub(super) fn has_origin_of(address: &str, url: &Url) -> bool {
+    Url::parse(address).is_ok_and(|address| address.origin() == url.origin())
 }
 
 #[cfg(test)]
