@@ -23,7 +23,6 @@ use kepler_protocol::typed;
 use kepler_requests::given::{as_folder, no_such, parse};
 use kepler_requests::{Cause, Client, Failure, paged};
 use kepler_terminal::output::{Output, is_terminal, table, visible, word};
-use serde::Serialize;
 use serde_json::json;
 
 use super::caller::rights;
@@ -148,14 +147,6 @@ async fn find_key(client: &Client, given: &str) -> Result<KeyId> {
     Ok(found.ok_or_else(unknown)?.id)
 }
 
-/// A link, with its address.
-#[derive(Serialize)]
-struct Link {
-    url: String,
-    #[serde(flatten)]
-    key: CreatedKey,
-}
-
 /// Prints the address of a new link, or of an existing one.
 pub async fn share(client: &Client, output: &Output, share: Share) -> Result<()> {
     let expires_in_secs = share.lasts.map(|time| time.as_secs());
@@ -166,14 +157,14 @@ pub async fn share(client: &Client, output: &Output, share: Share) -> Result<()>
         Some(id) => client.call_with(ChangeShare { id }, &ShareChange { expires_in_secs }).send().await?,
     };
     let secret = key.secret.as_deref().context("the node returned a link without a secret")?;
-    let url = format!("{}/share#{}.{secret}", base.url, key.id);
+    let link = base.link(&format!("/share#{}.{secret}", key.id));
     let id = key.id.clone();
     let may = match share.names.len() {
         0 | 1 => rights(&key.grants),
         selected => format!("read these {selected} items"),
     };
     let until = key.expires.map(|end| format!(" until {end}")).unwrap_or_default();
-    output.print(&Link { url, key }, |link| link.url.clone())?;
+    link.print(output, key)?;
     let needed = match share.link {
         Some(_) => "this link (and its password, if it has one)",
         None if share.password => "this link and its password",

@@ -84,9 +84,9 @@ async fn link(client: &Client, output: &Output, name: UserName, signs_out: bool)
 async fn welcome(client: &Client, output: &Output, call: Call<'_, Json<Welcome>>) -> Result<()> {
     let base = Base::of(client).await?;
     let Welcome { user, code, expires } = call.send().await?;
-    let url = format!("{}/#welcome={code}&user={}", base.url, encode(&user.name));
-    show_qr_code(output, &url);
-    output.print(&json!({ "url": url, "code": code, "expires": expires, "user": user }), |_| url.clone())?;
+    let link = base.link(&format!("/#welcome={code}&user={}", encode(&user.name)));
+    show_qr_code(output, link.preferred());
+    link.print(output, json!({ "code": code, "expires": expires, "user": user }))?;
     output.note(&describe(&user));
     note_new_folders(output, &user);
     if user.has_password {

@@ -4,19 +4,69 @@ use std::io::{self, IsTerminal as _, Write as _};
 
 use anyhow::Result;
 use kepler_protocol::access::{KeyId, Right};
-use kepler_protocol::api::endpoint::{CreateSignIn, GetLogin, GetMe, GetSetup};
-use kepler_protocol::api::{CreatedSignIn, Me, NewSignIn, setup_link};
-use kepler_requests::{Client, address};
+use kepler_protocol::api::endpoint::{CreateSignIn, GetAddress, GetLogin, GetMe, GetSetup};
+use kepler_protocol::api::{AddressInfo, CreatedSignIn, Me, NewSignIn, setup_link};
+use kepler_requests::{Client, ErrorExt as _, address};
 use kepler_terminal::output::Output;
 use qrcode::render::unicode::Dense1x2;
 use qrcode::{EcLevel, QrCode};
+use serde::Serialize;
 use serde_json::json;
 
 /// The address that links begin with: the one that most people can reach.
 pub struct Base {
     /// Without a trailing slash.
-    pub url: String,
+    url: String,
     is_local: bool,
+    /// Empty unless links are for the home network.
+    home: AddressInfo,
+}
+
+/// One link at each address that it is offered for.
+#[derive(Default, Serialize)]
+pub struct WebLink {
+    url: String,
+    #[serde(skip_serializing_if = "Option::is_none")]
+    local_url: Option<String>,
+    #[serde(skip)]
+    numeric_url: Option<String>,
+}
+
+#[derive(Serialize)]
+struct LinkReport<'a, T> {
+    #[serde(flatten)]
+    link: &'a WebLink,
+    #[serde(flatten)]
+    details: T,
+}
+
+impl WebLink {
+    fn at(url: String) -> Self {
+        Self { url, ..Self::default() }
+    }
+
+    /// The link for standard output. A script may not resolve the local name, so only a terminal gets that.
+    pub fn preferred(&self) -> &str {
+        match &self.local_url {
+            Some(url) if io::stdout().is_terminal() => url,
+            _ => &self.url,
+        }
+    }
+
+    /// Prints the link, and notes its other form. JSON also has the fields of `details`.
+    ///
+    /// # Errors
+    /// Standard output is closed.
+    pub fn print(&self, output: &Output, details: impl Serialize) -> Result<()> {
+        output.print(&LinkReport { link: self, details }, |_| self.preferred().to_owned())?;
+        let Some(local_url) = &self.local_url else { return Ok(()) };
+        if local_url != self.preferred() {
+            output.note(&format!("to reach any running machine at home, use {local_url}"));
+        } else if let Some(url) = &self.numeric_url {
+            output.note(&format!("on a device that does not find this name, use {url}"));
+        }
+        Ok(())
+    }
 }
 
 impl Base {
@@ -26,10 +76,26 @@ impl Base {
     /// A request fails.
     pub async fn of(client: &Client) -> Result<Self> {
         let Me { public_url, home_url, .. } = client.call(GetMe).send().await?;
-        Ok(match public_url.or(home_url) {
-            Some(url) => Self { url, is_local: false },
-            None => Self { url: client.nodes.link_address(), is_local: client.nodes.is_local() },
-        })
+        if let Some(url) = public_url {
+            return Ok(Self { url, is_local: false, home: AddressInfo::default() });
+        }
+        let is_local = home_url.is_none() && client.nodes.is_local();
+        let url = home_url.unwrap_or_else(|| client.nodes.link_address());
+        let is_for_home = !is_local && url.starts_with("http:") && address::is_private(&url);
+        let home = if is_for_home { home_address(client).await? } else { AddressInfo::default() };
+        Ok(Self { url, is_local, home })
+    }
+
+    /// The link to `page`, which begins with a slash.
+    pub fn link(&self, page: &str) -> WebLink {
+        let at = |origin: &String| format!("{origin}{page}");
+        let machine =
+            if address::has_local_name(&self.url) { self.home.numeric_url.as_ref() } else { Some(&self.url) };
+        WebLink {
+            url: at(&self.url),
+            local_url: self.home.local_url.as_ref().map(at),
+            numeric_url: machine.map(at),
+        }
     }
 
     /// Says so if a link does not work everywhere.
@@ -47,6 +113,17 @@ impl Base {
     }
 }
 
+/// How the cluster is reached at home. It is empty if the node's release or the key cannot tell.
+///
+/// # Errors
+/// The request fails.
+pub async fn home_address(client: &Client) -> Result<AddressInfo> {
+    match client.call(GetAddress).send().await {
+        Err(error) if matches!(error.status(), Some(401 | 403 | 404)) => Ok(AddressInfo::default()),
+        answer => answer,
+    }
+}
+
 /// Prints a one-time link that signs a browser in with the caller's permissions.
 ///
 /// # Errors
@@ -54,19 +131,22 @@ impl Base {
 pub async fn open(client: &Client, output: &Output) -> Result<()> {
     let base = Base::of(client).await?;
     let new = NewSignIn { name: "browser".to_owned(), ..NewSignIn::default() };
-    let create = CreateSignIn { home_only: address::has_local_name(&base.url) };
+    let is_first_run = is_first_run(client).await;
+    let offers_name = base.home.local_url.is_some() && !is_first_run;
+    let create = CreateSignIn { home_only: offers_name || address::has_local_name(&base.url) };
     let CreatedSignIn { id, code, expires } = client.call_with(create, &new).send().await?;
     let is_temporary = is_temporary(client, &id).await;
-    let url = if is_temporary {
-        // Only this node knows the code, and the public address may lead to the other.
+    let page = format!("/files/#signin={code}");
+    let link = if is_temporary {
+        // Only this node knows the code, and the public address or the local name may lead to the other.
         let home_url = client.call(GetMe).send().await?.home_url;
-        format!("{}/files/#signin={code}", home_url.unwrap_or_else(|| client.nodes.link_address()))
-    } else if is_first_run(client).await {
-        setup_link(&base.url, &code)
+        WebLink::at(home_url.unwrap_or_else(|| client.nodes.link_address()) + &page)
+    } else if is_first_run {
+        WebLink::at(setup_link(&base.url, &code))
     } else {
-        format!("{}/files/#signin={code}", base.url)
+        base.link(&page)
     };
-    output.print(&json!({ "url": url, "id": id, "expires": expires }), |_| url.clone())?;
+    link.print(output, json!({ "id": id, "expires": expires }))?;
     if is_temporary {
         output.note("this link works once, for ten minutes; one of the two machines is off, so it can only read, for at most 12 hours");
         return Ok(());

@@ -4,7 +4,7 @@
 #
 # Chromium keeps an address for a minute, so only FULL=1 waits for it after every fault.
 . "$(dirname "$0")/../../harness/shell/family.sh"
-demand node npm chromium nft avahi-daemon fusermount3
+demand node npm chromium nft avahi-daemon fusermount3 script
 demand_device /dev/fuse
 unset KEPLER_URL KEPLER_TOKEN XDG_CONFIG_HOME XDG_DATA_HOME XDG_STATE_HOME
 export no_proxy='*' NO_PROXY='*'
@@ -129,6 +129,12 @@ app_key=$(<app-key)
 kepler login "$url" --user anna <password
 [[ $(kepler open) == "$url"*=KPATHOME* ]] || fail "a link to the local name signs in for more than the home"
 kepler login "http://$network.1:3000" --user anna <password
+for command in open 'user add ben' 'share anna/'; do
+  HOME=$work/home1 ip netns exec home1 script --quiet --return --command "kepler $command" screen </dev/null >/dev/null
+  grep -qz "$url/.*http://$network.1:3000/" screen || fail "$command does not give the name and the number: $(cat screen)"
+done
+[[ $(at 1 open) == "http://$network.1:3000"* ]] || fail "a script does not get the number"
+[[ $(at 1 open --json | jq --raw-output .local_url) == "$url"*=KPATHOME* ]] || fail "no home-only link for the name"
 mkdir drive Documents
 kepler mount --foreground drive anna >mount.log 2>&1 3>&- &
 kepler sync --two-way Documents kepler:anna/Documents --watch >sync.log 2>&1 3>&- &
