@@ -72,7 +72,7 @@ pub async fn run(args: Args, output: &Output) -> Result<()> {
 
 /// Runs a command. One that needs no node works whatever address is given.
 async fn run_with(given: LoginOptions, output: &Output, command: Command) -> Result<()> {
-    let client = connect(given.clone());
+    let client = connect(given.clone(), prefers_own_node(&command));
     match command {
         #[cfg(target_os = "linux")]
         Command::Node { flags } => return dev::node(&flags),
@@ -123,6 +123,24 @@ const fn is_for_one_node(command: &Command) -> bool {
         Command::Verify { all } => !*all,
         _ => false,
     }
+}
+
+/// Whether a command shows or uses the view of the node that receives it. On a node's machine, that is the node there.
+const fn prefers_own_node(command: &Command) -> bool {
+    matches!(
+        command,
+        Command::Alert(_)
+            | Command::Backup(_)
+            | Command::Cluster(_)
+            | Command::Doctor
+            | Command::Events { .. }
+            | Command::Health { .. }
+            | Command::Https(_)
+            | Command::Invite(_)
+            | Command::Status
+            | Command::Tasks
+            | Command::Version
+    )
 }
 
 /// Runs a command that needs a cluster.
@@ -244,10 +262,11 @@ async fn run_on(client: Client, output: &Output, command: Command) -> Result<()>
 }
 
 /// A client of the cluster that is given, or else kept.
-async fn connect(given: LoginOptions) -> Result<Client> {
+async fn connect(given: LoginOptions, prefers_own_node: bool) -> Result<Client> {
     // Where there can be none, none is missed.
     let kept = path().ok().map(|path| Login::load(&path)).transpose()?.flatten();
-    Client::locate(given, kept).await
+    let client = Client::locate(given, kept).await?;
+    if prefers_own_node && client.login().is_for_own_node() { client.without_members() } else { Ok(client) }
 }
 
 fn key(output: &Output) -> Result<()> {

@@ -98,6 +98,7 @@ impl Client {
     pub fn new(login: &Login) -> Result<Self> {
         let mut nodes = Nodes::parse(&login.url)?;
         nodes.is_pinned = login.cluster.is_some();
+        nodes.starts_at_own_node = login.is_for_own_node();
         let followed = login.cluster.clone().filter(|cluster| !cluster.keeps_to_url);
         let roaming = followed.map(|cluster| Arc::new(RoamingState::new(cluster, &nodes)));
         if login.token.as_ref().is_some_and(|token| !token.bytes().all(|byte| byte.is_ascii_graphic())) {
@@ -108,6 +109,7 @@ impl Client {
         let builder = || {
             trust
                 .builder()
+                .https_only(nodes.is_pinned && !nodes.starts_at_own_node)
                 .connect_timeout(Duration::from_secs(5))
                 .pool_idle_timeout(IDLE)
                 .redirect(reqwest::redirect::Policy::none())

@@ -1,6 +1,7 @@
 //! Which cluster is asked, and what lets us in: as flags and variables say, else as `kepler login` keeps it.
 //!
 //! Invariant: a saved key goes only to nodes that have the pinned certificate, or without one, to the saved addresses.
+//! The one exception is [`PinnedCluster::own_url`].
 
 mod cluster;
 
@@ -38,7 +39,7 @@ pub struct Login {
     /// Certificates of the authorities that sign theirs, where those are not the system's.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub ca_file: Option<PathBuf>,
-    /// With it, all requests use TLS under the cluster's certificate, although the addresses begin with `http://`.
+    /// With it, requests use TLS under the cluster's certificate, although the addresses begin with `http://`.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub cluster: Option<PinnedCluster>,
 }
@@ -105,6 +106,11 @@ impl Login {
         let (own, asked): (Vec<String>, Vec<String>) = (each(&self.url), each(urls));
         let is_member = |url| self.cluster.as_ref().is_some_and(|cluster| cluster.addresses.contains(url));
         asked.iter().all(|url| own.contains(url) || is_member(url))
+    }
+
+    /// Whether its address is [`PinnedCluster::own_url`].
+    pub fn is_for_own_node(&self) -> bool {
+        self.cluster.as_ref().is_some_and(|cluster| cluster.own_url.as_ref() == Some(&self.url))
     }
 
     /// The pinned certificate, if any of these addresses uses plain HTTP and is known to lead to its cluster.

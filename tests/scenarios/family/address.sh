@@ -154,7 +154,14 @@ install_router 192.168.178
 survives new-router 1 yes
 eventually is_settled
 
-for number in "${machines[@]}"; do at "$number" stop --user >/dev/null; done
+at 1 init --user --set MDNS=on >/dev/null 3>&-
+at 1 stop --user >/dev/null
+eventually at 1 ls anna
+refuses 'no response' at 1 health
+refuses 'no response' at 1 cluster leave
+ok "the login of init reaches the files without its node, and no other node answers for that one"
+
+for number in 2 3; do at "$number" stop --user >/dev/null; done
 install_router 10.0.0
 at 1 start --user >/dev/null 3>&-
 eventually doctor_names_the_move 192.168.178.1

@@ -32,7 +32,11 @@ impl Client {
         if self.roaming.is_none() {
             return Ok(self.clone());
         }
-        let cluster = self.login.cluster.clone().map(PinnedCluster::keeping_to_url);
+        let cluster = if self.login.is_for_own_node() {
+            None
+        } else {
+            self.login.cluster.clone().map(PinnedCluster::keeping_to_url)
+        };
         Ok(Self::new(&Login { cluster, ..self.login.clone() })?.warning_on(self.listener.clone()))
     }
 

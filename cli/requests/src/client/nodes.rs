@@ -26,6 +26,8 @@ pub struct Nodes {
     cursor: Arc<Mutex<Cursor>>,
     /// Whether requests use TLS under the cluster's certificate, whatever the scheme of an address.
     pub(super) is_pinned: bool,
+    /// Whether the first address is that of this machine's node, which is exempt from the pin.
+    pub(super) starts_at_own_node: bool,
 }
 
 /// The addresses by number. No number is reused, so a request under way keeps its node while the list changes.
@@ -84,7 +86,12 @@ impl Nodes {
         let given = urls.len();
         let urls = urls.into_iter().enumerate().collect();
         let table = AddressTable { urls, given, next_number: given, fallback: 0 };
-        Ok(Self { table: Arc::new(Mutex::new(table)), cursor: Arc::default(), is_pinned: false })
+        Ok(Self {
+            table: Arc::new(Mutex::new(table)),
+            cursor: Arc::default(),
+            is_pinned: false,
+            starts_at_own_node: false,
+        })
     }
 
     /// The number of addresses.
@@ -202,8 +209,10 @@ impl Nodes {
 
     /// The URL of a path and query on the node `to`.
     pub(super) fn url_of(&self, to: usize, target: &str) -> Option<Url> {
-        let mut url = Url::parse(&format!("{}{target}", self.address_of(to))).ok()?;
-        if self.is_pinned {
+        let address = self.address_of(to);
+        let mut url = Url::parse(&format!("{address}{target}")).ok()?;
+        let is_own_node = self.starts_at_own_node && address == self.address_of(0);
+        if self.is_pinned && !is_own_node {
             let port = url.port_or_known_default();
             url.set_scheme("https").ok()?;
             url.set_port(port).ok()?;
@@ -291,6 +300,15 @@ mod tests {
             nodes.move_to(nodes.set_learned(&[], learned));
             assert_eq!(nodes.link_address(), link);
         }
+    }
+
+    #[test]
+    fn only_the_own_node_is_exempt_from_the_pin() {
+        let nodes = Nodes::parse("http://127.0.0.1:1").expect("an address");
+        let nodes = Nodes { is_pinned: true, starts_at_own_node: true, ..nodes };
+        let member = nodes.set_learned(&[], "http://127.0.0.1:2");
+        assert_eq!(nodes.url_of(0, "/").expect("a URL").scheme(), "http");
+        assert_eq!(nodes.url_of(member, "/").expect("a URL").scheme(), "https");
     }
 
     #[test]

@@ -37,7 +37,7 @@ pub(super) struct RoamingState {
 impl RoamingState {
     /// Adds the cluster's saved addresses to `nodes`.
     pub fn new(cluster: PinnedCluster, nodes: &Nodes) -> Self {
-        let starts_locally = nodes.is_local();
+        let starts_locally = nodes.is_local() || nodes.starts_at_own_node;
         let typed = nodes.address();
         let first = cluster.substitute(unix_secs()).unwrap_or(&typed);
         nodes.move_to(nodes.set_learned(&cluster.addresses, first));
@@ -105,7 +105,7 @@ fn save(cluster: &PinnedCluster, login: &Login) -> Result<()> {
     let Some(path) = &cluster.file else { return Ok(()) };
     let Some(mut saved) = Login::load(path)? else { return Ok(()) };
     let Some(before) = saved.cluster.replace(cluster.clone()) else { return Ok(()) };
-    if before == *cluster || before.certificate != cluster.certificate || saved.url != login.url {
+    if before == *cluster || !before.is_of_same_login(cluster) || saved.url != login.url {
         return Ok(());
     }
     // After `sudo -E`, the user could not read the file that root has written.

@@ -64,9 +64,7 @@ impl Trust {
             Self::Nobody => builder.tls_certs_only([]),
             Self::System => builder,
             Self::Private(authorities) => builder.tls_certs_only(authorities.clone()),
-            Self::Pinned(certificate) => {
-                builder.tls_backend_preconfigured(super::pin::config(certificate)).https_only(true)
-            }
+            Self::Pinned(certificate) => builder.tls_backend_preconfigured(super::pin::config(certificate)),
         }
     }
 

@@ -25,6 +25,10 @@ pub struct PinnedCluster {
     pub local_name: Option<String>,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     substitute: Option<Substitute>,
+    /// The address of the node that `init` or `join` set up on this machine. It is asked without TLS, because a node with
+    /// an empty disk or a wrong cluster key has no certificate, and must still say what it lacks.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub own_url: Option<String>,
     /// Whether requests keep to the addresses of the login's `url`.
     #[serde(skip)]
     pub keeps_to_url: bool,
@@ -49,6 +53,7 @@ impl PinnedCluster {
             addresses: Vec::new(),
             local_name: None,
             substitute: None,
+            own_url: None,
             keeps_to_url: false,
             file: None,
         }
@@ -78,6 +83,11 @@ impl PinnedCluster {
         if info.local_name.is_some() {
             self.local_name.clone_from(&info.local_name);
         }
+    }
+
+    /// Whether the two differ at most in their hints.
+    pub(crate) fn is_of_same_login(&self, other: &Self) -> bool {
+        self.certificate == other.certificate && self.own_url == other.own_url
     }
 
     /// Whether this address was learned, or has the cluster's local name.

@@ -6,12 +6,14 @@ use std::time::{Duration, Instant};
 use anyhow::{Context as _, Result, bail, ensure};
 use kepler_local::platform::host_name;
 use kepler_local::platform::users::User;
-use kepler_protocol::api::endpoint::{CreateSetupCode, GetAddress, GetCluster, GetStatus};
+use kepler_protocol::api::endpoint::{
+    CreateSetupCode, GetAddress, GetCluster, GetLogin, GetStatus, IssueLoginCertificate,
+};
 use kepler_protocol::api::{Cluster, MemberInfo, Status, setup_link};
 use kepler_protocol::identity::ClusterId;
 use kepler_protocol::invitation::{host_and_port, is_private};
 use kepler_protocol::typed;
-use kepler_requests::login::{self, Login, LoginOptions};
+use kepler_requests::login::{self, Login, LoginOptions, PinnedCluster};
 use kepler_requests::{Cause, Client, ErrorExt as _, Failure};
 use kepler_setup::draft::{Draft, own_address};
 use kepler_setup::service::gateway;
@@ -75,6 +77,13 @@ pub async fn finish(
         draft.settings.set("CLUSTER_ID", &cluster_id.to_string())?;
         draft.settings.save(&draft.service.settings_file())?;
     }
+    if login.url.starts_with("http:")
+        && let Err(error) = pin_login(&client).await
+    {
+        output.note(&format!(
+            "could not add the other machines to this login; repeat `kepler init` later: {error:#}"
+        ));
+    }
     let web = WebAddress::of(&draft.settings, &login.url);
     // The link gives every permission. It must not end up in the log of a script that maintains an existing cluster, or
     // cross the internet unencrypted.
@@ -132,7 +141,29 @@ fn save_login(output: &Output, login: &Login) -> Result<()> {
         std::fs::rename(&path, &aside).with_context(|| format!("rename {}", path.display()))?;
         output.note(&format!("the previous login is now in {}", aside.display()));
     }
-    login.save(&path)
+    // The pin stays, in case the node does not get far enough to give it again.
+    match Login::load(&path)?.and_then(|saved| saved.cluster) {
+        Some(earlier) if login.url.starts_with("http:") => {
+            let mut cluster = PinnedCluster::new(earlier.certificate);
+            cluster.addresses = earlier.addresses;
+            cluster.local_name = earlier.local_name;
+            with_pin(login, cluster).save(&path)
+        }
+        _ => login.save(&path),
+    }
+}
+
+/// Lets the saved login fail over to the other members. On a new cluster this creates the certificate, which needs a
+/// majority.
+async fn pin_login(client: &Client) -> Result<()> {
+    let mut cluster = PinnedCluster::new(client.call(IssueLoginCertificate).send().await?);
+    cluster.learn(&client.call(GetLogin::default()).send().await?);
+    with_pin(client.login(), cluster).save(&login::path()?)
+}
+
+fn with_pin(login: &Login, mut cluster: PinnedCluster) -> Login {
+    cluster.own_url = Some(login.url.clone());
+    Login { cluster: Some(cluster), ..login.clone() }
 }
 
 /// Also logs in the user who typed `sudo`. That runs under their id, so root writes nothing into their home.
