@@ -8,7 +8,7 @@
 //! | [`listings`], [`changes`], [`past`] | pages, the change feed, and reads of history |
 //! | [`members`] | clients of the cluster's other members |
 //! | [`watchdog`] | leaving a node that has stopped responding |
-//! | [`roaming`] | following a pinned cluster to other addresses |
+//! | [`roaming`], [`local_name`] | following a pinned cluster to other addresses |
 //! | [`tls`], [`pin`] | which certificates are trusted |
 
 mod answers;
@@ -18,6 +18,7 @@ mod failover;
 mod json;
 mod lines;
 mod listings;
+mod local_name;
 mod members;
 mod nodes;
 mod past;
@@ -41,6 +42,7 @@ pub use self::failover::Failover;
 use self::json::read_json;
 pub use self::lines::LineReader;
 pub use self::listings::{Page, files, paged};
+use self::local_name::LocalNameResolver;
 pub use self::members::has_open_gateway;
 use self::nodes::Nodes;
 use self::past::Past;
@@ -106,9 +108,13 @@ impl Client {
             return Err(Failure::Usage(why.to_owned()).into());
         }
         let trust = tls::Trust::new(&nodes, login)?;
+        let has_local_name = login.url.split(',').any(address::has_local_name);
         let builder = || {
-            trust
-                .builder()
+            let mut builder = trust.builder();
+            if has_local_name {
+                builder = builder.dns_resolver(LocalNameResolver);
+            }
+            builder
                 .https_only(nodes.is_pinned && !nodes.starts_at_own_node)
                 .connect_timeout(Duration::from_secs(5))
                 .pool_idle_timeout(IDLE)

@@ -126,7 +126,8 @@ browser=$!
 exec 3>faults
 fault=none eventually by_tab
 app_key=$(<app-key)
-kepler login "$url" --user anna <password
+# Without this path, the system resolves no local names.
+LD_LIBRARY_PATH='' kepler login "$url" --user anna <password
 [[ $(kepler open) == "$url"*=KPATHOME* ]] || fail "a link to the local name signs in for more than the home"
 kepler login "http://$network.1:3000" --user anna <password
 for command in open 'user add ben' 'share anna/'; do

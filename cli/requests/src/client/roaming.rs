@@ -1,16 +1,15 @@
 //! Follows a pinned cluster as its members and their addresses change.
 
-use std::net::IpAddr;
 use std::time::{Duration, Instant, UNIX_EPOCH};
 
 use anyhow::Result;
 use kepler_local::platform::files;
 use kepler_protocol::api::LoginInfo;
 use kepler_protocol::api::endpoint::{Endpoint as _, GetLogin};
-use mdns_sd::{HostnameResolutionEvent, IfKind, ScopedIp, ServiceDaemon};
 use parking_lot::Mutex;
 use reqwest::{Method, Url};
 
+use super::local_name::resolve_local_name;
 use super::nodes::Nodes;
 use super::{Client, read_json};
 use crate::login::{Login, PinnedCluster};
@@ -21,9 +20,6 @@ const REPORT_WITHIN: Duration = Duration::from_secs(5);
 
 /// The longest such report that is read, in bytes.
 const MAX_REPORT: usize = 1 << 20;
-
-/// How long multicast DNS has to answer. The query is repeated once in that time.
-const RESOLVE_WITHIN: Duration = Duration::from_millis(2_500);
 
 /// What the clones of a client share to follow their cluster.
 pub(super) struct RoamingState {
@@ -64,7 +60,7 @@ impl Client {
         let member = addresses.first().cloned().unwrap_or_else(|| self.nodes.address());
         if let Some(name) = local_name
             && let Some(port) = Url::parse(&member).ok().and_then(|url| url.port_or_known_default())
-            && let Some(ip) = resolve(&name).await
+            && let Some(ip) = resolve_local_name(&name).await
         {
             self.nodes.move_to(self.nodes.set_learned(&addresses, &format!("http://{ip}:{port}")));
         }
@@ -113,30 +109,6 @@ fn save(cluster: &PinnedCluster, login: &Login) -> Result<()> {
         return Ok(());
     }
     saved.save(&path.canonicalize()?)
-}
-
-/// Asks multicast DNS itself, since many systems do not resolve `.local`. Without an answer the request fails as before.
-async fn resolve(name: &str) -> Option<IpAddr> {
-    let resolver = MulticastResolver(ServiceDaemon::new().ok()?);
-    resolver.0.disable_interface(IfKind::IPv6).ok()?;
-    let events = resolver.0.resolve_hostname(&format!("{name}."), None).ok()?;
-    let first_answer = async {
-        loop {
-            if let HostnameResolutionEvent::AddressesFound(_, found) = events.recv_async().await.ok()? {
-                return found.iter().map(ScopedIp::to_ip_addr).find(IpAddr::is_ipv4);
-            }
-        }
-    };
-    tokio::time::timeout(RESOLVE_WITHIN, first_answer).await.ok()?
-}
-
-/// Ends the daemon's thread, also if the request is cancelled.
-struct MulticastResolver(ServiceDaemon);
-
-impl Drop for MulticastResolver {
-    fn drop(&mut self) {
-        drop(self.0.shutdown());
-    }
 }
 
 fn unix_secs() -> u64 {
