@@ -1,6 +1,7 @@
 //! `kepler login` and `logout`.
 
 use std::io::{self, BufRead as _, IsTerminal as _, Read as _, Write as _};
+use std::time::UNIX_EPOCH;
 
 use anyhow::{Context as _, Result};
 use kepler_local::platform::host_name;
@@ -16,7 +17,7 @@ use serde_json::json;
 
 use super::caller::rights;
 use super::keys::ask_password;
-use super::web_links::is_temporary;
+use super::web_links::{home_address, is_temporary};
 
 /// The longest key that is read, in bytes.
 const MAX_KEY: u64 = 4096;
@@ -58,11 +59,21 @@ pub async fn login(
     let ca_file = login.ca_file.map(std::path::absolute).transpose()?;
     let client = connect(Login { token: login::clean_token(&key), ca_file, ..login }).await?;
     let me = client.call(GetMe).send().await?;
+    let has_temporary_key = match me.id.key() {
+        Some(key) => is_temporary(&client, key).await,
+        None => false,
+    };
     let mut login = client.login().clone();
     if let Some(cluster) = &mut login.cluster
         && me.knows_cluster
     {
         cluster.learn(&client.call(GetLogin::default()).send().await?);
+        cluster.has_temporary_key = has_temporary_key;
+        if has_temporary_key && address::has_local_name(&client.nodes.address()) {
+            // The other machine may take the name when it returns.
+            let machine = home_address(&client).await?.numeric_url;
+            cluster.set_substitute(machine.as_deref(), UNIX_EPOCH.elapsed()?.as_secs());
+        }
     }
     login.save(&path)?;
     let told = json!({ "url": login.url, "id": me.id, "grants": me.grants, "file": path });
@@ -70,9 +81,7 @@ pub async fn login(
         let name = me.user.as_ref().map_or_else(|| me.id.to_string(), |user| user.name.to_string());
         format!("logged in at {} as {name}, with permission to {}", login.url, rights(&me.grants))
     })?;
-    if let Some(key) = me.id.key()
-        && is_temporary(&client, key).await
-    {
+    if has_temporary_key {
         output.note("one of the two machines is off, so this login can only read, for at most 12 hours: log in again when both run");
     }
     if elsewhere.is_some_and(|url| {

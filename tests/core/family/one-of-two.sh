@@ -5,6 +5,7 @@ export TRUSTED_PROXIES=127.0.0.1 REPLICATION_FACTOR=2
 cluster 1
 start 2
 eventually alive 2 kepler
+eventually curl --fail --silent --request POST "$KEPLER_URL/v1/login-certificate"
 
 laptop() { env -u KEPLER_TOKEN -u KEPLER_URL kepler "$@"; }
 # post PATH JSON CURL-FLAG...: a request without a key.
@@ -46,6 +47,7 @@ eventually store anna/c
 reader=$(jq --raw-output .token config/kepler/login.json)
 refuses 'can only read' laptop put password anna/d
 refuses 'can only read' laptop open
+refuses 'login was temporary' laptop --url http://127.0.0.1:3002 ls
 refuses 'can only read' by "$reader" api POST keys '{"grants": []}'
 refuses 'can only read' by "$reader" api DELETE "keys/${device%.*}"
 by "$device" api POST signouts '{}'

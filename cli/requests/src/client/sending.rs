@@ -141,11 +141,16 @@ impl Client {
             reason: None,
         });
         if problem.status == 401 && problem.kind != "wrong-password" {
+            let is_temporary = self.login.cluster.as_ref().is_some_and(|cluster| cluster.has_temporary_key);
             problem.detail = match &self.unused_login {
                 Some(saved) => format!(
                     "{url} needs a key, and your saved login is only for {saved}: use that address in --url or \
                      KEPLER_URL, or run `kepler login {url}`",
                     url = self.nodes.address()
+                ),
+                None if is_temporary => format!(
+                    "{}: your saved login was temporary, because one of the two machines was off; run `kepler login` again",
+                    problem.detail
                 ),
                 None => format!("{}: set --token or KEPLER_TOKEN, or use `kepler login`", problem.detail),
             };

@@ -29,6 +29,9 @@ pub struct PinnedCluster {
     /// an empty disk or a wrong cluster key has no certificate, and must still say what it lacks.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub own_url: Option<String>,
+    /// Whether the key was made while one of two machines was off, so that only the other one knows it.
+    #[serde(default)]
+    pub has_temporary_key: bool,
     /// Whether requests keep to the addresses of the login's `url`.
     #[serde(skip)]
     pub keeps_to_url: bool,
@@ -54,6 +57,7 @@ impl PinnedCluster {
             local_name: None,
             substitute: None,
             own_url: None,
+            has_temporary_key: false,
             keeps_to_url: false,
             file: None,
         }
@@ -87,7 +91,9 @@ impl PinnedCluster {
 
     /// Whether the two differ at most in their hints.
     pub(crate) fn is_of_same_login(&self, other: &Self) -> bool {
-        self.certificate == other.certificate && self.own_url == other.own_url
+        self.certificate == other.certificate
+            && self.own_url == other.own_url
+            && self.has_temporary_key == other.has_temporary_key
     }
 
     /// Whether this address was learned, or has the cluster's local name.
@@ -105,7 +111,7 @@ impl PinnedCluster {
     }
 
     /// Notes which address has answered; `None` for the typed one.
-    pub(crate) fn set_substitute(&mut self, url: Option<&str>, now: u64) {
+    pub fn set_substitute(&mut self, url: Option<&str>, now: u64) {
         if self.substitute(now) != url {
             self.substitute = url.map(|url| Substitute { url: url.to_owned(), since: now });
         }
