@@ -110,7 +110,7 @@ async fn run_with(given: LoginOptions, output: &Output, command: Command) -> Res
         _ => {}
     }
     let client = client.await?.warning_on(output.listener());
-    let client = if is_for_one_node(&command) { client.without_members()? } else { client };
+    let client = if is_for_one_node(&command) { login::typed_node(&client).await? } else { client };
     run_on(client, output, command).await
 }
 

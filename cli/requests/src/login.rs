@@ -86,11 +86,16 @@ impl Login {
     pub fn choose(given: LoginOptions, kept: Option<Self>) -> Self {
         let kept = kept.filter(|kept| given.url.as_ref().is_none_or(|url| kept.is_for(url)));
         let kept = kept.unwrap_or_else(|| Self { url: DEFAULT_URL.to_owned(), ..Self::default() });
-        let cluster = match (&given.url, &given.token) {
+        let mut cluster = match (&given.url, &given.token) {
             (None, _) => kept.cluster,
             (Some(_), None) => kept.cluster.map(PinnedCluster::keeping_to_url),
             (Some(_), Some(_)) => None,
         };
+        if let Some(cluster) = &mut cluster
+            && given.url.as_ref().is_some_and(|url| *url != kept.url)
+        {
+            cluster.node = None;
+        }
         Self {
             url: given.url.unwrap_or(kept.url),
             token: given.token.or(kept.token),

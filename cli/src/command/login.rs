@@ -6,7 +6,9 @@ use std::time::UNIX_EPOCH;
 use anyhow::{Context as _, Result};
 use kepler_local::platform::host_name;
 use kepler_local::platform::terminal::without_echo;
-use kepler_protocol::api::endpoint::{CheckLiveness, CreateSession, GetLogin, GetMe, IssueLoginCertificate};
+use kepler_protocol::api::endpoint::{
+    CheckLiveness, CreateSession, GetLogin, GetMe, GetStatus, IssueLoginCertificate,
+};
 use kepler_protocol::api::{LoginCertificate, NewSession, Problem, Token};
 use kepler_protocol::typed;
 use kepler_requests::login::{self, Login, LoginOptions, PinnedCluster};
@@ -68,6 +70,9 @@ pub async fn login(
         && me.knows_cluster
     {
         cluster.learn(&client.call(GetLogin::default()).send().await?);
+        if client.nodes.is_one_machine() {
+            cluster.node = Some(client.call(GetStatus).send().await?.id);
+        }
         cluster.has_temporary_key = has_temporary_key;
         if has_temporary_key && address::has_local_name(&client.nodes.address()) {
             // The other machine may take the name when it returns.
@@ -170,6 +175,24 @@ async fn ask_without_key(login: &Login) -> Result<Option<Problem>> {
 /// Whether the node refuses plain HTTP. That refusal has no type of its own.
 async fn needs_https(login: &Login) -> Result<bool> {
     Ok(ask_without_key(login).await?.is_some_and(|refusal| refusal.detail.contains("write https://")))
+}
+
+/// A client of the node at the typed address, unless another node had that address at the login.
+pub async fn typed_node(client: &Client) -> Result<Client> {
+    let client = client.without_members()?;
+    let Some(expected) = client.login().cluster.as_ref().and_then(|cluster| cluster.node) else {
+        return Ok(client);
+    };
+    let found = client.call(GetStatus).send().await?.id;
+    if found == expected {
+        return Ok(client);
+    }
+    let why = format!(
+        "this command acts on one machine, and {} was {expected} when you logged in, but is {found} now: \
+         find the machine in `kepler cluster members`, and run `kepler login` with its address",
+        client.nodes.address()
+    );
+    Err(Failure::Usage(why).into())
 }
 
 /// Explains why the default address does not answer on a computer that has neither a login nor a node.

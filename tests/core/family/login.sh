@@ -46,7 +46,14 @@ refuses cancelled script --quiet --return --command 'kepler login' /dev/null <<<
 grep 'has changed' <(XDG_CONFIG_HOME=$work/altered laptop login <<<"$api_token" 2>&1)
 ok 'commands and the sync go on at machines that joined later, past another cluster'
 
-crash 2 3 4
+crash 2 4
+configure 2 HTTP_PORT=3001
+start 2
+refuses 'was n1 when you logged in, but is n2 now' laptop cluster leave --no-wait
+laptop --url http://127.0.0.1:3003 disk list
+ok 'a command for one node refuses another member at its address'
+
+crash 2 3
 CLUSTER_KEY=$(kepler key generate),$CLUSTER_KEY START_PROBE=healthz start 3
 eventually laptop cat docs/a
 grep -F 127.0.0.1:3002 $saved

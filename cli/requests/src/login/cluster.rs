@@ -3,6 +3,7 @@
 use std::path::PathBuf;
 
 use kepler_protocol::api::{LoginCertificate, LoginInfo};
+use kepler_protocol::node_id::NodeId;
 use reqwest::Url;
 use serde::{Deserialize, Serialize};
 
@@ -32,6 +33,9 @@ pub struct PinnedCluster {
     /// Whether the key was made while one of two machines was off, so that only the other one knows it.
     #[serde(default)]
     pub has_temporary_key: bool,
+    /// The node that had the typed address at the login.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub node: Option<NodeId>,
     /// Whether requests keep to the addresses of the login's `url`.
     #[serde(skip)]
     pub keeps_to_url: bool,
@@ -58,6 +62,7 @@ impl PinnedCluster {
             substitute: None,
             own_url: None,
             has_temporary_key: false,
+            node: None,
             keeps_to_url: false,
             file: None,
         }
@@ -93,6 +98,7 @@ impl PinnedCluster {
     pub(crate) fn is_of_same_login(&self, other: &Self) -> bool {
         self.certificate == other.certificate
             && self.own_url == other.own_url
+            && self.node == other.node
             && self.has_temporary_key == other.has_temporary_key
     }
 
