@@ -43,6 +43,7 @@ use self::json::read_json;
 pub use self::lines::LineReader;
 pub use self::listings::{Page, files, paged};
 use self::local_name::LocalNameResolver;
+pub use self::local_name::resolve_local_name;
 pub use self::members::has_open_gateway;
 use self::nodes::Nodes;
 use self::past::Past;

@@ -25,7 +25,7 @@ mod notice;
 
 pub use self::client::{
     Call, Client, Failover, LineReader, Page, SILENCE, ScopedPage, files, has_open_gateway, paged,
-    peer_certificate,
+    peer_certificate, resolve_local_name,
 };
 pub use self::condition::Condition;
 pub use self::failure::{Cause, Effect, ErrorExt, Failure};

@@ -119,6 +119,12 @@ at 2 alert remove "$alert" >/dev/null
 eventually is_quiet_for "$(scaled 130 12)"
 echo "measured: the idle cluster sent $idle_packets multicast packets in $(scaled 130 12) s, and $(count_multicast) before"
 
+! grep 'UDP 5353' <(at 1 doctor) || fail "doctor misses a name that is answered"
+ip netns exec home1 nft 'table ip faults { chain in { type filter hook input priority 0; udp dport 5353 drop; }; }'
+refuses 'open UDP 5353' at 2 doctor
+reconnect 1
+ok "doctor finds a firewall that hides the name"
+
 token=$(sed -n 's/^API_TOKEN=//p' home1/.config/kepler/kepler.env)
 mkfifo faults
 node "$root/tests/scenarios/family/address.mjs" "$url" "http://$network.1:3000" "$token" <faults &

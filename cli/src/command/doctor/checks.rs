@@ -22,7 +22,7 @@ const LOCAL_CLOCK_MS: u64 = 5 * 60_000;
 /// Runs every check.
 pub fn run(survey: &Survey, machine: Option<&Machine>) -> Vec<Check> {
     let checks = [
-        ("ports", ports(survey)),
+        ("ports", ports(survey).into_iter().chain(local_name(survey, machine)).collect()),
         ("peers", isolation::cause(survey, machine).map_or_else(|| peers(survey), |cause| vec![cause])),
         ("clocks", clocks(survey)),
         ("file-system", file_systems(survey)),
@@ -107,6 +107,15 @@ fn ports(survey: &Survey) -> Vec<Finding> {
         }
     }
     findings
+}
+
+/// A computer without a node may be outside the home's network, so it gets only a note.
+fn local_name(survey: &Survey, machine: Option<&Machine>) -> Option<Finding> {
+    let name = survey.unanswered_name.as_ref()?;
+    let severity = if machine.is_some() { Severity::Warning } else { Severity::Note };
+    let problem = format!("no machine answers for {name} in this network");
+    let fix = "open UDP 5353 on every machine at home, and check that the network passes multicast";
+    Some(finding(severity, &[], problem, fix))
 }
 
 fn peers(survey: &Survey) -> Vec<Finding> {
@@ -424,6 +433,7 @@ mod tests {
                 https: Ok(Default::default()),
                 shows_usage: true,
                 moved_from: None,
+                unanswered_name: None,
                 advice: Ok(Vec::new()),
                 now: UnixMillis(NOW),
                 health,
@@ -458,6 +468,7 @@ mod tests {
                 https: Ok(Default::default()),
                 shows_usage: true,
                 moved_from: None,
+                unanswered_name: None,
                 advice: Ok(Vec::new()),
                 now: UnixMillis(NOW),
                 health,
@@ -487,6 +498,7 @@ mod tests {
                 https: Ok(Default::default()),
                 shows_usage: true,
                 moved_from: None,
+                unanswered_name: None,
                 advice: Ok(Vec::new()),
                 now,
                 health,
@@ -526,6 +538,7 @@ mod tests {
             https: Err("502".to_owned()),
             shows_usage: true,
             moved_from: None,
+            unanswered_name: None,
             advice: Err("502".to_owned()),
             now: UnixMillis(NOW),
             health: Health::default(),

@@ -6,11 +6,13 @@ use std::time::{Duration, SystemTime};
 use anyhow::Result;
 use futures::StreamExt as _;
 use kepler_protocol::api::endpoint::{GetAddress, GetCluster, GetHttps, GetRedundancy, GetStatus};
-use kepler_protocol::api::{Advice, Cluster, Health, HttpsStatus, MemberInfo, NodeStatus, Status};
+use kepler_protocol::api::{
+    AddressInfo, Advice, Cluster, Health, HttpsStatus, MemberInfo, NodeStatus, Status,
+};
 use kepler_protocol::invitation::is_private;
 use kepler_protocol::node_id::NodeId;
 use kepler_protocol::time::UnixMillis;
-use kepler_requests::{Client, ErrorExt as _, Failure, peer_certificate};
+use kepler_requests::{Client, ErrorExt as _, Failure, address, peer_certificate, resolve_local_name};
 use kepler_terminal::output::Output;
 
 use tokio::net::TcpStream;
@@ -25,6 +27,8 @@ const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
 const REPORT_TIMEOUT: Duration = Duration::from_secs(30);
 /// How many members are probed at once.
 const CONCURRENCY: usize = 8;
+/// How often the local name is asked for. Together, the lookups outlast its move to another machine.
+const NAME_LOOKUPS: usize = 3;
 
 /// Everything that the checks look at.
 pub struct Survey {
@@ -46,6 +50,8 @@ pub struct Survey {
     pub advice: Result<Vec<Advice>, String>,
     /// The previous address of the node that was asked, if it has heard from no member since that changed.
     pub moved_from: Option<Ipv4Addr>,
+    /// The cluster's local name, if it has one and this machine gets no answer for it.
+    pub unanswered_name: Option<String>,
 }
 
 /// A member, as seen from this machine.
@@ -130,9 +136,10 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
         Err(error) => Err(format!("{error:#}")),
     };
     // An earlier release cannot tell. Its silent members are reported all the same.
-    let moved_from = client.call(GetAddress).send().await.ok().and_then(|address| address.moved_from);
+    let home = client.call(GetAddress).send().await.unwrap_or_default();
     Ok(Survey {
-        moved_from,
+        moved_from: home.moved_from,
+        unanswered_name: unanswered_name(client, &home).await,
         advice,
         asked: status.id,
         now,
@@ -142,6 +149,19 @@ pub async fn take(client: &Client, output: &Output) -> Result<Survey> {
         https,
         shows_usage,
     })
+}
+
+async fn unanswered_name(client: &Client, home: &AddressInfo) -> Option<String> {
+    if home.local_url.is_none() || !address::is_private(&client.nodes.address()) {
+        return None;
+    }
+    let name = home.cluster_id?.local_name();
+    for _ in 0..NAME_LOOKUPS {
+        if resolve_local_name(&name).await.is_some() {
+            return None;
+        }
+    }
+    Some(name)
 }
 
 async fn report(client: &Client) -> Result<Report> {

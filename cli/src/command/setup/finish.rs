@@ -286,6 +286,9 @@ fn describe(report: &Report, web: &WebAddress, settings: &Settings, me: &MemberI
         let (tcp, udp) = (me.transfer_port, me.gossip_port);
         lines.push(format!("  machines  connect to {host}, on TCP port {tcp} and UDP port {udp}"));
     }
+    if report.local_url.is_some() {
+        lines.push("  firewall  the bookmark needs UDP port 5353 open on every machine".to_owned());
+    }
     lines.push(String::new());
     lines.extend(web.advice());
     if !report.starts_at_boot {
