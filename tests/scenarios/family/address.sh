@@ -169,6 +169,8 @@ refuses 'no response' at 1 cluster leave
 ok "the login of init reaches the files without its node, and no other node answers for that one"
 
 for number in 2 3; do at "$number" stop --user >/dev/null; done
+# A node that stops logs no release, so is_holder would find its old claim.
+truncate --size 0 home[123]/.local/state/kepler/node.log
 install_router 10.0.0
 at 1 start --user >/dev/null 3>&-
 eventually doctor_names_the_move 192.168.178.1
