@@ -251,7 +251,7 @@ pub enum WriteError {
     #[error("the nodes that should store it have full disks or have used up their CAPACITY")]
     NoRoom,
     /// An upload of so many bytes was refused before its body.
-    #[error("{} do not fit on the nodes' disks or within their CAPACITY", ByteSize(*.0))]
+    #[error("{} do not fit on the nodes' disks beside their reserve, or within their CAPACITY", ByteSize(*.0))]
     NoRoomFor(u64),
     /// The member that holds everything until a redundancy is chosen is full.
     #[error("{0} is full, and the other members store nothing until you run `kepler cluster redundancy`")]
