@@ -52,7 +52,7 @@ async fn a_refused_upload_gives_its_room_back_evicts_nothing_and_is_not_tried_ag
     ensure!(status_before_body(node, "large", 47 * MIB).await? == 507);
     ensure!(status_before_body(node, "large", 44 * MIB).await? == 100, "its content may be stored");
     let mut interrupted = send_head(node, "large", 44 * MIB).await?;
-    interrupted.write_all(&random_bytes(2, 44 * MIB)[..9 * MIB]).await?;
+    interrupted.write_all(&random_bytes(2, 44 * MIB)[..8 * MIB + MIB / 2]).await?;
     until_each_holds(&cluster, 16).await?;
     drop(interrupted);
     user.exits(1, &["put", "large", "large"])?;
