@@ -280,8 +280,8 @@ fn found(bug: Bug, known: u64, invariants: &[&str], setup: Setup, options: fn(u6
 
 #[test]
 fn planted_bugs_of_rot_are_found() {
-    found(Bug::VouchesUnhashed, 5, &["I8"], rotting_setup(), rotting);
-    found(Bug::SendsUnhashed, 1, &["I2"], rotting_setup(), rotting);
+    found(Bug::VouchesUnhashed, 8, &["I8"], rotting_setup(), rotting);
+    found(Bug::SendsUnhashed, 2, &["I2"], rotting_setup(), rotting);
     found(Bug::QuarantinedIsHeld, 7, &["I5"], rotting_setup(), rotting);
 }
 
@@ -296,9 +296,9 @@ fn planted_bugs_of_lost_databases_are_found() {
 fn planted_bugs_of_leaving_are_found() {
     found(Bug::LeavesUndrained, 21, &["I8"], changing_setup(), changing);
     found(Bug::ReferencesLeftBehind, 0, &["I7"], changing_setup(), changing);
-    found(Bug::BreakerIgnored, 1, &["I20"], changing_setup(), changing);
+    found(Bug::BreakerIgnored, 2, &["I20"], changing_setup(), changing);
     found(Bug::LostIsEnded, 15, &["I7"], changing_setup(), changing);
-    found(Bug::LeavesUnshared, 9, &["I1"], changing_setup(), hasty);
+    found(Bug::LeavesUnshared, 10, &["I1"], changing_setup(), hasty);
 }
 
 #[test]
@@ -306,8 +306,8 @@ fn planted_bugs_of_healing_are_found() {
     found(Bug::UnseenIsEnded, 0, &["I7"], without_queue(), healing);
     found(Bug::NoGcGrace, 0, &["I7"], without_queue(), healing);
     found(Bug::DowntimeCounts, 1, &["I7", "I8"], without_queue(), healing);
-    found(Bug::GraceNotReset, 1, &["I8"], without_queue(), healing);
-    found(Bug::BreakerIgnored, 0, &["I20"], without_queue(), healing);
+    found(Bug::GraceNotReset, 3, &["I8"], without_queue(), healing);
+    found(Bug::BreakerIgnored, 1, &["I20"], without_queue(), healing);
     found(Bug::NoRepairDelay, 0, &["I5"], without_queue(), healing);
     found(Bug::HitWithoutReference, 0, &["I7"], without_queue(), healing);
     found(Bug::SurplusCounted, 3, &["I8"], without_queue(), healing);

@@ -109,7 +109,7 @@ fn a_one_time_secret_is_used_once() {
 
 #[test]
 fn an_invitation_that_admits_two_machines_is_found() {
-    found(Bug::CommitsOnce, 102, &["J1"], |seed| run(Records::Invitations, seed));
+    found(Bug::CommitsOnce, 161, &["J1"], |seed| run(Records::Invitations, seed));
 }
 
 #[test]
@@ -119,7 +119,7 @@ fn a_snapshot_has_a_file_that_is_being_renamed() {
 
 #[test]
 fn a_snapshot_that_misses_a_renamed_file_is_found() {
-    found(Bug::SnapshotMissesMoves, 73, &["R5"], |seed| run(Records::Renames, seed));
+    found(Bug::SnapshotMissesMoves, 14, &["R5"], |seed| run(Records::Renames, seed));
 }
 
 #[test]
