@@ -32,5 +32,8 @@ rm -r disk
 serves_files
 eventually compgen -G 'second/database-copies/*.db'
 crash 1
-exports_files second
-ok 'a drain moves them, and one disk is enough to export them'
+# A small chunk that arrives faster than packs move gets a file of its own, which the drain may put on either disk.
+mkdir own-files
+mv system/node/chunks own-files
+exports_files second own-files
+ok 'a drain moves them, and one disk is enough to export all packs'
