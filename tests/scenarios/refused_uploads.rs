@@ -51,15 +51,15 @@ async fn a_refused_upload_gives_its_room_back_evicts_nothing_and_is_not_tried_ag
 
     ensure!(status_before_body(node, "large", 47 * MIB).await? == 507);
     ensure!(status_before_body(node, "large", 44 * MIB).await? == 100, "its content may be stored");
-    let mut interrupted = send_head(node, "large", 44 * MIB).await?;
-    interrupted.write_all(&random_bytes(2, 44 * MIB)[..8 * MIB + MIB / 2]).await?;
-    until_each_holds(&cluster, 16).await?;
-    drop(interrupted);
     user.exits(1, &["put", "large", "large"])?;
     until_each_holds(&cluster, 8).await?;
     ensure!(status_before_body(node, "large", 44 * MIB).await? == 507);
 
-    // A pipe goes in parts, of which the first fits.
+    let mut interrupted = send_head(node, "piped", 44 * MIB).await?;
+    interrupted.write_all(&random_bytes(2, 44 * MIB)[..8 * MIB + MIB / 2]).await?;
+    until_each_holds(&cluster, 16).await?;
+    drop(interrupted);
+    // A pipe goes in parts. The first fits, and shares its chunks with the interrupted upload.
     let piped = user.sh("cat large | kepler put - piped")?;
     ensure!(text(&piped.stderr).contains("CAPACITY"), "{piped:?}");
     until_each_holds(&cluster, 8).await?;
