@@ -14,6 +14,7 @@
 //! | [`sweep`], [`schedule`] | the passes that end past versions, and when they run |
 //! | [`agenda`], `ledger` | which names a pass or a count has to read again |
 //! | [`space`] | what a folder's history takes, what that counts against its quota, and whose history goes first |
+//! | [`busy_files`] | which writes a folder refuses when its protected history exceeds its quota |
 //! | [`steady_clock`] | when the sweep believes a clock that has jumped |
 //! | [`purge`] | what an admin's purge destroys |
 //! | [`folders`] | what history means for moving a folder and deleting a bucket |
@@ -27,6 +28,7 @@
 pub mod agenda;
 pub mod as_of;
 pub mod bucket;
+pub mod busy_files;
 pub mod calls;
 pub mod folders;
 mod ledger;

@@ -7,6 +7,8 @@ use std::sync::Arc;
 
 use kepler_types::time::UnixMillis;
 
+use super::busy_files::BusyFiles;
+
 /// The versions in a range while there are few ranges.
 const LEAST_RANGE: u64 = if cfg!(test) { 2 } else { 32 };
 
@@ -87,13 +89,21 @@ pub(super) struct Ledger {
     checked_to: Option<Arc<str>>,
     /// The ranges in which the last pass found something else than expected.
     differences: Vec<NameRange>,
+    /// Only the count of a quota fills this.
+    pub busy_files: BusyFiles,
 }
 
 impl Default for Ledger {
     /// A ledger in which everything is still to be read.
     fn default() -> Self {
         let all = Section { finding: Finding { due: AT_ONCE, ..Finding::default() }, ..Section::default() };
-        Self { sections: vec![all], range_cost: LEAST_RANGE, checked_to: None, differences: Vec::new() }
+        Self {
+            sections: vec![all],
+            range_cost: LEAST_RANGE,
+            checked_to: None,
+            differences: Vec::new(),
+            busy_files: BusyFiles::default(),
+        }
     }
 }
 

@@ -14,6 +14,7 @@ use kepler_types::time::UnixMillis;
 use kepler_types::version::{Content, Version, head};
 
 use super::agenda::Agenda;
+use super::busy_files::BusyFiles;
 use super::calls::{Time, timeline};
 use super::ledger::{Finding, earliest};
 use super::policy::Policies;
@@ -28,6 +29,8 @@ use crate::procedure::{Calls, Procedure, Stop};
 pub struct HistoryUsage {
     /// By folder.
     pub folders: BTreeMap<Name, HistoryBytes>,
+    /// By folder.
+    pub busy_files: BTreeMap<Name, BusyFiles>,
     /// The versions that were read, as a measure of the cost.
     pub examined: u64,
     /// When a figure may change although nothing is written.
@@ -46,12 +49,15 @@ pub fn count(mut agenda: Agenda, folders: Vec<Name>, now: UnixMillis) -> Procedu
         let mut counted = HistoryUsage { examined: rules.cost(), agenda, ..HistoryUsage::default() };
         for name in &folders {
             let mut scales = Scales::new(Folder::of(name));
-            let mut revision = ledgers.remove(&scales.folder).unwrap_or_default().revise(now, folders.len());
+            let mut ledger = ledgers.remove(&scales.folder).unwrap_or_default();
+            let mut busy_files = std::mem::take(&mut ledger.busy_files);
+            let mut revision = ledger.revise(now, folders.len());
             while let Some(range) = revision.next_range() {
+                busy_files.forget(&range);
                 let mut walk = Walk::range(name.as_str(), range, false);
                 while let Some(timeline) = walk.next(&calls).await? {
                     let finding = match walk.case(&calls, &rules, &timeline).await? {
-                        Ok(case) => count_case(&calls, &case, &mut scales, now).await?,
+                        Ok(case) => count_case(&calls, &case, &mut scales, &mut busy_files, now).await?,
                         Err(_) => count_undecided(&timeline, now),
                     };
                     let cost = rules.cost_of(&timeline);
@@ -59,7 +65,9 @@ pub fn count(mut agenda: Agenda, folders: Vec<Name>, now: UnixMillis) -> Procedu
                     revision.add(timeline.name.as_str(), Finding { cost, ..finding });
                 }
             }
-            let ledger = revision.finish();
+            let mut ledger = revision.finish();
+            counted.busy_files.insert(name.clone(), busy_files.clone());
+            ledger.busy_files = busy_files;
             let Finding { due, pinned, ordinary, protected, .. } = ledger.total();
             let pinned = can_pin(&rules, &scales.folder).then_some(pinned);
             counted.folders.insert(name.clone(), HistoryBytes { pinned, ordinary, protected });
@@ -75,6 +83,7 @@ async fn count_case(
     calls: &Calls,
     case: &Case<'_>,
     scales: &mut Scales,
+    busy_files: &mut BusyFiles,
     now: UnixMillis,
 ) -> Result<Finding, Stop> {
     let time = Time { agreed: now, own: now };
@@ -82,7 +91,11 @@ async fn count_case(
     let mut pinned = 0_u64;
     let mut load = Load::default();
     for (verdict, bytes) in verdicts.iter().zip(scales.weigh(calls, case.timeline, &verdicts).await?) {
-        match Urgency::of(*verdict, now) {
+        let urgency = Urgency::of(*verdict, now);
+        if urgency == Some(Urgency::Protected) && bytes > 0 {
+            busy_files.add(&case.timeline.name, bytes);
+        }
+        match urgency {
             Some(urgency) => load.add(urgency, bytes),
             None if *verdict == Verdict::InBackup => {}
             None => pinned = pinned.saturating_add(bytes),
