@@ -297,7 +297,7 @@ impl Trouble {
             | WriteError::SoleHolderFull(_)
             | WriteError::TooManyLocks
             | WriteError::OverQuota(_)
-            | WriteError::FullOfHistory(_) => {
+            | WriteError::FullOfHistory(..) => {
                 self.explain(error.to_string());
                 FsError::InsufficientStorage
             }

@@ -340,7 +340,7 @@ impl From<WriteError> for Failure {
                 let remedy = "delete files, snapshots or S3 versions there, or raise the quota";
                 Self::over_quota(format!("{error}, so this write does not fit: {remedy}"), quota.clone())
             }
-            WriteError::FullOfHistory(ref quota) => Self::over_quota(error.to_string(), quota.clone()),
+            WriteError::FullOfHistory(ref quota, _) => Self::over_quota(error.to_string(), quota.clone()),
             WriteError::Body(error) => error.into(),
             WriteError::Read(error) => error.into(),
             WriteError::Store(cause) => Self::internal(cause),
@@ -355,7 +355,7 @@ impl From<WriteError> for Failure {
 /// The causes that a client may want to explain in its own words.
 const fn reason_of(error: &WriteError) -> Option<&'static str> {
     Some(match error {
-        WriteError::FullOfHistory(_) => "history-full",
+        WriteError::FullOfHistory(..) => "history-full",
         WriteError::Taken(_) => "exists",
         WriteError::Busy(_)
         | WriteError::KeepsChanging(_)

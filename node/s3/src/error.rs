@@ -122,7 +122,7 @@ pub fn write_error(error: WriteError) -> S3Error {
         WriteError::SoleHolderFull(_)
         | WriteError::TooManyLocks
         | WriteError::OverQuota(_)
-        | WriteError::FullOfHistory(_) => full(error),
+        | WriteError::FullOfHistory(..) => full(error),
         WriteError::Body(BodyError::Mismatch(CHUNK_SIGNATURE | TRAILER_SIGNATURE)) => {
             s3_error!(SignatureDoesNotMatch, "{error}")
         }

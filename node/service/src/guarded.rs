@@ -273,8 +273,8 @@ impl GuardedServices {
             WriteError::OverQuota(quota) => {
                 WriteError::OverQuota(quota.filter(|quota| may_read(&quota.folder)))
             }
-            WriteError::FullOfHistory(quota) => {
-                WriteError::FullOfHistory(quota.filter(|quota| may_read(&quota.folder)))
+            WriteError::FullOfHistory(Some(quota), _) if !may_read(&quota.folder) => {
+                WriteError::FullOfHistory(None, None)
             }
             WriteError::Busy(folder) if !may_read(&folder) => {
                 WriteError::NotReady("another operation on the folder is in progress".to_owned())

@@ -263,8 +263,9 @@ pub enum WriteError {
     #[error("{}", describe_full_quota(.0.as_ref()))]
     OverQuota(Option<Quota>),
     /// A folder's history exceeds its quota and cannot be evicted yet; `None` if the caller may not read that folder.
-    #[error("{}", describe_full_history(.0.as_ref()))]
-    FullOfHistory(Option<Quota>),
+    /// The name is that of its busiest file.
+    #[error("{}", describe_full_history(.0.as_ref(), .1.as_ref()))]
+    FullOfHistory(Option<Quota>, Option<Name>),
     /// The upload ended early.
     #[error(transparent)]
     Body(#[from] BodyError),
@@ -307,7 +308,7 @@ impl WriteError {
         self.is_lack_of_room()
             || matches!(
                 self,
-                Self::OverQuota(_) | Self::FullOfHistory(_) | Self::Body(BodyError::TooLarge(_))
+                Self::OverQuota(_) | Self::FullOfHistory(..) | Self::Body(BodyError::TooLarge(_))
             )
     }
 
@@ -431,7 +432,7 @@ fn describe_full_quota(quota: Option<&Quota>) -> String {
     format!("the quota of {} is {limit}, of which {} are used", quota.folder, in_units_of(quota, quota.used))
 }
 
-fn describe_full_history(quota: Option<&Quota>) -> String {
+fn describe_full_history(quota: Option<&Quota>, busiest: Option<&Name>) -> String {
     const FILES: &str = "the recently deleted and overwritten files";
     let Some(quota) = quota else {
         return format!(
@@ -442,10 +443,16 @@ fn describe_full_history(quota: Option<&Quota>) -> String {
     let limit = in_units_of(quota, quota.bytes);
     let folder = quota.folder.as_str();
     let end_of_flags = if folder.starts_with('-') { "-- " } else { "" };
+    let (cause, purged) = match busiest {
+        Some(file) => (
+            format!("{file} is saved too often, so "),
+            format!("{end_of_flags}{}", shell_word(file.as_str())),
+        ),
+        None => (String::new(), format!("-r {end_of_flags}{}", shell_word(folder))),
+    };
     format!(
-        "{FILES} in {folder} take {history}, more than its quota of {limit}: wait until they are older than the minimum that \
-         `kepler history` shows, run `kepler rm --purge --keep-current -r {end_of_flags}{}`, or ask an admin to raise the quota",
-        shell_word(folder)
+        "{cause}{FILES} in {folder} take {history}, more than its quota of {limit}: wait until they are older than the minimum that \
+         `kepler history` shows, run `kepler rm --purge --keep-current {purged}`, or ask an admin to raise the quota"
     )
 }
 

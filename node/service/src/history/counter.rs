@@ -57,6 +57,7 @@ impl RunningCount {
             }
             self.counted =
                 base.procedures.run(space::count(self.counted.agenda.clone(), folders, now), None).await?;
+            base.admission.set_busy_files(std::mem::take(&mut self.counted.busy_files));
             self.not_before = self.effort.spend(store.now(), self.counted.examined);
         }
         store.quotas().set_history(&before, self.counted.folders.clone());

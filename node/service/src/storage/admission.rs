@@ -4,10 +4,12 @@
 //! read; any other is refused once it has outgrown the room. History is counted in the background, so a write that
 //! the last count would refuse first asks for a new one.
 
+use std::collections::BTreeMap;
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 use std::time::Duration;
 
+use kepler_records::history::busy_files::BusyFiles;
 use kepler_store::Store;
 use kepler_types::name::Name;
 use kepler_types::quota::{Quota, UnderWay};
@@ -33,6 +35,8 @@ pub struct Admission {
     under_way: Mutex<UnderWay>,
     /// The bytes of all reservations that have ended. It wraps around.
     ended_bytes: AtomicU64,
+    /// By the folders of the quotas, as last counted.
+    busy_files: Mutex<BTreeMap<Name, BusyFiles>>,
     ask: mpsc::Sender<Recount>,
     asked: tokio::sync::Mutex<mpsc::Receiver<Recount>>,
 }
@@ -45,7 +49,18 @@ pub struct Recount {
 impl Admission {
     pub fn new(store: Store) -> Self {
         let (ask, asked) = mpsc::channel(MAX_RECOUNTS);
-        Self { store, under_way: Mutex::default(), ended_bytes: AtomicU64::new(0), ask, asked: asked.into() }
+        Self {
+            store,
+            under_way: Mutex::default(),
+            ended_bytes: AtomicU64::new(0),
+            busy_files: Mutex::default(),
+            ask,
+            asked: asked.into(),
+        }
+    }
+
+    pub fn set_busy_files(&self, by_folder: BTreeMap<Name, BusyFiles>) {
+        *self.busy_files.lock() = by_folder;
     }
 
     /// Waits for a request to count history, and takes all that there are.
@@ -225,16 +240,32 @@ impl QuotaReservation {
             if !quota.admits(more, under_way.before(number, &quota.folder).saturating_add(missed)) {
                 return Err(WriteError::OverQuota(Some(quota.clone())));
             }
-            let is_moved_within =
-                self.moved.as_ref().is_some_and(|from| from.as_str().starts_with(quota.folder.as_str()));
-            if quota.is_full_of_history() && bytes > 0 && !is_moved_within {
-                return Err(WriteError::FullOfHistory(Some(quota.clone())));
+            if quota.is_full_of_history() && bytes > 0 {
+                self.check_history(quota, bytes, freed)?;
             }
         }
         // No folder grows by more than the one where the least is freed.
         let least = quotas.iter().map(|(_, freed)| *freed).min();
         under_way.correct(number, least.map_or(0, |least| bytes.saturating_sub(least)));
         self.room = if least.is_some() { bytes } else { u64::MAX };
+        Ok(())
+    }
+
+    /// Decides on a write to a folder whose protected history exceeds its quota.
+    fn check_history(&self, quota: &Quota, bytes: u64, freed: u64) -> Result<(), WriteError> {
+        let busy = self.admission.busy_files.lock().get(&quota.folder).cloned().unwrap_or_default();
+        let is_moved_within =
+            self.moved.as_ref().is_some_and(|from| from.as_str().starts_with(quota.folder.as_str()));
+        let is_refused = if is_moved_within {
+            // Many programs save by moving a temporary file over the old one.
+            let replaces_file = freed > bytes;
+            replaces_file && busy.refuses(quota, &self.name)
+        } else {
+            busy.refuses_all(quota) || busy.refuses(quota, &self.name)
+        };
+        if is_refused {
+            return Err(WriteError::FullOfHistory(Some(quota.clone()), busy.busiest(quota).cloned()));
+        }
         Ok(())
     }
 }

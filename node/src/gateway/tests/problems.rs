@@ -66,13 +66,13 @@ fn refusals_for_lack_of_space_give_sizes_with_units_and_exact_numbers_in_json() 
             "512.0 KiB are free and 1.0 GiB are kept in reserve",
         ),
         (WriteError::AtCapacity { held: 7 << 20, capacity: 8 << 20 }, "holds 7.0 MiB of the 8.0 MiB that"),
-        (WriteError::FullOfHistory(Some(quota.clone())), "`kepler rm --purge --keep-current -r 'a/'`"),
+        (WriteError::FullOfHistory(Some(quota.clone()), None), "`kepler rm --purge --keep-current -r 'a/'`"),
         (WriteError::OverQuota(Some(quota.clone())), "is 10.0 GiB, of which 1.5 GiB are used"),
         (
-            WriteError::FullOfHistory(Some(quota.clone())),
+            WriteError::FullOfHistory(Some(quota.clone()), None),
             "in a/ take 11.0 GiB, more than its quota of 10.0 GiB: wait",
         ),
-        (WriteError::FullOfHistory(None), "in a parent folder exceed its quota: wait"),
+        (WriteError::FullOfHistory(None, None), "in a parent folder exceed its quota: wait"),
     ] {
         // S3 sends this text.
         assert!(error.to_string().contains(expected), "{error}");

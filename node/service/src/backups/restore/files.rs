@@ -269,7 +269,7 @@ impl<'a, 'r> Files<'a, 'r> {
             Err(
                 error @ (WriteError::Body(_)
                 | WriteError::OverQuota(_)
-                | WriteError::FullOfHistory(_)
+                | WriteError::FullOfHistory(..)
                 | WriteError::InvalidAttribute(_)),
             ) => self.report.fail(name, error).await,
             Err(error) => return Err(failed(anyhow::Error::new(error).context(format!("write {name}")))),
