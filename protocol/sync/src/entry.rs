@@ -309,7 +309,15 @@ impl Entry {
     /// Takes the result of a scan.
     pub fn note_scan(&mut self, found: Option<Local>) {
         let is_implied = self.local.as_ref().is_some_and(|local| local.is_implied);
+        if let (None, Some(local), Some(base)) = (&found, &self.local, &mut self.base) {
+            base.last_stamp.clone_from(&local.stamp);
+        }
         self.local = found.map(|local| Local { is_implied, ..local });
+    }
+
+    /// The stamp that a synchronized path had before it left the disk. It is empty if that is unknown.
+    pub fn last_stamp(&self) -> &str {
+        self.base.as_ref().map_or("", |base| &base.last_stamp)
     }
 
     /// Notes a folder that the sync has made, because the store has a name in it.

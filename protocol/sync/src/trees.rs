@@ -101,6 +101,9 @@ pub struct Base {
     /// The [`Local::folder_id`] of the folder that was synchronized under this path.
     #[serde(skip_serializing_if = "Option::is_none", default)]
     pub folder_id: Option<String>,
+    /// The [`Local::stamp`] that the file had before it left the disk.
+    #[serde(skip_serializing_if = "String::is_empty", default)]
+    pub last_stamp: String,
 }
 
 impl Base {
@@ -114,6 +117,7 @@ impl Base {
             trust: Trust::Confirmed,
             old_path: None,
             old_folder: None,
+            last_stamp: String::new(),
             folder_id: None,
         }
     }
