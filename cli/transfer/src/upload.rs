@@ -66,6 +66,8 @@ pub struct Upload {
     pub unanswered: Option<UnansweredAttempts>,
     /// With it, a small file may share a request with others.
     pub turn: Option<Arc<Turn>>,
+    /// Whether a quota is expected to refuse it. Its body then waits for that refusal, however small it is.
+    pub lacks_room: bool,
 }
 
 impl Upload {
@@ -81,6 +83,7 @@ impl Upload {
             reuse: Reuse::Nothing,
             unanswered: None,
             turn: None,
+            lacks_room: false,
         }
     }
 

@@ -86,7 +86,8 @@ impl Request<'_> {
         }
         let _admitted = client.admit(length).await;
         let pieces = pieces(self.open().await?, length, snapshot.cloned(), client.limiter.clone());
-        let is_held_back = length >= Some(HELD_BACK_BYTES) && client.lacked_room.load(Ordering::Relaxed);
+        let follows_refusal = length >= Some(HELD_BACK_BYTES) && client.lacked_room.load(Ordering::Relaxed);
+        let is_held_back = follows_refusal || upload.lacks_room;
         let pieces = async move {
             if is_held_back {
                 tokio::time::sleep(HELD_BACK_FOR).await;
@@ -125,7 +126,7 @@ impl Request<'_> {
         let receipt = sending.watch(client, call.send()).await;
         match &receipt {
             Err(error) if error.is_lack_of_room() => client.lacked_room.store(true, Ordering::Relaxed),
-            Ok(_) if is_held_back => client.lacked_room.store(false, Ordering::Relaxed),
+            Ok(_) if follows_refusal => client.lacked_room.store(false, Ordering::Relaxed),
             _ => {}
         }
         match sending.broken() {
