@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use crate::entry::Entry;
+use crate::room::FullQuotas;
 use crate::trees::Content;
 
 /// What the planner needs to know of the whole folder.
@@ -27,6 +28,8 @@ pub struct Folder<'a> {
     pub moving: &'a BTreeSet<String>,
     /// The local files that have failed to be sent or may not be stored, and are [still unsent](Entry::is_unsent).
     pub unsent: &'a [Entry],
+    /// The quotas that some of those files wait for, if they are known.
+    pub full_quotas: Option<&'a FullQuotas>,
     /// The entries of the tasks that are under way.
     pub running: &'a [Entry],
     /// How many names in this folder both the store and the base have.

@@ -35,6 +35,10 @@ pub enum Bug {
     StoresOwnFolders,
     /// A file is deleted although its successor could not be sent.
     DeletesBeforeSuccessor,
+    /// A delete waits for a new file that needs its room.
+    DeletesMakeNoRoom,
+    /// A file is deleted to make room, although an unsent file may be its successor.
+    ReleasesPredecessor,
     /// A file where the user may not write is no failure.
     #[cfg(test)]
     SkipsUnsentFiles,

@@ -3,6 +3,7 @@
 //! A user may move a file to a place that they cannot write, or rename and edit it while the quota is full. The sync sees a
 //! delete and a new file. So a delete waits for each unsent file that has its content, and for each new file that first failed
 //! while the delete was pending. An earlier failure, or that of an edit, holds up no other delete. So the user can make room.
+//! At a full quota, [`room`](crate::room) releases some of the waiting deletes too.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,6 +14,7 @@ use crate::entry::Entry;
 use crate::folders::lineage;
 use crate::moves::Moves;
 use crate::planted::Bug;
+use crate::room::deletes_to_release;
 use crate::trees::Content;
 
 /// The files that cannot be sent, and the deletes that wait for them. A client stores this after each plan.
@@ -31,6 +33,11 @@ impl Successors {
     /// The files that were unsent at the last plan. They still count after a restart, before they have failed again.
     pub fn unsent(&self) -> impl Iterator<Item = &String> {
         self.unsent.keys()
+    }
+
+    /// Whether this is one of [those files](Successors::unsent).
+    pub fn is_unsent(&self, path: &str) -> bool {
+        self.unsent.contains_key(path)
     }
 
     /// The paths whose deletion waits.
@@ -59,7 +66,23 @@ impl Successors {
                 self.deletes.insert(entry.path.clone(), since);
             }
         }
-        self.deletes.keys().flat_map(|path| lineage(path)).collect()
+        let released = self.released(entries, folder);
+        self.deletes.keys().filter(|path| !released.contains(path)).flat_map(|path| lineage(path)).collect()
+    }
+
+    /// The deletes that go ahead at a full quota.
+    fn released<'a>(&self, entries: &'a [Entry], folder: &Folder<'a>) -> BTreeSet<&'a String> {
+        if self.deletes.is_empty() || Bug::DeletesMakeNoRoom.is_planted() {
+            return BTreeSet::new();
+        }
+        let pending = entries.iter().chain(folder.running).filter(|entry| is_pending_delete(entry));
+        let (mut held, going): (Vec<_>, Vec<_>) =
+            pending.partition(|entry| self.deletes.contains_key(&entry.path));
+        // A file that could not be read may be the successor of any delete that waits for it.
+        let unread = folder.unsent.iter().filter(|entry| entry.local.is_none());
+        let newest_unread = unread.map(|entry| self.unsent[&entry.path]).max().unwrap_or_default();
+        held.retain(|entry| self.deletes[&entry.path] >= newest_unread);
+        deletes_to_release(held, going, entries, folder).into_iter().map(|entry| &entry.path).collect()
     }
 
     fn note_unsent(&mut self, unsent: &[Entry]) {

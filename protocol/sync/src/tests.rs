@@ -2,7 +2,9 @@
 
 mod client;
 mod disk;
+mod quota;
 mod renames;
+mod room;
 mod store;
 mod user;
 mod world;
@@ -67,6 +69,7 @@ fn folder(files: u64, recent_deletions: u64) -> Folder<'static> {
         unhashed: &[],
         moving: &NO_IDS,
         unsent: &[],
+        full_quotas: None,
         running: &[],
         names_left: &|_| 0,
         departure: Departure::Ordinary,
@@ -84,7 +87,7 @@ fn the_invariants_hold_in_the_simulation() {
 fn the_simulation_finds_each_planted_bug() {
     use world::Violation::{
         Conflict, DeletedEarly, FalselyUpToDate, HalfWritten, HeldUp, LeftBehind, Lost, NotMovedWhole,
-        RemovedByRestore, Resurrected,
+        RemovedByRestore, Resurrected, StuckAtQuota,
     };
     for (bug, known, violation) in [
         (Bug::Unconditional, 29, Lost),
@@ -108,6 +111,8 @@ fn the_simulation_finds_each_planted_bug() {
         (Bug::LeavesSavesBehind, 5, LeftBehind),
         (Bug::IgnoresFolderIds, 0, NotMovedWhole),
         (Bug::StoresOwnFolders, 48, Resurrected),
+        (Bug::DeletesMakeNoRoom, 4, StuckAtQuota),
+        (Bug::ReleasesPredecessor, 4, DeletedEarly),
         (Bug::DeletesBeforeSuccessor, 6, DeletedEarly),
         (Bug::SkipsUnsentFiles, 27, FalselyUpToDate),
     ] {

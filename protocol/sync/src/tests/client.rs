@@ -10,9 +10,9 @@ use super::disk::{Disk, parents};
 use super::store::Store;
 use crate::planted::Bug;
 use crate::{
-    Answer, Content, Entries, Entry, Folder, Local, Moves, Origin, Outcome, Pace, Pause, Plan, Question,
-    Scheduler, Step, Successors, Task, apply_answer, enters_subfolder, folders_to_plan, has_late_writes,
-    plan, reconcile, transfer_size,
+    Answer, Content, Entries, Entry, Folder, FullQuotas, Local, Moves, Origin, Outcome, Pace, Pause, Plan,
+    Question, Scheduler, Step, Successors, Task, apply_answer, enters_subfolder, folders_to_plan,
+    has_late_writes, plan, reconcile, transfer_size,
 };
 
 type State = BTreeMap<String, Entry>;
@@ -182,12 +182,18 @@ impl Client {
     fn plan(&mut self, entries: &[Entry], store: &Store) -> Option<Plan> {
         let synchronized =
             || self.state.values().filter(|entry| entry.remote.is_some() && entry.base_version().is_some());
+        let full_quotas = store.quota_room().map(|room| FullQuotas {
+            quotas: vec![room],
+            refused: self.refused.clone(),
+            renamed: BTreeSet::new(),
+        });
         let folder = Folder {
             names_left: &|folder| {
                 synchronized().filter(|entry| entry.path.starts_with(folder)).count() as u64
             },
             moving: &self.scheduler.moving_folder_ids(),
             unsent: &self.unsent_files(),
+            full_quotas: full_quotas.as_ref(),
             is_stored: &|folder| store.has_folder(folder),
             has_stored_files: &|folder| {
                 store.names.keys().any(|path| path.starts_with(folder) && !path.ends_with('/'))
@@ -427,7 +433,7 @@ impl Client {
                 self.disk.local(path).map(Outcome::Applied)
             }
             _ if self.disk.get(path) != entry.local_content() => None,
-            Step::Upload if store.is_full && !entry.is_folder() => {
+            Step::Upload if store.lacks_room_for(entry) && !entry.is_folder() => {
                 self.refused.insert(path.to_owned());
                 None
             }

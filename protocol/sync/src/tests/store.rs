@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use fastrand::Rng;
 
-use super::remote;
+use super::{quota, remote};
 use crate::{Content, Expect, Remote};
 
 #[derive(Clone, Default)]
@@ -25,7 +25,11 @@ pub struct Store {
     moved: BTreeMap<u64, (String, String)>,
     /// Whether it is of an earlier release, whose feed has no moves.
     pub hides_moves: bool,
-    /// Whether its quota refuses every upload of a file.
+    /// The bytes that [`quota::FOLDER`] may hold.
+    pub quota: Option<u64>,
+    /// The bytes of the versions that have lately ended there.
+    pub protected_history: u64,
+    /// Whether a quota that no client can see refuses every upload of a file.
     pub is_full: bool,
     /// The present name of each shared folder, by id.
     pub shared_folders: Vec<String>,
@@ -69,6 +73,9 @@ impl Store {
 
     /// Replaces or deletes the head. A conditional write leaves concurrent versions alone.
     pub fn write(&mut self, path: &str, content: Option<&Content>, rng: &mut Rng) -> Option<Remote> {
+        if path.starts_with(quota::FOLDER) {
+            self.protected_history += self.head(path).map_or(0, |old| quota::size(&old.content));
+        }
         let mut versions = self.names.remove(path).unwrap_or_default().into_iter();
         self.ended.extend(versions.next().map(|old| old.version));
         let new = content.map(|content| remote(content, rng.u64(..)));

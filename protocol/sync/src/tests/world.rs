@@ -3,6 +3,7 @@
 //! The local trash does not count as a place where content survives.
 
 mod episodes;
+mod full_quota;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -51,6 +52,8 @@ pub enum Violation {
     FalselyUpToDate,
     /// A file left the store before its successor had arrived.
     DeletedEarly,
+    /// A folder whose files and protected history fit its quota did not become up to date.
+    StuckAtQuota,
     /// A renamed folder reached the other side file by file, which loses its members and its excluded files.
     NotMovedWhole,
 }

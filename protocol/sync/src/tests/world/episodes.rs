@@ -18,6 +18,7 @@ impl World {
             9 => self.rename_shared_folder(),
             10 => self.reuse_name_of_renamed_folder(),
             11 => self.delete_folder_during_download(),
+            15 => self.tidy_at_full_quota(),
             _ => Ok(()),
         }
     }
@@ -252,13 +253,13 @@ impl World {
     }
 
     /// Saves a file on the first client.
-    fn save(&mut self, path: &str, size: u64) -> Content {
+    pub(super) fn save(&mut self, path: &str, size: u64) -> Content {
         let content = Content::File { cid: ChunkId::of(Codec::Raw, &self.rng.u64(..).to_le_bytes()), size };
         self.clients[0].disk.put(path, content.clone());
         content
     }
 
-    fn run_first_client(&mut self, answer: Answer) {
+    pub(super) fn run_first_client(&mut self, answer: Answer) {
         self.clients[0].hints.insert(String::new());
         self.clients[0].run_round(&mut self.store, &mut self.rng, self.now, answer);
     }

@@ -1,0 +1,119 @@
+//! Chooses the waiting deletes that make room in a full quota.
+//!
+//! A delete goes ahead of the new files only if that lets one of them fit, and if no unsent file has the deleted file's
+//! content, inode or file name.
+
+use std::collections::BTreeSet;
+
+use crate::context::Folder;
+use crate::entry::Entry;
+use crate::planted::Bug;
+use crate::trees::Content;
+
+/// What is left of a quota.
+#[derive(Clone, Debug)]
+pub struct QuotaRoom {
+    /// The path of its folder. It is empty if the quota covers the whole synchronized folder.
+    pub folder: String,
+    /// Bytes. It is negative if the quota is exceeded.
+    pub free: i128,
+}
+
+/// The quotas that files wait for.
+#[derive(Debug, Default)]
+pub struct FullQuotas {
+    /// Sorted by folder.
+    pub quotas: Vec<QuotaRoom>,
+    /// The files that one of them has refused for their size.
+    pub refused: BTreeSet<String>,
+    /// The deleted paths whose inode an unsent file has.
+    pub renamed: BTreeSet<String>,
+}
+
+impl QuotaRoom {
+    /// Whether the upload of this file would exceed the quota.
+    pub fn refuses(&self, file: &Entry) -> bool {
+        self.covers(file) && growth(file) > self.free.max(0)
+    }
+
+    fn covers(&self, entry: &Entry) -> bool {
+        entry.path.starts_with(&self.folder)
+    }
+
+    fn after(&self, deletes: &[&Entry]) -> Self {
+        let freed: i128 = deletes.iter().filter(|entry| self.covers(entry)).map(|entry| -growth(entry)).sum();
+        Self { folder: self.folder.clone(), free: self.free + freed }
+    }
+}
+
+/// The bytes by which the store grows when it takes the local state of a path.
+pub fn growth(entry: &Entry) -> i128 {
+    let size = |content: Option<&Content>| match content {
+        Some(Content::File { size, .. }) => i128::from(*size),
+        _ => 0,
+    };
+    size(entry.local_content()) - size(entry.remote_content())
+}
+
+/// The deletes that go ahead: those that are `going` anyway, and as few of the `held` ones as make room.
+pub(crate) fn deletes_to_release<'a>(
+    mut held: Vec<&'a Entry>,
+    mut going: Vec<&'a Entry>,
+    entries: &[Entry],
+    folder: &Folder<'_>,
+) -> Vec<&'a Entry> {
+    let Some(full) = folder.full_quotas else { return going };
+    if !Bug::ReleasesPredecessor.is_planted() {
+        remove_predecessors(&mut held, entries, folder, full);
+    }
+    // The largest files go first.
+    held.sort_by_key(|entry| growth(entry));
+    let at_best: Vec<_> = full.quotas.iter().map(|quota| quota.after(&going).after(&held)).collect();
+    let waiting = folder.unsent.iter().filter(|file| full.refused.contains(&file.path));
+    let fitting = files_that_fit(waiting.collect(), at_best);
+    // A delete for an inner quota also counts for those around it.
+    for quota in full.quotas.iter().rev() {
+        let needed: i128 = fitting.iter().filter(|file| quota.covers(file)).map(|file| growth(file)).sum();
+        let mut free = quota.after(&going).free;
+        held.retain(|entry| {
+            let is_released = needed > 0 && needed > free && quota.covers(entry);
+            if is_released {
+                free -= growth(entry);
+                going.push(*entry);
+            }
+            !is_released
+        });
+    }
+    going
+}
+
+fn remove_predecessors(deletes: &mut Vec<&Entry>, entries: &[Entry], folder: &Folder<'_>, full: &FullQuotas) {
+    let unsent =
+        || entries.iter().chain(folder.unsent).chain(folder.running).filter(|entry| entry.is_unsent());
+    let contents: BTreeSet<_> = unsent().map(Entry::local_content).collect();
+    let names: BTreeSet<_> = unsent().map(file_name).collect();
+    deletes.retain(|entry| {
+        !contents.contains(&entry.remote_content())
+            && !names.contains(file_name(entry))
+            && !full.renamed.contains(&entry.path)
+    });
+}
+
+/// As many files as the quotas have room for, the smallest first.
+fn files_that_fit(mut files: Vec<&Entry>, mut quotas: Vec<QuotaRoom>) -> Vec<&Entry> {
+    files.sort_by_key(|file| growth(file));
+    files.retain(|file| {
+        if quotas.iter().any(|quota| quota.refuses(file)) {
+            return false;
+        }
+        for quota in quotas.iter_mut().filter(|quota| quota.covers(file)) {
+            quota.free -= growth(file);
+        }
+        true
+    });
+    files
+}
+
+fn file_name(entry: &Entry) -> &str {
+    entry.path.rsplit('/').next().unwrap_or_default()
+}
