@@ -3,12 +3,14 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `locked_folder`, `reader` | opening a folder for one sync; reading both sides |
+//! | `quotas` | the room that refused files wait for |
 //! | `once`, `watch`, `dry_run`, `install`, `signals` | when rounds run: by default and under each of these flags; when they stop |
 
 pub mod dry_run;
 pub mod install;
 mod locked_folder;
 pub mod once;
+mod quotas;
 mod reader;
 mod signals;
 pub mod watch;
@@ -365,6 +367,7 @@ impl<'a> Session<'a> {
     async fn plan_entries(&mut self, client: &Client) -> Result<(Vec<Entry>, Plan)> {
         loop {
             let entries = self.differing_entries(client).await?;
+            self.read_quotas(client, &entries).await?;
             let departure = self.work.beside(self.departures.find(client, self.config, &entries)).await?;
             if let Some(planned) = self.try_to_plan(&entries, departure)? {
                 return Ok((entries, planned));
@@ -405,6 +408,7 @@ impl<'a> Session<'a> {
         }
         let unsent = self.unsent_files()?;
         let running = self.running_entries()?;
+        let full_quotas = self.full_quotas(entries, &unsent, &running)?;
         // Counting reads the whole table, and only deletions need it.
         let is_void = |content: Option<&Content>| content.is_none_or(Content::is_empty_file);
         let may_delete = |entry: &Entry| {
@@ -430,6 +434,7 @@ impl<'a> Session<'a> {
             unhashed: &unhashed,
             moving: &moving,
             unsent: &unsent,
+            full_quotas: full_quotas.as_ref(),
             running: &running,
             departure,
             names_left: &|folder| state.synchronized_names(folder).unwrap_or(u64::MAX),

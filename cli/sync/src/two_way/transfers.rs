@@ -27,7 +27,7 @@ use futures::stream::FuturesUnordered;
 use futures::{FutureExt as _, StreamExt as _};
 use indicatif::ProgressBar;
 use kepler_requests::{Cause, Client, ErrorExt as _};
-use kepler_sync::{Outcome, Scheduler, Step, Task};
+use kepler_sync::{Outcome, QuotaRoom, Scheduler, Step, Task};
 use kepler_transfer::strays::Sign;
 use kepler_transfer::upload::UnansweredAttempts;
 use tokio::time::{Instant, sleep_until};
@@ -53,6 +53,8 @@ pub struct Work<'a> {
     /// See [`kepler_sync::Save::writer`].
     writer: &'a str,
     pub scheduler: Scheduler,
+    /// As of the last plan. It is empty unless files wait for a quota.
+    pub quotas: Vec<QuotaRoom>,
     strays: Rc<Strays>,
     running: FuturesUnordered<LocalBoxFuture<'a, FinishedTask>>,
     cancellers: BTreeMap<String, AbortHandle>,
@@ -86,6 +88,7 @@ impl<'a> Work<'a> {
             config,
             writer,
             scheduler: Scheduler::default(),
+            quotas: Vec::new(),
             strays: Rc::new(Strays::load(disk.state)?),
             running: FuturesUnordered::new(),
             cancellers: BTreeMap::new(),
@@ -120,8 +123,17 @@ impl<'a> Work<'a> {
             let strays = Rc::clone(&self.strays);
             let unanswered = UnansweredAttempts::default();
             let noted = unanswered.clone();
+            let lacks_room = self.quotas.iter().any(|quota| quota.refuses(&task.entry));
             let (attempt, canceller) = abortable(Box::pin(async move {
-                let sender = Sender { client: &client, config, disk, writer, bar: &bar, unanswered: &noted };
+                let sender = Sender {
+                    client: &client,
+                    config,
+                    disk,
+                    writer,
+                    bar: &bar,
+                    unanswered: &noted,
+                    lacks_room,
+                };
                 attempt(&sender, &strays, &planned).await
             }));
             self.cancellers.insert(task.entry.path.clone(), canceller);

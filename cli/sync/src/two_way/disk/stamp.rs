@@ -1,5 +1,6 @@
 //! Stamps: the metadata by which a local file is known to be unchanged without reading it.
 
+use std::collections::BTreeMap;
 use std::fs::Metadata;
 use std::path::Path;
 use std::time::{Duration, SystemTime};
@@ -67,4 +68,30 @@ fn tick(modified: SystemTime) -> Duration {
     let is_coarse =
         modified.duration_since(SystemTime::UNIX_EPOCH).is_ok_and(|since| since.subsec_nanos() == 0);
     Duration::from_millis(if is_coarse { 2_000 } else { 20 })
+}
+
+/// The inodes of some files, with their birth times where the disk has those.
+#[derive(Default)]
+pub struct Inodes(BTreeMap<u64, Option<SystemTime>>);
+
+impl Inodes {
+    pub fn add(&mut self, stamp: &str, born: Option<SystemTime>) {
+        self.0.extend(inode_and_change_time(stamp).map(|(inode, _)| (inode, born)));
+    }
+
+    /// Whether one of them may be the file that once had `stamp`. A file that was born later has only reused its inode.
+    pub fn has_file_of(&self, stamp: &str) -> bool {
+        let Some((inode, changed_at)) = inode_and_change_time(stamp) else { return false };
+        self.0.get(&inode).is_some_and(|born| born.is_none_or(|born| born <= changed_at))
+    }
+}
+
+/// The [`files::identity`] in a file's stamp, on a system that has one.
+fn inode_and_change_time(stamp: &str) -> Option<(u64, SystemTime)> {
+    let (_, after_slash) = stamp.split_once('/')?;
+    let mut fields = after_slash.split([' ', '.']).skip(1);
+    let inode = fields.next()?.parse().ok()?;
+    let seconds = Duration::from_secs(fields.next()?.parse().ok()?);
+    let nanos = Duration::from_nanos(fields.next()?.parse().ok()?);
+    Some((inode, SystemTime::UNIX_EPOCH.checked_add(seconds)?.checked_add(nanos)?))
 }

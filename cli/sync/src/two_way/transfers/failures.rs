@@ -8,9 +8,9 @@ use std::time::{Duration, Instant};
 
 use kepler_local::platform::names::NameTaken;
 use kepler_requests::{Cause, Effect, ErrorExt as _};
-use kepler_sync::{Action, Busy, Content, Entry, Step, Task};
+use kepler_sync::{Action, Busy, Content, Entry, Step, Task, growth};
 
-use self::room::RoomQueue;
+use self::room::{Limit, RoomQueue};
 
 /// How long a deleted file may still seem to exist under another spelling. FUSE caches names for a second.
 const NAME_CACHED_FOR: Duration = Duration::from_millis(1_500);
@@ -23,7 +23,7 @@ pub struct Failures {
     refused_moves: BTreeSet<String>,
     /// When the last local file or folder was deleted.
     deleted_at: Option<Instant>,
-    awaiting_room: RoomQueue,
+    awaiting_room: BTreeMap<Limit, RoomQueue>,
 }
 
 struct FailedStep {
@@ -33,8 +33,8 @@ struct FailedStep {
     /// Whether the store has refused it for a permission or a quota, which will not pass by itself.
     is_refused: bool,
     awaits_nodes: bool,
-    /// Its number in the [`RoomQueue`].
-    room_refusal: Option<u64>,
+    /// Its [`RoomQueue`], and its number there.
+    room_refusal: Option<(Limit, u64)>,
     /// A failover, a lost race, or a name that a delete may have freed gets one more attempt.
     is_due: bool,
 }
@@ -58,11 +58,46 @@ impl Failures {
         self.by_path.get(path).is_some_and(|failed| failed.awaits_nodes)
     }
 
+    pub fn contains(&self, path: &str) -> bool {
+        self.by_path.contains_key(path)
+    }
+
+    /// Whether a quota has refused this file for its size.
+    pub fn is_over_quota(&self, path: &str) -> bool {
+        self.by_path.get(path).is_some_and(|failed| matches!(failed.room_refusal, Some((Limit::Quota(_), _))))
+    }
+
     /// Has all steps tried again, but only a few of the files that wait for room.
     pub fn retry(&mut self) {
         self.by_path.retain(|_, failed| failed.room_refusal.is_some());
-        let next = self.awaiting_room.take_next();
+        let next = self.awaiting_room.values_mut().flat_map(RoomQueue::take_next).collect();
         self.make_due(next);
+    }
+
+    /// Has files tried again for which a completed task may have made room in a quota.
+    fn use_freed_room(&mut self, task: &Task) {
+        if !matches!(task.step, Step::DeleteRemote | Step::Upload | Step::Move { .. }) {
+            return;
+        }
+        let Ok(freed) = u64::try_from(-growth(task.from.as_ref().unwrap_or(&task.entry))) else { return };
+        let quotas = self.awaiting_room.iter_mut().filter(|(limit, _)| matches!(limit, Limit::Quota(_)));
+        let next = quotas.flat_map(|(_, queue)| queue.take_for(freed)).collect();
+        self.make_due(next);
+    }
+
+    fn await_room(&mut self, entry: &Entry, error: &anyhow::Error) -> Option<(Limit, u64)> {
+        let Content::File { size, .. } = entry.local_content()? else { return None };
+        let limit = Limit::of(error)?;
+        let needed = match limit {
+            Limit::Quota(_) => u64::try_from(growth(entry)).unwrap_or(*size),
+            Limit::Disks | Limit::History(_) => *size,
+        };
+        let refusal = self.queue(limit.clone()).push(entry.path.clone(), needed);
+        Some((limit, refusal))
+    }
+
+    fn queue(&mut self, limit: Limit) -> &mut RoomQueue {
+        self.awaiting_room.entry(limit).or_default()
     }
 
     fn make_due(&mut self, paths: Vec<String>) {
@@ -94,8 +129,8 @@ impl Failures {
             self.by_path.extend(same);
             is_due
         });
-        for refusal in before.values().filter_map(|failed| failed.room_refusal) {
-            self.awaiting_room.remove(refusal);
+        for (limit, refusal) in before.into_values().filter_map(|failed| failed.room_refusal) {
+            self.queue(limit).remove(refusal);
         }
     }
 
@@ -112,14 +147,16 @@ impl Failures {
     pub fn record(&mut self, task: &Task, error: Option<&anyhow::Error>) {
         let earlier = self.by_path.remove(&task.entry.path);
         let is_first = earlier.is_none();
-        if let Some(refusal) = earlier.and_then(|failed| failed.room_refusal) {
-            self.awaiting_room.remove(refusal);
+        if let Some((limit, refusal)) = earlier.and_then(|failed| failed.room_refusal) {
+            let queue = self.queue(limit);
+            queue.remove(refusal);
             if error.is_none() {
-                let next = self.awaiting_room.take_after_success();
+                let next = queue.take_after_success();
                 self.make_due(next);
             }
         }
         let Some(error) = error else {
+            self.use_freed_room(task);
             if matches!(task.step, Step::DeleteLocal | Step::RenameFolder { .. }) {
                 self.by_path.retain(|_, failed| !failed.is_name_taken);
                 self.deleted_at = Some(Instant::now());
@@ -137,12 +174,7 @@ impl Failures {
         // Failover may end at one of the nodes that are down. So may the download of a damaged file, which is a failure.
         let lacks_nodes =
             error.is_problem("no-quorum") || error.is_outage() && error.effect() == Effect::NotApplied;
-        let room_refusal = match task.entry.local.as_ref().map(|local| &local.content) {
-            Some(Content::File { size, .. }) if error.is_problem("disk-full") => {
-                Some(self.awaiting_room.push(task.entry.path.clone(), *size))
-            }
-            _ => None,
-        };
+        let room_refusal = self.await_room(&task.entry, error);
         let failed = FailedStep {
             room_refusal,
             attempt: attempt(&task.entry, task.step),

@@ -30,11 +30,13 @@ pub struct Sender<'a> {
     pub bar: &'a ProgressBar,
     /// Where the task notes the attempts that got no answer.
     pub unanswered: &'a UnansweredAttempts,
+    /// See [`Upload::lacks_room`].
+    pub lacks_room: bool,
 }
 
 impl Sender<'_> {
     pub async fn upload(&self, entry: &Entry) -> Result<Outcome> {
-        let Self { client, config, disk, writer, bar, unanswered } = *self;
+        let Self { client, config, disk, writer, bar, unanswered, lacks_room } = *self;
         let (local, path) = (entry.local.as_ref().context("it has no local file")?, disk.path(&entry.path)?);
         let found = path.symlink_metadata()?;
         let check = |found: &_| stamp::check(&path, found, &local.stamp);
@@ -51,6 +53,7 @@ impl Sender<'_> {
             attributes: Item { mode, ..Item::local(Vec::new(), &found, target) }.attributes()?,
             reuse: Reuse::Unchanged,
             unanswered: Some(unanswered.clone()),
+            lacks_room,
             ..Upload::new(source, config.name(&entry.path)?)
         };
         // A multipart upload resumes only with the same attributes, so it gets no mark.

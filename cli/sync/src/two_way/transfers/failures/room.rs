@@ -1,8 +1,33 @@
-//! The files that the store's disks had no room for. A few are tried at a time, because each attempt may send the whole file.
+//! The files that the store's disks or a quota had no room for. A few are tried at a time, because each attempt may send the
+//! whole file.
 
 use std::collections::{BTreeMap, BTreeSet};
 
-/// The files that wait for their next attempt.
+use kepler_protocol::name::Name;
+use kepler_requests::ErrorExt as _;
+
+/// What has no room. A quota has its folder, if the key may read that.
+#[derive(Clone, PartialEq, Eq, PartialOrd, Ord)]
+pub enum Limit {
+    Disks,
+    Quota(Option<Name>),
+    History(Option<Name>),
+}
+
+impl Limit {
+    pub fn of(error: &anyhow::Error) -> Option<Self> {
+        let problem = error.problem()?;
+        let folder = problem.quota.as_ref().map(|quota| quota.folder.clone());
+        match (problem.kind.as_str(), problem.reason.as_deref()) {
+            ("disk-full", _) => Some(Self::Disks),
+            ("quota-exceeded", Some("history-full")) => Some(Self::History(folder)),
+            ("quota-exceeded", _) => Some(Self::Quota(folder)),
+            _ => None,
+        }
+    }
+}
+
+/// The files that wait for their next attempt at one [`Limit`].
 #[derive(Default)]
 pub struct RoomQueue {
     /// Each file's size, and the number of its refusal.
@@ -34,6 +59,18 @@ impl RoomQueue {
         smallest.into_iter().chain(oldest).filter_map(|refusal| self.remove(refusal)).collect()
     }
 
+    /// Takes the smallest files until they would fill the bytes that were freed.
+    pub fn take_for(&mut self, mut freed: u64) -> Vec<String> {
+        let mut paths = Vec::new();
+        while freed > 0
+            && let Some(&(size, refusal)) = self.by_size.first()
+        {
+            freed = freed.saturating_sub(size);
+            paths.extend(self.remove(refusal));
+        }
+        paths
+    }
+
     /// Takes the two smallest files after one was stored, so that the attempts double while there is room.
     pub fn take_after_success(&mut self) -> Vec<String> {
         let smallest: Vec<u64> = self.by_size.iter().take(2).map(|(_, refusal)| *refusal).collect();
@@ -57,5 +94,15 @@ mod tests {
         assert_eq!(queue.take_next(), ["1", "8"]);
         assert_eq!(queue.take_after_success(), ["2", "3"]);
         assert_eq!(queue.take_next(), ["9"]);
+    }
+
+    #[test]
+    fn freed_bytes_wake_only_the_files_that_may_fit() {
+        let mut queue = RoomQueue::default();
+        for size in [9, 8, 1, 2, 3] {
+            queue.push(size.to_string(), size);
+        }
+        assert!(queue.take_for(0).is_empty());
+        assert_eq!(queue.take_for(4), ["1", "2", "3"]);
     }
 }

@@ -1,0 +1,69 @@
+//! What a round needs to know of the quotas that files wait for.
+
+use std::collections::BTreeSet;
+
+use anyhow::Result;
+use kepler_protocol::api::endpoint::ListQuotas;
+use kepler_protocol::quota::Quota;
+use kepler_requests::{Client, ErrorExt as _};
+use kepler_sync::{Entry, FullQuotas, QuotaRoom};
+
+use super::Session;
+use crate::two_way::disk::stamp::Inodes;
+
+impl Session<'_> {
+    /// Reads the quotas if one has refused a file, or may have done so in an earlier run.
+    pub(super) async fn read_quotas(&mut self, client: &Client, entries: &[Entry]) -> Result<()> {
+        self.work.quotas.clear();
+        let may_wait = |path: &str| {
+            self.failed.is_over_quota(path) || self.successors.is_unsent(path) && !self.failed.contains(path)
+        };
+        if !entries.iter().any(|entry| may_wait(&entry.path)) {
+            return Ok(());
+        }
+        let quotas = match self.work.beside(client.call(ListQuotas).send()).await {
+            // The deletes go on waiting, and the refused files are reported.
+            Err(error) if error.status().is_some() => return Ok(()),
+            listed => listed?.quotas,
+        };
+        self.work.quotas = quotas.iter().filter_map(|quota| room_of(quota, &self.config.prefix)).collect();
+        Ok(())
+    }
+
+    /// `None` also while a new file is not read yet, since it may be the successor of any deleted one.
+    pub(super) fn full_quotas(
+        &self,
+        entries: &[Entry],
+        unsent: &[Entry],
+        running: &[Entry],
+    ) -> Result<Option<FullQuotas>> {
+        let failed = unsent.iter().map(|file| &file.path);
+        let refused: BTreeSet<_> = failed.filter(|path| self.failed.is_over_quota(path)).cloned().collect();
+        if refused.is_empty() || entries.iter().all(|entry| entry.local.is_some()) {
+            return Ok(None);
+        }
+        for path in self.reader.waiting.files() {
+            if self.folder.state.entry(path)?.is_empty() {
+                return Ok(None);
+            }
+        }
+        let disk = self.folder.disk();
+        let mut inodes = Inodes::default();
+        for file in entries.iter().chain(unsent).chain(running).filter(|entry| entry.is_unsent()) {
+            let born = disk.path(&file.path).and_then(|place| place.symlink_metadata()?.created());
+            if let Some(local) = &file.local {
+                inodes.add(&local.stamp, born.ok());
+            }
+        }
+        let renamed = entries.iter().filter(|entry| inodes.has_file_of(entry.last_stamp()));
+        let renamed = renamed.map(|entry| entry.path.clone()).collect();
+        Ok(Some(FullQuotas { quotas: self.work.quotas.clone(), refused, renamed }))
+    }
+}
+
+/// `None` if the quota covers nothing below `prefix`.
+fn room_of(quota: &Quota, prefix: &str) -> Option<QuotaRoom> {
+    let name = quota.folder.as_str();
+    let folder = if prefix.starts_with(name) { "" } else { name.strip_prefix(prefix)? };
+    Some(QuotaRoom { folder: folder.to_owned(), free: i128::from(quota.bytes) - i128::from(quota.used) })
+}
