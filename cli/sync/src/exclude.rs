@@ -18,7 +18,7 @@ use serde::{Deserialize, Serialize};
 use unicode_normalization::UnicodeNormalization as _;
 
 use crate::flags::RuleArg;
-use crate::ignore_files::IgnoreFiles;
+use crate::ignore_files::{IgnoreFiles, is_metadata};
 
 /// The most rules of one sync.
 const MAX_RULES: usize = 10_000;
@@ -114,6 +114,13 @@ impl Filter {
             Some(rule) => !rule.source.include,
             None => self.ignore_files.as_ref().is_some_and(|files| files.ignores(&path, is_folder)),
         }
+    }
+
+    /// Whether `path` is a file manager's metadata file that none of the user's rules matches.
+    pub fn is_plain_metadata(&self, path: &str) -> bool {
+        is_metadata(path)
+            && !self.rules.iter().any(|rule| !rule.folders_only && rule.glob.matches(path))
+            && self.ignore_files.as_ref().is_none_or(|files| files.decide(path, false).is_none())
     }
 
     /// The folder whose ignore file has a rule that leaves `path` out.

@@ -21,17 +21,33 @@ const MAX_TOTAL_BYTES: usize = 1 << 20;
 /// The most files that are used.
 const MAX_FILES: usize = 1_000;
 
+/// The custom icon of a folder on macOS. No stored name can have its last character.
+const FOLDER_ICON: &str = "Icon\r";
+
+/// What the file managers of macOS, Windows and Linux note about a folder, in any case.
+const METADATA: [&str; 9] = [
+    ".DS_Store",
+    ".localized",
+    FOLDER_ICON,
+    "Thumbs.db",
+    "Thumbs.db:encryptable",
+    "ehthumbs.db",
+    "ehthumbs_vista.db",
+    "desktop.ini",
+    ".directory",
+];
+
 /// Lock files of editors and Git, and what desktops and file systems keep for themselves.
 const CLUTTER: &str = "\
-.DS_Store
-._*
+.DS_Store/
+._*/
+[Tt]humbs.db/
+[Dd]esktop.ini/
 .Spotlight-V100/
 .fseventsd/
 .TemporaryItems/
 .Trashes/
 .Trash-*/
-[Tt]humbs.db
-[Dd]esktop.ini
 $RECYCLE.BIN/
 System Volume Information/
 /lost+found/
@@ -50,6 +66,7 @@ pub struct IgnoreFiles {
     /// By their folders, each with its slash. The top's is empty.
     by_folder: RwLock<BTreeMap<String, IgnoreFile>>,
     clutter: Gitignore,
+    skips_clutter: bool,
 }
 
 #[derive(Debug)]
@@ -65,11 +82,21 @@ pub fn is_ignore_file(path: &str) -> bool {
     path.strip_suffix(NAME).is_some_and(|folder| folder.is_empty() || folder.ends_with('/'))
 }
 
+/// Whether `path` is that of a file manager's metadata file.
+pub fn is_metadata(path: &str) -> bool {
+    let name = file_name(path);
+    name.starts_with("._") || METADATA.iter().any(|known| known.eq_ignore_ascii_case(name))
+}
+
+fn file_name(path: &str) -> &str {
+    path.rsplit('/').next().unwrap_or_default()
+}
+
 impl IgnoreFiles {
     /// No rules yet, other than the built-in ones for clutter.
     pub fn new(skips_clutter: bool) -> Self {
         let clutter = if skips_clutter { CLUTTER } else { "" };
-        Self { by_folder: RwLock::default(), clutter: IgnoreFile::parse(clutter.into()).rules }
+        Self { by_folder: RwLock::default(), clutter: IgnoreFile::parse(clutter.into()).rules, skips_clutter }
     }
 
     /// Whether `path` is ignored, given that its folder is not. The innermost file with a matching rule decides. The files
@@ -80,6 +107,7 @@ impl IgnoreFiles {
         }
         match self.decide(path, is_folder) {
             Some((_, is_ignored)) => is_ignored,
+            None if !is_folder && is_metadata(path) => self.skips_clutter || file_name(path) == FOLDER_ICON,
             None => self.clutter.matched(path, is_folder).is_ignore(),
         }
     }

@@ -451,7 +451,7 @@ impl<'a> Session<'a> {
         let paths: BTreeSet<&String> =
             self.failures().map(|(path, _)| path).chain(self.successors.unsent()).collect();
         let mut unsent = Vec::new();
-        for path in paths.into_iter().filter(|path| !self.config.excludes(path)) {
+        for path in paths.into_iter().filter(|path| !self.reader.leaves_alone(path)) {
             let entry = self.folder.state.entry(path)?;
             let is_new_and_unread =
                 entry.base_version().is_none() && self.reader.unknown.unreadable.contains_key(path);

@@ -128,6 +128,18 @@ impl<'a> Reader<'a> {
         self.access.as_ref().is_none_or(|access| access.may_write(path))
     }
 
+    /// Whether the sync leaves a path alone: it is excluded, or it only matters on this machine and the key may not store it.
+    pub fn leaves_alone(&self, path: &str) -> bool {
+        let is_own_rules = is_ignore_file(path)
+            && self
+                .folder
+                .state
+                .entry(path)
+                .is_ok_and(|it| it.remote.is_none() && it.base_version().is_none());
+        let is_local_matter = is_own_rules || self.config.filter.is_plain_metadata(path);
+        self.config.excludes(path) || is_local_matter && !self.may_write(path)
+    }
+
     /// Tells the cluster the device's state, after a round that may have failed before its first request.
     pub async fn report(&self) -> Result<()> {
         self.feed(&self.client).report().await
@@ -219,7 +231,7 @@ impl<'a> Reader<'a> {
         let why = access.why_not_stored();
         self.inaccessible.clear();
         for path in state.unsettled(is_outside)? {
-            if state.entry(&path)?.is_unsent() {
+            if state.entry(&path)?.is_unsent() && !self.leaves_alone(&path) {
                 self.inaccessible.insert(path, why.clone());
             }
         }
@@ -238,9 +250,9 @@ impl<'a> Reader<'a> {
         let scope = stored_scope(&self.folder.state)?;
         let is_unknown =
             |path: &str| !scope.contains(path) || self.unknown.covers(path) || self.waiting.covers(path);
-        self.folder.state.unsettled(|path| {
-            !(self.config.excludes(path) || is_unknown(path) || self.unfit.contains_key(path))
-        })
+        self.folder
+            .state
+            .unsettled(|path| !(self.leaves_alone(path) || is_unknown(path) || self.unfit.contains_key(path)))
     }
 
     async fn connect(&mut self) -> Result<Client> {
