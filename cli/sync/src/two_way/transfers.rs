@@ -7,9 +7,11 @@
 //! | --- | --- |
 //! | `send`, `receive` | the steps that change the store; those that change the local folder |
 //! | `make_way` | a local folder that has the new name of a shared one |
+//! | `folder_metadata` | what file managers have left in a deleted folder |
 //! | `failures`, `strays`, `reupload` | the steps that failed; writes that may still surface; files that the cluster has lost |
 
 mod failures;
+mod folder_metadata;
 mod make_way;
 mod receive;
 mod reupload;

@@ -51,6 +51,11 @@ impl<'a> Trash<'a> {
         Ok(trashed)
     }
 
+    /// Moves a file that no scan has read from `place` to here. It stays until it expires.
+    pub fn put_excluded(&self, path: &str, place: &Place) -> Result<()> {
+        place.move_to(&self.place_for(&Entry::new(path.to_owned()))?)
+    }
+
     /// Like [`Self::put`], and moves `new` to `place`. If the disk can exchange names, `place` is never empty.
     pub fn replace(&self, entry: &Entry, place: &Place, new: &Place) -> Result<()> {
         // The new file passes through the trash, so that no crash leaves the old one anywhere else.

@@ -20,6 +20,7 @@ use kepler_transfer::download::{Manifest, Options, Source};
 use kepler_transfer::look_up;
 use kepler_transfer::stage::{Target, stage, sweep};
 
+use super::folder_metadata;
 use crate::two_way::Config;
 use crate::two_way::disk::{Abilities, Disk, Place, Trash, excluded_files, hashing, stamp};
 use crate::two_way::state::id_of;
@@ -96,6 +97,8 @@ impl Receiver<'_> {
     pub async fn delete(&self, entry: &Entry) -> Result<Option<Outcome>> {
         if entry.is_folder() {
             let place = self.disk.place(&entry.path)?;
+            // A file manager may have its file locked. The folder then stays, and the next round tries again.
+            let _ = folder_metadata::trash_local(self.disk, self.config, &self.trash, &entry.path);
             return match place.folder.remove_folder(&place.name) {
                 Err(error) if error.kind() == ErrorKind::DirectoryNotEmpty => Ok(None),
                 removed => Ok(removed.map(|()| Some(Outcome::Gone))?),

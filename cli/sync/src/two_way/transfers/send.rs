@@ -16,6 +16,7 @@ use kepler_transfer::look_up;
 use kepler_transfer::strays::Sign;
 use kepler_transfer::upload::{Condition, LARGE, Reuse, Source, UnansweredAttempts, Upload, store_described};
 
+use super::folder_metadata;
 use crate::two_way::Config;
 use crate::two_way::disk::{Disk, stamp};
 use crate::two_way::feed::history;
@@ -124,14 +125,18 @@ impl Sender<'_> {
     pub async fn clear_name(&self, file: &Entry) -> Result<Outcome> {
         let state = self.disk.state;
         for path in state.stored_in(&file.path)?.iter().rev().filter(|path| path.ends_with('/')) {
-            let deletion = self.deletion(&self.config.name(path)?, None);
-            match self.client.call(deletion).condition(&condition(&state.entry(path)?)).send().await {
-                // Another machine was first.
-                Err(error) if matches!(error.status(), Some(404 | 412)) => {}
-                deleted => deleted?,
-            }
+            self.delete_if_unchanged(&state.entry(path)?).await?;
         }
         Ok(Outcome::Changed)
+    }
+
+    async fn delete_if_unchanged(&self, entry: &Entry) -> Result<()> {
+        let deletion = self.deletion(&self.config.name(&entry.path)?, None);
+        match self.client.call(deletion).condition(&condition(entry)).send().await {
+            // Another machine was first.
+            Err(error) if matches!(error.status(), Some(404 | 412)) => Ok(()),
+            deleted => deleted,
+        }
     }
 
     /// Stores a version again that this sync has deleted or emptied.
@@ -145,6 +150,11 @@ impl Sender<'_> {
 
     pub async fn delete(&self, entry: &Entry) -> Result<Outcome> {
         self.disk.check_absent(&entry.path)?;
+        if entry.is_folder() {
+            for file in folder_metadata::stored(self.disk.state, self.config, &entry.path)? {
+                self.delete_if_unchanged(&file).await?;
+            }
+        }
         // With the version, a concurrent one that has just surfaced survives.
         let version = entry.base_version().filter(|_| !entry.is_folder());
         let deletion = self.deletion(&self.config.name(&entry.path)?, version);
