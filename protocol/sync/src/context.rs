@@ -12,6 +12,8 @@ pub struct Folder<'a> {
     pub files: u64,
     /// The files that were deleted within [`DELETION_WINDOW`](crate::DELETION_WINDOW), and have not come back.
     pub recent_deletions: u64,
+    /// The same, together with the [young](Self::is_young) ones.
+    pub recent_losses: u64,
     /// Whether a settled file has this content.
     pub has_settled: &'a dyn Fn(&Content) -> bool,
     /// Whether a file was created within [`DELETION_WINDOW`](crate::DELETION_WINDOW), as temporary files are.

@@ -203,8 +203,20 @@ fn hold_torn_files(entries: &[Entry], steps: &mut [Option<Step>]) -> Option<Ques
     (!held.is_empty()).then_some(Question { pause: Pause::Torn, held })
 }
 
+/// Young files may be temporary ones, but that excuses no more than [`MANY`] deletions. Returns whether there are more.
+fn count_young_files_if_many(entries: &[Entry], actions: &mut [Action], folder: &Folder<'_>) -> bool {
+    let is_counted = |action: &&Action| action.is_loss && !is_git_object(&entries[action.entry].path);
+    let planned = actions.iter().filter(is_counted).count() as u64;
+    let are_many = planned > 0 && planned + folder.recent_losses > MANY;
+    if are_many {
+        actions.iter_mut().for_each(|action| action.is_deletion = action.is_loss);
+    }
+    are_many
+}
+
 /// Takes the deletions out of `actions` if they are too many, or if the user has been asked about some of them.
 fn hold_mass_deletion(entries: &[Entry], actions: &mut Vec<Action>, folder: &Folder<'_>) -> Option<Question> {
+    let are_many = count_young_files_if_many(entries, actions, folder);
     let deletions = || actions.iter().filter(|action| action.is_deletion);
     let local =
         deletions().filter(|action| matches!(action.step, Step::DeleteLocal | Step::Download)).count() as u64;
@@ -212,8 +224,8 @@ fn hold_mass_deletion(entries: &[Entry], actions: &mut Vec<Action>, folder: &Fol
     let counted = deletions().filter(|action| !is_git_object(&entries[action.entry].path)).count() as u64;
     let approved = entries.iter().filter(|entry| entry.may_delete && !entry.is_folder()).count() as u64;
     let is_open = deletions().any(|action| entries[action.entry].is_held);
-    if !is_open && !is_mass_deletion(counted, folder.recent_deletions, folder.files.saturating_sub(approved))
-    {
+    let files = folder.files.saturating_sub(approved);
+    if !is_open && !are_many && !is_mass_deletion(counted, folder.recent_deletions, files) {
         return None;
     }
     let is_held = |action: &mut Action| {

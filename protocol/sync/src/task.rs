@@ -1,8 +1,10 @@
 //! A step that has been started, and its bookkeeping in the client's state.
 
+use kepler_types::time::UnixMillis;
+
 use crate::entry::{Entry, MovedBase, Outcome, Step};
 use crate::folders::{find, within};
-use crate::plan::{Action, Phase};
+use crate::plan::{Action, DELETION_WINDOW, Phase};
 use crate::planted::Bug;
 
 /// The entries that a client stores.
@@ -63,6 +65,19 @@ impl Task {
     /// The paths that it changes. A folder's move also changes everything inside them.
     pub fn paths(&self) -> impl Iterator<Item = &str> {
         [&self.entry].into_iter().chain(&self.from).map(|entry| entry.path.as_str())
+    }
+
+    /// Whether it transfers a file that may be a temporary one. An old file is not, although it is new on this disk.
+    pub fn brings_young_file(&self, now: UnixMillis) -> bool {
+        if self.entry.base_version().is_some() || self.entry.is_kept() {
+            return false;
+        }
+        if self.step != Step::Download {
+            return self.step == Step::Upload;
+        }
+        let mtime = self.entry.remote.as_ref().and_then(|remote| remote.mtime.as_deref());
+        let Some(Ok(modified)) = mtime.map(str::parse::<UnixMillis>) else { return false };
+        u128::from(now.0.abs_diff(modified.0)) <= DELETION_WINDOW.as_millis()
     }
 
     /// For the move of a folder in the store, its id and those of the folders in it.

@@ -8,6 +8,7 @@ mod room;
 mod store;
 mod user;
 mod world;
+mod young_files;
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -61,6 +62,7 @@ fn folder(files: u64, recent_deletions: u64) -> Folder<'static> {
     Folder {
         files,
         recent_deletions,
+        recent_losses: recent_deletions,
         has_settled: &|_| false,
         is_young: &|_| false,
         is_stored: &|_| false,

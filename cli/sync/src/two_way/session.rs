@@ -418,9 +418,11 @@ impl<'a> Session<'a> {
         };
         let unhashed: Vec<_> =
             self.reader.waiting.hashing.files().map(|(path, size)| (path.as_str(), size)).collect();
+        let has_deletions = entries.iter().any(may_delete);
         let folder = kepler_sync::Folder {
-            files: if entries.iter().any(may_delete) { state.files_with_base()? } else { 0 },
+            files: if has_deletions { state.files_with_base()? } else { 0 },
             recent_deletions: state.recent_deletions()?,
+            recent_losses: if has_deletions { state.recent_losses()? } else { 0 },
             has_settled: &|content| match content {
                 Content::File { cid, .. } => matches!(state.settled_file_with(*cid), Ok(Some(_))),
                 _ => false,
@@ -616,11 +618,7 @@ impl<'a> Session<'a> {
         if task.is_deletion && !is_git_object(&entry.path) {
             self.folder.state.count_deletion(&entry.path)?;
         }
-        if self.sees_arrivals
-            && matches!(task.step, Step::Upload | Step::Download)
-            && entry.base_version().is_none()
-            && !entry.is_kept()
-        {
+        if self.sees_arrivals && task.brings_young_file(SystemTime::now().into()) {
             self.folder.state.note_arrival(&entry.path)?;
         }
         Ok(())

@@ -18,7 +18,7 @@ use std::time::Duration;
 
 use anyhow::{Context as _, Result, anyhow, ensure};
 use kepler_protocol::chunk::{ChunkId, Codec, SMALL_BYTES};
-use kepler_sync::{Content, DELETION_WINDOW, Entries, Entry};
+use kepler_sync::{Content, DELETION_WINDOW, Entries, Entry, is_git_object};
 use rusqlite::types::FromSql;
 use rusqlite::{Connection, DropBehavior, OptionalExtension as _, Params, Transaction, ffi, params};
 use serde::Serialize;
@@ -333,6 +333,15 @@ impl State {
             WHERE abs(unixepoch() - at) <= ?1 AND (has_base IS NOT 1 OR cid = ?2)";
         let count = self.one(sql, params![DELETION_WINDOW.as_secs().cast_signed(), empty_cid()])?;
         Ok(count.map_or(0, i64::unsigned_abs))
+    }
+
+    /// Like [`Self::recent_deletions`], with the files that were young.
+    pub fn recent_losses(&self) -> Result<u64> {
+        let sql = "SELECT path FROM deleted_versions LEFT JOIN entries USING (path)
+            WHERE abs(unixepoch() - at) <= ?1 AND (has_base IS NOT 1 OR cid = ?2)";
+        let window = DELETION_WINDOW.as_secs().cast_signed();
+        let paths = self.paths(sql, params![window, empty_cid()], |path| !is_git_object(path))?;
+        Ok(paths.len() as u64)
     }
 
     /// The paths and versions of the noted deletions that have not come back.
