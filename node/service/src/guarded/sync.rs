@@ -53,7 +53,8 @@ impl GuardedServices {
         }
         let history = self.services.past.of_name(name, Select::All, None, VERSIONS_SEARCHED).await?;
         let mut versions = history.live.iter().chain(history.past.iter().map(|past| &past.version));
-        let Some(found) = versions.find(|found| found.dot == version) else { return Ok(false) };
+        // A version that was purged or has expired has no date any more, so the former name has to suffice.
+        let Some(found) = versions.find(|found| found.dot == version) else { return Ok(true) };
         Ok(spans.iter().any(|span| span.since <= found.created_at && Some(found.created_at) < span.until))
     }
 
