@@ -73,6 +73,14 @@ impl Moves {
         lineage(path).any(|folder| self.renamed.contains_key(folder))
     }
 
+    /// What a path will be once its local folder is renamed.
+    pub fn destination(&self, path: &str) -> String {
+        match lineage(path).filter_map(|folder| self.renamed.get_key_value(folder)).last() {
+            Some((from, to)) => format!("{to}{}", &path[from.len()..]),
+            None => path.to_owned(),
+        }
+    }
+
     /// Forgets the renames that the disk cannot follow, and returns whether there were any. The client then reconciles again,
     /// and their files are handled one by one.
     pub fn forget_impossible(&mut self, entries: &[Entry], folder: &Folder<'_>) -> bool {

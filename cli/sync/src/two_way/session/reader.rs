@@ -178,7 +178,9 @@ impl<'a> Reader<'a> {
         let mut entries = Vec::new();
         for entry in found {
             let path = entry.path.clone();
-            let entry = if self.may_write(&path) { entry } else { entry.for_reader() };
+            // A member's permission has already followed a renamed folder.
+            let may_write = self.may_write(&self.moves.destination(&path));
+            let entry = if may_write { entry } else { entry.for_reader() };
             match check_fit(&entry).and_then(|()| self.check_hides_nothing(&entry)) {
                 Err(why) => self.unfit.extend([(path, why.to_string())]),
                 Ok(()) if whole_folders.iter().any(|folder| path.starts_with(folder)) => entries.push(entry),
