@@ -31,6 +31,8 @@ pub enum Bug {
     LeavesSavesBehind,
     /// A renamed folder is recognized only by its files.
     IgnoresFolderIds,
+    /// A folder is moved file by file after its move was refused, or got no answer.
+    SplitsFailedMove,
     /// A folder that the sync has made for a download counts as the user's.
     StoresOwnFolders,
     /// A file is deleted although its successor could not be sent.

@@ -67,6 +67,17 @@ impl Task {
         [&self.entry].into_iter().chain(&self.from).map(|entry| entry.path.as_str())
     }
 
+    /// After a failure, the folder whose files are to be moved one by one instead. That is never done because a request was
+    /// refused or got no answer: the folder would lose its members and its policies.
+    pub fn folder_to_split(&self, has_request_failed: bool) -> Option<&str> {
+        let is_split = match self.step {
+            Step::MoveFolder { .. } => !has_request_failed || Bug::SplitsFailedMove.is_planted(),
+            Step::RenameFolder { .. } => true,
+            _ => false,
+        };
+        if is_split { self.from.as_ref().map(|from| from.path.as_str()) } else { None }
+    }
+
     /// Whether it transfers a file that may be a temporary one. An old file is not, although it is new on this disk.
     pub fn brings_young_file(&self, now: UnixMillis) -> bool {
         if self.entry.base_version().is_some() || self.entry.is_kept() {

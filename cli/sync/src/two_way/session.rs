@@ -450,8 +450,12 @@ impl<'a> Session<'a> {
 
     /// The local files that have failed, in this run or an earlier one, and that the store still lacks.
     fn unsent_files(&self) -> Result<Vec<Entry>> {
+        let mut unmoved = Vec::new();
+        for folder in self.failed.unmoved_folders() {
+            unmoved.extend(self.folder.state.all_in(folder)?);
+        }
         let paths: BTreeSet<&String> =
-            self.failures().map(|(path, _)| path).chain(self.successors.unsent()).collect();
+            self.failures().map(|(path, _)| path).chain(self.successors.unsent()).chain(&unmoved).collect();
         let mut unsent = Vec::new();
         for path in paths.into_iter().filter(|path| !self.reader.leaves_alone(path)) {
             let entry = self.folder.state.entry(path)?;

@@ -29,6 +29,8 @@ pub struct Failures {
 struct FailedStep {
     attempt: String,
     message: String,
+    /// The old path, if the step is the move of a folder.
+    unmoved_folder: Option<String>,
     is_name_taken: bool,
     /// Whether the store has refused it for a permission or a quota, which will not pass by itself.
     is_refused: bool,
@@ -111,6 +113,11 @@ impl Failures {
         self.by_path.iter().filter(|(_, failed)| failed.is_name_taken).map(|(path, _)| path.as_str())
     }
 
+    /// The old and the new paths of the folders whose move has failed, and will be tried again.
+    pub fn unmoved_folders(&self) -> impl Iterator<Item = &String> {
+        self.by_path.iter().filter_map(|(to, failed)| Some([failed.unmoved_folder.as_ref()?, to])).flatten()
+    }
+
     pub fn has_refused_move(&self, folder: &str) -> bool {
         self.refused_moves.contains(folder)
     }
@@ -163,13 +170,21 @@ impl Failures {
             }
             return;
         };
-        if let Some(folder) = task.from.as_ref().filter(|from| from.is_folder()) {
+        if let Some(folder) = task.folder_to_split(error.failure().is_some()) {
             // Its files are moved one by one instead, and report their own failures.
-            self.refused_moves.insert(folder.path.clone());
+            self.refused_moves.insert(folder.to_owned());
             return;
         }
+        let unmoved_folder = task.from.as_ref().filter(|from| from.is_folder()).map(|from| from.path.clone());
+        let message = match &unmoved_folder {
+            Some(from) => format!(
+                "it is not synchronized until the store moves {from} there, or you move it back: {error:#}"
+            ),
+            None => format!("{error:#}"),
+        };
         let is_name_taken = error.is::<NameTaken>() || matches!(task.step, Step::MoveAside | Step::ClearName);
         let may_pass = is_name_taken && self.deleted_at.is_some()
+            || unmoved_folder.is_some()
             || matches!(Cause::of(error), Cause::Unavailable | Cause::PreconditionFailed);
         // Failover may end at one of the nodes that are down. So may the download of a damaged file, which is a failure.
         let lacks_nodes =
@@ -178,7 +193,8 @@ impl Failures {
         let failed = FailedStep {
             room_refusal,
             attempt: attempt(&task.entry, task.step),
-            message: format!("{error:#}"),
+            message,
+            unmoved_folder,
             is_name_taken,
             is_refused: matches!(error.status(), Some(403 | 507)),
             awaits_nodes: lacks_nodes && !matches!(task.step, Step::Download),
