@@ -1,11 +1,12 @@
 //! Applies the user's answer to a question.
 
-use crate::entry::Answer;
+use crate::entry::{Answer, Entry};
+use crate::moves::Moves;
 use crate::planted::Bug;
 use crate::task::Entries;
 
 /// Answers for the `held` paths. `deleted` has the paths and versions that were deleted just before the question. Returns the
-/// paths and versions whose deletion is approved.
+/// paths and versions whose deletion is approved. The client stores `moves` together with the entries.
 ///
 /// # Errors
 /// The storage fails.
@@ -13,20 +14,28 @@ pub fn apply_answer<E: Entries>(
     entries: &mut E,
     answer: Answer,
     held: &[String],
-    deleted: Vec<(String, String)>,
+    mut deleted: Vec<(String, String)>,
+    moves: &mut Moves,
 ) -> Result<Vec<(String, String)>, E::Error> {
     let mut approved = Vec::new();
     let mut is_deletion = false;
     for path in held {
         entries.update(path, |entry| {
-            is_deletion |= entry.is_held();
+            if moves.shared.contains(path) {
+                answer_for_replacement(entry, answer, moves);
+            }
+            is_deletion |= entry.is_held() && !entry.is_folder();
             if answer == Answer::Apply && entry.is_held() && !entry.is_folder() {
                 approved.extend(entry.base_version().map(|version| (path.clone(), version.to_owned())));
             }
             entry.answer(answer);
         })?;
     }
-    if is_deletion && !Bug::KeepsOnlyHeldFiles.is_planted() {
+    if !is_deletion {
+        let shared: Vec<_> = held.iter().filter(|path| moves.shared.contains(*path)).collect();
+        deleted.retain(|(path, _)| shared.iter().any(|folder| path.starts_with(*folder)));
+    }
+    if !Bug::KeepsOnlyHeldFiles.is_planted() {
         // The accident began before the question was asked.
         for (path, version) in deleted {
             match answer {
@@ -36,4 +45,22 @@ pub fn apply_answer<E: Entries>(
         }
     }
     Ok(approved)
+}
+
+/// Accepts the local folder that has replaced a shared one, or has it moved aside. An answer about the shared folder's deletion
+/// does not cover a replacement that was made since.
+fn answer_for_replacement(shared: &mut Entry, answer: Answer, moves: &mut Moves) {
+    let was_judged_by_files = shared.local_folder_id().is_none() && !shared.is_held();
+    let may_be_replaced = shared.is_replaced_folder() || was_judged_by_files;
+    if !may_be_replaced || shared.local.is_none() || shared.remote.is_none() {
+        return;
+    }
+    if answer == Answer::Keep {
+        // An inner folder goes aside with the outer one.
+        if !moves.in_the_way.iter().any(|outer| shared.path.starts_with(outer)) {
+            moves.in_the_way.insert(shared.path.clone());
+        }
+    } else if !shared.is_held() {
+        shared.adopt_local_folder();
+    }
 }

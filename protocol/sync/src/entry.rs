@@ -357,6 +357,13 @@ impl Entry {
         self.is_held = self.step() == Some(Step::DeleteLocal);
     }
 
+    /// Notes that the path is part of a question about shared folders. A folder remembers whether that was about its deletion.
+    pub fn hold_for_sharing(&mut self, is_mass_deletion: bool) {
+        let step = self.step();
+        let is_deletion = matches!(step, Some(Step::DeleteLocal | Step::DeleteRemote)) || self.empties(step);
+        self.is_held = is_deletion && (is_mass_deletion || self.is_folder());
+    }
+
     /// Whether the user is asked about this path's deletion.
     pub const fn is_held(&self) -> bool {
         self.is_held
@@ -770,7 +777,7 @@ impl Entry {
     }
 
     /// Notes that the local folder is the one that is synchronized here.
-    fn adopt_local_folder(&mut self) {
+    pub fn adopt_local_folder(&mut self) {
         if let Some((base, local)) = self.base.as_mut().zip(self.local.as_mut()) {
             base.folder_id.clone_from(&local.folder_id);
             local.is_implied = false;

@@ -16,6 +16,7 @@
 //! | `plan`, `folders` | the order of steps and when to pause and ask the user; renamed folders |
 //! | `context`, `moves` | what the planner knows of the whole folder; folders that the store moves |
 //! | `successors`, `room` | deletes that wait for a file that cannot be sent; those that make room for it |
+//! | `sharing` | shared folders that were removed or replaced on the disk |
 //! | `schedule`, `task` | when each step starts; the steps that have started |
 //! | `pace` | when a changed file is ready to be sent |
 //! | `save` | which concurrent versions their own writer has replaced |
@@ -38,6 +39,7 @@ mod reconcile;
 mod room;
 mod save;
 mod schedule;
+mod sharing;
 mod successors;
 mod task;
 mod torn;
@@ -57,6 +59,7 @@ pub use self::reconcile::{folders_to_plan, reconcile};
 pub use self::room::{FullQuotas, QuotaRoom, growth};
 pub use self::save::Save;
 pub use self::schedule::{Busy, Scheduler, transfer_size};
+pub use self::sharing::unchanged_copies;
 pub use self::successors::Successors;
 pub use self::task::{Entries, Task};
 pub use self::torn::EarlierSave;

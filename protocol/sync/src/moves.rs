@@ -21,7 +21,9 @@ pub struct Moves {
     pub running: BTreeSet<String>,
     /// The new paths of the folders that still have their old paths on the disk.
     renamed: BTreeMap<String, String>,
-    /// The local folders that have the new name of a shared folder. The client renames them before it reconciles, since a merge
+    /// The present paths of the folders that have members.
+    pub shared: BTreeSet<String>,
+    /// The local folders that have the name of a shared folder. The client renames them before it reconciles, since a merge
     /// would give their files to that folder's members.
     pub in_the_way: BTreeSet<String>,
 }
@@ -56,6 +58,11 @@ impl Moves {
                 *new = format!("{to}{}", &new[from.len()..]);
             }
         }
+    }
+
+    /// Whether a folder is or contains a shared one.
+    pub(crate) fn has_shared(&self, folder: &str) -> bool {
+        self.shared.iter().any(|shared| shared.starts_with(folder))
     }
 
     /// Whether a local folder has yet to be renamed.

@@ -13,6 +13,7 @@ use crate::entry::{Entry, Step};
 use crate::folders::{Rename, Side, above, overlap, renames_by_files, renames_by_id, within};
 use crate::moves::Moves;
 use crate::planted::Bug;
+use crate::sharing::{SharingHold, changed_folders, misleads_members};
 use crate::successors::Successors;
 use crate::trees::{Content, Trust};
 
@@ -40,7 +41,7 @@ pub struct Question {
     /// Why.
     pub pause: Pause,
     /// The indexes of their entries. For deletions, the client calls [`Entry::hold`] on them, and for
-    /// [`Pause::FolderGone`] it calls [`Entry::hold_as_departed`].
+    /// [`Pause::FolderGone`] it calls [`Entry::hold_as_departed`]. [`Pause::SharedFolder`] needs [`Entry::hold_for_sharing`].
     pub held: Vec<usize>,
 }
 
@@ -59,6 +60,13 @@ pub enum Pause {
         /// On the disk.
         local: u64,
         /// In the store.
+        remote: u64,
+    },
+    /// A shared folder would end, or get the files of another folder. The counts are 0 unless there is a mass deletion too.
+    SharedFolder {
+        /// The files to delete on the disk.
+        local: u64,
+        /// The files to delete in the store.
         remote: u64,
     },
 }
@@ -118,6 +126,10 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>, moves: &Moves, successors: &
         having(&steps, Step::CheckHistory).partition(|at| entries[*at].trust() == Trust::Doubted);
     let torn = hold_torn_files(entries, &mut steps);
     if !unchecked.is_empty() {
+        let changed = changed_folders(entries, folder, moves);
+        for at in changed.into_iter().flat_map(|at| within(entries, at)) {
+            steps[at].take_if(|step| *step == Step::Upload);
+        }
         // The checks decide what was renamed or deleted. Only an edit is certain until then.
         for (at, (step, entry)) in steps.iter_mut().zip(entries).enumerate() {
             let is_edit = *step == Some(Step::Upload) && entry.remote.is_some() && !entry.empties(*step);
@@ -133,7 +145,7 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>, moves: &Moves, successors: &
     match_folders_by_files(entries, &mut steps, folder, moves);
     let folder_gone = hold_departures(entries, &mut steps, folder);
     await_hashes(entries, &mut steps, folder.unhashed);
-    prefer_files_to_empty_folders(entries, &mut steps, folder);
+    prefer_files_to_empty_folders(entries, &mut steps, folder, moves);
     remove_unneeded_folders(entries, &mut steps, folder);
     keep_needed_folders(entries, &mut steps);
     match_renames(entries, &mut steps, folder);
@@ -143,9 +155,11 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>, moves: &Moves, successors: &
         let is_delete = matches!(action.phase, Phase::Discard | Phase::DiscardMarkers);
         !(is_delete && held.contains(entries[action.entry].path.as_str()))
     });
+    let sharing = SharingHold::of(entries, &actions, folder, moves);
     let mass_deletion = hold_mass_deletion(entries, &mut actions, folder);
+    let removal = sharing.ask(&mut actions, mass_deletion);
     let unexplained = is_unexplained.then_some(Question { pause: Pause::Unexplained, held: doubted });
-    Plan { actions, question: unexplained.or(folder_gone).or(mass_deletion).or(torn) }
+    Plan { actions, question: unexplained.or(folder_gone).or(removal).or(torn) }
 }
 
 /// The local files that would be deleted without approval, and whose content has no new name in the store's folder.
@@ -280,7 +294,9 @@ fn match_folders_by_id(entries: &[Entry], steps: &mut [Option<Step>], folder: &F
 fn match_folders_by_files(entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<'_>, moves: &Moves) {
     let is_at_rest = |from: &str, to: &str| !moves.touches(from) && !moves.touches(to);
     let sent = renames_by_files(entries, Side::Local, |from, to| {
-        is_at_rest(from, to) && is_movable(entries, from, to, folder)
+        is_at_rest(from, to)
+            && is_movable(entries, from, to, folder)
+            && !misleads_members(entries, from, to, moves)
     });
     // While names remain in the old folder, it was not moved as a whole.
     let received = renames_by_files(entries, Side::Remote, |from, to| {
@@ -348,10 +364,18 @@ fn having(steps: &[Option<Step>], step: Step) -> impl Iterator<Item = usize> {
 
 /// A folder without files gives way to a file of its name. It need not be any user's: a client makes the folders above a
 /// download, and may store their markers after the writer has replaced them by the file.
-fn prefer_files_to_empty_folders(entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<'_>) {
+fn prefer_files_to_empty_folders(
+    entries: &[Entry],
+    steps: &mut [Option<Step>],
+    folder: &Folder<'_>,
+    moves: &Moves,
+) {
     for (entry, step) in entries.iter().zip(steps).filter(|(_, step)| **step == Some(Step::MoveAside)) {
         let namesake = format!("{}/", entry.path);
-        if (folder.is_stored)(&namesake) && !(folder.has_stored_files)(&namesake) {
+        if (folder.is_stored)(&namesake)
+            && !(folder.has_stored_files)(&namesake)
+            && !moves.has_shared(&namesake)
+        {
             *step = Some(Step::ClearName);
         }
     }

@@ -33,6 +33,10 @@ pub enum Bug {
     IgnoresFolderIds,
     /// A folder is moved file by file after its move was refused, or got no answer.
     SplitsFailedMove,
+    /// A shared folder that has left the disk is deleted without a question.
+    EndsSharing,
+    /// A folder that has taken the name of a shared one is sent to its members.
+    FillsReplacedFolder,
     /// A folder that the sync has made for a download counts as the user's.
     StoresOwnFolders,
     /// A file is deleted although its successor could not be sent.

@@ -5,6 +5,7 @@ use std::collections::BTreeSet;
 use crate::entry::Entry;
 use crate::folders::{Side, file_name, find, renames_by_id};
 use crate::moves::Moves;
+use crate::sharing::is_replaced;
 
 /// [Reconciles](Entry::reconcile) entries that are sorted by path, and returns the indexes of those that changed.
 ///
@@ -12,6 +13,7 @@ use crate::moves::Moves;
 /// either side has an equal new file, so that the delete can follow the folder.
 ///
 /// The entries of a folder that is about to be renamed keep their bases, although a new folder may have its old name.
+/// So does a shared folder that was replaced.
 pub fn reconcile(entries: &mut [Entry], moves: &Moves) -> Vec<usize> {
     let mut changed = forget_failed_renames(entries);
     let is_gone = |entry: &Entry| entry.is_deleted_by_user() && entry.remote.is_none();
@@ -19,9 +21,10 @@ pub fn reconcile(entries: &mut [Entry], moves: &Moves) -> Vec<usize> {
     let is_due = |at: &usize| {
         !entries[*at].is_unread && !renamed_here.contains(at) && pending_source(entries, *at).is_none()
     };
-    let (renamed, due): (Vec<_>, Vec<_>) =
-        (0..entries.len()).filter(is_due).partition(|at| moves.awaits_rename(&entries[*at].path));
-    changed.extend(renamed.into_iter().filter(|at| entries[*at].recognize_own_steps()));
+    let keeps_base =
+        |at: &usize| moves.awaits_rename(&entries[*at].path) || is_replaced(&entries[*at], moves);
+    let (waiting, due): (Vec<_>, Vec<_>) = (0..entries.len()).filter(is_due).partition(keeps_base);
+    changed.extend(waiting.into_iter().filter(|at| entries[*at].recognize_own_steps()));
     let (gone, others): (Vec<_>, Vec<_>) = due.into_iter().partition(|at| is_gone(&entries[*at]));
     changed.extend(others.into_iter().filter(|at| entries[*at].reconcile()));
     // The user may yet have the sync follow its renamed folder, and the deletes then follow too.

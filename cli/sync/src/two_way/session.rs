@@ -4,6 +4,7 @@
 //! | --- | --- |
 //! | `locked_folder`, `reader` | opening a folder for one sync; reading both sides |
 //! | `quotas` | the room that refused files wait for |
+//! | `shared_folders` | what the planner needs to tell whether a shared folder was replaced |
 //! | `once`, `watch`, `dry_run`, `install`, `signals` | when rounds run: by default and under each of these flags; when they stop |
 
 pub mod dry_run;
@@ -12,6 +13,7 @@ mod locked_folder;
 pub mod once;
 mod quotas;
 mod reader;
+mod shared_folders;
 mod signals;
 pub mod watch;
 
@@ -72,6 +74,8 @@ pub struct Session<'a> {
     /// The deletes that wait for a file that cannot be sent, with the reasons.
     waiting_deletes: BTreeMap<String, String>,
     departures: Departures,
+    /// The folders that have left the disk, although the user may not move or delete them.
+    protected_folders: Vec<String>,
     /// The shared folders that are fetched again, until the user is told.
     kept_folders: Vec<String>,
     started_at: UnixMillis,
@@ -98,6 +102,7 @@ impl<'a> Session<'a> {
             successors: folder.state.get(SUCCESSORS)?.unwrap_or_default(),
             waiting_deletes: BTreeMap::new(),
             departures: Departures::default(),
+            protected_folders: Vec::new(),
             kept_folders: Vec::new(),
             started_at: SystemTime::now().into(),
             progress: Progress::default(),
@@ -246,11 +251,11 @@ impl<'a> Session<'a> {
         }
         let began = Instant::now();
         let client = self.read().await?;
+        self.take_answer(&client).await?;
         if !self.reader.moves.in_the_way.is_empty() {
             self.clear_names_of_shared_folders(report).await?;
             return Ok(Condition::Working);
         }
-        self.take_answer(&client).await?;
         let (entries, mut actions) = self.plan(&client).await?;
         for folder in self.kept_folders.drain(..) {
             step_lines::kept_folder(&folder, report);
@@ -312,12 +317,12 @@ impl<'a> Session<'a> {
         self.work.beside(self.reader.catch_up()).await
     }
 
-    /// Moves aside the local folders that have the new names of shared folders.
+    /// Moves aside the local folders that have the names of shared folders.
     async fn clear_names_of_shared_folders(&mut self, report: &mut Report<'_>) -> Result<()> {
         self.stop(report).await?;
         while let Some(folder) = self.reader.moves.in_the_way.pop_first() {
             let aside = make_way(&self.folder.disk(), self.config, &folder)
-                .with_context(|| format!("a shared folder now has the name {folder}, so rename yours"))?;
+                .with_context(|| format!("a shared folder has the name {folder}, so rename yours"))?;
             moves::save(&self.folder.state, &self.reader.moves)?;
             if let Some(aside) = aside {
                 step_lines::made_way(&folder, &aside, report);
@@ -330,7 +335,12 @@ impl<'a> Session<'a> {
     /// Applies the user's answer, and passes an approval on.
     async fn take_answer(&mut self, client: &Client) -> Result<()> {
         let Folder { state, home, .. } = self.folder;
-        let mut approved = question::apply_answer(state, home)?;
+        let transaction = state.begin()?;
+        let mut approved = question::apply_answer(state, home, &mut self.reader.moves)?;
+        if !self.reader.moves.in_the_way.is_empty() {
+            moves::save(state, &self.reader.moves)?;
+        }
+        transaction.commit()?;
         approved.retain(|(path, _)| self.reader.may_write(path));
         self.announcer.queue(state, approved)?;
         self.work.beside(self.announcer.send(client, &self.config.prefix, state)).await
@@ -342,7 +352,12 @@ impl<'a> Session<'a> {
         let prefix = &self.config.prefix;
         let (mut entries, mut planned) = self.plan_entries(client).await?;
         if let Some(question) = &planned.question
-            && matches!(question.pause, Pause::MassDeletion { local: 1.., .. } | Pause::FolderGone)
+            && matches!(
+                question.pause,
+                Pause::MassDeletion { local: 1.., .. }
+                    | Pause::SharedFolder { local: 1.., .. }
+                    | Pause::FolderGone
+            )
         {
             let versions = question::incoming_deletions(&entries, question);
             // If this fails, the user is asked.
@@ -355,7 +370,8 @@ impl<'a> Session<'a> {
         }
         let Plan { mut actions, question } = planned;
         let remedy = self.departures.remedy(self.config, &home.root);
-        self.question = question::ask(state, home, &entries, question.as_ref(), &remedy)?;
+        self.question =
+            question::ask(state, home, &entries, question.as_ref(), &remedy, &self.reader.moves.shared)?;
         self.note_waiting_deletes()?;
         // A folder that the store only implies is made here, and then looks new.
         let is_marker = |action: &Action| action.step == Step::Upload && entries[action.entry].is_folder();
@@ -389,13 +405,16 @@ impl<'a> Session<'a> {
                 entries[at.unwrap_or_else(|at| at)].is_in_the_way = true;
             }
         }
-        let missing =
+        self.protected_folders =
             self.work.beside(protected_folders::missing(client, &self.config.prefix, &entries)).await?;
-        for folder in missing {
-            protected_folders::keep(state, &folder, &mut entries)?;
-            self.kept_folders.push(folder);
+        for folder in &self.protected_folders {
+            if protected_folders::keep(state, folder, &mut entries)? {
+                self.kept_folders.push(folder.clone());
+            }
         }
         self.add_unread_files(&mut entries)?;
+        shared_folders::adopt_copies(state, &self.reader, &mut entries)?;
+        shared_folders::add_markers(state, &self.reader.moves, &mut entries)?;
         Ok(entries)
     }
 
@@ -432,7 +451,9 @@ impl<'a> Session<'a> {
             has_stored_files: &|folder| {
                 !state.stored_in(folder).is_ok_and(|paths| paths.iter().all(|path| path.ends_with('/')))
             },
-            may_move: &|folder| !self.failed.has_refused_move(folder),
+            may_move: &|folder| {
+                !self.failed.has_refused_move(folder) && !self.protected_folders.iter().any(|it| it == folder)
+            },
             unhashed: &unhashed,
             moving: &moving,
             unsent: &unsent,

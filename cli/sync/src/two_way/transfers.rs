@@ -6,8 +6,8 @@
 //! | module | owns |
 //! | --- | --- |
 //! | `send`, `receive` | the steps that change the store; those that change the local folder |
-//! | `make_way` | a local folder that has the new name of a shared one |
 //! | `folder_metadata` | what file managers have left in a deleted folder |
+//! | `make_way` | a local folder that has the name of a shared one |
 //! | `failures`, `strays`, `reupload` | the steps that failed; writes that may still surface; files that the cluster has lost |
 
 mod failures;

@@ -144,7 +144,8 @@ impl Client {
                 let Ok(()) = held.iter().try_for_each(|path| self.state.update(path, Entry::hold));
             }
             if !self.is_stalled {
-                let Ok(_) = apply_answer(&mut self.state, answer, &held, std::mem::take(&mut self.deleted));
+                let deleted = std::mem::take(&mut self.deleted);
+                let Ok(_) = apply_answer(&mut self.state, answer, &held, deleted, &mut self.moves);
             }
         }
         let unready: Vec<&str> = self.waiting.iter().map(String::as_str).collect();

@@ -68,6 +68,10 @@ impl Access {
         }
     }
 
+    pub fn is_own_home(&self, path: &str) -> bool {
+        self.home.as_deref() == Some(path)
+    }
+
     pub fn may_write(&self, path: &str) -> bool {
         let name = format!("{}{path}", self.prefix);
         self.caller.may_all(Right::Write, &name)

@@ -55,6 +55,8 @@ pub(super) fn running(prefix: &str, page: &ChangePage) -> impl Iterator<Item = S
 pub(super) fn note(state: &State, prefix: &str, scope: &Scope, page: &ChangePage) -> Result<()> {
     let mut moves = load(state)?;
     moves.running = running(prefix, page).collect();
+    let shared = page.shared_folders.values().filter_map(|name| name.as_str().strip_prefix(prefix));
+    moves.shared = shared.filter(|path| !path.is_empty()).map(str::to_owned).collect();
     for moved in &page.moved {
         let Some((from, to)) = paths(prefix, &moved.from, &moved.to) else { continue };
         moves.redirect(&[(from, to)]);

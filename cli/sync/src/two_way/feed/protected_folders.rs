@@ -33,13 +33,17 @@ pub async fn missing(client: &Client, prefix: &str, entries: &[Entry]) -> Result
 }
 
 /// Has a folder fetched again. This is committed first, since after a crash the rest of its files would look deleted.
-pub fn keep(state: &State, folder: &str, entries: &mut [Entry]) -> Result<()> {
+/// Returns whether anything was missing.
+pub fn keep(state: &State, folder: &str, entries: &mut [Entry]) -> Result<bool> {
+    let mut was_missing = false;
     let transaction = state.begin()?;
     for entry in entries.iter_mut().filter(|entry| entry.path.starts_with(folder) && is_removed_here(entry)) {
         entry.answer(Answer::Keep);
         state.put(entry)?;
+        was_missing = true;
     }
-    Ok(transaction.commit()?)
+    transaction.commit()?;
+    Ok(was_missing)
 }
 
 fn is_removed_here(entry: &Entry) -> bool {

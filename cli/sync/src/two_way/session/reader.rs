@@ -116,6 +116,7 @@ impl<'a> Reader<'a> {
         }
         self.feed(&client).catch_up(&mut access).await?;
         self.moves = moves::load(&self.folder.state)?;
+        self.moves.shared.retain(|path| access.may_write(path) && !access.is_own_home(path));
         self.is_in_contact = true;
         self.last_contact = Some(SystemTime::now().into());
         self.is_read_only = !access.writes_anywhere();

@@ -5,13 +5,16 @@ use std::fs;
 use std::io::ErrorKind;
 
 use anyhow::{Context as _, Result};
-use kepler_sync::{Answer, Entry, Pause, Question};
-use kepler_terminal::output::count;
+use kepler_sync::{Answer, Entry, Moves, Pause, Question};
+use kepler_terminal::output::{count, literal};
 
 use crate::two_way::state::{ANSWER, Home, State};
 
 /// The key of the paths that the open question is about.
 pub const HELD: &str = "held";
+
+/// The most shared folders that a question names for one kind of change.
+const MAX_NAMED: usize = 5;
 
 /// Records the open question, if there is one, and returns its text. `remedy` says how to follow or undo a rename of the folder.
 pub fn ask(
@@ -20,6 +23,7 @@ pub fn ask(
     entries: &[Entry],
     question: Option<&Question>,
     remedy: &str,
+    shared: &BTreeSet<String>,
 ) -> Result<Option<String>> {
     let held = question.iter().flat_map(|question| &question.held);
     let held: Vec<&str> = held.map(|at| entries[*at].path.as_str()).collect();
@@ -32,18 +36,23 @@ pub fn ask(
         Some(Pause::MassDeletion { .. }) => {
             held.iter().try_for_each(|path| state.update(path, Entry::hold))?
         }
+        Some(Pause::SharedFolder { local, remote }) => {
+            let hold = |entry: &mut Entry| entry.hold_for_sharing(local + remote > 0);
+            held.iter().try_for_each(|path| state.update(path, hold))?
+        }
         Some(Pause::Unexplained | Pause::Torn) => {}
         // While a question is open, its answer may still want these back.
         None => state.forget_old_deletions()?,
     }
     transaction.commit()?;
     let Some(question) = question else { return Ok(None) };
-    Ok(Some(describe(question.pause, &held, state.deletions()?.len(), home, remedy)))
+    let held: Vec<&Entry> = question.held.iter().map(|at| &entries[*at]).collect();
+    Ok(Some(describe(question.pause, &held, shared, state.deletions()?.len(), home, remedy)))
 }
 
 /// Applies the answer that `--resume` has left, if there is one. Returns the paths and stored versions whose deletion it
-/// approves.
-pub fn apply_answer(state: &State, home: &Home) -> Result<Vec<(String, String)>> {
+/// approves. A transaction must be open.
+pub fn apply_answer(state: &State, home: &Home, moves: &mut Moves) -> Result<Vec<(String, String)>> {
     let json = match fs::read(home.path(ANSWER)) {
         Err(error) if error.kind() == ErrorKind::NotFound => return Ok(Vec::new()),
         json => json?,
@@ -52,11 +61,9 @@ pub fn apply_answer(state: &State, home: &Home) -> Result<Vec<(String, String)>>
     fs::remove_file(home.path(ANSWER))?;
     let (answer, held): (Answer, Vec<String>) =
         serde_json::from_slice(&json).context("read the answer to the question")?;
-    let transaction = state.begin()?;
     let mut entries = state;
-    let approved = kepler_sync::apply_answer(&mut entries, answer, &held, state.deletions()?)?;
+    let approved = kepler_sync::apply_answer(&mut entries, answer, &held, state.deletions()?, moves)?;
     state.forget_deletions()?;
-    transaction.commit()?;
     Ok(approved)
 }
 
@@ -91,8 +98,15 @@ fn is_incoming(entry: &Entry) -> bool {
 }
 
 /// `done` is the number of deletions that were carried out before the question.
-fn describe(pause: Pause, held: &[&str], done: usize, home: &Home, remedy: &str) -> String {
-    let files = count(held.iter().filter(|path| !path.ends_with('/')).count() as u64, "file");
+fn describe(
+    pause: Pause,
+    held: &[&Entry],
+    shared: &BTreeSet<String>,
+    done: usize,
+    home: &Home,
+    remedy: &str,
+) -> String {
+    let files = count(held.iter().filter(|entry| !entry.is_folder()).count() as u64, "file");
     let (what, keep, apply) = match pause {
         Pause::Unexplained => (
             format!(
@@ -113,12 +127,67 @@ fn describe(pause: Pause, held: &[&str], done: usize, home: &Home, remedy: &str)
             "send the files as they are",
         ),
         Pause::MassDeletion { local, remote } => {
-            let earlier = if done > 0 { format!(", after {done} just before") } else { String::new() };
-            let what =
-                format!("{} would be deleted here and {remote} in the store{earlier}", count(local, "file"));
-            (what, "bring them back", "delete them")
+            (describe_deletions(local, remote, done), "bring them back", "delete them")
+        }
+        Pause::SharedFolder { local, remote } => {
+            let folders = held.iter().copied().filter(|entry| shared.contains(&entry.path));
+            let (removed, replaced): (Vec<_>, Vec<_>) = folders.partition(|entry| entry.local.is_none());
+            let mut parts = describe_sharing(&removed, &replaced);
+            if local + remote > 0 {
+                parts.push(describe_deletions(local, remote, done));
+            }
+            let what = parts.join("; ");
+            if replaced.is_empty() {
+                (what, "bring the files back", "delete them and end the sharing")
+            } else {
+                (
+                    what,
+                    "bring the shared files back and give your folder another name",
+                    "share your files instead",
+                )
+            }
         }
     };
     let root = home.root.display();
     format!("{what}; run `kepler sync --resume keep \"{root}\"` to {keep}, or `--resume apply` to {apply}")
+}
+
+fn describe_deletions(local: u64, remote: u64, done: usize) -> String {
+    let earlier = if done > 0 { format!(", after {done} just before") } else { String::new() };
+    format!("{} would be deleted here and {remote} in the store{earlier}", count(local, "file"))
+}
+
+fn describe_sharing(removed: &[&Entry], replaced: &[&Entry]) -> Vec<String> {
+    let mut parts = Vec::new();
+    if !removed.is_empty() {
+        parts.push(format!("{} would be deleted for all members", name_shared_folders(removed)));
+    }
+    if !replaced.is_empty() {
+        let folders = name_shared_folders(replaced);
+        parts.push(format!(
+            "you have replaced {folders}, whose members would get the files that are there now"
+        ));
+    }
+    parts
+}
+
+fn name_shared_folders(folders: &[&Entry]) -> String {
+    let names: Vec<_> = folders.iter().take(MAX_NAMED).map(|folder| literal(&folder.path)).collect();
+    let names = names.join(", ");
+    match folders.len() {
+        1 => format!("the shared folder {names}"),
+        all if all > MAX_NAMED => format!("the shared folders {names} and {} more", all - MAX_NAMED),
+        _ => format!("the shared folders {names}"),
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn a_question_counts_the_shared_folders_that_it_does_not_name() {
+        let folder = Entry::new("a/".to_owned());
+        assert!(name_shared_folders(&[&folder; MAX_NAMED + 2]).ends_with("a/ and 2 more"));
+    }
 }

@@ -65,7 +65,7 @@ pub fn kept_folder(name: &str, report: &Report<'_>) {
 }
 
 pub fn made_way(folder: &str, aside: &str, report: &Report<'_>) {
-    let text = format!("a shared folder was renamed to {folder}, so your folder of that name is now {aside}");
+    let text = format!("a shared folder has the name {folder}, so your folder of that name is now {aside}");
     report.warn(&json!({ "type": "problem", "message": text }), &text);
 }
 

@@ -1,4 +1,4 @@
-//! Renames a local folder that has the new name of a shared folder.
+//! Renames a local folder that has the name of a shared folder.
 
 use std::io::ErrorKind;
 
