@@ -3,6 +3,8 @@
 //! The first rule that matches a path decides. A path that no rule matches is included. Nothing below an excluded folder is
 //! looked at, so a rule cannot include it again.
 
+mod copies;
+
 use std::collections::BTreeSet;
 use std::fs::File;
 use std::io::Read;
@@ -14,9 +16,11 @@ use kepler_local::glob::Glob;
 use kepler_protocol::typed;
 use kepler_requests::Failure;
 use kepler_terminal::output::{complain, visible};
+use parking_lot::RwLock;
 use serde::{Deserialize, Serialize};
 use unicode_normalization::UnicodeNormalization as _;
 
+pub use self::copies::RuleCopy;
 use crate::flags::RuleArg;
 use crate::ignore_files::{IgnoreFiles, is_metadata};
 
@@ -33,6 +37,8 @@ const WILDCARDS: [char; 3] = ['*', '?', '['];
 pub struct Filter {
     /// In the order in which they were given.
     rules: Vec<Rule>,
+    /// The rules for renamed folders, each with the rule whose rank it has. Clones of the filter share them.
+    copies: Arc<RwLock<Vec<(Pattern, Rule)>>>,
     /// For the paths that no rule matches. A one-way sync has them only with `--keplerignore`.
     pub ignore_files: Option<Arc<IgnoreFiles>>,
 }
@@ -108,8 +114,11 @@ impl Filter {
         }
         let is_folder = path.ends_with(b"/");
         let path = String::from_utf8_lossy(path.strip_suffix(b"/").unwrap_or(path));
-        let first =
-            self.rules.iter().find(|rule| (is_folder || !rule.folders_only) && rule.glob.matches(&path));
+        let matches = |rule: &Rule| (is_folder || !rule.folders_only) && rule.glob.matches(&path);
+        let copies = self.copies.read();
+        let originals: Vec<&Pattern> =
+            copies.iter().filter(|(_, copy)| matches(copy)).map(|(original, _)| original).collect();
+        let first = self.rules.iter().find(|rule| matches(rule) || originals.contains(&&rule.source));
         match first {
             Some(rule) => !rule.source.include,
             None => self.ignore_files.as_ref().is_some_and(|files| files.ignores(&path, is_folder)),
@@ -293,7 +302,7 @@ mod tests {
         let error = from_file("#".repeat(MAX_FILE as usize + 1)).expect_err("too large");
         assert!(format!("{error:#}").contains("1 MiB"), "{error:#}");
         let mut full =
-            Filter { rules: vec![Rule::parse("a", false).expect("a rule"); MAX_RULES], ignore_files: None };
+            Filter { rules: vec![Rule::parse("a", false).expect("a rule"); MAX_RULES], ..Filter::default() };
         assert!(full.add("b", false).is_err());
     }
 }

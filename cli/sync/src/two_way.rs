@@ -75,7 +75,9 @@ impl Config {
         let settings = Settings::load(&home)?;
         let mut filter = Filter::of(self.rules.as_ref().unwrap_or(&settings.rules))?;
         filter.ignore_files = Some(Arc::new(IgnoreFiles::new(settings.skips_clutter)));
-        Ok(Self { filter: without_own_files(filter, &home.root)?, ..self.clone() })
+        let filter = without_own_files(filter, &home.root)?;
+        filter.set_copies(settings.rule_copies)?;
+        Ok(Self { filter, ..self.clone() })
     }
 
     fn name(&self, path: &str) -> Result<Name> {

@@ -738,6 +738,11 @@ impl Entry {
         self.local_folder_id().zip(self.synchronized_folder_id()).is_some_and(|(now, before)| now != before)
     }
 
+    /// The id of the folder that was synchronized here, if that has left the path.
+    pub(crate) fn id_of_departed_folder(&self) -> Option<&str> {
+        self.synchronized_folder_id().filter(|id| self.local_folder_id() != Some(id))
+    }
+
     pub(crate) fn local_folder_id(&self) -> Option<&str> {
         self.local.as_ref()?.folder_id.as_deref()
     }

@@ -55,7 +55,7 @@ pub use self::guards::{Origin, enters_subfolder, has_late_writes};
 pub use self::moves::Moves;
 pub use self::pace::Pace;
 pub use self::plan::{Action, DELETION_WINDOW, Pause, Phase, Plan, Question, is_git_object, plan, vanished};
-pub use self::reconcile::{folders_to_plan, reconcile};
+pub use self::reconcile::{folders_to_plan, local_renames, reconcile};
 pub use self::room::{FullQuotas, QuotaRoom, growth};
 pub use self::save::Save;
 pub use self::schedule::{Busy, Scheduler, transfer_size};

@@ -1,6 +1,6 @@
 //! Reconciles the entries of a round together, so that a path keeps its base while a rename may still need it.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 
 use crate::entry::Entry;
 use crate::folders::{Side, file_name, find, renames_by_id};
@@ -48,6 +48,16 @@ pub fn folders_to_plan(entries: &[Entry], moves: &Moves) -> Vec<String> {
     // A folder that has left the disk has no settled entries.
     let renamed_here = sources.filter(|old| old.local.is_some()).map(|old| old.path.as_str());
     renamed_here.chain(moves.due().map(|(from, _)| from)).map(str::to_owned).collect()
+}
+
+/// The old and new paths of the folders whose ids show that they were renamed on the disk, whether or not the store can follow.
+pub fn local_renames(entries: &[Entry]) -> Vec<(&str, &str)> {
+    let old_paths: BTreeMap<&str, &str> =
+        entries.iter().filter_map(|old| Some((old.id_of_departed_folder()?, old.path.as_str()))).collect();
+    entries
+        .iter()
+        .filter_map(|new| Some((*old_paths.get(new.local_folder_id()?)?, new.path.as_str())))
+        .collect()
 }
 
 /// The index of the stored path that this client's move of a folder may still bring to the entry `heir`. The node's job

@@ -42,7 +42,8 @@ once b a
 holds b/www/index page
 [ -z "$(find a -name key)" ]
 says b 'still hides files here'
-rm -r b/app b/site
+holds b/www/key secret
+rm -r b/app b/www/key
 ok "another machine's delete or rename lets no excluded file through"
 
 head -c 40M /dev/urandom >a/large

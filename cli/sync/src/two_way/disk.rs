@@ -8,13 +8,14 @@
 //! | `scan`, `stamp`, `hashing` | the local tree; whether a file is unchanged; its CID |
 //! | `changed_paths`, `deferred_paths` | the paths that the next scan looks at; those that a scan has put off |
 //! | `trash`, `unflushed`, `abilities` | replaced and deleted files; making changes durable; what the disk can hold |
-//! | `excluded_files` | files that a rename must not expose |
+//! | `excluded_files`, `rule_follower` | files that a rename must not expose; rules that follow it |
 
 mod abilities;
 mod changed_paths;
 mod deferred_paths;
 pub mod excluded_files;
 pub mod hashing;
+mod rule_follower;
 mod scan;
 pub mod stamp;
 mod trash;
@@ -39,6 +40,7 @@ use unicode_normalization::UnicodeNormalization as _;
 pub use self::abilities::Abilities;
 pub use self::changed_paths::Hints;
 pub use self::deferred_paths::DeferredPaths;
+pub use self::rule_follower::RuleFollower;
 pub use self::scan::{Scan, UnknownPaths};
 pub use self::trash::Trash;
 pub use self::trash::late_writes::LateWrites;

@@ -38,6 +38,7 @@ pub use self::approvals::Announcer;
 pub use self::device_report::Device;
 pub use self::folder_rename::{Departures, quoted};
 pub use self::moves::FolderRenamed;
+use super::disk::RuleFollower;
 use super::state::{CHUNK_BYTES, FOLDER, State};
 
 const CURSOR: &str = "cursor";
@@ -60,6 +61,7 @@ pub struct Feed<'a> {
     pub prefix: &'a str,
     pub state: &'a State,
     pub device: &'a Device,
+    pub rules: RuleFollower<'a>,
 }
 
 /// A page covers other paths than expected.
@@ -194,7 +196,7 @@ impl Feed<'_> {
                     entry.remote = change.file.as_ref().map(|file| remote(path, file))
                 })?;
             }
-            moves::note(self.state, self.prefix, scope, &page)?;
+            moves::note(self.state, self.prefix, scope, &page, self.rules)?;
             let page = page.names;
             if !page.more {
                 self.state.set(CURSOR, &page.cursor)?;

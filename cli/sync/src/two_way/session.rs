@@ -78,6 +78,8 @@ pub struct Session<'a> {
     protected_folders: Vec<String>,
     /// The shared folders that are fetched again, until the user is told.
     kept_folders: Vec<String>,
+    /// How many copies of rules the user knows of.
+    reported_copies: usize,
     started_at: UnixMillis,
     progress: Progress,
     pub new_conflicts: Conflicts,
@@ -104,6 +106,7 @@ impl<'a> Session<'a> {
             departures: Departures::default(),
             protected_folders: Vec::new(),
             kept_folders: Vec::new(),
+            reported_copies: config.filter.copies().len(),
             started_at: SystemTime::now().into(),
             progress: Progress::default(),
             new_conflicts: Conflicts::default(),
@@ -260,6 +263,10 @@ impl<'a> Session<'a> {
         for folder in self.kept_folders.drain(..) {
             step_lines::kept_folder(&folder, report);
         }
+        for copy in self.config.filter.copies().iter().skip(self.reported_copies) {
+            step_lines::copied_rule(copy, report);
+            self.reported_copies += 1;
+        }
         let running = self.running_entries()?;
         self.progress.plan(&entries, &actions, &running);
         await_ignore_files(&entries, &mut actions, &running);
@@ -369,6 +376,7 @@ impl<'a> Session<'a> {
             }
         }
         let Plan { mut actions, question } = planned;
+        self.follow_planned_renames(&entries, &actions)?;
         let remedy = self.departures.remedy(self.config, &home.root);
         self.question =
             question::ask(state, home, &entries, question.as_ref(), &remedy, &self.reader.moves.shared)?;
@@ -378,6 +386,18 @@ impl<'a> Session<'a> {
         actions.retain(|action| !is_marker(action) || self.reader.may_write(&entries[action.entry].path));
         self.failed.filter(&entries, &mut actions, self.work.scheduler.busy());
         Ok((entries, actions))
+    }
+
+    /// Copies the rules of the renamed folders that only their files have identified.
+    fn follow_planned_renames(&self, entries: &[Entry], actions: &[Action]) -> Result<()> {
+        for action in actions {
+            if let Step::MoveFolder { from } | Step::RenameFolder { from } = action.step {
+                self.folder
+                    .rules(self.config)
+                    .follow_local(&entries[from].path, &entries[action.entry].path)?;
+            }
+        }
+        Ok(())
     }
 
     async fn plan_entries(&mut self, client: &Client) -> Result<(Vec<Entry>, Plan)> {

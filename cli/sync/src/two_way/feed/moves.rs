@@ -8,6 +8,7 @@ use kepler_protocol::name::Name;
 use kepler_sync::Moves;
 
 use super::access::Scope;
+use crate::two_way::disk::RuleFollower;
 use crate::two_way::state::State;
 
 /// The key of the [`Moves`].
@@ -52,13 +53,20 @@ pub(super) fn running(prefix: &str, page: &ChangePage) -> impl Iterator<Item = S
 }
 
 /// Records the moves of a page whose changes are applied.
-pub(super) fn note(state: &State, prefix: &str, scope: &Scope, page: &ChangePage) -> Result<()> {
+pub(super) fn note(
+    state: &State,
+    prefix: &str,
+    scope: &Scope,
+    page: &ChangePage,
+    rules: RuleFollower<'_>,
+) -> Result<()> {
     let mut moves = load(state)?;
     moves.running = running(prefix, page).collect();
     let shared = page.shared_folders.values().filter_map(|name| name.as_str().strip_prefix(prefix));
     moves.shared = shared.filter(|path| !path.is_empty()).map(str::to_owned).collect();
     for moved in &page.moved {
         let Some((from, to)) = paths(prefix, &moved.from, &moved.to) else { continue };
+        rules.follow_stored(from, to, false)?;
         moves.redirect(&[(from, to)]);
         let old = state.entry(from)?;
         if moved.versions.iter().any(|version| old.base_version() == Some(version)) {
@@ -69,6 +77,7 @@ pub(super) fn note(state: &State, prefix: &str, scope: &Scope, page: &ChangePage
     if !page.names.more && !page.shared_folders.is_empty() {
         let renames = shared_renames(state, page)?;
         let renames: Vec<_> = renames.iter().filter_map(|(from, to)| paths(prefix, from, to)).collect();
+        renames.iter().try_for_each(|(from, to)| rules.follow_stored(from, to, true))?;
         note_shared_renames(state, scope, &renames, &mut moves)?;
         state.set(SHARED_FOLDERS, &page.shared_folders)?;
     }

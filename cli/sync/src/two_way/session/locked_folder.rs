@@ -11,7 +11,7 @@ use serde_json::json;
 
 use crate::pairing::cluster_id;
 use crate::two_way::Config;
-use crate::two_way::disk::{Disk, Hints};
+use crate::two_way::disk::{Disk, Hints, RuleFollower};
 use crate::two_way::feed::{check_is_no_file, set_folder};
 use crate::two_way::state::{Home, Settings, State, id_of, origin};
 use crate::two_way::status::pause;
@@ -45,6 +45,7 @@ impl Folder {
                 output.warn(&json!({ "type": "problem", "message": text }), &text);
             }
             settings.rules.clone_from(rules);
+            settings.rule_copies = config.filter.copies();
         }
         settings.save(&home)?;
         // Without the note, a folder that has lost its state is merged again, which deletes nothing.
@@ -104,6 +105,10 @@ impl Folder {
 
     pub fn disk(&self) -> Disk<'_> {
         Disk::new(&self.home, &self.state, &self.hints)
+    }
+
+    pub fn rules<'a>(&'a self, config: &'a Config) -> RuleFollower<'a> {
+        RuleFollower { filter: &config.filter, home: &self.home, hints: &self.hints }
     }
 
     fn new(home: Home, state: State) -> Result<Self> {

@@ -10,7 +10,7 @@ use kepler_local::paths::LONGEST_PART;
 use kepler_local::platform::{HAS_LINKS, names};
 use kepler_protocol::time::UnixMillis;
 use kepler_requests::Client;
-use kepler_sync::{Busy, Content, Entry, Moves, folders_to_plan};
+use kepler_sync::{Busy, Content, Entry, Moves, folders_to_plan, local_renames};
 
 use super::locked_folder::Folder;
 use crate::ignore_files::is_ignore_file;
@@ -153,9 +153,15 @@ impl<'a> Reader<'a> {
         let device = self.device.clone();
         let patience = if config.watches { Duration::MAX } else { MOVE_PATIENCE };
         async move {
-            Feed { client: &client, prefix: &config.prefix, state: &folder.state, device: &device }
-                .wait(patience)
-                .await
+            Feed {
+                client: &client,
+                prefix: &config.prefix,
+                state: &folder.state,
+                device: &device,
+                rules: folder.rules(config),
+            }
+            .wait(patience)
+            .await
         }
     }
 
@@ -171,6 +177,7 @@ impl<'a> Reader<'a> {
             .partition(|path| self.moves.holds(path));
         self.awaits_move = !held.is_empty() || self.moves.has_renames() && !self.moves.running.is_empty();
         let mut found = paths.iter().map(|path| state.entry(path)).collect::<Result<Vec<_>>>()?;
+        self.follow_local_renames(&mut found)?;
         let whole_folders = folders_to_plan(&found, &self.moves);
         self.add_passengers(&mut found, &whole_folders, busy)?;
         for at in kepler_sync::reconcile(&mut found, &self.moves) {
@@ -191,6 +198,18 @@ impl<'a> Reader<'a> {
         transaction.commit()?;
         self.note_inaccessible()?;
         Ok(entries)
+    }
+
+    /// Copies the rules of the folders that the user has renamed, and drops the entries that the copies exclude.
+    fn follow_local_renames(&self, entries: &mut Vec<Entry>) -> Result<()> {
+        let mut has_new_rules = false;
+        for (from, to) in local_renames(entries) {
+            has_new_rules |= self.folder.rules(self.config).follow_local(from, to)?;
+        }
+        if has_new_rules {
+            entries.retain(|entry| !self.config.excludes(&entry.path));
+        }
+        Ok(())
     }
 
     /// Adds the other entries of the folders that may be renamed. They get no steps of their own.
@@ -269,7 +288,13 @@ impl<'a> Reader<'a> {
     }
 
     fn feed<'s>(&'s self, client: &'s Client) -> Feed<'s> {
-        Feed { client, prefix: &self.config.prefix, state: &self.folder.state, device: &self.device }
+        Feed {
+            client,
+            prefix: &self.config.prefix,
+            state: &self.folder.state,
+            device: &self.device,
+            rules: self.folder.rules(self.config),
+        }
     }
 }
 

@@ -12,7 +12,7 @@ use serde::{Deserialize, Serialize};
 
 use super::home::Home;
 use super::{FOLDER, State};
-use crate::exclude::Pattern;
+use crate::exclude::{Pattern, RuleCopy};
 use crate::two_way::Config;
 
 const FILE: &str = "settings.json";
@@ -33,6 +33,9 @@ pub struct Settings {
     /// `None` if no node has told.
     pub cluster: Option<String>,
     pub rules: Vec<Pattern>,
+    /// Kept apart from `rules`, which scripts and installed syncs give again with the old names.
+    #[serde(skip_serializing_if = "Vec::is_empty")]
+    pub rule_copies: Vec<RuleCopy>,
     /// False for folders of earlier releases, which go on synchronizing such files.
     pub skips_clutter: bool,
 }

@@ -6,6 +6,8 @@ use kepler_terminal::output::literal;
 use kepler_terminal::report::Report;
 use serde_json::json;
 
+use crate::exclude::RuleCopy;
+
 pub fn print(task: &Task, outcome: &Outcome, report: &mut Report<'_>) -> Result<()> {
     let name = &task.entry.path;
     let (side, verb, place) = match task.step {
@@ -60,6 +62,14 @@ pub fn kept_folder(name: &str, report: &Report<'_>) {
     let text = format!(
         "{name} is fetched again, since you may not move or delete this home or shared folder: \
          to keep it off this machine, --exclude it"
+    );
+    report.warn(&json!({ "type": "problem", "message": text }), &text);
+}
+
+pub fn copied_rule(RuleCopy { original, pattern }: &RuleCopy, report: &Report<'_>) {
+    let text = format!(
+        "a folder was renamed, so the rule for {:?} now also applies to {pattern:?}",
+        original.pattern
     );
     report.warn(&json!({ "type": "problem", "message": text }), &text);
 }
