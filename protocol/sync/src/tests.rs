@@ -5,6 +5,7 @@ mod disk;
 mod quota;
 mod renames;
 mod room;
+mod sharing;
 mod store;
 mod user;
 mod world;
@@ -89,7 +90,7 @@ fn the_invariants_hold_in_the_simulation() {
 fn the_simulation_finds_each_planted_bug() {
     use world::Violation::{
         Conflict, DeletedEarly, FalselyUpToDate, HalfWritten, HeldUp, LeftBehind, Lost, NotMovedWhole,
-        RemovedByRestore, Resurrected, StuckAtQuota,
+        RemovedByRestore, Resurrected, SharingChanged, StuckAtQuota,
     };
     for (bug, known, violation) in [
         (Bug::Unconditional, 29, Lost),
@@ -112,6 +113,9 @@ fn the_simulation_finds_each_planted_bug() {
         (Bug::IgnoresMoves, 5, LeftBehind),
         (Bug::LeavesSavesBehind, 5, LeftBehind),
         (Bug::IgnoresFolderIds, 0, NotMovedWhole),
+        (Bug::SplitsFailedMove, 0, SharingChanged),
+        (Bug::EndsSharing, 0, SharingChanged),
+        (Bug::FillsReplacedFolder, 0, SharingChanged),
         (Bug::StoresOwnFolders, 48, Resurrected),
         (Bug::DeletesMakeNoRoom, 4, StuckAtQuota),
         (Bug::ReleasesPredecessor, 4, DeletedEarly),

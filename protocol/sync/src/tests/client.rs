@@ -33,6 +33,8 @@ enum TaskResult {
     Refused,
     /// It was cancelled, or stopped halfway.
     Unknown,
+    /// The request got no answer.
+    Lost,
 }
 
 #[derive(Default)]
@@ -57,7 +59,7 @@ pub struct Client {
     pub forbidden: Option<String>,
     /// The names of the shared folders at the last read of the feed.
     shared_folders: Vec<String>,
-    /// The uploads that the store has refused. They are not tried again in this run.
+    /// The uploads and moves of folders that the store has refused. They are not tried again in this run.
     refused: BTreeSet<String>,
     /// The files that the last scan has put off.
     waiting: BTreeSet<String>,
@@ -125,6 +127,7 @@ impl Client {
 
     /// Reads both sides and plans, while earlier tasks go on. A question gets `answer`.
     pub fn begin_round(&mut self, store: &Store, now: Duration, answer: Answer) {
+        self.make_way();
         self.bring_back_late_writes();
         self.waiting = self.scan(now);
         self.read_feed(store);
@@ -135,12 +138,16 @@ impl Client {
             }
         };
         actions.retain(|action| {
-            action.step != Step::Upload || !self.refused.contains(&entries[action.entry].path)
+            !matches!(action.step, Step::Upload | Step::MoveFolder { .. })
+                || !self.refused.contains(&entries[action.entry].path)
         });
         if let Some(Question { pause, held }) = question {
             self.has_paused = true;
             let held: Vec<_> = held.iter().map(|at| entries[*at].path.clone()).collect();
-            if pause != Pause::Unexplained {
+            if let Pause::SharedFolder { local, remote } = pause {
+                let hold = |entry: &mut Entry| entry.hold_for_sharing(local + remote > 0);
+                let Ok(()) = held.iter().try_for_each(|path| self.state.update(path, hold));
+            } else if pause != Pause::Unexplained {
                 let Ok(()) = held.iter().try_for_each(|path| self.state.update(path, Entry::hold));
             }
             if !self.is_stalled {
@@ -174,7 +181,7 @@ impl Client {
             entry.is_in_the_way = entry.remote.is_some() && store.has_folder(&format!("{}/", entry.path));
             let is_passenger = self.waiting.contains(&entry.path)
                 || whole.iter().any(|folder| entry.path.starts_with(folder));
-            is_passenger || !entry.is_unread && !entry.is_settled()
+            is_passenger || self.moves.shared.contains(&entry.path) || !entry.is_unread && !entry.is_settled()
         });
         entries
     }
@@ -295,6 +302,15 @@ impl Client {
         waiting
     }
 
+    /// Moves aside the local folders that have the names of shared ones.
+    fn make_way(&mut self) {
+        while let Some(folder) = self.moves.in_the_way.pop_first() {
+            self.state.values_mut().filter(|entry| entry.path.starts_with(&folder)).for_each(Entry::exclude);
+            self.disk.rename_folder(&folder, &format!("conflict {folder}"));
+            self.hints.insert(String::new());
+        }
+    }
+
     fn bring_back_late_writes(&mut self) {
         let changed: Vec<_> =
             self.disk.trash.extract_if(.., |(then, now)| has_late_writes(then == now, false)).collect();
@@ -313,6 +329,7 @@ impl Client {
 
     fn read_feed(&mut self, store: &Store) {
         self.moves.running.clone_from(&store.moving);
+        self.moves.shared = store.owned_share.iter().cloned().collect();
         for (from, to, version) in store.moved_since(self.cursor) {
             self.moves.redirect(&[(from, to)]);
             if let Some(old) = self.state.get(from).filter(|old| old.base_version() == Some(version)) {
@@ -345,7 +362,9 @@ impl Client {
                 self.hints.extend(task.paths().map(str::to_owned));
             }
             if !matches!(ending, TaskResult::Done(_)) {
-                self.unmovable.extend(moved_folder.map(|from| from.path.clone()));
+                let has_request_failed =
+                    matches!(ending, TaskResult::Lost) || self.refused.contains(&task.entry.path);
+                self.unmovable.extend(task.folder_to_split(has_request_failed).map(str::to_owned));
             }
             if matches!(ending, TaskResult::Done(_)) && task.is_loss {
                 self.deleted
@@ -354,13 +373,13 @@ impl Client {
             let Ok(()) = match ending {
                 TaskResult::Done(outcome) => task.finish(&mut self.state, outcome),
                 TaskResult::Refused => task.withdraw(&mut self.state),
-                TaskResult::Unknown => Ok(()),
+                TaskResult::Unknown | TaskResult::Lost => Ok(()),
             };
         }
     }
 
     /// The store moves a folder name by name, and may stop halfway.
-    fn move_folder(&self, task: &Task, store: &mut Store, rng: &mut Rng) -> TaskResult {
+    fn move_folder(&mut self, task: &Task, store: &mut Store, rng: &mut Rng) -> TaskResult {
         let old = task.from.as_ref().unwrap();
         let from = &old.path;
         let is_back = |found: Local| {
@@ -369,6 +388,15 @@ impl Client {
         if self.disk.local(from).is_some_and(is_back) {
             return TaskResult::Refused;
         }
+        if store.lost_requests > 0 {
+            store.lost_requests -= 1;
+            return TaskResult::Lost;
+        }
+        if store.refuses_move(from, &task.entry.path) {
+            self.refused.insert(task.entry.path.clone());
+            return TaskResult::Refused;
+        }
+        store.move_members(from, &task.entry.path, rng);
         let mut inside: Vec<_> = store.names.keys().filter(|path| path.starts_with(from)).cloned().collect();
         // It works on several names at once.
         rng.shuffle(&mut inside);

@@ -78,7 +78,7 @@ fn an_unanswered_save_follows_its_folder_unless_another_user_has_changed_the_fil
 }
 
 /// A folder with this id on the disk, and with a base that has the other.
-fn folder_entry(path: &str, base_id: Option<&str>, local_id: Option<&str>) -> Entry {
+pub fn folder_entry(path: &str, base_id: Option<&str>, local_id: Option<&str>) -> Entry {
     let with_id = |id: &str| Local { folder_id: Some(id.to_owned()), ..local(&Content::Folder) };
     let mut entry = Entry::new(path.to_owned());
     entry.local = base_id.map(with_id);

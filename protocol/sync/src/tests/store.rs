@@ -33,6 +33,12 @@ pub struct Store {
     pub is_full: bool,
     /// The present name of each shared folder, by id.
     pub shared_folders: Vec<String>,
+    /// The folder that the clients' user shares with others. Its members follow its move, and end with its marker.
+    pub owned_share: Option<String>,
+    /// A folder of another owner, into which no shared folder may move.
+    pub foreign_folder: Option<String>,
+    /// How many of the next requests to move a folder never arrive.
+    pub lost_requests: u32,
 }
 
 impl Store {
@@ -66,6 +72,19 @@ impl Store {
         self.write(to, Some(&head.content), rng)
     }
 
+    pub fn refuses_move(&self, from: &str, to: &str) -> bool {
+        self.owned_share.as_ref().is_some_and(|shared| shared.starts_with(from))
+            && self.foreign_folder.as_ref().is_some_and(|foreign| to.starts_with(foreign))
+    }
+
+    /// The first step of a folder's move.
+    pub fn move_members(&mut self, from: &str, to: &str, rng: &mut Rng) {
+        let Some(old) = self.owned_share.take_if(|shared| shared.starts_with(from)) else { return };
+        let new = format!("{to}{}", &old[from.len()..]);
+        self.rename(&old, &new, rng);
+        self.owned_share = Some(new);
+    }
+
     pub fn meets(&self, path: &str, expect: &Expect) -> bool {
         let found = self.head(path).map_or(Expect::Absent, |head| Expect::Version(head.version));
         *expect == found || *expect == Expect::Anything
@@ -76,6 +95,7 @@ impl Store {
         if path.starts_with(quota::FOLDER) {
             self.protected_history += self.head(path).map_or(0, |old| quota::size(&old.content));
         }
+        self.owned_share.take_if(|shared| shared == path && content.is_none());
         let mut versions = self.names.remove(path).unwrap_or_default().into_iter();
         self.ended.extend(versions.next().map(|old| old.version));
         let new = content.map(|content| remote(content, rng.u64(..)));

@@ -4,6 +4,7 @@
 
 mod episodes;
 mod full_quota;
+mod sharing;
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -56,6 +57,8 @@ pub enum Violation {
     StuckAtQuota,
     /// A renamed folder reached the other side file by file, which loses its members and its excluded files.
     NotMovedWhole,
+    /// A shared folder ended, or its members got or lost files, although no user asked for that.
+    SharingChanged,
 }
 
 #[derive(Clone, Copy, PartialEq, Eq)]
@@ -163,7 +166,11 @@ impl World {
             (16, _) => user.cut_power(store),
             (17..21, _) => user.client.restart(),
             (21..24, _) => user.client.is_offline = user.rng.u32(..3) == 0,
-            (24, _) => user.client.cursor = None,
+            (24, _) => {
+                // A failover.
+                user.client.cursor = None;
+                store.lost_requests = 1;
+            }
             (25, _) => {
                 store.expire(rng);
                 self.has_expired = true;
@@ -215,6 +222,7 @@ impl World {
             User { client, expected, rng, now: self.now }.close();
             client.restart();
         }
+        store.lost_requests = 0;
         self.now += REST;
         let mut quiet_rounds = 0;
         for _ in 0..30 {

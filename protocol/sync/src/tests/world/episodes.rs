@@ -18,6 +18,8 @@ impl World {
             9 => self.rename_shared_folder(),
             10 => self.reuse_name_of_renamed_folder(),
             11 => self.delete_folder_during_download(),
+            13 => self.drag_shared_folder(),
+            14 => self.remove_or_replace_shared_folder(),
             15 => self.tidy_at_full_quota(),
             _ => Ok(()),
         }
@@ -243,7 +245,7 @@ impl World {
         self.add_files("many/", self.store.names.len() + 40)
     }
 
-    fn add_files(&mut self, folder: &str, count: usize) -> Result<Vec<String>, Violation> {
+    pub(super) fn add_files(&mut self, folder: &str, count: usize) -> Result<Vec<String>, Violation> {
         let paths: Vec<_> = (0..count).map(|number| format!("{folder}{number}")).collect();
         for path in &paths {
             self.save(path, 1);
