@@ -26,7 +26,8 @@ ok 'old files that were just fetched are not deleted without a question'
 mkdir a/anna/{papers,private} && echo 1 >a/anna/papers/ticket && echo 2 >a/anna/private/diary && once a
 kepler access anna/papers/ --write ben
 cp -a a/anna/papers copy && rm -r a/anna/papers && mv copy a/anna/papers && once a
-echo 3 >a/anna/papers/ticket && once a
+echo 3 >a/anna/papers/ticket && echo secret >a/anna/private/key
+kepler sync --two-way a --exclude /anna/private/key --quiet
 rm -r a/anna/papers && mv a/anna/private a/anna/papers
 refuses 'replaced the shared folder anna/papers/' once a
 ben sees anna/ papers/ticket
@@ -34,6 +35,7 @@ sees anna/private/ diary
 answer keep a
 holds a/anna/papers/ticket 3
 holds a/anna/papers\ \(conflict*/diary 2
+if kepler ls -r anna | grep /key; then fail 'an excluded file was sent'; fi
 ben sees anna/ papers/ticket
 ben once b
 mv b/anna/papers b/ben/ && mkdir b/anna/papers && echo 4 >b/anna/papers/note

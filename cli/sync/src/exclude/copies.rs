@@ -1,5 +1,7 @@
 //! Copies of the rules that name a folder, for its new name. A copy counts for as long as its original is given.
 
+use std::sync::Arc;
+
 use anyhow::{Result, anyhow, ensure};
 use serde::{Deserialize, Serialize};
 
@@ -41,6 +43,16 @@ impl Filter {
             }
         }
         missing
+    }
+
+    /// A separate filter that is as this one would be after the rename.
+    ///
+    /// # Errors
+    /// As [`Filter::set_copies`].
+    pub fn after_rename(&self, from: &str, to: &str) -> Result<Self> {
+        let filter = Self { copies: Arc::default(), ..self.clone() };
+        filter.set_copies([self.copies(), self.copies_for(from, to, false)].concat())?;
+        Ok(filter)
     }
 
     pub fn copies(&self) -> Vec<RuleCopy> {
