@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::context::{Departure, Folder};
 use crate::entry::{Entry, Step};
-use crate::folders::{Rename, Side, above, overlap, renames_by_files, renames_by_id, within};
+use crate::folders::{Rename, Side, above, find, lineage, overlap, renames_by_files, renames_by_id, within};
 use crate::moves::Moves;
 use crate::planted::Bug;
 use crate::sharing::{SharingHold, changed_folders, misleads_members};
@@ -149,6 +149,7 @@ pub fn plan(entries: &[Entry], folder: &Folder<'_>, moves: &Moves, successors: &
     remove_unneeded_folders(entries, &mut steps, folder);
     keep_needed_folders(entries, &mut steps);
     match_renames(entries, &mut steps, folder);
+    await_vacated_names(entries, &mut steps);
     let mut actions = order(entries, &steps, folder);
     let held = successors.hold(entries, folder, moves);
     actions.retain(|action| {
@@ -354,8 +355,9 @@ fn await_hashes(entries: &[Entry], steps: &mut [Option<Step>], unhashed: &[(&str
 
 /// Whether the store has a file with the name of a folder in `path`. That file has to go first, since no disk can hold both.
 fn is_below_stored_file(entries: &[Entry], path: &str) -> bool {
-    let find = |file: &str| entries.binary_search_by(|entry| entry.path.as_str().cmp(file)).ok();
-    path.match_indices('/').filter_map(|(end, _)| find(&path[..end])).any(|at| entries[at].remote.is_some())
+    path.match_indices('/')
+        .filter_map(|(end, _)| find(entries, &path[..end]))
+        .any(|at| entries[at].remote.is_some())
 }
 
 fn having(steps: &[Option<Step>], step: Step) -> impl Iterator<Item = usize> {
@@ -422,6 +424,18 @@ fn match_renames(entries: &[Entry], steps: &mut [Option<Step>], folder: &Folder<
             && let Some(from) = twins.pop_front()
         {
             (steps[at], steps[from]) = (Some(Step::Move { from }), None);
+        }
+    }
+}
+
+/// A file that has taken the name of a moved folder waits for the move. If that fails, the store would have both.
+fn await_vacated_names(entries: &[Entry], steps: &mut [Option<Step>]) {
+    for at in 0..steps.len() {
+        let Some(Step::MoveFolder { from }) = steps[at] else { continue };
+        for file in
+            lineage(&entries[from].path).filter_map(|folder| find(entries, folder.trim_end_matches('/')))
+        {
+            steps[file].take_if(|step| *step == Step::Upload);
         }
     }
 }

@@ -494,6 +494,8 @@ impl<'a> Session<'a> {
         let mut unmoved = Vec::new();
         for folder in self.failed.unmoved_folders() {
             unmoved.extend(self.folder.state.all_in(folder)?);
+            // Files may wait for these names.
+            unmoved.extend(crate::focus::lineage(folder).map(|part| part.trim_end_matches('/').to_owned()));
         }
         let paths: BTreeSet<&String> =
             self.failures().map(|(path, _)| path).chain(self.successors.unsent()).chain(&unmoved).collect();

@@ -191,3 +191,9 @@ fn of_two_shared_folders_that_swap_their_names_one_makes_way() {
     assert_eq!(Vec::from_iter(&moves.in_the_way), ["b/"]);
     assert!(moves.awaits_rename("a/") && !moves.awaits_rename("b/"));
 }
+
+#[test]
+fn a_file_with_the_old_name_of_a_folder_waits_for_the_move() {
+    let entries = [vec![entry("d", [0, 5, 0])], renamed_here()].concat();
+    assert_eq!(steps(&entries, &folder(9, 0)), [("e/", Step::MoveFolder { from: 1 })]);
+}
