@@ -127,8 +127,10 @@ impl Filter {
 
     /// Whether `path` is a file manager's metadata file that none of the user's rules matches.
     pub fn is_plain_metadata(&self, path: &str) -> bool {
+        let matches = |rule: &Rule| !rule.folders_only && rule.glob.matches(path);
         is_metadata(path)
-            && !self.rules.iter().any(|rule| !rule.folders_only && rule.glob.matches(path))
+            && !self.rules.iter().any(matches)
+            && !self.copies.read().iter().any(|(_, copy)| matches(copy))
             && self.ignore_files.as_ref().is_none_or(|files| files.decide(path, false).is_none())
     }
 
