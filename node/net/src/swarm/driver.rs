@@ -19,7 +19,7 @@ use libp2p::core::transport::ListenerId;
 use libp2p::core::upgrade::Version;
 use libp2p::identity::{Keypair, PeerId};
 use libp2p::swarm::{ConnectionId, NetworkBehaviour, SwarmEvent};
-use libp2p::{Multiaddr, Swarm, TransportError, dcutr, identify, memory_connection_limits, ping, relay};
+use libp2p::{Multiaddr, Swarm, TransportError, dcutr, identify, ping, relay};
 use tokio::sync::{mpsc, watch};
 use tokio::time::{Instant, MissedTickBehavior};
 use tokio_util::sync::CancellationToken;
@@ -31,7 +31,7 @@ use super::connection::Members;
 use super::handle::Handle;
 use super::join::{JoinCall, JoinListener};
 use super::limits::{
-    CONNECTIONS, Counters, IDLE, INBOUND_QUEUE, Limits, MEMORY_BYTES, PENDING_DIALS, PENDING_INCOMING, Server,
+    CONNECTIONS, Counters, IDLE, INBOUND_QUEUE, Limits, PENDING_DIALS, PENDING_INCOMING, Server,
 };
 use super::proof::ClusterKeys;
 use super::punching::{self, HolePuncher};
@@ -103,7 +103,6 @@ pub enum StartError {
 #[derive(NetworkBehaviour)]
 struct Behaviour {
     connections: connection_limits::Behaviour,
-    memory: memory_connection_limits::Behaviour,
     members: Members,
     ping: ping::Behaviour,
     identify: identify::Behaviour,
@@ -152,7 +151,6 @@ pub fn start(
         .with_max_established_per_peer(Some(per_peer.saturating_add(NAT_CONNECTIONS)));
     let behaviour = Behaviour {
         connections: connection_limits::Behaviour::new(connection_limits),
-        memory: memory_connection_limits::Behaviour::with_max_bytes(MEMORY_BYTES),
         members: Members::new(node, server.clone()),
         ping: ping::Behaviour::new(
             ping::Config::new().with_interval(limits.stall / 2).with_timeout(limits.stall),

@@ -58,9 +58,6 @@ pub(super) const PENDING_INCOMING: u32 = 128;
 /// Dials under way; more fail at once.
 pub(super) const PENDING_DIALS: u32 = 256;
 
-/// Resident bytes of the process above which new connections are refused.
-pub(super) const MEMORY_BYTES: usize = 4 << 30;
-
 /// From a TCP connection to a proved peer.
 pub(super) const HANDSHAKE: Duration = Duration::from_secs(10);
 
