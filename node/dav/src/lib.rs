@@ -290,8 +290,7 @@ impl Trouble {
                 self.note(StatusCode::PRECONDITION_FAILED);
                 FsError::Exists
             }
-            WriteError::DiskFull { .. }
-            | WriteError::AtCapacity { .. }
+            WriteError::Full(_)
             | WriteError::NoRoom
             | WriteError::NoRoomFor(_)
             | WriteError::SoleHolderFull(_)

@@ -9,7 +9,8 @@ use kepler_api::endpoint::InvalidTarget;
 use kepler_api::{Problem, Quota};
 use kepler_records::history::HistoryRefusal;
 use kepler_service::{
-    AdminError, BodyError, HistoryError, InviteError, MissingResource, OperatorError, ReadError, WriteError,
+    AdminError, BodyError, HistoryError, InviteError, MissingResource, OperatorError, ReadError,
+    SpaceShortage, WriteError,
 };
 use kepler_types::version::Dot;
 use tracing::{error, warn};
@@ -323,7 +324,7 @@ impl From<WriteError> for Failure {
                 );
                 Self::new(StatusCode::CONFLICT, "too-many-conflicts", detail)
             }
-            WriteError::DiskFull { free, reserve } => {
+            WriteError::Full(SpaceShortage::Disk { free, reserve }) => {
                 warn!(free, reserve, "refused a write: free disk space is down to the reserve");
                 let why = match (free, reserve) {
                     (0, 0) => "the disk has no room for the database: free at least 32 MiB, and check its inodes with `df -i`".to_owned(),
@@ -331,7 +332,7 @@ impl From<WriteError> for Failure {
                 };
                 Self::disk_full(&why)
             }
-            WriteError::AtCapacity { .. }
+            WriteError::Full(SpaceShortage::Capacity { .. })
             | WriteError::NoRoom
             | WriteError::NoRoomFor(_)
             | WriteError::SoleHolderFull(_)

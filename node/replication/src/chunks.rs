@@ -365,9 +365,7 @@ impl Chunks {
         let Some(holder) = self.with_cluster(|cluster| cluster.sole_holder()) else { return error };
         let is_full = match &error {
             PlaceError::NoRoom => true,
-            PlaceError::Store(store::WriteError::DiskFull { .. } | store::WriteError::AtCapacity { .. }) => {
-                holder == self.me()
-            }
+            PlaceError::Store(store::WriteError::Full(_)) => holder == self.me(),
             _ => false,
         };
         if is_full { PlaceError::SoleHolderFull(holder) } else { error }

@@ -115,10 +115,9 @@ pub fn write_error(error: WriteError) -> S3Error {
         | WriteError::Conflicted(_)
         | WriteError::TooManyConflicts(_) => s3_error!(OperationAborted, "{error}"),
         WriteError::History(refused) => refusal(&refused),
-        WriteError::DiskFull { .. }
-        | WriteError::AtCapacity { .. }
-        | WriteError::NoRoom
-        | WriteError::NoRoomFor(_) => full(format_args!("{error}: {MAKE_ROOM}")),
+        WriteError::Full(_) | WriteError::NoRoom | WriteError::NoRoomFor(_) => {
+            full(format_args!("{error}: {MAKE_ROOM}"))
+        }
         WriteError::SoleHolderFull(_)
         | WriteError::TooManyLocks
         | WriteError::OverQuota(_)

@@ -33,7 +33,7 @@ mod storage;
 
 pub use kepler_records::multipart::{ChosenPart, UploadId};
 pub use kepler_store::{
-    HistoryPage, LiveName, NameHistory, Page, PastUsage, RecentCursor, SavedFile, Select,
+    HistoryPage, LiveName, NameHistory, Page, PastUsage, RecentCursor, SavedFile, Select, SpaceShortage,
 };
 
 pub use self::backups::{BackupRestoreStream, Backups};

@@ -92,9 +92,9 @@ pub(super) struct PeerStore {
 
 fn refuse(error: store::WriteError) -> Refusal {
     match error {
-        store::WriteError::DiskFull { .. }
-        | store::WriteError::AtCapacity { .. }
-        | store::WriteError::Database(store::DatabaseError::Full) => Refusal::DiskFull,
+        store::WriteError::Full(_) | store::WriteError::Database(store::DatabaseError::Full) => {
+            Refusal::DiskFull
+        }
         store::WriteError::Corrupt(_) => Refusal::Corrupt,
         store::WriteError::Size { .. } => Refusal::TooLarge,
         store::WriteError::Io { .. } | store::WriteError::Database(_) => {

@@ -379,7 +379,7 @@ impl StoredChunks {
     /// Starts to store a chunk whose bytes are still arriving.
     ///
     /// # Errors
-    /// [`WriteError::DiskFull`] or [`WriteError::AtCapacity`] (for up to 256 KiB only when it is finished), [`WriteError::Size`]
+    /// [`WriteError::Full`] (for up to 256 KiB only when it is finished), [`WriteError::Size`]
     /// if it is larger than any chunk, or the disk failed.
     pub async fn receive(&self, id: ChunkId, size: u64) -> Result<IncomingChunk, WriteError> {
         IncomingChunk::begin(self.clone(), id, size).await

@@ -205,12 +205,12 @@ impl From<rusqlite::Error> for DatabaseError {
     }
 }
 
-/// Why a chunk was not stored. It is not vouched for.
-#[derive(Debug, thiserror::Error)]
-pub enum WriteError {
+/// The limit that leaves a node no room for a write.
+#[derive(Clone, Copy, Debug, thiserror::Error)]
+pub enum SpaceShortage {
     /// Writing would go below the reserve.
     #[error("the disk is full: {} are free and {} are kept in reserve", ByteSize(*free), ByteSize(*reserve))]
-    DiskFull {
+    Disk {
         /// Bytes free.
         free: u64,
         /// Bytes kept free.
@@ -218,12 +218,20 @@ pub enum WriteError {
     },
     /// The node would hold more than it offers.
     #[error("this node holds {} of the {} that its CAPACITY allows", ByteSize(*held), ByteSize(*capacity))]
-    AtCapacity {
+    Capacity {
         /// Bytes of the chunks that are here, or on their way.
         held: u64,
         /// Bytes that it offers.
         capacity: u64,
     },
+}
+
+/// Why a chunk was not stored. It is not vouched for.
+#[derive(Debug, thiserror::Error)]
+pub enum WriteError {
+    /// This node has no room for it.
+    #[error(transparent)]
+    Full(SpaceShortage),
     /// The bytes are not the chunk's.
     #[error(transparent)]
     Corrupt(#[from] Corrupt),
@@ -247,7 +255,11 @@ pub enum WriteError {
 
 impl From<DiskError> for WriteError {
     fn from(error: DiskError) -> Self {
-        if is_full(&error.source) { Self::DiskFull { free: 0, reserve: 0 } } else { Self::Io(error) }
+        if is_full(&error.source) {
+            Self::Full(SpaceShortage::Disk { free: 0, reserve: 0 })
+        } else {
+            Self::Io(error)
+        }
     }
 }
 

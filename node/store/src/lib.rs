@@ -67,7 +67,9 @@ pub use self::database::activity::Activity;
 pub use self::database::{Database, Room, steps};
 pub use self::disks::file_system::FileSystem;
 pub use self::disks::space::{Space, Usage};
-pub use self::error::{DatabaseError, DiskCommandError, DiskError, OpenError, ReadError, WriteError};
+pub use self::error::{
+    DatabaseError, DiskCommandError, DiskError, OpenError, ReadError, SpaceShortage, WriteError,
+};
 pub use self::layout::replace_file;
 pub use self::open::{Config, StartupInfo};
 pub use self::recovery::offline;

@@ -285,14 +285,16 @@ async fn a_write_that_would_go_below_the_reserve_is_refused() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = Store::open(Config { min_free: u64::MAX / 2, ..config(dir.path()) }).unwrap();
     let refused = store.chunks().put(chunk("kepler"), &[]).await;
-    assert!(matches!(refused, Err(WriteError::DiskFull { reserve, .. }) if reserve == u64::MAX / 2));
+    assert!(
+        matches!(refused, Err(WriteError::Full(SpaceShortage::Disk { reserve, .. })) if reserve == u64::MAX / 2)
+    );
     assert!(matches!(
         store.chunks().receive(chunk("large").id(), 1 << 20).await,
-        Err(WriteError::DiskFull { .. })
+        Err(WriteError::Full(SpaceShortage::Disk { .. }))
     ));
     let mut small = store.chunks().receive(chunk("kepler").id(), 6).await.unwrap();
     small.write(Bytes::from_static(b"kepler")).await.unwrap();
-    assert!(matches!(small.finish(&[]).await, Err(WriteError::DiskFull { .. })));
+    assert!(matches!(small.finish(&[]).await, Err(WriteError::Full(SpaceShortage::Disk { .. }))));
 }
 
 #[tokio::test]

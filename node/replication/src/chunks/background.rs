@@ -73,9 +73,7 @@ impl Chunks {
             let stored = local.put(chunk.clone(), dots).await;
             match &stored {
                 Ok(()) => self.note_stored(target, &chunk),
-                Err(WriteError::DiskFull { .. } | WriteError::AtCapacity { .. }) => {
-                    self.note_refused(target, &chunk)
-                }
+                Err(WriteError::Full(_)) => self.note_refused(target, &chunk),
                 Err(_) => {}
             }
             return Ok(stored?);
@@ -230,7 +228,7 @@ impl Chunks {
         let stored = local.put(chunk, &[]).await;
         match stored.inspect_err(|error| warn!(chunk = %id, %error, "could not store a refetched chunk")) {
             Ok(()) => ActionOutcome::Fetched(Some(bytes)),
-            Err(WriteError::DiskFull { .. } | WriteError::AtCapacity { .. }) => ActionOutcome::NoRoom,
+            Err(WriteError::Full(_)) => ActionOutcome::NoRoom,
             Err(_) => ActionOutcome::Fetched(None),
         }
     }

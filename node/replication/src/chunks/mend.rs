@@ -201,7 +201,7 @@ impl Chunks {
 
 fn is_lack_of_room(error: &anyhow::Error) -> bool {
     matches!(error.downcast_ref(), Some(PeerError::Refused(Refusal::DiskFull)))
-        || matches!(error.downcast_ref(), Some(WriteError::DiskFull { .. } | WriteError::AtCapacity { .. }))
+        || matches!(error.downcast_ref(), Some(WriteError::Full(_)))
 }
 
 /// The test-decoded shards of a chunk, by index. A failure is logged.

@@ -9,7 +9,7 @@ use kepler_records::history::HistoryRefusal;
 use kepler_records::history::snapshot::SnapshotId;
 use kepler_replication::catalog::CommandError;
 use kepler_replication::chunks::{PlaceError, Unavailable};
-use kepler_store::DatabaseError;
+use kepler_store::{DatabaseError, SpaceShortage};
 use kepler_types::access::{InvalidKey, KeyId};
 use kepler_types::attributes::InvalidAttribute;
 use kepler_types::chunk::ChunkId;
@@ -231,22 +231,9 @@ pub enum WriteError {
     /// The name has too many concurrent versions.
     #[error("{0} has too many concurrent versions: resolve some first")]
     TooManyConflicts(String),
-    /// The disk is at its reserve.
-    #[error("the disk is full: {} are free and {} are kept in reserve", ByteSize(*free), ByteSize(*reserve))]
-    DiskFull {
-        /// Bytes free.
-        free: u64,
-        /// Bytes kept free.
-        reserve: u64,
-    },
-    /// This node would hold more than it offers.
-    #[error("this node holds {} of the {} that its CAPACITY allows", ByteSize(*held), ByteSize(*capacity))]
-    AtCapacity {
-        /// Bytes of the chunks that are here, or on their way.
-        held: u64,
-        /// Bytes that it offers.
-        capacity: u64,
-    },
+    /// This node has no room for it.
+    #[error(transparent)]
+    Full(SpaceShortage),
     /// The members that should store it are full.
     #[error("the nodes that should store it have full disks or have used up their CAPACITY")]
     NoRoom,
@@ -293,14 +280,7 @@ impl WriteError {
 
     /// Whether the disks or `CAPACITY` had no room for the write.
     pub const fn is_lack_of_room(&self) -> bool {
-        matches!(
-            self,
-            Self::DiskFull { .. }
-                | Self::AtCapacity { .. }
-                | Self::NoRoom
-                | Self::NoRoomFor(_)
-                | Self::SoleHolderFull(_)
-        )
+        matches!(self, Self::Full(_) | Self::NoRoom | Self::NoRoomFor(_) | Self::SoleHolderFull(_))
     }
 
     /// Whether the write was refused for its size. Nothing was published then.
@@ -512,8 +492,7 @@ impl From<JoinError> for WriteError {
 impl From<kepler_store::WriteError> for WriteError {
     fn from(error: kepler_store::WriteError) -> Self {
         match error {
-            kepler_store::WriteError::DiskFull { free, reserve } => Self::DiskFull { free, reserve },
-            kepler_store::WriteError::AtCapacity { held, capacity } => Self::AtCapacity { held, capacity },
+            kepler_store::WriteError::Full(shortage) => Self::Full(shortage),
             kepler_store::WriteError::Database(error) => error.into(),
             other => Self::Store(other.into()),
         }
@@ -523,7 +502,7 @@ impl From<kepler_store::WriteError> for WriteError {
 impl From<DatabaseError> for WriteError {
     fn from(error: DatabaseError) -> Self {
         match error {
-            DatabaseError::Full => Self::DiskFull { free: 0, reserve: 0 },
+            DatabaseError::Full => Self::Full(SpaceShortage::Disk { free: 0, reserve: 0 }),
             other => Self::Store(other.into()),
         }
     }
@@ -553,7 +532,7 @@ impl From<Unavailable> for ReadError {
 impl From<CommandError> for WriteError {
     fn from(error: CommandError) -> Self {
         match error {
-            CommandError::Full => Self::DiskFull { free: 0, reserve: 0 },
+            CommandError::Full => Self::Full(SpaceShortage::Disk { free: 0, reserve: 0 }),
             CommandError::Busy | CommandError::Stopped | CommandError::Lost | CommandError::Halted => {
                 Self::NotReady(error.to_string())
             }

@@ -23,8 +23,7 @@ pub(crate) const fn is_no_fault_of_task(error: &WriteError) -> bool {
             | WriteError::Stalled { .. }
             | WriteError::Unknown { .. }
             | WriteError::MemberTooOld(_)
-            | WriteError::DiskFull { .. }
-            | WriteError::AtCapacity { .. }
+            | WriteError::Full(_)
             | WriteError::NoRoom
             | WriteError::NoRoomFor(_)
             | WriteError::SoleHolderFull(_)

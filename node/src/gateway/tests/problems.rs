@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use kepler_api::endpoint::OPERATIONS;
 use kepler_http::Config;
-use kepler_service::{BodyError, MissingResource, ReadError, WriteError};
+use kepler_service::{BodyError, MissingResource, ReadError, SpaceShortage, WriteError};
 use kepler_types::chunk::{ChunkId, Codec};
 use kepler_types::quota::Quota;
 
@@ -26,8 +26,8 @@ fn each_failed_write_has_its_status_and_type() {
         (WriteError::TooManyLocks, p(507, "disk-full")),
         (WriteError::NotFound(MissingResource::LinkTarget), p(404, "not-found")),
         (WriteError::TooManyConflicts("f".parse().unwrap()), p(409, "too-many-conflicts")),
-        (WriteError::DiskFull { free: 1, reserve: 2 }, p(507, "disk-full")),
-        (WriteError::AtCapacity { held: 2, capacity: 2 }, p(507, "disk-full")),
+        (WriteError::Full(SpaceShortage::Disk { free: 1, reserve: 2 }), p(507, "disk-full")),
+        (WriteError::Full(SpaceShortage::Capacity { held: 2, capacity: 2 }), p(507, "disk-full")),
         (WriteError::NoRoom, p(507, "disk-full")),
         (WriteError::OverQuota(None), p(507, "quota-exceeded")),
         (WriteError::Body(BodyError::Broken("x".into())), p(400, "broken-upload")),
@@ -62,10 +62,13 @@ fn refusals_for_lack_of_space_give_sizes_with_units_and_exact_numbers_in_json() 
         Quota { protected_history: 11 << 30, ..Quota::new("a/".parse().unwrap(), 10 << 30, 1_536 << 20) };
     for (error, expected) in [
         (
-            WriteError::DiskFull { free: 512 << 10, reserve: 1 << 30 },
+            WriteError::Full(SpaceShortage::Disk { free: 512 << 10, reserve: 1 << 30 }),
             "512.0 KiB are free and 1.0 GiB are kept in reserve",
         ),
-        (WriteError::AtCapacity { held: 7 << 20, capacity: 8 << 20 }, "holds 7.0 MiB of the 8.0 MiB that"),
+        (
+            WriteError::Full(SpaceShortage::Capacity { held: 7 << 20, capacity: 8 << 20 }),
+            "holds 7.0 MiB of the 8.0 MiB that",
+        ),
         (WriteError::FullOfHistory(Some(quota.clone()), None), "`kepler rm --purge --keep-current -r 'a/'`"),
         (WriteError::OverQuota(Some(quota.clone())), "is 10.0 GiB, of which 1.5 GiB are used"),
         (

@@ -16,7 +16,7 @@ use super::{StoredChunks, find, insert_row};
 use crate::chunks::blobs::rows::set_place;
 use crate::database::columns::{chunk_at, unsigned_at};
 use crate::disks::set::Claim;
-use crate::error::{DatabaseError, DiskError, ReadError, WriteError};
+use crate::error::{DatabaseError, DiskError, ReadError, SpaceShortage, WriteError};
 
 /// The most chunks of a pack. Each changes a page of the database, in one transaction.
 pub(crate) const PACK_CHUNKS: usize = 512;
@@ -167,7 +167,7 @@ impl StoredChunks {
             Ok(claim)
         };
         match self.space.for_class(class).on_a_disk_for_pack(&file.name, bytes, write) {
-            full @ Err(WriteError::DiskFull { .. }) => {
+            full @ Err(WriteError::Full(SpaceShortage::Disk { .. })) => {
                 freed_on.and_then(|disk| self.space.in_reserve_of(disk, bytes, write)).unwrap_or(full)
             }
             written => written,

@@ -32,7 +32,7 @@ use crate::database::columns::unsigned_at;
 use crate::database::{Database, Room};
 use crate::disks::file_system::FileSystem;
 use crate::disks::set::{Claim, Disk, DiskSet};
-use crate::error::{DiskError, WriteError};
+use crate::error::{DiskError, SpaceShortage, WriteError};
 use crate::threads::blocking;
 
 /// Disk use.
@@ -346,7 +346,8 @@ impl Space {
         }
         let best =
             trusted.iter().map(|(_, volume)| *volume).max_by_key(|volume| volume.free).unwrap_or(data_dir);
-        let mut failure = WriteError::DiskFull { free: best.free, reserve: floor.on(best.size) };
+        let mut failure =
+            WriteError::Full(SpaceShortage::Disk { free: best.free, reserve: floor.on(best.size) });
         let mut first = Vec::new();
         match data_dir_use {
             DataDirUse::LikeOthers => {}
@@ -368,7 +369,9 @@ impl Space {
                 };
                 let Some(claim) = self.claim(&disk, floor, bytes) else { continue };
                 match write(claim) {
-                    Err(error @ (WriteError::Io(_) | WriteError::DiskFull { .. })) => failure = error,
+                    Err(error @ (WriteError::Io(_) | WriteError::Full(SpaceShortage::Disk { .. }))) => {
+                        failure = error
+                    }
                     written => return written,
                 }
             }
@@ -417,7 +420,7 @@ impl Space {
     fn check_floor(&self, data_dir: Volume, bytes: u64) -> Result<(), WriteError> {
         let (free, reserve) = (data_dir.free, self.floor(data_dir, bytes).on(data_dir.size));
         if free < reserve.saturating_add(bytes) {
-            return Err(WriteError::DiskFull { free, reserve });
+            return Err(WriteError::Full(SpaceShortage::Disk { free, reserve }));
         }
         Ok(())
     }

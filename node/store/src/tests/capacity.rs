@@ -15,7 +15,7 @@ fn of_size(seed: u8, size: u64) -> Chunk {
 }
 
 fn is_refused(result: &Result<(), WriteError>) -> bool {
-    matches!(result, Err(WriteError::AtCapacity { .. }))
+    matches!(result, Err(WriteError::Full(SpaceShortage::Capacity { .. })))
 }
 
 #[tokio::test]
@@ -29,7 +29,7 @@ async fn nothing_is_taken_beyond_it_large_or_small_and_deleting_makes_room() {
     assert!(is_refused(&refused), "{refused:?}");
     assert!(matches!(
         store.chunks().receive(of_size(3, MIB).id(), MIB).await,
-        Err(WriteError::AtCapacity { .. })
+        Err(WriteError::Full(SpaceShortage::Capacity { .. }))
     ));
     let left = MIB - (60 << 10);
     let usage = store.space().usage().await.unwrap();
@@ -110,7 +110,10 @@ async fn what_does_not_arrive_takes_no_room() {
     let wanted = of_size(1, MIB);
     let mut cut_short = store.chunks().receive(wanted.id(), MIB).await.unwrap();
     cut_short.write(Bytes::from(vec![1; 300 << 10])).await.unwrap();
-    assert!(matches!(store.chunks().receive(wanted.id(), MIB).await, Err(WriteError::AtCapacity { .. })));
+    assert!(matches!(
+        store.chunks().receive(wanted.id(), MIB).await,
+        Err(WriteError::Full(SpaceShortage::Capacity { .. }))
+    ));
     assert!(cut_short.finish(&[]).await.is_err());
     store.chunks().put(wanted, &[]).await.unwrap();
 }

@@ -28,20 +28,23 @@ async fn they_are_room_for_small_chunks_on_a_full_disk() {
     let dir = tempfile::tempdir().unwrap();
     let (store, _) = Store::open(Config { min_free: u64::MAX / 2, ..config(dir.path()) }).unwrap();
     let wanted = chunk(&"e".repeat(IN_DATABASE));
-    assert!(matches!(store.chunks().put(wanted.clone(), &[]).await, Err(WriteError::DiskFull { .. })));
+    assert!(matches!(
+        store.chunks().put(wanted.clone(), &[]).await,
+        Err(WriteError::Full(SpaceShortage::Disk { .. }))
+    ));
     free(&store, 2).await;
     store.chunks().put(wanted.clone(), &[]).await.unwrap();
     assert_eq!(store.chunks().read(wanted.id()).await.unwrap(), wanted);
     for other in [packs::middling("kepler"), large("kepler")] {
         assert!(
-            matches!(store.chunks().put(other, &[]).await, Err(WriteError::DiskFull { .. })),
+            matches!(store.chunks().put(other, &[]).await, Err(WriteError::Full(SpaceShortage::Disk { .. }))),
             "it is not in the database"
         );
     }
     let mut refused = false;
     for letter in "fghijkl".chars() {
         let more = store.chunks().put(chunk(&String::from(letter).repeat(IN_DATABASE)), &[]).await;
-        refused = matches!(more, Err(WriteError::DiskFull { .. }));
+        refused = matches!(more, Err(WriteError::Full(SpaceShortage::Disk { .. })));
     }
     assert!(refused, "they are full again");
 }

@@ -8,7 +8,7 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 
-use crate::error::WriteError;
+use crate::error::{SpaceShortage, WriteError};
 
 /// What a node holds, and how much it may; clones count together.
 #[derive(Clone, Debug)]
@@ -51,7 +51,7 @@ impl Capacity {
     /// Takes room for a file.
     ///
     /// # Errors
-    /// [`WriteError::AtCapacity`]
+    /// [`SpaceShortage::Capacity`]
     pub(crate) fn reserve(&self, bytes: u64) -> Result<SpaceReservation, WriteError> {
         self.take(bytes, |counted| counted.arriving += bytes)?;
         Ok(SpaceReservation { bytes, of: self.most.map(|_| self.bytes.clone()) })
@@ -60,7 +60,7 @@ impl Capacity {
     /// Counts a chunk whose row is written in the present transaction.
     ///
     /// # Errors
-    /// [`WriteError::AtCapacity`]
+    /// [`SpaceShortage::Capacity`]
     pub(crate) fn hold(&self, bytes: u64) -> Result<(), WriteError> {
         self.take(bytes, |counted| counted.held += bytes)
     }
@@ -75,7 +75,7 @@ impl Capacity {
         let mut counted = self.bytes.lock();
         let held = counted.held.saturating_add(counted.arriving);
         if bytes > capacity.saturating_sub(held) {
-            return Err(WriteError::AtCapacity { held, capacity });
+            return Err(WriteError::Full(SpaceShortage::Capacity { held, capacity }));
         }
         count(&mut counted);
         Ok(())

@@ -23,7 +23,7 @@ use crate::chunks::blobs::sealed::table::SealedPack;
 use crate::chunks::{find, set_disk};
 use crate::disks::set::{Disk, DrainPass};
 use crate::disks::space::capacity::SpaceReservation;
-use crate::error::{DiskCommandError, DiskError, ReadError, WriteError};
+use crate::error::{DiskCommandError, DiskError, ReadError, SpaceShortage, WriteError};
 use crate::layout::Layout;
 use crate::threads::blocking;
 
@@ -206,7 +206,9 @@ impl Disks {
 
 fn cause_of_stall(error: WriteError) -> String {
     match error {
-        WriteError::DiskFull { .. } => "the other disks have no room for its chunks".to_owned(),
+        WriteError::Full(SpaceShortage::Disk { .. }) => {
+            "the other disks have no room for its chunks".to_owned()
+        }
         error => format!("{:#}", anyhow::Error::new(error)),
     }
 }

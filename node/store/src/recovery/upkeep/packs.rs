@@ -18,7 +18,7 @@ use crate::chunks::references::Judge;
 use crate::chunks::repack::WORTH_SEALING;
 use crate::database::Database;
 use crate::disks::space::measure::held_bytes;
-use crate::error::{DatabaseError, WriteError};
+use crate::error::{DatabaseError, SpaceShortage, WriteError};
 use crate::threads::blocking;
 
 /// The pause after a survey that has left work.
@@ -172,7 +172,7 @@ impl Disks {
                 ..UpkeepOutcome::default()
             }),
             // Health reports a full node.
-            Err(WriteError::DiskFull { .. }) => Ok(UpkeepOutcome::default()),
+            Err(WriteError::Full(SpaceShortage::Disk { .. })) => Ok(UpkeepOutcome::default()),
             Err(error) => Err(error),
         }
     }
