@@ -58,7 +58,7 @@ pub enum Failure {
     Untrusted(String),
     /// The command has printed a negative result, and only this exit code remains.
     #[error("exit code {0}")]
-    Told(u8),
+    AlreadyReported(u8),
 }
 
 /// What became of a request that failed.
@@ -189,7 +189,9 @@ impl Cause {
             ) => Self::Unavailable,
             Some(Failure::Usage(_)) => Self::Usage,
             Some(Failure::Exists(_)) => Self::PreconditionFailed,
-            Some(Failure::Told(_) | Failure::Insecure { .. } | Failure::Untrusted(_)) | None => Self::Other,
+            Some(Failure::AlreadyReported(_) | Failure::Insecure { .. } | Failure::Untrusted(_)) | None => {
+                Self::Other
+            }
         }
     }
 }

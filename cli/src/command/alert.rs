@@ -54,7 +54,7 @@ pub async fn run(client: &Client, output: &Output, command: Alert) -> Result<()>
             for alert in alerts {
                 if let Err(error) = test(client, output, &alert.id).await {
                     output.error(&error.context(alert.id));
-                    failure = Some(Failure::Told(1));
+                    failure = Some(Failure::AlreadyReported(1));
                 }
             }
             failure.map_or(Ok(()), |failure| Err(failure.into()))

@@ -47,7 +47,7 @@ pub async fn run(client: &Client, output: &Output, command: Backup) -> Result<()
             if backup.last.is_some_and(|last| last.skipped == 0) {
                 Ok(())
             } else {
-                Err(Failure::Told(1).into())
+                Err(Failure::AlreadyReported(1).into())
             }
         }
         Backup::Cancel { name } => cancel(client, output, name).await,

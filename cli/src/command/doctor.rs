@@ -58,7 +58,7 @@ pub async fn run(client: Client, output: &Output, given: LoginOptions) -> Result
         let is_foreign = is_stopped && !matches!(error.failure(), Some(Failure::Unreachable { .. }));
         return Err(if is_foreign { client.silent("another program has its port").into() } else { error });
     }
-    if status >= Severity::Warning { Err(Failure::Told(1).into()) } else { Ok(()) }
+    if status >= Severity::Warning { Err(Failure::AlreadyReported(1).into()) } else { Ok(()) }
 }
 
 /// Asks this machine's node as its settings say, after the saved login has failed with `error`.

@@ -155,7 +155,7 @@ async fn change<'a>(
                     let line = json!({ "name": folder, "done": done, "failed": failed });
                     output.print(&line, |_| format!("{folder} {verb}: {}", count(done, "name")))?;
                 }
-                return if failed == 0 { Ok(done) } else { Err(Failure::Told(1).into()) };
+                return if failed == 0 { Ok(done) } else { Err(Failure::AlreadyReported(1).into()) };
             }
             Err(error) if error.is_outage() && (broken.is_some() || error.effect() != Effect::NotApplied) => {
                 broken.get_or_insert(error);

@@ -114,7 +114,7 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
     match fetched.with_context(|| format!("get {name}"))? {
         GetOutcome::File(done) if !get.quiet => output.print(&done, describe),
         GetOutcome::Incomplete(file) => {
-            output.print(&file, Incomplete::describe).and(Err(Failure::Told(1).into()))
+            output.print(&file, Incomplete::describe).and(Err(Failure::AlreadyReported(1).into()))
         }
         GetOutcome::Kept if get.replace.no_clobber => {
             Err(Failure::Exists(format!("{} already exists", target.display())).into())

@@ -21,7 +21,7 @@ pub async fn run(client: &Client, output: &Output) -> Result<()> {
     output.print(&health, text)?;
     match code(health.status) {
         0 => Ok(()),
-        code => Err(Failure::Told(code).into()),
+        code => Err(Failure::AlreadyReported(code).into()),
     }
 }
 

@@ -108,13 +108,16 @@ async fn poll(
 }
 
 fn check_follow(status: &HttpsStatus) -> Result<()> {
-    ensure!(status.follow.as_ref().is_none_or(|follow| follow.problem.is_none()), Failure::Told(1));
+    ensure!(
+        status.follow.as_ref().is_none_or(|follow| follow.problem.is_none()),
+        Failure::AlreadyReported(1)
+    );
     Ok(())
 }
 
 fn report(output: &Output, status: &HttpsStatus) -> Result<()> {
     output.print(status, describe)?;
-    ensure!(status.problem.is_none(), Failure::Told(1));
+    ensure!(status.problem.is_none(), Failure::AlreadyReported(1));
     Ok(())
 }
 

@@ -281,7 +281,7 @@ fn report(output: &Output, accepted: &Accepted, what: &str) -> Result<()> {
         lines.collect::<Vec<_>>().join("\n")
     })?;
     match accepted.nodes.iter().any(|node| !node.accepted) {
-        true => Err(Failure::Told(1).into()),
+        true => Err(Failure::AlreadyReported(1).into()),
         false => Ok(()),
     }
 }

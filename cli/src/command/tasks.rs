@@ -14,7 +14,7 @@ use kepler_terminal::output::{Output, table, visible, word};
 pub async fn run(client: &Client, output: &Output) -> Result<()> {
     let tasks = client.call(ListTasks).send().await?;
     output.print(&tasks, text)?;
-    if has_problem(&tasks) { Err(Failure::Told(1).into()) } else { Ok(()) }
+    if has_problem(&tasks) { Err(Failure::AlreadyReported(1).into()) } else { Ok(()) }
 }
 
 fn has_problem(tasks: &Tasks) -> bool {

@@ -39,7 +39,7 @@ pub async fn run(client: &Client, output: &Output, all: bool) -> Result<()> {
     };
     match code(&total) {
         0 => Ok(()),
-        code => Err(Failure::Told(code).into()),
+        code => Err(Failure::AlreadyReported(code).into()),
     }
 }
 

@@ -8,7 +8,7 @@ use serde_json::{Value, json};
 
 /// The exit code for an error.
 pub fn code(error: &anyhow::Error) -> u8 {
-    if let Some(Failure::Told(code)) = error.failure() {
+    if let Some(Failure::AlreadyReported(code)) = error.failure() {
         return *code;
     }
     match Cause::of(error) {
@@ -30,7 +30,7 @@ pub fn reader_left(error: &anyhow::Error) -> bool {
 
 /// Whether the command has already printed its result.
 pub fn is_told(error: &anyhow::Error) -> bool {
-    matches!(error.failure(), Some(Failure::Told(_)))
+    matches!(error.failure(), Some(Failure::AlreadyReported(_)))
 }
 
 /// The error for scripts: `error` and `exit` always, `type` and `status` where a node gave them.
@@ -52,7 +52,7 @@ pub fn to_json(error: &anyhow::Error) -> Value {
         Some(Failure::Usage(_)) => "usage",
         Some(Failure::Exists(_)) => "precondition-failed",
         Some(Failure::Insecure { .. } | Failure::Untrusted(_)) => "untrusted",
-        Some(Failure::Told(_)) => "told",
+        Some(Failure::AlreadyReported(_)) => "told",
         None => "failed",
     };
     value["type"] = kind.into();

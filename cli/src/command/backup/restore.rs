@@ -31,7 +31,7 @@ pub async fn run(client: &Client, output: &Output, flags: RestoreBackup) -> Resu
     let total =
         follow(client, output, BackupSnapshotRestore { from, snapshot, path, to, replace, dry_run }).await?;
     output.print(&total, |total| describe_total(total, dry_run))?;
-    if total.failed == 0 { Ok(()) } else { Err(Failure::Told(1).into()) }
+    if total.failed == 0 { Ok(()) } else { Err(Failure::AlreadyReported(1).into()) }
 }
 
 async fn follow(client: &Client, output: &Output, request: BackupSnapshotRestore) -> Result<BackupRestored> {

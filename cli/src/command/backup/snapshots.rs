@@ -23,7 +23,7 @@ pub async fn run(client: &Client, output: &Output, flags: BackupSnapshots) -> Re
     for id in &listing.damaged {
         output.error(&anyhow!("the snapshot {id} is damaged"));
     }
-    if listing.damaged.is_empty() { Ok(()) } else { Err(Failure::Told(1).into()) }
+    if listing.damaged.is_empty() { Ok(()) } else { Err(Failure::AlreadyReported(1).into()) }
 }
 
 /// Checks a backup's name, or gathers the secrets of a target.

@@ -17,7 +17,7 @@ pub async fn run(client: &Client, output: &Output, name: Option<&str>) -> Result
     if found.backups.iter().all(|backup| backup.problem.is_none()) {
         Ok(())
     } else {
-        Err(Failure::Told(1).into())
+        Err(Failure::AlreadyReported(1).into())
     }
 }
 

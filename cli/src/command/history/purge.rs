@@ -102,5 +102,5 @@ async fn purge_one(client: &Client, output: &Output, request: &PurgeRequest) -> 
         let line = json!({ "purged": name, "done": done, "failed": failed });
         output.print(&line, |_| format!("{name} purged: {}", count(done, "name")))?;
     }
-    if failed == 0 { Ok(done) } else { Err(Failure::Told(1).into()) }
+    if failed == 0 { Ok(done) } else { Err(Failure::AlreadyReported(1).into()) }
 }

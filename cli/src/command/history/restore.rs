@@ -42,7 +42,7 @@ pub async fn run(client: &Client, output: &Output, flags: Restore) -> Result<()>
         request.name = folder_parameter(&name)?;
         request.to = to.as_deref().map(as_folder).transpose()?;
         Run::new(client, output, request).finish().await?;
-        return if is_complete { Ok(()) } else { Err(Failure::Told(1).into()) };
+        return if is_complete { Ok(()) } else { Err(Failure::AlreadyReported(1).into()) };
     }
     if name.is_empty() || name.ends_with('/') {
         return Err(Failure::Usage(format!("{name:?} is a folder: add -r to restore its contents")).into());
@@ -132,7 +132,7 @@ impl<'a> Run<'a> {
         {
             output.note(&format!("to undo this, restore the folder with --at {at}"));
         }
-        if counts.failed + counts.older == 0 { Ok(()) } else { Err(Failure::Told(1).into()) }
+        if counts.failed + counts.older == 0 { Ok(()) } else { Err(Failure::AlreadyReported(1).into()) }
     }
 
     async fn repeat_until_done(&mut self) -> Result<()> {

@@ -265,7 +265,7 @@ pub fn answer(output: &Output, local: &Path, answer: Answer) -> Result<()> {
 pub fn show(output: &Output, local: &Path) -> Result<()> {
     let summary = Summary::of(&Home::of(local)?)?;
     output.print(&summary, describe)?;
-    ensure!(summary.is_healthy(), Failure::Told(1));
+    ensure!(summary.is_healthy(), Failure::AlreadyReported(1));
     Ok(())
 }
 

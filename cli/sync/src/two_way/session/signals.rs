@@ -16,7 +16,7 @@ impl Signals {
     pub async fn unless_stopped<T>(&mut self, work: impl Future<Output = T>) -> Result<T> {
         tokio::select! {
             biased;
-            code = self.0.next() => Err(Failure::Told(code).into()),
+            code = self.0.next() => Err(Failure::AlreadyReported(code).into()),
             done = work => Ok(done),
         }
     }
