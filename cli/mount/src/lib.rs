@@ -156,7 +156,7 @@ pub async fn serve(
 async fn open(client: Client, options: &Options) -> Result<Drive> {
     let Options { top, state, cache, .. } = options;
     let names_chunks = may_name_chunks(&client, options).await?;
-    let client = client.watchful()?;
+    let client = client.with_watchdog()?;
     let (noted, nodes) = (state.join("source.json"), client.nodes.to_string());
     if let Some((folder, before)) = state::load::<(String, String)>(&noted)?
         && (folder != *top

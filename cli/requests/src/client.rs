@@ -79,8 +79,8 @@ pub struct Client {
     stranger: Arc<Mutex<Option<String>>>,
     /// The addresses of a saved login that is not used, because others were given.
     unused_login: Option<String>,
-    /// See [`Client::watchful`].
-    is_watchful: bool,
+    /// See [`Client::with_watchdog`].
+    has_watchdog: bool,
     /// See [`Client::limited`].
     pub limiter: Option<Arc<Limiter>>,
     /// Whether an upload was refused for room, and no large one has succeeded since.
@@ -137,7 +137,7 @@ impl Client {
             roaming,
             stranger: Arc::default(),
             unused_login: None,
-            is_watchful: false,
+            has_watchdog: false,
             limiter: None,
             lacked_room: Arc::default(),
             as_of: None,

@@ -29,7 +29,7 @@ const NOW: &str = "now";
 /// # Errors
 /// No node answers at first, or one refuses the key.
 pub async fn run(client: Client, output: &Output, folder: &str, cursor: Option<String>) -> Result<()> {
-    let client = client.with_members().await.watchful()?;
+    let client = client.with_members().await.with_watchdog()?;
     let (reads_feed, cursor) = (cursor.is_some(), cursor.filter(|cursor| cursor != NOW));
     let mut watch = Watch { client, output, prefix: in_folder(folder), cursor, has_begun: Cell::new(false) };
     warn_if_unreadable(&watch.client, output, &watch.prefix).await;

@@ -29,10 +29,10 @@ impl Client {
     ///
     /// # Errors
     /// As [`Client::new`].
-    pub fn watchful(&self) -> Result<Self> {
+    pub fn with_watchdog(&self) -> Result<Self> {
         let (nodes, as_of) = (self.nodes.clone(), self.as_of.clone());
         Ok(Self {
-            is_watchful: true,
+            has_watchdog: true,
             roaming: self.roaming.clone(),
             nodes,
             as_of,
@@ -107,7 +107,7 @@ impl Client {
         tokio::select! {
             biased;
             done = awaited => Ok(done),
-            () = silence, if self.is_watchful && self.candidates() > 1 => {
+            () = silence, if self.has_watchdog && self.candidates() > 1 => {
                 self.nodes.pass_over(node);
                 Err(self.silent("it stopped responding"))
             }

@@ -31,7 +31,7 @@ const RETRY_AFTER: Duration = Duration::from_millis(500);
 /// There is nothing to restore, some names did not get their exact state, or no node could finish.
 pub async fn run(client: &Client, output: &Output, flags: Restore) -> Result<()> {
     let Restore { name, recursive, version, at, to, dry_run } = flags;
-    let client = &client.clone().with_members().await.watchful()?;
+    let client = &client.clone().with_members().await.with_watchdog()?;
     let mut request = RestoreRequest { version, dry_run, ..RestoreRequest::default() };
     if recursive {
         let mut is_complete = true;

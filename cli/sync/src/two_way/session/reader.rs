@@ -284,7 +284,7 @@ impl<'a> Reader<'a> {
         if self.client.nodes.address() == self.given.nodes.address() {
             self.client = known_nodes::discover(&self.given).await;
         }
-        Ok(self.worker.insert(self.client.watchful()?.limited(self.config.bwlimit)).clone())
+        Ok(self.worker.insert(self.client.with_watchdog()?.limited(self.config.bwlimit)).clone())
     }
 
     fn feed<'s>(&'s self, client: &'s Client) -> Feed<'s> {
