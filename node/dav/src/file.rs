@@ -12,7 +12,7 @@ use kepler_catalog::command::Precondition;
 use kepler_http::places::{Place, pieces};
 use kepler_records::lock::Scope;
 use kepler_service::{
-    Body, BodyError, ByteStream, Description, OpenFile, Piece, Receipt, WriteError, WriteRequest,
+    Body, BodyError, ByteStream, ContentPiece, Description, OpenFile, Receipt, WriteError, WriteRequest,
 };
 use kepler_types::file_meta::{FileMeta, MTIME};
 use kepler_types::name::Name;
@@ -129,11 +129,11 @@ impl FileWriter {
     }
 
     /// The file as it will be, of which `body` comes.
-    fn pieces(&self, body: Body) -> FsResult<Vec<Piece>> {
+    fn pieces(&self, body: Body) -> FsResult<Vec<ContentPiece>> {
         let (Some(base), Some(at)) = (&self.base, self.into) else {
             return Ok(vec![match self.announced {
-                Some(bytes) => Piece::Announced(bytes, body),
-                None => Piece::Bytes(body),
+                Some(bytes) => ContentPiece::Announced(bytes, body),
+                None => ContentPiece::Bytes(body),
             }]);
         };
         // What follows must be known before it comes.

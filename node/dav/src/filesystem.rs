@@ -10,7 +10,7 @@ use futures::{FutureExt as _, StreamExt as _, TryStreamExt as _};
 use kepler_api::Durability;
 use kepler_catalog::command::Precondition;
 use kepler_records::lock::{Scope, is_within};
-use kepler_service::{Piece, Source, WriteError, WriteRequest};
+use kepler_service::{ContentPiece, Source, WriteError, WriteRequest};
 use kepler_types::access::Right;
 use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
@@ -130,7 +130,7 @@ impl DavFileSystem for Tree {
             self.demand_unlocked(&text(to)?, Scope::Entry).await?;
             let request = WriteRequest {
                 name: parsed(&text(to)?)?,
-                pieces: vec![Piece::Whole(Source::Name(parsed(&text(from)?)?, None))],
+                pieces: vec![ContentPiece::Whole(Source::Name(parsed(&text(from)?)?, None))],
                 description: None,
                 precondition: self.of_new_place(),
                 durability: Durability::Quorum,

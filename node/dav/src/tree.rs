@@ -16,7 +16,7 @@ use kepler_records::history::object_version::is_copy;
 use kepler_records::lock;
 use kepler_records::lock::Scope;
 use kepler_service::{
-    Description, Freshness, GuardedServices, ListQuery, LiveName, Page, Piece, ReadError, Source,
+    ContentPiece, Description, Freshness, GuardedServices, ListQuery, LiveName, Page, ReadError, Source,
     SubmittedLocks, WriteError, WriteRequest,
 };
 use kepler_types::access::{Caller, Right};
@@ -403,7 +403,7 @@ impl Tree {
         let request = WriteRequest {
             name: version.name.clone(),
             precondition: Precondition::Head(version.dot),
-            pieces: vec![Piece::Whole(Source::Version(Box::new(version)))],
+            pieces: vec![ContentPiece::Whole(Source::Version(Box::new(version)))],
             description: Some(description),
             durability: Durability::Quorum,
             sums: None,

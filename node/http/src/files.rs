@@ -10,8 +10,8 @@ use kepler_base::clock::wall_clock;
 use kepler_catalog::command::{Consistency, Precondition};
 use kepler_records::history::object_version::without_label;
 use kepler_service::{
-    Body, BodyError, Description, ListQuery, LiveName, MissingResource, OpenFile, Page, Piece, ReadError,
-    Receipt, Source, WriteRequest,
+    Body, BodyError, ContentPiece, Description, ListQuery, LiveName, MissingResource, OpenFile, Page,
+    ReadError, Receipt, Source, WriteRequest,
 };
 use warp::http::StatusCode;
 use warp::http::header::{self, HeaderMap, HeaderName};
@@ -49,8 +49,8 @@ pub(crate) async fn put(call: Call, params: PutFile) -> Result<WithHeaders<api::
     let body = body_of(&call.shared, call.body)?;
     let precondition = conditions::of_write(&call.services, &call.headers, &name).await?;
     let bytes = match announced {
-        Some(length) => Piece::Announced(length, body),
-        None => Piece::Bytes(body),
+        Some(length) => ContentPiece::Announced(length, body),
+        None => ContentPiece::Bytes(body),
     };
     let pieces = vec![bytes];
     let request = WriteRequest { name, pieces, description, precondition, durability, sums: None };
@@ -86,8 +86,8 @@ pub(crate) async fn patch(call: Call, params: PatchFile) -> Result<WithHeaders<a
             pieces(&head, places.into_iter().zip(bodies), size)
         }
         None => vec![
-            Piece::Part { from: Source::Version(Box::new(head)), offset: 0, length: None },
-            Piece::Announced(announced, body),
+            ContentPiece::Part { from: Source::Version(Box::new(head)), offset: 0, length: None },
+            ContentPiece::Announced(announced, body),
         ],
     };
     let request = WriteRequest { name, pieces, description, precondition, durability, sums: None };

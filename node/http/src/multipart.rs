@@ -12,7 +12,7 @@ use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use kepler_api::endpoint::UploadForm;
 use kepler_api::{Durability, Receipt, Uploaded};
 use kepler_catalog::command::Precondition;
-use kepler_service::{Body, BodyError, Description, GuardedServices, Piece, WriteRequest};
+use kepler_service::{Body, BodyError, ContentPiece, Description, GuardedServices, WriteRequest};
 use multer::{Field, Multipart};
 use warp::http::{StatusCode, header};
 
@@ -75,7 +75,7 @@ async fn store(
     let body = in_pieces(part.map_err(body_error).inspect(move |_| unparsed.store(0, Ordering::Relaxed)));
     let request = WriteRequest {
         name,
-        pieces: vec![Piece::Bytes(body)],
+        pieces: vec![ContentPiece::Bytes(body)],
         sums: None,
         description: Some(Description { content_type, ..Description::default() }),
         precondition: Precondition::None,

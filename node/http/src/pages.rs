@@ -13,7 +13,7 @@ use futures::stream;
 use kepler_api::endpoint::PutPage;
 use kepler_api::{Durability, FileOutcome, MAX_PAGE_BYTES, MAX_PAGE_FILES, PageOutcomes, PagedFile};
 use kepler_catalog::command::Precondition;
-use kepler_service::{Description, GuardedServices, Piece, WriteRequest};
+use kepler_service::{ContentPiece, Description, GuardedServices, WriteRequest};
 use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use tokio::time::timeout;
 use tracing::Instrument as _;
@@ -104,7 +104,8 @@ fn request(file: PagedFile, content: Bytes, durability: Durability) -> Result<Wr
         None if if_absent => Precondition::Absent,
         None => Precondition::None,
     };
-    let pieces = vec![Piece::Announced(size as u64, body::in_pieces(stream::once(ready(Ok(content)))))];
+    let pieces =
+        vec![ContentPiece::Announced(size as u64, body::in_pieces(stream::once(ready(Ok(content)))))];
     let description = Some(Description { content_type, attributes });
     Ok(WriteRequest { name, pieces, description, precondition, durability, sums: None })
 }

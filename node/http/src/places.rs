@@ -1,6 +1,6 @@
 //! The places of a file that one call writes at.
 
-use kepler_service::{Body, Piece, Source};
+use kepler_service::{Body, ContentPiece, Source};
 use kepler_types::version::Version;
 
 use crate::error::Failure;
@@ -67,14 +67,15 @@ pub fn pieces(
     base: &Version,
     written: impl IntoIterator<Item = (Place, Body)>,
     size: Option<u64>,
-) -> Vec<Piece> {
-    let part = |offset, length| Piece::Part { from: Source::Version(Box::new(base.clone())), offset, length };
+) -> Vec<ContentPiece> {
+    let part =
+        |offset, length| ContentPiece::Part { from: Source::Version(Box::new(base.clone())), offset, length };
     let (mut pieces, mut end) = (Vec::new(), 0);
     for (Place { offset, length }, bytes) in written {
         if offset > end {
             pieces.push(part(end, Some(offset - end)));
         }
-        pieces.push(Piece::Announced(length, bytes));
+        pieces.push(ContentPiece::Announced(length, bytes));
         end = offset.saturating_add(length);
     }
     match size {

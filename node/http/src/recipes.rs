@@ -3,7 +3,7 @@
 use kepler_api as api;
 use kepler_api::Durability;
 use kepler_api::endpoint::{ComposeFile, CopyFile, MoveFile};
-use kepler_service::{Description, Piece, Source, WriteRequest};
+use kepler_service::{ContentPiece, Description, Source, WriteRequest};
 use kepler_types::attributes::Attributes;
 use kepler_types::name::Name;
 use serde::Deserialize;
@@ -27,7 +27,7 @@ pub(crate) async fn copy(
         return Err(same_name(&to));
     }
     let precondition = conditions::of_write(&call.services, &call.headers, &to).await?;
-    let pieces = vec![Piece::Whole(from)];
+    let pieces = vec![ContentPiece::Whole(from)];
     let copy = WriteRequest { name: to, pieces, description, precondition, durability, sums: None };
     Ok(receipt_response(call.services.write(copy).await?))
 }
@@ -48,11 +48,11 @@ pub(crate) async fn compose(
     let description = is_described.then_some(Description { content_type, attributes });
     let pieces = pieces.into_iter().map(|piece| match piece {
         api::ComposePiece::Stored { from, version, offset, length } => {
-            Ok(Piece::Part { from: Source::Name(from, version_of(version)?), offset, length })
+            Ok(ContentPiece::Part { from: Source::Name(from, version_of(version)?), offset, length })
         }
         api::ComposePiece::Text { text } => {
             let bytes = futures::stream::once(async move { Ok(text.into()) });
-            Ok(Piece::Bytes(body::in_pieces(bytes)))
+            Ok(ContentPiece::Bytes(body::in_pieces(bytes)))
         }
     });
     let pieces = pieces.collect::<Result<_, Failure>>()?;

@@ -8,7 +8,7 @@
 use futures::{StreamExt as _, stream};
 use kepler_records::history::bucket::Bucket;
 use kepler_records::procedure::CallError as _;
-use kepler_service::{Body, BodyError, Piece, ReadError, WriteError};
+use kepler_service::{Body, BodyError, ContentPiece, ReadError, WriteError};
 use s3s::{S3Error, S3Result, s3_error};
 use tokio::sync::oneshot;
 
@@ -22,8 +22,8 @@ pub fn confirm_at_end(
     asker: &Asker,
     bucket: &str,
     before: Bucket,
-    piece: Piece,
-) -> (Piece, impl Future<Output = Option<S3Error>>) {
+    piece: ContentPiece,
+) -> (ContentPiece, impl Future<Output = Option<S3Error>>) {
     let ((end, ended), (confirm, confirmed)) = (oneshot::channel(), oneshot::channel::<()>());
     let waiting = async move {
         let _ = end.send(());
@@ -32,8 +32,8 @@ pub fn confirm_at_end(
     let wait =
         |body: Body| -> Body { Box::pin(body.chain(stream::once(waiting).filter_map(std::future::ready))) };
     let piece = match piece {
-        Piece::Bytes(body) => Piece::Bytes(wait(body)),
-        Piece::Announced(length, body) => Piece::Announced(length, wait(body)),
+        ContentPiece::Bytes(body) => ContentPiece::Bytes(wait(body)),
+        ContentPiece::Announced(length, body) => ContentPiece::Announced(length, wait(body)),
         stored => stored,
     };
     let confirming = async move {

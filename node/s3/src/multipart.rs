@@ -1,7 +1,7 @@
 //! Multipart uploads up to their completion. Any node takes any part.
 
 use kepler_api::NewUpload;
-use kepler_service::{Piece, Source, Upload, UploadId, UploadPart, WriteError, is_part};
+use kepler_service::{ContentPiece, Source, Upload, UploadId, UploadPart, WriteError, is_part};
 use kepler_types::access::Right;
 use kepler_types::sums::{Sums, UPLOAD_CHECKSUM};
 use s3s::dto::{
@@ -143,8 +143,10 @@ pub async fn copy(asker: &Asker, input: UploadPartCopyInput) -> S3Result<UploadP
     });
     let from = Source::Version(Box::new(file.version));
     let piece = match range {
-        None => Piece::Whole(from),
-        Some(range) => Piece::Part { from, offset: range.start, length: Some(range.end - range.start) },
+        None => ContentPiece::Whole(from),
+        Some(range) => {
+            ContentPiece::Part { from, offset: range.start, length: Some(range.end - range.start) }
+        }
     };
     let kept = Box::pin(std::future::ready(sums.clone()));
     let stored = asker.services.put_part(&id, number(input.part_number)?, piece, Some(kept)).await;

@@ -3,7 +3,7 @@
 use kepler_api::Durability;
 use kepler_catalog::command::Precondition;
 use kepler_records::history::object_lock::Edit;
-use kepler_service::{Description, Piece, Source, WriteError, WriteRequest};
+use kepler_service::{ContentPiece, Description, Source, WriteError, WriteRequest};
 use kepler_types::access::Right;
 use kepler_types::attributes::Attributes;
 use s3s::dto::Tag;
@@ -55,7 +55,7 @@ async fn rewrite(asker: &Asker, bucket: &str, key: &str, tags: &TagSet) -> S3Res
         let request = WriteRequest {
             name: name.clone(),
             precondition: Precondition::Head(file.version.dot),
-            pieces: vec![Piece::Whole(Source::Version(Box::new(file.version)))],
+            pieces: vec![ContentPiece::Whole(Source::Version(Box::new(file.version)))],
             description: Some(description),
             durability: Durability::Quorum,
             sums: None,

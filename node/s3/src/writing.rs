@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use kepler_api::Durability;
 use kepler_records::history::bucket::Bucket;
 use kepler_records::history::object_version::Protection;
-use kepler_service::{Description, Piece, Source, WriteRequest};
+use kepler_service::{ContentPiece, Description, Source, WriteRequest};
 use kepler_types::name::Name;
 use kepler_types::sums::Sums;
 use kepler_types::version::Content;
@@ -29,12 +29,12 @@ pub fn piece(
     asker: &Asker,
     payload: Payload,
     algorithm: Option<&'static str>,
-) -> S3Result<(Piece, SharedSums)> {
+) -> S3Result<(ContentPiece, SharedSums)> {
     let announced = AnnouncedSums::read(&asker.headers, payload.trailers)?.also_compute(algorithm);
     let (body, sums) = summed(payload.body, announced);
     let piece = match payload.length {
-        Some(length) => Piece::Announced(length, body),
-        None => Piece::Bytes(body),
+        Some(length) => ContentPiece::Announced(length, body),
+        None => ContentPiece::Bytes(body),
     };
     Ok((piece, sums))
 }
@@ -189,7 +189,7 @@ pub async fn copy(asker: &Asker, input: CopyObjectInput) -> S3Result<CopyObjectO
     }
     let write = WriteRequest {
         name,
-        pieces: vec![Piece::Whole(Source::Version(Box::new(file.version)))],
+        pieces: vec![ContentPiece::Whole(Source::Version(Box::new(file.version)))],
         description: Some(description),
         precondition,
         durability: Durability::Quorum,

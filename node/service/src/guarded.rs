@@ -50,8 +50,8 @@ use tracing::debug;
 
 use crate::common::error::RevokedKeyError;
 use crate::{
-    AdminError, Body, BodyError, ChosenPart, Description, EventStream, FolderStream, Freshness, InviteError,
-    ListQuery, MissingResource, OpenChunk, OpenFile, OperatorError, Page, Piece, ReadError, Receipt,
+    AdminError, Body, BodyError, ChosenPart, ContentPiece, Description, EventStream, FolderStream, Freshness,
+    InviteError, ListQuery, MissingResource, OpenChunk, OpenFile, OperatorError, Page, ReadError, Receipt,
     Services, Source, SubmittedLocks, SumsLater, Upload, UploadId, UploadPart, VerifyStream, WriteError,
     WriteRequest, random,
 };
@@ -155,10 +155,10 @@ impl GuardedServices {
         }
     }
 
-    fn check_read_piece(&self, piece: &Piece) -> Result<(), ReadError> {
+    fn check_read_piece(&self, piece: &ContentPiece) -> Result<(), ReadError> {
         match piece {
-            Piece::Bytes(_) | Piece::Announced(..) => Ok(()),
-            Piece::Whole(from) | Piece::Part { from, .. } => match from {
+            ContentPiece::Bytes(_) | ContentPiece::Announced(..) => Ok(()),
+            ContentPiece::Whole(from) | ContentPiece::Part { from, .. } => match from {
                 Source::Name(name, _) => self.check_read(name),
                 Source::Version(version) => self.check_read(&version.name),
                 Source::Root(id) => self.check_read_by_cid(id),
@@ -237,7 +237,7 @@ impl GuardedServices {
     }
 
     /// Makes a body fail at its end if the caller was revoked while sending it.
-    fn recheck_at_end(&self, piece: Piece) -> Piece {
+    fn recheck_at_end(&self, piece: ContentPiece) -> ContentPiece {
         let recheck = |body: Body| -> Body {
             let this = self.clone();
             let end =
@@ -245,8 +245,8 @@ impl GuardedServices {
             Box::pin(body.chain(stream::once(end).filter_map(std::future::ready)))
         };
         match piece {
-            Piece::Bytes(body) => Piece::Bytes(recheck(body)),
-            Piece::Announced(length, body) => Piece::Announced(length, recheck(body)),
+            ContentPiece::Bytes(body) => ContentPiece::Bytes(recheck(body)),
+            ContentPiece::Announced(length, body) => ContentPiece::Announced(length, recheck(body)),
             stored => stored,
         }
     }
@@ -299,7 +299,11 @@ impl GuardedServices {
     ) -> BoxFuture<'_, Result<Receipt, WriteError>> {
         Box::pin(async move {
             // A request with a body is checked after its last byte.
-            if !request.pieces.iter().any(|piece| matches!(piece, Piece::Bytes(_) | Piece::Announced(..))) {
+            if !request
+                .pieces
+                .iter()
+                .any(|piece| matches!(piece, ContentPiece::Bytes(_) | ContentPiece::Announced(..)))
+            {
                 self.check_not_revoked().await?;
             }
             self.check_protection(protection)?;
@@ -505,7 +509,7 @@ impl GuardedServices {
         &self,
         id: &UploadId,
         number: u32,
-        piece: Piece,
+        piece: ContentPiece,
         sums: Option<SumsLater>,
     ) -> Result<UploadPart, WriteError> {
         self.check_upload(id).await?;

@@ -49,8 +49,8 @@ pub use self::common::config::{Config, Limits};
 pub use self::common::error::{AdminError, BodyError, MissingResource, OperatorError, ReadError, WriteError};
 use self::common::random;
 pub use self::common::requests::{
-    Body, ByteStream, Description, EventStream, FolderStream, ListQuery, OpenChunk, Piece, Receipt, Source,
-    SumsLater, VerifyStream, WriteRequest,
+    Body, ByteStream, ContentPiece, Description, EventStream, FolderStream, ListQuery, OpenChunk, Receipt,
+    Source, SumsLater, VerifyStream, WriteRequest,
 };
 pub use self::files::OpenFile;
 pub use self::files::changes::{ChangeCursor, ChangeQuery, FeedError, FeedPage};

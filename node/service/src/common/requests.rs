@@ -37,7 +37,7 @@ pub struct WriteRequest {
     /// Its name.
     pub name: Name,
     /// Its pieces, in order.
-    pub pieces: Vec<Piece>,
+    pub pieces: Vec<ContentPiece>,
     /// Its content type and attributes; `None` takes those of the first stored piece.
     pub description: Option<Description>,
     /// The condition on the current head.
@@ -123,7 +123,7 @@ pub struct Description {
 }
 
 /// A piece of a file.
-pub enum Piece {
+pub enum ContentPiece {
     /// A request body.
     Bytes(Body),
     /// A request body of announced length.

@@ -29,8 +29,8 @@ use tracing::warn;
 
 use crate::storage::{Admission, Discards, Names, Options, Procedures, Records, RoomCheck, Storage, Writer};
 use crate::{
-    Description, Limits, MissingResource, Piece, ReadError, Receipt, SumsLater, WriteError, WriteRequest,
-    random,
+    ContentPiece, Description, Limits, MissingResource, ReadError, Receipt, SumsLater, WriteError,
+    WriteRequest, random,
 };
 
 /// Parts that are deleted concurrently.
@@ -156,7 +156,7 @@ impl Multipart {
         self: &Arc<Self>,
         id: &UploadId,
         number: u32,
-        piece: Piece,
+        piece: ContentPiece,
         sums: Option<SumsLater>,
     ) -> Result<UploadPart, WriteError> {
         let (this, id) = (self.clone(), *id);
@@ -282,7 +282,7 @@ impl Multipart {
         &self,
         id: UploadId,
         number: u32,
-        piece: Piece,
+        piece: ContentPiece,
         sums: Option<SumsLater>,
     ) -> Result<UploadPart, WriteError> {
         let upload = self.upload(&id).await?;

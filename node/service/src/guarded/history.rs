@@ -20,8 +20,8 @@ use super::{GuardedServices, listing};
 use crate::history::reader::Moment;
 use crate::storage::Freshness;
 use crate::{
-    HistoryError, ListQuery, MissingResource, OpenFile, Page, Piece, ReadError, Restore, RestoreStream,
-    Services, Source, Subject, WriteError,
+    ContentPiece, HistoryError, ListQuery, MissingResource, OpenFile, Page, ReadError, Restore,
+    RestoreStream, Services, Source, Subject, WriteError,
 };
 
 impl GuardedServices {
@@ -393,10 +393,10 @@ impl GuardedServices {
 }
 
 /// The stored files that these pieces copy from.
-pub(super) fn sources_of<'a>(pieces: impl IntoIterator<Item = &'a Piece>) -> Vec<Source> {
+pub(super) fn sources_of<'a>(pieces: impl IntoIterator<Item = &'a ContentPiece>) -> Vec<Source> {
     let sources = pieces.into_iter().filter_map(|piece| match piece {
-        Piece::Whole(from) | Piece::Part { from, .. } => Some(from.clone()),
-        Piece::Bytes(_) | Piece::Announced(..) => None,
+        ContentPiece::Whole(from) | ContentPiece::Part { from, .. } => Some(from.clone()),
+        ContentPiece::Bytes(_) | ContentPiece::Announced(..) => None,
     });
     sources.collect()
 }

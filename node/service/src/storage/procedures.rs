@@ -24,7 +24,9 @@ use crate::storage::past_versions::Past;
 use crate::storage::records::Records;
 use crate::storage::timeline;
 use crate::storage::writer::{Options, Role, Writer};
-use crate::{Description, MissingResource, Piece, ReadError, Source, SumsLater, WriteError, WriteRequest};
+use crate::{
+    ContentPiece, Description, MissingResource, ReadError, Source, SumsLater, WriteError, WriteRequest,
+};
 
 /// Runs procedures on this node.
 pub struct Procedures {
@@ -224,7 +226,7 @@ impl Procedures {
                     name,
                     pieces: parts
                         .into_iter()
-                        .map(|(name, dot)| Piece::Whole(Source::Name(name, dot)))
+                        .map(|(name, dot)| ContentPiece::Whole(Source::Name(name, dot)))
                         .collect(),
                     description: Some(Description { content_type, attributes }),
                     precondition,
@@ -245,7 +247,7 @@ impl Procedures {
 }
 
 fn copy(source: Source, name: Name, precondition: Precondition) -> WriteRequest {
-    let pieces = vec![Piece::Whole(source)];
+    let pieces = vec![ContentPiece::Whole(source)];
     WriteRequest { name, pieces, description: None, precondition, durability: Durability::Quorum, sums: None }
 }
 

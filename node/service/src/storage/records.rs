@@ -18,7 +18,7 @@ use tracing::warn;
 use crate::storage::names::{Freshness, Names};
 use crate::storage::reader::Reader;
 use crate::storage::writer::{Options, Writer};
-use crate::{Description, Piece, ReadError, WriteError, WriteRequest};
+use crate::{ContentPiece, Description, ReadError, WriteError, WriteRequest};
 
 /// Names read from the database at a time.
 const PAGE: usize = 1_000;
@@ -188,7 +188,8 @@ impl Records {
         durability: Durability,
     ) -> Result<Dot, WriteError> {
         let EncodedRecord { content_type, attributes, body } = encoded;
-        let body = (!body.is_empty()).then(|| Piece::Bytes(Box::pin(stream::iter([Ok(Bytes::from(body))]))));
+        let body =
+            (!body.is_empty()).then(|| ContentPiece::Bytes(Box::pin(stream::iter([Ok(Bytes::from(body))]))));
         let (pieces, description) =
             (body.into_iter().collect(), Some(Description { content_type, attributes }));
         let request = WriteRequest { name, pieces, description, precondition, durability, sums: None };

@@ -46,7 +46,7 @@ use crate::storage::bucket_cache::LocalBuckets;
 use crate::storage::discards::Discards;
 use crate::storage::names::Names;
 use crate::storage::room_check::RoomCheck;
-use crate::{Piece, Receipt, Source, WriteError, WriteRequest};
+use crate::{ContentPiece, Receipt, Source, WriteError, WriteRequest};
 
 /// The catalog's write side.
 pub struct Writer {
@@ -151,7 +151,7 @@ impl Writer {
         let Options { chunk_size, moved, by, role, is_admitted } = options;
         let due = self.backend.answer_due();
         let is_edit = pieces.iter().any(
-            |piece| matches!(piece, Piece::Part { from: Source::Name(from, None), .. } if *from == name),
+            |piece| matches!(piece, ContentPiece::Part { from: Source::Name(from, None), .. } if *from == name),
         );
         let chunk_size = chunk_size.unwrap_or(self.chunk_size);
         let pieces = Pieces::find(&self.backend.originals, pieces, chunk_size).await?;
@@ -268,7 +268,7 @@ impl Writer {
         precondition: Precondition,
         by: Option<CallerId>,
     ) -> Result<Receipt, WriteError> {
-        let pieces = vec![Piece::Whole(Source::Version(Box::new(version)))];
+        let pieces = vec![ContentPiece::Whole(Source::Version(Box::new(version)))];
         let request =
             WriteRequest { name: to, pieces, description: None, precondition, durability, sums: None };
         match moved {

@@ -22,7 +22,7 @@ fn name(text: &str) -> Name {
     text.parse().unwrap()
 }
 
-fn request(to: &str, piece: Piece) -> WriteRequest {
+fn request(to: &str, piece: ContentPiece) -> WriteRequest {
     let description = Some(Description::default());
     WriteRequest {
         name: name(to),
@@ -34,8 +34,8 @@ fn request(to: &str, piece: Piece) -> WriteRequest {
     }
 }
 
-fn bytes() -> Piece {
-    Piece::Bytes(Box::pin(stream::iter([Ok(Bytes::from_static(b"x"))])))
+fn bytes() -> ContentPiece {
+    ContentPiece::Bytes(Box::pin(stream::iter([Ok(Bytes::from_static(b"x"))])))
 }
 
 async fn node_with(files: &[&str]) -> TestNode {
@@ -50,7 +50,7 @@ async fn node_with(files: &[&str]) -> TestNode {
 async fn allowed(caller: Caller, granted: CancellationToken) -> String {
     let node = node_with(&["photos/a", "inbox/a", "b"]).await;
     let services = GuardedServices::new(node.services.clone(), caller, granted);
-    let stored = |from: &str| Piece::Whole(Source::Name(name(from), None));
+    let stored = |from: &str| ContentPiece::Whole(Source::Name(name(from), None));
     let listed = |prefix: &str| ListQuery { prefix: prefix.into(), delimiter: None, after: None, limit: 10 };
     let (photo, letter, other) = (name("photos/a"), name("inbox/a"), name("b"));
     let nowhere = ChunkId::of(Codec::Raw, b"x");

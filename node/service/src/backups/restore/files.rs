@@ -24,7 +24,7 @@ use crate::backups::repair::{Outcome, Repairer};
 use crate::backups::sharers::RestoredChunks;
 use crate::backups::{Backups, failed};
 use crate::storage::writer::{self, Role};
-use crate::{Body, BodyError, Description, Piece, Receipt, WriteError, WriteRequest};
+use crate::{Body, BodyError, ContentPiece, Description, Receipt, WriteError, WriteRequest};
 
 /// A page ends with this many files and blobs together.
 const PAGE: usize = 1_024;
@@ -242,7 +242,7 @@ impl<'a, 'r> Files<'a, 'r> {
             Description { content_type: file.content_type.clone(), attributes: file.attributes.clone() };
         let request = WriteRequest {
             name: file.name.clone(),
-            pieces: vec![Piece::Announced(file.size, body)],
+            pieces: vec![ContentPiece::Announced(file.size, body)],
             description: Some(description),
             precondition,
             durability: Durability::Quorum,

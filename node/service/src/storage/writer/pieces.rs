@@ -15,7 +15,7 @@ use kepler_types::name::Name;
 use kepler_types::version::{Content, Dot};
 
 use super::originals::{Original, Originals, StoredChunk};
-use crate::{Body, Description, Piece, ReadError, WriteError};
+use crate::{Body, ContentPiece, Description, ReadError, WriteError};
 
 /// Originals that are looked up at a time.
 const LOOKED_UP_AT_ONCE: usize = 64;
@@ -59,21 +59,21 @@ impl Pieces {
     /// Looks the stored pieces up. An edited file keeps its chunk size; any other gets `chunk_size`.
     pub async fn find(
         originals: &Arc<Originals>,
-        pieces: Vec<Piece>,
+        pieces: Vec<ContentPiece>,
         chunk_size: usize,
     ) -> Result<Self, WriteError> {
         let finding = pieces.into_iter().map(async |piece| {
             let (from, offset, length) = match piece {
-                Piece::Bytes(body) => return Ok::<_, WriteError>(ResolvedPiece::Bytes(0, body)),
-                Piece::Announced(bytes, body) => return Ok(ResolvedPiece::Bytes(bytes, body)),
-                Piece::Whole(from) => {
+                ContentPiece::Bytes(body) => return Ok::<_, WriteError>(ResolvedPiece::Bytes(0, body)),
+                ContentPiece::Announced(bytes, body) => return Ok(ResolvedPiece::Bytes(bytes, body)),
+                ContentPiece::Whole(from) => {
                     return Ok(ResolvedPiece::Part(Box::new(Part::new(
                         originals.find(from).await?,
                         0,
                         None,
                     )?)));
                 }
-                Piece::Part { from, offset, length } => (from, offset, length),
+                ContentPiece::Part { from, offset, length } => (from, offset, length),
             };
             let original = originals.find(from).await?;
             let size = original.content.size;
