@@ -381,17 +381,17 @@ enum DeliveryOutcome {
     Gone,
 }
 
-/// A piece that holds its share of a budget until it is sent.
-struct Piece {
+/// Bytes that hold their share of a budget until they are sent.
+struct BudgetedBytes {
     bytes: Bytes,
     _share: Share,
 }
 
 fn counted(bytes: Bytes, share: Share) -> Bytes {
-    Bytes::from_owner(Piece { bytes, _share: share })
+    Bytes::from_owner(BudgetedBytes { bytes, _share: share })
 }
 
-impl AsRef<[u8]> for Piece {
+impl AsRef<[u8]> for BudgetedBytes {
     fn as_ref(&self) -> &[u8] {
         &self.bytes
     }
