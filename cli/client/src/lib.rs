@@ -41,7 +41,7 @@ use kepler_protocol::api::endpoint::DeleteFile;
 use kepler_requests::Failure;
 use kepler_requests::given::parse;
 use kepler_requests::login::{self, Login, LoginOptions};
-use kepler_transfer::download::{self, Download, Options, Piece};
+use kepler_transfer::download::{self, Download, DownloadItem, Options};
 use kepler_transfer::stage::{Target, stage};
 use kepler_transfer::upload::{self, Reuse, Source, Upload};
 use kepler_transfer::{Remote, head_of, look_up};
@@ -193,7 +193,7 @@ impl Client {
         let file = self.regular_file(name).await?;
         let mut download = Download::new(&download::Source::new(&self.0, &file), 0, strict())?;
         while let Some(piece) = download.next_piece().await? {
-            let Piece::Chunk(chunk) = piece else { anyhow::bail!("a part of {name} is unavailable") };
+            let DownloadItem::Chunk(chunk) = piece else { anyhow::bail!("a part of {name} is unavailable") };
             target.write_all(chunk.bytes()).await.context("write")?;
         }
         target.flush().await.context("write")?;

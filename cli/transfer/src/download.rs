@@ -45,7 +45,7 @@ pub struct Options {
 }
 
 /// The next bytes of a file.
-pub enum Piece {
+pub enum DownloadItem {
     /// A verified leaf.
     Chunk(Chunk),
     /// Bytes that no reachable node has. Only [`Options::salvage`] yields these.
@@ -71,7 +71,7 @@ pub struct Download<'a> {
     manifest: Option<Manifest<'a>>,
     options: Options,
     similar_length: u64,
-    ahead: FuturesOrdered<BoxFuture<'a, Result<Piece>>>,
+    ahead: FuturesOrdered<BoxFuture<'a, Result<DownloadItem>>>,
 }
 
 impl<'a> Download<'a> {
@@ -94,7 +94,7 @@ impl<'a> Download<'a> {
     ///
     /// # Errors
     /// As [`Source::leaf`] and [`Source::manifest_node`].
-    pub async fn next_piece(&mut self) -> Result<Option<Piece>> {
+    pub async fn next_piece(&mut self) -> Result<Option<DownloadItem>> {
         while self.ahead.len() < IN_FLIGHT
             && let Some(mut manifest) = self.manifest.take()
         {
@@ -106,7 +106,7 @@ impl<'a> Download<'a> {
             }
         }
         let piece = self.ahead.next().await.transpose()?;
-        if let Some(Piece::Lost(range)) = &piece
+        if let Some(DownloadItem::Lost(range)) = &piece
             && *range == (0..self.source.file.size)
         {
             // Zeros would only look like a file.
@@ -123,11 +123,11 @@ impl<'a> Download<'a> {
         let mut holes = Holes::default();
         while let Some(piece) = self.next_piece().await? {
             match piece {
-                Piece::Chunk(chunk) => {
+                DownloadItem::Chunk(chunk) => {
                     target.write_all(chunk.bytes()).context("write")?;
                     bar.inc(chunk.bytes().len() as u64);
                 }
-                Piece::Lost(range) => {
+                DownloadItem::Lost(range) => {
                     let length = range.end - range.start;
                     io::copy(&mut io::repeat(0).take(length), target).context("write")?;
                     holes.add(range.start, length);
@@ -149,7 +149,7 @@ impl<'a> Download<'a> {
             }
             Err(error) if self.options.salvage && lacks_chunk(&error) => {
                 let lost = manifest.skip_lost_node().await?;
-                self.ahead.push_back(ready(Ok(Piece::Lost(lost))).boxed());
+                self.ahead.push_back(ready(Ok(DownloadItem::Lost(lost))).boxed());
             }
             Err(error) => return Err(error),
         }
@@ -163,7 +163,7 @@ impl<'a> Download<'a> {
         {
             let wanted = leaf.clone();
             if let Some(chunk) = spawn_blocking(move || read_leaf(&similar, &wanted)).await? {
-                self.ahead.push_back(ready(Ok(Piece::Chunk(chunk))).boxed());
+                self.ahead.push_back(ready(Ok(DownloadItem::Chunk(chunk))).boxed());
                 return Ok(());
             }
             // The local file may have the next leaf.
@@ -173,8 +173,8 @@ impl<'a> Download<'a> {
         let salvage = self.options.salvage;
         self.ahead.push_back(Box::pin(async move {
             match source.leaf(&leaf, run_end).await {
-                Err(error) if salvage && lacks_chunk(&error) => Ok(Piece::Lost(leaf.range)),
-                chunk => chunk.map(Piece::Chunk),
+                Err(error) if salvage && lacks_chunk(&error) => Ok(DownloadItem::Lost(leaf.range)),
+                chunk => chunk.map(DownloadItem::Chunk),
             }
         }));
         Ok(())
