@@ -140,8 +140,8 @@ impl Item {
             .with_context(|| format!("{}: the name is not UTF-8: rename it", self.name()))
     }
 
-    /// Whether a copy that is `other` lacks nothing that is known of this one beside its bytes.
-    pub fn is_dressed_as(&self, other: &Self) -> bool {
+    /// Whether `other` has the time and mode of this item, as far as this item knows them.
+    pub fn time_and_mode_match(&self, other: &Self) -> bool {
         (self.mtime.is_none() || self.is_as_old_as(other))
             && (!HAS_MODES || self.mode.is_none() || self.mode == other.mode)
     }
@@ -182,7 +182,7 @@ mod tests {
             };
             let json = serde_json::to_vec(&entry).expect("JSON");
             let back = Item::remote("f", &serde_json::from_slice(&json).expect("an entry"));
-            assert!(item.is_dressed_as(&back) && back.is_dressed_as(&item), "{item:?} {back:?}");
+            assert!(item.time_and_mode_match(&back) && back.time_and_mode_match(&item), "{item:?} {back:?}");
             match item.kind {
                 Kind::File { size, .. } => assert_eq!(back.kind, Kind::File { size, cid: Some(cid) }),
                 kind => assert_eq!(back.kind, kind),

@@ -283,17 +283,21 @@ impl Merge {
         let write = |differs| Some(Action::Write { item: item.clone(), over: over.cloned(), differs });
         let Some(there) = over else { return write(true) };
         match (&item.kind, &there.kind) {
-            (Kind::Folder, Kind::Folder) if item.is_dressed_as(there) => Some(Action::Keep(item.clone())),
+            (Kind::Folder, Kind::Folder) if item.time_and_mode_match(there) => {
+                Some(Action::Keep(item.clone()))
+            }
             _ if self.options.update && item.is_older_file_than(there) => {
                 Some(Action::LeaveOut(item.clone(), Reason::Newer))
             }
             (Kind::File { size, .. }, Kind::File { size: there_size, .. }) if size == there_size => {
-                match item.is_as_old_as(there) && item.is_dressed_as(there) && !self.options.checksum {
+                match item.is_as_old_as(there) && item.time_and_mode_match(there) && !self.options.checksum {
                     true => None,
                     false => write(false),
                 }
             }
-            (Kind::Link(to), Kind::Link(there_to)) if to == there_to && item.is_dressed_as(there) => None,
+            (Kind::Link(to), Kind::Link(there_to)) if to == there_to && item.time_and_mode_match(there) => {
+                None
+            }
             _ => write(true),
         }
     }

@@ -252,7 +252,7 @@ impl<'a> Pull<'a> {
         let remote = Remote::new(name, item.version.clone(), root, size);
         let base = &names::local(split(item).1)?;
         if !differs && is_same(self.client, &remote, size, folder.read(base)?).await? {
-            if over.is_some_and(|over| item.is_dressed_as(over)) {
+            if over.is_some_and(|over| item.time_and_mode_match(over)) {
                 return Ok(None);
             }
             if !self.dry_run {
@@ -322,7 +322,7 @@ impl<'a> Pull<'a> {
         let broken = self.broken.take();
         // The innermost first: a folder changes when one in it does.
         for item in folders.iter().rev() {
-            let dressed = self.place(item).and_then(|(folder, base)| {
+            let restored = self.place(item).and_then(|(folder, base)| {
                 let folder = folder.enter(&base)?;
                 if all {
                     sweep(&folder, |_, root| broken.contains(&root));
@@ -330,13 +330,13 @@ impl<'a> Pull<'a> {
                 self.restore(&folder.into_file()?, item)
             });
             // One that is gone by now needs nothing.
-            let dressed = dressed.or_else(|error| match kind(&error) {
+            let restored = restored.or_else(|error| match kind(&error) {
                 Some(ErrorKind::NotFound) => Ok(()),
                 // The target itself may be another user's, who lets this one write.
                 Some(ErrorKind::PermissionDenied) if item.path.is_empty() => Ok(()),
                 _ => Err(error),
             });
-            failed.extend(dressed.with_context(|| item.name()).err());
+            failed.extend(restored.with_context(|| item.name()).err());
         }
         failed
     }

@@ -87,7 +87,7 @@ impl Push<'_> {
         let differs = differs || (size > 0 && self.is_damaged(item, &name).await);
         if !differs
             && !self.checksum
-            && over.is_some_and(|over| item.is_as_old_as(over) && item.is_dressed_as(over))
+            && over.is_some_and(|over| item.is_as_old_as(over) && item.time_and_mode_match(over))
         {
             return Ok(None);
         }
@@ -108,7 +108,7 @@ impl Push<'_> {
             && let stored = Remote::new(name.clone(), over.version.clone(), root, size)
             && is_same(self.client, &stored, size, open(&place)?).await?
         {
-            return self.dress(item, over, name).await;
+            return self.update_time_and_mode(item, over, name).await;
         }
         let size = if self.dry_run {
             size
@@ -144,8 +144,8 @@ impl Push<'_> {
     }
 
     /// Gives a file of the same bytes the time and mode that it has here.
-    async fn dress(&self, item: &Item, over: &Item, name: Name) -> Result<Option<Change>> {
-        if item.is_dressed_as(over) {
+    async fn update_time_and_mode(&self, item: &Item, over: &Item, name: Name) -> Result<Option<Change>> {
+        if item.time_and_mode_match(over) {
             return Ok(None);
         }
         if !self.dry_run {
