@@ -3,7 +3,6 @@
 pub(crate) mod activity;
 pub(crate) mod columns;
 pub(crate) mod commit_times;
-mod log_frames;
 pub(crate) mod migrations;
 pub(crate) mod page_copy;
 pub(crate) mod positions;

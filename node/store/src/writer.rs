@@ -32,9 +32,7 @@ use crate::chunks::blobs::Packs;
 use crate::chunks::restored;
 use crate::database::columns::set_meta;
 use crate::database::positions::Positions;
-use crate::database::{
-    CLOSED, Isolation, Job, Message, Outputs, Room, StopReason, Work, WriterLink, system_calls,
-};
+use crate::database::{CLOSED, Isolation, Job, Message, Outputs, Room, StopReason, Work, WriterLink};
 use crate::disks::space::ballast::restore_ballast;
 use crate::disks::space::capacity::Capacity;
 use crate::disks::space::measure::held_bytes;
@@ -297,7 +295,7 @@ impl Writer {
             return Err(DatabaseError::Full);
         }
         self.parts.packs.sync()?;
-        system_calls::commit(&self.connection)?;
+        self.statement("COMMIT")?;
         self.parts.packs.commit();
         Ok(())
     }

@@ -1,15 +1,12 @@
-//! Reaches below SQLite's interface: to treat an exceeded disk quota as a full disk, to join the writes of a commit, and to
-//! copy a file that is in use.
+//! Reaches below SQLite's interface: to treat an exceeded disk quota as a full disk, and to copy a file that is in use.
 //!
 //! SQLite reports `ENOSPC` as `SQLITE_FULL`, which the writer survives, but `EDQUOT` (ZFS, user and project quotas) as an I/O
 //! error, which must end the node. The two cannot be told apart afterwards, so the error is translated where it arises.
 
 #![allow(unsafe_code)]
 
-use std::cell::RefCell;
 use std::ffi::{c_int, c_void};
 use std::fs::File;
-use std::io;
 use std::mem::ManuallyDrop;
 use std::os::fd::{AsFd as _, BorrowedFd, FromRawFd as _};
 use std::os::unix::fs::FileExt as _;
@@ -19,12 +16,6 @@ use std::sync::{Arc, Once};
 use parking_lot::Mutex;
 use rusqlite::{Connection, ffi};
 use rustix::fs::{Stat, fstat, stat};
-
-use super::log_frames::FrameBuffer;
-
-thread_local! {
-    static FRAMES: RefCell<FrameBuffer> = RefCell::default();
-}
 
 type Pwrite = unsafe extern "C" fn(c_int, *const c_void, usize, i64) -> isize;
 
@@ -47,27 +38,15 @@ pub(crate) fn install() {
     });
 }
 
-/// Commits the open transaction, with few writes to the log.
-pub(crate) fn commit(db: &Connection) -> rusqlite::Result<()> {
-    let mut statement = db.prepare_cached("COMMIT")?;
-    FRAMES.with_borrow_mut(FrameBuffer::begin_commit);
-    let committed = statement.execute([]);
-    let is_written = FRAMES.with_borrow_mut(FrameBuffer::end_commit);
-    committed?;
-    assert!(is_written, "a commit ends with a frame that says so");
-    Ok(())
-}
-
 unsafe extern "C" fn pwrite(file: c_int, bytes: *const c_void, count: usize, offset: i64) -> isize {
     // SAFETY: SQLite passes a buffer of that length, which it leaves alone during the call.
     let bytes = unsafe { std::slice::from_raw_parts(bytes.cast::<u8>(), count) };
     let offset = offset.unsigned_abs();
-    // A thread that is ending has no buffer any more, and is in no commit.
-    let is_taken = FRAMES.try_with(|frames| frames.borrow_mut().take(file, offset, bytes, &mut write_all));
-    let written = match is_taken.unwrap_or(Ok(false)) {
-        Ok(false) => write_all(file, offset, bytes),
-        taken => taken.map(drop),
-    };
+    // SAFETY: SQLite keeps the descriptor open during its write, and it is not closed here.
+    let file = ManuallyDrop::new(unsafe { File::from_raw_fd(file) });
+    let written = file.write_all_at(bytes, offset);
+    // A failure may have written a part.
+    note_write(file.as_fd(), offset, bytes.len() as u64);
     let Err(error) = written else { return count.cast_signed() };
     let code = match error.raw_os_error() {
         Some(libc::EDQUOT) | None => libc::ENOSPC,
@@ -76,15 +55,6 @@ unsafe extern "C" fn pwrite(file: c_int, bytes: *const c_void, count: usize, off
     // SAFETY: errno belongs to this thread.
     unsafe { *libc::__errno_location() = code };
     -1
-}
-
-fn write_all(file: c_int, offset: u64, bytes: &[u8]) -> io::Result<()> {
-    // SAFETY: SQLite keeps the descriptor open during its write or commit, and it is not closed here.
-    let file = ManuallyDrop::new(unsafe { File::from_raw_fd(file) });
-    let written = file.write_all_at(bytes, offset);
-    // A failure may have written a part.
-    note_write(file.as_fd(), offset, bytes.len() as u64);
-    written
 }
 
 /// The unit in which writes are tracked: one page.
@@ -163,37 +133,5 @@ pub(super) fn read_raw(db: &Connection, offset: u64, into: &mut [u8]) -> rusqlit
     match code {
         ffi::SQLITE_OK | ffi::SQLITE_IOERR_SHORT_READ => Ok(()),
         code => Err(rusqlite::Error::SqliteFailure(ffi::Error::new(code), None)),
-    }
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-    use crate::database::schema;
-
-    /// With a small cache, SQLite writes frames before the commit, overwrites them, and corrects their checksums at the end.
-    #[test]
-    fn a_log_of_joined_frames_is_recovered_after_a_crash() {
-        install();
-        for (page_size, cached_pages) in [(4096, 1_000), (4096, 10), (1024, 10)] {
-            let dir = tempfile::tempdir().unwrap();
-            let path = |name: &str| dir.path().join(name);
-            let create = format!("PRAGMA page_size = {page_size}; CREATE TABLE numbers (number, padding)");
-            Connection::open(path("live")).unwrap().execute_batch(&create).unwrap();
-            let db = schema::open_writer(&path("live")).unwrap();
-            db.pragma_update(None, "cache_size", cached_pages).unwrap();
-            for _ in 0..2 {
-                db.execute_batch(
-                    "BEGIN; WITH RECURSIVE n (i) AS (VALUES (1) UNION ALL SELECT i + 1 FROM n WHERE i < 100)
-                     INSERT INTO numbers SELECT 2, randomblob(3000) FROM n; UPDATE numbers SET number = number + 1",
-                )
-                .unwrap();
-                commit(&db).unwrap();
-            }
-            std::fs::copy(path("live"), path("crashed")).unwrap();
-            std::fs::copy(path("live-wal"), path("crashed-wal")).unwrap();
-            let crashed = Connection::open(path("crashed")).unwrap();
-            assert_eq!(crashed.query_row("SELECT sum(number) FROM numbers", [], |row| row.get(0)), Ok(700));
-        }
     }
 }
