@@ -2,14 +2,18 @@
 
 use std::collections::BTreeMap;
 use std::io::IsTerminal as _;
-use std::path::{MAIN_SEPARATOR, Path};
+use std::path::Path;
+use std::sync::Arc;
 
-use anyhow::{Context as _, Result};
+use anyhow::{Context as _, Result, anyhow};
 use futures::StreamExt as _;
 use indicatif::ProgressBar;
-use kepler_folder_sync::ignore_files::{self, IgnoreFiles};
+use kepler_folder_sync::ignore_files::{IgnoreFiles, is_ignore_file};
+use kepler_folder_sync::walk_for_put;
 use kepler_local::boundary::Boundary;
-use kepler_local::platform::{HAS_LINKS, names, wildcards};
+use kepler_local::item::{Item, Kind, SkipReason};
+use kepler_local::paths::join;
+use kepler_local::platform::{names, wildcards};
 use kepler_protocol::api::{Receipt, Replicas};
 use kepler_protocol::name::Name;
 use kepler_requests::given::{in_store, parse};
@@ -20,7 +24,6 @@ use kepler_terminal::report::{LINES, Report, ends_all};
 use kepler_terminal::warnings::{Warning, Warnings};
 use kepler_transfer::upload::{self, Condition, PAGED_UPLOADS, Pages, Reuse, Source, Upload};
 use kepler_transfer::{TRANSFERS, head_of};
-use walkdir::{DirEntry, WalkDir};
 
 use super::target::{explain_no_clobber, is_folder};
 use crate::args::Put;
@@ -236,14 +239,9 @@ fn jobs(output: &Output, put: &Put) -> Result<Jobs> {
             return usage(&format!("{source} is a folder: add -r to upload its contents"));
         }
         // As with `cp`: one folder becomes NAME, several (or any into NAME/) keep their own names.
-        let name = if into { under(prefix, &base_name(path)?) } else { target.to_owned() };
+        let name = if into { join(prefix, &base_name(path)?) } else { target.to_owned() };
         if metadata.is_dir() {
-            let boundary = Boundary::new(path, put.transfer.one_file_system);
-            let rules = put.keplerignore.then(|| IgnoreFiles::new(false));
-            walk(output, path, name.trim_end_matches('/'), boundary, rules.as_ref(), &mut found);
-            for (rules, problem) in rules.iter().flat_map(IgnoreFiles::problems) {
-                output.note(&format!("warning: {rules}: {problem}"));
-            }
+            add_folder(output, put, path, name.trim_end_matches('/'), &mut found);
         } else {
             found.jobs.push(Job { source: Source::File(path.to_owned()), name: parse(&name)? });
         }
@@ -258,95 +256,45 @@ fn jobs(output: &Output, put: &Put) -> Result<Jobs> {
     Ok(found)
 }
 
-/// Every file below a folder. Links are followed on Unix; what is neither file nor folder is left out, loudly.
-fn walk(
-    output: &Output,
-    folder: &Path,
-    root: &str,
-    mut boundary: Boundary,
-    rules: Option<&IgnoreFiles>,
-    found: &mut Jobs,
-) {
-    let mut entries = WalkDir::new(folder).follow_links(HAS_LINKS).sort_by_file_name().into_iter();
-    while let Some(entry) = entries.next() {
-        // A mount whose process has died shows as an error.
-        let below = match &entry {
-            Ok(entry) => Some(entry.path()).filter(|_| entry.file_type().is_dir()),
-            Err(error) => error.path(),
-        };
-        if let Some(path) = below
-            && let Some(stop) = path.strip_prefix(folder).ok().and_then(|relative| boundary.stop_at(relative))
-        {
-            output.note(&format!("left out {}: {stop}", path.display()));
-            if entry.is_ok() {
-                entries.skip_current_dir();
+/// Adds every file below `folder`, which becomes `root`. Prints a note for what is neither a file nor a folder.
+fn add_folder(output: &Output, put: &Put, folder: &Path, root: &str, found: &mut Jobs) {
+    let boundary = Boundary::new(folder, put.transfer.one_file_system);
+    let rules = put.keplerignore.then(|| Arc::new(IgnoreFiles::new(false)));
+    walk_for_put(folder, rules.clone(), boundary, |item| {
+        // Only an unreadable item can have a name that is invalid on this system.
+        let path = names::below(folder, &item.path).unwrap_or_else(|_| folder.join(item.name()));
+        let shown = path.display();
+        match &item.kind {
+            Kind::File { .. } => {
+                if rules.is_none() && is_ignore_file(&item.name()) {
+                    found.warnings.add(Warning::UnusedIgnoreFile, &shown.to_string());
+                }
+                match name_below(root, &item, &path) {
+                    Ok(name) => found.jobs.push(Job { name, source: Source::File(path) }),
+                    Err(error) => found.bad.push(error),
+                }
             }
-            continue;
+            Kind::Folder | Kind::Skipped(SkipReason::Excluded) => {}
+            Kind::Skipped(SkipReason::Mount(stop)) => output.note(&format!("left out {shown}: {stop}")),
+            Kind::Link(_) | Kind::Special => {
+                output.note(&format!("skipped {shown}: neither a file nor a folder"))
+            }
+            Kind::Unreadable(_) if path.is_symlink() && !path.exists() => {
+                output.note(&format!("skipped {shown}: a dangling symbolic link"));
+            }
+            Kind::Unreadable(why) => found.bad.push(anyhow!("{why}").context(format!("walk {shown}"))),
         }
-        if let Err(error) = &entry
-            && let Some(link) = error.path().filter(|path| path.is_symlink() && !path.exists())
-        {
-            output.note(&format!("skipped {}: a dangling symbolic link", link.display()));
-            continue;
-        }
-        let entry = match entry.with_context(|| format!("walk {}", folder.display())) {
-            Ok(entry) => entry,
-            Err(error) => {
-                found.bad.push(error);
-                continue;
-            }
-        };
-        let path = entry.path();
-        let is_ignored = match rules {
-            Some(rules) => is_ignored(rules, folder, &entry),
-            None => Ok(false),
-        };
-        if !matches!(is_ignored, Ok(false)) {
-            found.bad.extend(is_ignored.err());
-            if entry.file_type().is_dir() {
-                entries.skip_current_dir();
-            }
-        } else if entry.file_type().is_file() {
-            if rules.is_none() && entry.file_name() == ignore_files::NAME {
-                found.warnings.add(Warning::UnusedIgnoreFile, &path.display().to_string());
-            }
-            match name_below(root, folder, path) {
-                Ok(name) => found.jobs.push(Job { name, source: Source::File(path.to_owned()) }),
-                Err(error) => found.bad.push(error),
-            }
-        } else if !entry.file_type().is_dir() {
-            output.note(&format!("skipped {}: neither a file nor a folder", path.display()));
-        }
+    });
+    for (rules, problem) in rules.iter().flat_map(|rules| rules.problems()) {
+        output.note(&format!("warning: {rules}: {problem}"));
     }
 }
 
-/// Whether the rules so far leave out an entry below `top`. Otherwise a folder's own rules are added to them.
-fn is_ignored(rules: &IgnoreFiles, top: &Path, entry: &DirEntry) -> Result<bool> {
-    let place = entry.path();
-    let path = String::from_utf8_lossy(place.strip_prefix(top)?.as_os_str().as_encoded_bytes())
-        .replace(MAIN_SEPARATOR, "/");
-    let is_folder = entry.file_type().is_dir();
-    if !path.is_empty() && rules.ignores(&path, is_folder) {
-        return Ok(true);
-    }
-    if is_folder {
-        let folder = if path.is_empty() { path } else { format!("{path}/") };
-        let has = |name: &str| place.join(name).symlink_metadata().is_ok();
-        rules.enter(&folder, place, has).with_context(|| place.display().to_string())?;
-    }
-    Ok(false)
-}
-
-/// The name of a file below `folder`, which becomes `root`.
-fn name_below(root: &str, folder: &Path, path: &Path) -> Result<Name> {
-    let relative = names::stored_path(path.strip_prefix(folder).context("a walk stays below its root")?);
+/// The name under `root` of the file at `path`.
+fn name_below(root: &str, file: &Item, path: &Path) -> Result<Name> {
     let relative =
-        relative.with_context(|| format!("{}: the name is not UTF-8: rename it", path.display()))?;
-    parse(&under(root, &relative))
-}
-
-fn under(prefix: &str, relative: &str) -> String {
-    if prefix.is_empty() { relative.to_owned() } else { format!("{prefix}/{relative}") }
+        file.text().map_err(|_| anyhow!("{}: the name is not UTF-8: rename it", path.display()))?;
+    parse(&join(root, relative))
 }
 
 /// The last part of a path; of `.` and `..` too.
@@ -456,6 +404,19 @@ mod tests {
         let both = found(&[&root.path().join("missing"), &file], Some("to"), false).expect("jobs");
         assert_eq!((of(&both), both.bad.len()), (vec!["to/f".to_owned()], 1), "{:?}", both.bad);
         assert!(found(&[Path::new("-")], None, false).is_err(), "standard input has no name");
+    }
+
+    #[test]
+    fn links_to_folders_are_followed_unless_they_form_a_loop() -> Result<()> {
+        let root = tempfile::tempdir()?;
+        std::fs::create_dir(root.path().join("a"))?;
+        std::fs::write(root.path().join("a/x"), "text")?;
+        std::os::unix::fs::symlink("a", root.path().join("b"))?;
+        assert_eq!(names(&[root.path()], "to", true)?, ["to/a/x", "to/b/x"]);
+        std::os::unix::fs::symlink("..", root.path().join("a/up"))?;
+        let found = found(&[root.path()], Some("to"), true)?;
+        assert_eq!((found.jobs.len(), found.bad.len()), (2, 2), "{:?}", found.bad);
+        Ok(())
     }
 
     #[test]

@@ -43,6 +43,7 @@ use serde::Serialize;
 use tokio::sync::Semaphore;
 
 use self::ignore_files::IgnoreFiles;
+pub use self::local::walk_for_put;
 use self::merge::{Action, Options};
 use self::pairing::ClusterPairing;
 use self::pull::Pull;

@@ -2,16 +2,19 @@
 
 use std::ffi::OsString;
 use std::fs;
+use std::io;
 use std::path::{Path, PathBuf};
+use std::sync::Arc;
 
 use kepler_local::boundary::Boundary;
 use kepler_local::item::{Item, Kind, SkipReason};
 use kepler_local::platform::{HAS_LINKS, names};
 use kepler_transfer::stage::is_partial;
-use tokio::sync::mpsc::{Receiver, Sender, channel};
+use tokio::sync::mpsc::{Receiver, channel};
 
 use super::focus::Focus;
 use crate::exclude::Filter;
+use crate::ignore_files::IgnoreFiles;
 
 /// How many items the walk may be ahead of the comparison.
 const AHEAD: usize = 1024;
@@ -26,27 +29,53 @@ pub fn walk(root: PathBuf, filter: Filter, boundary: Boundary) -> Receiver<Item>
 pub fn walk_within(root: PathBuf, filter: Filter, boundary: Boundary, focus: Focus) -> Receiver<Item> {
     let (sender, items) = channel(AHEAD);
     std::thread::spawn(move || {
+        let send = &mut |item| sender.blocking_send(item).map_err(|_| ClosedChannel);
         // The sync may have ended early.
-        let _ = Walk { filter, boundary, focus, sender }.top(&root);
+        let _ = Walk { command: Command::Sync, filter, boundary, focus, send }.top(&root);
     });
     items
 }
 
-struct Walk {
+/// Walks a tree on this thread, by the rules of `kepler put`. A dangling link or a loop of links is an unreadable item.
+pub fn walk_for_put(
+    root: &Path,
+    rules: Option<Arc<IgnoreFiles>>,
+    boundary: Boundary,
+    mut visit: impl FnMut(Item),
+) {
+    let mut filter = Filter::default();
+    filter.ignore_files = rules;
+    let send = &mut |item| {
+        visit(item);
+        Ok(())
+    };
+    let _ = Walk { command: Command::Put, filter, boundary, focus: Focus::everything(), send }.top(root);
+}
+
+#[derive(Clone, Copy, PartialEq, Eq)]
+enum Command {
+    /// Lists links as links. Leaves out partial downloads, and files that are deleted during the walk.
+    Sync,
+    /// Follows links on Unix.
+    Put,
+}
+
+struct Walk<'a> {
+    command: Command,
     filter: Filter,
     boundary: Boundary,
     focus: Focus,
-    sender: Sender<Item>,
+    send: &'a mut dyn FnMut(Item) -> Result<(), ClosedChannel>,
 }
 
 /// The receiver is gone.
 struct ClosedChannel;
 
-impl Walk {
+impl Walk<'_> {
     fn top(&mut self, root: &Path) -> Result<(), ClosedChannel> {
         match fs::metadata(root) {
             Ok(found) => {
-                self.send(Item::local(Vec::new(), &found, None))?;
+                (self.send)(Item::local(Vec::new(), &found, None))?;
                 self.folder(root, b"")
             }
             Err(error) => self.unreadable(Vec::new(), &error),
@@ -54,7 +83,12 @@ impl Walk {
     }
 
     fn folder(&mut self, folder: &Path, path: &[u8]) -> Result<(), ClosedChannel> {
-        let entries = match entries(folder) {
+        let is_sync = self.command == Command::Sync;
+        let follows_links = HAS_LINKS && !is_sync;
+        if follows_links && is_loop(folder, path) {
+            return self.unreadable(path.to_vec(), &"a loop: the link leads to a folder that contains it");
+        }
+        let entries = match entries(folder, follows_links) {
             Ok(entries) => entries,
             Err(error) => return self.unreadable(path.to_vec(), &error),
         };
@@ -67,7 +101,7 @@ impl Walk {
         }
         for (name, own) in entries {
             let is_folder = name.ends_with(b"/");
-            if !is_folder && is_partial(&own) {
+            if is_sync && !is_folder && is_partial(&own) {
                 continue;
             }
             let path = [path, &name].concat();
@@ -75,7 +109,7 @@ impl Walk {
                 continue;
             }
             if let Some(why) = self.skip(&path) {
-                self.send(Item::skipped(path, why))?;
+                (self.send)(Item::skipped(path, why))?;
                 continue;
             }
             if !names::local(name.strip_suffix(b"/").unwrap_or(&name)).is_ok_and(|local| local == own) {
@@ -83,7 +117,8 @@ impl Walk {
                 continue;
             }
             let place = folder.join(own);
-            let item = fs::symlink_metadata(&place).and_then(|found| {
+            let found = if follows_links { fs::metadata(&place) } else { fs::symlink_metadata(&place) };
+            let item = found.and_then(|found| {
                 let target =
                     if HAS_LINKS && found.is_symlink() { Some(fs::read_link(&place)?) } else { None };
                 let target = target.map(|target| target.into_os_string().into_encoded_bytes());
@@ -91,14 +126,15 @@ impl Walk {
             });
             match item {
                 Ok(item) if (item.kind == Kind::Folder) == is_folder => {
-                    self.send(item)?;
+                    (self.send)(item)?;
                     if is_folder {
                         self.folder(&place, &path)?;
                     }
                 }
-                Ok(_) => self.unreadable(path, &"its type changed during the sync")?,
+                Ok(_) if is_sync => self.unreadable(path, &"its type changed during the sync")?,
+                Ok(_) => self.unreadable(path, &"its type changed during the upload")?,
                 // Deleted since it was listed.
-                Err(error) if error.kind() == std::io::ErrorKind::NotFound => {}
+                Err(error) if is_sync && error.kind() == io::ErrorKind::NotFound => {}
                 Err(error) => self.unreadable(path, &error)?,
             }
         }
@@ -114,8 +150,8 @@ impl Walk {
             .map(SkipReason::Mount)
     }
 
-    fn unreadable(&self, path: Vec<u8>, why: &dyn std::fmt::Display) -> Result<(), ClosedChannel> {
-        self.send(Item {
+    fn unreadable(&mut self, path: Vec<u8>, why: &dyn std::fmt::Display) -> Result<(), ClosedChannel> {
+        (self.send)(Item {
             path,
             kind: Kind::Unreadable(why.to_string()),
             mtime: None,
@@ -123,19 +159,23 @@ impl Walk {
             version: None,
         })
     }
+}
 
-    fn send(&self, item: Item) -> Result<(), ClosedChannel> {
-        self.sender.blocking_send(item).map_err(|_| ClosedChannel)
-    }
+/// Whether `folder`, which is `path` below the top, is a link to a folder that the walk is in already.
+fn is_loop(folder: &Path, path: &[u8]) -> bool {
+    let depth = path.split_inclusive(|byte| *byte == b'/').count();
+    let mut above = folder.ancestors().skip(1).take(depth);
+    folder.is_symlink() && above.any(|outer| same_file::is_same_file(outer, folder).unwrap_or(false))
 }
 
 /// The stored and local names in a folder, sorted. Folders get a slash, which is where they sort among whole paths.
-fn entries(folder: &Path) -> std::io::Result<Vec<(Vec<u8>, OsString)>> {
+fn entries(folder: &Path, follows_links: bool) -> io::Result<Vec<(Vec<u8>, OsString)>> {
     let mut names = Vec::new();
     for entry in fs::read_dir(folder)? {
         let entry = entry?;
         let mut name = names::stored(&entry.file_name());
-        if entry.file_type()?.is_dir() {
+        let kind = entry.file_type()?;
+        if kind.is_dir() || (follows_links && kind.is_symlink() && entry.path().is_dir()) {
             name.push(b'/');
         }
         name.shrink_to_fit();
