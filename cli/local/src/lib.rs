@@ -10,6 +10,7 @@
 //! | [`links`] | symbolic links that another user planted where a file is to be written |
 //! | [`replace`] | the atomic replacement of settings and states |
 //! | [`restore`] | modes and times of fetched files |
+//! | [`tree_writer`] | the folders of a tree that is being fetched |
 //!
 //! Nothing here makes a request or prints.
 //!
@@ -24,3 +25,4 @@ pub mod places;
 pub mod platform;
 pub mod replace;
 pub mod restore;
+pub mod tree_writer;

@@ -264,9 +264,9 @@ fn plan(
             anyhow::bail!("it would be written into a KeplerFS mount")
         }
         Place::Beyond(stop) => note(&format!("left out {}: its folder is on {stop}", file.name)),
-        Place::Path { path, .. } if file.name.is_folder() => {
+        Place::Path { .. } if file.name.is_folder() => {
             let meta = FileMeta::of_kind(Kind::Folder, &file.attributes);
-            target.restore_later(path, meta.mode, meta.mtime);
+            target.restore_later(place, meta.mode, meta.mtime);
         }
         Place::Path { path, is_new } => {
             return Ok(Some((path, if is_new { Part::New } else { Part::Listed })));

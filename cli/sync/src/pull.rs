@@ -7,7 +7,7 @@
 //! the name is still taken. So nothing overwrites its twin, and a deletion never hits what was just fetched.
 
 use std::cell::{Cell, RefCell};
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeSet;
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::ErrorKind;
@@ -21,6 +21,7 @@ use kepler_local::platform::HAS_LINKS;
 use kepler_local::platform::folder::Folder;
 use kepler_local::platform::names::{self, NameTaken};
 use kepler_local::restore::restore;
+use kepler_local::tree_writer::{OpenFolders, PendingFolders};
 use kepler_protocol::chunk::ChunkId;
 use kepler_requests::Client;
 use kepler_terminal::warnings::{Warning, Warnings};
@@ -40,12 +41,8 @@ pub struct Pull<'a> {
     dry_run: bool,
     bar: ProgressBar,
     warnings: &'a Warnings,
-    /// The folders around the current path, the target first.
-    open: RefCell<Vec<(Vec<u8>, Rc<Folder>)>>,
-    /// Folders whose times and modes are set at the end.
-    folders: RefCell<Vec<Item>>,
-    /// Folders that were made writable for the sync, with the modes that they had.
-    unlocked: RefCell<BTreeMap<Vec<u8>, u32>>,
+    open: RefCell<OpenFolders<Rc<Folder>>>,
+    pending: RefCell<PendingFolders>,
     /// Items whose names were taken, and everything in such folders.
     deferred: RefCell<Vec<Item>>,
     /// The last folder whose name was taken.
@@ -66,21 +63,18 @@ impl<'a> Pull<'a> {
         bar: ProgressBar,
         warnings: &'a Warnings,
     ) -> Self {
-        let open = RefCell::new(vec![(Vec::new(), Rc::new(root))]);
-        let (folders, unlocked, deferred, blocked, is_retry, broken) = Default::default();
         Self {
             client,
             prefix,
             dry_run,
             bar,
             warnings,
-            open,
-            folders,
-            unlocked,
-            deferred,
-            blocked,
-            is_retry,
-            broken,
+            open: RefCell::new(OpenFolders::new(Rc::new(root))),
+            pending: RefCell::default(),
+            deferred: RefCell::default(),
+            blocked: RefCell::default(),
+            is_retry: Cell::new(false),
+            broken: RefCell::default(),
         }
     }
 
@@ -105,7 +99,7 @@ impl<'a> Pull<'a> {
         };
         match action {
             Action::Write { item, .. }
-                if item.kind != Kind::Folder && is_partial(&names::local(split(item).1)?) =>
+                if item.kind != Kind::Folder && is_partial(&names::local(split(&item.path).1)?) =>
             {
                 left_out(item, Reason::Partial)
             }
@@ -115,7 +109,7 @@ impl<'a> Pull<'a> {
             }
             Action::Write { item, over, differs } => self.write(item, over.as_ref(), *differs),
             Action::Keep(item) => {
-                self.folders.borrow_mut().push(item.clone());
+                self.pending.borrow_mut().restore_later(&item.path, item.mode, item.mtime);
                 Ok(RemainingWork::Over(None))
             }
             Action::Delete(item) => self.delete(item).map(RemainingWork::Over),
@@ -142,7 +136,7 @@ impl<'a> Pull<'a> {
         }
         let (folder, base) = self.place(item)?;
         if !self.dry_run {
-            self.unlock(&folder, item)?;
+            self.pending.borrow_mut().unlock(split(&item.path).0, &folder)?;
         }
         let created = match &item.kind {
             Kind::File { .. } => return Ok(RemainingWork::File(folder)),
@@ -157,7 +151,7 @@ impl<'a> Pull<'a> {
             created => created.context("create it on this disk")?,
         }
         if item.kind == Kind::Folder {
-            self.folders.borrow_mut().push(item.clone());
+            self.pending.borrow_mut().restore_later(&item.path, item.mode, item.mtime);
         } else if let Some(mtime) = item.mtime {
             folder.set_time_of_link(&base, mtime.into())?;
         }
@@ -192,35 +186,20 @@ impl<'a> Pull<'a> {
 
     /// The folder that an item lies in, and its own name there. The target itself lies in itself.
     fn place(&self, item: &Item) -> Result<(Rc<Folder>, OsString)> {
-        let (parent, base) = split(item);
+        let (parent, base) = split(&item.path);
         let mut open = self.open.borrow_mut();
-        while open.len() > 1 && open.last().is_some_and(|(last, _)| !parent.starts_with(last)) {
-            open.pop();
-        }
-        loop {
-            let (last, folder) = open.last().context("the target itself stays open")?;
-            let Some(length) = parent[last.len()..].iter().position(|byte| *byte == b'/') else {
-                let base = if base.is_empty() { ".".into() } else { names::local(base)? };
-                return Ok((folder.clone(), base));
-            };
-            let end = last.len() + length;
-            let next = folder.enter(&names::local(&parent[last.len()..end])?)?;
-            open.push((parent[..=end].to_vec(), Rc::new(next)));
-        }
-    }
-
-    /// Makes the folder that an item lies in writable until the end.
-    fn unlock(&self, folder: &Folder, item: &Item) -> Result<()> {
-        if let Some(mode) = folder.unlock()? {
-            self.unlocked.borrow_mut().insert(split(item).0.to_vec(), mode);
-        }
-        Ok(())
+        let folder = open.descend(parent, |outer, path| {
+            let name = names::local(split(path).1)?;
+            Ok(Rc::new(outer.enter(&name)?))
+        })?;
+        let base = if base.is_empty() { ".".into() } else { names::local(base)? };
+        Ok((folder.clone(), base))
     }
 
     fn delete(&self, item: &Item) -> Result<Option<Change>> {
         if !self.dry_run {
             let deleted = self.place(item).and_then(|(folder, base)| {
-                self.unlock(&folder, item)?;
+                self.pending.borrow_mut().unlock(split(&item.path).0, &folder)?;
                 match item.kind {
                     Kind::Folder => {
                         sweep(&folder.enter(&base)?, |_, _| false);
@@ -250,7 +229,7 @@ impl<'a> Pull<'a> {
         let Kind::File { size, cid: Some(root) } = item.kind else { anyhow::bail!("it has no CID") };
         let name = format!("{}{}", self.prefix, item.text()?).parse()?;
         let remote = Remote::new(name, item.version.clone(), root, size);
-        let base = &names::local(split(item).1)?;
+        let base = &names::local(split(&item.path).1)?;
         if !differs && is_same(self.client, &remote, size, folder.read(base)?).await? {
             if over.is_some_and(|over| item.time_and_mode_match(over)) {
                 return Ok(None);
@@ -304,30 +283,14 @@ impl<'a> Pull<'a> {
         if self.dry_run {
             return failed;
         }
-        let (mut folders, mut unlocked) = (self.folders.take(), self.unlocked.take());
-        for item in &mut folders {
-            let before = unlocked.remove(&item.path);
-            item.mode =
-                before.filter(|before| item.mode.is_none_or(|mode| mode == before & 0o777)).or(item.mode);
-        }
-        // Those that only the target has.
-        folders.extend(unlocked.into_iter().map(|(path, mode)| Item {
-            path,
-            kind: Kind::Folder,
-            mtime: None,
-            mode: Some(mode),
-            version: None,
-        }));
-        folders.sort_by(|a, b| a.path.cmp(&b.path));
         let broken = self.broken.take();
-        // The innermost first: a folder changes when one in it does.
-        for item in folders.iter().rev() {
-            let restored = self.place(item).and_then(|(folder, base)| {
+        for item in self.pending.take().into_items() {
+            let restored = self.place(&item).and_then(|(folder, base)| {
                 let folder = folder.enter(&base)?;
                 if all {
                     sweep(&folder, |_, root| broken.contains(&root));
                 }
-                self.restore(&folder.into_file()?, item)
+                self.restore(&folder.into_file()?, &item)
             });
             // One that is gone by now needs nothing.
             let restored = restored.or_else(|error| match kind(&error) {
@@ -351,8 +314,8 @@ enum RemainingWork {
 }
 
 /// The path of the folder that an item lies in, and its own name there.
-fn split(item: &Item) -> (&[u8], &[u8]) {
-    let path = item.path.strip_suffix(b"/").unwrap_or(&item.path);
+fn split(path: &[u8]) -> (&[u8], &[u8]) {
+    let path = path.strip_suffix(b"/").unwrap_or(path);
     path.split_at(path.iter().rposition(|byte| *byte == b'/').map_or(0, |at| at + 1))
 }
 

@@ -16,26 +16,21 @@ use kepler_local::links::make_folder;
 use kepler_local::platform::folder::Folder;
 use kepler_local::platform::names::{self, NameTaken};
 use kepler_local::restore::restore;
+use kepler_local::tree_writer::{OpenFolders, PendingFolders};
 use kepler_terminal::warnings::{Warning, Warnings};
 
 /// Creates the folders for paths that arrive in sorted order.
 pub struct Target {
     root: PathBuf,
     boundary: Boundary,
-    /// The folders around the last path, the root first.
-    open: Vec<Level>,
-    /// The folders whose mode or time is set at the end.
-    pending: Vec<(PathBuf, Option<u32>, Option<Time>)>,
+    open: OpenFolders<Listing>,
+    pending: PendingFolders,
     /// Whether the root existed before. Then it keeps its own mode.
     had_root: bool,
 }
 
-struct Level {
-    /// Relative to the root, with a slash at its end; empty for the root.
-    path: String,
-    /// What was in it before anything was fetched.
-    listed: HashSet<OsString>,
-}
+/// The names in a folder before anything was fetched, or why the folder is not entered.
+type Listing = Result<HashSet<OsString>, Stop>;
 
 /// Where a name goes.
 pub enum Place {
@@ -54,10 +49,9 @@ impl Target {
         let had_root = root.exists();
         make_folder(root)?;
         let boundary = Boundary::new(root, one_file_system);
-        let mut target =
-            Self { root: root.to_owned(), boundary, open: Vec::new(), pending: Vec::new(), had_root };
-        target.enter("")?;
-        Ok(target)
+        let mut pending = PendingFolders::default();
+        let open = OpenFolders::new(Ok(list_and_unlock(root, b"", &mut pending)?));
+        Ok(Self { root: root.to_owned(), boundary, open, pending, had_root })
     }
 
     /// Creates the folders on the way to `relative`, which ends in a slash if it is a folder itself.
@@ -65,46 +59,40 @@ impl Target {
     /// # Errors
     /// A folder cannot be created, or the disk takes a segment for another name.
     pub fn prepare(&mut self, relative: &str) -> Result<Place> {
-        self.open.retain(|level| relative.starts_with(&level.path));
-        loop {
-            let level = self.open.last().context("the root stays open")?;
-            let rest = &relative[level.path.len()..];
-            let (segment, is_folder) = rest.split_once('/').map_or((rest, false), |(first, _)| (first, true));
-            let place = &relative[..level.path.len() + segment.len()];
-            let inside = names::below(Path::new(""), place.as_bytes())?;
+        let listing = self.open.descend(relative.as_bytes(), |outer, folder| {
+            let Ok(listed) = outer else { return Ok(outer.clone()) };
+            let inside = names::below(Path::new(""), folder)?;
             let path = self.root.join(&inside);
-            let is_new = !inside.file_name().is_some_and(|name| level.listed.contains(name));
-            if cfg!(windows) && !segment.is_empty() && path.is_symlink() {
-                anyhow::bail!("{} is a link or junction, and is not followed", path.display());
-            }
-            if !segment.is_empty() && is_new && path.symlink_metadata().is_ok() && !is_listed(&path) {
-                return Err(NameTaken).with_context(|| format!("create {}", path.display()));
-            }
-            if !is_folder {
-                return Ok(Place::Path { path, is_new });
-            }
+            check_name(&path, listed)?;
             if let Some(stop) = self.boundary.stop_at(&inside) {
-                return Ok(Place::Beyond(stop));
+                return Ok(Err(stop));
             }
             make_folder(&path)?;
-            self.enter(&relative[..=place.len()])?;
-        }
+            list_and_unlock(&path, folder, &mut self.pending).map(Ok)
+        })?;
+        let listed = match listing {
+            Ok(listed) => listed,
+            Err(stop) => return Ok(Place::Beyond(*stop)),
+        };
+        let path = names::below(&self.root, relative.as_bytes())?;
+        let is_folder = relative.is_empty() || relative.ends_with('/');
+        let is_new = is_folder || check_name(&path, listed)?;
+        Ok(Place::Path { path, is_new })
     }
 
-    /// Has [`Self::finish`] set the mode and time of the folder at `path`.
-    pub fn restore_later(&mut self, path: PathBuf, mode: Option<u32>, mtime: Option<Time>) {
-        if !(self.had_root && path == self.root) {
-            self.pending.push((path, mode, mtime));
+    /// Has [`Self::finish`] set the mode and time of a folder.
+    pub fn restore_later(&mut self, relative: &str, mode: Option<u32>, mtime: Option<Time>) {
+        if !(self.had_root && relative.is_empty()) {
+            self.pending.restore_later(relative.as_bytes(), mode, mtime);
         }
     }
 
     /// Sets the modes and times of folders, and returns the failures.
-    pub fn finish(mut self, warnings: &Warnings) -> Vec<anyhow::Error> {
-        // Inner folders first: an outer one may become unsearchable. The sort is stable, so a stored mode wins over an old one.
-        self.pending.sort_by(|a, b| b.0.cmp(&a.0));
-        let restored = self.pending.into_iter().map(|(path, mode, mtime)| {
+    pub fn finish(self, warnings: &Warnings) -> Vec<anyhow::Error> {
+        let restored = self.pending.into_items().map(|item| {
+            let path = names::below(&self.root, &item.path)?;
             let folder = Folder::open(&path).and_then(Folder::into_file);
-            match folder.map_err(Into::into).and_then(|folder| restore(&folder, mode, mtime)) {
+            match folder.map_err(Into::into).and_then(|folder| restore(&folder, item.mode, item.mtime)) {
                 Ok(true) => {}
                 Ok(false) => warnings.add(Warning::ModeNotSet, &path.display().to_string()),
                 // The folder is another user's, who lets this one write into it.
@@ -115,19 +103,27 @@ impl Target {
         });
         restored.filter_map(Result::err).collect()
     }
+}
 
-    fn enter(&mut self, relative: &str) -> Result<()> {
-        let path = names::below(&self.root, relative.as_bytes())?;
-        let read = || -> io::Result<_> {
-            let folder = Folder::open(&path)?;
-            Ok((folder.names()?.collect::<io::Result<_>>()?, folder.unlock()?))
-        };
-        let (listed, locked) = read().with_context(|| format!("open {}", path.display()))?;
-        // An earlier run may have restored a read-only mode.
-        self.pending.extend(locked.map(|mode| (path, Some(mode), None)));
-        self.open.push(Level { path: relative.to_owned(), listed });
-        Ok(())
+fn list_and_unlock(path: &Path, relative: &[u8], pending: &mut PendingFolders) -> Result<HashSet<OsString>> {
+    let listed = Folder::open(path).and_then(|folder| {
+        let listed = folder.names()?.collect::<io::Result<_>>()?;
+        pending.unlock(relative, &folder)?;
+        Ok(listed)
+    });
+    listed.with_context(|| format!("open {}", path.display()))
+}
+
+/// Refuses another spelling of an existing name, and on Windows a link. Returns whether the name is new to its folder.
+fn check_name(path: &Path, listed: &HashSet<OsString>) -> Result<bool> {
+    if cfg!(windows) && path.is_symlink() {
+        anyhow::bail!("{} is a link or junction, and is not followed", path.display());
     }
+    let is_new = !path.file_name().is_some_and(|name| listed.contains(name));
+    if is_new && path.symlink_metadata().is_ok() && !is_listed(path) {
+        return Err(NameTaken).with_context(|| format!("create {}", path.display()));
+    }
+    Ok(is_new)
 }
 
 /// Whether the folder of `path` lists it now, in this very spelling.
