@@ -3,6 +3,8 @@
 use std::collections::BTreeSet;
 use std::ops::Bound;
 
+pub use kepler_sync::lineage;
+
 use crate::ignore_files::{self, is_ignore_file};
 
 /// With more paths than this, everything is scanned.
@@ -44,12 +46,6 @@ impl Focus {
     fn covers(&self, path: &str) -> bool {
         self.0.contains("") || lineage(path).any(|part| self.0.contains(part.trim_end_matches('/')))
     }
-}
-
-/// The folders above `path` with their slashes, outermost first, and then the path itself.
-pub fn lineage(path: &str) -> impl Iterator<Item = &str> {
-    let folders = path.match_indices('/').map(|(at, _)| &path[..=at]);
-    folders.chain((!path.is_empty() && !path.ends_with('/')).then_some(path))
 }
 
 #[cfg(test)]

@@ -124,10 +124,10 @@ pub fn above(entries: &[Entry], path: &str) -> impl Iterator<Item = usize> {
     path.match_indices('/').filter_map(|(end, _)| find(entries, &path[..=end]))
 }
 
-/// The folders on the way to `path`, the outermost first, and then the path itself.
+/// The folders on the way to `path`, the outermost first, and then the path itself. The top is not among them.
 pub fn lineage(path: &str) -> impl Iterator<Item = &str> {
-    let folders = path.trim_end_matches('/').match_indices('/').map(|(end, _)| &path[..=end]);
-    folders.chain([path])
+    let folders = path.match_indices('/').map(|(end, _)| &path[..=end]);
+    folders.chain((!path.is_empty() && !path.ends_with('/')).then_some(path))
 }
 
 /// The index of a path's entry.

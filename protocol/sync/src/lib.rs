@@ -51,6 +51,7 @@ mod tests;
 pub use self::answer::apply_answer;
 pub use self::context::{Departure, Folder};
 pub use self::entry::{Answer, Entry, Expect, Outcome, Step};
+pub use self::folders::lineage;
 pub use self::guards::{Origin, enters_subfolder, has_late_writes};
 pub use self::moves::Moves;
 pub use self::pace::Pace;
