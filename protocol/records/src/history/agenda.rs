@@ -11,7 +11,7 @@ use kepler_types::record::{self, Record};
 use kepler_types::time::{Instant, UnixMillis};
 
 use super::bucket::Bucket;
-use super::ledger::Ledger;
+use super::ledger::{Ledger, RangeSize};
 use super::lifecycle::Lifecycle;
 use super::object_lock::{VersionKey, VersionState};
 use super::policy::Policy;
@@ -30,6 +30,7 @@ pub struct Agenda {
     pub(super) objects: BTreeMap<Folder, Ledger>,
     /// The records of the states of S3 versions.
     pub(super) states: Ledger,
+    pub(super) range_size: RangeSize,
     /// Whether nothing was touched since the last pass.
     is_settled: bool,
     last_pass: UnixMillis,
@@ -66,7 +67,7 @@ impl Agenda {
     /// A pass begins. What was found under a clock that was ahead is read again.
     pub(super) fn begin_pass(&mut self, now: UnixMillis) {
         if later(now, SKEW) < self.last_pass {
-            *self = Self::default();
+            *self = Self { range_size: self.range_size, ..Self::default() };
         }
         self.last_pass = now;
         self.is_settled = true;

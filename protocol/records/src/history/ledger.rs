@@ -10,7 +10,14 @@ use kepler_types::time::UnixMillis;
 use super::busy_files::BusyFiles;
 
 /// The versions in a range while there are few ranges.
-const LEAST_RANGE: u64 = if cfg!(test) { 2 } else { 32 };
+#[derive(Clone, Copy, Debug)]
+pub(super) struct RangeSize(pub u64);
+
+impl Default for RangeSize {
+    fn default() -> Self {
+        Self(32)
+    }
+}
 
 /// The most ranges of all ledgers of one kind together.
 const MAX_RANGES: usize = 16_384;
@@ -99,7 +106,7 @@ impl Default for Ledger {
         let all = Section { finding: Finding { due: AT_ONCE, ..Finding::default() }, ..Section::default() };
         Self {
             sections: vec![all],
-            range_cost: LEAST_RANGE,
+            range_cost: 1,
             checked_to: None,
             differences: Vec::new(),
             busy_files: BusyFiles::default(),
@@ -139,7 +146,8 @@ impl Ledger {
     }
 
     /// Begins a pass. This is one of so many `ledgers`, which share the cap.
-    pub fn revise(mut self, now: UnixMillis, ledgers: usize) -> Revision {
+    pub fn revise(mut self, now: UnixMillis, ledgers: usize, least: RangeSize) -> Revision {
+        self.range_cost = self.range_cost.max(least.0);
         self.differences.clear();
         let old = std::mem::take(&mut self.sections).into();
         let most = MAX_RANGES.div_ceil(ledgers.max(1));
@@ -244,7 +252,7 @@ mod tests {
 
     #[test]
     fn beyond_the_cap_ranges_are_joined_and_keep_their_sums() {
-        let mut revision = Ledger::default().revise(UnixMillis(1), MAX_RANGES / 8);
+        let mut revision = Ledger::default().revise(UnixMillis(1), MAX_RANGES / 8, RangeSize::default());
         while revision.next_range().is_some() {
             for number in 100..1_000 {
                 revision.add(&number.to_string(), Finding { cost: 1, ordinary: 2, ..Finding::default() });

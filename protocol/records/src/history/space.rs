@@ -51,7 +51,7 @@ pub fn count(mut agenda: Agenda, folders: Vec<Name>, now: UnixMillis) -> Procedu
             let mut scales = Scales::new(Folder::of(name));
             let mut ledger = ledgers.remove(&scales.folder).unwrap_or_default();
             let mut busy_files = std::mem::take(&mut ledger.busy_files);
-            let mut revision = ledger.revise(now, folders.len());
+            let mut revision = ledger.revise(now, folders.len(), counted.agenda.range_size);
             while let Some(range) = revision.next_range() {
                 busy_files.forget(&range);
                 let mut walk = Walk::range(name.as_str(), range, false);

@@ -17,7 +17,7 @@ use kepler_types::version::{Dot, head};
 
 use super::agenda::Agenda;
 use super::bucket::bucket_of;
-use super::ledger::{AT_ONCE, Finding, Ledger, NameRange, Revision, earliest};
+use super::ledger::{AT_ONCE, Finding, Ledger, NameRange, RangeSize, Revision, earliest};
 use super::lifecycle::{Action, Lifecycle};
 use super::object_lock::{
     self, Edit, VersionKey, VersionState, identities, identity_of, identity_of_past, initial_protection,
@@ -119,7 +119,7 @@ pub fn sweep_by(mut agenda: Agenda, conditions: Conditions, pass: Pass) -> Proce
 async fn run(calls: Calls, conditions: Conditions, pass: Pass, agenda: &mut Agenda) -> Result<Report, Stop> {
     let mandate = conditions.mandate(&calls).await?;
     let report = Report { began: mandate.time.agreed, examined: mandate.rules.cost(), ..Report::default() };
-    let mut sweep = Sweep { calls, conditions, mandate, report };
+    let mut sweep = Sweep { calls, conditions, mandate, report, range_size: agenda.range_size };
     match pass {
         Pass::Full => {
             agenda.begin_pass(sweep.now());
@@ -196,6 +196,7 @@ struct Sweep {
     conditions: Conditions,
     mandate: Mandate,
     report: Report,
+    range_size: RangeSize,
 }
 
 /// A past version of ordinary history.
@@ -229,7 +230,7 @@ impl Sweep {
     }
 
     async fn expire(&mut self, ledger: &mut Ledger) -> Result<(), Stop> {
-        let mut revision = std::mem::take(ledger).revise(self.now(), 1);
+        let mut revision = std::mem::take(ledger).revise(self.now(), 1, self.range_size);
         let mut due = Vec::new();
         while let Some(range) = revision.next_range() {
             let mut walk = Walk::range("", range, false);
@@ -353,8 +354,8 @@ impl Sweep {
         let mut lifecycles = self.lifecycles().await?;
         let mut earlier = std::mem::take(ledgers);
         'buckets: for bucket in lifecycles.keys().cloned().collect::<Vec<_>>() {
-            let mut revision =
-                earlier.remove(bucket.as_str()).unwrap_or_default().revise(self.now(), lifecycles.len());
+            let ledger = earlier.remove(bucket.as_str()).unwrap_or_default();
+            let mut revision = ledger.revise(self.now(), lifecycles.len(), self.range_size);
             while let Some(mut range) = revision.next_range() {
                 // The bucket's own marker is no object.
                 range.after.get_or_insert_with(|| bucket.to_string());
@@ -486,7 +487,7 @@ impl Sweep {
 
     /// Deletes the states of versions that have ended.
     async fn delete_states(&mut self, ledger: &mut Ledger) -> Result<(), Stop> {
-        let mut revision = std::mem::take(ledger).revise(self.now(), 1);
+        let mut revision = std::mem::take(ledger).revise(self.now(), 1, self.range_size);
         while let Some(range) = revision.next_range() {
             self.delete_states_in(&range, &mut revision).await?;
         }

@@ -4,7 +4,7 @@ use kepler_testkit::effort::seeds;
 
 use super::*;
 use crate::history::agenda::Agenda;
-use crate::history::ledger::CHECKS_A_ROUND;
+use crate::history::ledger::{CHECKS_A_ROUND, RangeSize};
 use crate::history::space::{HistoryUsage, count};
 use crate::history::sweep::{Conditions, sweep_by};
 use crate::history::timeline::PastQuery;
@@ -19,6 +19,13 @@ struct Follower {
 }
 
 impl Follower {
+    fn with_small_ranges() -> Self {
+        let mut follower = Self::default();
+        follower.swept.range_size = RangeSize(2);
+        follower.counted.agenda.range_size = RangeSize(2);
+        follower
+    }
+
     /// Counts and sweeps until nothing changes, and returns the versions that were read.
     fn settle(&mut self, world: &mut World) -> u64 {
         let mut examined = 0;
@@ -78,7 +85,7 @@ fn a_pass_over_everything_finds_nothing_that_the_agenda_has_missed() {
     for seed in seeds(8, 1) {
         let mut rng = fastrand::Rng::with_seed(seed);
         let mut world = World::new(4);
-        let mut follower = Follower::default();
+        let mut follower = Follower::with_small_ranges();
         for step in 0..300 {
             act(&mut world, &mut rng);
             follower.now += MINUTE * 10;
@@ -96,7 +103,7 @@ fn a_pass_over_everything_finds_nothing_that_the_agenda_has_missed() {
 fn a_change_costs_the_same_beside_ten_times_the_history() {
     let [few, many] = [20, 200].map(|files| {
         let mut world = World::new(7);
-        let mut follower = Follower::default();
+        let mut follower = Follower::with_small_ranges();
         for number in 0..files {
             world.trash(&format!("a/{number:03}"));
         }
@@ -110,7 +117,7 @@ fn a_change_costs_the_same_beside_ten_times_the_history() {
 #[test]
 fn the_hourly_check_corrects_and_reports_a_change_that_was_missed() {
     let mut world = World::new(7);
-    let mut follower = Follower::default();
+    let mut follower = Follower::with_small_ranges();
     for number in 0..10 {
         world.trash(&format!("a/{number}"));
     }
