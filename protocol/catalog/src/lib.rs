@@ -122,7 +122,7 @@ enum Purpose {
     Audit,
     Review,
     Sync,
-    Relay(publish::Piece),
+    Relay(publish::RelayBranch),
     /// The response is ignored.
     Nothing,
 }
@@ -287,7 +287,7 @@ impl Catalog {
             Some(Purpose::Sync) => self.sync_answer(step, id, response)?,
             Some(Purpose::Audit) => self.audit_answer(step, id, response)?,
             Some(Purpose::Review) => self.review_answer(step, id, response)?,
-            Some(Purpose::Relay(piece)) => self.relay_answer(step, piece, response.is_ok()),
+            Some(Purpose::Relay(branch)) => self.relay_answer(step, branch, response.is_ok()),
             Some(Purpose::Nothing) | None => {}
         }
         Ok(())

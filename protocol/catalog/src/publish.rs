@@ -5,7 +5,7 @@
 //! succeeds once a majority of every home list has acknowledged it, or has voted for it in a fenced write.
 //!
 //! The relay is a tree with bounded fan-out over the members, ordered in a circle by node id. A node splits its range
-//! into at most [`FAN_OUT`] pieces, and sends each to its first member, which relays to the rest. If that member is
+//! into at most [`FAN_OUT`] branches, and sends each to its first member, which relays to the rest. If that member is
 //! unreachable, the next one is tried. Home replicas get a push instead. Anti-entropy repairs what is lost.
 
 use std::time::Duration;
@@ -32,7 +32,7 @@ use crate::{Catalog, Purpose, REQUEST_TIMEOUT, Step, identity};
 /// How many members one member passes a version to.
 const FAN_OUT: usize = 4;
 
-/// How many members of a piece are tried as its relay.
+/// How many members of a branch are tried as its relay.
 const MAX_TRIES: u32 = 3;
 
 /// The most relays that await a response. Further ones are sent without a retry.
@@ -47,9 +47,9 @@ fn time_after(now: UnixMillis, superseded: &[Survivor]) -> UnixMillis {
     UnixMillis(times.filter(|time| time.saturating_sub(now.0) <= MOST_AHEAD_MILLIS).fold(now.0, u64::max))
 }
 
-/// One branch of the relay tree: versions, and the members that are still to get them. It is unrelated to chunks.
+/// One branch of the relay tree: versions, and the members that are still to get them.
 #[derive(Debug)]
-pub(crate) struct Piece {
+pub(crate) struct RelayBranch {
     versions: Vec<Version>,
     rest: Vec<NodeId>,
     tries: u32,
@@ -386,32 +386,32 @@ impl Catalog {
             .filter(|node| !homes.contains(node) && self.is_reachable(node))
             .collect();
         members.sort_by_key(place);
-        for piece in members.chunks(members.len().div_ceil(FAN_OUT).max(1)) {
+        for branch in members.chunks(members.len().div_ceil(FAN_OUT).max(1)) {
             let versions = versions.iter().copied().cloned().collect();
-            let piece = Piece { versions, rest: piece.to_vec(), tries: 0 };
-            self.send_piece(step, piece);
+            let branch = RelayBranch { versions, rest: branch.to_vec(), tries: 0 };
+            self.send_branch(step, branch);
         }
     }
 
-    fn send_piece(&mut self, step: &Step<'_>, mut piece: Piece) {
-        let Some(until) = piece.rest.last().copied() else { return };
-        let to = piece.rest.remove(0);
-        let request = Request::Relay(Relay { versions: piece.versions.clone(), until });
+    fn send_branch(&mut self, step: &Step<'_>, mut branch: RelayBranch) {
+        let Some(until) = branch.rest.last().copied() else { return };
+        let to = branch.rest.remove(0);
+        let request = Request::Relay(Relay { versions: branch.versions.clone(), until });
         let deadline = step.now + REQUEST_TIMEOUT;
         if self.relays >= MAX_PENDING {
             self.request(to, request, deadline, Purpose::Nothing);
             return;
         }
         self.relays += 1;
-        self.request(to, request, deadline, Purpose::Relay(piece));
+        self.request(to, request, deadline, Purpose::Relay(branch));
         debug_assert!(self.relays <= self.requests.len(), "every counted relay awaits a response");
     }
 
-    pub(crate) fn relay_answer(&mut self, step: &Step<'_>, mut piece: Piece, delivered: bool) {
+    pub(crate) fn relay_answer(&mut self, step: &Step<'_>, mut branch: RelayBranch, delivered: bool) {
         self.relays -= 1;
-        piece.tries += 1;
-        if !delivered && piece.tries < MAX_TRIES {
-            self.send_piece(step, piece);
+        branch.tries += 1;
+        if !delivered && branch.tries < MAX_TRIES {
+            self.send_branch(step, branch);
         }
     }
 }
