@@ -27,7 +27,7 @@ use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 
 use super::limits::{
-    BACKGROUND_PER_PEER, CALLS_PER_PEER, CONNECT, Counters, Limits, Pieces, Server, Stats, semaphore,
+    BACKGROUND_PER_PEER, BufferPool, CALLS_PER_PEER, CONNECT, Counters, Limits, Server, Stats, semaphore,
 };
 use super::line::{self, LINE_BYTES, LINE_DOTS, LINE_IDS, Line, Question, shards};
 use super::links::{Link, Links};
@@ -51,7 +51,7 @@ struct Inner {
     commands: mpsc::Sender<Open>,
     limits: Limits,
     counters: Arc<Counters>,
-    pieces: Pieces,
+    buffers: BufferPool,
     keys: ClusterKeys,
     turns: Mutex<BTreeMap<NodeId, Turns>>,
     lines: Mutex<BTreeMap<(NodeId, LineKind), Line>>,
@@ -113,7 +113,7 @@ impl Handle {
             commands,
             limits: server.limits.clone(),
             counters: server.counters.clone(),
-            pieces: server.pieces.clone(),
+            buffers: server.buffers.clone(),
             keys,
             turns,
             lines,
@@ -269,7 +269,7 @@ impl Handle {
     /// See [`PeerError`].
     pub async fn fetch_shard(&self, from: NodeId, id: ChunkId) -> Result<SlicedChunk, PeerError> {
         let hop = &self.hop(from);
-        let pool = &self.inner.pieces;
+        let pool = &self.inner.buffers;
         self.transfer(from, false, |stream| transfer::fetch_shard(stream, id, pool, hop)).await
     }
 
@@ -279,7 +279,7 @@ impl Handle {
     /// See [`PeerError`].
     pub async fn fetch_part(&self, from: NodeId, id: ChunkId, part: Part) -> Result<Vec<Bytes>, PeerError> {
         let hop = &self.hop(from);
-        let pool = &self.inner.pieces;
+        let pool = &self.inner.buffers;
         self.transfer(from, false, |stream| transfer::fetch_part(stream, id, part, pool, hop)).await
     }
 

@@ -137,7 +137,7 @@ pub(super) struct Server {
     pub background_receive_slots: Slots,
     pub background_serve_slots: Slots,
     pub call_budget: Arc<Semaphore>,
-    pub pieces: Pieces,
+    pub buffers: BufferPool,
     pub counters: Arc<Counters>,
     pub tasks: TaskTracker,
     /// Once cancelled, requests for a slot are refused as busy.
@@ -161,7 +161,7 @@ impl Server {
             background_receive_slots: Slots::new(BACKGROUND_RECEIVE_SLOTS),
             background_serve_slots: Slots::new(BACKGROUND_SERVE_SLOTS),
             call_budget: semaphore(CALL_BYTES / CALL_UNIT_BYTES + 1),
-            pieces: Pieces::new(limits.receive_slots * 8),
+            buffers: BufferPool::new(limits.receive_slots * 8),
             limits,
             counters,
             tasks: TaskTracker::new(),
@@ -243,14 +243,14 @@ impl Slots {
 
 /// Buffers of one piece each that are used again, so that none has to be cleared twice.
 #[derive(Clone)]
-pub(super) struct Pieces {
+pub(super) struct BufferPool {
     idle: Arc<Mutex<Vec<BytesMut>>>,
-    most: usize,
+    max_idle: usize,
 }
 
-impl Pieces {
-    pub(super) fn new(most: usize) -> Self {
-        Self { idle: Arc::default(), most }
+impl BufferPool {
+    pub(super) fn new(max_idle: usize) -> Self {
+        Self { idle: Arc::default(), max_idle }
     }
 
     /// A buffer of [`PIECE_BYTES`] with arbitrary content, from which a disk can write directly.
@@ -266,26 +266,26 @@ impl Pieces {
 
     /// The first `length` bytes of a buffer; it comes back when the last of them is dropped.
     pub(super) fn freeze(&self, buffer: BytesMut, length: usize) -> Bytes {
-        Bytes::from_owner(Piece { buffer, length, home: self.clone() })
+        Bytes::from_owner(PooledBuffer { buffer, length, pool: self.clone() })
     }
 }
 
-struct Piece {
+struct PooledBuffer {
     buffer: BytesMut,
     length: usize,
-    home: Pieces,
+    pool: BufferPool,
 }
 
-impl AsRef<[u8]> for Piece {
+impl AsRef<[u8]> for PooledBuffer {
     fn as_ref(&self) -> &[u8] {
         &self.buffer[..self.length]
     }
 }
 
-impl Drop for Piece {
+impl Drop for PooledBuffer {
     fn drop(&mut self) {
-        let mut idle = self.home.idle.lock();
-        if idle.len() < self.home.most {
+        let mut idle = self.pool.idle.lock();
+        if idle.len() < self.pool.max_idle {
             idle.push(std::mem::take(&mut self.buffer));
         }
     }

@@ -42,7 +42,7 @@ use super::codec::{
     Adopt, Fetch, HeldRequest, How, Offer, Part, Refer, Reply, Request, StreamError, converse, read_message,
     unless_stalled, within, write_message,
 };
-use super::limits::{Counters, Limits, PIECE_BYTES, Pieces, Server};
+use super::limits::{BufferPool, Counters, Limits, PIECE_BYTES, Server};
 use super::links::{Flow, Link};
 use super::{ChunkSink, PeerError, Refusal};
 
@@ -161,7 +161,7 @@ pub(super) async fn fetch(
 pub(super) async fn fetch_shard(
     mut io: impl AsyncRead + AsyncWrite + Unpin,
     id: ChunkId,
-    pool: &Pieces,
+    pool: &BufferPool,
     hop: &Hop<'_>,
 ) -> Result<SlicedChunk, PeerError> {
     let size =
@@ -180,7 +180,7 @@ pub(super) async fn fetch_part(
     mut io: impl AsyncRead + AsyncWrite + Unpin,
     id: ChunkId,
     part: Part,
-    pool: &Pieces,
+    pool: &BufferPool,
     hop: &Hop<'_>,
 ) -> Result<Vec<Bytes>, PeerError> {
     match ask(&mut io, Request::Fetch(Fetch { id, background: false, part: Some(part) }), hop.limits).await? {
@@ -201,7 +201,7 @@ pub(super) async fn fetch_part(
 async fn read_pieces(
     io: &mut (impl AsyncRead + AsyncWrite + Unpin),
     size: usize,
-    pool: &Pieces,
+    pool: &BufferPool,
     hop: &Hop<'_>,
     mut take: impl FnMut(Bytes),
 ) -> Result<(), StreamError> {
@@ -473,9 +473,9 @@ async fn take(
     while left > 0 {
         let most = server.limits.piece(intake.pace);
         let length = usize::try_from(left).map_or(most, |left| left.min(most));
-        let mut piece = server.pieces.take();
+        let mut piece = server.buffers.take();
         intake.fill(io, &mut piece[..length]).await?;
-        let piece = server.pieces.freeze(piece, length);
+        let piece = server.buffers.freeze(piece, length);
         server.ask(incoming.write(piece)).await?;
         left -= length as u64;
     }

@@ -284,7 +284,7 @@ async fn a_part_is_cut_from_the_whole_chunk_that_an_earlier_release_sends() {
         theirs.write_all(&[&encode(&reply), bytes.as_bytes()].concat()).await.expect("it is buffered");
         let (limits, counters) = (Limits::default(), Counters::default());
         let hop = Hop::new(peer(), &limits, &counters);
-        assert_eq!(fetch_part(io, id, part, &Pieces::new(1), &hop).await, expected);
+        assert_eq!(fetch_part(io, id, part, &BufferPool::new(1), &hop).await, expected);
     }
 }
 
@@ -304,14 +304,14 @@ async fn a_shard_is_verified_as_its_pieces_arrive() {
         theirs.write_all(&[encode(&Reply::Found(size)), bytes].concat()).await.expect("it is buffered");
         let (limits, counters) = (Limits::default(), Counters::default());
         let fetched =
-            fetch_shard(io, shard.id(), &Pieces::new(1), &Hop::new(peer(), &limits, &counters)).await;
+            fetch_shard(io, shard.id(), &BufferPool::new(1), &Hop::new(peer(), &limits, &counters)).await;
         assert_eq!(fetched.map(SlicedChunk::join), expected);
     }
 }
 
 #[tokio::test]
 async fn a_part_arrives_in_pieces_whose_buffers_are_used_again() {
-    let (id, pool) = (ChunkId::of(Codec::Raw, b"kepler"), Pieces::new(2));
+    let (id, pool) = (ChunkId::of(Codec::Raw, b"kepler"), BufferPool::new(2));
     let (limits, counters) = (Limits::default(), Counters::default());
     let hop = Hop::new(peer(), &limits, &counters);
     let mut buffers = std::collections::BTreeSet::new();
@@ -326,7 +326,7 @@ async fn a_part_arrives_in_pieces_whose_buffers_are_used_again() {
         assert!(pieces.concat() == bytes);
         assert!(pieces.iter().map(Bytes::len).eq(bytes.chunks(PIECE_BYTES).map(<[u8]>::len)));
         buffers.extend(pieces.into_iter().take(2).map(|piece| piece.as_ptr().addr()));
-        others.push(Pieces::new(0).take());
+        others.push(BufferPool::new(0).take());
     }
     assert_eq!(buffers.len(), 2);
 }

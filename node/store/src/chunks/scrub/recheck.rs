@@ -19,9 +19,9 @@ use crate::error::{DatabaseError, ReadError, WriteError};
 const STEP: usize = 64;
 
 /// The failed pieces of one step, in the order of their printed ids.
-type FailedPieces = BTreeMap<String, Piece>;
+type FailedPieces = BTreeMap<String, FailedPiece>;
 
-struct Piece {
+struct FailedPiece {
     id: ChunkId,
     /// Its files in the quarantines of the disks.
     quarantined: Vec<(DiskId, PathBuf)>,
@@ -46,7 +46,7 @@ impl Scrubber {
         let failed = self.blobs.run(move || this.failed_after(&after)).await?;
         let next = failed.values().nth(STEP - 1).map(|piece| piece.id);
         let mut step = RecheckReport { next, ..RecheckReport::default() };
-        for Piece { id, quarantined } in failed.into_values() {
+        for FailedPiece { id, quarantined } in failed.into_values() {
             let mut tried = self.try_in_place(id).await?;
             for (disk, path) in quarantined {
                 if tried != RetryOutcome::Recovered {
@@ -70,7 +70,7 @@ impl Scrubber {
                  WHERE chunk_id > ?1 AND verified_at = ?2 AND gone = 0 ORDER BY chunk_id LIMIT ?3";
             all(db, sql, params![after, UNREADABLE, saturate(STEP)], |row| chunk_at(row, 0))
         })?;
-        let piece = |id| Piece { id, quarantined: Vec::new() };
+        let piece = |id| FailedPiece { id, quarantined: Vec::new() };
         let mut failed: FailedPieces = marked.into_iter().map(|id| (id.to_string(), piece(id))).collect();
         for (id, disk, path) in self.blobs.quarantined() {
             let text = id.to_string();
