@@ -49,33 +49,20 @@
 //! - A *surplus* copy is on a node that does not own it. That node *releases* (deletes) it once each owner has *vouched*,
 //!   which means that the owner has promised to keep its own copy for a while.
 //!
-//! # The parts
+//! # The subjects
 //!
-//! | part | decides |
+//! Each adds its methods to [`Replicator`], and imports only from the rows below its own.
+//!
+//! | subject | decides |
 //! | --- | --- |
-//! | [`rings`] | placement for repair: a ring that still includes the members that died recently |
-//! | [`rounds`] | when the disk is scanned, and with which peers the inventory is compared |
-//! | [`sums`], [`settling`] | which chunks a scan reads, and the stored fingerprints of the others |
-//! | [`sampling`] | how much of a wide difference with a peer is read |
-//! | [`pass`] | what to do with each chunk that a scan finds |
-//! | [`survey`] | which owners lack a local chunk, and which holder sends it first |
-//! | [`repair_queue`] | what is sent next |
-//! | [`budget`] | how much of this node's free space repair may use for absent members |
-//! | [`fetches`] | which missing chunks are fetched, and which are reported as lost |
-//! | [`doubts`] | when the versions are walked to learn whether an unreadable chunk in doubt is needed |
-//! | [`deletion`] | whose promises are needed to release a surplus copy; garbage collection of unreferenced chunks |
-//! | [`stripes`] | which coded chunks a round surveys, and their margin |
-//! | [`stripe_jobs`] | how a stripe is converted, repaired and handed off |
-//! | [`overflow`] | how work that overflows a queue is counted, and when the scan for it resumes |
-//! | [`dispatch`] | how answers and finished actions are handled, and how peers are answered |
-//! | [`holding`], [`message`] | the inventory of a disk, and how two nodes compare theirs; the wire format |
-//! | [`rules`] | what the store's transactions check before they mark, promise or collect |
-//! | [`scrub`] | when chunks are hashed again |
-//! | [`search`] | whether this node is filled, and when the files are walked for chunks that it has never received |
-//! | [`recheck`] | when unreadable and quarantined pieces are read again |
-//! | [`departure`] | when a decommissioned node may stop, and that at least one member remains |
-//! | [`health`] | what is reported to operators |
-//! | [`limits`] | the capacities of queues, and the sizes of batches |
+//! | [`dispatch`], [`report`] | where results go, and how peers are answered; what operators are told |
+//! | [`scan`] | when the inventory is read and compared, and what each piece needs |
+//! | [`deletion`] | when surplus copies and garbage are deleted |
+//! | [`copies`], [`stripes`] | which node repairs a chunk, and in which order |
+//! | [`losses`] | when pieces are hashed again, and files are searched for lost chunks |
+//! | [`placement`] | which nodes own a chunk while members are absent or leaving |
+//! | [`calls`], [`interface`] | nothing: the actions in flight, and the data that goes in and out |
+//! | [`rules`] | what the store checks in the transaction that deletes or promises a piece |
 //!
 //! # Invariants
 //!
@@ -86,81 +73,62 @@
 //! - Nothing is deleted while too many members are dead.
 //! - Every queue is bounded. A later pass finds the work that did not fit.
 
-mod action;
-mod budget;
+mod calls;
+mod copies;
 mod deletion;
-pub mod departure;
 mod dispatch;
-mod doubts;
-mod fetches;
-pub mod health;
-pub mod holding;
-mod limits;
+mod interface;
+mod losses;
 #[cfg(any(test, feature = "test-store"))]
 #[path = "replicator/tests/memory/rows.rs"]
 pub mod memory;
-pub mod message;
-mod overflow;
-mod pass;
-mod recheck;
-mod repair_queue;
-mod rings;
-mod rounds;
+mod placement;
+mod report;
 pub mod rules;
-mod sampling;
-mod scrub;
-mod search;
-mod settling;
-mod stand_in;
-mod stripe_jobs;
+mod scan;
 mod stripes;
-pub mod sums;
-mod survey;
 #[cfg(test)]
 mod tests;
 
 use std::collections::VecDeque;
 use std::time::Duration;
 
-pub use action::{
-    Action, ActionId, ActionOutcome, Config, Event, Input, LastScrub, RecheckReport, ScrubReport,
-    SendOutcome, Unreachable,
-};
-pub use budget::AWAITED_ROOM;
-use budget::RepairBudget;
-use deletion::{Collection, Releases};
-use dispatch::{Call, Calls};
-use doubts::Doubts;
-use fetches::Fetches;
-use health::Rate;
 use kepler_api as api;
+#[cfg(feature = "test-store")]
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 use kepler_types::view::State;
-pub use limits::Limits;
-use message::{HeldQuestion, Item, Question, without_references};
-use overflow::Resume;
-use pass::Pass;
-use recheck::Rechecks;
-use repair_queue::{Plan, Step};
-use rings::Rings;
-use rounds::Rounds;
-use scrub::Scrub;
-use search::Search;
-pub use search::{FillStage, SearchGoal, SearchRecord, SearchReport, SearchRequest};
-use stripe_jobs::StripeJobs;
-use stripes::Stripes;
-use survey::Survey;
 
-use crate::throttle::Pace;
-
-/// The timeout of a request to a peer.
-const DEADLINE: Duration = Duration::from_secs(10);
-
-/// The timeout of a request for a promise. It is longer because the owner hashes its copy first.
-const VOUCH_DEADLINE: Duration = Duration::from_secs(20);
+use self::calls::{Call, Calls, DEADLINE};
+use self::copies::fetches::Fetches;
+use self::copies::queue::Plan;
+use self::copies::survey::Survey;
+use self::deletion::collection::Collection;
+use self::deletion::release::Releases;
+pub use self::interface::action::{
+    Action, ActionId, ActionOutcome, Config, Event, Input, LastScrub, RecheckReport, ScrubReport,
+    SendOutcome, Unreachable,
+};
+pub use self::interface::limits::Limits;
+use self::interface::message::{HeldQuestion, Item, Question};
+pub use self::interface::search::{FillStage, SearchGoal, SearchRecord, SearchReport, SearchRequest};
+pub use self::interface::{health, holding, message, sums};
+use self::losses::doubts::Doubts;
+use self::losses::recheck::Rechecks;
+use self::losses::scrub::Scrub;
+use self::losses::search::Search;
+pub use self::placement::budget::AWAITED_ROOM;
+use self::placement::budget::RepairBudget;
+pub use self::placement::departure;
+use self::placement::rings::{self, Rings};
+use self::report::Rate;
+use self::scan::pass::Pass;
+use self::scan::refill::Resume;
+use self::scan::rounds::Rounds;
+use self::stripes::jobs::StripeJobs;
+use self::stripes::survey::Stripes;
 
 /// The state machine for repair, handoff, scrub and garbage collection on one node.
 #[derive(Debug)]
@@ -434,34 +402,6 @@ impl Replicator {
         let last = self.rings.is_leaving() && self.rings.is_removed();
         let may = self.ready || last || Bug::CollectWhenCutOff.is_planted();
         may && !self.paused && (!self.breaker() || Bug::BreakerIgnored.is_planted())
-    }
-
-    /// After correlated failures, repair waits until all peers have reported what they lack. Only then does it know which
-    /// chunks have a single replica left, and those are sent first.
-    fn waits_for_peers(&self) -> bool {
-        let asking = !self.survey.is_idle() && !self.resume.is_refilling();
-        self.rings.died_together() && (!self.rounds.is_idle() || asking)
-    }
-
-    fn start_step(&mut self, Step { chunks, to, check, single }: Step) {
-        // The owners may have changed since the missing replica was found.
-        let reachable = self.rings.is_reachable(&to);
-        let is_still_owner = |chunk: &ChunkId| reachable && self.rings.owners(chunk).contains(&to);
-        let (chunks, others): (Vec<_>, Vec<_>) = chunks.into_iter().partition(is_still_owner);
-        for chunk in others {
-            self.plan.remove(chunk, to);
-        }
-        if chunks.is_empty() {
-            return;
-        }
-        if check {
-            self.ask_held(to, without_references(&chunks), Call::Check(chunks, to));
-        } else {
-            let slow = self.rings.died_together() && !single;
-            let pace = if slow { Pace::Tenth } else { Pace::Full };
-            let chunks = chunks.into_iter().map(|chunk| (self.calls.begin(Call::Send(chunk, to)), chunk));
-            self.actions.push_back(Action::Send { chunks: chunks.collect(), to, pace });
-        }
     }
 }
 

@@ -1,119 +1,24 @@
-//! Tracks the actions in flight, and dispatches their results. Also serves the requests of peers, such as inventory queries
-//! and requests for promises.
+//! Passes the result of each action to the subject that started it, and serves the requests of peers.
 //!
-//! An action id is used once, so a duplicate result is ignored. At most [`MAX_SERVING`] peer requests wait for the store.
-//! Further requests get an empty reply or a refusal, on which the peer cannot act.
+//! At most [`MAX_SERVING`] requests wait for the store. Further ones get an empty reply or a refusal, on which the peer cannot act.
 
-use std::collections::BTreeMap;
 use std::time::Duration;
 
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 
-use super::message::{Answer, HeldQuestion, Holds, Item, MAX_CHUNKS, Question, Vouch};
-use super::rings::Rings;
-use super::rules::KeepReason;
-use super::{Action, ActionId, ActionOutcome, Event, Replicator, SendOutcome};
+use super::Replicator;
+use super::calls::{Asker, Call};
+use super::interface::action::{Action, ActionId, ActionOutcome};
+use super::interface::message::{Answer, HeldQuestion, Holds, Item, MAX_CHUNKS, Question, Vouch};
+use super::placement::rings::Rings;
 
 /// The maximum number of peer requests that wait for the store.
-pub(super) const MAX_SERVING: usize = 1024;
+pub(crate) const MAX_SERVING: usize = 1024;
 
 /// A node that is still blank after this long probably has no room. Its rounds then back off, since each makes its peers count.
 const FIRST_CHUNK_WITHIN: Duration = Duration::from_secs(120);
-
-/// The number of a batch of releases. Replies that belong to an earlier batch are ignored.
-pub(super) type Batch = u64;
-
-/// Identifies a sheet, which is a batch of chunks in one survey.
-pub(super) type SheetId = u64;
-
-/// The purpose of an action in flight, which selects the handler of its result.
-#[derive(Debug)]
-pub(super) enum Call {
-    /// The sums for a new pass.
-    Sum,
-    /// A page for the current pass.
-    Page,
-    /// A page to find the missing replicas that overflowed the repair queue.
-    LeftOut,
-    /// A page to refill another queue that overflowed.
-    Resumed(List),
-    Compare(NodeId),
-    /// A liveness check of a returning member.
-    Presence(NodeId),
-    Survey(SheetQuestion),
-    Check(Vec<ChunkId>, NodeId),
-    References(Batch, Vec<ChunkId>),
-    Vouch(Batch, Vec<ChunkId>, NodeId),
-    Send(ChunkId, NodeId),
-    Fetch(ChunkId),
-    Release(ChunkId),
-    Known(Vec<ChunkId>),
-    Collect(Vec<ChunkId>),
-    Refer,
-    Recount,
-    Search,
-    Recheck,
-    Scrub,
-    Look(u64, Vec<Item>),
-    Promise(Asker),
-    /// For a survey of stripes.
-    Pieces(SheetQuestion),
-    /// For a peer's survey, whose question has this token.
-    Inspect(u64),
-    /// The current step of the stripe job with this number.
-    Job(u64),
-    /// A request that a peer review a stripe. The reply is ignored.
-    Told,
-}
-
-/// A request to one node about some chunks of a sheet.
-#[derive(Debug)]
-pub(super) struct SheetQuestion {
-    pub(super) sheet: SheetId,
-    pub(super) owner: NodeId,
-    /// The indexes of those chunks in the sheet.
-    pub(super) places: Vec<usize>,
-}
-
-/// A peer's request for promises that waits for the store.
-#[derive(Debug)]
-pub(super) struct Asker {
-    pub(super) token: u64,
-    /// For each chunk, whether this node may promise it and has asked the store to.
-    pub(super) mine: Vec<bool>,
-    /// Whether the request was a [`Question::VouchAll`].
-    pub(super) many: bool,
-}
-
-/// A bounded queue whose scan resumes at the point of overflow once it has room.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum List {
-    /// Unreferenced chunks to garbage-collect.
-    Collection,
-    /// Surplus copies to release.
-    Releases,
-    /// Owned chunks whose files are missing.
-    Fetches,
-}
-
-/// The actions in flight.
-#[derive(Debug, Default)]
-pub(super) struct Calls {
-    under_way: BTreeMap<ActionId, Call>,
-    last: u64,
-}
-
-impl Calls {
-    /// Registers a new action, and returns its id.
-    pub(super) fn begin(&mut self, call: Call) -> ActionId {
-        self.last += 1;
-        let id = ActionId(self.last);
-        self.under_way.insert(id, call);
-        id
-    }
-}
 
 /// A peer's state of each of the `asked` chunks; `None` unless the reply has exactly one entry for each.
 fn holds_in_reply(answer: Option<Answer>, asked: usize) -> Option<Vec<Holds>> {
@@ -125,7 +30,7 @@ fn holds_in_reply(answer: Option<Answer>, asked: usize) -> Option<Vec<Holds>> {
 
 impl Replicator {
     /// Handles a peer's reply; `None` means that the request failed.
-    pub(super) fn handle_answer(&mut self, now: Instant, id: ActionId, answer: Option<Answer>) {
+    pub(crate) fn handle_answer(&mut self, now: Instant, id: ActionId, answer: Option<Answer>) {
         let Some(call) = self.calls.under_way.remove(&id) else { return };
         match call {
             Call::Compare(peer) => {
@@ -161,7 +66,7 @@ impl Replicator {
     }
 
     /// Handles the result of a local action.
-    pub(super) fn handle_done(&mut self, now: Instant, id: ActionId, done: ActionOutcome) {
+    pub(crate) fn handle_done(&mut self, now: Instant, id: ActionId, done: ActionOutcome) {
         let Some(call) = self.calls.under_way.remove(&id) else { return };
         match (call, done) {
             (Call::Sum, ActionOutcome::Summed(sums)) => self.handle_sums(now, sums),
@@ -229,47 +134,7 @@ impl Replicator {
         }
     }
 
-    fn handle_sent(&mut self, now: Instant, chunk: ChunkId, to: NodeId, sent: SendOutcome) {
-        let bytes = match sent {
-            SendOutcome::Stored(bytes) => bytes,
-            SendOutcome::NotHere => {
-                self.plan.remove(chunk, to);
-                return;
-            }
-            SendOutcome::NoRoom => {
-                self.rounds.lacked_room = true;
-                return self.plan.refused(chunk, to);
-            }
-            SendOutcome::Failed => return self.plan.failed(now, chunk, to),
-        };
-        self.plan.copied(chunk, to);
-        self.resume.copied(chunk, to);
-        self.rounds.progress();
-        self.repaired.0 += 1;
-        self.repaired.1 += bytes;
-        self.rate.add(now, bytes);
-        if bytes > 0 {
-            self.rounds.filled.insert(to);
-            self.events.push_back(Event::Moved { chunk, to, bytes });
-        }
-    }
-
-    fn handle_released(&mut self, now: Instant, chunk: ChunkId, result: Result<u64, KeepReason>) {
-        let counted = self.releases.released(&chunk, result.is_ok());
-        match result {
-            Ok(bytes) => {
-                self.pass.released(counted);
-                self.uncount_foreign(&chunk, bytes);
-                self.rounds.progress();
-                self.events.push_back(Event::Released { chunk, bytes });
-            }
-            // Schedule a pass for when this node's own promise has expired. Nothing else would trigger one then.
-            Err(KeepReason::Promised) => self.rounds.grace_over(now, now + self.config.promise),
-            Err(_) => {}
-        }
-    }
-
-    pub(super) fn handle_question(&mut self, now: Instant, from: NodeId, token: u64, question: Question) {
+    pub(crate) fn handle_question(&mut self, now: Instant, from: NodeId, token: u64, question: Question) {
         let epoch = self.rings.epoch();
         let refusal = match question {
             Question::Compare(_) if !self.rings.has_place(&from) && self.rounds.awaits_return(now, from) => {
@@ -310,7 +175,7 @@ impl Replicator {
     }
 
     /// Replies to a peer's inventory query with the result of the store's lookup.
-    pub(super) fn reply_with_holdings(
+    pub(crate) fn reply_with_holdings(
         &mut self,
         now: Instant,
         token: u64,
@@ -353,7 +218,7 @@ impl Replicator {
     }
 
     /// Replies to a request for promises. `given` has the store's result for each accepted chunk.
-    pub(super) fn reply_with_promises(&mut self, asker: Asker, given: Vec<bool>) {
+    pub(crate) fn reply_with_promises(&mut self, asker: Asker, given: Vec<bool>) {
         self.serving -= 1;
         let mut given = given.into_iter();
         let vouched: Vec<bool> =

@@ -10,7 +10,7 @@
 //! shards in place of N copies, whichever form is released, and whether owners or stand-ins hold them. Promises in quick
 //! succession may share one hash of an unchanged file.
 //!
-//! The requester determines both periods. It may ask for a [shorter promise](super::message::Vouch::period), and then relies
+//! The requester determines both periods. It may ask for a [shorter promise](crate::replicator::interface::message::Vouch::period), and then relies
 //! on it for [half of that time](valid_for). So members with different settings are safe together.
 //!
 //! A leaving node may also [hand a shard over](crate::coding::stripe::Stripe::hand_over) against one promise for the very same shard. That

@@ -2,7 +2,7 @@
 
 mod wire;
 
-use kepler_types::chunk::Codec;
+use kepler_types::chunk::{ChunkId, Codec};
 
 use super::holding::{Prefix, Summary};
 use super::message::{Answer, Compare, Range};

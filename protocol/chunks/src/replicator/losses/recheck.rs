@@ -12,9 +12,9 @@ use std::time::Duration;
 use kepler_types::chunk::ChunkId;
 use kepler_types::time::Instant;
 
-use super::action::RecheckReport;
-use super::dispatch::Call;
-use super::{Action, Replicator};
+use crate::replicator::Replicator;
+use crate::replicator::calls::Call;
+use crate::replicator::interface::action::{Action, RecheckReport};
 
 /// The wait before the first attempt. It doubles after each attempt that recovers nothing.
 const FIRST_WAIT: Duration = Duration::from_secs(2);
@@ -24,7 +24,7 @@ const LONGEST_WAIT: Duration = Duration::from_secs(64);
 
 /// The schedule of the attempts. One runs at a time.
 #[derive(Debug, Default)]
-pub(super) struct Rechecks {
+pub(crate) struct Rechecks {
     due: Option<Instant>,
     is_under_way: bool,
     wait: Duration,
@@ -38,19 +38,19 @@ pub(super) struct Rechecks {
 
 impl Rechecks {
     /// A piece has just failed, or the operator asks for a repair.
-    pub(super) fn hurry(&mut self, now: Instant) {
+    pub(crate) fn hurry(&mut self, now: Instant) {
         self.wait = FIRST_WAIT;
         self.due = Some(self.due.map_or(now + FIRST_WAIT, |due| due.min(now + FIRST_WAIT)));
     }
 
     /// A pass over the disk has found pieces that are needed and missing.
-    pub(super) fn want(&mut self, now: Instant) {
+    pub(crate) fn want(&mut self, now: Instant) {
         if !self.is_under_way {
             self.due.get_or_insert(now);
         }
     }
 
-    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         self.due.filter(|_| !self.is_under_way)
     }
 
@@ -89,21 +89,21 @@ impl Rechecks {
 
 impl Replicator {
     /// A piece was marked as unreadable. It is replaced like a lost one, and health counts it at once.
-    pub(super) fn handle_unreadable(&mut self, now: Instant, piece: ChunkId) {
+    pub(crate) fn handle_unreadable(&mut self, now: Instant, piece: ChunkId) {
         self.pass.counted.unreadable += 1;
         self.rounds.invalidate(now);
         self.handle_lost(now, piece);
     }
 
     /// Begins the next attempt, if it is due.
-    pub(super) fn recheck(&mut self, now: Instant) {
+    pub(crate) fn recheck(&mut self, now: Instant) {
         if self.rechecks.begin(now) {
             let after = self.rechecks.after;
             self.act(Call::Recheck, |id| Action::Recheck { id, after });
         }
     }
 
-    pub(super) fn handle_rechecked(&mut self, now: Instant, step: &RecheckReport) {
+    pub(crate) fn handle_rechecked(&mut self, now: Instant, step: &RecheckReport) {
         self.rechecks.end(now, step, self.config.inventory_interval);
         for piece in &step.recovered {
             self.fetches.fetched(now, *piece, true);

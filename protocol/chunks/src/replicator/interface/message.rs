@@ -12,8 +12,8 @@ use minicbor::{Decode, Encode};
 
 pub use super::holding::Item;
 use super::holding::{Fingerprint, MAX_DEPTH, Prefix};
-use super::rules::PROMISE;
 use crate::coding::stripe::{MAX_PIECES, Piece};
+use crate::replicator::rules::PROMISE;
 
 /// The longest encoded question or answer: [`MAX_DOTS`] dots of the longest node ids fit.
 pub const MAX_MESSAGE_BYTES: usize = 512 << 10;
@@ -91,7 +91,7 @@ pub struct HeldQuestion {
 }
 
 /// The items of a query that only checks whether the chunks exist.
-pub(super) fn without_references(chunks: &[ChunkId]) -> Vec<Item> {
+pub(crate) fn without_references(chunks: &[ChunkId]) -> Vec<Item> {
     chunks.iter().map(|chunk| Item { chunk: *chunk, references: 0 }).collect()
 }
 

@@ -11,10 +11,10 @@ use kepler_types::chunk::{ChunkId, SMALL_BYTES};
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 
-use super::Replicator;
-use super::dispatch::{Call, SheetId, SheetQuestion};
-use super::holding::Holding;
-use super::message::{Holds, Item};
+use crate::replicator::Replicator;
+use crate::replicator::calls::{Call, SheetId, SheetQuestion};
+use crate::replicator::interface::holding::Holding;
+use crate::replicator::interface::message::{Holds, Item};
 
 /// The number of outstanding sheets at which a pass pauses.
 const MAX_SHEETS: usize = 8;
@@ -24,20 +24,20 @@ const TURN: Duration = Duration::from_secs(15);
 
 /// What some owners lack of a local chunk, and when this node sends it.
 #[derive(Clone, Debug)]
-pub(super) struct MissingCopies {
-    pub(super) chunk: ChunkId,
-    pub(super) owners: Vec<NodeId>,
+pub(crate) struct MissingCopies {
+    pub(crate) chunk: ChunkId,
+    pub(crate) owners: Vec<NodeId>,
     /// Those of the owners that only stand in for an absent member.
-    pub(super) stand_ins: Vec<NodeId>,
-    pub(super) lack: Lack,
-    pub(super) turn: Turn,
+    pub(crate) stand_ins: Vec<NodeId>,
+    pub(crate) lack: Lack,
+    pub(crate) turn: Turn,
     /// Whether no other owner has a copy.
-    pub(super) single: bool,
+    pub(crate) single: bool,
 }
 
 /// What an owner lacks, with the size of the chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(super) enum Lack {
+pub(crate) enum Lack {
     /// The replica itself.
     Chunk(u64),
     /// Only references.
@@ -46,19 +46,19 @@ pub(super) enum Lack {
 
 impl Lack {
     /// The size of the chunk in bytes.
-    pub(super) const fn size(self) -> u64 {
+    pub(crate) const fn size(self) -> u64 {
         let (Self::Chunk(size) | Self::References(size)) = self;
         size
     }
 
-    pub(super) const fn is_small(self) -> bool {
+    pub(crate) const fn is_small(self) -> bool {
         self.size() <= SMALL_BYTES as u64
     }
 }
 
 /// This node's position among the holders that could send a missing replica.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(super) enum Turn {
+pub(crate) enum Turn {
     /// This node is the first holder, and sends at once.
     First,
     /// An earlier holder may not know that it should send. This node checks with the owner, and then sends at once.
@@ -69,11 +69,11 @@ pub(super) enum Turn {
 
 impl Turn {
     /// Whether an earlier holder is responsible for counting and sending the replica.
-    pub(super) const fn is_others(self) -> bool {
+    pub(crate) const fn is_others(self) -> bool {
         matches!(self, Self::After(_))
     }
 
-    pub(super) fn wait(self) -> Duration {
+    pub(crate) fn wait(self) -> Duration {
         match self {
             Self::First | Self::Beside => Duration::ZERO,
             Self::After(others) => TURN * others,
@@ -83,12 +83,12 @@ impl Turn {
 
 /// The owners' replies about one local chunk.
 #[derive(Clone, Debug)]
-pub(super) struct OwnerAnswers {
-    pub(super) chunk: ChunkId,
+pub(crate) struct OwnerAnswers {
+    pub(crate) chunk: ChunkId,
     size: u64,
     is_pending: bool,
     /// The owners that lack the chunk.
-    pub(super) lacks: Vec<NodeId>,
+    pub(crate) lacks: Vec<NodeId>,
     /// The owners that have it with different references.
     differs: Vec<NodeId>,
     /// The owners that have it with the same references.
@@ -97,7 +97,7 @@ pub(super) struct OwnerAnswers {
 
 /// A batch of chunks in scan order, with the request for each of their owners.
 #[derive(Debug, Default)]
-pub(super) struct Sheet {
+pub(crate) struct Sheet {
     chunks: Vec<OwnerAnswers>,
     /// The chunks to ask each owner about, with their indexes in `chunks`.
     questions: BTreeMap<NodeId, Vec<(usize, Item)>>,
@@ -106,7 +106,7 @@ pub(super) struct Sheet {
 
 impl Sheet {
     /// Adds a chunk to an owner's request. The calls for one chunk must be consecutive.
-    pub(super) fn add(&mut self, owner: NodeId, holding: &Holding) {
+    pub(crate) fn add(&mut self, owner: NodeId, holding: &Holding) {
         let Holding { chunk, size, references, pending: is_pending, .. } = *holding;
         if self.chunks.last().is_none_or(|last| last.chunk != chunk) {
             self.chunks.push(OwnerAnswers {
@@ -122,38 +122,38 @@ impl Sheet {
     }
 
     /// Whether one more chunk might be too many for one question.
-    pub(super) fn is_full(&self, max_chunks: usize) -> bool {
+    pub(crate) fn is_full(&self, max_chunks: usize) -> bool {
         self.chunks.len() >= max_chunks
     }
 }
 
 /// The sheets that have outstanding requests.
 #[derive(Debug, Default)]
-pub(super) struct Survey {
+pub(crate) struct Survey {
     sheets: BTreeMap<SheetId, Sheet>,
     last: SheetId,
 }
 
 impl Survey {
     /// Whether a sheet has outstanding requests.
-    pub(super) fn has(&self, sheet: SheetId) -> bool {
+    pub(crate) fn has(&self, sheet: SheetId) -> bool {
         self.sheets.contains_key(&sheet)
     }
 
     /// Whether no request is outstanding.
-    pub(super) fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.sheets.is_empty()
     }
 
     /// Whether the pass must pause until surveys complete.
-    pub(super) fn is_busy(&self) -> bool {
+    pub(crate) fn is_busy(&self) -> bool {
         self.sheets.len() >= MAX_SHEETS
     }
 }
 
 impl Replicator {
     /// Sends the requests of a sheet to the owners. An empty sheet sends none.
-    pub(super) fn survey(&mut self, mut sheet: Sheet) -> SheetId {
+    pub(crate) fn survey(&mut self, mut sheet: Sheet) -> SheetId {
         self.survey.last += 1;
         let id = self.survey.last;
         let questions = std::mem::take(&mut sheet.questions);
@@ -169,7 +169,7 @@ impl Replicator {
     }
 
     /// Handles an owner's reply to a survey; `None` means that the request failed.
-    pub(super) fn handle_survey(&mut self, now: Instant, asked: &SheetQuestion, holds: Option<Vec<Holds>>) {
+    pub(crate) fn handle_survey(&mut self, now: Instant, asked: &SheetQuestion, holds: Option<Vec<Holds>>) {
         match &holds {
             None => {
                 self.rounds.missed(now, asked.owner);
@@ -210,7 +210,7 @@ impl Replicator {
     }
 
     /// Derives the repair work for a chunk from the owners' replies: missing references, and missing replicas.
-    pub(super) fn judge(&mut self, found: &OwnerAnswers) -> [MissingCopies; 2] {
+    pub(crate) fn judge(&mut self, found: &OwnerAnswers) -> [MissingCopies; 2] {
         let OwnerAnswers { chunk, size, .. } = *found;
         for owner in &found.has {
             self.plan.drop_waiting(chunk, *owner);

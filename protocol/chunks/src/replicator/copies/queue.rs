@@ -19,11 +19,11 @@ use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 
-use super::Limits;
-use super::health::Health;
-use super::message::Holds;
 use super::overflow::{Amount, Overflow};
 use super::survey::{Lack, MissingCopies, Turn};
+use crate::replicator::interface::health::Health;
+use crate::replicator::interface::limits::Limits;
+use crate::replicator::interface::message::Holds;
 
 /// The limits on transfers and checks in flight, each for one chunk or a batch of small ones: in total, per node, and per
 /// joining node. A joining node serves clients only once it has synced its catalog, and repair competes for its disk.
@@ -48,7 +48,7 @@ enum State {
 
 /// A replica, or its references, that one owner lacks.
 #[derive(Clone, Copy, Debug)]
-pub(super) struct Want {
+pub(crate) struct Want {
     found: Instant,
     due: Instant,
     turn: Turn,
@@ -56,7 +56,7 @@ pub(super) struct Want {
     lack: Lack,
     state: State,
     single: bool,
-    /// Whether the owner only stands in, so that its [budget](super::budget) applies.
+    /// Whether the owner only stands in, so that its [budget](crate::replicator::placement::budget) applies.
     is_for_stand_in: bool,
 }
 
@@ -75,14 +75,14 @@ impl Want {
 
 /// The next check or transfer, for one or more chunks that a node lacks.
 #[derive(Clone, Debug)]
-pub(super) struct Step {
-    pub(super) chunks: Vec<ChunkId>,
-    pub(super) to: NodeId,
+pub(crate) struct Step {
+    pub(crate) chunks: Vec<ChunkId>,
+    pub(crate) to: NodeId,
     /// If set, ask whether the chunks are still missing, and call [`Plan::checked`]. Otherwise send them, and call
     /// [`Plan::copied`], [`Plan::remove`] or [`Plan::failed`] for each.
-    pub(super) check: bool,
+    pub(crate) check: bool,
     /// Whether no other owner has a replica.
-    pub(super) single: bool,
+    pub(crate) single: bool,
 }
 
 /// The sort key of the queue: (has other replicas, due time, position in this node's order, chunk).
@@ -90,7 +90,7 @@ type Key = (bool, Instant, u64, ChunkId);
 
 /// The missing replicas that this node knows of, and the transfers that restore them.
 #[derive(Debug, Default)]
-pub(super) struct Plan {
+pub(crate) struct Plan {
     limits: Limits,
     wants: BTreeMap<(ChunkId, NodeId), Want>,
     /// The waiting entries for each target: single replicas first, then by due time. No set is empty.
@@ -99,11 +99,11 @@ pub(super) struct Plan {
     steps: BTreeMap<u64, (NodeId, usize)>,
     last_step: u64,
     /// The members that are still syncing their catalogs.
-    pub(super) joining: BTreeSet<NodeId>,
+    pub(crate) joining: BTreeSet<NodeId>,
     /// Whether an entry ran out of retries or was left to other holders, so that another round should follow.
-    pub(super) again: bool,
+    pub(crate) again: bool,
     /// Counts of the replicas that this node must send, but that are not in the queue.
-    pub(super) overflow: Overflow,
+    pub(crate) overflow: Overflow,
 }
 
 fn key_of(chunk: ChunkId, want: &Want) -> Key {
@@ -112,7 +112,7 @@ fn key_of(chunk: ChunkId, want: &Want) -> Key {
 }
 
 impl Plan {
-    pub(super) fn new(limits: Limits) -> Self {
+    pub(crate) fn new(limits: Limits) -> Self {
         Self { limits, ..Self::default() }
     }
 

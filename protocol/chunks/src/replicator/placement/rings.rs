@@ -2,7 +2,7 @@
 //!
 //! There are two rings. The *present* ring is that of the view, and governs client writes and promises. The *repair* ring
 //! also keeps roster members that are dead, restarting, or not heard from since this process started. It keeps them for
-//! [`Config::repair_delay`](super::Config::repair_delay) of running time. So a brief restart moves no data, a death changes
+//! [`Config::repair_delay`](crate::replicator::Config::repair_delay) of running time. So a brief restart moves no data, a death changes
 //! the repair ring after the delay, and a join or a leave changes it at once.
 //!
 //! A member that is back but not ready keeps its place while it answers. It can accept replicas, and syncing a million names
@@ -22,25 +22,28 @@ use kepler_types::shard::{Redundancy, Scheme};
 use kepler_types::time::Instant;
 use kepler_types::view::{Member, State, View};
 
-use super::holding::Holding;
-use super::search::Absences;
-use super::sums::Cuts;
-use super::{rules, stand_in};
+use super::stand_in;
 use crate::coding::stripe::{Layout, Stripe};
 use crate::coding::{FORMER_OWNERS, is_codable};
+use crate::replicator::interface::holding::Holding;
+use crate::replicator::interface::sums::Cuts;
+use crate::replicator::rules;
+
+/// The other members that are off the ring, each with whether it is reachable all the same.
+pub(crate) type Absences = BTreeMap<NodeId, bool>;
 
 /// What a new view or the passing of time has changed.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub(super) struct Change {
+pub(crate) struct Change {
     /// Whether either ring or the number of replicas changed, which invalidates earlier results.
-    pub(super) rings: bool,
+    pub(crate) rings: bool,
     /// Members that lost their place on the repair ring because they were absent for too long, or were forgotten.
-    pub(super) given_up: Vec<NodeId>,
+    pub(crate) given_up: Vec<NodeId>,
 }
 
 /// The two rings, and the history of absent members.
 #[derive(Debug)]
-pub(super) struct Rings {
+pub(crate) struct Rings {
     me: NodeId,
     delay: Duration,
     /// How long surplus copies are kept after an owner's death.

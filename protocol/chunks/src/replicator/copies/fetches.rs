@@ -12,7 +12,7 @@ use kepler_types::backoff::Backoff;
 use kepler_types::chunk::ChunkId;
 use kepler_types::time::Instant;
 
-use super::Limits;
+use crate::replicator::interface::limits::Limits;
 
 /// The maximum number of fetches in flight.
 const MAX_FETCHING: usize = 4;
@@ -25,7 +25,7 @@ const FETCH_BACKOFF: Backoff = Backoff::uncapped(Duration::from_secs(1));
 const IN_VAIN: u8 = 2;
 
 #[derive(Debug)]
-pub(super) struct Fetch {
+pub(crate) struct Fetch {
     due: Instant,
     tries: u8,
     under_way: bool,
@@ -37,22 +37,22 @@ pub(super) struct Fetch {
 
 /// Chunks to be fetched.
 #[derive(Debug, Default)]
-pub(super) struct Fetches {
+pub(crate) struct Fetches {
     limits: Limits,
-    pub(super) wanted: BTreeMap<ChunkId, Fetch>,
+    pub(crate) wanted: BTreeMap<ChunkId, Fetch>,
     /// The chunks that have failed at least [`IN_VAIN`] times.
     in_vain: BTreeSet<ChunkId>,
     /// Those that no version needed when their last attempt failed. None of them is in `in_vain`.
     unneeded: BTreeSet<ChunkId>,
     /// The number of missing chunks that did not fit into the queue.
-    pub(super) left_out: PassCounter,
+    pub(crate) left_out: PassCounter,
     /// The number of lost chunks that were evicted from the queue.
-    pub(super) given_up: PassCounter,
+    pub(crate) given_up: PassCounter,
 }
 
 /// A count of the current pass so far, and that of the previous pass.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct PassCounter {
+pub(crate) struct PassCounter {
     now: u64,
     before: u64,
 }
@@ -68,7 +68,7 @@ impl PassCounter {
 }
 
 impl Fetches {
-    pub(super) fn new(limits: Limits) -> Self {
+    pub(crate) fn new(limits: Limits) -> Self {
         Self { limits, ..Self::default() }
     }
 

@@ -9,14 +9,14 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::planted::Bug;
 use kepler_types::wire::Load;
 
-use super::Replicator;
+use crate::replicator::Replicator;
 
 /// What a node reports that it waits for once it has refused a piece.
 pub const AWAITED_ROOM: &str = "room for the chunks of absent members";
 
 /// The foreign bytes of a node, and the room beside them.
 #[derive(Debug, Default)]
-pub(super) struct RepairBudget {
+pub(crate) struct RepairBudget {
     /// `None` until the first pass has ended.
     foreign: Option<u64>,
     /// The foreign bytes that were found or admitted since the last pass began.
@@ -81,14 +81,14 @@ impl Replicator {
     }
 
     /// Counts `bytes` of a pass that have the owners of `piece`.
-    pub(super) fn count_foreign(&mut self, piece: &ChunkId, bytes: u64) {
+    pub(crate) fn count_foreign(&mut self, piece: &ChunkId, bytes: u64) {
         if self.rings.is_foreign(piece, &self.config.node) {
             self.budget.counting += bytes;
         }
     }
 
     /// Uncounts a piece that was handed back.
-    pub(super) fn uncount_foreign(&mut self, piece: &ChunkId, bytes: u64) {
+    pub(crate) fn uncount_foreign(&mut self, piece: &ChunkId, bytes: u64) {
         if self.rings.is_foreign(piece, &self.config.node) {
             self.budget.foreign = self.budget.foreign.map(|foreign| foreign.saturating_sub(bytes));
         }

@@ -18,12 +18,14 @@ use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 
-use super::dispatch::Call;
-use super::message::{MAX_DOTS, Question, Vouch};
-use super::rules::{Claim, KeepReason};
-use super::stripes::{Purpose, Subject};
-use super::{Action, DEADLINE, Event, Limits, Replicator, SendOutcome, VOUCH_DEADLINE};
+use super::survey::{Purpose, Subject};
 use crate::coding::stripe::{Slot, Stripe, Verdict};
+use crate::replicator::Replicator;
+use crate::replicator::calls::{Call, DEADLINE, VOUCH_DEADLINE};
+use crate::replicator::interface::action::{Action, Event, SendOutcome};
+use crate::replicator::interface::limits::Limits;
+use crate::replicator::interface::message::{MAX_DOTS, Question, Vouch};
+use crate::replicator::rules::{Claim, KeepReason};
 use crate::throttle::Pace;
 
 /// The maximum number of running jobs.
@@ -73,7 +75,7 @@ struct Job {
 
 /// The jobs of one node.
 #[derive(Debug, Default)]
-pub(super) struct StripeJobs {
+pub(crate) struct StripeJobs {
     limits: Limits,
     waiting: BTreeMap<ChunkId, WaitingJob>,
     /// The waiting jobs that are due. `delayed` has the others, ordered by due time.
@@ -90,7 +92,7 @@ pub(super) struct StripeJobs {
 }
 
 impl StripeJobs {
-    pub(super) fn new(limits: Limits) -> Self {
+    pub(crate) fn new(limits: Limits) -> Self {
         Self { limits, ..Self::default() }
     }
 
@@ -145,17 +147,17 @@ impl StripeJobs {
     }
 
     /// When the next delayed job is due.
-    pub(super) fn poll_timeout(&self) -> Option<Instant> {
+    pub(crate) fn poll_timeout(&self) -> Option<Instant> {
         self.delayed.first().map(|(due, _)| *due)
     }
 
     /// Whether no job is under way or due.
-    pub(super) fn is_idle(&self) -> bool {
+    pub(crate) fn is_idle(&self) -> bool {
         self.running.is_empty() && self.ready.is_empty()
     }
 
     /// The number of pieces that are being made.
-    pub(super) fn moving(&self) -> u64 {
+    pub(crate) fn moving(&self) -> u64 {
         let pieces = |job: &Job| if let Step::Making(targets) = &job.step { targets.len() as u64 } else { 0 };
         self.running.values().map(pieces).sum()
     }
@@ -163,7 +165,7 @@ impl StripeJobs {
 
 impl Replicator {
     /// Queues a job if a round's verdict gives this node work. Returns whether it does.
-    pub(super) fn plan_job(
+    pub(crate) fn plan_job(
         &mut self,
         now: Instant,
         subject: &Subject,
@@ -187,7 +189,7 @@ impl Replicator {
     }
 
     /// Queues a job that surveys and repairs the stripe of a piece.
-    pub(super) fn review(&mut self, now: Instant, piece: ChunkId) {
+    pub(crate) fn review(&mut self, now: Instant, piece: ChunkId) {
         let key = (0, 0, self.shuffled(&piece), piece.whole());
         self.mending.want(key, now, Subject::of(piece));
     }
@@ -215,7 +217,7 @@ impl Replicator {
     }
 
     /// Starts the jobs that are due.
-    pub(super) fn mend_some(&mut self, now: Instant) {
+    pub(crate) fn mend_some(&mut self, now: Instant) {
         while let Some((job, subject)) = self.mending.start(now) {
             self.survey_stripes(Purpose::Job(job), vec![subject]);
         }
@@ -226,7 +228,7 @@ impl Replicator {
     }
 
     /// A job's survey is complete.
-    pub(super) fn handle_job_survey(&mut self, now: Instant, number: u64, stripe: &Stripe) {
+    pub(crate) fn handle_job_survey(&mut self, now: Instant, number: u64, stripe: &Stripe) {
         self.mending.refusing.retain(|_, until| now < *until);
         self.mending.full.retain(|_, until| now < *until);
         let Some(job) = self.mending.running.get(&number) else { return };
@@ -290,7 +292,7 @@ impl Replicator {
     }
 
     /// Handles the results of a job's transfers, and surveys the stripe again.
-    pub(super) fn handle_job_sent(&mut self, now: Instant, number: u64, sent: &[SendOutcome]) {
+    pub(crate) fn handle_job_sent(&mut self, now: Instant, number: u64, sent: &[SendOutcome]) {
         let Some(job) = self.mending.running.get_mut(&number) else { return };
         let Step::Making(targets) = std::mem::replace(&mut job.step, Step::Surveying) else { return };
         job.attempts += 1;
@@ -319,7 +321,7 @@ impl Replicator {
     }
 
     /// Takes the references of a job's surplus piece, and asks each owner to adopt them and promise its own piece.
-    pub(super) fn handle_job_dots(&mut self, now: Instant, number: u64, dots: Option<Vec<Dot>>) {
+    pub(crate) fn handle_job_dots(&mut self, now: Instant, number: u64, dots: Option<Vec<Dot>>) {
         let Some(Job { step: Step::Reading(chunk, slots), .. }) = self.mending.running.get(&number) else {
             return;
         };
@@ -355,7 +357,7 @@ impl Replicator {
     }
 
     /// Handles an owner's promise or refusal.
-    pub(super) fn handle_job_promise(&mut self, now: Instant, number: u64, is_promised: bool) {
+    pub(crate) fn handle_job_promise(&mut self, now: Instant, number: u64, is_promised: bool) {
         let Some(Job { step: Step::Asking(claim, awaited), .. }) = self.mending.running.get_mut(&number)
         else {
             return;
@@ -372,7 +374,7 @@ impl Replicator {
     }
 
     /// The store has decided about a job's surplus piece.
-    pub(super) fn handle_job_release(&mut self, now: Instant, number: u64, result: Result<u64, KeepReason>) {
+    pub(crate) fn handle_job_release(&mut self, now: Instant, number: u64, result: Result<u64, KeepReason>) {
         let Some(job) = self.mending.running.get_mut(&number) else { return };
         let Step::Releasing(piece) = job.step else { return };
         match result {

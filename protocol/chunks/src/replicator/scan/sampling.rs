@@ -14,16 +14,16 @@
 
 use std::collections::BTreeSet;
 
-use super::holding::{Prefix, Summary};
+use crate::replicator::interface::holding::{Prefix, Summary};
 
 /// While a backlog shrinks, the sample is the limit divided by this.
 const BACKLOG_SHARE: u64 = 16;
 
 /// What the rounds have learned about the difference with one peer.
 #[derive(Debug, Default)]
-pub(super) struct SamplingState {
+pub(crate) struct SamplingState {
     /// How many of the common chunks the peer held when it last compared.
-    pub(super) peer_holds: u64,
+    pub(crate) peer_holds: u64,
     /// The chunks that the last doubling allowed.
     budget: u64,
     least_backlog: Option<u64>,

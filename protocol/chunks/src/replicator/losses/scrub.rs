@@ -7,8 +7,8 @@ use std::time::Duration;
 
 use kepler_types::time::Instant;
 
-use super::action::{Event, LastScrub, ScrubReport};
-use super::health::Scrub as Health;
+use crate::replicator::interface::action::{Event, LastScrub, ScrubReport};
+use crate::replicator::interface::health::Scrub as Health;
 
 /// The number of chunks hashed in one step.
 const STEP: usize = 16;
@@ -24,7 +24,7 @@ const RESTING_SHARE: u32 = 2;
 
 /// The paced pass over all chunks.
 #[derive(Debug, Default)]
-pub(super) struct Scrub {
+pub(crate) struct Scrub {
     interval: Duration,
     next: Instant,
     pass_began: Instant,
@@ -33,7 +33,7 @@ pub(super) struct Scrub {
     hurried: bool,
     restart: bool,
     under_way: bool,
-    pub(super) health: Health,
+    pub(crate) health: Health,
 }
 
 impl Scrub {

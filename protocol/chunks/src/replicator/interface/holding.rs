@@ -33,16 +33,16 @@ pub struct Holding {
     pub file: bool,
     /// Whether its last read failed. Its bytes stay on the disk, but it does not count as a copy.
     pub unreadable: bool,
-    /// Whether something may still refer to it: a reference that has not [ended](super::rules::Reference::has_ended),
+    /// Whether something may still refer to it: a reference that has not [ended](crate::replicator::rules::Reference::has_ended),
     /// or references that were lost with a database.
     pub kept: bool,
     /// Whether references may have been lost with a database.
     pub recovered: bool,
-    /// Whether one of its references is [lost](super::rules::Reference::Lost).
+    /// Whether one of its references is [lost](crate::replicator::rules::Reference::Lost).
     pub lost: bool,
     /// Whether a version that this node knows has a reference to it. Only then is its absence a loss.
     pub live: bool,
-    /// Whether one of its references is [unseen](super::rules::Reference::Unseen).
+    /// Whether one of its references is [unseen](crate::replicator::rules::Reference::Unseen).
     pub unseen: bool,
     /// Whether it is neither in the [sums](super::sums) nor in the queue of garbage.
     pub pending: bool,
@@ -144,7 +144,7 @@ pub const MAX_DEPTH: u8 = 3;
 pub struct Prefix {
     /// How many digits.
     #[n(0)]
-    pub(super) depth: u8,
+    pub(crate) depth: u8,
     /// The digits, as a number.
     #[n(1)]
     digits: u16,
@@ -178,7 +178,7 @@ pub struct Fingerprint {
 }
 
 impl Fingerprint {
-    pub(super) fn add(&mut self, count: u64, hash: u128) {
+    pub(crate) fn add(&mut self, count: u64, hash: u128) {
         let sum = self.sum().wrapping_add(hash);
         (self.high, self.low) = ((sum >> 64) as u64, sum as u64);
         self.count = self.count.wrapping_add(count);
@@ -190,7 +190,7 @@ impl Fingerprint {
 }
 
 /// All shards of a stripe have the same hash, so that their owners can compare them.
-pub(super) fn hash_of(chunk: &ChunkId, references: u64) -> u128 {
+pub(crate) fn hash_of(chunk: &ChunkId, references: u64) -> u128 {
     let mut hash = Sha256::new()
         .chain_update([chunk.codec() as u8])
         .chain_update(chunk.digest())
@@ -217,7 +217,7 @@ impl Summary {
     }
 
     /// Counts chunks of the leaf of `key` by their fingerprint.
-    pub(super) fn add_all(&mut self, key: u64, chunks: Fingerprint) {
+    pub(crate) fn add_all(&mut self, key: u64, chunks: Fingerprint) {
         let leaf = Prefix::of(key, MAX_DEPTH);
         self.leaves.entry(leaf.digits.into()).or_default().add(chunks.count, chunks.sum());
     }

@@ -6,17 +6,16 @@
 //! A node is *filled* once a search under the current roster finds a piece of every chunk that it owns. Until then it
 //! searches whenever the absent members change, and reports the chunks that the others cannot supply.
 
-use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
-use kepler_api::MAX_LISTED;
-use kepler_types::chunk::ChunkId;
-use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
-use minicbor::{Decode, Encode};
 
-use super::health::Health;
-use super::rules::Databases;
+use crate::replicator::interface::health::Health;
+use crate::replicator::interface::search::{
+    FillStage, SearchGoal, SearchRecord, SearchReport, SearchRequest,
+};
+use crate::replicator::placement::rings::Absences;
+use crate::replicator::rules::Databases;
 
 /// The wait after a search that failed.
 const RETRY: Duration = Duration::from_secs(30);
@@ -31,77 +30,6 @@ const LONGEST_PAUSE_IN_OUTAGE: Duration = Duration::from_secs(600);
 /// A pause is at least this many times as long as the search before it.
 const PAUSE_FACTOR: u32 = 10;
 
-/// How far a member that is not filled yet has checked its chunks.
-#[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
-#[cbor(index_only)]
-pub enum FillStage {
-    /// It may lack chunks, and reports those that only the absent members have.
-    #[n(0)]
-    Receiving,
-    /// It has yet to search without the absent members.
-    #[n(1)]
-    Searching,
-}
-
-/// What a node stores of its last complete search.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SearchRecord {
-    /// The members' databases at that time.
-    pub members: Databases,
-    /// The number of the roster under which the node was filled, or 0 if it was not.
-    pub filled_under: u64,
-}
-
-/// What a search is to find out.
-#[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum SearchGoal {
-    /// Whether this node lacks any chunk. The search may end at the first.
-    Fill,
-    /// Also which of those chunks the reachable members cannot supply.
-    Reach,
-    /// The same, after the members' databases have changed. Those chunks may be lost for good, so they are recorded as
-    /// needed, and reported with [`Input::Lost`](super::Input::Lost).
-    Losses,
-}
-
-/// A search for the executor.
-#[derive(Clone, Debug, PartialEq, Eq)]
-pub struct SearchRequest {
-    /// What to find out.
-    pub goal: SearchGoal,
-    members: Databases,
-    roster: u64,
-}
-
-impl SearchRequest {
-    /// What to store once this search has ended with `report`.
-    pub fn record(&self, report: &SearchReport) -> SearchRecord {
-        let filled_under = if report.lacks_chunks { 0 } else { self.roster };
-        SearchRecord { members: self.members.clone(), filled_under }
-    }
-}
-
-/// What a search has found.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct SearchReport {
-    /// Whether this node has no piece of a chunk that it owns, or an unreadable manifest may hide such a chunk.
-    pub lacks_chunks: bool,
-    unreachable: BTreeSet<ChunkId>,
-}
-
-impl SearchReport {
-    /// Adds a chunk that the reachable members cannot supply. Only the first [`MAX_LISTED`] are kept.
-    pub fn add_unreachable(&mut self, chunk: ChunkId) {
-        self.lacks_chunks = true;
-        if self.unreachable.len() < MAX_LISTED {
-            self.unreachable.insert(chunk);
-        }
-    }
-}
-
-/// The other members that are off the ring, each with whether it is reachable all the same.
-pub(super) type Absences = BTreeMap<NodeId, bool>;
-
 #[derive(Debug)]
 struct RunningSearch {
     request: SearchRequest,
@@ -111,8 +39,8 @@ struct RunningSearch {
 
 /// When this node searches, and what it has found.
 #[derive(Debug, Default)]
-pub(super) struct Search {
-    pub(super) record: SearchRecord,
+pub(crate) struct Search {
+    pub(crate) record: SearchRecord,
     members: Databases,
     roster: u64,
     absences: Absences,
@@ -224,7 +152,7 @@ impl Search {
 
 #[cfg(test)]
 mod tests {
-    use kepler_types::chunk::Codec;
+    use kepler_types::chunk::{ChunkId, Codec};
     use kepler_types::identity::DatabaseId;
 
     use super::SearchGoal::{Fill, Losses, Reach};

@@ -1,4 +1,4 @@
-//! Which chunks a pass reads, and which it lets the store settle. [`sums`](super::sums) explains the terms.
+//! Which chunks a pass reads, and which it lets the store settle. [`sums`](crate::replicator::interface::sums) explains the terms.
 //!
 //! Beside the pending chunks, a pass reads the leaves that differ from a peer's, and those with a range that no longer belongs
 //! here. It reads everything only when files may have vanished, when the node leaves, or when an operator asks.
@@ -10,18 +10,19 @@ use kepler_types::planted::Bug;
 use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 
-use super::dispatch::Call;
-use super::holding::{Holding, MAX_DEPTH, Note, Prefix};
-use super::message::Item;
-use super::sums::{KeyRange, PassScope, Sums, form_of};
-use super::{Action, Replicator};
+use crate::replicator::Replicator;
+use crate::replicator::calls::Call;
+use crate::replicator::interface::action::Action;
+use crate::replicator::interface::holding::{Holding, MAX_DEPTH, Note, Prefix};
+use crate::replicator::interface::message::Item;
+use crate::replicator::interface::sums::{KeyRange, PassScope, Sums, form_of};
 
 /// At most one chunk in this many is kept pending for peers, because every pass reads them all.
 const PENDING_SHARE: u64 = 32;
 
 impl Replicator {
     /// Asks for the sums of a pass that has begun. Surveys of the pass before end first, because they may settle shards.
-    pub(super) fn ask_for_sums(&mut self) {
+    pub(crate) fn ask_for_sums(&mut self) {
         if self.stripes.is_idle() && std::mem::take(&mut self.pass.needs_sums) {
             let cuts = self.rings.cuts();
             let may_prune = self.ready && self.may_delete();
@@ -31,7 +32,7 @@ impl Replicator {
 
     /// Chooses the scope of the pass, counts the ranges outside it, and reads the first page. A store without sums, such as
     /// one on a full disk, is read in full.
-    pub(super) fn handle_sums(&mut self, now: Instant, sums: Option<Sums>) {
+    pub(crate) fn handle_sums(&mut self, now: Instant, sums: Option<Sums>) {
         if let Some(sums) = &sums {
             self.scrub.counted(now, sums.chunks);
         }
@@ -88,7 +89,7 @@ impl Replicator {
     }
 
     /// Notes whether later passes must read a chunk. A shard that is needed settles only by a survey of its stripe.
-    pub(super) fn settle(&self, holding: &Holding, note: &mut Note) {
+    pub(crate) fn settle(&self, holding: &Holding, note: &mut Note) {
         let Holding { chunk, references, pending, .. } = *holding;
         if self.is_at_rest(holding) {
             if pending && chunk.shard().is_none() && !self.pass.keeps_pending {
@@ -104,7 +105,7 @@ impl Replicator {
     }
 
     /// Whether a piece is needed, readable and in place, and only a change in the store can alter its references' digest.
-    pub(super) fn is_at_rest(&self, holding: &Holding) -> bool {
+    pub(crate) fn is_at_rest(&self, holding: &Holding) -> bool {
         let is_certain = holding.live && !holding.unseen && !holding.lost && !holding.recovered;
         is_certain && holding.file && holding.unreferenced_for.is_none() && self.belongs_here(holding)
     }

@@ -10,15 +10,16 @@ use std::time::Duration;
 
 use kepler_types::time::Instant;
 
-use super::dispatch::Call;
-use super::{Action, Replicator};
+use crate::replicator::Replicator;
+use crate::replicator::calls::Call;
+use crate::replicator::interface::action::Action;
 
 /// The wait after a walk that failed.
 const RETRY: Duration = Duration::from_secs(30);
 
 /// When the versions are walked for the chunks in doubt.
 #[derive(Debug, Default)]
-pub(super) struct Doubts {
+pub(crate) struct Doubts {
     /// Whether an unreadable chunk in doubt waits for a walk.
     is_wanted: bool,
     under_way: Option<Walk>,
@@ -81,19 +82,29 @@ impl Doubts {
 
 impl Replicator {
     /// Begins a walk, if one is due. A catalog that is not ready may lack versions.
-    pub(super) fn start_reference_walk(&mut self, now: Instant) {
+    pub(crate) fn start_reference_walk(&mut self, now: Instant) {
         if self.ready && self.doubts.begin(now) {
             self.act(Call::Refer, |id| Action::Refer { id });
         }
     }
 
     /// A walk has ended. The chunks that it was for are judged again, with the references that it recorded.
-    pub(super) fn handle_reference_walk(&mut self, now: Instant, is_complete: bool) {
+    pub(crate) fn handle_reference_walk(&mut self, now: Instant, is_complete: bool) {
         if self.doubts.may_hide_loss() {
             self.fetches.retry_unneeded(now);
             self.rounds.invalidate(now);
         }
         self.doubts.end(now, is_complete);
+    }
+
+    /// Rebuilds lost references once all members have been up for an interval. An absent member may be the only one that
+    /// knows a version. References of running uploads are in no catalog, and the other owners send them within an interval.
+    pub(crate) fn recount(&mut self, now: Instant) {
+        let whole = self.rings.is_whole_for(now, self.config.inventory_interval);
+        if self.ready && whole && !self.recounting {
+            self.recounting = true;
+            self.act(Call::Recount, |id| Action::Recount { id });
+        }
     }
 }
 

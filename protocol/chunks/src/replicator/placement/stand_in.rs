@@ -9,14 +9,14 @@ use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 
-use super::Replicator;
-use super::holding::Holding;
+use crate::replicator::Replicator;
+use crate::replicator::interface::holding::Holding;
 
 /// Pieces that are still out of place this long after the last outage wait for a full owner, and may stay for good.
 const HANDED_BACK_WITHIN: Duration = Duration::from_secs(24 * 3_600);
 
 /// Whether the other members can take the places of `absent`.
-pub(super) fn can_replace(roster: &Roster, absent: &BTreeSet<NodeId>) -> bool {
+pub(crate) fn can_replace(roster: &Roster, absent: &BTreeSet<NodeId>) -> bool {
     // If every member owns every chunk, repair has nothing to hand over.
     if absent.is_empty() || roster.members.len() <= roster.pieces() {
         return true;
@@ -55,7 +55,7 @@ impl Replicator {
     }
 
     /// Counts a piece that other members own, or a copy that a write stored in place of shards.
-    pub(super) fn count_stand_in(&mut self, holding: &Holding, is_mine: bool) {
+    pub(crate) fn count_stand_in(&mut self, holding: &Holding, is_mine: bool) {
         let is_uncoded = holding.chunk.shard().is_none() && self.rings.is_striped(holding);
         if holding.file && (!is_mine || is_uncoded) {
             self.pass.counting.stand_in_bytes += holding.size;

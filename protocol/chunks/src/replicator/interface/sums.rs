@@ -100,7 +100,7 @@ impl Cuts {
     }
 
     /// These cuts and those of another ring.
-    pub(super) fn and(self, ring: &Ring) -> Self {
+    pub(crate) fn and(self, ring: &Ring) -> Self {
         let mut positions: Vec<u64> = [self.0, Self::of(ring).0].concat();
         positions.sort();
         positions.dedup();
@@ -122,28 +122,28 @@ impl Cuts {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct KeyRange {
     #[n(0)]
-    pub(super) first: u64,
+    pub(crate) first: u64,
     #[n(1)]
     last: u64,
     /// See [`form_of`].
     #[n(2)]
-    pub(super) form: Option<Redundancy>,
+    pub(crate) form: Option<Redundancy>,
     #[n(3)]
-    pub(super) fingerprint: Fingerprint,
+    pub(crate) fingerprint: Fingerprint,
     #[n(4)]
-    pub(super) bytes: u64,
+    pub(crate) bytes: u64,
 }
 
 impl KeyRange {
     /// An id that has the owners of the range's chunks.
-    pub(super) fn example(&self) -> ChunkId {
+    pub(crate) fn example(&self) -> ChunkId {
         let scheme = self.form.and_then(Redundancy::scheme);
         id_at(Codec::Raw, self.first).piece(scheme.and_then(|scheme| scheme.shard(0)))
     }
 }
 
 /// How a piece is stored; `None` for a chunk that is never coded.
-pub(super) fn form_of(piece: &ChunkId, size: u64) -> Option<Redundancy> {
+pub(crate) fn form_of(piece: &ChunkId, size: u64) -> Option<Redundancy> {
     (piece.shard().is_some() || is_codable(piece, size)).then(|| Redundancy::of(piece.shard()))
 }
 

@@ -10,82 +10,80 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 
-use super::dispatch::{Call, List};
-use super::holding::{Holding, Note, Page, Surplus};
-use super::message::Item;
-use super::sums::PassScope;
-use super::survey::Sheet;
-use super::{Action, Event, Replicator};
-
-/// The most passes that grace periods cause within the length of one.
-const PASSES_PER_GRACE: u32 = 4;
+use crate::replicator::Replicator;
+use crate::replicator::calls::{Call, List};
+use crate::replicator::copies::survey::Sheet;
+use crate::replicator::interface::action::{Action, Event};
+use crate::replicator::interface::holding::{Holding, Note, Page};
+use crate::replicator::interface::message::Item;
+use crate::replicator::interface::sums::PassScope;
 
 /// What a pass over the disk has counted.
 #[derive(Clone, Copy, Debug, Default)]
-pub(super) struct Counts {
-    pub(super) kept: u64,
-    pub(super) surplus: u64,
+pub(crate) struct Counts {
+    pub(crate) kept: u64,
+    pub(crate) surplus: u64,
     /// See [`Replicator::stand_in_bytes`].
-    pub(super) stand_in_bytes: u64,
+    pub(crate) stand_in_bytes: u64,
     /// The epoch of the rings when the pass began.
-    pub(super) epoch: Option<u64>,
+    pub(crate) epoch: Option<u64>,
     /// Pieces that are needed and marked as unreadable.
-    pub(super) unreadable: u64,
+    pub(crate) unreadable: u64,
     /// Whether a piece that is needed has no readable file.
     has_missing: bool,
     /// Whether a disk changed during the pass, which may then have missed its chunks.
     is_outdated: bool,
-    pub(super) awaited: Awaited,
+    pub(crate) awaited: Awaited,
     /// Whether any chunk may have lost references with a database.
-    pub(super) recovered: bool,
+    pub(crate) recovered: bool,
     /// When the earliest grace period of these chunks ends.
-    pub(super) grace_over: Option<Instant>,
+    pub(crate) grace_over: Option<Instant>,
 }
 
 /// The pass under way, and what the last one found.
 #[derive(Debug, Default)]
-pub(super) struct Pass {
-    pub(super) counting: Counts,
-    pub(super) counted: Counts,
+pub(crate) struct Pass {
+    pub(crate) counting: Counts,
+    pub(crate) counted: Counts,
     /// Whether it has begun, and has yet to ask for the sums.
-    pub(super) needs_sums: bool,
+    pub(crate) needs_sums: bool,
     /// The key prefixes in which it reads settled chunks too.
-    pub(super) scope: PassScope,
+    pub(crate) scope: PassScope,
     /// Whether it looks for the files of all chunks.
-    pub(super) reads_all: bool,
+    pub(crate) reads_all: bool,
     /// Whether the next pass must do so.
-    pub(super) must_read_all: bool,
+    pub(crate) must_read_all: bool,
     /// Whether it leaves copies pending that a peer may have missed.
-    pub(super) keeps_pending: bool,
+    pub(crate) keeps_pending: bool,
     /// The next batch of chunks to survey.
     sheet: Sheet,
     /// The last chunk that was processed.
-    pub(super) last: Option<ChunkId>,
+    pub(crate) last: Option<ChunkId>,
     /// The chunk of the last piece of a stripe that had its file.
-    pub(super) last_stripe: Option<ChunkId>,
+    pub(crate) last_stripe: Option<ChunkId>,
     /// The cursor at which the pass resumes once fewer surveys are outstanding.
     held_back: Option<ChunkId>,
     /// Whether this node is leaving, and the last pass found nothing left to hand off.
-    pub(super) drained: bool,
+    pub(crate) drained: bool,
     /// The store gave no sums, so only this pass can tell the scrub how many chunks there are.
-    pub(super) lacks_sums: bool,
+    pub(crate) lacks_sums: bool,
 }
 
 impl Pass {
     /// A disk has changed, so only the next pass can show that all is handed off.
-    pub(super) const fn outdate(&mut self) {
+    pub(crate) const fn outdate(&mut self) {
         (self.drained, self.counting.is_outdated) = (false, true);
     }
 
     /// Uncounts a released copy. `counted` says whether the current pass had already counted it.
-    pub(super) fn released(&mut self, counted: bool) {
+    pub(crate) fn released(&mut self, counted: bool) {
         self.counted.surplus = self.counted.surplus.saturating_sub(1);
         self.counting.surplus = self.counting.surplus.saturating_sub(u64::from(counted));
     }
 }
 
 impl Replicator {
-    pub(super) fn begin_pass(&mut self) {
+    pub(crate) fn begin_pass(&mut self) {
         (self.pass.counting, self.pass.last, self.pass.last_stripe) = Default::default();
         self.pass.counting.epoch = Some(self.rings.epoch());
         self.fetches.begin_pass();
@@ -100,7 +98,7 @@ impl Replicator {
     }
 
     /// Requests a page of the local inventory.
-    pub(super) fn request_page(&mut self, purpose: Call, after: Option<ChunkId>) {
+    pub(crate) fn request_page(&mut self, purpose: Call, after: Option<ChunkId>) {
         let mut scope = self.pass.scope.clone();
         if matches!(purpose, Call::LeftOut) {
             scope.widen(self.rounds.listed());
@@ -109,7 +107,7 @@ impl Replicator {
     }
 
     /// Resumes a paused pass once few enough surveys are outstanding.
-    pub(super) fn continue_pass(&mut self) {
+    pub(crate) fn continue_pass(&mut self) {
         if !self.awaits_answers()
             && let Some(last) = self.pass.held_back.take()
         {
@@ -121,7 +119,7 @@ impl Replicator {
         self.survey.is_busy() || self.stripes.is_busy()
     }
 
-    pub(super) fn handle_page(&mut self, now: Instant, page: Option<Page>) {
+    pub(crate) fn handle_page(&mut self, now: Instant, page: Option<Page>) {
         let Some(page) = page else {
             self.pass.must_read_all |= self.pass.reads_all;
             return self.rounds.fail(now);
@@ -222,7 +220,7 @@ impl Replicator {
     }
 
     /// Counts `chunks` that have the owners of `chunk`, if repair waits for one of them and this node is the first live one.
-    pub(super) fn count_awaited(&mut self, chunk: &ChunkId, chunks: u64, bytes: u64) {
+    pub(crate) fn count_awaited(&mut self, chunk: &ChunkId, chunks: u64, bytes: u64) {
         if !self.rings.awaits_any() || !self.rings.leads(chunk) {
             return;
         }
@@ -238,19 +236,8 @@ impl Replicator {
         }
     }
 
-    /// Queues an unreferenced chunk for garbage collection if its grace period has ended. Returns `false` on overflow.
-    pub(super) fn collect(&mut self, holding: &Holding) -> bool {
-        holding.kept || !self.is_past_gc_grace(holding) || self.collection.candidate(holding.chunk)
-    }
-
-    /// Whether a chunk has been unreferenced for its whole grace period.
-    pub(super) fn is_past_gc_grace(&self, holding: &Holding) -> bool {
-        let grace = self.config.gc_grace.of(holding.lost);
-        holding.unreferenced_for.is_some_and(|waited| waited >= grace || Bug::NoGcGrace.is_planted())
-    }
-
     /// Starts the repair of a piece that was found missing locally. If the queue is full, the next round finds it again.
-    pub(super) fn handle_lost(&mut self, now: Instant, chunk: ChunkId) {
+    pub(crate) fn handle_lost(&mut self, now: Instant, chunk: ChunkId) {
         self.rechecks.hurry(now);
         // Other files are probably missing too.
         self.pass.must_read_all = true;
@@ -266,73 +253,6 @@ impl Replicator {
     fn process_surplus(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
         if !self.release(now, holding, note) {
             self.resume.mark_overflow(List::Releases, self.pass.last);
-        }
-    }
-
-    /// Queues a surplus copy for release if its grace period has ended. Returns `false` on overflow.
-    pub(super) fn release(&mut self, now: Instant, holding: &Holding, note: &mut Note) -> bool {
-        !self.is_past_grace(now, holding, note)
-            || self.rings.present_owners(&holding.chunk).len() < self.rings.promises_needed()
-            || self.releases.candidate(holding.chunk, holding.size)
-    }
-
-    /// Whether the handoff grace period of a surplus copy or shard has ended. Starts the period if necessary.
-    pub(super) fn is_past_grace(&mut self, now: Instant, holding: &Holding, note: &mut Note) -> bool {
-        let chunk = holding.chunk;
-        if holding.lost && !holding.kept && !self.is_past_gc_grace(holding) {
-            // It is kept in case a removed member returns. A release would make the owners keep their copies just as long.
-            return false;
-        }
-        let owners = self.rings.present_owners(&chunk);
-        let same = |surplus: &&Surplus| surplus.owners == owners || Bug::GraceNotReset.is_planted();
-        let known = holding.surplus.as_ref().filter(same).map(|surplus| surplus.held_for);
-        if known.is_none() {
-            note.surplus.push((chunk, owners.clone()));
-        }
-        if !self.rings.is_leaving() {
-            let waited = known.unwrap_or_default();
-            if waited < self.config.handoff_grace {
-                let wait = self.config.handoff_grace.saturating_sub(waited);
-                self.schedule_grace_end(now, wait.max(self.shortest_wait(self.config.handoff_grace)));
-                return false;
-            }
-            let after = self.rings.grace_after_death(now, &owners);
-            if let Some(at) = after.filter(|_| !Bug::GraceNotReset.is_planted()) {
-                self.schedule_grace_end(now, at.since(now));
-                return false;
-            }
-        }
-        true
-    }
-
-    /// Schedules a pass for garbage that can be collected after `wait`.
-    pub(super) fn schedule_collection(&mut self, now: Instant, wait: Duration) {
-        self.schedule_grace_end(now, wait.max(self.shortest_wait(self.config.gc_grace.ended)));
-    }
-
-    /// The shortest time until the end of a `grace` period causes a pass. During steady saves each pass starts new periods, so
-    /// without this limit the passes would multiply.
-    fn shortest_wait(&self, grace: Duration) -> Duration {
-        (grace / PASSES_PER_GRACE).min(self.config.inventory_interval)
-    }
-
-    /// Schedules a pass for when a grace period ends, after `wait`.
-    fn schedule_grace_end(&mut self, now: Instant, wait: Duration) {
-        let at = now + wait;
-        if !self.rounds.is_reading() {
-            // This page refills the release queue outside a pass, so no end of a pass will schedule the next one.
-            self.rounds.grace_over(now, at);
-        }
-        self.pass.counting.grace_over = Some(self.pass.counting.grace_over.map_or(at, |first| first.min(at)));
-    }
-
-    /// Rebuilds lost references once all members have been up for an interval. An absent member may be the only one that
-    /// knows a version. References of running uploads are in no catalog, and the other owners send them within an interval.
-    fn recount(&mut self, now: Instant) {
-        let whole = self.rings.is_whole_for(now, self.config.inventory_interval);
-        if self.ready && whole && !self.recounting {
-            self.recounting = true;
-            self.act(Call::Recount, |id| Action::Recount { id });
         }
     }
 

@@ -2,9 +2,6 @@
 //!
 //! Each scan reads the inventory page by page until its queue is full again. So all overflow costs one more read of the
 //! inventory in total, instead of one for each time that the queue fills.
-//!
-//! Missing replicas that do not fit are counted meanwhile, so that health never under-reports. A new round counts them again.
-//! Until that round ends, the count of the previous one still applies.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -13,14 +10,15 @@ use kepler_types::node_id::NodeId;
 use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 
-use super::dispatch::{Call, List, SheetId};
-use super::holding::{Holding, Note, Page};
-use super::survey::{Lack, OwnerAnswers, Sheet};
-use super::{Action, Replicator};
+use crate::replicator::Replicator;
+use crate::replicator::calls::{Call, List, SheetId};
+use crate::replicator::copies::survey::{OwnerAnswers, Sheet};
+use crate::replicator::interface::action::Action;
+use crate::replicator::interface::holding::{Holding, Note, Page};
 
 /// The cursor of the scan that refills a queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) enum Place {
+pub(crate) enum Place {
     /// The queue has not overflowed.
     #[default]
     Nowhere,
@@ -43,7 +41,7 @@ impl Place {
 
 /// The refill cursors of all queues.
 #[derive(Debug, Default)]
-pub(super) struct Resume {
+pub(crate) struct Resume {
     copies: Place,
     /// Whether the scan looks only for chunks with a single replica, which go first.
     single: bool,
@@ -61,7 +59,7 @@ impl Resume {
     }
 
     /// Records that a queue overflowed after this chunk. An earlier cursor is kept.
-    pub(super) fn mark_overflow(&mut self, list: List, after: Option<ChunkId>) {
+    pub(crate) fn mark_overflow(&mut self, list: List, after: Option<ChunkId>) {
         let place = self.place(list);
         if *place == Place::Nowhere {
             *place = Place::Waits(after);
@@ -69,12 +67,12 @@ impl Resume {
     }
 
     /// Drops the repair queue's cursor, because a listing pass finds the missing replicas again.
-    pub(super) fn reset_repair_cursor(&mut self) {
+    pub(crate) fn reset_repair_cursor(&mut self) {
         (self.copies, self.asked) = (Place::Nowhere, None);
     }
 
     /// Drops the other cursors, and a failed one, because a new pass finds that work again.
-    pub(super) fn reset_other_cursors(&mut self) {
+    pub(crate) fn reset_other_cursors(&mut self) {
         self.lists.clear();
         if self.copies == Place::Failed {
             self.copies = Place::Nowhere;
@@ -82,33 +80,33 @@ impl Resume {
     }
 
     /// Fails the scan if an owner did not answer the survey of its sheet.
-    pub(super) fn missed(&mut self, sheet: SheetId) {
+    pub(crate) fn missed(&mut self, sheet: SheetId) {
         if self.asked.is_some_and(|(asked, _)| asked == sheet) {
             self.copies = Place::Failed;
         }
     }
 
     /// Records a delivered replica, which overrides the owner's earlier reply to the survey.
-    pub(super) fn copied(&mut self, chunk: ChunkId, to: NodeId) {
+    pub(crate) fn copied(&mut self, chunk: ChunkId, to: NodeId) {
         if self.asked.is_some() {
             self.came.insert((chunk, to));
         }
     }
 
     /// Whether a scan for overflowed replicas is open.
-    pub(super) fn is_refilling(&self) -> bool {
+    pub(crate) fn is_refilling(&self) -> bool {
         self.copies != Place::Nowhere
     }
 
     /// Whether that scan continues without a new round.
-    pub(super) fn is_refill_running(&self) -> bool {
+    pub(crate) fn is_refill_running(&self) -> bool {
         self.is_refilling() && self.copies != Place::Failed
     }
 }
 
 impl Replicator {
     /// Resumes the scan of every queue that has room again.
-    pub(super) fn resume(&mut self) {
+    pub(crate) fn resume(&mut self) {
         if Bug::FullListWaits.is_planted() {
             return;
         }
@@ -139,7 +137,7 @@ impl Replicator {
     }
 
     /// Refills a queue from a page.
-    pub(super) fn refill_queue(&mut self, now: Instant, list: List, page: Option<Page>) {
+    pub(crate) fn refill_queue(&mut self, now: Instant, list: List, page: Option<Page>) {
         if page.is_none() {
             self.rounds.retry_later(now);
         }
@@ -164,7 +162,7 @@ impl Replicator {
     }
 
     /// Surveys a page to find the missing replicas that overflowed the repair queue.
-    pub(super) fn survey_overflow(&mut self, now: Instant, page: Option<Page>) {
+    pub(crate) fn survey_overflow(&mut self, now: Instant, page: Option<Page>) {
         if page.is_none() {
             self.rounds.retry_later(now);
         }
@@ -195,7 +193,7 @@ impl Replicator {
     }
 
     /// Refills the repair queue from a completed survey. Returns `false` if the sheet does not belong to the refill scan.
-    pub(super) fn refill_repair_queue(
+    pub(crate) fn refill_repair_queue(
         &mut self,
         now: Instant,
         sheet: SheetId,
@@ -252,131 +250,4 @@ fn take_until_full(
         before = Some(holding.chunk);
     }
     if page.more { Place::Waits(before) } else { Place::Nowhere }
-}
-
-/// Counts of repair work that is not in the queue.
-#[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(super) struct Amount {
-    /// Chunks for which an owner lacks the replica or only references.
-    all: u64,
-    pub(super) chunks: u64,
-    /// Chunks that have a single replica.
-    pub(super) single: u64,
-    /// The total bytes of the missing replicas.
-    pub(super) bytes: u64,
-}
-
-impl Amount {
-    /// The work for one chunk that `owners` owners lack.
-    pub fn of(lack: Lack, owners: usize, single: bool) -> Self {
-        match lack {
-            Lack::Chunk(size) => {
-                let bytes = size.saturating_mul(owners as u64);
-                Self { all: 1, chunks: 1, single: u64::from(single), bytes }
-            }
-            Lack::References(_) => Self { all: 1, ..Self::default() },
-        }
-    }
-
-    /// Combines two amounts field by field.
-    fn with(self, other: Self, join: fn(u64, u64) -> u64) -> Self {
-        Self {
-            all: join(self.all, other.all),
-            chunks: join(self.chunks, other.chunks),
-            single: join(self.single, other.single),
-            bytes: join(self.bytes, other.bytes),
-        }
-    }
-
-    fn and(self, other: Self) -> Self {
-        self.with(other, u64::saturating_add)
-    }
-}
-
-/// The repair work that the current and the previous round could not keep in the queue.
-#[derive(Debug, Default)]
-pub(super) struct Overflow {
-    /// Work that did not fit.
-    left_out: Amount,
-    left_out_before: Amount,
-    /// Work that ran out of retries.
-    given_up: Amount,
-    given_up_before: Amount,
-    /// Work whose receiver has no room.
-    refused: Amount,
-    refused_before: Amount,
-}
-
-impl Overflow {
-    /// Counts work that did not fit.
-    pub fn leave_out(&mut self, mut more: Amount) {
-        if Bug::HealthReportsItsList.is_planted() {
-            (more.chunks, more.single) = (0, 0);
-        }
-        self.left_out = self.left_out.and(more);
-    }
-
-    /// Counts work that ran out of retries.
-    pub fn give_up(&mut self, more: Amount) {
-        self.given_up = self.given_up.and(more);
-    }
-
-    /// Counts work whose receiver has no room.
-    pub fn refuse(&mut self, more: Amount) {
-        self.refused = self.refused.and(more);
-    }
-
-    /// Uncounts work that has now been queued.
-    pub fn take_up(&mut self, one: Amount) {
-        self.left_out = self.left_out.with(one, u64::saturating_sub);
-        self.left_out_before = self.left_out_before.with(one, u64::saturating_sub);
-    }
-
-    /// Resets the overflow counts after a complete scan. With `single`, the scan covered only single replicas.
-    pub fn found_again(&mut self, single: bool) {
-        if single {
-            (self.left_out.single, self.left_out_before.single) = (0, 0);
-        } else {
-            (self.left_out, self.left_out_before) = Default::default();
-        }
-    }
-
-    /// Starts the counts of a new round, which finds the overflow again.
-    pub fn begin_round(&mut self) {
-        // The previous round may have been aborted.
-        self.end_round(false);
-        self.left_out_before = std::mem::take(&mut self.left_out);
-        self.given_up_before = std::mem::take(&mut self.given_up);
-        self.refused_before = std::mem::take(&mut self.refused);
-    }
-
-    /// Ends a round. Unless it was `whole`, the counts of the previous round still apply.
-    pub fn end_round(&mut self, whole: bool) {
-        let (left_out, given_up) =
-            (std::mem::take(&mut self.left_out_before), std::mem::take(&mut self.given_up_before));
-        let refused = std::mem::take(&mut self.refused_before);
-        if !whole {
-            self.refused = self.refused.with(refused, u64::max);
-            self.left_out = self.left_out.with(left_out, u64::max);
-            self.given_up = self.given_up.and(given_up);
-        }
-    }
-
-    /// Whether the queue overflowed in this round.
-    pub const fn any(&self) -> bool {
-        self.left_out.all > 0
-    }
-
-    /// Whether the overflow includes chunks with a single replica.
-    pub const fn any_single(&self) -> bool {
-        self.left_out.single > 0
-    }
-
-    /// All work that this node must do and that is not in the queue.
-    pub fn count(&self) -> Amount {
-        // Until this round has caught up, the count of the previous round is more accurate.
-        let left_out = self.left_out.with(self.left_out_before, u64::max);
-        let refused = self.refused.with(self.refused_before, u64::max);
-        left_out.and(refused).and(self.given_up).and(self.given_up_before)
-    }
 }

@@ -11,10 +11,10 @@ use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 
-use super::holding::{Fingerprint, MAX_DEPTH, Prefix, Summary};
-use super::message::{Answer, Compare, Item, MAX_FINGERPRINTS, Range};
 use super::sampling::SamplingState;
-use super::sums::KeyRange;
+use crate::replicator::interface::holding::{Fingerprint, MAX_DEPTH, Prefix, Summary};
+use crate::replicator::interface::message::{Answer, Compare, Item, MAX_FINGERPRINTS, Range};
+use crate::replicator::interface::sums::KeyRange;
 
 /// A differing range with at most this many chunks is listed without descending further.
 const SMALL: u64 = 16;
@@ -85,7 +85,7 @@ struct Descent {
 
 /// The rounds of one node.
 #[derive(Debug, Default)]
-pub(super) struct Rounds {
+pub(crate) struct Rounds {
     interval: Duration,
     pass: Option<Pass>,
     counted: Option<CompletedPass>,
@@ -95,7 +95,7 @@ pub(super) struct Rounds {
     differing: BTreeMap<NodeId, BTreeSet<Prefix>>,
     /// What was listed for each peer by the last pass that listed anything.
     listed: Differences,
-    /// See [`Limits::listed_at_once`](super::Limits::listed_at_once).
+    /// See [`Limits::listed_at_once`](crate::replicator::Limits::listed_at_once).
     listed_at_once: u64,
     samplings: BTreeMap<NodeId, SamplingState>,
     /// A sample has shown that everything must be listed, so the next round does not wait.
@@ -105,24 +105,24 @@ pub(super) struct Rounds {
     last: Instant,
     /// Whether `overflow` is refilling the repair queue. That scan finds the same work as a round, and each round restarts it.
     /// So until it ends, rounds start only at the regular interval.
-    pub(super) held: bool,
+    pub(crate) held: bool,
     backoff: Duration,
     /// The peers that received replicas from this node, and have not shown a matching root fingerprint since.
-    pub(super) filled: BTreeSet<NodeId>,
+    pub(crate) filled: BTreeSet<NodeId>,
     /// When peers that are not on the ring first asked to compare.
     returning: BTreeMap<NodeId, Instant>,
     /// The peers that did not answer in this round.
     missed: BTreeSet<NodeId>,
     /// Whether the last round ran to its end, and no other has begun.
-    pub(super) ended: bool,
+    pub(crate) ended: bool,
     /// Whether this round left work unfinished.
     undone: bool,
     /// Whether a receiver had no room since the last round began. The next round then does not reset the backoff.
-    pub(super) lacked_room: bool,
+    pub(crate) lacked_room: bool,
     /// Whether this round may have overlooked missing replicas.
     unsure: bool,
     /// Since when a complete round is outstanding; `None` once one has succeeded after the last change of the rings.
-    pub(super) incomplete: Option<Instant>,
+    pub(crate) incomplete: Option<Instant>,
     took: Duration,
 }
 

@@ -14,9 +14,9 @@ pub use kepler_types::wire::Unreachable;
 use super::holding::{Need, Note, Page};
 use super::limits::Limits;
 use super::message::{Answer, Holds, Item, Question, StripeReport, Vouch};
-use super::rules::{Claim, GcGrace, KeepReason, PROMISE};
 use super::search::{SearchRecord, SearchReport, SearchRequest};
 use super::sums::{Cuts, PassScope, Sums};
+use crate::replicator::rules::{Claim, GcGrace, KeepReason, PROMISE};
 use crate::throttle::Pace;
 
 /// The replicator's settings. Durations count only the time in which the node runs.
