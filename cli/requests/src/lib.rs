@@ -22,6 +22,7 @@ mod failure;
 pub mod given;
 pub mod login;
 mod notice;
+pub mod step;
 
 pub use self::client::{
     Call, Client, Failover, LineReader, Page, SILENCE, ScopedPage, files, has_open_gateway, paged,

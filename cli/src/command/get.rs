@@ -27,6 +27,7 @@ use kepler_protocol::chunk::ChunkId;
 use kepler_protocol::file_meta::{FileMeta, Kind};
 use kepler_protocol::name::Name;
 use kepler_requests::given::{in_folder, in_store, no_such, parse};
+use kepler_requests::step::FileStep;
 use kepler_requests::{Client, Failure};
 use kepler_terminal::confirm::Confirm;
 use kepler_terminal::output::{Output, is_terminal, literal, size};
@@ -100,7 +101,7 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
     let Some(target) = target else {
         let copied = stream(client, &remote, options(&get), &mut std::io::stdout().lock(), &bar).await;
         bar.finish_and_clear();
-        return copied.with_context(|| format!("get {name}"));
+        return copied.with_context(|| FileStep::new("get", &name));
     };
     let confirm = Confirm::new(get.replace, output.is_json());
     let warnings = Warnings::default();
@@ -111,7 +112,7 @@ pub async fn run(client: &Client, output: &Output, get: Get) -> Result<()> {
     if !get.quiet {
         warnings.note(output);
     }
-    match fetched.with_context(|| format!("get {name}"))? {
+    match fetched.with_context(|| FileStep::new("get", &name))? {
         GetOutcome::File(done) if !get.quiet => output.print(&done, describe),
         GetOutcome::Incomplete(file) => {
             output.print(&file, Incomplete::describe).and(Err(Failure::AlreadyReported(1).into()))
@@ -207,7 +208,7 @@ async fn folder(client: &Client, output: &Output, get: &Get) -> Result<()> {
                 Ok(Some((path, part))) => fetcher.one_of_many(&file, path, part).await,
                 other => other.map(|_| GetOutcome::NoFile),
             };
-            anyhow::Ok(got.with_context(|| format!("get {}", file.name)))
+            anyhow::Ok(got.with_context(|| FileStep::new("get", &file.name)))
         }
     });
     let mut running = Box::pin(jobs.buffer_unordered(TRANSFERS));
@@ -220,7 +221,8 @@ async fn folder(client: &Client, output: &Output, get: &Get) -> Result<()> {
             }
             Ok(Ok(GetOutcome::Incomplete(file))) => {
                 output.print(&file, Incomplete::describe)?;
-                report.failed(&anyhow::anyhow!("get {}: only a part could be saved", file.name));
+                let step = FileStep::new("get", &file.name);
+                report.failed(&anyhow::anyhow!("only a part could be saved").context(step));
             }
             Ok(Ok(GetOutcome::Kept)) => report.left(),
             Ok(Ok(GetOutcome::NoFile)) => {}

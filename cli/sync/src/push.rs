@@ -10,6 +10,7 @@ use kepler_local::platform::{HAS_LINKS, files, flush, names};
 use kepler_protocol::api::endpoint::{ComposeFile, DeleteFile};
 use kepler_protocol::api::{self, ComposePiece, ComposeRequest};
 use kepler_protocol::name::Name;
+use kepler_requests::step::FileStep;
 use kepler_requests::{Cause, Client};
 use kepler_terminal::warnings::{Warning, Warnings};
 use kepler_transfer::Remote;
@@ -159,7 +160,7 @@ impl Push<'_> {
             };
             let condition = over.version.clone().map_or(Condition::None, Condition::Is);
             let call = self.client.call_with(ComposeFile, &request).condition(&condition);
-            call.send().await.with_context(|| format!("put {name}"))?;
+            call.send().await.with_context(|| FileStep::new("put", &name))?;
         }
         Ok(Some(Change::Written { name: item.name(), size: 0 }))
     }
@@ -182,7 +183,7 @@ impl Push<'_> {
             let delete = DeleteFile { name: name.clone(), version: None, durability: self.durability };
             match self.client.call(delete).condition(&Condition::Is(version.clone())).send().await {
                 Err(error) if Cause::of(&error) == Cause::NotFound => return Ok(None),
-                sent => sent.with_context(|| format!("delete {name}"))?,
+                sent => sent.with_context(|| FileStep::new("delete", &name))?,
             }
         }
         Ok(Some(Change::Deleted { name: item.name() }))

@@ -2,90 +2,101 @@
 
 use std::collections::BTreeMap;
 
+use kepler_requests::step::FileStep;
+
 use crate::screen::{Stream, literal};
 
-/// The steps that come before a file's name in an error.
-const VERBS: [&str; 4] = ["put ", "get ", "delete ", "open "];
-
-/// For a terminal, joins the messages of the form `NAME: CAUSE` that differ only in their name. A pipe gets each of them.
-pub fn group<'a>(stream: Stream, messages: impl IntoIterator<Item = &'a String>) -> Vec<String> {
-    if stream.is_terminal() { by_cause(messages) } else { messages.into_iter().cloned().collect() }
+/// The text of a failure, and the file that it is about, if any.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+pub struct Message {
+    text: String,
+    name: Option<String>,
 }
 
-fn by_cause<'a>(messages: impl IntoIterator<Item = &'a String>) -> Vec<String> {
+impl Message {
+    /// Shows as `NAME: CAUSE`.
+    pub fn about(name: &str, cause: &str) -> Self {
+        Self { text: format!("{name}: {cause}"), name: Some(name.to_owned()) }
+    }
+
+    /// An error is about the file of its [`FileStep`], or else about its outermost context.
+    pub(crate) fn of(error: &anyhow::Error) -> Self {
+        let name = match error.downcast_ref::<FileStep>() {
+            Some(step) => Some(step.name.clone()),
+            None => error.source().map(|_| error.to_string()),
+        };
+        Self { text: format!("{error:#}"), name }
+    }
+}
+
+impl From<String> for Message {
+    fn from(text: String) -> Self {
+        Self { text, name: None }
+    }
+}
+
+/// For a terminal, joins the messages that differ only in their file's name. A pipe gets each of them.
+pub fn group<'a>(stream: Stream, messages: impl IntoIterator<Item = &'a Message>) -> Vec<String> {
+    if stream.is_terminal() {
+        return by_cause(messages);
+    }
+    messages.into_iter().map(|message| message.text.clone()).collect()
+}
+
+fn by_cause<'a>(messages: impl IntoIterator<Item = &'a Message>) -> Vec<String> {
     let mut texts = Vec::new();
-    let mut groups: BTreeMap<String, Vec<FileFailure<'_>>> = BTreeMap::new();
-    for message in messages {
-        match FileFailure::parse(message) {
-            Some(failure) => groups.entry(failure.cause_without_name()).or_default().push(failure),
-            None => texts.push(message.clone()),
+    let mut groups: BTreeMap<String, Vec<(&str, &str)>> = BTreeMap::new();
+    for Message { text, name } in messages {
+        match name {
+            Some(name) => groups.entry(without_name(text, name)).or_default().push((name, text)),
+            None => texts.push(text.clone()),
         }
     }
-    for (first, others) in groups.values().filter_map(|group| group.split_first()) {
-        let mut lines = vec![first.text()];
+    for (&(name, text), others) in groups.values().filter_map(|group| group.split_first()) {
+        let first = if name.contains(' ') { text.replace(name, &literal(name)) } else { text.to_owned() };
+        let mut lines = vec![first];
         if !others.is_empty() {
             lines.push(format!("  the same for {} more:", others.len()));
         }
-        lines.extend(others.iter().map(|failure| format!("    {}", literal(failure.name()))));
+        lines.extend(others.iter().map(|(name, _)| format!("    {}", literal(name))));
         texts.push(lines.join("\n"));
     }
     texts
 }
 
-struct FileFailure<'a> {
-    /// The name, which may follow one of [`VERBS`].
-    subject: &'a str,
-    cause: &'a str,
-}
-
-impl<'a> FileFailure<'a> {
-    fn parse(message: &'a str) -> Option<Self> {
-        let (subject, cause) = message.split_once(": ")?;
-        Some(match cause.split_once(": ") {
-            // A sync puts the local path before a step that names the file again.
-            Some((step, cause)) if without_verb(step).is_some_and(|name| name.ends_with(subject)) => {
-                Self { subject: step, cause }
-            }
-            _ => Self { subject, cause },
-        })
-    }
-
-    fn name(&self) -> &str {
-        without_verb(self.subject).unwrap_or(self.subject)
-    }
-
-    fn cause_without_name(&self) -> String {
-        self.cause.replace(self.name(), "")
-    }
-
-    fn text(&self) -> String {
-        let text = format!("{}: {}", self.subject, self.cause);
-        match without_verb(self.subject) {
-            Some(name) if name.contains(' ') => text.replace(name, &literal(name)),
-            _ => text,
+/// Removes `name` wherever it is not part of a longer word.
+fn without_name(text: &str, name: &str) -> String {
+    let mut rest = text.to_owned();
+    for (start, _) in text.rmatch_indices(name) {
+        let end = start + name.len();
+        if !text[..start].ends_with(char::is_alphanumeric) && !text[end..].starts_with(char::is_alphanumeric)
+        {
+            rest.replace_range(start..end, "");
         }
     }
-}
-
-fn without_verb(step: &str) -> Option<&str> {
-    VERBS.iter().find_map(|verb| step.strip_prefix(verb))
+    rest
 }
 
 #[cfg(test)]
 mod tests {
+    use anyhow::anyhow;
+
     use super::*;
 
     #[test]
     fn each_cause_is_stated_once_and_no_file_is_left_out() {
+        let refusal = |name: &str| anyhow!("ben may not write {name}").context(FileStep::new("put", &name));
         let messages = [
-            "a: put d/a: ben may not write d/a: ask anna",
-            "c: the disk is full",
-            "put d/b: ben may not write d/b: ask anna",
-            "no colon",
-        ]
-        .map(str::to_owned);
-        let refused = "put d/a: ben may not write d/a: ask anna\n  the same for 1 more:\n    d/b";
-        assert_eq!(by_cause(&messages), ["no colon", refused, "c: the disk is full"]);
-        assert_eq!(group(Stream::Stderr, &messages), messages);
+            Message::of(&refusal("a")),
+            Message::about("c", "the disk is full"),
+            Message::of(&refusal("Re: b")),
+            Message::of(&anyhow!("the disk is full").context("d")),
+            Message::of(&anyhow!("paused: the disk is full")),
+        ];
+        let full = "c: the disk is full\n  the same for 1 more:\n    d";
+        let refused = "put a: ben may not write a\n  the same for 1 more:\n    Re: b";
+        assert_eq!(by_cause(&messages), ["paused: the disk is full", full, refused]);
+        let piped = group(Stream::Stderr, &messages);
+        assert_eq!(piped, messages.map(|message| message.text));
     }
 }

@@ -41,7 +41,7 @@ pub struct Report<'a> {
     /// Whether scripts are told the total too.
     with_total: bool,
     failed: u64,
-    failures: Vec<String>,
+    failures: Vec<causes::Message>,
 }
 
 impl<'a> Report<'a> {
@@ -145,7 +145,7 @@ impl<'a> Report<'a> {
         if self.output.is_json() || self.failures.len() >= KEPT {
             self.output.error(error);
         } else {
-            self.failures.push(format!("{error:#}"));
+            self.failures.push(causes::Message::of(error));
         }
     }
 

@@ -326,7 +326,7 @@ fn describe(summary: &Summary) -> String {
         let mut explained = Vec::new();
         for ListedPath { name, reason } in first {
             match reason {
-                Some(reason) => explained.push(format!("{name}: {reason}")),
+                Some(reason) => explained.push(causes::Message::about(name, reason)),
                 None => lines.push(format!("  {}", literal(name))),
             }
         }

@@ -15,6 +15,7 @@ use anyhow::{Context as _, Result};
 use bytes::Bytes;
 use kepler_protocol::api::{Durability, MAX_PAGE_BYTES, PagedFile, Receipt};
 use kepler_protocol::chunk::SMALL_BYTES;
+use kepler_requests::step::FileStep;
 use kepler_requests::{Client, Condition};
 use parking_lot::Mutex;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, mpsc, oneshot};
@@ -120,7 +121,7 @@ impl Turn {
             let permit = self.pages.permit().await;
             *self.permit.lock() = Some(permit);
         }
-        Some(outcome?.with_context(|| format!("put {}", request.upload.name)))
+        Some(outcome?.with_context(|| FileStep::new("put", &request.upload.name)))
     }
 }
 

@@ -20,6 +20,7 @@ use kepler_protocol::api::endpoint::{
 };
 use kepler_protocol::api::{self, CompleteRequest, MAX_PARTS, NewUpload, Receipt};
 use kepler_protocol::chunk::ChunkId;
+use kepler_requests::step::FileStep;
 use kepler_requests::{Client, Effect, ErrorExt as _, SILENCE};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
 use tokio::task::spawn_blocking;
@@ -141,7 +142,7 @@ impl Multipart<'_> {
             (Source::Piped(first), _) => self.send_stdin(first.clone()).await?,
             (source, _) => bail!("{source} cannot be sent in parts"),
         };
-        self.complete(&sent).await.with_context(|| format!("put {}", upload.name))
+        self.complete(&sent).await.with_context(|| FileStep::new("put", &upload.name))
     }
 
     async fn abort(&self) {
@@ -171,7 +172,7 @@ impl Multipart<'_> {
                 Some(Err(error)) if error.is_lack_of_room() => {
                     // A part that is cut off keeps its room until garbage collection.
                     while running.next().await.is_some() {}
-                    return Err(error.context(format!("put {}", upload.name)));
+                    return Err(error.context(FileStep::new("put", &upload.name)));
                 }
                 Some(Err(error)) => break Err(error),
                 None => break Ok(()),
@@ -191,7 +192,9 @@ impl Multipart<'_> {
             }
             return Err(error);
         }
-        outcome.with_context(|| format!("put {}: run the same command again to resume", upload.name))?;
+        outcome
+            .context("run the same command again to resume")
+            .with_context(|| FileStep::new("put", &upload.name))?;
         Ok(sent)
     }
 

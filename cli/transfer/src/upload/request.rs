@@ -13,6 +13,7 @@ use indicatif::ProgressBar;
 use kepler_protocol::api::Receipt;
 use kepler_protocol::api::endpoint::{PatchFile, PutFile};
 use kepler_protocol::attributes::Attributes;
+use kepler_requests::step::FileStep;
 use kepler_requests::{Client, ErrorExt as _};
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_encode};
 use tokio::io::{AsyncRead, AsyncReadExt as _};
@@ -132,7 +133,7 @@ impl Request<'_> {
         match sending.broken() {
             // The node was not to blame.
             Some(error) => Err(error).with_context(|| format!("read {}: nothing was stored", upload.source)),
-            None => receipt.with_context(|| format!("put {}", upload.name)),
+            None => receipt.with_context(|| FileStep::new("put", &upload.name)),
         }
     }
 

@@ -50,7 +50,7 @@ pub fn report_problems(session: &Session<'_>, report: &mut Report<'_>) -> Result
         let change = Change::LeftOut { name: name.clone(), reason: reason.clone() };
         report.line(&change, |_| format!("left out {}: {reason}", literal(name)))?;
     }
-    session.failures().for_each(|(name, why)| report.failed(&anyhow!("{name}: {why}")));
+    session.failures().for_each(|(name, why)| report.failed(&anyhow!("{why}").context(name.to_owned())));
     Ok(())
 }
 

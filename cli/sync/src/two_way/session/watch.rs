@@ -62,7 +62,7 @@ struct Watch<'a> {
     output: &'a Output,
     config: &'a Config,
     /// Those of the last round, which are not repeated.
-    warnings: BTreeSet<String>,
+    warnings: BTreeSet<causes::Message>,
     /// Whether the last round was refused with 401.
     was_unauthorized: bool,
 }
@@ -134,27 +134,26 @@ impl Watch<'_> {
     /// Warns of new problems. Returns `None` if the round failed, and a later one may succeed.
     fn judge(&mut self, session: &Session<'_>, ended: Result<Condition>) -> Result<Option<Condition>> {
         let problems = session.failures().chain(session.skipped());
-        let mut warnings: BTreeSet<_> = problems.map(|(path, why)| format!("{path}: {why}")).collect();
-        warnings.extend(session.question().map(|why| format!("paused: {why}")));
-        warnings.extend(
-            session
-                .unwatched()
-                .map(|why| format!("some folders are not watched, so they are scanned every minute: {why}")),
-        );
+        let mut warnings: BTreeSet<causes::Message> =
+            problems.map(|(path, why)| causes::Message::about(path, why)).collect();
+        warnings.extend(session.question().map(|why| format!("paused: {why}").into()));
+        warnings.extend(session.unwatched().map(|why| {
+            format!("some folders are not watched, so they are scanned every minute: {why}").into()
+        }));
         // A valid key also gets 401 if its permissions change during a request, so only a second one ends the sync.
         let is_unauthorized = ended.as_ref().is_err_and(|error| error.status() == Some(401));
         let was_unauthorized = std::mem::replace(&mut self.was_unauthorized, is_unauthorized);
         let may_recover = is_unauthorized && !was_unauthorized;
         match &ended {
             Err(error) if is_final(error) && !may_recover => return ended.map(Some),
-            Err(error) => drop(warnings.insert(format!("{error:#}; retrying"))),
+            Err(error) => drop(warnings.insert(format!("{error:#}; retrying").into())),
             Ok(_) => {}
         }
         self.warn(warnings);
         Ok(ended.ok())
     }
 
-    fn warn(&mut self, warnings: BTreeSet<String>) {
+    fn warn(&mut self, warnings: BTreeSet<causes::Message>) {
         for text in &causes::group(Stream::Stderr, warnings.difference(&self.warnings)) {
             self.output.warn(&json!({ "type": "problem", "message": text }), text);
         }
