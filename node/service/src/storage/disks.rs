@@ -8,13 +8,13 @@ use anyhow::{Context as _, anyhow};
 use futures::future::BoxFuture;
 use kepler_api::{DiskRequest, NodeDisks};
 use kepler_chunks::disks::message::{DiskAnswer, DiskQuestion};
-use kepler_net::swarm::Service;
 use kepler_replication::Handles;
 use kepler_store::DiskCommandError;
 use kepler_types::level;
 use kepler_types::node_id::NodeId;
 use tokio::sync::Semaphore;
 
+use super::members::send_question;
 use super::names::Names;
 use crate::{AdminError, OperatorError, WriteError};
 
@@ -69,8 +69,7 @@ impl MemberDisks {
             return Ok(self.answer(question).await);
         }
         self.check_can_answer(node)?;
-        let body = minicbor::to_vec(&question).expect("writing to memory cannot fail");
-        match self.handles.swarm.call(node, Service::Operations, body.into(), ANSWER_WITHIN).await {
+        match send_question(&self.handles.swarm, node, &question, ANSWER_WITHIN).await {
             Ok(answer) => minicbor::decode(&answer).map_err(|_| unexpected_answer(node)),
             Err(error) => {
                 let advice = match question {

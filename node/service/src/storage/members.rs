@@ -7,6 +7,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 use std::time::Duration;
 
+use bytes::Bytes;
 use futures::future::BoxFuture;
 use futures::{Stream, StreamExt as _};
 use kepler_api as api;
@@ -82,8 +83,7 @@ impl Members {
             if node == self.me {
                 return tokio::time::timeout(within, self.responder.answer(question.clone())).await.ok()?;
             }
-            let body = minicbor::to_vec(question).expect("writing to memory cannot fail");
-            let answer = self.swarm.call(node, swarm::Service::Operations, body.into(), within).await.ok()?;
+            let answer = send_question(&self.swarm, node, question, within).await.ok()?;
             minicbor::decode(&answer).ok()
         })
     }
@@ -229,9 +229,7 @@ impl Members {
         if node == self.me {
             return tokio::time::timeout(ANSWER_WITHIN, self.responder.own_report()).await.ok()?;
         }
-        let body = minicbor::to_vec(Question::Health).expect("writing to memory cannot fail");
-        let answer =
-            self.swarm.call(node, swarm::Service::Operations, body.into(), ANSWER_WITHIN).await.ok()?;
+        let answer = send_question(&self.swarm, node, Question::Health, ANSWER_WITHIN).await.ok()?;
         NodeReport::from_answer(&answer)
     }
 
@@ -281,4 +279,15 @@ mod tests {
         let unknown = any_confirms(iter([Some(false), None, Some(false)])).await;
         assert!(matches!(unknown, Err(ReadError::NoQuorum { answered: 2, needed: 3 })), "{unknown:?}");
     }
+}
+
+/// Asks another member, and returns its encoded answer.
+pub(super) async fn send_question(
+    swarm: &swarm::Handle,
+    node: NodeId,
+    question: impl minicbor::Encode<()>,
+    within: Duration,
+) -> Result<Bytes, swarm::PeerError> {
+    let body = minicbor::to_vec(question).expect("writing to memory cannot fail");
+    swarm.call(node, swarm::Service::Operations, body.into(), within).await
 }
