@@ -7,7 +7,6 @@ use bytesize::ByteSize;
 use headers::{ContentRange, HeaderMapExt as _};
 use kepler_api::endpoint::InvalidTarget;
 use kepler_api::{Problem, Quota};
-use kepler_records::history::HistoryRefusal;
 use kepler_service::{
     AdminError, BodyError, HistoryError, InviteError, MissingResource, OperatorError, ReadError,
     SpaceShortage, WriteError,
@@ -256,7 +255,7 @@ impl From<InvalidTarget> for Failure {
 
 impl From<WriteError> for Failure {
     fn from(error: WriteError) -> Self {
-        let reason = reason_of(&error);
+        let reason = error.reason();
         let mut failure = match error {
             WriteError::NotReady(why) => Self::not_ready(&why),
             WriteError::NoQuorum { answered, needed } => {
@@ -351,32 +350,6 @@ impl From<WriteError> for Failure {
         }
         failure
     }
-}
-
-/// The causes that a client may want to explain in its own words.
-const fn reason_of(error: &WriteError) -> Option<&'static str> {
-    Some(match error {
-        WriteError::FullOfHistory(..) => "history-full",
-        WriteError::Taken(_) => "exists",
-        WriteError::Busy(_)
-        | WriteError::KeepsChanging(_)
-        | WriteError::History(HistoryRefusal::Contended) => "busy",
-        WriteError::Locked(_) | WriteError::History(HistoryRefusal::Locked { .. }) => "locked",
-        WriteError::Conflicted(_) => "has-conflicts",
-        WriteError::History(HistoryRefusal::InSnapshot { .. }) => "in-snapshot",
-        WriteError::History(HistoryRefusal::InBackup(_)) => "in-backup",
-        WriteError::History(HistoryRefusal::HasSnapshots(_)) => "has-snapshots",
-        WriteError::History(HistoryRefusal::SnapshotExists(_)) => "snapshot-exists",
-        WriteError::History(HistoryRefusal::TooManySnapshots(_) | HistoryRefusal::TooManyOwnSnapshots(_)) => {
-            "too-many-snapshots"
-        }
-        WriteError::History(HistoryRefusal::WrittenByOthers(_)) => "not-yours",
-        WriteError::MemberTooOld(_) => "member-too-old",
-        WriteError::IntoItself { .. } => "into-itself",
-        WriteError::InvalidName(_) => "invalid-name",
-        WriteError::NotFound(MissingResource::LinkTarget) => "link-ended",
-        _ => return None,
-    })
 }
 
 /// Open, stat, list, locate, chunk, status.

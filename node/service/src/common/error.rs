@@ -265,6 +265,30 @@ pub enum WriteError {
 }
 
 impl WriteError {
+    /// The causes that a client may want to explain in its own words.
+    pub const fn reason(&self) -> Option<&'static str> {
+        Some(match self {
+            Self::FullOfHistory(..) => "history-full",
+            Self::Taken(_) => "exists",
+            Self::Busy(_) | Self::KeepsChanging(_) | Self::History(HistoryRefusal::Contended) => "busy",
+            Self::Locked(_) | Self::History(HistoryRefusal::Locked { .. }) => "locked",
+            Self::Conflicted(_) => "has-conflicts",
+            Self::History(HistoryRefusal::InSnapshot { .. }) => "in-snapshot",
+            Self::History(HistoryRefusal::InBackup(_)) => "in-backup",
+            Self::History(HistoryRefusal::HasSnapshots(_)) => "has-snapshots",
+            Self::History(HistoryRefusal::SnapshotExists(_)) => "snapshot-exists",
+            Self::History(HistoryRefusal::TooManySnapshots(_) | HistoryRefusal::TooManyOwnSnapshots(_)) => {
+                "too-many-snapshots"
+            }
+            Self::History(HistoryRefusal::WrittenByOthers(_)) => "not-yours",
+            Self::MemberTooOld(_) => "member-too-old",
+            Self::IntoItself { .. } => "into-itself",
+            Self::InvalidName(_) => "invalid-name",
+            Self::NotFound(MissingResource::LinkTarget) => "link-ended",
+            _ => return None,
+        })
+    }
+
     /// Whether the state of the store refuses the request, as opposed to a node or the network failing.
     pub const fn is_conflict(&self) -> bool {
         matches!(
