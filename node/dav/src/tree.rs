@@ -313,8 +313,8 @@ impl Tree {
                 started => started,
             };
         let mut lines = started.map_err(|error| self.trouble.unwritten(error))?;
-        while let Some(line) = lines.next().await {
-            match line {
+        while let Some(coded) = lines.next().await {
+            match coded.line {
                 FolderLine::Total { failed: 0, .. } if self.clears => {
                     return self.services.drop_locks(to).await.map_err(|error| self.trouble.unwritten(error));
                 }

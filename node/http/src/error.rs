@@ -37,7 +37,9 @@ pub struct Failure {
     status: StatusCode,
     /// Boxed, for failures are rare and results are passed around.
     problem: Box<Problem>,
-    headers: HeaderMap,
+    /// A further field of the problem, whose Rust type is frozen.
+    cause: Option<String>,
+    headers: Box<HeaderMap>,
 }
 
 impl Failure {
@@ -59,7 +61,7 @@ impl Failure {
             quota: None,
             reason: None,
         };
-        Self { status, problem: Box::new(problem), headers: HeaderMap::new() }
+        Self { status, problem: Box::new(problem), cause: None, headers: Box::default() }
     }
 
     /// Adds a header to the answer.
@@ -78,6 +80,12 @@ impl Failure {
     /// Names the cause, where the problem's type has several.
     pub fn because(mut self, reason: &str) -> Self {
         self.problem.reason = Some(reason.to_owned());
+        self
+    }
+
+    /// Adds the part of the detail that a form can show to its user.
+    pub fn with_cause(mut self, cause: &str) -> Self {
+        self.cause = Some(cause.to_owned());
         self
     }
 
@@ -227,14 +235,22 @@ impl Failure {
 
     /// The body.
     pub fn to_json(&self) -> String {
-        serde_json::to_string(&self.problem).expect("a problem is text and numbers")
+        #[derive(serde::Serialize)]
+        struct ProblemBody<'a> {
+            #[serde(flatten)]
+            problem: &'a Problem,
+            #[serde(skip_serializing_if = "Option::is_none")]
+            cause: Option<&'a str>,
+        }
+        let body = ProblemBody { problem: &self.problem, cause: self.cause.as_deref() };
+        serde_json::to_string(&body).expect("a problem is text and numbers")
     }
 
     /// The answer.
     pub fn into_response(self) -> Response {
         let mut response = Response::new(self.to_json().into());
         *response.status_mut() = self.status;
-        *response.headers_mut() = self.headers;
+        *response.headers_mut() = *self.headers;
         let headers = response.headers_mut();
         headers.insert(header::CONTENT_TYPE, HeaderValue::from_static(PROBLEM_JSON));
         headers.insert(header::CACHE_CONTROL, HeaderValue::from_static("no-store"));

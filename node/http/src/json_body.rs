@@ -28,7 +28,9 @@ pub fn parse<T: DeserializeOwned>(body: &[u8], example: &str) -> Result<T, Failu
     serde_json::from_slice(body).map_err(|error| {
         let message = error.to_string();
         let message = &message[..message.floor_char_boundary(MAX_MESSAGE)];
+        let position = format!(" at line {} column {}", error.line(), error.column());
         Failure::bad_parameter(format!("the body is not JSON like {example}: {message}"))
+            .with_cause(message.trim_end_matches(&position))
     })
 }
 
@@ -57,6 +59,13 @@ mod tests {
     use serde_json::Value;
 
     use super::*;
+
+    #[test]
+    fn a_refusal_has_its_cause_in_a_field() {
+        let refusal = parse::<u8>(b"256", "1").unwrap_err();
+        let problem: Value = serde_json::from_str(&refusal.to_json()).unwrap();
+        assert_eq!(problem["cause"], "invalid value: integer `256`, expected u8");
+    }
 
     /// A document with its depth and number of values, as [`measure`] counts them.
     fn document(rng: &mut Rng, levels: usize) -> (Value, usize, usize) {

@@ -2,6 +2,7 @@
 
 use futures::StreamExt as _;
 use kepler_api as api;
+use kepler_api::CodedLine;
 use kepler_api::endpoint::{
     AddAlert, AddBackup, AddEmailAlert, CancelBackupTasks, ChangeBackup, CheckBackupTarget, CheckNewBackup,
     ListAlerts, ListBackupSnapshots, ListBackups, QueueBackupTask, RemoveAlert, RemoveBackup, RestoreBackup,
@@ -54,14 +55,14 @@ pub(crate) async fn restore(
     request: api::BackupRestore,
 ) -> Result<LineStream<api::BackupRestoreLine>, Failure> {
     let events = call.services.restore_backup(request.into()).await?;
-    Ok(Box::pin(events.filter_map(|event| std::future::ready(event.into_line()))))
+    Ok(Box::pin(events.filter_map(|event| std::future::ready(event.line.into_line()))))
 }
 
 pub(crate) async fn restore_snapshot(
     call: Call,
     _: RestoreBackupSnapshot,
     request: api::BackupSnapshotRestore,
-) -> Result<LineStream<api::BackupRestoreEvent>, Failure> {
+) -> Result<LineStream<CodedLine<api::BackupRestoreEvent>>, Failure> {
     Ok(call.services.restore_backup(request).await?)
 }
 

@@ -101,6 +101,7 @@ pub enum BackupRestoreEvent {
         text: String,
     },
     /// Something was not restored. The restore goes on.
+    #[schemars(transform = crate::added_fields::code)]
     Failed(SkippedFile),
     /// The last line of a restore that could not go on.
     Stopped {

@@ -156,6 +156,7 @@ pub enum RestoreLine {
         counts: RestoreCounts,
     },
     /// A name did not get the wanted state. It stays as it was, unless `older` is set.
+    #[schemars(transform = crate::added_fields::code)]
     Failed {
         /// The name.
         name: Name,
@@ -166,6 +167,7 @@ pub enum RestoreLine {
         older: bool,
     },
     /// The last line if this node cannot continue. The request can be repeated.
+    #[schemars(transform = crate::added_fields::code)]
     Stopped {
         /// Why.
         problem: String,

@@ -34,6 +34,7 @@ pub mod recent;
 pub mod wire;
 
 mod access;
+mod added_fields;
 mod address;
 mod archive;
 mod backup;
@@ -67,6 +68,7 @@ mod users;
 mod writing;
 
 pub use access::*;
+pub use added_fields::CodedLine;
 pub use address::*;
 pub use archive::*;
 pub use backup::*;
@@ -404,6 +406,7 @@ pub struct Link {
 
 /// An error body: `application/problem+json` (RFC 9457).
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
+#[schemars(transform = added_fields::cause)]
 pub struct Problem {
     /// A stable name of the kind of error, such as `no-quorum`.
     #[serde(rename = "type")]

@@ -171,6 +171,7 @@ pub enum FolderLine {
         total: u64,
     },
     /// A name that stays as it was.
+    #[schemars(transform = crate::added_fields::code)]
     Failed {
         /// The name.
         name: Name,

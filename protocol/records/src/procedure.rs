@@ -291,6 +291,11 @@ pub trait CallError: From<Failure> + Display + Send + 'static {
     /// What a procedure can do about it.
     fn kind(&self) -> ErrorKind;
 
+    /// The cause's stable name in the API, for a client that explains it in its own words.
+    fn code(&self) -> Option<&'static str> {
+        None
+    }
+
     /// This error as the reason why an operation stopped halfway. `left` tells the client what that leaves. The result is of
     /// the kind [`ErrorKind::Unknown`].
     #[must_use]

@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use futures::future::join_all;
 use futures::{FutureExt as _, stream};
-use kepler_api::FolderLine;
+use kepler_api::{CodedLine, FolderLine};
 use kepler_catalog::command::Consistency;
 use kepler_records::history::purge::{OwnHistory, PurgeResult, Request, Scope, Target};
 use kepler_records::history::{Folder, purge};
-use kepler_records::procedure::Failure;
+use kepler_records::procedure::{CallError as _, Failure};
 use kepler_types::access::{Caller, Right};
 use kepler_types::name::Name;
 use tokio::sync::{mpsc, watch};
@@ -98,7 +98,7 @@ impl Purge {
                 0 => Err(WriteError::NotFound(missing)),
                 _ => {
                     self.base.admission.count_history().await;
-                    Ok(FolderLine::Total { done: 1, failed: 0 })
+                    Ok(FolderLine::Total { done: 1, failed: 0 }.into())
                 }
             }
         };
@@ -112,12 +112,12 @@ impl Purge {
                 let (done, total) = *progress.borrow();
                 FolderLine::Progress { done, total }
             };
-            _ = lines.try_send(line());
+            _ = lines.try_send(line().into());
             let last = match with_progress(purging, &lines, line).await {
                 Ok(total) => total,
                 Err(error) => {
-                    lines.send(FolderLine::Failed { name, problem: error.to_string() }).await.ok()?;
-                    FolderLine::Total { done: 0, failed: 1 }
+                    lines.send(failed_line(name, &error)).await.ok()?;
+                    FolderLine::Total { done: 0, failed: 1 }.into()
                 }
             };
             lines.send(last).await.ok()
@@ -140,7 +140,7 @@ impl Purge {
                 self.report_pages(folder, &mut progress, &lines).await?;
             }
             self.base.admission.count_history().await;
-            lines.send(FolderLine::Total { done: progress.done, failed: progress.failed }).await.ok()
+            lines.send(FolderLine::Total { done: progress.done, failed: progress.failed }.into()).await.ok()
         }))
     }
 
@@ -149,7 +149,7 @@ impl Purge {
         &self,
         folder: &Folder,
         progress: &mut Progress,
-        sender: &mpsc::Sender<FolderLine>,
+        sender: &mpsc::Sender<CodedLine<FolderLine>>,
     ) -> Option<()> {
         loop {
             let mut lines = Vec::new();
@@ -165,7 +165,7 @@ impl Purge {
             if result.is_err() || progress.after.is_none() {
                 return result.ok();
             }
-            sender.send(progress.line()).await.ok()?;
+            sender.send(progress.line().into()).await.ok()?;
         }
     }
 
@@ -173,7 +173,7 @@ impl Purge {
         &self,
         folder: &Folder,
         progress: &mut Progress,
-        lines: &mut Vec<FolderLine>,
+        lines: &mut Vec<CodedLine<FolderLine>>,
     ) -> Result<(), WriteError> {
         let select = match self.request.scope {
             Scope::All => Select::All,
@@ -189,7 +189,7 @@ impl Purge {
         for (results, batch) in join_all(batches).await.into_iter().zip(names.chunks(BATCH)) {
             // Each batch says what it has left.
             let results = results.unwrap_or_else(|error| {
-                lines.push(FolderLine::Failed { name: batch[0].clone(), problem: error.to_string() });
+                lines.push(failed_line(batch[0].clone(), &error));
                 outcome = Err(error);
                 BTreeMap::new()
             });
@@ -200,7 +200,8 @@ impl Purge {
                     Ok(_) => progress.done += 1,
                     Err(failure) => {
                         progress.failed += 1;
-                        lines.push(FolderLine::Failed { name, problem: failure.to_string() });
+                        let line = FolderLine::Failed { name, problem: failure.to_string() };
+                        lines.push(CodedLine { line, code: WriteError::from(failure).code() });
                     }
                 }
             }
@@ -224,8 +225,15 @@ pub fn writable_parts(caller: &Caller, folder: &Folder) -> Vec<Folder> {
     parts
 }
 
+fn failed_line(name: Name, error: &WriteError) -> CodedLine<FolderLine> {
+    CodedLine { line: FolderLine::Failed { name, problem: error.to_string() }, code: error.code() }
+}
+
 /// The lines that `work` sends from a task of its own.
-fn in_background<F>(base: &Storage, work: impl FnOnce(mpsc::Sender<FolderLine>) -> F) -> FolderStream
+fn in_background<F>(
+    base: &Storage,
+    work: impl FnOnce(mpsc::Sender<CodedLine<FolderLine>>) -> F,
+) -> FolderStream
 where
     F: Future<Output = Option<()>> + Send + 'static,
 {
@@ -239,7 +247,7 @@ where
 /// stop between deleting a file and destroying its versions.
 async fn with_progress<T>(
     work: impl Future<Output = T>,
-    lines: &mpsc::Sender<FolderLine>,
+    lines: &mpsc::Sender<CodedLine<FolderLine>>,
     line: impl Fn() -> FolderLine,
 ) -> T {
     let mut work = pin!(work);
@@ -247,7 +255,7 @@ async fn with_progress<T>(
         match timeout(PROGRESS_EVERY, &mut work).await {
             Ok(output) => return output,
             // A client that is slow to read misses one.
-            Err(_) => _ = lines.try_send(line()),
+            Err(_) => _ = lines.try_send(line().into()),
         }
     }
 }

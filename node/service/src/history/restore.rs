@@ -8,7 +8,7 @@ use std::sync::{Arc, OnceLock};
 use std::time::Duration;
 
 use futures::{FutureExt as _, Stream, StreamExt as _, stream};
-use kepler_api::{RestoreAction, RestoreCounts, RestoreLine};
+use kepler_api::{CodedLine, RestoreAction, RestoreCounts, RestoreLine};
 use kepler_base::tasks::Tasks;
 use kepler_catalog::seen::Seen;
 use kepler_records::history::as_of::{Doubt, Point, State};
@@ -46,7 +46,7 @@ const BUFFERED_LINES: usize = 64;
 const RECENT_RECORDS: usize = 256;
 
 /// The lines of a restore.
-pub type RestoreStream = Pin<Box<dyn Stream<Item = RestoreLine> + Send + Sync>>;
+pub type RestoreStream = Pin<Box<dyn Stream<Item = CodedLine<RestoreLine>> + Send + Sync>>;
 
 /// A restore that a client asks for.
 #[derive(Clone, Debug)]
@@ -175,7 +175,8 @@ impl Restorer {
                 let mut counts = RestoreCounts::default();
                 let inexact = doubt.map(|doubt| report(name, doubt, &mut counts));
                 let lines = self.restore_file(change, counts, dry_run, at, by).await?;
-                return Ok(Box::pin(stream::iter(std::iter::once(started).chain(inexact).chain(lines))));
+                let lines = std::iter::once(started).chain(inexact).chain(lines);
+                return Ok(Box::pin(stream::iter(lines.map(CodedLine::from))));
             }
         };
         self.check_folder(&folder, moment.as_ref()).await?;
@@ -209,7 +210,9 @@ impl Restorer {
                 let _ = sender.send(last).await;
             }
         });
-        Ok(Box::pin(stream::iter([started]).chain(stream::poll_fn(move |cx| receiver.poll_recv(cx)))))
+        Ok(Box::pin(
+            stream::iter([CodedLine::from(started)]).chain(stream::poll_fn(move |cx| receiver.poll_recv(cx))),
+        ))
     }
 
     /// The version to restore of the file with this recent `history`, and why it is not exactly the wanted one.
@@ -366,13 +369,13 @@ impl Restorer {
         &self,
         restore: Arc<FolderRestore>,
         mut after: Option<Name>,
-        lines: &mpsc::Sender<RestoreLine>,
-    ) -> Option<RestoreLine> {
-        let stopped = |problem: String| Some(RestoreLine::Stopped { problem });
+        lines: &mpsc::Sender<CodedLine<RestoreLine>>,
+    ) -> Option<CodedLine<RestoreLine>> {
+        let stopped = |problem, code| Some(CodedLine { line: RestoreLine::Stopped { problem }, code });
         let (prefix, undeletes) = (restore.folder.as_str(), restore.moment.is_none());
         let total = match self.past.count_names(prefix, undeletes).await {
             Ok(total) => total,
-            Err(error) => return stopped(error.to_string()),
+            Err(error) => return stopped(error.to_string(), None),
         };
         let select = if undeletes { trash_of(&restore.access) } else { Select::All };
         let start = after.as_ref().map(Name::to_string);
@@ -393,18 +396,18 @@ impl Restorer {
                 _ = ticks.tick() => {
                     let progress = RestoreLine::Progress { done, total: total.max(done), after: after.clone(), counts };
                     // A client that is slow to read misses one.
-                    let _ = lines.try_send(progress);
+                    let _ = lines.try_send(progress.into());
                     continue;
                 }
                 next = outcomes.next() => next,
             };
             let (name, outcome) = match next {
-                None => return Some(RestoreLine::Total { counts }),
-                Some(Err(error)) => return stopped(error.to_string()),
+                None => return Some(RestoreLine::Total { counts }.into()),
+                Some(Err(error)) => return stopped(error.to_string(), error.code()),
                 Some(Ok(next)) => next,
             };
             if let Ok((_, Some(doubt))) = outcome {
-                lines.send(report(name.clone(), doubt, &mut counts)).await.ok()?;
+                lines.send(report(name.clone(), doubt, &mut counts).into()).await.ok()?;
             }
             match outcome.map(|(outcome, _)| outcome) {
                 Ok(Outcome::Absent) => {}
@@ -412,20 +415,15 @@ impl Restorer {
                 Ok(Outcome::Changed(changed)) => {
                     counts.count(changed.action, changed.size);
                     if restore.dry_run {
-                        lines.send(changed.into_line()).await.ok()?;
+                        lines.send(changed.into_line().into()).await.ok()?;
                     }
                 }
-                Err(error) if stops_all(&error) => return stopped(format!("{name}: {error}")),
+                Err(error) if stops_all(&error) => return stopped(format!("{name}: {error}"), code(error)),
                 Err(error) => {
                     counts.failed += 1;
-                    lines
-                        .send(RestoreLine::Failed {
-                            name: name.clone(),
-                            problem: problem(&error),
-                            older: false,
-                        })
-                        .await
-                        .ok()?;
+                    let line =
+                        RestoreLine::Failed { name: name.clone(), problem: problem(&error), older: false };
+                    lines.send(CodedLine { line, code: code(error) }).await.ok()?;
                 }
             }
             (done, after) = (done + 1, Some(name));
@@ -551,6 +549,14 @@ fn stops_all(error: &HistoryError) -> bool {
         | HistoryError::Write(WriteError::Read(ReadError::NotReady(_))) => true,
         HistoryError::Write(error) => matches!(error.kind(), ErrorKind::Unavailable | ErrorKind::Unknown),
         _ => false,
+    }
+}
+
+fn code(error: HistoryError) -> Option<&'static str> {
+    match error {
+        HistoryError::Write(error) => error.code(),
+        HistoryError::Read(error) => WriteError::Read(error).code(),
+        _ => None,
     }
 }
 

@@ -262,6 +262,26 @@ impl CallError for WriteError {
         }
     }
 
+    fn code(&self) -> Option<&'static str> {
+        match self {
+            Self::Unfinished { cause, .. } if cause.is_conflict() => cause.code(),
+            Self::Unknown { .. } | Self::TimedOut(_) | Self::Unfinished { .. } | Self::HalfMoved { .. } => {
+                Some("unknown")
+            }
+            Self::NoQuorum { .. } | Self::Stalled { .. } | Self::Read(ReadError::NoQuorum { .. }) => {
+                Some("no-quorum")
+            }
+            Self::NotReady(_) | Self::Read(ReadError::NotReady(_)) => Some("not-ready"),
+            Self::Read(ReadError::ChunkUnavailable(_) | ReadError::FileUnavailable { .. }) => {
+                Some("chunk-unavailable")
+            }
+            Self::Full(_) | Self::NoRoom | Self::NoRoomFor(_) | Self::SoleHolderFull(_) => Some("disk-full"),
+            Self::OverQuota(_) => Some("quota-exceeded"),
+            Self::Denied(_) => Some("forbidden"),
+            _ => self.reason(),
+        }
+    }
+
     fn unfinished(self, left: String) -> Self {
         Self::Unfinished { left, cause: Box::new(self) }
     }

@@ -149,9 +149,10 @@ async fn a_version_in_compliance_mode_survives_root_through_every_interface() {
             Err(WriteError::History(HistoryRefusal::Locked { .. }))
         ));
     }
-    let lines: Vec<FolderLine> =
-        root.purge(purge_of(Target::Folder(folder("b/sub/")))).await.unwrap().collect().await;
-    assert_eq!(lines.last(), Some(&FolderLine::Total { done: 1, failed: 1 }), "{lines:?}");
+    let lines: Vec<_> = root.purge(purge_of(Target::Folder(folder("b/sub/")))).await.unwrap().collect().await;
+    assert_eq!(lines.last().unwrap().line, FolderLine::Total { done: 1, failed: 1 }, "{lines:?}");
+    let mut sent = lines.iter().map(|line| serde_json::to_value(line).unwrap());
+    assert!(sent.any(|line| line["type"] == "failed" && line["code"] == "locked"), "{lines:?}");
     put(&gateway, "b/sub/locked", "overwritten").await;
     assert_eq!(gateway.send("DELETE /dav/b/sub/ HTTP/1.1", "").await.status, 204);
     assert!(matches!(root.forget_bucket(&bucket).await, Err(WriteError::History(_))));

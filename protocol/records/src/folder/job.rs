@@ -43,6 +43,8 @@ pub enum Event {
         name: Name,
         /// The error's message.
         problem: String,
+        /// See [`CallError::code`].
+        code: Option<&'static str>,
     },
     /// The job is over and its record is deleted. This is the last event.
     Finished {
@@ -223,7 +225,7 @@ impl Job {
             None => self.done += u64::from(!self.pass.clears),
             Some(error) => {
                 self.failed += 1;
-                self.events.push_back(Event::Failed { name, problem: error.to_string() });
+                self.events.push_back(Event::Failed { name, problem: error.to_string(), code: error.code() });
             }
         }
     }

@@ -37,8 +37,6 @@ const CHECKED_BYTES: u64 = 4 << 20;
 const WRITES_AT_ONCE: usize = 128;
 const WRITE_BYTES: u64 = 16 << 20;
 
-const EXISTS: &str = "another file has this name, and was kept: see --replace and --to";
-
 /// How files are written.
 pub struct Rules {
     pub by: Option<CallerId>,
@@ -164,7 +162,7 @@ impl<'a, 'r> Files<'a, 'r> {
                 self.queue(Step::Write(file, Precondition::Head(stored.dot))).await;
                 return Ok(());
             }
-            Ok(Outcome::Different) => self.report.fail(file.name, EXISTS).await,
+            Ok(Outcome::Different) => self.report.kept(&file.name).await,
             Err(error @ Error::Damaged(_)) => self.report.fail(file.name, error).await,
             Err(error) => return Err(error),
         }

@@ -5,7 +5,9 @@ use std::sync::atomic::Ordering;
 use std::time::Duration;
 
 use futures::{Stream, stream};
-use kepler_api::{BackupRestoreAction, BackupRestoreEvent, BackupRestorePlan, BackupRestored, SkippedFile};
+use kepler_api::{
+    BackupRestoreAction, BackupRestoreEvent, BackupRestorePlan, BackupRestored, CodedLine, SkippedFile,
+};
 use kepler_backup::io::Result;
 use kepler_offsite::Progress;
 use kepler_types::name::Name;
@@ -21,13 +23,15 @@ const PROGRESS_EVERY: Duration = Duration::from_millis(500);
 pub struct Report {
     pub total: BackupRestored,
     lists_changes: bool,
-    lines: mpsc::Sender<BackupRestoreEvent>,
+    lines: mpsc::Sender<CodedLine<BackupRestoreEvent>>,
     progress: Arc<Progress>,
 }
 
 impl Report {
     /// A report and its lines. Progress fills the pauses between the others.
-    pub fn new(lists_changes: bool) -> (Self, impl Stream<Item = BackupRestoreEvent> + Send + Sync) {
+    pub fn new(
+        lists_changes: bool,
+    ) -> (Self, impl Stream<Item = CodedLine<BackupRestoreEvent>> + Send + Sync) {
         let (lines, receiver) = mpsc::channel(MAX_LINES);
         let report =
             Self { total: BackupRestored::default(), lists_changes, lines, progress: Arc::default() };
@@ -37,7 +41,8 @@ impl Report {
                 Err(_) => BackupRestoreEvent::Progress {
                     done: progress.done.load(Ordering::Relaxed),
                     total: progress.total.load(Ordering::Relaxed),
-                },
+                }
+                .into(),
             };
             Some((line, (receiver, progress)))
         });
@@ -83,6 +88,14 @@ impl Report {
         self.send(BackupRestoreEvent::Failed(file)).await;
     }
 
+    /// A file has other content now, and stays as it is.
+    pub async fn kept(&mut self, name: &Name) {
+        self.total.failed += 1;
+        let problem = "another file has this name, and was kept: see --replace and --to".to_owned();
+        let line = BackupRestoreEvent::Failed(SkippedFile { name: name.to_string(), problem });
+        self.send(CodedLine { line, code: Some("exists") }).await;
+    }
+
     pub async fn finish(&self, result: Result<()>) {
         let last = match result {
             Ok(()) => BackupRestoreEvent::Total(self.total.clone()),
@@ -91,8 +104,8 @@ impl Report {
         self.send(last).await;
     }
 
-    async fn send(&self, line: BackupRestoreEvent) {
+    async fn send(&self, line: impl Into<CodedLine<BackupRestoreEvent>>) {
         // If the client has gone, the restore is about to be dropped.
-        let _ = self.lines.send(line).await;
+        let _ = self.lines.send(line.into()).await;
     }
 }
