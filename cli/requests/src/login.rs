@@ -193,7 +193,7 @@ pub fn user_folder(variable: &str, default: &str) -> Result<PathBuf> {
         .or_else(|| folder("HOME").map(|home| home.join(default)));
     let unset = || {
         Failure::Usage(format!(
-            "neither HOME nor {variable} is set: kepler needs one of them for its own files"
+            "neither HOME nor {variable} is set, and kepler needs one of them for its own files"
         ))
     };
     Ok(found.ok_or_else(unset)?.join("kepler"))

@@ -83,8 +83,8 @@ impl Layout<'_> {
         let mut rest = line;
         while let Some(start) = rest.find(|c| c != ' ') {
             let (blanks_before, from_word) = rest.split_at(start);
-            let is_advised = words.last().is_some_and(|word: &Word<'_>| word.text == "run:");
-            let length = if is_advised && is_command(from_word) {
+            let follows_colon = words.last().is_some_and(|word: &Word<'_>| word.text.ends_with(':'));
+            let length = if follows_colon && from_word.starts_with("kepler ") {
                 from_word.len()
             } else {
                 self.word_length(from_word)
@@ -174,6 +174,7 @@ mod tests {
         for whole in ["`kepler key list`.", "\"a b c d e f\"", "My Best Photos/a", "(1.5 GiB)"] {
             assert_eq!(fit(&format!("now have a look at {whole}")), format!("now have a look at\n  {whole}"));
         }
+        assert_eq!(fit("free it with: kepler rm -r a"), "free it with:\n  kepler rm -r a");
         assert_eq!(fit("if so, run: kepler rm -r a"), "if so, run:\n  kepler rm -r a");
         let link = "http://nas:3000/share#0123456789";
         assert_eq!(fit(&format!("open {link} now")), format!("open\n{link}\n  now"));
