@@ -96,6 +96,8 @@ const REFUSAL_COUNTS_FOR: Duration = Duration::from_secs(30);
 struct LastContact {
     /// What it last reported about its disk.
     load: Load,
+    /// The bytes that this node held at the time of that report.
+    own_used: u64,
     /// By this node's wall clock; for display.
     at: Option<UnixMillis>,
 }
@@ -190,26 +192,20 @@ impl Cluster {
     }
 
     /// Notes that a member was heard from just now.
-    pub fn heard_from(&self, node: NodeId, load: Option<Load>) {
-        let mut heard = self.heard.lock();
-        let entry = heard.entry(node).or_default();
-        entry.at = Some(wall_clock());
-        entry.load = load.unwrap_or(entry.load);
+    pub fn heard_from(&self, node: NodeId) {
+        self.heard.lock().entry(node).or_default().at = Some(wall_clock());
     }
 
     /// Asks a member what it stores, and notes the answer. Returns whether there was one.
     pub async fn refresh_load(&self, node: NodeId, within: Duration) -> bool {
         let Handles { me, store, .. } = &self.handles;
-        let load = if node == *me {
-            self.replicator.load(store).await.ok()
-        } else {
-            self.members.load_of(node, within).await
-        };
-        if let Some(Load { room, .. }) = load {
-            self.chunks.note_room(node, room);
-            self.heard_from(node, load);
-        }
-        load.is_some()
+        let own = self.replicator.load(store).await.ok();
+        let load = if node == *me { own } else { self.members.load_of(node, within).await };
+        let Some(load) = load else { return false };
+        self.chunks.note_room(node, load.room);
+        let own_used = own.map_or(0, |own| own.used);
+        self.heard.lock().insert(node, LastContact { load, own_used, at: Some(wall_clock()) });
+        true
     }
 
     /// Asks the members that would be shown as empty. A new or replaced one fills up long before the next periodic question.

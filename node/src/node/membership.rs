@@ -91,14 +91,14 @@ pub(super) async fn events(
                 });
             }
             Swim(swim::Event::Announced { node, announcement }) => {
-                cluster.heard_from(node, None);
+                cluster.heard_from(node);
                 latest.announced.lock().insert(node, announcement);
                 latest.has_announcements.notify_one();
             }
             Swim(swim::Event::MemberChanged { node, previous, state }) => {
                 info!(peer = %node, ?previous, ?state, "member changed");
                 if state == State::Alive {
-                    cluster.heard_from(node, None);
+                    cluster.heard_from(node);
                 }
                 let _ = events.send(api::Event::Member { node, status: state });
             }

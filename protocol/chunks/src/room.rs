@@ -173,6 +173,15 @@ impl ClusterRoom {
     }
 }
 
+/// An absent member's `last` report, without what it will delete on its return.
+///
+/// Its data is expected to shrink by the same fraction as this node's has since that report.
+pub fn load_after_deletions(last: Load, own_before: u64, own_now: u64) -> Load {
+    let deleted = u128::from(own_before.saturating_sub(own_now));
+    let freed = (u128::from(last.used) * deleted).checked_div(own_before.into()).unwrap_or(0) as u64;
+    Load { used: last.used - freed, room: last.room.map(|room| room.saturating_add(freed)), ..last }
+}
+
 /// The space that the node `me` shows, by each member's last report. `ring` is that of the roster.
 ///
 /// New files must fit on the members that are up, and later on those that are away. So an outage never adds room.

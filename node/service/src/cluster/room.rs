@@ -5,7 +5,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use kepler_api as api;
 use kepler_catalog::roster::Roster;
 use kepler_chunks::health;
-use kepler_chunks::room::{ClusterRoom, shown_space};
+use kepler_chunks::room::{ClusterRoom, load_after_deletions, shown_space};
 use kepler_members::replica::Input;
 use kepler_replication::RosterStatus;
 use kepler_types::node_id::NodeId;
@@ -93,6 +93,15 @@ impl Cluster {
     /// The bytes of files that are stored, and that still fit.
     pub(super) fn space(&self, roster_status: &RosterStatus, view: &View) -> Option<api::Space> {
         let roster = roster_status.roster()?;
-        shown_space(self.handles.me, roster, roster_status.ring(), view, self.last_loads(&BTreeSet::new()))
+        let mut loads = self.last_loads(&BTreeSet::new());
+        if let Some(own) = loads.get(&self.handles.me).copied() {
+            for absent in view.members().filter(|member| !member.state.is_on_ring()) {
+                let before = self.heard.lock().get(&absent.id).map_or(0, |heard| heard.own_used);
+                loads
+                    .entry(absent.id)
+                    .and_modify(|load| *load = load_after_deletions(*load, before, own.used));
+            }
+        }
+        shown_space(self.handles.me, roster, roster_status.ring(), view, loads)
     }
 }

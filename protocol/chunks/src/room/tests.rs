@@ -91,3 +91,12 @@ fn members_beside_a_sole_holder_add_no_space() {
     roster.arrangement.tokens.insert(id(1), 0);
     assert_eq!(room.usable_bytes(&roster, &roster.ring()), 30 * GB);
 }
+
+#[test]
+fn deleting_in_an_outage_makes_room_on_the_absent_member_too() {
+    let last = Load { used: 80, room: Some(20), ..Load::default() };
+    for (own_before, own_now, room) in [(40, 10, 80), (40, 40, 20), (40, 50, 20), (0, 0, 20)] {
+        let expected = load_after_deletions(last, own_before, own_now);
+        assert_eq!((expected.used, expected.room), (100 - room, Some(room)));
+    }
+}
