@@ -1,6 +1,6 @@
-//! Who asks, and what they may do.
+//! Callers and their permissions.
 //!
-//! Gateways find out who it is; services ask [`Caller::may`] before they do anything. Nothing is allowed that no grant says.
+//! Gateways authenticate the caller, and services check [`Caller::may`] before they act. Access without a grant is denied.
 
 mod key;
 mod user;
@@ -19,22 +19,22 @@ pub use self::user::{InvalidUserName, MIN_PASSWORD_CHARS, Owner, User, UserName}
 use crate::name::Name;
 use crate::text::{text_in_cbor, text_in_json};
 
-/// What whoever has the cluster's own token is called.
+/// The name of the caller that presents the cluster's API token.
 pub const ROOT: &str = "root";
 
-/// Who did something, or asks to.
+/// The identity of a caller.
 #[derive(Clone, PartialEq, Eq)]
 pub enum CallerId {
-    /// Whoever has the cluster's own token.
+    /// A client with the cluster's API token.
     Root,
-    /// Who proves nothing.
+    /// An anonymous client.
     Anyone,
-    /// Whoever has this key.
+    /// A client with this key.
     Key(KeyId),
 }
 
 impl CallerId {
-    /// It as text.
+    /// The id as text.
     pub fn as_str(&self) -> &str {
         match self {
             Self::Root => ROOT,
@@ -43,7 +43,7 @@ impl CallerId {
         }
     }
 
-    /// The key that was shown.
+    /// The key that the caller presented.
     pub const fn key(&self) -> Option<&KeyId> {
         if let Self::Key(id) = self { Some(id) } else { None }
     }
@@ -98,15 +98,15 @@ pub enum Right {
     Share,
 }
 
-/// Something that a caller may do.
+/// A permission on a file or folder.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode, Serialize, Deserialize, JsonSchema)]
 #[serde(deny_unknown_fields)]
 #[cbor(map)]
 pub struct Grant {
-    /// What.
+    /// The permitted action.
     #[n(0)]
     pub right: Right,
-    /// With a folder, which ends in a slash, or one file; empty, which JSON writes as a slash: with everything.
+    /// The target: a file, or a folder ending in a slash. The whole store is `/` in JSON, and empty elsewhere.
     #[n(1)]
     #[serde(serialize_with = "write_on", deserialize_with = "read_on")]
     pub on: String,
@@ -126,7 +126,7 @@ fn read_on<'de, D: Deserializer<'de>>(deserializer: D) -> Result<String, D::Erro
 }
 
 impl Grant {
-    /// Whether it holds for all names that begin so.
+    /// Whether the grant covers every name with this prefix.
     fn covers_all(&self, prefix: &str) -> bool {
         self.on.is_empty() || self.on.ends_with('/') && prefix.starts_with(&self.on)
     }
@@ -136,40 +136,40 @@ impl Grant {
     }
 }
 
-/// Who asks.
+/// The sender of a request, with its permissions.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Caller {
-    /// Who they are.
+    /// The caller's identity.
     pub id: CallerId,
-    /// What they may do.
+    /// The caller's permissions.
     pub grants: Vec<Grant>,
-    /// Whether they may see how the cluster is, which names its machines.
+    /// Whether the caller may see the cluster's status, which reveals its machines.
     pub knows_cluster: bool,
 }
 
 impl Caller {
-    /// Who may do everything.
+    /// The caller with all permissions.
     pub fn root() -> Self {
         Self::new(CallerId::Root, Right::Admin, "")
     }
 
-    /// Somebody with one grant.
+    /// A caller with one grant.
     pub fn new(id: CallerId, right: Right, on: &str) -> Self {
         Self { id, grants: vec![Grant { right, on: on.to_owned() }], knows_cluster: true }
     }
 
-    /// Whether they may do this with a name.
+    /// Whether the caller has `right` on `name`.
     pub fn may(&self, right: Right, name: &Name) -> bool {
         self.is_granted(right, name) || right == Right::Read && self.is_granted(Right::Get, name)
     }
 
-    /// Whether they may see the history of the names that they may read. Share links and anonymous clients may not, so that
-    /// deleting a file takes it away from them.
+    /// Whether the caller may see the history of readable names. Share links and anonymous clients may not, so that deleting
+    /// a file ends their access to it.
     pub fn sees_history(&self) -> bool {
         self.knows_cluster && self.id != CallerId::Anyone
     }
 
-    /// Whether they may learn a name that they did not ask for, from a listing or an event.
+    /// Whether a listing or an event may reveal `name` to the caller.
     pub fn may_list(&self, name: &Name) -> bool {
         self.is_granted(Right::Read, name)
     }
@@ -179,23 +179,23 @@ impl Caller {
         self.grants.iter().any(|grant| grant.allows(right) && (grant.on == name || grant.covers_all(name)))
     }
 
-    /// Whether they may do this with every name that begins so.
+    /// Whether the caller has `right` on every name with this prefix.
     pub fn may_all(&self, right: Right, prefix: &str) -> bool {
         self.grants.iter().any(|grant| grant.allows(right) && grant.covers_all(prefix))
     }
 
-    /// Whether they may do anything with a name that begins so.
+    /// Whether the caller has any permission on some name with this prefix.
     pub fn touches(&self, prefix: &str) -> bool {
         self.grants.iter().any(|grant| grant.on.starts_with(prefix) || grant.covers_all(prefix))
     }
 
-    /// Folders and files whose names begin so and that they may read, in order, none inside another.
+    /// The readable grant targets with this prefix, sorted, without those that lie inside another.
     pub fn reads_below(&self, prefix: &str) -> Vec<&str> {
         let reads =
             self.grants.iter().filter(|grant| grant.allows(Right::Read) && grant.on.starts_with(prefix));
         let mut found: Vec<&str> = reads.map(|grant| grant.on.as_str()).collect();
         found.sort_unstable();
-        // What a folder covers follows it, but for what sorts between its name and its slash.
+        // A folder's contents sort directly after it, so only the latest folder needs checking.
         let mut folder = None;
         found.retain(|on| {
             let covered = folder.is_some_and(|folder| on.starts_with(folder));
@@ -215,12 +215,12 @@ impl Caller {
         self.grants.iter().any(|own| allows(own) && (own.on == grant.on || own.covers_all(&grant.on)))
     }
 
-    /// Whether they may make a share link with this grant.
+    /// Whether the caller may create a share link with this grant.
     pub fn may_share(&self, grant: &Grant) -> bool {
         self.holds(grant) && self.holds(&Grant { right: Right::Share, on: grant.on.clone() })
     }
 
-    /// Whether a folder is shown to them even while it is empty: their key may add files to it, or to a folder below it.
+    /// Whether the caller sees a folder even while it is empty: its key has a grant to add files there or in a subfolder.
     pub fn has_folder(&self, folder: &str) -> bool {
         let leads_there = |grant: &Grant| {
             grant.allows(Right::Add) && grant.on.ends_with('/') && grant.on.starts_with(folder)
@@ -228,14 +228,14 @@ impl Caller {
         self.id.key().is_some_and(|id| id.kind() == KeyKind::Key) && self.grants.iter().any(leads_there)
     }
 
-    /// Whether they may only add files below a folder, and so cannot tell which subfolders exist.
+    /// Whether the caller may only add files below a folder, and so cannot tell which subfolders exist.
     pub fn adds_blindly(&self, folder: &str) -> bool {
         self.may_all(Right::Add, folder)
             && !self.may_all(Right::Write, folder)
             && !self.may_all(Right::Read, folder)
     }
 
-    /// Whether they may give a grant to others: whoever may do everything with what it is on.
+    /// Whether the caller may delegate a grant, which requires admin permission on its target.
     pub fn hands_out(&self, grant: &Grant) -> bool {
         let admins = self.grants.iter().filter(|own| own.right == Right::Admin);
         admins.into_iter().any(|own| own.on == grant.on || own.covers_all(&grant.on))

@@ -1,8 +1,6 @@
-//! Attributes: what a version says of its file beside its bytes and their type, such as when it was changed on
-//! somebody's disk.
+//! Attributes: key-value metadata of a version, such as the file's modification time.
 //!
-//! Nobody but the writer and the reader needs to understand one. A node keeps them, passes them on and compares them like
-//! the rest of the version.
+//! Only writers and readers need to interpret them. Nodes store, replicate and compare them with the rest of the version.
 
 use std::collections::BTreeMap;
 use std::fmt::Write as _;
@@ -11,20 +9,20 @@ use minicbor::bytes::ByteSlice;
 use minicbor::{Decode, Decoder, Encode, Encoder, decode, encode};
 use serde::{Deserialize, Deserializer, Serialize, Serializer, de};
 
-/// The most bytes of all keys and values of a version together.
+/// The maximum total size of a version's keys and values.
 pub const MAX_BYTES: usize = 8 << 10;
 
 /// The longest key, in bytes.
 const MAX_KEY_BYTES: usize = 255;
 
-/// Keys with their values, in the order of the keys; at most [`MAX_BYTES`] in all.
+/// A sorted map of at most [`MAX_BYTES`] in total.
 ///
-/// A key is text of 1 to 255 bytes without control characters, a value any bytes. In JSON a value is text, in which `%`,
-/// control characters and bytes that are no UTF-8 are written as `%` and two hex digits.
+/// A key is text of 1 to 255 bytes without control characters. A value is arbitrary bytes. In JSON a value is text, with
+/// `%`, control characters and invalid UTF-8 percent-encoded.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Attributes {
     map: BTreeMap<String, Vec<u8>>,
-    /// Of all keys and values, so that adding many takes linear time.
+    /// The total size of keys and values, cached so that many inserts take linear time.
     bytes: usize,
 }
 
@@ -40,16 +38,16 @@ pub enum InvalidAttribute {
     /// There are too many bytes.
     #[error("the attributes exceed 8,192 bytes: remove some")]
     TooMuch,
-    /// A `%` in a text that no two hex digits follow.
+    /// A `%` is not followed by two hex digits.
     #[error("a % in an attribute must be followed by two hex digits")]
     Escape,
 }
 
 impl Attributes {
-    /// Adds one.
+    /// Adds an attribute.
     ///
     /// # Errors
-    /// If it is malformed or there, or makes them too many.
+    /// The key is malformed or already present, or the total size would exceed [`MAX_BYTES`].
     pub fn insert(&mut self, key: &str, value: impl Into<Vec<u8>>) -> Result<(), InvalidAttribute> {
         if !(1..=MAX_KEY_BYTES).contains(&key.len()) || key.chars().any(char::is_control) {
             return Err(InvalidAttribute::Key);
@@ -67,7 +65,7 @@ impl Attributes {
         Ok(())
     }
 
-    /// Takes one out.
+    /// Removes an attribute and returns its value.
     pub fn remove(&mut self, key: &str) -> Option<Vec<u8>> {
         self.map.remove(key).inspect(|value| self.bytes -= key.len() + value.len())
     }
@@ -77,12 +75,12 @@ impl Attributes {
         self.map.get(key).map(Vec::as_slice)
     }
 
-    /// All of them, in the order of their keys.
+    /// All attributes, sorted by key.
     pub fn iter(&self) -> impl Iterator<Item = (&str, &[u8])> {
         self.map.iter().map(|(key, value)| (key.as_str(), value.as_slice()))
     }
 
-    /// Whether there is none.
+    /// Whether there are no attributes.
     pub fn is_empty(&self) -> bool {
         self.map.is_empty()
     }
@@ -97,7 +95,7 @@ impl<C> Encode<C> for Attributes {
         Ok(())
     }
 
-    /// A version without any is written as it was before there were any.
+    /// An empty map is omitted, which preserves the encoding from before attributes existed.
     fn is_nil(&self) -> bool {
         self.is_empty()
     }
@@ -145,7 +143,7 @@ impl<'de> Deserialize<'de> for Attributes {
     }
 }
 
-/// Bytes as text of one line: `%`, control characters and what is no UTF-8 are escaped.
+/// Percent-encodes `%`, control characters and invalid UTF-8, so that the result is one line of text.
 fn to_text(bytes: &[u8]) -> String {
     let mut text = String::with_capacity(bytes.len());
     for chunk in bytes.utf8_chunks() {

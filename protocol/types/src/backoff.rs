@@ -20,7 +20,7 @@ impl Backoff {
         Self::new(first, Duration::MAX)
     }
 
-    /// The first delay, doubled so many times. The factor saturates at `u32::MAX`.
+    /// The first delay times 2^`doublings`, up to the longest. The factor saturates at `u32::MAX`.
     pub fn delay(self, doublings: u32) -> Duration {
         self.first.saturating_mul(2_u32.saturating_pow(doublings)).min(self.longest)
     }

@@ -20,7 +20,7 @@ use crate::text::text_in_json;
 /// Multihash code of sha2-256.
 const SHA2_256: u64 = 0x12;
 
-/// Chunks of up to so many bytes are small: they have no file of their own, and are sent many at a time.
+/// The maximum size of a small chunk. Small chunks have no file of their own, and are sent in batches.
 pub const SMALL_BYTES: usize = 64 << 10;
 
 /// The largest chunk any node takes, in bytes: the greatest `CHUNK_SIZE_MB` of 64 MiB.
@@ -28,7 +28,7 @@ pub const SMALL_BYTES: usize = 64 << 10;
 /// Manifest nodes stay far below it: 1,024 links take about 50 KiB.
 pub const MAX_CHUNK_BYTES: usize = 64 << 20;
 
-/// What a chunk's bytes are.
+/// The format of a chunk's bytes.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 #[repr(u8)]
 pub enum Codec {
@@ -60,7 +60,7 @@ pub struct ChunkId {
 }
 
 impl ChunkId {
-    /// The first of all ids, in their order.
+    /// The smallest id in sort order.
     pub const LEAST: Self = Self::from_digest(Codec::Raw, [0; 32]);
 
     /// The id of `bytes`.
@@ -91,7 +91,7 @@ impl ChunkId {
         self.piece(None)
     }
 
-    /// Whether `bytes` are what it names: a chunk by its hash, a shard by its trailer.
+    /// Verifies `bytes` against this id: a chunk by its hash, a shard by its trailer.
     pub fn matches(&self, bytes: &[u8]) -> bool {
         let mut verifier = Verifier::new(*self, bytes.len() as u64, None);
         verifier.update(bytes);
@@ -134,7 +134,7 @@ impl ChunkId {
         Ok(cid.parse::<Self>()?.piece(Some(shard)))
     }
 
-    /// What the chunk's bytes are.
+    /// The format of the chunk's bytes.
     pub const fn codec(&self) -> Codec {
         self.codec
     }
@@ -183,13 +183,13 @@ fn suffix_of(shard: Shard) -> String {
     format!("{data}-{parity}.{index}")
 }
 
-/// A CID that names no chunk of this store.
+/// The input is not a CID of a kind that this store supports.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("not a chunk id: expected a CIDv1 with codec raw or dag-pb and a sha2-256 digest, such as bafkrei…")]
 pub struct InvalidChunkId;
 
 impl fmt::Display for ChunkId {
-    /// The CID in base32, written here because names of files are made of it all the time.
+    /// The CID in base32. It is encoded by hand for speed, because every chunk's file name is built from it.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         const DIGITS: &[u8; 32] = b"abcdefghijklmnopqrstuvwxyz234567";
         let mut cid = [0; 37];
@@ -269,7 +269,7 @@ pub struct Chunk {
 }
 
 impl Chunk {
-    /// Names `bytes` by hashing them.
+    /// Hashes `bytes` to compute their id.
     pub fn new(codec: Codec, bytes: Bytes) -> Self {
         Self { id: ChunkId::of(codec, &bytes), bytes, checksum: None }
     }
@@ -315,7 +315,7 @@ impl Chunk {
         self.checksum
     }
 
-    /// The chunk's name.
+    /// The chunk's id.
     pub const fn id(&self) -> ChunkId {
         self.id
     }
@@ -325,7 +325,7 @@ impl Chunk {
         &self.bytes
     }
 
-    /// Gives the bytes away.
+    /// Consumes the chunk and returns its bytes.
     pub fn into_bytes(self) -> Bytes {
         self.bytes
     }
@@ -379,8 +379,8 @@ impl Verifier {
         }
     }
 
-    /// The CRC-64/NVME of a fixed prefix and all bytes so far, if the check computes one. A shard's leaves out the end of
-    /// its trailer, so there is none from then on.
+    /// The CRC-64/NVME of a fixed prefix and all bytes so far, if the check computes one. For a shard it is `None` once the
+    /// trailer's checksum begins, which the CRC does not cover.
     pub fn crc(&self) -> Option<u64> {
         match &self.check {
             Check::Hash(_) => None,
@@ -403,7 +403,7 @@ impl Verifier {
     }
 }
 
-/// Bytes that are not what their name says.
+/// The bytes do not match their chunk id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("bytes do not match chunk {expected}")]
 pub struct Corrupt {

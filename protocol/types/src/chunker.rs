@@ -1,9 +1,8 @@
 //! The chunker: cuts a stream of bytes into leaves of one size.
 //!
-//! Invariants: every leaf but the last has exactly the chunk size; a stream of no bytes has one empty
-//! leaf; no more than one chunk is held. Bytes are not copied on the way in, but for pieces so small
-//! that keeping them apart would cost more. Hashing and joining are left to
-//! [`Leaf::into_chunk`], which belongs on a thread that may block.
+//! Invariants: every leaf but the last has exactly the chunk size, an empty stream has one empty leaf, and at most one chunk
+//! is buffered. Input is not copied, except for pieces so small that tracking them would cost more. Hashing and joining are
+//! left to [`Leaf::into_chunk`], which belongs on a thread that may block.
 
 use bytes::{Bytes, BytesMut};
 
@@ -31,7 +30,7 @@ const SMALL_PIECE: usize = 16 << 10;
 /// ```
 #[derive(Debug)]
 pub struct Chunker {
-    /// Bytes of a leaf.
+    /// The size of a full leaf.
     size: usize,
     /// Whether a leaf was cut already.
     begun: bool,
@@ -42,14 +41,14 @@ pub struct Chunker {
 }
 
 impl Chunker {
-    /// A chunker at the beginning of a file. Leaves have `size` bytes: 1 to [`MAX_CHUNK_BYTES`], brought within.
+    /// A chunker at the start of a file. The leaf `size` is clamped to 1..=[`MAX_CHUNK_BYTES`].
     pub fn new(size: usize) -> Self {
         let size = size.clamp(1, MAX_CHUNK_BYTES);
         Self { size, begun: false, len: 0, pieces: Vec::new(), small: BytesMut::new() }
     }
 
-    /// Takes from the front of `piece` what the present leaf still lacks, and returns the leaf if
-    /// that fills it. Call it until it returns `None`: then `piece` is used up.
+    /// Moves bytes from the front of `piece` into the current leaf, and returns the leaf once it is full. Call it until it
+    /// returns `None`, which means that `piece` is empty.
     pub fn cut(&mut self, piece: &mut Bytes) -> Option<Leaf> {
         let taken = piece.split_to(piece.len().min(self.size - self.len));
         self.len += taken.len();
@@ -62,14 +61,14 @@ impl Chunker {
         (self.len == self.size).then(|| self.take_leaf())
     }
 
-    /// Whether a stored leaf of `size` bytes is what would be cut from its bytes, if they came next and were the last of the
-    /// file or not.
+    /// Whether a stored leaf of `size` bytes can be reused here, because chunking its bytes would give the same leaf.
+    /// `is_last` says that it would end the file.
     pub fn would_cut(&self, size: u64, is_last: bool) -> bool {
         let leaf = self.size as u64;
         self.len == 0 && (size == leaf || is_last && size < leaf)
     }
 
-    /// A stored leaf takes the place of the next one; `false` where that is begun already.
+    /// Records that a stored leaf is reused as the next one. Returns `false` if a partial leaf is already buffered.
     pub fn keep(&mut self) -> bool {
         self.begun |= self.len == 0;
         self.len == 0
@@ -93,7 +92,7 @@ impl Chunker {
     }
 }
 
-/// One leaf of a file, not yet hashed, in the pieces in which its bytes came.
+/// One leaf of a file, not yet hashed, in the buffers in which it arrived.
 #[derive(Clone, Debug)]
 pub struct Leaf {
     len: usize,
@@ -101,7 +100,7 @@ pub struct Leaf {
 }
 
 impl Leaf {
-    /// Its bytes.
+    /// The size in bytes.
     pub const fn len(&self) -> usize {
         self.len
     }
@@ -111,7 +110,7 @@ impl Leaf {
         self.len == 0
     }
 
-    /// Its bytes in one: a copy, unless they came in one piece.
+    /// The bytes in one buffer. They are copied unless they arrived in one piece.
     pub fn into_bytes(mut self) -> Bytes {
         if self.pieces.len() == 1 {
             return self.pieces.swap_remove(0);

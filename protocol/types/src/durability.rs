@@ -3,11 +3,11 @@
 use schemars::JsonSchema;
 use serde::{Deserialize, Serialize};
 
-/// What a write must have reached before it is answered with success.
+/// The durability level of a write: where it must be stored before it is acknowledged.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 #[serde(rename_all = "lowercase")]
 pub enum Durability {
-    /// Durable on the receiving node; the rest follows.
+    /// Durable on the receiving node; replication continues in the background.
     Fast,
     /// Durable on a majority of the owners, and on every owner that answers in time.
     #[default]
@@ -17,7 +17,7 @@ pub enum Durability {
 }
 
 impl Durability {
-    /// How many of a name's `replicas` have to keep a version, of which `majority` are enough to find it again.
+    /// How many of a name's `replicas` must store a version. A `majority` is enough for reads to find it.
     pub const fn needs(self, replicas: usize, majority: usize) -> usize {
         match self {
             Self::All => replicas,

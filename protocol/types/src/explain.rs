@@ -1,4 +1,4 @@
-//! Why a chunk belongs where it belongs.
+//! Explains the placement of a chunk.
 //!
 //! [`Explainer::explain`] walks the tokens of *all* members, also of those that own nothing, and says of each
 //! node it meets why it is or is not an owner. Invariant: the owners are those of the view's ring.
@@ -8,18 +8,18 @@ use crate::ring::Ring;
 use crate::shard::Scheme;
 use crate::view::{Member, State, View};
 
-/// Why a chunk belongs where it belongs.
+/// The walk around the ring that selected a chunk's owners.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlacementTrace {
     /// Tokens passed clockwise until the owners were found.
     pub tokens_walked: u64,
-    /// Each node that was met on the way, at its first token, in that order.
+    /// The nodes visited, in the order of their first tokens.
     pub walk: Vec<Step>,
     /// The nodes that take the chunk, in preference order.
     pub owners: Vec<NodeId>,
 }
 
-/// A node met on the way.
+/// A node visited by the walk.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Step {
     /// Its first token after the key.
@@ -28,7 +28,7 @@ pub struct Step {
     pub node: NodeId,
     /// Its failure zone.
     pub zone: Option<String>,
-    /// What became of it.
+    /// Why the node was selected or skipped.
     pub why: Why,
 }
 
@@ -43,7 +43,7 @@ pub enum Why {
     SameZone(NodeId),
     /// It owns nothing in this state.
     OffRing(State),
-    /// It was asked what if it were down.
+    /// The caller asked for the placement as if this node were down.
     SupposedDown,
 }
 
@@ -70,18 +70,18 @@ impl std::fmt::Display for Why {
     }
 }
 
-/// The members of a view on one ring, also those that own nothing: what walks are explained on.
+/// Traces placements on a ring of all members of a view, including those that own nothing.
 pub struct Explainer<'a> {
     view: &'a View,
-    /// Those that own chunks, without the one that is supposed to be down.
+    /// The ring of the members that own chunks, without `down`.
     owning: Ring,
     down: Option<NodeId>,
-    /// Those of all members.
+    /// The tokens of all members.
     tokens: Vec<(u64, NodeId)>,
 }
 
 impl<'a> Explainer<'a> {
-    /// Prepares walks; `reference_capacity` is the cluster's constant, `down` is supposed to be down.
+    /// `reference_capacity` is the cluster's constant. The node `down` is treated as if it were down.
     pub fn new(view: &'a View, reference_capacity: u64, down: Option<NodeId>) -> Self {
         let weighted = |keep: &dyn Fn(&NodeId) -> bool| {
             let members = view.members().filter(|m| keep(&m.id));
@@ -95,12 +95,12 @@ impl<'a> Explainer<'a> {
         Self { view, owning, down, tokens }
     }
 
-    /// Why a chunk with this key belongs where it belongs; `n` copies are wanted.
+    /// Traces the placement of `n` replicas of the chunk with this key.
     pub fn explain(&self, key: u64, n: usize) -> PlacementTrace {
         self.walk_to(key, self.owning.owners(key, n))
     }
 
-    /// Why the shards of a chunk with this key belong where they belong.
+    /// Traces the placement of the shards of the chunk with this key.
     pub fn explain_shards(&self, key: u64, scheme: Scheme) -> PlacementTrace {
         self.walk_to(key, self.owning.spread(key, scheme.width()))
     }

@@ -1,4 +1,4 @@
-//! What a file system keeps of a file beside its bytes: its kind, its permission bits and its modification time.
+//! File system metadata: a file's kind, permission bits and modification time.
 //!
 //! They are stored as the attributes `link`, `mode` and `mtime`. Where `mode` or `mtime` is missing, the user metadata of
 //! common S3 clients is read in its place. That metadata is never rewritten, so S3 clients get back what they stored.
@@ -39,7 +39,7 @@ const PERMISSIONS: u32 = 0o777;
 /// The kind, mode and modification time of a file, folder or link.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct FileMeta {
-    /// What it is.
+    /// File, folder or link.
     pub kind: Kind,
     /// Its permission bits, at most `0o777`. A link has none.
     pub mode: Option<u32>,
@@ -47,7 +47,7 @@ pub struct FileMeta {
     pub mtime: Option<Time>,
 }
 
-/// What a name stands for.
+/// The type of a file system entry.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Kind {
     /// A regular file.
@@ -112,7 +112,7 @@ impl FileMeta {
         Ok(attributes)
     }
 
-    /// Adds or replaces the attributes for the values that this has, and leaves all others.
+    /// Writes the attributes for the fields that are set, and leaves all others unchanged.
     ///
     /// # Errors
     /// The attributes have no room. They may then lack the value that did not fit.

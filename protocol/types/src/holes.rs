@@ -2,7 +2,7 @@
 
 use serde::Serialize;
 
-/// The most holes that are listed of one file.
+/// The maximum number of holes listed per file.
 const MAX_HOLES: usize = 1_000;
 
 /// The missing parts of a file, as `kepler get --salvage` and `kepler-node export` report them.
@@ -10,7 +10,7 @@ const MAX_HOLES: usize = 1_000;
 pub struct Holes {
     /// The bytes of all holes, listed or not.
     pub missing: u64,
-    /// The first of them.
+    /// The first `MAX_HOLES` holes.
     holes: Vec<Hole>,
 }
 
@@ -21,7 +21,7 @@ struct Hole {
 }
 
 impl Holes {
-    /// Adds a range that is not empty and lies behind all earlier ones.
+    /// Adds a range, which must not be empty and must start after all earlier ones.
     pub fn add(&mut self, offset: u64, length: u64) {
         self.missing += length;
         if let Some(last) = self.holes.last_mut().filter(|last| last.offset + last.length == offset) {

@@ -24,13 +24,13 @@ use crate::node_id::NodeId;
 use crate::time::UnixMillis;
 use crate::view::{Member, Metadata, State, View};
 
-/// How long an invitation is valid unless its maker says otherwise.
+/// How long an invitation is valid by default.
 pub const DEFAULT_LIFETIME: Duration = Duration::from_secs(86_400);
 
 /// The longest that an invitation can be valid.
 pub const MAX_LIFETIME: Duration = Duration::from_secs(7 * 86_400);
 
-/// The most members that an invitation names.
+/// The maximum number of members listed in an invitation.
 pub const MAX_CONTACTS: usize = 3;
 
 /// What the string starts with. Base32 has no digit 1, so this cannot occur later in it.
@@ -48,7 +48,7 @@ pub struct Invitation {
     /// Valid for one machine.
     #[n(1)]
     pub secret: Secret,
-    /// When it ends. The cluster's record decides; this copy only explains a refusal after that record is gone.
+    /// The expiry time. The cluster's record is authoritative; this copy only explains a refusal after that record is gone.
     #[n(2)]
     pub expires: UnixMillis,
     /// The members to ask: 1 to [`MAX_CONTACTS`].
@@ -87,7 +87,7 @@ pub struct Contact {
     /// Its transfer port (TCP).
     #[n(2)]
     pub port: u16,
-    /// Its address in its own home, if `host` is the router's.
+    /// Its LAN address, if `host` is the router's.
     #[n(3)]
     pub local: Option<Ipv4Addr>,
 }
@@ -149,7 +149,7 @@ pub const fn is_private(ip: IpAddr) -> bool {
     }
 }
 
-/// The same for an address in a URL, or for a name that only a home network resolves, such as `nas` or `nas.local`.
+/// Like [`is_private`], for the host of a URL. Names that only a LAN resolves, such as `nas` or `nas.local`, are private.
 pub fn is_private_host(host: &str) -> bool {
     const LOCAL: [&str; 7] =
         [".local", ".lan", ".home", ".home.arpa", ".internal", ".localhost", ".fritz.box"];

@@ -1,32 +1,32 @@
-//! Format levels: a cluster is upgraded node by node, and no program is sent what it would refuse.
+//! Format levels, which ensure that no node is sent data that it would reject during a rolling upgrade.
 //!
-//! Each member announces the level that it understands with its metadata; a program from before levels announces none, which
-//! is 0. What is new on the wire or in the catalog has the number of the level that it came with. It is used
+//! Each member announces its level in its metadata. A release from before levels announces none, which means 0. Every new
+//! wire or catalog feature has the level that introduced it, and is used
 //!
 //! - towards one member, once that member announces the level;
-//! - where all read it (versions of names, rosters), once `Roster::level` has reached it.
+//! - in data that all members read (versions of names, rosters), once `Roster::level` has reached it.
 //!
-//! The second must not fall again, or a member would meet what it refuses. So no node joins below the [`REQUIRED`] level of
-//! the member that admits it (`Council`), and what is new in the catalog comes with a
-//! migration of the database, which an older program refuses to open.
+//! The roster's level must never fall, or a member would receive data that it rejects. So a member admits no node below its
+//! [`REQUIRED`] level (`Council`), and a new catalog feature comes with a database migration, after which an older release
+//! refuses to open the database.
 
 /// A format level. Each contains those before it.
 pub type Level = u16;
 
-/// What this program understands.
+/// The level of this release.
 pub const CURRENT: Level = LOGIN_CERTIFICATE;
 
-/// What every newcomer must understand. A cluster that keeps history or has bound a share link requires level 5, and one
-/// that has ever been coded level 6.
+/// The minimum level for joining. A cluster that keeps history or has bound a share link requires level 5, and one that has
+/// ever used erasure coding level 6.
 pub const REQUIRED: Level = FOLDERS;
 
-/// Small chunks go many at a time.
+/// Small chunks are sent in batches.
 pub const PACKS: Level = 1;
 
-/// Promises for many chunks are asked for at a time.
+/// Promises are requested for many chunks at once.
 pub const PROMISES: Level = 2;
 
-/// Versions have attributes, names may end in a slash, and the store has names of its own.
+/// Versions have attributes, names may end in a slash, and system names exist.
 pub const FOLDERS: Level = 3;
 
 /// Members forward gossip and relay connections for members behind NATs.

@@ -1,8 +1,8 @@
 //! What a node has measured of its link to one peer, and the decisions that follow from it.
 //!
-//! Nobody configures a network profile. Transfers report their progress to a [`Link`], which answers how much may be in
-//! flight, how large a frame may be, which replica to read from, when to ask a second one, and whether writes should wait
-//! for the peer. [`Uplink`] sums the links that leave the local network, to keep background traffic to a share of them.
+//! There is no network profile to configure. Transfers report their progress to a [`Link`], which decides the window, the
+//! frame size, which replica to read from, when to hedge a read, and whether writes should wait for the peer. [`Uplink`]
+//! sums the links that leave the local network, to limit background traffic to a share of them.
 
 use std::time::Duration;
 
@@ -23,7 +23,7 @@ const RAMP_ROUND_TRIPS: u32 = 8;
 const FRAME_BYTES: (u64, u64) = (8 << 10, 256 << 10);
 const FRAMES_PER_SECOND: u64 = 200;
 
-/// Bytes a second assumed of a link that was not measured: fast enough that it gets tried.
+/// The assumed throughput of an unmeasured link, in bytes per second. It is high enough that the link gets tried.
 const ASSUMED_RATE: u64 = 10_000_000;
 
 /// A link whose shortest round trip is at least this leaves the local network.
@@ -35,7 +35,7 @@ const ROUND_TRIP_PERIOD: Duration = Duration::from_secs(60);
 /// How long a replica may send nothing before a second one is asked, beyond four round trips.
 pub const HEDGE_AFTER: Duration = Duration::from_millis(400);
 
-/// The same once it has begun to send: a pause is then more likely a lost packet than a dead peer.
+/// The hedge delay once a replica has begun to send: a pause is then more likely a lost packet than a dead peer.
 const HEDGE_PAUSED_AFTER: Duration = Duration::from_secs(2);
 
 /// How many times faster another replica must be for a read in progress to be duplicated.
@@ -44,8 +44,8 @@ const HEDGE_SPEEDUP: u32 = 4;
 /// A replica that failed a read counts as this much slower, for this long.
 const PENALTY: (Duration, Duration) = (Duration::from_secs(1), Duration::from_secs(10));
 
-/// A peer is lagging after so many late copies in a row, each at least [`LATE_APART`] after the one before. One pause
-/// makes many copies late at once, and says little.
+/// A peer is lagging after this many consecutive late copies, at least [`LATE_APART`] apart. The spacing keeps a single
+/// pause, which delays many copies at once, from counting more than once.
 const LATE_COPIES: u32 = 3;
 const LATE_APART: Duration = Duration::from_millis(750);
 
@@ -73,7 +73,7 @@ pub struct Meter {
 }
 
 impl Meter {
-    /// The rate is that of about the last so many busy seconds.
+    /// The averaging window, in seconds of busy time.
     const MEMORY: f64 = 3.0;
 
     /// A longer pause is a fault of the peer, and says nothing of the link's speed.
@@ -82,7 +82,7 @@ impl Meter {
     /// After this much idle time the old measurement weighs only [`Meter::LEAST`].
     const STALE: Duration = Duration::from_secs(10);
 
-    /// A first rate needs so many seconds or so many bytes.
+    /// The minimum sample for a rate: this many seconds, or this many bytes.
     const LEAST: (f64, f64) = (0.2, 512.0 * 1024.0);
 
     /// A transfer begins.
@@ -96,7 +96,7 @@ impl Meter {
         self.transfers += 1;
     }
 
-    /// So many more bytes have arrived at the other end.
+    /// Records that `bytes` more bytes have arrived at the other end.
     pub fn add(&mut self, now: Instant, bytes: u64) {
         self.seconds += now.since(self.counted).min(Self::LONGEST_PAUSE).as_secs_f64();
         self.counted = self.counted.max(now);
@@ -107,12 +107,12 @@ impl Meter {
         }
     }
 
-    /// A transfer has ended, in whatever way.
+    /// Records the end of a transfer, successful or not.
     pub const fn end(&mut self) {
         self.transfers = self.transfers.saturating_sub(1);
     }
 
-    /// Bytes a second, once enough has moved to tell.
+    /// Bytes per second, once the sample is large enough.
     pub const fn rate(&self) -> Option<u64> {
         self.rate
     }
@@ -134,14 +134,14 @@ pub struct Half {
     pub moved: Option<Instant>,
     /// Bytes of clients' chunks that are in flight or wait for the window.
     pub queued: u64,
-    /// Those of them that are in the window.
+    /// The part of `queued` that is in the window.
     pub admitted: u64,
 }
 
 /// A read that was sent to a replica.
 #[derive(Clone, Copy, Debug)]
 pub struct Read {
-    /// When.
+    /// When the request was sent.
     pub asked: Instant,
     /// The size of the chunk.
     pub bytes: u64,
@@ -220,7 +220,7 @@ impl Link {
         MIN_WINDOW.max(self.bytes_in(direction, WINDOW_TIME).saturating_add(self.bandwidth_delay(direction)))
     }
 
-    /// Takes a place in the window if there is one. A chunk larger than the window goes alone.
+    /// Reserves `bytes` of the window if they fit. A chunk larger than the window is admitted when the window is empty.
     pub fn try_admit(&mut self, direction: Direction, bytes: u64) -> bool {
         let (window, half) = (self.window(direction), self.half_mut(direction));
         let fits = half.admitted == 0 || half.admitted + bytes <= window;
@@ -230,7 +230,7 @@ impl Link {
         fits
     }
 
-    /// How long so many bytes take to send, once the rate is measured.
+    /// The estimated time to send `bytes`, once the rate is measured.
     pub fn send_time(&self, bytes: u64) -> Option<Duration> {
         self.rate(Direction::Send).map(|rate| Duration::from_secs_f64(bytes as f64 / rate as f64))
     }
@@ -241,7 +241,7 @@ impl Link {
         1 << bytes.clamp(FRAME_BYTES.0, FRAME_BYTES.1).ilog2()
     }
 
-    /// When a chunk would have arrived that is asked for now. Reads go to the replica for which this is least.
+    /// The estimated latency of a chunk requested now. Reads go to the replica with the lowest estimate.
     pub fn read_time(&self, now: Instant, bytes: u64) -> Duration {
         let penalty = if self.has_failed_lately(now) { PENALTY.0 } else { Duration::ZERO };
         penalty + self.shortest_round_trip() + self.receive_time(self.half(Direction::Receive).queued + bytes)

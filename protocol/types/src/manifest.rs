@@ -1,9 +1,8 @@
 //! The manifest: the DAG that lists a file's chunks (UnixFS v1, balanced layout).
 //!
-//! [`Builder`] makes it while the file streams in, [`Walk`] ([`range`]) finds the chunks of a byte range in it.
-//! Invariants: the root of a file is the one every IPFS tool computes for the same bytes, chunk size
-//! and links a node; a file of one leaf is that leaf; both hold a bounded number of links a level,
-//! whatever the file's size.
+//! [`Builder`] builds it while the file streams in. [`Walk`] ([`range`]) finds the chunks of a byte range in it. Invariants:
+//! a file's root is the one that IPFS tools compute for the same bytes, chunk size and fan-out. The root of a single-leaf
+//! file is that leaf. Builder and walk hold a bounded number of links per level, whatever the file's size.
 //!
 //! The bytes of a [`Node`] are dag-pb around UnixFS v1, in the one canonical form:
 //! `PBNode { Links = 2: PBLink { Hash = 1, Name = 2, Tsize = 3 }, Data = 1 }` with the links
@@ -18,18 +17,17 @@ use bytes::Bytes;
 pub use self::range::{LeafRead, Walk, WalkError};
 use crate::chunk::{Chunk, ChunkId, Codec, MAX_CHUNK_BYTES};
 
-/// Links a node where nobody says otherwise: the IPFS profile `unixfs-v1-2025`.
+/// The default number of links per node, from the IPFS profile `unixfs-v1-2025`.
 pub const DEFAULT_LINKS: usize = 1024;
 
-/// The most links of a node that is read. Our own have at most 1,024, those of others few more.
+/// The maximum number of links in a decoded node. We write at most 1,024, and other tools few more.
 pub const MAX_LINKS: usize = 8192;
 
-/// The most levels of nodes above the leaves. Four of 1,024 links hold 4 EiB of leaves of 4 MiB.
+/// The maximum number of levels above the leaves. Four levels of 1,024 links hold 4 EiB in leaves of 4 MiB.
 pub const MAX_DEPTH: usize = 16;
 
-/// Builds a manifest from a file's leaves in order.
-///
-/// Nodes come out as soon as they are full, so that at most one node's links are held a level.
+/// Builds a manifest from a file's leaves in order. Full nodes are returned at once, so at most one node per level is
+/// buffered.
 #[derive(Debug)]
 pub struct Builder {
     max_links: usize,
@@ -39,16 +37,16 @@ pub struct Builder {
     leaves: u64,
 }
 
-/// The end of a file: its name and the last nodes of its manifest.
+/// A completed manifest: its root and its last nodes.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Finished {
     /// The file's root: the last of `nodes` or, for a file of one leaf, that leaf.
     pub root: ChunkId,
-    /// The file's bytes.
+    /// The file's size in bytes.
     pub size: u64,
-    /// Its leaves.
+    /// The number of leaves.
     pub leaves: u64,
-    /// Nodes that had not come out before.
+    /// The nodes that [`Builder::push`] has not returned.
     pub nodes: Vec<Chunk>,
 }
 
@@ -59,25 +57,24 @@ impl Default for Builder {
 }
 
 impl Builder {
-    /// A builder of nodes with at most `max_links` links: 2 to [`MAX_LINKS`], brought within.
+    /// A builder of nodes with at most `max_links` links, clamped to 2..=[`MAX_LINKS`].
     pub fn new(max_links: usize) -> Self {
         Self { max_links: max_links.clamp(2, MAX_LINKS), levels: vec![Vec::new()], size: 0, leaves: 0 }
     }
 
-    /// Appends a leaf and returns the nodes that it finished: mostly none.
+    /// Appends a leaf and returns the nodes that it completed, usually none.
     ///
     /// # Errors
-    /// [`BuildError`]: an id that is no leaf's, a size no leaf has, a file beyond what the format
-    /// can count. The builder is as it was before.
+    /// The id or size is invalid for a leaf, or the file would be too large. The builder is left unchanged.
     pub fn push(&mut self, id: ChunkId, size: usize) -> Result<Vec<Chunk>, BuildError> {
         if id.codec() != Codec::Raw {
             return Err(BuildError::NoLeaf(id));
         }
-        // Only the empty file has an empty leaf, and nothing beside it.
+        // An empty leaf is valid only as the sole leaf of an empty file.
         if size > MAX_CHUNK_BYTES || (size == 0 || self.size == 0) && self.leaves > 0 {
             return Err(BuildError::LeafSize(size));
         }
-        // Deeper than a walk follows: only where nodes have a handful of links.
+        // More leaves would exceed `MAX_DEPTH`, which is possible only with a very small fan-out.
         let most_leaves = (self.max_links as u64).saturating_pow(MAX_DEPTH as u32);
         let (size, total) = (size as u64, self.size + size as u64);
         if total > MAX_FILE_BYTES || self.leaves == most_leaves {
@@ -131,13 +128,13 @@ impl Builder {
 /// The largest file, in bytes: leaves room for the sizes of the manifest's own nodes in 63 bits.
 pub const MAX_FILE_BYTES: u64 = 1 << 62;
 
-/// Why a leaf was not taken.
+/// Why a leaf was rejected.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum BuildError {
     /// A manifest node in place of a leaf.
     #[error("{0} is not a leaf")]
     NoLeaf(ChunkId),
-    /// Too large, or empty beside others.
+    /// The leaf is too large, or an empty leaf would not be the only one.
     #[error("a leaf of a file cannot have {0} bytes")]
     LeafSize(usize),
     /// More bytes than a file may have.
@@ -152,15 +149,15 @@ pub struct Link {
     pub id: ChunkId,
     /// Bytes of the file below it.
     pub size: u64,
-    /// Bytes of all chunks below it and of itself.
+    /// The total size of the child and all chunks below it.
     pub tsize: u64,
 }
 
 /// An inner node of a file.
 ///
-/// Invariants: 1 to [`MAX_LINKS`] links, all to leaves or all to nodes; no link of no bytes; no leaf above the greatest
-/// chunk; sizes that add up without overflow. What is read is compared with what writing it again gives, so equal
-/// nodes have equal bytes and equal ids.
+/// Invariants: a node has 1 to [`MAX_LINKS`] links, all to leaves or all to nodes. No link is empty, no leaf exceeds
+/// [`MAX_CHUNK_BYTES`], and the sizes add up without overflow. Decoding accepts only bytes that re-encode identically, so
+/// equal nodes have equal bytes and equal ids.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Node {
     links: Vec<Link>,
@@ -171,7 +168,7 @@ pub struct Node {
 /// Why bytes are not a manifest node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
-    /// Not the form in which manifests are written.
+    /// The encoding is not canonical.
     #[error("not the canonical form of a UnixFS file node")]
     Malformed,
     /// Too many links or none.
@@ -203,7 +200,7 @@ impl Node {
         };
         let sum = |of: fn(&Link) -> u64| links.iter().try_fold(0u64, |sum, link| sum.checked_add(of(link)));
         match (links.iter().all(sound), sum(|link| link.size), sum(|link| link.tsize)) {
-            // Half the range, so that a parent adds its own bytes without a thought of overflow.
+            // Half the range, so that a parent can add its own bytes without overflow.
             (true, Some(size), Some(tsize)) if tsize <= u64::MAX / 2 => Ok(Self { links, size, tsize }),
             _ => Err(DecodeError::Sizes),
         }
@@ -245,7 +242,7 @@ impl Node {
     /// Reads a node. Takes time and memory in proportion to `bytes`, which need not be trusted.
     ///
     /// # Errors
-    /// Whatever [`Node::encode`] does not write.
+    /// The bytes are not a possible output of [`Node::encode`].
     pub fn decode(bytes: &[u8]) -> Result<Self, DecodeError> {
         let mut outer = Reader(bytes);
         let mut children = Vec::new();
@@ -305,7 +302,7 @@ fn field(out: &mut Vec<u8>, field: u8, body: &[u8]) {
     out.extend_from_slice(body);
 }
 
-/// What is left to read of a message.
+/// The unread rest of a protobuf message.
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {
@@ -323,7 +320,7 @@ impl<'a> Reader<'a> {
         let mut value = 0;
         for shift in (0..64).step_by(7) {
             let byte = self.byte()?;
-            // Bits beyond the 64th are lost here and found by the comparison with what we write.
+            // Bits beyond the 64th are dropped here. `Node::decode` detects that when it re-encodes the node.
             value |= u64::from(byte & 0x7f) << shift;
             if byte < 0x80 {
                 return Ok(value);

@@ -4,7 +4,7 @@
 //! empty, `.` or `..` segments. It may end in a slash: then it is a folder's marker, which has attributes and usually no
 //! bytes. Nothing else about it has meaning: folders are only prefixes.
 //!
-//! The store keeps its own small things under *system names*: U+0001 and a name. No text from outside is parsed into one.
+//! Internal records are stored under *system names*: U+0001 followed by a name. Client input never parses as a system name.
 
 use std::fmt;
 use std::str::FromStr;
@@ -20,13 +20,13 @@ pub const MAX_NAME_BYTES: usize = 1024;
 /// The longest system name: it may hold a name and a few words.
 const MAX_SYSTEM_BYTES: usize = 2 * MAX_NAME_BYTES;
 
-/// What system names begin with; it sorts before all that other names begin with.
+/// The first character of system names. It sorts before every character that an ordinary name can start with.
 const SYSTEM: char = '\u{1}';
 
-/// The same as text: what all of them are listed by.
+/// The prefix that lists all system names.
 pub const OWN: &str = "\u{1}";
 
-/// Where other names begin, in the order of names.
+/// The lower bound of ordinary names in sort order.
 pub const FIRST: &str = " ";
 
 /// A file's path in the store; cheap to clone.
@@ -39,24 +39,24 @@ impl Name {
         &self.0
     }
 
-    /// A name of the store's own.
+    /// The system name for `text`.
     ///
     /// # Errors
-    /// If the text were no name.
+    /// The text is not a valid name.
     pub fn system(text: &str) -> Result<Self, InvalidName> {
         check(text, MAX_SYSTEM_BYTES)?;
         Ok(Self(format!("{SYSTEM}{text}").into()))
     }
 
-    /// Reads a name that a member or the database wrote: also one of the store's own.
+    /// Parses a name from a member or the database, which may be a system name.
     ///
     /// # Errors
-    /// If it is neither.
+    /// The text is neither a valid name nor a valid system name.
     pub fn stored(text: &str) -> Result<Self, InvalidName> {
         text.strip_prefix(SYSTEM).map_or_else(|| text.parse(), Self::system)
     }
 
-    /// Whether it is one of the store's own.
+    /// Whether this is a system name.
     pub fn is_system(&self) -> bool {
         self.0.starts_with(SYSTEM)
     }
@@ -74,7 +74,7 @@ impl Name {
     }
 }
 
-/// Why a text is no name.
+/// Why a text is not a valid name.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidName {
     /// It has no bytes.

@@ -1,7 +1,6 @@
 //! Node ids: the operator's names for nodes.
 //!
-//! Invariant: a [`NodeId`] matches `[a-z0-9][a-z0-9._-]{0,62}`. It is a label; what proves a
-//! node is its identity key.
+//! Invariant: a [`NodeId`] matches `[a-z0-9][a-z0-9._-]{0,62}`. It is only a label: the identity key authenticates a node.
 
 use std::cmp::Ordering;
 use std::fmt;
@@ -27,7 +26,7 @@ impl NodeId {
 }
 
 impl Ord for NodeId {
-    /// By text. Ordered maps compare ids all the time, and most are short: eight bytes decide.
+    /// Compares as text. Ordered maps call this often and most ids are short, so the first eight bytes are a fast path.
     fn cmp(&self, other: &Self) -> Ordering {
         let head = |id: &Self| id.bytes.first_chunk().map_or(0, |head| u64::from_be_bytes(*head));
         let (one, two) = (head(self), head(other));
@@ -42,7 +41,7 @@ impl PartialOrd for NodeId {
     }
 }
 
-/// A text that is no node id.
+/// The text is not a valid node id.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0:?} is not a valid node id: use 1 to 63 of a-z 0-9 . _ - and begin with a letter or digit")]
 pub struct InvalidNodeId(String);

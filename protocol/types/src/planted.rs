@@ -1,7 +1,7 @@
-//! Planted bugs: each is one changed line, and shows that tests and simulation find what they are there for.
+//! Planted bugs: one-line faults that prove that tests and simulations detect what they are meant to.
 //!
-//! They are planted in a thread. A program that ships has none: without the feature `planted`, which only tests ask for,
-//! [`Bug::is_planted`] is `false`.
+//! Bugs are enabled per thread. Without the feature `planted`, which only tests enable, [`Bug::is_planted`] is always
+//! `false`.
 
 #[cfg(any(test, feature = "planted"))]
 use std::cell::Cell;
@@ -19,23 +19,23 @@ pub enum Bug {
     MajorityOverView,
     /// Generation and block of dots start from 1 after a lost database.
     ReuseDots,
-    /// A log of writes goes on where its database left it at the last start.
+    /// A restarted node continues its previous log of writes instead of starting a new generation.
     OneLogADatabase,
-    /// A replica that lost a row is believed that the version is superseded.
+    /// A replica's missing row is taken as proof that the version is superseded.
     LossSpreads,
     /// The context of a write is taken from the local state only.
     LocalContextOnly,
     /// A tombstone can be the head.
     TombstoneAsHead,
-    /// A replica that is not ready answers all the same.
+    /// A replica answers before it is ready.
     AnswerBeforeReady,
-    /// A repeated vote counts as another.
+    /// A duplicate vote is counted twice.
     CountRepeatedVotes,
     /// The stamp's count is the wall clock.
     WallClockStamp,
-    /// The last tombstone of a name goes before all have seen the ends of earlier versions.
+    /// A name's last tombstone is collected before all members have seen that the earlier versions ended.
     TombstoneGoesFirst,
-    /// A listing asks nobody.
+    /// A listing uses only the local catalog.
     ListsWhatIsHere,
     // In the placement of chunks.
     /// Counts an acknowledgement that a node repeats as another copy.
@@ -47,11 +47,11 @@ pub enum Bug {
     // In the council.
     /// A restarted node does not wait for any answer before it takes its database for the latest.
     ReadyWithoutNonces,
-    /// A database found to be behind goes on under its id.
+    /// A database that was rolled back keeps its id.
     KeepDatabaseIdWhenBehind,
     /// The next roster is proposed and voted before the floor of the present one is known and seen.
     ProposeBeforeFloor,
-    /// Promises and acceptances are not written down.
+    /// Promises and acceptances are not persisted.
     ForgetPromises,
     /// One home list counts although the floor is not known.
     SingleListBeforeFloor,
@@ -62,21 +62,21 @@ pub enum Bug {
     UnseenIsEnded,
     /// A release may rest on promises of any age.
     StalePromises,
-    /// Health counts what is remembered as lacking, and not what there was no room for.
+    /// Health counts only queued repairs, and omits those that overflowed the queue.
     HealthReportsItsList,
-    /// What there was no room for is found again at the next interval.
+    /// Work that overflowed the queue waits for the next periodic scan.
     FullListWaits,
-    /// Who has given a promise deletes its own copy all the same: circular promises.
+    /// A node deletes a copy that it has promised to keep, which allows circular promises.
     PromiseForgotten,
-    /// Questions for promises carry no references, and a release does not look for them.
+    /// Requests for promises carry no references, and a release does not check for them.
     ReferencesLeftBehind,
-    /// Collection does not wait.
+    /// Garbage collection has no grace period.
     NoGcGrace,
-    /// What only a member can know that was given up is not waited for.
+    /// An unseen dot of a member that was declared lost counts as ended at once.
     LostIsEnded,
-    /// In the store: references that were lost with a database are taken for none.
+    /// In the store: references that were lost with a database are not rebuilt.
     RecountsNothing,
-    /// A node whose catalog is not ready collects.
+    /// A node collects garbage while its catalog is not ready.
     CollectWhenCutOff,
     /// Deletes while too many members are dead.
     BreakerIgnored,
@@ -86,7 +86,7 @@ pub enum Bug {
     SurplusCounted,
     /// Copies are made as soon as a member is dead.
     NoRepairDelay,
-    /// The grace of a superfluous copy is not begun anew when an owner dies.
+    /// The grace period of a surplus copy does not restart when an owner dies.
     GraceNotReset,
     /// Only the first holder ever sends.
     HealerNotReplaced,
@@ -94,31 +94,31 @@ pub enum Bug {
     OffersTheDead,
     /// In the store: promises are kept in memory only.
     PromiseNotDurable,
-    /// In the store: time in which no process ran counts as grace.
+    /// In the store: downtime counts towards the grace period.
     DowntimeCounts,
-    /// In the store: a chunk that is here already is a hit that records no reference.
+    /// In the store: a deduplication hit records no reference.
     HitWithoutReference,
     /// A member does not add the references that a move has deferred.
     DeferredReferencesIgnored,
-    /// In the store: since when a copy is superfluous is kept in memory only.
+    /// In the store: the start of a surplus copy's grace period is not persisted.
     GraceNotDurable,
-    /// Who leaves is said to be drained at the first look.
+    /// A leaving node counts as drained after its first scan.
     LeavesUndrained,
     /// In the store: a promise is given without hashing the file.
     VouchesUnhashed,
     /// In the store: a chunk is sent without hashing the file.
     SendsUnhashed,
-    /// In the store: a chunk that was set aside still counts as held.
+    /// In the store: a quarantined chunk still counts as held.
     QuarantinedIsHeld,
     /// In the store: the quarantine is never searched.
     QuarantineForgotten,
     /// In the store: a shard counts as a deduplication hit without being read.
     HitUnread,
-    /// Who leaves takes copies that others bring.
+    /// A leaving node accepts new replicas.
     LeaverTakesCopies,
-    /// Of those that leave nobody stays, though nobody else is left.
+    /// No leaving node cancels its decommission, even if no other member remains.
     AllLeave,
-    /// What nobody saw of the logs of a database that was dropped is never ended.
+    /// The unseen dots in the logs of a dropped database never count as ended.
     LostLogsLive,
     /// All logs of a node whose database was dropped are ended, those of its successor too.
     SuccessorIsDropped,
@@ -126,7 +126,7 @@ pub enum Bug {
     Bursts,
     /// In the store: the folder is not synced after a rename.
     NoFolderSync,
-    /// Who is drained does not ask whether the others know all that its catalog knows.
+    /// A drained node leaves without checking that the others have everything in its catalog.
     LeavesUnshared,
     // On nearly full disks.
     /// Repair for an absent member uses all free space.
@@ -149,9 +149,9 @@ pub enum Bug {
     TombstoneEarly,
     /// A delete that finds its file moved deletes it under the new name.
     DeleteFollowsMove,
-    /// Who goes on with the copy of a folder makes anew what was deleted of it.
+    /// A resumed folder copy recreates files that were deleted from the target.
     CopiesAnew,
-    /// What a node remembers that reaches no majority is copied.
+    /// A node without a majority copies from its local, possibly stale catalog.
     FromMemory,
     /// A snapshot includes a move's tombstone without the version that it points to.
     SnapshotMissesMoves,
@@ -227,14 +227,14 @@ impl<const N: usize> From<[Bug; N]> for Bugs {
 
 #[cfg(any(test, feature = "planted"))]
 impl Bugs {
-    /// Plants these in this thread, and no others, for as long as what is returned lives.
+    /// Enables exactly these bugs in this thread until the guard is dropped.
     #[must_use]
     pub fn plant(self) -> PlantedBugsGuard {
         PlantedBugsGuard { before: PLANTED.replace(self) }
     }
 }
 
-/// While it lives, bugs are planted in this thread.
+/// Restores the thread's previous set of bugs when dropped.
 #[cfg(any(test, feature = "planted"))]
 #[derive(Debug)]
 pub struct PlantedBugsGuard {

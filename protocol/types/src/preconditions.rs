@@ -58,7 +58,7 @@ impl Conditions {
 }
 
 impl<'a> Validators<'a> {
-    /// Those of a file whose `Last-Modified` is the time of its write.
+    /// The validators of a file whose `Last-Modified` is the time of its write.
     pub const fn new(etag: &'a str, written: u64) -> Self {
         Self { etag, last_modified: written, written, unchanged_until: u64::MAX }
     }

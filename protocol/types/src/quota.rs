@@ -1,11 +1,11 @@
-//! Quotas: how many bytes the files in a folder may have together.
+//! Quotas: limits on the total size of the files in a folder.
 //!
 //! A file counts in each folder above it that has a quota, with all its surviving versions and the past ones that
 //! snapshots, S3 versioning or object lock keep. The folder's other history may take as much again.
 //!
-//! Each node decides by the names that it knows and by what it has admitted itself ([`UnderWay`]), so no quota is exceeded
-//! through one node. Where several admit writes before they hear of one another's, each may give away what was left: with *n*
-//! nodes at most *n* times that.
+//! Each node decides from its own catalog and its own writes in flight ([`UnderWay`]), so writes through one node never
+//! exceed a quota. Nodes that admit writes concurrently may each use the remaining space, so *n* nodes admit at most *n*
+//! times that.
 
 use std::collections::BTreeMap;
 use std::fmt;
@@ -43,9 +43,9 @@ impl Encoding for QuotaLimit {
 pub struct Quota {
     /// The folder; it ends in a slash.
     pub folder: Name,
-    /// Bytes that the files in it may have together.
+    /// The limit on the total size of the folder's files, in bytes.
     pub bytes: u64,
-    /// Bytes that they have.
+    /// Bytes that count against the limit.
     pub used: u64,
     /// Bytes of the folder's history that are not in `used`. Beyond `bytes`, the oldest history is evicted.
     #[serde(default)]
@@ -93,8 +93,8 @@ impl Quota {
         self.protected_history > self.bytes
     }
 
-    /// Whether the folder may grow by so many bytes, while others that are being written add `under_way`. What makes it no
-    /// larger is taken also where more is there than may be.
+    /// Whether the folder may grow by `growth` bytes while writes in flight add `under_way`. A write that adds nothing is
+    /// admitted even if the quota is already exceeded.
     pub const fn admits(&self, growth: u64, under_way: u64) -> bool {
         growth == 0 || self.used.saturating_add(under_way).saturating_add(growth) <= self.bytes
     }
@@ -112,10 +112,10 @@ pub fn folders_of(name: &str) -> impl Iterator<Item = &str> {
     name.match_indices('/').map(|(at, _)| &name[..=at])
 }
 
-/// What one node has admitted and that may not count in [`Quota::used`] yet.
+/// The writes in flight that one node has admitted, and that [`Quota::used`] may not include yet.
 ///
-/// Whoever writes announces itself first, then reads what is used, then decides: a write that is over by then counts there, and
-/// one that is not counts here. Only those announced before count, so of two for which there is not room enough one is taken.
+/// A write first registers here, then reads the usage, then decides. Every other write is thus counted in the usage if it
+/// has finished, and here if not. Only earlier registrations count, so if there is room for one of two writes, one succeeds.
 #[derive(Debug, Default)]
 pub struct UnderWay {
     writes: BTreeMap<u64, (Name, u64)>,
@@ -123,8 +123,8 @@ pub struct UnderWay {
 }
 
 impl UnderWay {
-    /// Announces a write that adds at most so many bytes to the folders of a name; returns its number. It may have been
-    /// announced with another one, before more was known of it.
+    /// Registers a write that adds at most `bytes` to the folders above `name`, and returns its number. `before` is an
+    /// earlier registration of the same write, which this one replaces.
     pub fn announce(&mut self, name: Name, bytes: u64, before: Option<u64>) -> u64 {
         if let Some(number) = before {
             self.end(number);
@@ -134,27 +134,27 @@ impl UnderWay {
         self.last
     }
 
-    /// What the writes announced before this one add to a folder.
+    /// The bytes that the writes registered before `number` add to a folder.
     pub fn before(&self, number: u64, folder: &Name) -> u64 {
         let others = self.writes.range(..number).map(|(_, write)| write);
         let here = others.filter(|(name, _)| name.as_str().starts_with(folder.as_str()));
         here.fold(0, |sum, (_, bytes)| sum.saturating_add(*bytes))
     }
 
-    /// Whether nobody else writes the same name. What is there then ends with the write; else both may be kept, as a conflict.
+    /// Whether no other write in flight has the same name. Otherwise both versions may be kept as a conflict.
     pub fn is_alone(&self, number: u64) -> bool {
         let Some((name, _)) = self.writes.get(&number) else { return true };
         self.writes.iter().all(|(other, (theirs, _))| *other == number || theirs != name)
     }
 
-    /// A write adds no more than this, as is known now.
+    /// Lowers a write's estimate to `bytes`, if that is less.
     pub fn correct(&mut self, number: u64, bytes: u64) {
         if let Some((_, announced)) = self.writes.get_mut(&number) {
             *announced = bytes.min(*announced);
         }
     }
 
-    /// A write counts in what is used, or will never be.
+    /// Unregisters a write that has failed, or that the usage now includes.
     pub fn end(&mut self, number: u64) {
         self.writes.remove(&number);
     }
@@ -224,7 +224,7 @@ mod tests {
         under_way.correct(first, 30);
         under_way.correct(first, 90);
         assert!(admits(&under_way, second, 70));
-        // One whose length nobody knew announces itself anew, and does not stand in its own way.
+        // A write of unknown length registers again, and its first registration no longer counts.
         let more = under_way.announce(name("a/1"), 80, Some(first));
         assert_eq!(under_way.before(more, &quota.folder), 70);
         under_way.end(second);

@@ -29,11 +29,11 @@ const FORMAT: &str = "format";
 
 /// A type of record. Each record lives under the system name `PREFIX`, key, `SUFFIX`.
 pub trait Record: Encoding {
-    /// What the names of this type begin with.
+    /// The prefix of this type's names.
     const PREFIX: &'static str;
-    /// What they end with. Types that share a prefix differ in a suffix that begins with a slash.
+    /// The suffix of this type's names. Types that share a prefix differ in a suffix that begins with a slash.
     const SUFFIX: &'static str = "";
-    /// What tells the records of this type apart.
+    /// Identifies a record within this type.
     type Key: Display + FromStr;
 }
 
@@ -92,7 +92,7 @@ impl<T: Cbor> Encoding for T {
     }
 }
 
-/// Implements [`Encoding`] for a unit type whose records say everything by existing.
+/// Implements [`Encoding`] for a unit type, whose records have no content.
 #[macro_export]
 macro_rules! marker_encoding {
     ($type:ty) => {
@@ -224,7 +224,7 @@ impl<R: Record> StoredRecord<R> {
         Ok(Self { key, value, version: version.dot, written_at: version.created_at })
     }
 
-    /// The same for a scan, which goes on where a body is unavailable.
+    /// Like [`Self::decode`], for a scan, which continues past an unavailable body.
     ///
     /// # Errors
     /// The body is unavailable, or cannot be decoded.
@@ -251,9 +251,9 @@ impl<R: Record> StoredRecord<R> {
 
 /// The records of one type, in the order of their names.
 pub struct Scan<R: Record> {
-    /// Those that could be decoded.
+    /// The records that were decoded.
     pub records: Vec<StoredRecord<R>>,
-    /// The others.
+    /// The records that could not be read or decoded.
     pub undecodable: Vec<Undecodable>,
 }
 
@@ -278,7 +278,7 @@ impl<R: Record> Scan<R> {
 #[error("the record exceeds {0} bytes")]
 pub struct TooLarge(pub usize);
 
-/// Why a stored form is no value of its type.
+/// Why a stored record cannot be decoded.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("{0}")]
 pub struct MalformedRecord(pub String);

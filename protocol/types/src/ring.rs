@@ -20,10 +20,10 @@ use sha2::{Digest, Sha256};
 
 use crate::node_id::NodeId;
 
-/// Up to so many owners are found without an allocation.
+/// Up to this many owners are found without an allocation.
 const INLINE_OWNERS: usize = 16;
 
-/// A node with what decides its share of the ring.
+/// A node with the zone and capacity that determine its share of the ring.
 #[derive(Clone, Copy, Debug)]
 pub struct WeightedNode<'a> {
     /// The node.
@@ -66,7 +66,7 @@ struct Node {
     zone: u32,
     zone_name: Option<Box<str>>,
     tokens: u32,
-    /// Keys whose first owner it is, of 2^64.
+    /// How many of the 2^64 keys have this node as their first owner.
     keys: u128,
 }
 
@@ -82,14 +82,13 @@ struct Token {
 impl Ring {
     /// Places every node's tokens. `reference_capacity` is the cluster's constant, in bytes.
     ///
-    /// Of nodes that are given twice the one with the greatest capacity counts.
+    /// If a node is listed twice, the entry with the greater capacity is used.
     pub fn build<'a>(reference_capacity: u64, nodes: impl IntoIterator<Item = WeightedNode<'a>>) -> Self {
         Self::default().rebuild(reference_capacity, nodes)
     }
 
-    /// The same as [`Ring::build`], but takes over from this ring the tokens of every node that is
-    /// on both, so that a ring of which little changes is made without hashing and sorting it anew.
-    /// A ring that nothing changes is returned as it is.
+    /// Like [`Ring::build`], but reuses this ring's tokens for unchanged nodes, which saves hashing and sorting them. If
+    /// nothing has changed, it returns this ring.
     #[must_use]
     pub fn rebuild<'a>(
         &self,
@@ -172,7 +171,7 @@ impl Ring {
         picks.take(n).map(|pick| inner.nodes[pick as usize].id).collect()
     }
 
-    /// Replaces what is in `owners` by [`Ring::owners`]: no allocation where it has the room.
+    /// Like [`Ring::owners`], but overwrites `owners` to reuse its allocation.
     pub fn owners_into(&self, key: u64, n: usize, owners: &mut Vec<NodeId>) {
         owners.clear();
         self.with_owners(key, n, |picks| {
@@ -191,7 +190,7 @@ impl Ring {
         self.inner.nodes.len()
     }
 
-    /// Whether nobody owns anything.
+    /// Whether the ring has no nodes.
     pub fn is_empty(&self) -> bool {
         self.len() == 0
     }
@@ -317,8 +316,7 @@ impl Inner {
         self.nodes.len() == nodes.len() && self.nodes.iter().zip(nodes).all(|(a, b)| same(a, b))
     }
 
-    /// The tokens of `nodes` in order. Those of nodes that have as many here are taken over, the
-    /// others are computed, sorted, and merged in.
+    /// The sorted tokens of `nodes`. A node with an unchanged count reuses its tokens. The rest are computed and merged in.
     fn place(&self, nodes: &[Node]) -> Vec<Token> {
         let mut renumbered = vec![None; self.nodes.len()];
         let mut fresh = Vec::new();
@@ -333,7 +331,7 @@ impl Inner {
             }
         }
         fresh.sort_unstable_by_key(Token::order);
-        // Both sides number nodes by id, so what is kept stays in order.
+        // Both rings number their nodes by id, so the reused tokens stay sorted.
         let kept = self.tokens.iter().filter_map(|token| {
             let node = renumbered[token.node as usize]?;
             Some(Token { node, zone: nodes[node as usize].zone, ..*token })
@@ -370,7 +368,7 @@ impl Inner {
         after.iter().chain(before)
     }
 
-    /// Fills `picks`, which is not longer than there are nodes, with the indexes of the owners.
+    /// Fills `picks` with the indexes of the owners. Its length must not exceed the number of nodes.
     fn pick_owners(&self, key: u64, picks: &mut [u32]) {
         let (with_tokens, rest) = picks.split_at_mut(picks.len().min(self.with_tokens()));
         self.pick_among(self.clockwise(key), with_tokens);
@@ -451,7 +449,7 @@ impl Token {
     }
 }
 
-/// The nodes by id with their numbers of tokens and of their zones.
+/// The nodes sorted by id, each with its token count and zone number.
 fn number_zones<'a>(
     reference: u64,
     fitted: &FittedTokens,
@@ -500,7 +498,7 @@ fn merge(kept: impl Iterator<Item = Token>, fresh: Vec<Token>, total: usize) -> 
     merged
 }
 
-/// The bucket index over `tokens`: about one token a bucket, so that a lookup scans one or two.
+/// The bucket index over `tokens`, with about one token per bucket, so that a lookup scans one or two.
 fn index(tokens: &[Token]) -> (Vec<u32>, u32) {
     let bits = tokens.len().next_power_of_two().trailing_zeros().clamp(1, 31);
     let shift = 64 - bits;

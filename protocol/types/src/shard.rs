@@ -80,7 +80,7 @@ impl Scheme {
         (0..self.width() as u8).map(move |index| Shard { scheme: self, index })
     }
 
-    /// The payload of each shard of a chunk of `size` bytes. Data shard i has the chunk's bytes from i times this on.
+    /// The payload size of each shard of a chunk of `size` bytes. Data shard i starts at i times this offset in the chunk.
     pub const fn payload_bytes(self, size: u64) -> u64 {
         size.div_ceil(self.data() as u64).next_multiple_of(PADDING)
     }
@@ -143,7 +143,7 @@ impl fmt::Display for Redundancy {
     }
 }
 
-/// Text that names no redundancy.
+/// The text is not a valid [`Redundancy`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "expected 2+1, 4+2 or 8+3 (data+parity shards); for replication without erasure coding, use `copies`"
@@ -197,7 +197,7 @@ impl Shard {
         self.trailer_by_crc(digest, Crc64::of(payload), payload.len() as u64, size)
     }
 
-    /// The same from the payload's CRC and length.
+    /// Like [`Shard::trailer`], from the payload's CRC and length.
     pub(crate) fn trailer_by_crc(
         self,
         digest: &[u8; 32],
@@ -247,7 +247,7 @@ pub struct Verifier {
     crc: crc_fast::Digest,
     /// The bytes that are still to come before the checksum.
     left: u64,
-    /// What came after them.
+    /// The bytes of the checksum received so far.
     checksum: Vec<u8>,
 }
 

@@ -25,7 +25,7 @@ pub struct SlicedChunk {
 }
 
 impl SlicedChunk {
-    /// Names a leaf by hashing it, which belongs on a thread that may block.
+    /// Hashes a leaf to compute its id. Call it on a thread that may block.
     pub fn hash(leaf: Leaf) -> Self {
         let most_slices = leaf.len() / LEAST_MEAN_SLICE;
         let mut slices = leaf.into_pieces();
@@ -45,7 +45,7 @@ impl SlicedChunk {
         Self { id: self.id.piece(Some(shard)), slices: payload, checksum: None }
     }
 
-    /// The chunk's name.
+    /// The chunk's id.
     pub const fn id(&self) -> ChunkId {
         self.id
     }
@@ -55,7 +55,7 @@ impl SlicedChunk {
         self.checksum
     }
 
-    /// The number of its bytes.
+    /// The size in bytes.
     pub fn size(&self) -> usize {
         self.slices.iter().map(Bytes::len).sum()
     }
@@ -71,8 +71,8 @@ impl SlicedChunk {
         shard::split(&join(&cut(&self.slices, start..self.size()))).map(|(_, size)| size)
     }
 
-    /// Checks that no bit has flipped in memory since the chunk was named. `crc` is that of its bytes as the caller has
-    /// used them. A chunk without a checksum is hashed again.
+    /// Checks that no bit has flipped in memory since the chunk was hashed. `crc` covers the bytes as the caller used them.
+    /// A chunk without a checksum is hashed again.
     ///
     /// # Errors
     /// [`Corrupt`] if the bytes have changed.

@@ -13,10 +13,10 @@ use crate::attributes::{Attributes, InvalidAttribute};
 use crate::chunk::ChunkId;
 use crate::version::Content;
 
-/// The most parts of an upload.
+/// The maximum number of parts in a multipart upload.
 pub const MAX_PARTS: u32 = 10_000;
 
-/// The attribute that holds them.
+/// The attribute that stores [`Sums`].
 pub const ATTRIBUTE: &str = "sums";
 
 /// The attribute of a multipart upload that names the checksum chosen for it. The finished file does not have it.
@@ -25,12 +25,12 @@ pub const UPLOAD_CHECKSUM: &str = "kepler.checksum";
 /// Begins the word that lists part sizes. The word has no `=`, so releases before 0.2 skip it.
 const PARTS: &str = "parts:";
 
-/// The sums of some bytes.
+/// The S3 ETag and checksums of a file or part.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize, JsonSchema)]
 pub struct Sums {
-    /// The entity tag of S3: the MD5 in hexadecimal, or that of the parts' with their number.
+    /// The S3 ETag: the MD5 in hexadecimal, or for a multipart upload the MD5 of the parts' MD5s and the part count.
     pub etag: String,
-    /// Others by their algorithm, as S3 writes both.
+    /// Other checksums by algorithm, in S3's notation.
     #[serde(skip_serializing_if = "BTreeMap::is_empty", default)]
     pub others: BTreeMap<String, String>,
     /// The parts of a multipart upload, if they are known.
@@ -44,7 +44,7 @@ fn digits(root: &ChunkId, bytes: usize) -> String {
 }
 
 impl Sums {
-    /// Stores them for the content with this root. Part sizes are left out if they do not fit.
+    /// Stores the sums for the content with this root. Part sizes are left out if they do not fit.
     ///
     /// # Errors
     /// The attributes have no room for the rest either.
@@ -58,7 +58,7 @@ impl Sums {
         }
     }
 
-    /// Those of a file, if they were stored for its content. Any client can write the attribute, so nothing in it is trusted.
+    /// A file's sums, if they were stored for its content. Any client can write the attribute, so nothing in it is trusted.
     pub fn read(content: &Content) -> Option<Self> {
         let text = std::str::from_utf8(content.attributes.get(ATTRIBUTE)?).ok()?;
         let mut words = text.split(' ');

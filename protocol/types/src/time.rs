@@ -1,4 +1,4 @@
-//! Monotonic running time, supplied by whoever drives a state machine.
+//! Monotonic time, supplied by the driver of a state machine.
 //!
 //! An [`Instant`] counts microseconds from an origin of the driver's choosing: the start of the
 //! process in the node, the start of the run in the simulator. Instants of different processes
@@ -91,7 +91,7 @@ impl From<SystemTime> for UnixMillis {
     }
 }
 
-/// At the latest the last millisecond of the year 9999, where the formats of dates end.
+/// Clamps to the last millisecond of the year 9999, the limit of date formats.
 impl From<UnixMillis> for SystemTime {
     fn from(time: UnixMillis) -> Self {
         UNIX_EPOCH + Duration::from_millis(time.0.min(253_402_300_799_999))

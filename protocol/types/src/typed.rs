@@ -71,10 +71,10 @@ pub fn value(text: &str) -> &str {
     unquoted(text).or_else(|| unquoted(bare)).unwrap_or(bare)
 }
 
-/// The name among `known` that `typed` resembles most, apart from case and dashes, with at most so many `typos`.
+/// The name in `known` that is closest to `typed`, ignoring case and dashes, within an edit distance of `typos`.
 pub fn likely_meant<'a>(typed: &str, known: &[&'a str], typos: usize) -> Option<&'a str> {
     let typed = typed.to_ascii_uppercase().replace('-', "_");
-    // In a short name, one other letter makes another word.
+    // Short names allow fewer typos, because one changed letter can give a different word.
     let typos = typos.min(typed.len() / 5);
     let distances = known.iter().map(|name| (strsim::damerau_levenshtein(&typed, name), *name));
     distances.filter(|(distance, _)| *distance <= typos).min().map(|(_, name)| name)
@@ -136,7 +136,7 @@ fn trim(text: &str) -> &str {
     text.trim_matches(|c: char| c.is_whitespace() || matches!(c, '\u{feff}' | '\u{200b}'..='\u{200f}'))
 }
 
-/// What stands before the first `#` that follows white space and whose remainder `is_comment`.
+/// The text before the first `#` that follows white space and whose remainder satisfies `is_comment`.
 fn before_comment(line: &str, is_comment: impl Fn(&str) -> bool) -> &str {
     let mut marks = line.match_indices('#').map(|(at, _)| at);
     let start = marks.find(|&at| line[..at].ends_with(char::is_whitespace) && is_comment(&line[at + 1..]));

@@ -1,8 +1,8 @@
-//! Versions: one write of a name each, and who supersedes whom.
+//! Versions: the writes of a name, and their causal order.
 //!
-//! A version is named by its [`Dot`] and says in its context exactly which dots it supersedes.
-//! What nothing known supersedes survives; the surviving version with the greatest [`Version::stamp`] that
-//! is not a tombstone is the head. Wall-clock time only breaks ties between concurrent versions, and dates history.
+//! A version is identified by its [`Dot`], and its context lists exactly the dots that it supersedes. A version survives
+//! until a known version supersedes it. The head is the survivor with the greatest [`Version::stamp`] that is not a
+//! tombstone. Wall-clock time only breaks ties between concurrent versions, and dates history.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fmt;
@@ -42,7 +42,7 @@ pub struct Origin {
     pub generation: u64,
 }
 
-/// The unique name of one version: a log and a sequence number in it, counted from 1.
+/// The unique id of a version: a log and a sequence number in it, counted from 1.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash, Encode, Decode)]
 pub struct Dot {
     /// The log.
@@ -78,7 +78,7 @@ impl fmt::Debug for Dot {
     }
 }
 
-/// A text that is no version token.
+/// The text is not a valid version token.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid version: expected <node id>.<generation>.<sequence>, as in an ETag or the field `version`")]
 pub struct InvalidDot;
@@ -151,7 +151,7 @@ impl<'b, C> Decode<'b, C> for Context {
     }
 }
 
-/// What a version that is not a tombstone says of the file.
+/// The content and metadata of a version that is not a tombstone.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Content {
@@ -167,13 +167,13 @@ pub struct Content {
     /// The MIME type the writer gave; at most [`MAX_CONTENT_TYPE_BYTES`] of visible ASCII.
     #[n(3)]
     pub content_type: Option<String>,
-    /// What else the writer says of the file.
+    /// Further metadata from the writer.
     #[n(4)]
     pub attributes: Attributes,
 }
 
 impl Content {
-    /// A file of which nothing is said.
+    /// Content without a content type or attributes.
     pub fn new(root: ChunkId, size: u64, chunks: u64) -> Self {
         Self { root, size, chunks, content_type: None, attributes: Attributes::default() }
     }
@@ -184,8 +184,7 @@ pub fn is_content_type(text: &str) -> bool {
     text.len() <= MAX_CONTENT_TYPE_BYTES && text.bytes().all(|b| (0x20..0x7f).contains(&b))
 }
 
-/// The other end of a move. A version that is written under a new name says what it comes from; the tombstone that it leaves
-/// behind says where the file is.
+/// The other end of a move: the source in the version under the new name, and the destination in the tombstone.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Moved {
@@ -201,13 +200,13 @@ pub struct Moved {
     pub tickets: BTreeMap<NodeId, u64>,
 }
 
-/// The most past versions that one write ends.
+/// The maximum number of past versions that one write ends.
 pub const MAX_ENDED: usize = 512;
 
 /// What a version means for history. Every version has one once the cluster keeps history.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Note {
-    /// Only that history is kept.
+    /// An ordinary version, written while history is kept.
     #[n(0)]
     Kept,
     /// The tombstone is a delete marker with these attributes, and is a past version itself.
@@ -237,10 +236,10 @@ pub struct Version {
     /// The name written.
     #[n(0)]
     pub name: Name,
-    /// The write's unique name.
+    /// The version's unique id.
     #[n(1)]
     pub dot: Dot,
-    /// What it supersedes.
+    /// The versions that it supersedes.
     #[n(2)]
     pub context: Context,
     /// Its [depth](Version::depth), and the flags [`DATED`] and [`DEFERRED`].
@@ -295,7 +294,7 @@ impl Version {
         self.count & DEFERRED != 0
     }
 
-    /// What orders concurrent versions.
+    /// The sort key among concurrent versions.
     pub fn stamp(&self) -> Stamp {
         Stamp { depth: self.depth(), time: self.is_dated().then_some(self.created_at), dot: self.dot }
     }

@@ -1,4 +1,4 @@
-//! The view: an immutable snapshot of who is here and where chunks belong.
+//! The view: an immutable snapshot of the members and the ring.
 //!
 //! Membership builds a new [`View`] whenever a member's state or metadata changes, and publishes
 //! it. Every other part reads views and changes none. The ring inside follows the
@@ -71,23 +71,23 @@ impl State {
     }
 }
 
-/// What a member says of itself; signed by its identity key when gossiped.
+/// The details that a member announces about itself; signed by its identity key when gossiped.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Metadata {
     /// Ed25519 public key: the member's identity.
     #[cbor(n(0), with = "minicbor::bytes")]
     pub key: [u8; 32],
-    /// Where it is reached.
+    /// The advertised address.
     #[n(1)]
     pub addr: IpAddr,
-    /// UDP.
+    /// The UDP port for gossip.
     #[n(2)]
     pub gossip_port: u16,
-    /// TCP.
+    /// The TCP port for transfers.
     #[n(3)]
     pub transfer_port: u16,
-    /// TCP.
+    /// The TCP port for HTTP.
     #[n(4)]
     pub http_port: u16,
     /// Failure zone; at most 63 bytes.
@@ -102,7 +102,7 @@ pub struct Metadata {
     /// Software version; at most 31 bytes.
     #[n(7)]
     pub version: String,
-    /// Format level: what it understands on the wire and in the catalog.
+    /// The highest format level that the member supports.
     #[n(8)]
     #[cbor(default)]
     pub level: Level,
@@ -134,14 +134,14 @@ pub struct Member {
     pub id: NodeId,
     /// Its state.
     pub state: State,
-    /// Its own counter; only it may raise it.
+    /// A counter that only the member itself may raise.
     pub incarnation: u64,
-    /// What it says of itself.
+    /// The details that the member announces.
     pub metadata: Metadata,
 }
 
 impl Member {
-    /// What the ring asks of it.
+    /// The member as an input to the ring.
     pub(crate) fn weighted(&self) -> WeightedNode<'_> {
         let Metadata { zone, capacity, .. } = &self.metadata;
         WeightedNode { id: self.id, zone: zone.as_deref(), capacity: *capacity }
@@ -162,7 +162,7 @@ impl View {
         Self::after(&Ring::default(), reference_capacity, members)
     }
 
-    /// The same, made from the ring of an earlier one: what has not changed of it is taken over.
+    /// Like [`View::new`], but reuses the unchanged tokens of an earlier ring.
     pub fn after(ring: &Ring, reference_capacity: u64, members: impl IntoIterator<Item = Member>) -> Self {
         Self::fitted(ring, reference_capacity, FittedTokens::new(), members)
     }
@@ -183,7 +183,7 @@ impl View {
         Self { members, ring, fitted }
     }
 
-    /// A snapshot in which nobody owns anything: the cluster's constants are not known yet.
+    /// A snapshot with an empty ring, for use until the cluster's constants are known.
     pub fn without_ring(members: impl IntoIterator<Item = Member>) -> Self {
         let members = members.into_iter().map(|m| (m.id, m)).collect();
         Self { members, ring: Ring::default(), fitted: FittedTokens::new() }
@@ -206,16 +206,15 @@ impl View {
         member.metadata.relays.iter().take(MAX_RELAYS).filter_map(by_tag)
     }
 
-    /// Where chunks belong.
+    /// The ring that places chunks.
     pub const fn ring(&self) -> &Ring {
         &self.ring
     }
 
     /// The reachable members other than `me`, in the order in which to ask them for the chunk of `key`.
     ///
-    /// The `wanted` owners come first, those that answer fastest (`seconds`, a smoothed time; 0 where none
-    /// is known) before the others; then the nodes onward clockwise; then members that are on no ring.
-    /// Suspects come last of all: they are probably gone, and each costs a reader its patience.
+    /// The `wanted` owners come first, sorted by `seconds`, their smoothed latency (0 if unknown). The other nodes follow
+    /// clockwise, then the members that are not on the ring. Suspects come last, because each will probably time out.
     pub fn sources(
         &self,
         key: u64,
@@ -236,7 +235,7 @@ impl View {
 
 #[cfg(test)]
 impl Member {
-    /// A member for tests that do not ask how it is reached.
+    /// A member with placeholder addresses, for tests.
     pub(crate) fn sample(id: &str, state: State) -> Self {
         let metadata = Metadata {
             key: [7; 32],

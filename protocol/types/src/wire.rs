@@ -5,32 +5,32 @@
 
 use minicbor::{Decode, Encode};
 
-/// The greatest request between members and the greatest answer, of whatever service, in bytes: a
-/// roster of 4,096 members with a floor of 100,000 origins, a table of 10,000 members.
+/// The maximum size of any request or response between members. It fits a roster of 4,096 members with a floor of 100,000
+/// origins, or a table of 10,000 members.
 pub const MAX_CALL_BYTES: usize = 4 << 20;
 
-/// Bytes that are no message of a member, and why.
+/// Why received bytes are not a valid message.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("malformed message: {0}")]
 pub struct MalformedMessage(String);
 
-/// A question or an answer of a member: one CBOR item.
+/// A request or response between members: one CBOR item.
 pub trait Message: Encode<()> + for<'b> Decode<'b, ()> {
-    /// The longest that is read, in bytes.
+    /// The maximum accepted size, in bytes.
     const LONGEST: usize = MAX_CALL_BYTES;
 
-    /// Refuses what no member sends, and says why.
+    /// Validates a decoded message, and returns the reason if it is invalid.
     fn checked(self) -> Result<Self, &'static str>;
 
-    /// The bytes that cross the wire.
+    /// Encodes the message.
     fn to_bytes(&self) -> Vec<u8> {
         minicbor::to_vec(self).expect("writing to memory cannot fail")
     }
 
-    /// Parses and checks what came over the wire.
+    /// Decodes and validates a received message.
     ///
     /// # Errors
-    /// If it is too long, is no such message, or holds what no member sends.
+    /// The message is too long, cannot be decoded, or fails [`Message::checked`].
     fn from_bytes(bytes: &[u8]) -> Result<Self, MalformedMessage> {
         if bytes.len() > Self::LONGEST {
             return Err(MalformedMessage("it is too long".into()));
@@ -40,13 +40,12 @@ pub trait Message: Encode<()> + for<'b> Decode<'b, ()> {
     }
 }
 
-/// A peer could not be asked, or did not answer in time.
+/// A request could not be sent to a peer, or timed out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("the peer could not be reached")]
 pub struct Unreachable;
 
-/// The answer of `/kepler/load/1`, whose question has no body: what a member stores, for people who look at the cluster
-/// through another one.
+/// The response of `/kepler/load/1`, whose request has no body: a member's disk usage, for other members to display.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Load {

@@ -1,4 +1,4 @@
-//! Keys: who may be let in, as the store keeps it.
+//! Access keys, share links and public grants, as they are stored.
 //!
 //! A stored key never changes, except for a link's targets and expiry. A revocation is a record of its own, so a member
 //! that comes back with an old catalog brings no key back.
@@ -16,29 +16,29 @@ use crate::name::Name;
 use crate::text::{text_in_cbor, text_in_json};
 use crate::time::UnixMillis;
 
-/// What ids are written with, beside their first two letters.
+/// The characters of an id after its two-letter prefix.
 const ALPHABET: &[u8; 32] = b"ABCDEFGHIJKLMNOPQRSTUVWXYZ234567";
 
-/// Letters and digits of an id.
+/// The length of an id.
 const LENGTH: usize = 20;
 
-/// Random ones among them: 90 bits.
+/// The number of random characters in an id, which gives 90 bits.
 pub const RANDOM: usize = LENGTH - 2;
 
-/// How the id of a home-only key begins. The mark is in the id, so the secret, tickets and backups all carry it. One random
-/// id in 2^30 begins so by chance, and 60 random bits remain.
+/// The prefix of a home-only key's id. The mark is in the id, so the secret, tickets and backups all carry it. One random id
+/// in 2^30 has this prefix by chance, and 60 random bits remain.
 const HOME_ONLY_PREFIX: &str = "KPATHOME";
 
-/// The most characters of what people call a key.
+/// The maximum length of a key's display name.
 pub const MAX_NAME_CHARS: usize = 100;
 
-/// The most characters of a password.
+/// The maximum length of a password.
 pub const MAX_PASSWORD_CHARS: usize = 256;
 
-/// The most grants of a key.
+/// The maximum number of grants per key.
 pub const MAX_GRANTS: usize = 32;
 
-/// The most bytes of an encoded key: what fits into the attribute of its record.
+/// The maximum size of an encoded key, which must fit into the attribute of its record.
 pub(super) const MAX_ENCODED_BYTES: usize = crate::attributes::MAX_BYTES - "record".len();
 
 /// What a key is for.
@@ -55,7 +55,7 @@ pub enum KeyKind {
 }
 
 impl KeyKind {
-    /// What ids of the kind begin with.
+    /// The prefix of ids of this kind.
     pub const fn prefix(self) -> &'static str {
         match self {
             Self::Key => "KP",
@@ -65,11 +65,11 @@ impl KeyKind {
     }
 }
 
-/// What a key is called by programs: 20 letters and digits, of which the first two say what it is for.
+/// A key's id: 20 letters and digits, of which the first two encode its [`KeyKind`].
 #[derive(Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct KeyId(Box<str>);
 
-/// A text that is no key's id.
+/// The text is not a valid key id.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid key id: expected 20 capital letters and digits, as GET /v1/keys lists them")]
 pub struct InvalidKeyId;
@@ -92,12 +92,12 @@ impl KeyId {
         self.0.starts_with(HOME_ONLY_PREFIX)
     }
 
-    /// It as text.
+    /// The id as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
 
-    /// What it is for.
+    /// The kind that the prefix encodes.
     pub fn kind(&self) -> KeyKind {
         let kinds = [KeyKind::Link, KeyKind::Public];
         kinds.into_iter().find(|kind| self.0.starts_with(kind.prefix())).unwrap_or_default()
@@ -131,26 +131,26 @@ impl fmt::Debug for KeyId {
 text_in_json!(KeyId);
 text_in_cbor!(KeyId, KeyId::from_str);
 
-/// A key. Its secret follows from its id, and is kept nowhere.
+/// A key. Its secret is derived from its id, and is not stored with it.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Key {
-    /// What programs call it.
+    /// The key's id.
     #[n(0)]
     pub id: KeyId,
-    /// What people call it; may be empty.
+    /// The display name; may be empty.
     #[n(1)]
     pub name: String,
-    /// What it may do. A user's key may have none: see [`User::grants_of`](super::User::grants_of).
+    /// The key's permissions. A user's key may have none: see [`User::grants_of`](super::User::grants_of).
     #[n(2)]
     pub grants: Vec<Grant>,
-    /// When it was made.
+    /// The creation time.
     #[n(3)]
     pub created_at: UnixMillis,
-    /// When it ends.
+    /// The expiry time.
     #[n(4)]
     pub expires: Option<UnixMillis>,
-    /// Who made it.
+    /// The caller that created the key.
     #[n(5)]
     pub made_by: CallerId,
     /// The password of a link that has one.
@@ -186,16 +186,16 @@ pub struct PasswordHash {
 /// Why a key cannot be made.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidKey {
-    /// It could do nothing.
+    /// The key has no grants, or too many.
     #[error("a key or user needs 1 to {MAX_GRANTS} grants: specify what it may read or write")]
     Grants,
-    /// Everybody could let others in.
+    /// A public key with admin permission would let any client create keys.
     #[error("a public key can have read, write or add permission, but not admin")]
     PublicAdmin,
-    /// A grant is on what is no name.
+    /// A grant's target is not a valid name.
     #[error("{0} is not a valid grant target: use a file, a folder ending in a slash, or / for everything")]
     On(String),
-    /// What people call it is too long or has a control character.
+    /// The display name is too long or has a control character.
     #[error("a key's name must have at most {MAX_NAME_CHARS} characters and no control characters")]
     Name,
     /// The password is empty or too long, or the key is not a link.
@@ -216,10 +216,10 @@ pub(super) fn check_grants(grants: &[Grant]) -> Result<(), InvalidKey> {
 }
 
 impl Key {
-    /// Checks what people gave it.
+    /// Validates the grants, the name and the encoded size.
     ///
     /// # Errors
-    /// Says what is wrong.
+    /// The first rule that the key violates.
     pub fn check(&self) -> Result<(), InvalidKey> {
         if self.grants.is_empty() && (self.owner.is_none() || self.id.kind() != KeyKind::Key) {
             return Err(InvalidKey::Grants);
@@ -237,7 +237,7 @@ impl Key {
         Ok(())
     }
 
-    /// Whether its end has come, by the wall clock: nothing else can say so to people and to all nodes.
+    /// Whether the key has expired. Expiry uses the wall clock, the only time that users and all nodes share.
     pub fn has_ended(&self, now: UnixMillis) -> bool {
         self.expires.is_some_and(|end| end <= now)
     }
@@ -263,7 +263,7 @@ impl Key {
         self.owner.as_ref().is_some_and(|owner| owner.is_device)
     }
 
-    /// What history calls it; empty if it has no name.
+    /// The author that history shows for the key's writes; empty if the key has no name.
     pub fn author(&self) -> String {
         match (&self.owner, self.id.kind()) {
             (Some(owner), KeyKind::Link) => format!("a link of {}", owner.name),

@@ -15,7 +15,7 @@ use crate::time::UnixMillis;
 
 const MAX_NAME_CHARS: usize = 40;
 
-/// The fewest characters of a user's password.
+/// The minimum length of a user's password.
 pub const MIN_PASSWORD_CHARS: usize = 8;
 
 /// Bytes of a record that stay free for the fields that are set later.
@@ -25,7 +25,7 @@ const RESERVED_BYTES: usize = 160;
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UserName(String);
 
-/// A text that is no [`UserName`].
+/// The text is not a valid [`UserName`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error(
     "a user's name has up to {MAX_NAME_CHARS} letters, digits, blanks and . - _ ' @, begins with a letter or digit, and is \
@@ -76,8 +76,8 @@ pub struct User {
     /// The name as the admin wrote it.
     #[n(0)]
     pub name: UserName,
-    /// Tells this user from an earlier one of the same name, and is the creator of their keys. No key has this id, so a release
-    /// without users refuses those keys.
+    /// Distinguishes this user from an earlier one of the same name, and is recorded as the creator of their keys. No key
+    /// has this id, so a release without users refuses those keys.
     #[n(1)]
     pub id: KeyId,
     /// The folder that they may read and write.
@@ -101,10 +101,10 @@ pub struct User {
     /// A removed user's record stays. A delete would lose to an earlier write that surfaces late.
     #[n(8)]
     pub is_removed: bool,
-    /// How often they have signed out all others. That ends the keys of earlier epochs at once, but no link.
+    /// Incremented when the user signs out all other devices. That invalidates the keys of earlier epochs, but not links.
     #[n(9)]
     pub epoch: u64,
-    /// The device that did so last, which stays signed in.
+    /// The device that last incremented `epoch`, which stays signed in.
     #[n(10)]
     pub kept: Option<KeyId>,
 }
@@ -122,7 +122,7 @@ pub struct Owner {
     /// Whether the key is a signed-in device. Only those manage the account.
     #[n(2)]
     pub is_device: bool,
-    /// The [`User::epoch`] in which its maker was last found valid.
+    /// The [`User::epoch`] in which the key's creator was last validated.
     #[n(3)]
     pub epoch: u64,
 }
@@ -147,7 +147,7 @@ impl User {
         Caller { id: CallerId::Key(self.id.clone()), grants, knows_cluster: true }
     }
 
-    /// What one of their keys may do now. A key without grants of its own follows the user's.
+    /// The effective grants of one of the user's keys. A key without grants of its own inherits the user's.
     pub fn grants_of(&self, key: &Key) -> Vec<Grant> {
         let is_spared = key.id.kind() == KeyKind::Link || self.kept.as_ref() == Some(&key.id);
         let is_current = |owner: &Owner| owner.id == self.id && (owner.epoch >= self.epoch || is_spared);
@@ -169,7 +169,7 @@ impl User {
         key.grants.iter().filter(is_left).cloned().collect()
     }
 
-    /// Replaces the password `old`. With a `kept` device, signs all others out. Doing the same again changes nothing.
+    /// Replaces the password `old`. With a `kept` device, signs all others out. The call is idempotent.
     pub fn with_password(
         mut self,
         old: Option<PasswordHash>,
@@ -196,7 +196,7 @@ impl User {
         self
     }
 
-    /// Spends a welcome code on a password. Spending it again on the same salted hash succeeds, as an update requires.
+    /// Redeems a welcome code for a password. A repeat with the same salted hash succeeds, as a record update requires.
     pub fn welcomed(self, code: &KeyId, password: PasswordHash, now: UnixMillis) -> Option<Self> {
         (self.awaits(code, now) || self.password == Some(password)).then_some(Self {
             password: Some(password),

@@ -21,10 +21,10 @@ const REVOKED: &str = "";
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Entry {
-    /// When it ends.
+    /// The expiry time.
     #[n(0)]
     pub expires: UnixMillis,
-    /// The caller that made it. An invitation ends with its maker's key.
+    /// The caller that created the invitation, which is valid only as long as that caller's key.
     #[n(1)]
     pub made_by: CallerId,
     /// Set once a machine has used it.
@@ -64,10 +64,10 @@ pub struct Spent {
     pub name: NodeId,
 }
 
-/// What the cluster knows of a node id.
+/// Whether a node id is in use.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameUse {
-    /// Nothing.
+    /// The id is unused.
     Free,
     /// It belongs to a machine that is about to join, or to a member of which nothing is known.
     Reserved,
@@ -77,7 +77,7 @@ pub enum NameUse {
     Running,
 }
 
-/// Why a request is refused whose invitation has no record.
+/// The refusal for a request whose invitation has no record.
 pub fn without_entry(request: &Request, now: UnixMillis) -> Refusal {
     if now < request.expires { Refusal::Unknown } else { Refusal::Expired(request.expires) }
 }

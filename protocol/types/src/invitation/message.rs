@@ -27,7 +27,7 @@ pub fn public_key_info(key: &[u8; 32]) -> Vec<u8> {
     [b"\x30\x2a\x30\x05\x06\x03\x2b\x65\x70\x03\x21\x00".as_slice(), key].concat()
 }
 
-/// A message behind its length.
+/// Encodes a message with a length prefix.
 ///
 /// # Panics
 /// If it exceeds 64 KiB, which the limits on keys, tokens and host names rule out.
@@ -118,7 +118,7 @@ pub enum Answer {
     /// The invitation is spent on this machine.
     #[n(0)]
     Welcome(#[n(0)] Welcome),
-    /// Asking again will not help.
+    /// A permanent refusal: a retry will not help.
     #[n(1)]
     Refused(#[n(0)] Refusal),
     /// The contact cannot decide now, for this reason. The request may be repeated.
@@ -168,7 +168,7 @@ pub enum Refusal {
         "the invitation was revoked, or the cluster does not know it: make a new one with `kepler invite`"
     )]
     Unknown,
-    /// Its time is over.
+    /// The invitation has expired.
     #[n(1)]
     #[error("the invitation expired at {}: make a new one with `kepler invite`", .0.to_seconds_string())]
     Expired(#[n(0)] UnixMillis),

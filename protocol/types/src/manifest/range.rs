@@ -1,13 +1,11 @@
-//! The way from a byte range to the chunks that hold it.
+//! Maps a byte range to the chunks that hold it.
 //!
-//! A [`Walk`] says which manifest nodes to load and, in file order, which leaves to read and which part
-//! of each. It does no IO and takes only [`Chunk`]s, whose bytes match their ids: with the ids of a
-//! node's children checked against the root in this way, every byte it leads to is proved by the root.
+//! A [`Walk`] yields the manifest nodes to load and, in file order, the parts of leaves to read. It does no IO and accepts
+//! only [`Chunk`]s, whose bytes match their ids, so every byte is verified against the root.
 //!
-//! Invariants: leaves come in file order and cover the range exactly once; sizes that a node claims
-//! are those its parent gave it; no more than two nodes are asked for ahead per level, and no more than
-//! [`READY`] leaves beyond those of one node are held; so memory is bounded by the depth of the
-//! manifest, which is bounded too. Nothing a node says makes it panic.
+//! Invariants: leaves come in file order and cover the range exactly once. A node's sizes match its parent's link. At most
+//! two nodes per level are prefetched, and at most [`READY`] leaves are buffered beyond those of one node. Memory is thus
+//! bounded by the manifest's depth, which is limited too. No input causes a panic.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -17,10 +15,10 @@ use bytes::Bytes;
 use super::{DecodeError, Link, MAX_DEPTH, Node};
 use crate::chunk::{Chunk, ChunkId, Codec, MAX_CHUNK_BYTES};
 
-/// How many manifest nodes are asked for ahead.
+/// How many manifest nodes are prefetched.
 const AHEAD: usize = 2;
 
-/// No further node is opened while so many leaves wait to be read.
+/// No further node is expanded while this many leaves wait to be read.
 const READY: usize = 1024;
 
 /// A leaf to read, and the part of it that lies within the range.
@@ -39,7 +37,7 @@ pub struct LeafRead {
 }
 
 impl LeafRead {
-    /// The part of `chunk` to pass on; no copy.
+    /// The requested part of `chunk`, without copying.
     ///
     /// # Errors
     /// [`WalkError::LeafSize`] if the manifest said another size: it is damaged, not the chunk.
@@ -59,14 +57,14 @@ impl LeafRead {
 /// Why a range cannot be read by this manifest.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum WalkError {
-    /// It does not lie within the file.
+    /// The range is outside the file.
     #[error("bytes {start} to {end} are outside a file of {size} bytes")]
     Range {
         /// First byte.
         start: u64,
         /// The byte after the last.
         end: u64,
-        /// The file's bytes.
+        /// The file's size.
         size: u64,
     },
     /// Not a manifest node.
@@ -77,24 +75,24 @@ pub enum WalkError {
         /// What is wrong with it.
         source: DecodeError,
     },
-    /// A node holds more or less than its parent, or the version, says.
+    /// A node's size differs from the one in its parent or in the version.
     #[error("manifest node {id} has {actual} bytes below it where {expected} were announced")]
     NodeSize {
         /// The node.
         id: ChunkId,
-        /// By its parent, or by the version.
+        /// The size according to the parent or the version.
         expected: u64,
-        /// By its own links.
+        /// The size according to the node's own links.
         actual: u64,
     },
-    /// A leaf has another size than its parent, or the version, says.
+    /// A leaf's size differs from the one in its parent or in the version.
     #[error("leaf {id} has {actual} bytes where {expected} were announced")]
     LeafSize {
         /// The leaf.
         id: ChunkId,
-        /// By its parent, or by the version.
+        /// The size according to the parent or the version.
         expected: u64,
-        /// What it has, or may have at most.
+        /// The leaf's size, or the maximum size of a leaf.
         actual: u64,
     },
     /// More levels of nodes than any file needs.
@@ -107,15 +105,14 @@ pub enum WalkError {
 
 /// Finds the leaves of a byte range.
 ///
-/// Drive it so: load every [`Walk::poll_wanted`] and hand it to [`Walk::handle_node`]; read every
-/// [`Walk::poll_leaf`] in order; it is over when [`Walk::is_done`].
+/// Load each node from [`Walk::poll_wanted`] and pass it to [`Walk::handle_node`]. Read each leaf from [`Walk::poll_leaf`]
+/// in order, until [`Walk::is_done`].
 #[derive(Debug)]
 pub struct Walk {
     range: Range<u64>,
-    /// Leaves in file order, all before whatever is in `rest`.
+    /// Leaves in file order, which precede everything in `rest`.
     ready: VecDeque<LeafRead>,
-    /// What follows, the next last. Leaves are moved to `ready` as soon as they come up, so the
-    /// last is a node.
+    /// A stack of the remaining items. Leaves move to `ready` when they reach the top, so the top is always a node.
     rest: Vec<Item>,
     failed: Option<WalkError>,
 }
@@ -140,7 +137,7 @@ impl Walk {
     /// A walk over `range` of the file of `size` bytes whose root is `root`.
     ///
     /// # Errors
-    /// A range that does not lie within the file, or a leaf as root with more than a leaf may have.
+    /// The range is outside the file, or the root is a leaf and `size` exceeds [`MAX_CHUNK_BYTES`].
     pub fn new(root: ChunkId, size: u64, range: Range<u64>) -> Result<Self, WalkError> {
         if range.start > range.end || range.end > size {
             return Err(WalkError::Range { start: range.start, end: range.end, size });
@@ -150,7 +147,7 @@ impl Walk {
         }
         let mut walk = Self { range, ready: VecDeque::new(), rest: Vec::new(), failed: None };
         if !walk.range.is_empty() {
-            // Nobody announced the bytes of the root's chunks: zero stands for not known.
+            // The root has no parent to give its `tsize`. Zero means unknown.
             let link = Link { id: root, size, tsize: 0 };
             walk.rest.push(Item { link, offset: 0, depth: 0, state: Load::Wanted });
             walk.advance();
@@ -158,26 +155,26 @@ impl Walk {
         Ok(walk)
     }
 
-    /// The next manifest node to load, each once. `None` while enough are under way or enough
-    /// leaves wait to be read, and when none is left.
+    /// The next manifest node to load. `None` while enough loads are in flight or enough leaves are buffered, and at the
+    /// end.
     pub fn poll_wanted(&mut self) -> Option<ChunkId> {
         if self.failed.is_some() || self.ready.len() >= READY {
             return None;
         }
         let wanted = |item: &Item| item.link.id.codec() == Codec::DagPb && matches!(item.state, Load::Wanted);
         let id = self.near().find(|item| wanted(item))?.link.id;
-        // A file of equal parts has equal nodes: loading one serves all that are near.
+        // Repeated content gives identical nodes, so one load serves all of them in the prefetch window.
         for item in self.near().filter(|item| item.link.id == id && wanted(item)) {
             item.state = Load::Asked;
         }
         Some(id)
     }
 
-    /// Takes a manifest node. One that nobody waits for any more is ignored.
+    /// Accepts a loaded manifest node. A node that is no longer needed is ignored.
     ///
     /// # Errors
-    /// A node that is none, or contradicts its parent: the manifest is damaged at its source, as the
-    /// bytes are those of the id, so loading it elsewhere is no help. The walk is over then.
+    /// The node is malformed or contradicts its parent, which ends the walk. Its bytes match its id, so the manifest was
+    /// written that way, and another replica would not help.
     pub fn handle_node(&mut self, chunk: &Chunk) -> Result<(), WalkError> {
         if let Some(error) = self.failed {
             return Err(error);
@@ -194,12 +191,12 @@ impl Walk {
         leaf
     }
 
-    /// Whether every leaf has been given out.
+    /// Whether every leaf has been returned.
     pub fn is_done(&self) -> bool {
         self.ready.is_empty() && self.rest.is_empty()
     }
 
-    /// Leaves that wait to be given out, and what waits behind them.
+    /// The lengths of `ready` and `rest`.
     #[cfg(test)]
     pub(super) fn held(&self) -> (usize, usize) {
         (self.ready.len(), self.rest.len())
@@ -211,7 +208,7 @@ impl Walk {
 
     fn load(&mut self, chunk: &Chunk) -> Result<(), WalkError> {
         let id = chunk.id();
-        // Opening a node pushes what was asked for ahead further down, so look at everything.
+        // Expanding a node pushes prefetched items down the stack, so search all of it.
         let waits = |item: &Item| item.link.id == id && matches!(item.state, Load::Asked);
         if !self.rest.iter().any(waits) {
             return Ok(());
@@ -223,7 +220,7 @@ impl Walk {
                 return Err(WalkError::TooDeep(id));
             }
             for (expected, actual) in [(item.link.size, node.size()), (item.link.tsize, tsize)] {
-                // Zero, which no link has, is the size of the root's chunks: nobody announced it.
+                // Only the root's unknown `tsize` is zero.
                 if expected != actual && expected != 0 {
                     return Err(WalkError::NodeSize { id, expected, actual });
                 }
@@ -234,7 +231,7 @@ impl Walk {
         Ok(())
     }
 
-    /// Opens loaded nodes and moves leaves that come up to `ready`.
+    /// Expands loaded nodes, and moves leaves from the top of the stack to `ready`.
     fn advance(&mut self) {
         while let Some(item) = self.rest.pop() {
             match item.state {
@@ -251,7 +248,7 @@ impl Walk {
         }
     }
 
-    /// Puts the children that touch the range in the place of their node.
+    /// Replaces a node by its children that overlap the range.
     fn open(&mut self, links: &[Link], parent: &Item) {
         let begin = self.rest.len();
         let mut offset = parent.offset;

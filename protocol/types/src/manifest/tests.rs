@@ -207,7 +207,7 @@ fn a_walk_asks_only_a_little_ahead() {
         assert!(wanted.len() <= 2);
         most = most.max(walk.held().0);
     }
-    // Nobody read a leaf, so it stopped.
+    // No leaf was read, so prefetching stopped.
     assert!(most <= 2048 && !walk.is_done(), "{most} leaves are held");
     let mut leaves = 0;
     while !walk.is_done() {
@@ -421,7 +421,7 @@ proptest! {
             if let Ok(node) = &mutated {
                 prop_assert_eq!(node.encode(), bytes.clone());
             }
-            // Under its own hash it is what a liar would serve.
+            // A faulty writer would store the mutated node under its own hash.
             let chunk = Chunk::new(Codec::DagPb, bytes.into());
             let size = claimed.unwrap_or_else(|| mutated.map_or(9, |node| node.size()));
             let mut walk = Walk::new(chunk.id(), size, 0..size).unwrap();

@@ -117,7 +117,7 @@ fn candidates_are_a_prefix_of_the_preference_list() {
     }
 }
 
-/// What the design says, over the plain list of tokens.
+/// A naive reference implementation over the plain list of tokens.
 fn owners_by_the_book(ring: &Ring, zones: &BTreeMap<NodeId, String>, key: u64, n: usize) -> Vec<NodeId> {
     let tokens: Vec<_> = ring.tokens().collect();
     let after = tokens.iter().filter(|(position, _)| *position >= key);

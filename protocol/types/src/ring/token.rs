@@ -4,7 +4,7 @@ use sha2::{Digest, Sha256};
 
 use crate::node_id::NodeId;
 
-/// Names the algorithm; part of every token, so that another algorithm is another ring.
+/// The algorithm's name, hashed into every token for domain separation.
 const DOMAIN: &[u8] = b"kepler-ring-v1";
 
 /// Tokens of a node of the reference capacity.
@@ -13,10 +13,10 @@ const DOMAIN: &[u8] = b"kepler-ring-v1";
 /// 1.04, 1.065 and 1.087 at 10, 100 and 1,000).
 pub const REFERENCE_TOKENS: u64 = 512;
 
-/// The fewest tokens that a capacity gives. With fewer, a share is a matter of luck unless it is measured.
+/// The minimum token count for any capacity. With fewer, a node's share varies too much unless it is measured.
 pub const MIN_TOKENS: u32 = 32;
 
-/// The most tokens of any node: they bound the ring's memory.
+/// The maximum token count of a node, which bounds the ring's memory.
 pub const MAX_TOKENS: u32 = 4096;
 
 /// How many tokens a node of `capacity` bytes has: 512 x capacity / reference, rounded (halves up),

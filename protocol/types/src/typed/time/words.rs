@@ -1,7 +1,6 @@
 //! Dates as people and programs write them: the output of `date`, `ls -l`, `git log`, PowerShell and browsers.
 //!
-//! Each word is recognized by its form, so their order does not matter. A word that is unknown, or says something twice,
-//! refuses the whole text.
+//! Each word is recognized by its form, so their order does not matter. An unknown word or a repeated field is an error.
 
 use jiff::Timestamp;
 use jiff::civil::{Date, DateTime, Time};
@@ -25,7 +24,7 @@ const MONTHS: [&str; 12] = [
 ];
 const WEEKDAYS: [&str; 7] = ["monday", "tuesday", "wednesday", "thursday", "friday", "saturday", "sunday"];
 
-/// What the words have said.
+/// The fields parsed so far.
 #[derive(Default)]
 struct Fields {
     year: Option<i16>,
@@ -106,7 +105,7 @@ impl Fields {
             self.offset.or(self.is_utc.then_some(Offset::UTC)).map_or_else(|| local.clone(), TimeZone::fixed);
         let civil = self.date(zone.to_datetime(now).date())?.to_datetime(self.clock.unwrap_or_default());
         match &self.zone {
-            // A word that follows no time is no zone. It may be a part of the date in another language.
+            // Without a time of day, the word is not a zone. It may be a part of the date in another language.
             Some(_) if self.clock.is_none() => Err(Unknown),
             Some(name) => named(civil, name, local)
                 .filter(|at| zone.to_datetime(*at) == civil)
