@@ -279,7 +279,7 @@ mod tests {
     }
 
     #[test]
-    fn root_may_do_everything_and_who_has_no_grant_nothing() {
+    fn root_may_do_everything_and_a_caller_without_grants_nothing() {
         let nobody = Caller { id: CallerId::Anyone, grants: vec![], knows_cluster: false };
         for right in [Right::Read, Right::Write, Right::Admin] {
             assert!(may(&Caller::root(), right, "a/b") && Caller::root().may_all(right, ""));
@@ -292,7 +292,7 @@ mod tests {
     }
 
     #[test]
-    fn who_may_write_may_add_and_who_may_add_changes_nothing() {
+    fn write_implies_add_but_add_implies_neither_write_nor_read() {
         let (writer, friend) = (
             Caller::new(CallerId::Anyone, Right::Write, "a/"),
             Caller::new(CallerId::Anyone, Right::Add, "a/"),
@@ -302,7 +302,7 @@ mod tests {
     }
 
     #[test]
-    fn a_grant_on_everything_is_on_a_slash_for_people() {
+    fn a_grant_on_the_whole_store_is_a_slash_in_json() {
         let all = Grant { right: Right::Read, on: String::new() };
         let json = r#"{"right":"read","on":"/"}"#;
         assert_eq!(serde_json::to_string(&all).unwrap(), json);
@@ -311,7 +311,7 @@ mod tests {
     }
 
     #[test]
-    fn what_they_read_is_listed_once_and_in_order() {
+    fn readable_targets_are_listed_once_and_in_order() {
         let mut phone = Caller::new(CallerId::Anyone, Right::Read, "photos/2026/");
         let grant = |right, on: &str| Grant { right, on: on.to_owned() };
         phone.grants.extend([
@@ -329,7 +329,7 @@ mod tests {
     }
 
     #[test]
-    fn who_may_do_everything_with_something_lets_others_in() {
+    fn delegating_a_grant_requires_admin_on_its_target() {
         let owner = Caller::new(CallerId::Anyone, Right::Admin, "photos/");
         let grant = |on: &str| Grant { right: Right::Read, on: on.to_owned() };
         for (on, may) in [("photos/", true), ("photos/a", true), ("", false), ("b", false), ("photos", false)]

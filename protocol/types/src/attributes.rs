@@ -187,7 +187,7 @@ mod tests {
     }
 
     #[test]
-    fn they_are_bounded_and_each_is_given_once() {
+    fn attributes_are_bounded_and_keys_are_unique() {
         let mut many = some();
         assert_eq!(many.insert("link", ""), Err(InvalidAttribute::Twice("link".into())));
         for key in ["", "a\nb", &"k".repeat(256)] {
@@ -201,7 +201,7 @@ mod tests {
     }
 
     #[test]
-    fn in_json_they_are_text() {
+    fn values_are_percent_encoded_in_json() {
         let json = r#"{"link":"%25%FFa","mtime":"2026-03-01T12:00:00Z"}"#;
         assert_eq!(serde_json::to_string(&some()).unwrap(), json);
         assert_eq!(serde_json::from_str::<Attributes>(json).unwrap(), some());
@@ -212,7 +212,7 @@ mod tests {
     }
 
     #[test]
-    fn no_bytes_harm_who_reads_them() {
+    fn the_decoder_survives_arbitrary_bytes() {
         let examples = [minicbor::to_vec(some()).unwrap()];
         let parse = |bytes: &[u8]| minicbor::decode::<Attributes>(bytes).ok();
         fuzz::bears_anything(&examples, 1 << 16, 5_000, parse);

@@ -33,7 +33,7 @@ pub struct Chunker {
     /// The size of a full leaf.
     size: usize,
     /// Whether a leaf was cut already.
-    begun: bool,
+    has_leaves: bool,
     /// Length of `pieces` and `small` together; less than `size`.
     len: usize,
     pieces: Vec<Bytes>,
@@ -44,7 +44,7 @@ impl Chunker {
     /// A chunker at the start of a file. The leaf `size` is clamped to 1..=[`MAX_CHUNK_BYTES`].
     pub fn new(size: usize) -> Self {
         let size = size.clamp(1, MAX_CHUNK_BYTES);
-        Self { size, begun: false, len: 0, pieces: Vec::new(), small: BytesMut::new() }
+        Self { size, has_leaves: false, len: 0, pieces: Vec::new(), small: BytesMut::new() }
     }
 
     /// Moves bytes from the front of `piece` into the current leaf, and returns the leaf once it is full. Call it until it
@@ -70,18 +70,18 @@ impl Chunker {
 
     /// Records that a stored leaf is reused as the next one. Returns `false` if a partial leaf is already buffered.
     pub fn keep(&mut self) -> bool {
-        self.begun |= self.len == 0;
+        self.has_leaves |= self.len == 0;
         self.len == 0
     }
 
     /// Ends the file: its last leaf, unless the file ended with a full one.
     pub fn finish(mut self) -> Option<Leaf> {
-        (self.len > 0 || !self.begun).then(|| self.take_leaf())
+        (self.len > 0 || !self.has_leaves).then(|| self.take_leaf())
     }
 
     fn take_leaf(&mut self) -> Leaf {
         self.flush_small();
-        self.begun = true;
+        self.has_leaves = true;
         Leaf { len: std::mem::take(&mut self.len), pieces: std::mem::take(&mut self.pieces) }
     }
 
@@ -153,7 +153,7 @@ mod tests {
 
     proptest! {
         #[test]
-        fn leaves_are_the_stream_however_it_came(
+        fn leaves_do_not_depend_on_how_the_input_is_split(
             size in 1usize..60_000,
             lengths in prop::collection::vec(0..40_000usize, 0..6),
             seed: u64,
@@ -204,7 +204,7 @@ mod tests {
     }
 
     #[test]
-    fn no_size_makes_leaves_that_nobody_takes() {
+    fn the_leaf_size_is_clamped() {
         assert_eq!(cut_all(0, vec![vec![7; 2]]).len(), 2);
         let leaves = cut_all(usize::MAX, vec![vec![7; MAX_CHUNK_BYTES + 1]]);
         assert_eq!(leaves.iter().map(Leaf::len).collect::<Vec<_>>(), [MAX_CHUNK_BYTES, 1]);

@@ -74,22 +74,22 @@ pub struct Meter {
 
 impl Meter {
     /// The averaging window, in seconds of busy time.
-    const MEMORY: f64 = 3.0;
+    const AVERAGING_SECONDS: f64 = 3.0;
 
     /// A longer pause is a fault of the peer, and says nothing of the link's speed.
     const LONGEST_PAUSE: Duration = Duration::from_secs(2);
 
-    /// After this much idle time the old measurement weighs only [`Meter::LEAST`].
+    /// After this much idle time the old measurement weighs only [`Meter::MIN_SAMPLE`].
     const STALE: Duration = Duration::from_secs(10);
 
     /// The minimum sample for a rate: this many seconds, or this many bytes.
-    const LEAST: (f64, f64) = (0.2, 512.0 * 1024.0);
+    const MIN_SAMPLE: (f64, f64) = (0.2, 512.0 * 1024.0);
 
     /// A transfer begins.
     pub fn begin(&mut self, now: Instant) {
         if self.transfers == 0 {
             if now.since(self.counted) >= Self::STALE {
-                self.shrink_to(Self::LEAST.0);
+                self.shrink_to(Self::MIN_SAMPLE.0);
             }
             self.counted = now;
         }
@@ -101,8 +101,8 @@ impl Meter {
         self.seconds += now.since(self.counted).min(Self::LONGEST_PAUSE).as_secs_f64();
         self.counted = self.counted.max(now);
         self.bytes += bytes as f64;
-        self.shrink_to(Self::MEMORY);
-        if self.bytes > 0.0 && (self.seconds >= Self::LEAST.0 || self.bytes >= Self::LEAST.1) {
+        self.shrink_to(Self::AVERAGING_SECONDS);
+        if self.bytes > 0.0 && (self.seconds >= Self::MIN_SAMPLE.0 || self.bytes >= Self::MIN_SAMPLE.1) {
             self.rate = Some(((self.bytes / self.seconds.max(1e-6)) as u64).max(1));
         }
     }

@@ -75,9 +75,9 @@ impl Builder {
             return Err(BuildError::LeafSize(size));
         }
         // More leaves would exceed `MAX_DEPTH`, which is possible only with a very small fan-out.
-        let most_leaves = (self.max_links as u64).saturating_pow(MAX_DEPTH as u32);
+        let max_leaves = (self.max_links as u64).saturating_pow(MAX_DEPTH as u32);
         let (size, total) = (size as u64, self.size + size as u64);
-        if total > MAX_FILE_BYTES || self.leaves == most_leaves {
+        if total > MAX_FILE_BYTES || self.leaves == max_leaves {
             return Err(BuildError::TooLarge);
         }
         self.size = total;
@@ -194,12 +194,12 @@ impl Node {
         if links.iter().any(|link| link.id.codec() != links[0].id.codec()) {
             return Err(DecodeError::MixedLevels);
         }
-        let sound = |link: &Link| match link.id.codec() {
+        let has_valid_sizes = |link: &Link| match link.id.codec() {
             Codec::Raw => link.size > 0 && link.size <= MAX_CHUNK_BYTES as u64 && link.tsize == link.size,
             Codec::DagPb => link.size > 0 && link.tsize > link.size,
         };
         let sum = |of: fn(&Link) -> u64| links.iter().try_fold(0u64, |sum, link| sum.checked_add(of(link)));
-        match (links.iter().all(sound), sum(|link| link.size), sum(|link| link.tsize)) {
+        match (links.iter().all(has_valid_sizes), sum(|link| link.size), sum(|link| link.tsize)) {
             // Half the range, so that a parent can add its own bytes without overflow.
             (true, Some(size), Some(tsize)) if tsize <= u64::MAX / 2 => Ok(Self { links, size, tsize }),
             _ => Err(DecodeError::Sizes),

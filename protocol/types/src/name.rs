@@ -100,11 +100,11 @@ impl FromStr for Name {
     }
 }
 
-fn check(text: &str, most: usize) -> Result<(), InvalidName> {
+fn check(text: &str, max_bytes: usize) -> Result<(), InvalidName> {
     if text.is_empty() {
         return Err(InvalidName::Empty);
     }
-    if text.len() > most {
+    if text.len() > max_bytes {
         return Err(InvalidName::TooLong(text.len()));
     }
     if let Some(control) = text.chars().find(|c| c.is_control()) {
@@ -160,7 +160,7 @@ mod tests {
         assert_eq!("é".repeat(513).parse::<Name>(), Err(InvalidName::TooLong(1026)));
     }
     #[test]
-    fn nobody_outside_spells_a_name_of_the_store() {
+    fn client_input_never_parses_as_a_system_name() {
         let name = Name::system("uploads/7/").unwrap();
         assert!(name.is_system() && name.is_folder() && name.as_str() < FIRST);
         assert_eq!(Name::stored(name.as_str()), Ok(name.clone()));

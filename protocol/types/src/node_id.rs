@@ -30,8 +30,8 @@ impl Ord for NodeId {
     fn cmp(&self, other: &Self) -> Ordering {
         let head = |id: &Self| id.bytes.first_chunk().map_or(0, |head| u64::from_be_bytes(*head));
         let (one, two) = (head(self), head(other));
-        let is_all = one.to_be_bytes()[7] == 0;
-        if one != two || is_all { one.cmp(&two) } else { self.bytes.cmp(&other.bytes) }
+        let is_short = one.to_be_bytes()[7] == 0;
+        if one != two || is_short { one.cmp(&two) } else { self.bytes.cmp(&other.bytes) }
     }
 }
 

@@ -209,7 +209,7 @@ mod tests {
     }
 
     #[test]
-    fn of_two_writes_for_which_there_is_room_for_one_one_is_taken() {
+    fn the_first_of_two_writes_is_admitted_if_only_one_fits() {
         let quota = Quota::new(name("a/"), 100, 0);
         let mut under_way = UnderWay::default();
         let first = under_way.announce(name("a/1"), 70, None);

@@ -14,7 +14,7 @@ use crate::shard::{self, Shard, TRAILER_BYTES};
 
 /// A leaf whose pieces are smaller than this on average is joined. Each piece keeps its whole read buffer in memory, and
 /// costs a system call for each copy.
-const LEAST_MEAN_SLICE: usize = 128 << 10;
+const MIN_MEAN_SLICE: usize = 128 << 10;
 
 /// The bytes of a chunk or a shard in slices, together with their id. Cloning it copies no bytes.
 #[derive(Clone)]
@@ -27,9 +27,9 @@ pub struct SlicedChunk {
 impl SlicedChunk {
     /// Hashes a leaf to compute its id. Call it on a thread that may block.
     pub fn hash(leaf: Leaf) -> Self {
-        let most_slices = leaf.len() / LEAST_MEAN_SLICE;
+        let max_slices = leaf.len() / MIN_MEAN_SLICE;
         let mut slices = leaf.into_pieces();
-        if slices.len() > most_slices.max(1) {
+        if slices.len() > max_slices.max(1) {
             slices = vec![join(&slices)];
         }
         let (id, checksum) = ChunkId::with_checksum(Codec::Raw, &slices);
@@ -167,7 +167,7 @@ mod tests {
     use super::*;
     use crate::chunker::Chunker;
 
-    const SIZE: usize = 4 * LEAST_MEAN_SLICE;
+    const SIZE: usize = 4 * MIN_MEAN_SLICE;
 
     fn upload() -> Bytes {
         (0..SIZE).map(|at| (at % 251) as u8).collect()
@@ -185,7 +185,7 @@ mod tests {
     fn large_pieces_stay_where_they_are_and_small_ones_are_joined() {
         let upload = upload();
         let expected = Chunk::with_checksum(Codec::Raw, upload.clone());
-        for (step, slices, is_copy) in [(LEAST_MEAN_SLICE, 4, false), (LEAST_MEAN_SLICE / 2, 1, true)] {
+        for (step, slices, is_copy) in [(MIN_MEAN_SLICE, 4, false), (MIN_MEAN_SLICE / 2, 1, true)] {
             let chunk = hash_in_pieces_of(&upload, step);
             assert_eq!(chunk.slices().len(), slices);
             assert_eq!(chunk.slices()[0].as_ptr() != upload.as_ptr(), is_copy);
@@ -197,8 +197,8 @@ mod tests {
     #[test]
     fn a_range_is_cut_across_slices_and_ends_with_the_chunk() {
         let upload = upload();
-        let chunk = hash_in_pieces_of(&upload, LEAST_MEAN_SLICE + 1);
-        for range in [0..0, 5..9, 7..3 * LEAST_MEAN_SLICE, SIZE - 1..SIZE + 9, SIZE + 1..SIZE + 2] {
+        let chunk = hash_in_pieces_of(&upload, MIN_MEAN_SLICE + 1);
+        for range in [0..0, 5..9, 7..3 * MIN_MEAN_SLICE, SIZE - 1..SIZE + 9, SIZE + 1..SIZE + 2] {
             let expected = &upload[range.start.min(SIZE)..range.end.min(SIZE)];
             assert!(cut(chunk.slices(), range.clone()).concat() == expected, "{range:?}");
         }

@@ -336,7 +336,7 @@ mod tests {
     }
 
     #[test]
-    fn owners_come_first_the_fastest_first_and_everybody_who_is_here_is_asked() {
+    fn sources_are_the_owners_by_latency_and_then_all_other_members() {
         let view = View::new(1 << 30, (0..7).map(|i| numbered(i, State::Alive)));
         let owners = view.ring().owners(42, 3);
         let slow = owners[0];

@@ -301,7 +301,7 @@ mod tests {
     }
 
     #[test]
-    fn an_id_says_what_it_is_for_and_nothing_else_is_one() {
+    fn an_id_encodes_its_kind_and_malformed_ids_are_refused() {
         for kind in [KeyKind::Key, KeyKind::Link, KeyKind::Public] {
             let id = KeyId::new(kind, std::array::from_fn(|i| i as u8 * 7));
             assert_eq!((id.as_str().len(), id.kind()), (LENGTH, kind));
@@ -314,7 +314,7 @@ mod tests {
     }
 
     #[test]
-    fn what_people_give_a_key_is_checked() {
+    fn invalid_grants_and_names_are_refused() {
         assert_eq!(key().check(), Ok(()));
         assert_eq!(Key { grants: vec![], ..key() }.check(), Err(InvalidKey::Grants));
         let all = vec![Grant { right: Right::Admin, on: String::new() }];
@@ -328,7 +328,7 @@ mod tests {
     }
 
     #[test]
-    fn it_ends_when_it_says_and_is_kept_whole() {
+    fn a_key_expires_on_time_and_survives_encoding() {
         assert!(!key().has_ended(UnixMillis(8)) && key().has_ended(UnixMillis(9)));
         assert!(!Key { expires: None, ..key() }.has_ended(UnixMillis(u64::MAX)));
         let kept = minicbor::to_vec(key()).unwrap();
@@ -339,7 +339,7 @@ mod tests {
     }
 
     #[test]
-    fn a_friend_learns_nothing_of_the_machines() {
+    fn a_link_cannot_see_the_cluster() {
         assert!(!key().caller().knows_cluster);
         assert!(Key { id: KeyId::new(KeyKind::Key, [0; RANDOM]), ..key() }.caller().knows_cluster);
     }

@@ -4,7 +4,7 @@
 //! only [`Chunk`]s, whose bytes match their ids, so every byte is verified against the root.
 //!
 //! Invariants: leaves come in file order and cover the range exactly once. A node's sizes match its parent's link. At most
-//! two nodes per level are prefetched, and at most [`READY`] leaves are buffered beyond those of one node. Memory is thus
+//! two nodes per level are prefetched, and at most [`MAX_READY_LEAVES`] leaves are buffered beyond those of one node. Memory is thus
 //! bounded by the manifest's depth, which is limited too. No input causes a panic.
 
 use std::collections::VecDeque;
@@ -16,10 +16,10 @@ use super::{DecodeError, Link, MAX_DEPTH, Node};
 use crate::chunk::{Chunk, ChunkId, Codec, MAX_CHUNK_BYTES};
 
 /// How many manifest nodes are prefetched.
-const AHEAD: usize = 2;
+const PREFETCH_NODES: usize = 2;
 
 /// No further node is expanded while this many leaves wait to be read.
-const READY: usize = 1024;
+const MAX_READY_LEAVES: usize = 1024;
 
 /// A leaf to read, and the part of it that lies within the range.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -123,13 +123,13 @@ struct Item {
     offset: u64,
     /// Levels of nodes above it.
     depth: usize,
-    state: Load,
+    state: LoadState,
 }
 
 #[derive(Debug)]
-enum Load {
+enum LoadState {
     Wanted,
-    Asked,
+    Requested,
     Loaded(Vec<Link>),
 }
 
@@ -149,7 +149,7 @@ impl Walk {
         if !walk.range.is_empty() {
             // The root has no parent to give its `tsize`. Zero means unknown.
             let link = Link { id: root, size, tsize: 0 };
-            walk.rest.push(Item { link, offset: 0, depth: 0, state: Load::Wanted });
+            walk.rest.push(Item { link, offset: 0, depth: 0, state: LoadState::Wanted });
             walk.advance();
         }
         Ok(walk)
@@ -158,14 +158,15 @@ impl Walk {
     /// The next manifest node to load. `None` while enough loads are in flight or enough leaves are buffered, and at the
     /// end.
     pub fn poll_wanted(&mut self) -> Option<ChunkId> {
-        if self.failed.is_some() || self.ready.len() >= READY {
+        if self.failed.is_some() || self.ready.len() >= MAX_READY_LEAVES {
             return None;
         }
-        let wanted = |item: &Item| item.link.id.codec() == Codec::DagPb && matches!(item.state, Load::Wanted);
-        let id = self.near().find(|item| wanted(item))?.link.id;
+        let wanted =
+            |item: &Item| item.link.id.codec() == Codec::DagPb && matches!(item.state, LoadState::Wanted);
+        let id = self.prefetch_window().find(|item| wanted(item))?.link.id;
         // Repeated content gives identical nodes, so one load serves all of them in the prefetch window.
-        for item in self.near().filter(|item| item.link.id == id && wanted(item)) {
-            item.state = Load::Asked;
+        for item in self.prefetch_window().filter(|item| item.link.id == id && wanted(item)) {
+            item.state = LoadState::Requested;
         }
         Some(id)
     }
@@ -202,14 +203,14 @@ impl Walk {
         (self.ready.len(), self.rest.len())
     }
 
-    fn near(&mut self) -> impl Iterator<Item = &mut Item> {
-        self.rest.iter_mut().rev().take(AHEAD)
+    fn prefetch_window(&mut self) -> impl Iterator<Item = &mut Item> {
+        self.rest.iter_mut().rev().take(PREFETCH_NODES)
     }
 
     fn load(&mut self, chunk: &Chunk) -> Result<(), WalkError> {
         let id = chunk.id();
         // Expanding a node pushes prefetched items down the stack, so search all of it.
-        let waits = |item: &Item| item.link.id == id && matches!(item.state, Load::Asked);
+        let waits = |item: &Item| item.link.id == id && matches!(item.state, LoadState::Requested);
         if !self.rest.iter().any(waits) {
             return Ok(());
         }
@@ -225,7 +226,7 @@ impl Walk {
                     return Err(WalkError::NodeSize { id, expected, actual });
                 }
             }
-            item.state = Load::Loaded(node.links().to_vec());
+            item.state = LoadState::Loaded(node.links().to_vec());
         }
         self.advance();
         Ok(())
@@ -239,7 +240,9 @@ impl Walk {
                     let part = overlap(&item.link, item.offset, &self.range);
                     self.ready.extend(part);
                 }
-                Load::Loaded(ref links) if self.ready.len() < READY => self.open(links, &item),
+                LoadState::Loaded(ref links) if self.ready.len() < MAX_READY_LEAVES => {
+                    self.expand(links, &item)
+                }
                 _ => {
                     self.rest.push(item);
                     return;
@@ -249,12 +252,12 @@ impl Walk {
     }
 
     /// Replaces a node by its children that overlap the range.
-    fn open(&mut self, links: &[Link], parent: &Item) {
+    fn expand(&mut self, links: &[Link], parent: &Item) {
         let begin = self.rest.len();
         let mut offset = parent.offset;
         for link in links {
             if overlap(link, offset, &self.range).is_some() {
-                let state = Load::Wanted;
+                let state = LoadState::Wanted;
                 self.rest.push(Item { link: *link, offset, depth: parent.depth + 1, state });
             }
             offset += link.size;

@@ -164,7 +164,7 @@ fn a_file_of_one_leaf_is_that_leaf() {
 }
 
 #[test]
-fn a_builder_refuses_what_no_file_has() {
+fn a_builder_refuses_invalid_leaves() {
     let leaf = ChunkId::of(Codec::Raw, b"x");
     let node = ChunkId::of(Codec::DagPb, b"x");
     let mut builder = Builder::new(2);

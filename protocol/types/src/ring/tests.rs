@@ -76,7 +76,7 @@ mod golden {
 }
 
 #[test]
-fn nobody_owns_anything_on_an_empty_ring() {
+fn an_empty_ring_has_no_owners() {
     let ring = Ring::default();
     assert!(ring.is_empty() && ring.owners(7, 3).is_empty() && ring.preference(7, 3).is_empty());
     assert_eq!(ring.tokens().count(), 0);
@@ -118,7 +118,7 @@ fn candidates_are_a_prefix_of_the_preference_list() {
 }
 
 /// A naive reference implementation over the plain list of tokens.
-fn owners_by_the_book(ring: &Ring, zones: &BTreeMap<NodeId, String>, key: u64, n: usize) -> Vec<NodeId> {
+fn reference_owners(ring: &Ring, zones: &BTreeMap<NodeId, String>, key: u64, n: usize) -> Vec<NodeId> {
     let tokens: Vec<_> = ring.tokens().collect();
     let after = tokens.iter().filter(|(position, _)| *position >= key);
     let before = tokens.iter().filter(|(position, _)| *position < key);
@@ -162,7 +162,7 @@ fn weigh(members: &BTreeMap<NodeId, (Option<String>, u64)>) -> Vec<WeightedNode<
 }
 
 /// Every token, its neighbours and some keys between: wherever an answer can change.
-fn telling_keys(rings: &[&Ring], seed: u64) -> Vec<u64> {
+fn boundary_keys(rings: &[&Ring], seed: u64) -> Vec<u64> {
     let mut keys = random_keys(seed, 50);
     for ring in rings {
         keys.extend(ring.tokens().step_by(7).flat_map(|(t, _)| [t, t.wrapping_add(1), t.wrapping_sub(1)]));
@@ -188,9 +188,9 @@ proptest! {
         let zones = members.iter().map(|(id, (zone, _))| {
             (*id, zone.clone().unwrap_or_else(|| format!("alone: {id}")))
         }).collect();
-        for key in telling_keys(&[&ring], seed).into_iter().take(80) {
+        for key in boundary_keys(&[&ring], seed).into_iter().take(80) {
             let owners = ring.owners(key, n);
-            prop_assert_eq!(&owners, &owners_by_the_book(&ring, &zones, key, n));
+            prop_assert_eq!(&owners, &reference_owners(&ring, &zones, key, n));
             prop_assert_eq!(owners.len(), n.min(members.len()));
             for node in members.keys() {
                 prop_assert_eq!(ring.is_owner(key, n, node), owners.contains(node));
@@ -204,7 +204,7 @@ proptest! {
         let mut fewer = members.clone();
         fewer.remove(&changed);
         let (with, without) = (ring_of(&members), ring_of(&fewer));
-        for key in telling_keys(&[&with, &without], seed) {
+        for key in boundary_keys(&[&with, &without], seed) {
             let (before, after) = (without.owners(key, 3), with.owners(key, 3));
             if after.contains(&changed) {
                 let kept = after.iter().filter(|node| before.contains(node)).count();
@@ -223,7 +223,7 @@ proptest! {
         let mut other = members.clone();
         other.get_mut(&changed).unwrap().1 = capacity;
         let (old, new) = (ring_of(&members), ring_of(&other));
-        for key in telling_keys(&[&old, &new], seed) {
+        for key in boundary_keys(&[&old, &new], seed) {
             let before: BTreeSet<_> = old.owners(key, 3).into_iter().collect();
             let after: BTreeSet<_> = new.owners(key, 3).into_iter().collect();
             if before.contains(&changed) == after.contains(&changed) {

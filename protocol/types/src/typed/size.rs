@@ -25,6 +25,6 @@ pub fn size(text: &str) -> Option<u64> {
         return None;
     }
     let scale = 10_u128.pow(fraction.len() as u32);
-    let thousandths = whole.parse::<u128>().ok()? * scale + fraction.parse::<u128>().ok()?;
-    u64::try_from(thousandths.checked_mul(base.pow(power))? / scale).ok()
+    let scaled = whole.parse::<u128>().ok()? * scale + fraction.parse::<u128>().ok()?;
+    u64::try_from(scaled.checked_mul(base.pow(power))? / scale).ok()
 }
