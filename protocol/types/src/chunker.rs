@@ -7,6 +7,7 @@
 use bytes::{Bytes, BytesMut};
 
 use crate::chunk::{Chunk, Codec, MAX_CHUNK_BYTES};
+use crate::sliced;
 
 /// Pieces below this are gathered in one buffer, so that a client that sends single bytes does not
 /// make the chunker hold a million handles.
@@ -111,13 +112,8 @@ impl Leaf {
     }
 
     /// The bytes in one buffer. They are copied unless they arrived in one piece.
-    pub fn into_bytes(mut self) -> Bytes {
-        if self.pieces.len() == 1 {
-            return self.pieces.swap_remove(0);
-        }
-        let mut joined = BytesMut::with_capacity(self.len);
-        self.pieces.iter().for_each(|piece| joined.extend_from_slice(piece));
-        joined.freeze()
+    pub fn into_bytes(self) -> Bytes {
+        sliced::join(&self.pieces)
     }
 
     pub(crate) fn into_pieces(self) -> Vec<Bytes> {
