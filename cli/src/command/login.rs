@@ -172,9 +172,14 @@ async fn ask_without_key(login: &Login) -> Result<Option<Problem>> {
     }
 }
 
-/// Whether the node refuses plain HTTP. That refusal has no type of its own.
+/// Whether the node refuses plain HTTP.
 async fn needs_https(login: &Login) -> Result<bool> {
-    Ok(ask_without_key(login).await?.is_some_and(|refusal| refusal.detail.contains("write https://")))
+    let Some(refusal) = ask_without_key(login).await? else { return Ok(false) };
+    Ok(match refusal.reason {
+        Some(reason) => reason == "https-only",
+        // The words of releases before 0.5.0.
+        None => refusal.detail.contains("write https://"),
+    })
 }
 
 /// A client of the node at the typed address, unless another node had that address at the login.

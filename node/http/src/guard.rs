@@ -199,7 +199,10 @@ fn plain_http(
         // Browsers would remember a permanent redirect after https is turned off.
         Some((origin, path)) => Failure::new(StatusCode::TEMPORARY_REDIRECT, "use-https", detail)
             .with_header(header::LOCATION, &format!("{origin}{path}")),
-        None => Failure::bad_parameter(detail).with_header(header::CONNECTION, "close"),
+        None => {
+            let refusal = Failure::bad_parameter(detail).with_header(header::CONNECTION, "close");
+            if config.tls.is_some() { refusal.because("https-only") } else { refusal }
+        }
     })
 }
 

@@ -79,7 +79,8 @@ impl Machine {
                     self.add(Severity::Warning, mistake, &correct);
                 }
                 let Review { warnings, .. } = review;
-                self.has_other_key = warnings.iter().any(|it| it.starts_with("CLUSTER_KEY: is not the key"));
+                // A warning about a value starts with its variable, and the key has only this one.
+                self.has_other_key = warnings.iter().any(|it| it.starts_with("CLUSTER_KEY:"));
             }
             Ok(Err(faults)) => {
                 let faults: Vec<&str> = faults.lines().skip(1).map(str::trim).collect();
