@@ -1,10 +1,20 @@
-//! Work on stripes: making the pieces that owners lack, and releasing those that a complete stripe makes surplus.
-//! Conversion, repair and handoff are all this one job. A stand-in for a full owner counts as an owner here.
-//! So does the heir to which a leaving node hands a shard that no complete stripe will release.
+//! Stripe jobs: the repair, conversion and handoff of one erasure-coded chunk.
 //!
-//! A job surveys its stripe afresh, makes what is lacking, surveys again, and asks every owner to promise its piece before it
-//! releases one here. Stripes with the least margin go first. The node for which a job is cheapest starts it at once. Other
-//! holders wait a turn and then work in an order of their own, so they replace a node that stalls and seldom repeat its work.
+//! A *stripe* is all pieces of a chunk on all nodes. Its *margin* is the number of holders that it can lose and stay readable.
+//! It is *complete* when each owner has its piece in the cluster's redundancy. Any further piece is then *surplus*.
+//! "Owner" includes a *stand-in*, which holds the shard of a full owner, and an *heir*, which takes a leaving node's shard.
+//!
+//! A job asks the possible holders what they have. [`Stripe::judge`] turns the replies into a [`Verdict`], and the first row
+//! that matches applies:
+//!
+//! | verdict | the job |
+//! | --- | --- |
+//! | pieces are missing, and this node holds no needed piece | asks a node that does to start a job, and ends |
+//! | a local piece is surplus, and may be deleted | asks every owner to promise to keep its piece, deletes the local one, and ends |
+//! | pieces are missing, or their references differ | sends them, and surveys again. It sends a second time only after a failure |
+//!
+//! Stripes with the least margin go first. The node for which a job is cheapest starts it at once. Other holders wait a
+//! [`TURN`] or two and use a different order, so they replace a node that stalls and seldom repeat its work.
 //!
 //! Invariant: at most [`Limits::stripe_jobs`] jobs wait. A later round finds those that did not fit.
 
@@ -37,24 +47,32 @@ const MAX_TURNS: usize = 2;
 
 /// For how long nothing is converted for an owner that failed to take its piece while others took theirs. Each such attempt
 /// leaves a partial stripe beside the old form, so one full disk would otherwise fill the others.
-const REFUSAL: Duration = Duration::from_secs(5);
+const PAUSE_AFTER_REFUSAL: Duration = Duration::from_secs(5);
 
-/// The order of jobs: margin, turn, this node's own shuffle, and the whole chunk.
-type Key = (i8, usize, u64, ChunkId);
+/// The smallest runs first. Fields are compared from top to bottom.
+#[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
+struct JobPriority {
+    margin: i8,
+    /// The number of holders ahead of this node.
+    turn: usize,
+    /// See [`Replicator::shuffled`].
+    shuffle: u64,
+    chunk: ChunkId,
+}
 
 #[derive(Debug)]
 struct WaitingJob {
-    key: Key,
+    priority: JobPriority,
     due: Instant,
     subject: Subject,
 }
 
 #[derive(Debug)]
-enum Step {
+enum JobStep {
     Surveying,
     /// These pieces are being made or given references.
-    Making(Vec<(NodeId, ChunkId)>),
-    /// The references of this surplus piece are being read.
+    Sending(Vec<(NodeId, ChunkId)>),
+    /// The references of this surplus piece are being read. The owners in the slots must adopt them.
     Reading(ChunkId, Vec<Slot>),
     /// The claim, and the number of outstanding promises.
     Asking(Claim, usize),
@@ -64,7 +82,7 @@ enum Step {
 #[derive(Debug)]
 struct Job {
     subject: Subject,
-    step: Step,
+    step: JobStep,
     /// How often it has sent pieces or references.
     attempts: u8,
     /// Whether the last attempt failed.
@@ -73,19 +91,19 @@ struct Job {
     has_progressed: bool,
 }
 
-/// The jobs of one node.
 #[derive(Debug, Default)]
 pub(crate) struct StripeJobs {
     limits: Limits,
     waiting: BTreeMap<ChunkId, WaitingJob>,
     /// The waiting jobs that are due. `delayed` has the others, ordered by due time.
-    ready: BTreeSet<Key>,
-    delayed: BTreeSet<(Instant, Key)>,
+    ready: BTreeSet<JobPriority>,
+    delayed: BTreeSet<(Instant, JobPriority)>,
     running: BTreeMap<u64, Job>,
-    last: u64,
+    last_number: u64,
     /// Owners that have lately failed to take a piece, and until when that counts.
     refusing: BTreeMap<NodeId, Instant>,
-    /// Nodes that have lately had no room for a piece, by whether it was foreign to them, and until when that counts.
+    /// Nodes that have lately had no room for a piece, and until when that counts. The flag is set if the piece was an absent
+    /// member's, because those have a [smaller budget](crate::replicator::placement::budget).
     full: BTreeMap<(NodeId, bool), Instant>,
     /// Whether stripes have changed since the last round. Another round then updates health once the jobs are done.
     has_progressed: bool,
@@ -97,53 +115,57 @@ impl StripeJobs {
     }
 
     /// Queues a job, merging it with an earlier one for the stripe. A full queue drops the least urgent job.
-    fn want(&mut self, mut key: Key, mut due: Instant, mut subject: Subject) {
-        if let Some(before) = self.forget(&key.3) {
-            (key, due) = (key.min(before.key), due.min(before.due));
+    fn enqueue(&mut self, mut priority: JobPriority, mut due: Instant, mut subject: Subject) {
+        if let Some(before) = self.forget(&priority.chunk) {
+            priority = priority.min(before.priority);
+            due = due.min(before.due);
             subject.merge(&before.subject);
         }
         if self.waiting.len() >= self.limits.stripe_jobs {
-            let latest = self.delayed.last().map(|(_, key)| *key);
-            let Some(last) = latest.max(self.ready.last().copied()).filter(|last| *last > key) else {
-                return;
+            let last_delayed = self.delayed.last().map(|(_, priority)| *priority);
+            let last_ready = self.ready.last().copied();
+            match last_delayed.max(last_ready) {
+                Some(last) if last > priority => self.forget(&last.chunk),
+                _ => return,
             };
-            self.forget(&last.3);
         }
-        self.delayed.insert((due, key));
-        self.waiting.insert(key.3, WaitingJob { key, due, subject });
+        self.delayed.insert((due, priority));
+        self.waiting.insert(priority.chunk, WaitingJob { priority, due, subject });
         debug_assert!(self.waiting.len() <= self.limits.stripe_jobs, "the job queue exceeds its limit");
     }
 
     fn forget(&mut self, chunk: &ChunkId) -> Option<WaitingJob> {
         let waiting = self.waiting.remove(chunk)?;
-        self.ready.remove(&waiting.key);
-        self.delayed.remove(&(waiting.due, waiting.key));
+        self.ready.remove(&waiting.priority);
+        self.delayed.remove(&(waiting.due, waiting.priority));
         Some(waiting)
     }
 
     /// Starts the most urgent job that is due, unless one runs for its stripe.
     fn start(&mut self, now: Instant) -> Option<(u64, Subject)> {
-        while let Some((_, key)) = self.delayed.first().copied().filter(|(due, _)| *due <= now) {
+        while let Some((_, priority)) = self.delayed.first().copied().filter(|(due, _)| *due <= now) {
             self.delayed.pop_first();
-            self.ready.insert(key);
+            self.ready.insert(priority);
         }
         if self.running.len() >= MAX_RUNNING {
             return None;
         }
-        let is_free = |key: &&Key| self.running.values().all(|job| job.subject.stripe.chunk() != key.3);
+        let is_free = |priority: &&JobPriority| {
+            self.running.values().all(|job| job.subject.stripe.chunk() != priority.chunk)
+        };
         debug_assert!(self.waiting.len() == self.ready.len() + self.delayed.len(), "the job index is stale");
-        let chunk = self.ready.iter().find(is_free)?.3;
+        let chunk = self.ready.iter().find(is_free)?.chunk;
         let subject = self.forget(&chunk)?.subject;
-        self.last += 1;
+        self.last_number += 1;
         let job = Job {
             subject: subject.clone(),
-            step: Step::Surveying,
+            step: JobStep::Surveying,
             attempts: 0,
             has_failed: false,
             has_progressed: false,
         };
-        self.running.insert(self.last, job);
-        Some((self.last, subject))
+        self.running.insert(self.last_number, job);
+        Some((self.last_number, subject))
     }
 
     /// When the next delayed job is due.
@@ -158,7 +180,8 @@ impl StripeJobs {
 
     /// The number of pieces that are being made.
     pub(crate) fn moving(&self) -> u64 {
-        let pieces = |job: &Job| if let Step::Making(targets) = &job.step { targets.len() as u64 } else { 0 };
+        let pieces =
+            |job: &Job| if let JobStep::Sending(targets) = &job.step { targets.len() as u64 } else { 0 };
         self.running.values().map(pieces).sum()
     }
 }
@@ -183,30 +206,28 @@ impl Replicator {
         };
         let mut fresh = subject.clone();
         fresh.stripe = Stripe::new(chunk);
-        self.mending.want((margin, turn, self.shuffled(&chunk), chunk), now + TURN * turn as u32, fresh);
+        let priority = JobPriority { margin, turn, shuffle: self.shuffled(&chunk), chunk };
+        self.mending.enqueue(priority, now + TURN * turn as u32, fresh);
         self.rounds.retry_later(now);
         true
     }
 
     /// Queues a job that surveys and repairs the stripe of a piece.
     pub(crate) fn review(&mut self, now: Instant, piece: ChunkId) {
-        let key = (0, 0, self.shuffled(&piece), piece.whole());
-        self.mending.want(key, now, Subject::of(piece));
+        let priority =
+            JobPriority { margin: 0, turn: 0, shuffle: self.shuffled(&piece), chunk: piece.whole() };
+        self.mending.enqueue(priority, now, Subject::of(piece));
     }
 
     /// A chunk's place in an order that differs from node to node.
     fn shuffled(&self, chunk: &ChunkId) -> u64 {
-        let seed = self
-            .config
-            .node
-            .as_str()
-            .bytes()
-            .fold(0, |seed: u64, byte| seed.rotate_left(8) ^ u64::from(byte));
+        let node = self.config.node.as_str();
+        let seed = node.bytes().fold(0, |seed: u64, byte| seed.rotate_left(8) ^ u64::from(byte));
         fastrand::Rng::with_seed(seed ^ chunk.key()).u64(..)
     }
 
     /// A local piece that may be released now. A shard that is only misplaced waits for the handoff grace period, so that an
-    /// owner's brief restart moves nothing back.
+    /// owner's brief restart moves nothing back. An owner's second piece, and a piece in a former redundancy, do not wait.
     fn releasable(&self, subject: &Subject, verdict: &Verdict) -> Option<ChunkId> {
         let me = self.config.node;
         let is_owner = verdict.complete.iter().any(|slot| slot.node == me);
@@ -227,65 +248,70 @@ impl Replicator {
         }
     }
 
-    /// A job's survey is complete.
+    /// Judges a job's stripe. If the last attempt failed or an owner cannot take its piece, the verdict repairs the form that
+    /// this node holds instead of converting it.
+    fn job_verdict(&self, job: &Job, stripe: &Stripe) -> Verdict {
+        let lacks_room = |(owner, piece): &(NodeId, ChunkId)| {
+            let is_foreign = self.rings.is_foreign(piece, owner);
+            stripe.is_waiting(owner) || self.mending.full.contains_key(&(*owner, is_foreign))
+        };
+        let has_refused = |(owner, _): &(NodeId, ChunkId)| self.mending.refusing.contains_key(owner);
+        let mut verdict = self.judge_stripe(&job.subject, stripe, job.has_failed);
+        if verdict.lacking.iter().any(|target| has_refused(target) || lacks_room(target)) {
+            verdict = self.judge_stripe(&job.subject, stripe, true);
+            verdict.lacking.retain(|target| !lacks_room(target));
+        }
+        verdict
+    }
+
+    /// Chooses a job's next step once its survey is complete.
     pub(crate) fn handle_job_survey(&mut self, now: Instant, number: u64, stripe: &Stripe) {
         self.mending.refusing.retain(|_, until| now < *until);
         self.mending.full.retain(|_, until| now < *until);
         let Some(job) = self.mending.running.get(&number) else { return };
-        let (me, chunk) = (self.config.node, stripe.chunk());
-        let mut verdict = self.judge_stripe(&job.subject, stripe, job.has_failed);
-        let takes_none = |(owner, piece): &(NodeId, ChunkId)| {
-            stripe.is_waiting(owner)
-                || self.mending.full.contains_key(&(*owner, self.rings.is_foreign(piece, owner)))
-        };
-        if verdict
-            .lacking
-            .iter()
-            .any(|target| self.mending.refusing.contains_key(&target.0) || takes_none(target))
-        {
-            verdict = self.judge_stripe(&job.subject, stripe, true);
-            verdict.lacking.retain(|target| !takes_none(target));
-        }
-        let releasable = self.releasable(&job.subject, &verdict).filter(|_| self.may_delete());
-        let may_attempt = job.attempts <= u8::from(job.has_failed);
+        let me = self.config.node;
+        let verdict = self.job_verdict(job, stripe);
+        let releasable = if self.may_delete() { self.releasable(&job.subject, &verdict) } else { None };
+        let may_send = job.attempts == 0 || (job.attempts == 1 && job.has_failed);
         if job.has_progressed && job.attempts > 0 {
             // The holders of what is now surplus need not wait for their next round.
-            let others: BTreeMap<NodeId, ChunkId> = verdict.surplus.iter().copied().collect();
-            others
-                .into_iter()
-                .filter(|(node, _)| *node != me)
-                .for_each(|(node, piece)| self.request_review(node, piece));
-        }
-        let Verdict { mut lacking, differing, makers, complete, .. } = verdict;
-        if !lacking.is_empty() && !makers.contains(&me) {
-            if let Some(maker) = makers.first() {
-                self.request_review(*maker, lacking[0].1);
+            let mut others: BTreeMap<NodeId, ChunkId> = verdict.surplus.iter().copied().collect();
+            others.remove(&me);
+            for (node, piece) in others {
+                self.request_review(node, piece);
             }
-        } else if let Some(piece) = releasable {
-            self.set_step(number, Step::Reading(piece, complete));
-            return self.act(Call::Job(number), |id| Action::References { id, chunks: vec![piece] });
-        } else if may_attempt && !(lacking.is_empty() && differing.is_empty()) {
-            lacking.extend(differing);
-            let is_slow = self.rings.died_together() && stripe.margin() > 0;
-            let pace = if is_slow { Pace::Tenth } else { Pace::Full };
-            self.set_step(number, Step::Making(lacking.clone()));
-            let holders = stripe.holders();
-            return self.act(Call::Job(number), |id| Action::Mend {
-                id,
-                chunk,
-                holders,
-                targets: lacking,
-                pace,
-            });
         }
-        self.end_job(now, number);
+        let Verdict { lacking, differing, makers, complete, .. } = verdict;
+        if let Some((_, piece)) = lacking.first()
+            && !makers.contains(&me)
+        {
+            if let Some(maker) = makers.first() {
+                self.request_review(*maker, *piece);
+            }
+            return self.end_job(now, number);
+        }
+        if let Some(piece) = releasable {
+            self.set_step(number, JobStep::Reading(piece, complete));
+            return self.act(Call::Job(number), |id| Action::References { id, chunks: vec![piece] });
+        }
+        let targets = [lacking, differing].concat();
+        if targets.is_empty() || !may_send {
+            return self.end_job(now, number);
+        }
+        let is_slow = self.rings.died_together() && stripe.margin() > 0;
+        let pace = if is_slow { Pace::Tenth } else { Pace::Full };
+        let chunk = stripe.chunk();
+        let holders = stripe.holders();
+        self.set_step(number, JobStep::Sending(targets.clone()));
+        self.act(Call::Job(number), |id| Action::Mend { id, chunk, holders, targets, pace });
     }
 
+    /// Asks a peer to queue a job of its own for the stripe.
     fn request_review(&mut self, node: NodeId, piece: ChunkId) {
         self.ask(node, Question::Review(piece), DEADLINE, Call::Told);
     }
 
-    fn set_step(&mut self, number: u64, step: Step) {
+    fn set_step(&mut self, number: u64, step: JobStep) {
         if let Some(job) = self.mending.running.get_mut(&number) {
             job.step = step;
         }
@@ -294,10 +320,11 @@ impl Replicator {
     /// Handles the results of a job's transfers, and surveys the stripe again.
     pub(crate) fn handle_job_sent(&mut self, now: Instant, number: u64, sent: &[SendOutcome]) {
         let Some(job) = self.mending.running.get_mut(&number) else { return };
-        let Step::Making(targets) = std::mem::replace(&mut job.step, Step::Surveying) else { return };
+        let JobStep::Sending(targets) = std::mem::replace(&mut job.step, JobStep::Surveying) else { return };
         job.attempts += 1;
         job.has_failed =
             sent.len() != targets.len() || sent.iter().any(|sent| !matches!(sent, SendOutcome::Stored(_)));
+        // `Stored(0)` means that the owner only needed references.
         let has_stored = sent.iter().any(|sent| matches!(sent, SendOutcome::Stored(1..)));
         job.has_progressed |= has_stored;
         let subject = job.subject.clone();
@@ -310,10 +337,14 @@ impl Replicator {
                 }
                 SendOutcome::NoRoom => {
                     self.rounds.lacked_room = true;
-                    self.mending.full.insert((to, self.rings.is_foreign(&piece, &to)), now + REFUSAL);
+                    self.mending
+                        .full
+                        .insert((to, self.rings.is_foreign(&piece, &to)), now + PAUSE_AFTER_REFUSAL);
                 }
                 // If no target took its piece, the cause may be this one chunk, which must not hold up the others.
-                SendOutcome::Failed if has_stored => drop(self.mending.refusing.insert(to, now + REFUSAL)),
+                SendOutcome::Failed if has_stored => {
+                    drop(self.mending.refusing.insert(to, now + PAUSE_AFTER_REFUSAL))
+                }
                 _ => {}
             }
         }
@@ -322,10 +353,11 @@ impl Replicator {
 
     /// Takes the references of a job's surplus piece, and asks each owner to adopt them and promise its own piece.
     pub(crate) fn handle_job_dots(&mut self, now: Instant, number: u64, dots: Option<Vec<Dot>>) {
-        let Some(Job { step: Step::Reading(chunk, slots), .. }) = self.mending.running.get(&number) else {
+        let Some(Job { step: JobStep::Reading(chunk, slots), .. }) = self.mending.running.get(&number) else {
             return;
         };
-        let (chunk, slots) = (*chunk, slots.clone());
+        let chunk = *chunk;
+        let slots = slots.clone();
         debug_assert!(!slots.is_empty(), "a piece would be released without promises");
         let Some(dots) = dots else { return self.end_job(now, number) };
         let parts: Vec<&[Dot]> = if dots.is_empty() { vec![&[]] } else { dots.chunks(MAX_DOTS).collect() };
@@ -353,12 +385,12 @@ impl Replicator {
             references: dots.iter().copied().collect(),
             shards: slots.iter().filter_map(|slot| slot.piece.shard()).collect(),
         };
-        self.set_step(number, Step::Asking(claim, slots.len() * parts.len()));
+        self.set_step(number, JobStep::Asking(claim, slots.len() * parts.len()));
     }
 
-    /// Handles an owner's promise or refusal.
+    /// Asks the store to delete the piece once all owners have promised. One refusal ends the job.
     pub(crate) fn handle_job_promise(&mut self, now: Instant, number: u64, is_promised: bool) {
-        let Some(Job { step: Step::Asking(claim, awaited), .. }) = self.mending.running.get_mut(&number)
+        let Some(Job { step: JobStep::Asking(claim, awaited), .. }) = self.mending.running.get_mut(&number)
         else {
             return;
         };
@@ -368,7 +400,7 @@ impl Replicator {
         *awaited -= 1;
         if *awaited == 0 {
             let claim = Claim { promises: claim.owners.clone(), ..claim.clone() };
-            self.set_step(number, Step::Releasing(claim.chunk));
+            self.set_step(number, JobStep::Releasing(claim.chunk));
             self.act(Call::Job(number), |id| Action::Release { id, claim });
         }
     }
@@ -376,7 +408,7 @@ impl Replicator {
     /// The store has decided about a job's surplus piece.
     pub(crate) fn handle_job_release(&mut self, now: Instant, number: u64, result: Result<u64, KeepReason>) {
         let Some(job) = self.mending.running.get_mut(&number) else { return };
-        let Step::Releasing(piece) = job.step else { return };
+        let JobStep::Releasing(piece) = job.step else { return };
         match result {
             Ok(bytes) => {
                 job.has_progressed = true;
