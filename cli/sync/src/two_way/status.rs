@@ -140,8 +140,8 @@ impl Summary {
             ..Self::default()
         };
         match summary.read_state(home).and_then(|()| pause::check(home)) {
-            Err(error) if error.is::<MissingStateError>() || error.is::<pause::PauseError>() => {
-                summary.status.condition = Condition::Paused(error.to_string().replacen("paused: ", "", 1));
+            Err(error) if let Some(why) = pause::why_paused(&error) => {
+                summary.status.condition = Condition::Paused(why);
                 summary.is_suspended = true;
             }
             Err(error) if State::is_damage(&error) => {

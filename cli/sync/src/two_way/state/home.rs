@@ -27,11 +27,18 @@ const DATABASE: &str = "state.db";
 
 /// The folder has lost its state.
 #[derive(Debug, thiserror::Error)]
-#[error(
-    "paused: {0} has lost its {FOLDER} folder, so its disk may not be mounted; mount it, give its new path if it \
-     was moved, or run `kepler sync --resume keep \"{0}\"` to merge both sides again without deleting anything"
-)]
+#[error("paused: {}", self.why())]
 pub struct MissingStateError(String);
+
+impl MissingStateError {
+    pub fn why(&self) -> String {
+        format!(
+            "{0} has lost its {FOLDER} folder, so its disk may not be mounted; mount it, give its new path if it \
+             was moved, or run `kepler sync --resume keep \"{0}\"` to merge both sides again without deleting anything",
+            self.0
+        )
+    }
+}
 
 /// The places of one synchronized folder.
 pub struct Home {

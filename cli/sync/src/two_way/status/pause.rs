@@ -10,7 +10,7 @@ use kepler_terminal::output::Output;
 use serde_json::json;
 use tokio::time::{sleep, timeout};
 
-use crate::two_way::state::Home;
+use crate::two_way::state::{Home, MissingStateError};
 
 /// The folder is paused while it has this file.
 const FILE: &str = "paused";
@@ -22,8 +22,20 @@ const TICK: Duration = Duration::from_secs(1);
 const MAX_WAIT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, thiserror::Error)]
-#[error("paused: --pause was given; run `kepler sync --resume \"{0}\"` to continue")]
+#[error("paused: {}", self.why())]
 pub struct PauseError(String);
+
+impl PauseError {
+    pub fn why(&self) -> String {
+        format!("--pause was given; run `kepler sync --resume \"{0}\"` to continue", self.0)
+    }
+}
+
+/// Why the sync is paused, if that is what `error` means.
+pub fn why_paused(error: &anyhow::Error) -> Option<String> {
+    let by_user = error.downcast_ref().map(PauseError::why);
+    by_user.or_else(|| error.downcast_ref().map(MissingStateError::why))
+}
 
 /// Fails with [`PauseError`] if the user has paused the folder.
 pub fn check(home: &Home) -> Result<()> {
