@@ -5,7 +5,7 @@
  */
 import { encodeName } from '$lib/format/names';
 import { request, Unreachable, type RequestOptions } from './http';
-import { lines, parseLine } from './lines';
+import { errorOf, lines, parseLine } from './lines';
 import type { FolderLine } from './types';
 
 export interface Progress {
@@ -16,7 +16,7 @@ export interface Progress {
 export interface Outcome {
 	done: number;
 	/** Names that could not be done, and why; at most {@link MOST_PROBLEMS}. */
-	problems: Map<string, string>;
+	problems: Map<string, Error>;
 	/** How many there are in all. */
 	failed: number;
 }
@@ -31,7 +31,7 @@ export const readLine = (line: string): FolderLine | null => parseLine<FolderLin
 
 /** Runs an operation on a folder to its end, and repeats it after an interruption. @throws {ApiError}, {@link Unreachable} */
 export async function whole(path: string, options: RequestOptions, onProgress: (progress: Progress) => void): Promise<Outcome> {
-	const problems = new Map<string, string>();
+	const problems = new Map<string, Error>();
 	let before = 0;
 	for (let vain = 0; ; vain += 1) {
 		let done = 0;
@@ -39,7 +39,7 @@ export async function whole(path: string, options: RequestOptions, onProgress: (
 			for await (const line of lines(await request(path, options), readLine)) {
 				if (line.type === 'total') return { done: before + line.done, problems, failed: line.failed };
 				if (line.type === 'failed') {
-					if (problems.size < MOST_PROBLEMS) problems.set(line.name, line.problem);
+					if (problems.size < MOST_PROBLEMS) problems.set(line.name, errorOf(line));
 					continue;
 				}
 				done = line.done;

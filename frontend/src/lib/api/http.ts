@@ -16,7 +16,7 @@ export class ApiError extends Error {
 		detail: string,
 		readonly title = '',
 		readonly retryAfter: number | null = null,
-		readonly facts: Pick<Problem, 'reason' | 'quota'> = {}
+		readonly facts: Pick<Problem, 'reason' | 'quota' | 'cause'> = {}
 	) {
 		super(detail);
 		this.name = 'ApiError';
@@ -25,8 +25,8 @@ export class ApiError extends Error {
 
 /** The node did not answer. */
 export class Unreachable extends Error {
-	constructor(message = 'the node does not answer') {
-		super(message);
+	constructor(message = 'the node does not answer', options?: ErrorOptions) {
+		super(message, options);
 		this.name = 'Unreachable';
 	}
 }
@@ -128,8 +128,8 @@ function readProblem(status: number, body: string, retryAfter: string | null): A
 	const seconds = retryAfter === null ? null : Number(retryAfter);
 	const after = seconds !== null && Number.isFinite(seconds) ? seconds : null;
 	try {
-		const { type, detail, title, reason, quota }: Partial<Problem> = JSON.parse(body);
-		if (typeof type === 'string' && typeof detail === 'string') return new ApiError(type, status, detail, title, after, { reason, quota });
+		const { type, detail, title, reason, quota, cause }: Partial<Problem> = JSON.parse(body);
+		if (typeof type === 'string' && typeof detail === 'string') return new ApiError(type, status, detail, title, after, { reason, quota, cause });
 	} catch {
 		// A proxy's error page is not JSON.
 	}

@@ -19,6 +19,7 @@ import * as users from './users';
 
 export const api = { ...client, access, alerts, backups, browse, disks, folders, handover, history, https, quotas, redundancy, restore, shares, sharing, syncs, tasks, users };
 export { ApiError, Unreachable } from './http';
+export { errorOf } from './lines';
 export type { Picture } from './browse';
 export type { Head } from './client';
 export type { Outcome, Progress } from './folders';

@@ -1,5 +1,5 @@
 /** Responses that are a stream of JSON lines. */
-import { Unreachable } from './http';
+import { ApiError, Unreachable } from './http';
 
 /** A response that is silent for this long counts as interrupted. One large file can take minutes without a line. */
 const SILENCE_MS = 600_000;
@@ -14,6 +14,9 @@ export function parseLine<Line extends { type: string }>(text: string, types: Li
 		return null;
 	}
 }
+
+/** The failure that a line reports, in a response whose status was 200. */
+export const errorOf = ({ problem, code }: { problem: string; code?: string }): Error => (code ? new ApiError(code, 200, problem) : new Error(problem));
 
 /** The lines of a response that `parse` accepts. @throws {Unreachable} if the response is interrupted or falls silent. */
 export async function* lines<Line>(response: Response, parse: (text: string) => Line | null): AsyncGenerator<Line> {

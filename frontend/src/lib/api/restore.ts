@@ -1,7 +1,7 @@
 /** `POST /v1/restore`: the preview of a restore, and the restore itself. */
 import { jsonBody, type Progress } from './folders';
 import { request, Unreachable } from './http';
-import { lines, parseLine } from './lines';
+import { errorOf, lines, parseLine } from './lines';
 import type { RestoreLine, RestoreRequest } from './types';
 
 export type RestoreChange = Extract<RestoreLine, { type: 'change' }>;
@@ -10,7 +10,7 @@ export interface Restored {
 	/** When the restore began, by the node's clock. Restoring to this time undoes it. */
 	startedAt: string;
 	/** The names that stayed as they were or got an older version, and why; at most {@link MOST_PROBLEMS}. */
-	problems: Map<string, string>;
+	problems: Map<string, Error>;
 	failed: number;
 }
 
@@ -26,7 +26,7 @@ const parse = (text: string) => parseLine<RestoreLine>(text, ['started', 'change
 /** The lines of one request, up to its `total`. @throws {Unreachable} if it ends without one. */
 async function* attempt(restore: RestoreRequest, signal?: AbortSignal): AsyncGenerator<RestoreLine> {
 	for await (const line of lines(await request('/v1/restore', { ...jsonBody(restore), signal, deadlineMs: DEADLINE_MS }), parse)) {
-		if (line.type === 'stopped') throw new Unreachable(line.problem);
+		if (line.type === 'stopped') throw new Unreachable(line.problem, { cause: errorOf(line) });
 		yield line;
 		if (line.type === 'total') return;
 	}
@@ -44,7 +44,7 @@ export async function run(restore: RestoreRequest, onProgress: (progress: Progre
 	for (let retries = 0; ; retries += 1) {
 		const before = examined;
 		// Names after the last `progress` line are tried again after an interruption, so their failures do not count yet.
-		const pending: [name: string, problem: string][] = [];
+		const pending: [name: string, problem: Error][] = [];
 		const confirm = () => {
 			restored.failed += pending.length;
 			for (const [name, problem] of pending.splice(0)) if (restored.problems.size < MOST_PROBLEMS) restored.problems.set(name, problem);
@@ -54,7 +54,7 @@ export async function run(restore: RestoreRequest, onProgress: (progress: Progre
 				if (line.type === 'started') {
 					restored.startedAt ||= line.at;
 					next.as_of = line.as_of;
-				} else if (line.type === 'failed') pending.push([line.name, line.problem]);
+				} else if (line.type === 'failed') pending.push([line.name, errorOf(line)]);
 				else if (line.type === 'progress') {
 					confirm();
 					next.after = line.after ?? next.after;

@@ -125,7 +125,7 @@ export type Welcome = Schemas['Welcome'];
 export type BackupRestoreEvent =
 	| Extract<Schemas['BackupRestoreEvent'], { type: string }>
 	| ({ type: 'plan' } & BackupRestorePlan)
-	| ({ type: 'failed' } & Schemas['SkippedFile'])
+	| ({ type: 'failed'; code?: string } & Schemas['SkippedFile'])
 	| ({ type: 'total' } & BackupRestored);
 
 export type EventKind = ClusterEvent['type'];

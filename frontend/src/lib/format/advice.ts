@@ -17,8 +17,5 @@ const CONTROLS: [flag: string, control: string][] = [
 /** A node's text with the page's controls in place of flags. */
 export const forBrowser = (text: string): string => CONTROLS.reduce((result, [flag, control]) => result.replace(flag, control), text);
 
-/** The cause alone, if the node has refused a field while it parsed the request. */
-export const withoutJsonDetails = (text: string): string => text.replace(/^the body is not JSON like \{.*?\}: (.*) at line \d+ column \d+$/s, '$1');
-
 /** Starts a text with a capital letter, unless its first word may be a name. */
 export const capitalized = (text: string): string => text.replace(/^(the|this|there|it|its|no|with) /, (word) => word.charAt(0).toUpperCase() + word.slice(1));

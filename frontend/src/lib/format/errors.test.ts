@@ -1,6 +1,6 @@
 import { readFileSync } from 'node:fs';
 import { expect, it } from 'vitest';
-import { ApiError, Unreachable } from '$lib/api';
+import { ApiError, errorOf, Unreachable } from '$lib/api';
 import { inPlainWords } from './errors';
 
 const toMember = (error: unknown) => inPlainWords(error, 'member', 'binary');
@@ -18,7 +18,8 @@ it('shows a member nothing technical, whatever the type of problem', () => {
 
 it('never says that nothing was changed if the outcome is unknown', () => {
 	const text = 'the write may or may not have been stored: 1 of the 2 needed replicas answered';
-	for (const error of [text, new ApiError('unknown', 503, text)]) expect(toMember(error)).toContain('could not confirm');
+	const ofLine = errorOf({ problem: 'any words', code: 'unknown' });
+	for (const error of [ofLine, new Unreachable(text, { cause: ofLine }), new ApiError('unknown', 503, text)]) expect(toMember(error)).toContain('could not confirm');
 });
 
 it('gives each reader the way out of a full folder', () => {

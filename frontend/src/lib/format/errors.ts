@@ -40,19 +40,6 @@ const MESSAGES: Record<string, string> = {
 	'member-too-old': 'This needs an update of the store. Tell the administrator.'
 };
 
-/** An operation on a folder reports each failed file by a text alone. These patterns recover the type. */
-const TYPES_OF_TEXTS: Record<string, RegExp> = {
-	unknown: /may (or may )?not have been/,
-	'no-quorum': /needed replicas answered|too few members/,
-	'history-full': /recently deleted and overwritten files/,
-	'quota-exceeded': /the quota of|reached its quota/,
-	'disk-full': /disk is full|CAPACITY/,
-	'chunk-unavailable': /has an intact copy/,
-	'has-conflicts': /has conflicts/,
-	'in-backup': /a running backup/,
-	forbidden: /^[A-Z0-9]{20} may not| may not (write|read|delete|see) /
-};
-
 /** A key id, a command, a flag, a route, or a word about the cluster. */
 const TECHNICAL = /\b[A-Z0-9]{20}\b|`|\s--[a-z]|\/v1\/|(^|\s)(node|replica|chunk|manifest|quorum|roster)s?([\s,:;]|$)/;
 
@@ -61,7 +48,8 @@ export const messageOf = (error: unknown): string => (error instanceof Error ? e
 
 /** The most specific known type of a problem. */
 function problemType(error: unknown): string | undefined {
-	if (!(error instanceof ApiError)) return Object.entries(TYPES_OF_TEXTS).find(([, pattern]) => pattern.test(messageOf(error)))?.[0];
+	if (error instanceof Unreachable) return problemType(error.cause);
+	if (!(error instanceof ApiError)) return undefined;
 	const { reason } = error.facts;
 	return reason && (reason === 'history-full' || reason in MESSAGES) ? reason : error.kind;
 }

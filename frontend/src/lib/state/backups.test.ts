@@ -19,6 +19,11 @@ describe('a restore from a backup', () => {
 		expect([changes.length, problems.size, warnings.length]).toEqual([MAX_LISTED, MAX_LISTED, MAX_LISTED]);
 	});
 
+	it('counts a kept file by its code', async () => {
+		const { kept, problems } = await restoreWith([{ type: 'failed', name: 'a', problem: 'any words', code: 'exists' }, { type: 'total' }]);
+		expect([kept, problems.size]).toEqual([1, 0]);
+	});
+
 	it('fails without a total', async () => {
 		await expect(restoreWith([{ type: 'progress', done: 1, total: 1 }])).rejects.toThrow('interrupted');
 		await expect(restoreWith([{ type: 'stopped', problem: 'the disks are full' }])).rejects.toThrow('the disks are full');

@@ -7,8 +7,6 @@ const POLL_MS = 500;
 const STALL_MS = 180_000;
 /** The most changes, failures and warnings that a report lists. Its total counts them all. */
 export const MAX_LISTED = 100;
-/** A node reports a changed file that it keeps as a failure, with a text that starts so. */
-const KEPT = 'another file has this name';
 
 export interface RestoreReport {
 	plan?: BackupRestorePlan;
@@ -73,7 +71,7 @@ export async function restoreBackup(request: BackupSnapshotRestore, onProgress: 
 				if (report.warnings.length < MAX_LISTED) report.warnings.push(event.text);
 				break;
 			case 'failed':
-				if (event.problem.startsWith(KEPT)) report.kept += 1;
+				if (event.code === 'exists') report.kept += 1;
 				else if (report.problems.size < MAX_LISTED) report.problems.set(event.name, event.problem);
 				break;
 			case 'stopped':

@@ -1,5 +1,5 @@
 /** The one way from an error to the text on the page. */
-import { withoutJsonDetails } from '$lib/format/advice';
+import { ApiError } from '$lib/api';
 import { inPlainWords, messageOf } from '$lib/format/errors';
 import { inUnits } from '$lib/format/format';
 import { session } from './session.svelte';
@@ -9,5 +9,7 @@ import { settings } from './settings.svelte';
 export function explain(error: unknown): string {
 	if (session.isVisitor) return inPlainWords(error, 'visitor', settings.units);
 	const mayBeMember = session.isMember || session.me === null;
-	return mayBeMember ? inPlainWords(error, 'member', settings.units) : inUnits(withoutJsonDetails(messageOf(error)), settings.units);
+	if (mayBeMember) return inPlainWords(error, 'member', settings.units);
+	const cause = error instanceof ApiError ? error.facts.cause : undefined;
+	return inUnits(cause ?? messageOf(error), settings.units);
 }

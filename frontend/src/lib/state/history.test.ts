@@ -40,7 +40,7 @@ describe('a restore', () => {
 		const seen: number[] = [];
 		const restored = api.restore.run({ name: 'a/', as_of: '2h ago' }, ({ done }) => seen.push(done));
 		await vi.advanceTimersByTimeAsync(2_000);
-		expect(await restored).toEqual({ startedAt: 'first', failed: 2, problems: new Map([['a/1', 'it changed'], ['a/5', 'it changed']]) });
+		expect(await restored).toEqual({ startedAt: 'first', failed: 2, problems: new Map([['a/1', new Error('it changed')], ['a/5', new Error('it changed')]]) });
 		expect(requests[1]?.body).toEqual({ name: 'a/', as_of: 'pinned', after: 'a/4' });
 		expect(seen).toEqual([4, 7]);
 	});

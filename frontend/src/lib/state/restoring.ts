@@ -1,5 +1,5 @@
 /** Restores of single files, and the summary of what a larger restore would change. */
-import { api, type RestoreAction, type RestoreChange, type RestoreRequest } from '$lib/api';
+import { api, errorOf, type RestoreAction, type RestoreChange, type RestoreRequest } from '$lib/api';
 import { isFolder, shortName } from '$lib/format/names';
 import type { PastFile } from './history';
 import { toasts } from './toasts.svelte';
@@ -9,7 +9,7 @@ export interface Plan {
 	/** The first changes of each kind, so that many restored files cannot hide the deleted ones. */
 	examples: Record<RestoreAction, RestoreChange[]>;
 	/** The first name that cannot be restored, and how many there are. */
-	failure: { name: string; problem: string; count: number } | null;
+	failure: { name: string; problem: Error; count: number } | null;
 	/** The folder's own marker is newer and will be deleted. The folder stays, but links to it end. */
 	endsLinks: boolean;
 }
@@ -22,7 +22,7 @@ export async function plan(restore: RestoreRequest, onProgress: (share: number) 
 	const found: Plan = { totals: { create: none(), replace: none(), delete: none() }, examples: { create: [], replace: [], delete: [] }, failure: null, endsLinks: false };
 	for await (const line of api.restore.preview(restore, signal)) {
 		if (line.type === 'progress') onProgress(line.total > 0 ? line.done / line.total : 0);
-		else if (line.type === 'failed') (found.failure ??= { name: line.name, problem: line.problem, count: 0 }).count += 1;
+		else if (line.type === 'failed') (found.failure ??= { name: line.name, problem: errorOf(line), count: 0 }).count += 1;
 		else if (line.type === 'change' && line.action === 'delete' && line.name === restore.name && isFolder(line.name)) found.endsLinks = true;
 		else if (line.type === 'change') {
 			found.totals[line.action][isFolder(line.name) ? 'folders' : 'files'] += 1;
@@ -36,7 +36,7 @@ export async function plan(restore: RestoreRequest, onProgress: (share: number) 
 export async function restoreVersion(name: string, version: string, ifAbsent: boolean): Promise<void> {
 	if (ifAbsent && (await api.head(name))) throw new Error('there is a new file of that name already');
 	const problem = (await api.restore.run({ name, version })).problems.get(name);
-	if (problem !== undefined) throw new Error(problem);
+	if (problem !== undefined) throw problem;
 }
 
 /** The same, with the result in a toast. */

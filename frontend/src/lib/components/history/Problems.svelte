@@ -4,7 +4,7 @@
 	import { visible } from '$lib/format/names';
 	import { explain } from '$lib/state/explain';
 
-	const { problems, failed, verb }: { problems: Map<string, string>; failed: number; verb: string } = $props();
+	const { problems, failed, verb }: { problems: ReadonlyMap<string, Error | string>; failed: number; verb: string } = $props();
 	const first = $derived([...problems].slice(0, 5));
 </script>
 
