@@ -58,7 +58,7 @@ async function addBackup(page, bucket) {
 	await press(page, 'Add a backup');
 	await fill(page, { Server: friend.url, Bucket: bucket, 'Access key ID': key.id, 'Secret key': 'mistyped' });
 	await press(page, 'Check and continue');
-	await page.getByText(/This place cannot be used: .*check the access key ID and the secret key/).waitFor();
+	await page.getByText(/This place cannot be used: .*check the access key ID, the secret key/).waitFor();
 	assert.equal(await page.getByTestId('backup-password').count(), 0);
 	await inspect(page, 'backup-target');
 	await fill(page, { 'Secret key': key.secret });
