@@ -103,7 +103,7 @@ use kepler_types::view::State;
 
 use self::calls::{Call, Calls, DEADLINE};
 use self::copies::fetches::Fetches;
-use self::copies::queue::Plan;
+use self::copies::queue::RepairQueue;
 use self::copies::survey::Survey;
 use self::deletion::collection::Collection;
 use self::deletion::release::Releases;
@@ -125,7 +125,7 @@ pub use self::placement::departure;
 use self::placement::rings::{self, Rings};
 use self::report::Rate;
 use self::scan::pass::Pass;
-use self::scan::refill::Resume;
+use self::scan::refill::RefillScans;
 use self::scan::rounds::Rounds;
 use self::stripes::jobs::StripeJobs;
 use self::stripes::survey::Stripes;
@@ -138,9 +138,9 @@ pub struct Replicator {
     rounds: Rounds,
     survey: Survey,
     stripes: Stripes,
-    mending: StripeJobs,
-    resume: Resume,
-    plan: Plan,
+    stripe_jobs: StripeJobs,
+    refill: RefillScans,
+    repair_queue: RepairQueue,
     budget: RepairBudget,
     releases: Releases,
     fetches: Fetches,
@@ -172,9 +172,9 @@ impl Replicator {
             rounds: Rounds::new(now, config.inventory_interval, config.limits.listed_at_once),
             survey: Survey::default(),
             stripes: Stripes::default(),
-            mending: StripeJobs::new(config.limits),
-            resume: Resume::default(),
-            plan: Plan::new(config.limits),
+            stripe_jobs: StripeJobs::new(config.limits),
+            refill: RefillScans::default(),
+            repair_queue: RepairQueue::new(config.limits),
             budget: RepairBudget::default(),
             releases: Releases::new(config.limits),
             fetches: Fetches::new(config.limits),
@@ -202,7 +202,7 @@ impl Replicator {
         match input {
             Input::View(view) => {
                 let joining = view.members().filter(|member| member.state == State::Joining);
-                self.plan.joining = joining.map(|member| member.id).collect();
+                self.repair_queue.joining = joining.map(|member| member.id).collect();
                 let change = self.rings.handle_view(now, view);
                 self.search.handle_absences(now, self.rings.absent_peers());
                 self.rings_changed(now, change);
@@ -227,14 +227,14 @@ impl Replicator {
             Input::Review(piece) => self.review(now, piece),
             Input::Unreadable(chunk) => self.handle_unreadable(now, chunk),
             Input::Readable => self.rechecks.hurry(now),
-            Input::Uncoded => self.rounds.grace_over(now, now),
+            Input::Uncoded => self.rounds.schedule_paced(now, now),
             Input::DiskChanged => {
                 // A disk that is back may hold chunks that were reported as lost. The next pass finds the others again.
                 self.fetches = Fetches::new(self.config.limits);
                 self.pass.outdate();
                 self.pass.must_read_all = true;
                 self.doubts.outdate();
-                self.resume = Resume::default();
+                self.refill = RefillScans::default();
                 self.rounds.restart(now);
                 self.rounds.mark_unsure(now);
             }
@@ -242,7 +242,7 @@ impl Replicator {
                 self.paused = action == api::Action::Pause;
                 if action == api::Action::Start {
                     self.pass.must_read_all = true;
-                    self.resume = Resume::default();
+                    self.refill = RefillScans::default();
                     self.rounds.schedule_by(now);
                     self.rechecks.hurry(now);
                 }
@@ -267,8 +267,8 @@ impl Replicator {
         if !self.rings.is_known() {
             return None;
         }
-        let plan = self.plan.poll_timeout().filter(|_| !self.waits_for_peers());
-        let work = [plan, self.fetches.poll_timeout(), self.mending.poll_timeout()].into_iter().flatten();
+        let plan = self.repair_queue.poll_timeout().filter(|_| !self.waits_for_peers());
+        let work = [plan, self.fetches.poll_timeout(), self.stripe_jobs.poll_timeout()].into_iter().flatten();
         let work = work.filter(|_| !self.paused);
         let walks = [self.search.poll_timeout(), self.doubts.poll_timeout()];
         let walk = if self.ready { walks.into_iter().flatten().min() } else { None };
@@ -323,13 +323,13 @@ impl Replicator {
             return;
         }
         self.rounds.restart(now);
-        self.resume = Resume::default();
+        self.refill = RefillScans::default();
         self.releases.abort_all();
         self.budget.handle_new_rings();
         self.doubts.outdate();
         let rings = &self.rings;
         self.rounds.filled.retain(|node| rings.is_reachable(node));
-        self.plan.retain(|chunk, to| rings.is_reachable(to) && rings.owners(chunk).contains(to));
+        self.repair_queue.retain(|chunk, to| rings.is_reachable(to) && rings.owners(chunk).contains(to));
     }
 
     /// Queues all actions that can start now.
@@ -345,12 +345,12 @@ impl Replicator {
             self.end_stripe_round(now);
         }
         if self.rounds.is_idle() && self.survey.is_idle() && self.stripes.is_idle() {
-            self.plan.overflow.end_round(self.rounds.settle());
+            self.repair_queue.overflow.end_round(self.rounds.settle());
         }
-        self.rounds.held = self.resume.is_refill_running();
+        self.rounds.held = self.refill.is_refill_running();
         if self.stripes.is_idle() && self.rounds.begin(now, self.rings.epoch()) {
             self.stripes.begin_round(self.rings.placement());
-            self.plan.overflow.begin_round();
+            self.repair_queue.overflow.begin_round();
             self.begin_pass();
         }
         self.ask_for_sums();
@@ -359,7 +359,7 @@ impl Replicator {
         }
         if !self.paused {
             while !self.waits_for_peers()
-                && let Some(step) = self.plan.next(now)
+                && let Some(step) = self.repair_queue.next(now)
             {
                 self.start_step(step);
             }
@@ -367,18 +367,18 @@ impl Replicator {
                 let from = self.rings.reachable_owners(&chunk);
                 self.act(Call::Fetch(chunk), |id| Action::Fetch { id, chunk, from });
             }
-            self.mend_some(now);
+            self.start_stripe_jobs(now);
             if self.may_delete() {
-                self.release_some();
-                self.collect_some();
+                self.start_releases();
+                self.start_collection();
             }
         }
         self.recheck(now);
         self.survey_losses(now);
-        self.resume();
+        self.refill_queues();
         // A scan for overflowed copies is already under way, and finds this work too.
-        if !self.resume.is_refilling()
-            && std::mem::take(&mut self.plan.again) | std::mem::take(&mut self.releases.again)
+        if !self.refill.is_refilling()
+            && std::mem::take(&mut self.repair_queue.again) | std::mem::take(&mut self.releases.again)
         {
             self.rounds.retry_later(now);
         }
@@ -391,7 +391,7 @@ impl Replicator {
         if let Some((restart, limit)) = self.scrub.next(now) {
             self.act(Call::Scrub, |id| Action::Scrub { id, restart, limit });
         }
-        if self.plan.is_empty() && self.mending.is_idle() && self.repaired.0 > 0 {
+        if self.repair_queue.is_empty() && self.stripe_jobs.is_idle() && self.repaired.0 > 0 {
             let (chunks, bytes) = std::mem::take(&mut self.repaired);
             self.events.push_back(Event::Repaired { chunks, bytes });
         }

@@ -31,7 +31,7 @@ pub(crate) enum Call {
     /// A page to find the missing replicas that overflowed the repair queue.
     LeftOut,
     /// A page to refill another queue that overflowed.
-    Resumed(List),
+    Resumed(QueueKind),
     Compare(NodeId),
     /// A liveness check of a returning member.
     Presence(NodeId),
@@ -42,7 +42,7 @@ pub(crate) enum Call {
     Send(ChunkId, NodeId),
     Fetch(ChunkId),
     Release(ChunkId),
-    Known(Vec<ChunkId>),
+    OwnerReferences(Vec<ChunkId>),
     Collect(Vec<ChunkId>),
     Refer,
     Recount,
@@ -50,7 +50,7 @@ pub(crate) enum Call {
     Recheck,
     Scrub,
     Look(u64, Vec<Item>),
-    Promise(Asker),
+    Promise(PromiseRequest),
     /// For a survey of stripes.
     Pieces(SheetQuestion),
     /// For a peer's survey, whose question has this token.
@@ -58,7 +58,7 @@ pub(crate) enum Call {
     /// The current step of the stripe job with this number.
     Job(u64),
     /// A request that a peer review a stripe. The reply is ignored.
-    Told,
+    Review,
 }
 
 /// A request to one node about some chunks of a sheet.
@@ -72,7 +72,7 @@ pub(crate) struct SheetQuestion {
 
 /// A peer's request for promises that waits for the store.
 #[derive(Debug)]
-pub(crate) struct Asker {
+pub(crate) struct PromiseRequest {
     pub(crate) token: u64,
     /// For each chunk, whether this node may promise it and has asked the store to.
     pub(crate) mine: Vec<bool>,
@@ -82,7 +82,7 @@ pub(crate) struct Asker {
 
 /// A bounded queue whose scan resumes at the point of overflow once it has room.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) enum List {
+pub(crate) enum QueueKind {
     /// Unreferenced chunks to garbage-collect.
     Collection,
     /// Surplus copies to release.

@@ -9,7 +9,7 @@ use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
 
 use super::Replicator;
-use super::calls::{Asker, Call};
+use super::calls::{Call, PromiseRequest};
 use super::interface::action::{Action, ActionId, ActionOutcome};
 use super::interface::message::{Answer, HeldQuestion, Holds, Item, MAX_CHUNKS, Question, Vouch};
 use super::placement::rings::Rings;
@@ -48,18 +48,20 @@ impl Replicator {
             }
             Call::Check(chunks, to) => {
                 let holds = holds_in_reply(answer, chunks.len());
-                if let Some(step) = self.plan.checked(now, chunks, to, holds) {
+                if let Some(step) = self.repair_queue.checked(now, chunks, to, holds) {
                     self.start_step(step);
                 }
             }
             Call::Vouch(batch, chunks, owner) => self.handle_promises(batch, &chunks, owner, answer),
-            Call::Known(asked) => self.handle_owner_references(&asked, holds_in_reply(answer, asked.len())),
+            Call::OwnerReferences(asked) => {
+                self.handle_owner_references(&asked, holds_in_reply(answer, asked.len()))
+            }
             Call::Pieces(asked) => {
                 let pieces = if let Some(Answer::Pieces(pieces)) = answer { Some(pieces) } else { None };
                 self.handle_pieces(now, &asked, pieces);
             }
             Call::Job(job) => self.handle_job_promise(now, job, answer == Some(Answer::Vouched(true))),
-            Call::Told => {}
+            Call::Review => {}
             // The id is not that of a request, which is a bug in the executor. Keep waiting for the real result.
             other => drop(self.calls.under_way.insert(id, other)),
         }
@@ -209,7 +211,7 @@ impl Replicator {
         let mine: Vec<bool> = vouches.iter().map(mine).collect();
         let own = vouches.into_iter().zip(&mine).filter(|(_, mine)| **mine).map(|(vouch, _)| vouch);
         let own: Vec<Vouch> = own.collect();
-        let asker = Asker { token, mine, many };
+        let asker = PromiseRequest { token, mine, many };
         self.serving += 1;
         if own.is_empty() {
             return self.reply_with_promises(asker, Vec::new());
@@ -218,7 +220,7 @@ impl Replicator {
     }
 
     /// Replies to a request for promises. `given` has the store's result for each accepted chunk.
-    pub(crate) fn reply_with_promises(&mut self, asker: Asker, given: Vec<bool>) {
+    pub(crate) fn reply_with_promises(&mut self, asker: PromiseRequest, given: Vec<bool>) {
         self.serving -= 1;
         let mut given = given.into_iter();
         let vouched: Vec<bool> =

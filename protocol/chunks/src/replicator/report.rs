@@ -74,11 +74,11 @@ impl Replicator {
             paused: self.paused,
             scrub: self.scrub.health,
             waiting,
-            ..self.plan.health()
+            ..self.repair_queue.health()
         };
         self.stripes.report(&mut health);
         self.search.report(&mut health);
-        health.moving += self.mending.moving();
+        health.moving += self.stripe_jobs.moving();
         health
     }
 }

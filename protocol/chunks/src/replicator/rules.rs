@@ -204,7 +204,7 @@ pub struct Facts {
 }
 
 impl Facts {
-    fn free(&self, now: Instant, breaker: bool) -> Result<(), KeepReason> {
+    fn check_deletable(&self, now: Instant, breaker: bool) -> Result<(), KeepReason> {
         if !self.here {
             return Err(KeepReason::Gone);
         }
@@ -255,7 +255,7 @@ impl Claim {
 /// # Errors
 /// Why the copy must be kept.
 pub fn release(claim: &Claim, facts: &Facts, now: Instant, breaker: bool) -> Result<(), KeepReason> {
-    facts.free(now, breaker)?;
+    facts.check_deletable(now, breaker)?;
     let is_replaced = claim.covers_scheme() || claim.is_inherited();
     if claim.owners.is_empty() || claim.promises != claim.owners || !is_replaced {
         return Err(KeepReason::NoPromise);
@@ -263,8 +263,8 @@ pub fn release(claim: &Claim, facts: &Facts, now: Instant, breaker: bool) -> Res
     if now.since(claim.asked_at) >= valid_for(claim.period) && !Bug::StalePromises.is_planted() {
         return Err(KeepReason::Stale);
     }
-    let is_adopted = |dot: &Dot, worth: &Reference| worth.has_ended() || claim.references.contains(dot);
-    let carried = facts.references.iter().all(|(dot, worth)| is_adopted(dot, worth));
+    let is_adopted = |dot: &Dot, state: &Reference| state.has_ended() || claim.references.contains(dot);
+    let carried = facts.references.iter().all(|(dot, state)| is_adopted(dot, state));
     if carried || Bug::ReferencesLeftBehind.is_planted() { Ok(()) } else { Err(KeepReason::Referenced) }
 }
 
@@ -280,14 +280,14 @@ pub fn collect(
     ready: bool,
     breaker: bool,
 ) -> Result<(), KeepReason> {
-    facts.free(now, breaker)?;
+    facts.check_deletable(now, breaker)?;
     if !ready && !Bug::CollectWhenCutOff.is_planted() {
         return Err(KeepReason::NotReady);
     }
-    if facts.recovered || !facts.references.values().all(|worth| worth.has_ended()) {
+    if facts.recovered || !facts.references.values().all(|state| state.has_ended()) {
         return Err(KeepReason::Referenced);
     }
-    let grace = gc_grace.of(facts.references.values().any(|worth| *worth == Reference::Lost));
+    let grace = gc_grace.of(facts.references.values().any(|state| *state == Reference::Lost));
     if facts.unreferenced_for.is_none_or(|waited| waited < grace) && !Bug::NoGcGrace.is_planted() {
         return Err(KeepReason::Grace);
     }
@@ -305,9 +305,9 @@ pub fn discard(
     now: Instant,
     breaker: bool,
 ) -> Result<(), KeepReason> {
-    facts.free(now, breaker)?;
+    facts.check_deletable(now, breaker)?;
     let is_abandoned =
-        |(dot, worth): (&Dot, &Reference)| abandoned.contains(dot) && *worth != Reference::Live;
+        |(dot, state): (&Dot, &Reference)| abandoned.contains(dot) && *state != Reference::Live;
     if facts.recovered || facts.references.is_empty() || !facts.references.iter().all(is_abandoned) {
         return Err(KeepReason::Referenced);
     }
@@ -316,8 +316,8 @@ pub fn discard(
 
 /// Whether a reference may be deleted from a chunk that others keep. It waits as long as an unshared chunk would, because a
 /// version can look ended until its history arrives. Garbage keeps its references until it is collected.
-pub fn prune(worth: Reference, ended_for: Duration, gc_grace: GcGrace) -> bool {
-    worth == Reference::Ended && ended_for >= gc_grace.ended
+pub fn prune(state: Reference, ended_for: Duration, gc_grace: GcGrace) -> bool {
+    state == Reference::Ended && ended_for >= gc_grace.ended
 }
 
 /// Whether a promise may be recorded: the chunk is here, not marked gone. The caller has verified

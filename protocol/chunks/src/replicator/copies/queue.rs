@@ -7,7 +7,7 @@
 //! single replica go first. Small chunks for the same node are batched.
 //!
 //! Invariant: at most [`Limits::wants`] replicas are queued, and [`MAX_STEPS`] steps are in flight. Overflow is counted, and
-//! `overflow` scans for it once the queue is half empty. A single replica evicts other entries, and so does an entry with an
+//! `scan::refill` scans for it once the queue is half empty. A single replica evicts other entries, and so does an entry with an
 //! earlier turn. So these priorities hold across the whole disk.
 
 use std::collections::{BTreeMap, BTreeSet};
@@ -78,8 +78,8 @@ impl Want {
 pub(crate) struct Step {
     pub(crate) chunks: Vec<ChunkId>,
     pub(crate) to: NodeId,
-    /// If set, ask whether the chunks are still missing, and call [`Plan::checked`]. Otherwise send them, and call
-    /// [`Plan::copied`], [`Plan::remove`] or [`Plan::failed`] for each.
+    /// If set, ask whether the chunks are still missing, and call [`RepairQueue::checked`]. Otherwise send them, and call
+    /// [`RepairQueue::copied`], [`RepairQueue::remove`] or [`RepairQueue::failed`] for each.
     pub(crate) check: bool,
     /// Whether no other owner has a replica.
     pub(crate) single: bool,
@@ -90,7 +90,7 @@ type Key = (bool, Instant, u64, ChunkId);
 
 /// The missing replicas that this node knows of, and the transfers that restore them.
 #[derive(Debug, Default)]
-pub(crate) struct Plan {
+pub(crate) struct RepairQueue {
     limits: Limits,
     wants: BTreeMap<(ChunkId, NodeId), Want>,
     /// The waiting entries for each target: single replicas first, then by due time. No set is empty.
@@ -111,7 +111,7 @@ fn key_of(chunk: ChunkId, want: &Want) -> Key {
     (!want.single, want.due, if want.turn == Turn::First { place } else { !place }, chunk)
 }
 
-impl Plan {
+impl RepairQueue {
     pub(crate) fn new(limits: Limits) -> Self {
         Self { limits, ..Self::default() }
     }
@@ -129,7 +129,7 @@ impl Plan {
         }
     }
 
-    /// Like [`Plan::enqueue`], for a chunk that overflowed earlier and is due now. Returns `false` if it still does not fit.
+    /// Like [`RepairQueue::enqueue`], for a chunk that overflowed earlier and is due now. Returns `false` if it still does not fit.
     pub fn enqueue_overflowed(&mut self, now: Instant, missing: &MissingCopies) -> bool {
         let new = self.count_unqueued(missing);
         if self.wants.len() + new > self.limits.wants {

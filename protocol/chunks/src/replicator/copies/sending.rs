@@ -15,7 +15,7 @@ impl Replicator {
     /// After correlated failures, repair waits until all peers have reported what they lack. Only then does it know which
     /// chunks have a single replica left, and those are sent first.
     pub(crate) fn waits_for_peers(&self) -> bool {
-        let asking = !self.survey.is_idle() && !self.resume.is_refilling();
+        let asking = !self.survey.is_idle() && !self.refill.is_refilling();
         self.rings.died_together() && (!self.rounds.is_idle() || asking)
     }
 
@@ -25,7 +25,7 @@ impl Replicator {
         let is_still_owner = |chunk: &ChunkId| reachable && self.rings.owners(chunk).contains(&to);
         let (chunks, others): (Vec<_>, Vec<_>) = chunks.into_iter().partition(is_still_owner);
         for chunk in others {
-            self.plan.remove(chunk, to);
+            self.repair_queue.remove(chunk, to);
         }
         if chunks.is_empty() {
             return;
@@ -44,17 +44,17 @@ impl Replicator {
         let bytes = match sent {
             SendOutcome::Stored(bytes) => bytes,
             SendOutcome::NotHere => {
-                self.plan.remove(chunk, to);
+                self.repair_queue.remove(chunk, to);
                 return;
             }
             SendOutcome::NoRoom => {
                 self.rounds.lacked_room = true;
-                return self.plan.refused(chunk, to);
+                return self.repair_queue.refused(chunk, to);
             }
-            SendOutcome::Failed => return self.plan.failed(now, chunk, to),
+            SendOutcome::Failed => return self.repair_queue.failed(now, chunk, to),
         };
-        self.plan.copied(chunk, to);
-        self.resume.copied(chunk, to);
+        self.repair_queue.copied(chunk, to);
+        self.refill.copied(chunk, to);
         self.rounds.progress();
         self.repaired.0 += 1;
         self.repaired.1 += bytes;

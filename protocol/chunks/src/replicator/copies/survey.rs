@@ -173,7 +173,7 @@ impl Replicator {
         match &holds {
             None => {
                 self.rounds.missed(now, asked.owner);
-                self.resume.missed(asked.sheet);
+                self.refill.missed(asked.sheet);
             }
             // The two nodes have different rings, so one of them is stale.
             Some(holds) if holds.contains(&Holds::NotMine) => self.rounds.mark_unsure(now),
@@ -202,7 +202,7 @@ impl Replicator {
                     }
                 }
                 for missing in self.judge(found) {
-                    self.plan.enqueue(now, &missing);
+                    self.repair_queue.enqueue(now, &missing);
                 }
             }
         }
@@ -213,7 +213,7 @@ impl Replicator {
     pub(crate) fn judge(&mut self, found: &OwnerAnswers) -> [MissingCopies; 2] {
         let OwnerAnswers { chunk, size, .. } = *found;
         for owner in &found.has {
-            self.plan.drop_waiting(chunk, *owner);
+            self.repair_queue.drop_waiting(chunk, *owner);
         }
         let owners = self.rings.owners(&chunk);
         let missing = |nodes: &[NodeId], lack| {
@@ -233,7 +233,7 @@ impl Replicator {
         if lacks.is_empty() {
             return [references, copies];
         }
-        let known = self.plan.lacking(chunk).filter(|(_, lack)| matches!(lack, Lack::Chunk(_)));
+        let known = self.repair_queue.lacking(chunk).filter(|(_, lack)| matches!(lack, Lack::Chunk(_)));
         lacks.extend(known.map(|(owner, _)| owner).filter(|owner| !found.lacks.contains(owner)));
         copies.stand_ins =
             lacks.iter().copied().filter(|owner| self.rings.is_foreign(&chunk, owner)).collect();

@@ -14,7 +14,7 @@ use crate::replicator::calls::Call;
 use crate::replicator::interface::action::{Action, Event};
 use crate::replicator::interface::limits::Limits;
 use crate::replicator::interface::message::{Holds, without_references};
-use crate::replicator::stripes::survey::{Purpose, Subject};
+use crate::replicator::stripes::survey::{SurveyPurpose, SurveySubject};
 
 /// The state of the current batch of garbage collection.
 #[derive(Debug, Default)]
@@ -58,7 +58,7 @@ impl Collection {
 
 impl Replicator {
     /// Starts the next batch by asking its owners for references, unless a batch is in flight.
-    pub(crate) fn collect_some(&mut self) {
+    pub(crate) fn start_collection(&mut self) {
         let candidates = &mut self.collection.candidates;
         if !matches!(self.collection.batch, CollectionPhase::Nothing) || candidates.is_empty() {
             return;
@@ -76,10 +76,13 @@ impl Replicator {
         self.collection.batch =
             CollectionPhase::Asking(chunks, questions.len() + usize::from(!shards.is_empty()));
         if !shards.is_empty() {
-            self.survey_stripes(Purpose::Collection, shards.into_iter().map(Subject::of).collect());
+            self.survey_stripes(
+                SurveyPurpose::Collection,
+                shards.into_iter().map(SurveySubject::of).collect(),
+            );
         }
         for (owner, chunks) in questions {
-            self.ask_held(owner, without_references(&chunks), Call::Known(chunks));
+            self.ask_held(owner, without_references(&chunks), Call::OwnerReferences(chunks));
         }
         self.collect_if_answered();
     }

@@ -13,7 +13,7 @@ const PASSES_PER_GRACE: u32 = 4;
 
 impl Replicator {
     /// Queues an unreferenced chunk for garbage collection if its grace period has ended. Returns `false` on overflow.
-    pub(crate) fn collect(&mut self, holding: &Holding) -> bool {
+    pub(crate) fn queue_garbage(&mut self, holding: &Holding) -> bool {
         holding.kept || !self.is_past_gc_grace(holding) || self.collection.candidate(holding.chunk)
     }
 
@@ -24,14 +24,14 @@ impl Replicator {
     }
 
     /// Queues a surplus copy for release if its grace period has ended. Returns `false` on overflow.
-    pub(crate) fn release(&mut self, now: Instant, holding: &Holding, note: &mut Note) -> bool {
-        !self.is_past_grace(now, holding, note)
+    pub(crate) fn queue_surplus(&mut self, now: Instant, holding: &Holding, note: &mut Note) -> bool {
+        !self.is_past_handoff_grace(now, holding, note)
             || self.rings.present_owners(&holding.chunk).len() < self.rings.promises_needed()
             || self.releases.candidate(holding.chunk, holding.size)
     }
 
     /// Whether the handoff grace period of a surplus copy or shard has ended. Starts the period if necessary.
-    pub(crate) fn is_past_grace(&mut self, now: Instant, holding: &Holding, note: &mut Note) -> bool {
+    pub(crate) fn is_past_handoff_grace(&mut self, now: Instant, holding: &Holding, note: &mut Note) -> bool {
         let chunk = holding.chunk;
         if holding.lost && !holding.kept && !self.is_past_gc_grace(holding) {
             // It is kept in case a removed member returns. A release would make the owners keep their copies just as long.
@@ -75,7 +75,7 @@ impl Replicator {
         let at = now + wait;
         if !self.rounds.is_reading() {
             // This page refills the release queue outside a pass, so no end of a pass will schedule the next one.
-            self.rounds.grace_over(now, at);
+            self.rounds.schedule_paced(now, at);
         }
         self.pass.counting.grace_over = Some(self.pass.counting.grace_over.map_or(at, |first| first.min(at)));
     }

@@ -186,7 +186,7 @@ impl Releases {
 
 impl Replicator {
     /// Starts the next batch of releases by reading its references, unless a batch is in flight.
-    pub(crate) fn release_some(&mut self) {
+    pub(crate) fn start_releases(&mut self) {
         let releases = &mut self.releases;
         if !releases.under_way.is_empty() || releases.candidates.is_empty() {
             return;
@@ -277,7 +277,7 @@ impl Replicator {
                 self.events.push_back(Event::Released { chunk, bytes });
             }
             // Schedule a pass for when this node's own promise has expired. Nothing else would trigger one then.
-            Err(KeepReason::Promised) => self.rounds.grace_over(now, now + self.config.promise),
+            Err(KeepReason::Promised) => self.rounds.schedule_paced(now, now + self.config.promise),
             Err(_) => {}
         }
     }

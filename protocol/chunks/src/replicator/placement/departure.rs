@@ -94,7 +94,7 @@ enum State {
     #[default]
     Stays,
     /// Waits for concurrent leaves. Holds the deadline, the earlier leavers, and whether fewer copies are accepted.
-    Told(Instant, BTreeSet<NodeId>, bool),
+    Announced(Instant, BTreeSet<NodeId>, bool),
     /// Waits until all chunks are handed off.
     Drains,
     /// The catalog is being asked.
@@ -156,7 +156,7 @@ impl Departure {
             self.suspension = None;
             self.state = match members_needed(fewer_copies, roster) {
                 0 => State::Drains,
-                _ => State::Told(now + HEARD_WITHIN, leaving(view), fewer_copies),
+                _ => State::Announced(now + HEARD_WITHIN, leaving(view), fewer_copies),
             };
         }
         Ok(())
@@ -205,7 +205,7 @@ impl Departure {
 
     /// Whether this node still waits to detect concurrent leaves, which could force it to stay.
     pub const fn is_undecided(&self) -> bool {
-        matches!(self.state, State::Told(..))
+        matches!(self.state, State::Announced(..))
     }
 
     /// Whether this node is leaving or has left.
@@ -228,7 +228,7 @@ impl Departure {
         view: &View,
         roster: Option<&Roster>,
     ) -> Option<Step> {
-        if let State::Told(at, before, fewer_copies) = &self.state {
+        if let State::Announced(at, before, fewer_copies) = &self.state {
             if *at > now {
                 return None;
             }
@@ -278,7 +278,7 @@ impl Departure {
     pub fn poll_timeout(&self) -> Option<Instant> {
         let waits = match self.state {
             State::Stays | State::Ends => return None,
-            State::Told(at, ..) | State::Waits(at) => Some(at),
+            State::Announced(at, ..) | State::Waits(at) => Some(at),
             State::Drains | State::Asks => None,
         };
         let deserted =
@@ -352,7 +352,7 @@ mod tests {
 
     fn departure(me: &str) -> (Departure, Instant) {
         let mut departure = Departure::new(me.parse().expect("an id"), 30 * SECOND);
-        departure.resume();
+        departure.refill_queues();
         (departure, Instant::ZERO + SECOND)
     }
 
@@ -421,7 +421,7 @@ mod tests {
         let due = departure.poll_timeout().expect("it looks again");
         assert_eq!(due, now + 61 * SECOND);
         let mut other = Departure::new("b".parse().expect("an id"), SECOND);
-        other.resume();
+        other.refill_queues();
         assert_eq!(other.look(now, false, true, &nobody, Some(&roster)), None);
         assert_eq!(other.look(due, false, true, &nobody, Some(&roster)), None, "the other one does");
         assert_eq!(departure.look(due, true, true, &nobody, Some(&roster)), Some(Step::Stay(Stays::Alone)));

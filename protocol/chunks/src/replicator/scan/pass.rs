@@ -11,7 +11,7 @@ use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 
 use crate::replicator::Replicator;
-use crate::replicator::calls::{Call, List};
+use crate::replicator::calls::{Call, QueueKind};
 use crate::replicator::copies::survey::Sheet;
 use crate::replicator::interface::action::{Action, Event};
 use crate::replicator::interface::holding::{Holding, Note, Page};
@@ -90,9 +90,9 @@ impl Replicator {
         self.budget.begin_pass();
         self.releases.counted.clear();
         self.collection.candidates.clear();
-        self.resume.reset_other_cursors();
+        self.refill.reset_other_cursors();
         if !self.rounds.is_counting() {
-            self.resume.reset_repair_cursor();
+            self.refill.reset_repair_cursor();
         }
         self.pass.needs_sums = true;
     }
@@ -171,8 +171,8 @@ impl Replicator {
                 self.schedule_collection(now, gc_grace);
             }
             (false, Some(waited)) => {
-                if !self.collect(holding) {
-                    self.resume.mark_overflow(List::Collection, self.pass.last);
+                if !self.queue_garbage(holding) {
+                    self.refill.mark_overflow(QueueKind::Collection, self.pass.last);
                 }
                 if let Some(wait) = gc_grace.checked_sub(waited).filter(|wait| !wait.is_zero()) {
                     self.schedule_collection(now, wait);
@@ -200,7 +200,7 @@ impl Replicator {
         if !holding.file {
             // A row without a file is no copy: an owner fetches it, and other nodes have nothing to give.
             if mine && !self.fetches.want(now, chunk) {
-                self.resume.mark_overflow(List::Fetches, self.pass.last);
+                self.refill.mark_overflow(QueueKind::Fetches, self.pass.last);
             } else if !mine && holding.unreadable {
                 self.process_surplus(now, holding, note);
             }
@@ -251,8 +251,8 @@ impl Replicator {
     }
 
     fn process_surplus(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
-        if !self.release(now, holding, note) {
-            self.resume.mark_overflow(List::Releases, self.pass.last);
+        if !self.queue_surplus(now, holding, note) {
+            self.refill.mark_overflow(QueueKind::Releases, self.pass.last);
         }
     }
 
@@ -273,7 +273,7 @@ impl Replicator {
         let blank = self.pass.counted.kept == 0 && !self.rings.is_leaving();
         self.rounds.end(now, self.rings.epoch(), blank, self.rings.peers());
         if let Some(at) = self.pass.counted.grace_over {
-            self.rounds.grace_over(now, at);
+            self.rounds.schedule_paced(now, at);
         }
         let left = self.pass.counted.kept + self.pass.counted.unreadable;
         let drained = left == 0 && !self.pass.counted.is_outdated || Bug::LeavesUndrained.is_planted();
@@ -282,7 +282,7 @@ impl Replicator {
             return;
         }
         // A peer with a stale view may still send a copy, so passes continue until the process ends.
-        self.rounds.grace_over(now, now + Duration::from_secs(2));
+        self.rounds.schedule_paced(now, now + Duration::from_secs(2));
         if !self.pass.drained {
             self.events.push_back(Event::Leaving { left });
         } else if !before {

@@ -11,14 +11,14 @@ use kepler_types::planted::Bug;
 use kepler_types::time::Instant;
 
 use crate::replicator::Replicator;
-use crate::replicator::calls::{Call, List, SheetId};
+use crate::replicator::calls::{Call, QueueKind, SheetId};
 use crate::replicator::copies::survey::{OwnerAnswers, Sheet};
 use crate::replicator::interface::action::Action;
 use crate::replicator::interface::holding::{Holding, Note, Page};
 
 /// The cursor of the scan that refills a queue.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
-pub(crate) enum Place {
+pub(crate) enum RefillCursor {
     /// The queue has not overflowed.
     #[default]
     Nowhere,
@@ -30,7 +30,7 @@ pub(crate) enum Place {
     Failed,
 }
 
-impl Place {
+impl RefillCursor {
     /// Starts a waiting scan, and returns its cursor.
     fn begin(&mut self) -> Option<Option<ChunkId>> {
         let Self::Waits(after) = *self else { return None };
@@ -41,8 +41,8 @@ impl Place {
 
 /// The refill cursors of all queues.
 #[derive(Debug, Default)]
-pub(crate) struct Resume {
-    copies: Place,
+pub(crate) struct RefillScans {
+    copies: RefillCursor,
     /// Whether the scan looks only for chunks with a single replica, which go first.
     single: bool,
     /// The sheet that is being surveyed, and the cursor of the next page if there is one.
@@ -50,39 +50,39 @@ pub(crate) struct Resume {
     /// The replicas that were delivered since that survey began.
     came: BTreeSet<(ChunkId, NodeId)>,
     /// The cursors of the queues other than the repair queue.
-    lists: BTreeMap<List, Place>,
+    lists: BTreeMap<QueueKind, RefillCursor>,
 }
 
-impl Resume {
-    fn place(&mut self, list: List) -> &mut Place {
+impl RefillScans {
+    fn place(&mut self, list: QueueKind) -> &mut RefillCursor {
         self.lists.entry(list).or_default()
     }
 
     /// Records that a queue overflowed after this chunk. An earlier cursor is kept.
-    pub(crate) fn mark_overflow(&mut self, list: List, after: Option<ChunkId>) {
+    pub(crate) fn mark_overflow(&mut self, list: QueueKind, after: Option<ChunkId>) {
         let place = self.place(list);
-        if *place == Place::Nowhere {
-            *place = Place::Waits(after);
+        if *place == RefillCursor::Nowhere {
+            *place = RefillCursor::Waits(after);
         }
     }
 
     /// Drops the repair queue's cursor, because a listing pass finds the missing replicas again.
     pub(crate) fn reset_repair_cursor(&mut self) {
-        (self.copies, self.asked) = (Place::Nowhere, None);
+        (self.copies, self.asked) = (RefillCursor::Nowhere, None);
     }
 
     /// Drops the other cursors, and a failed one, because a new pass finds that work again.
     pub(crate) fn reset_other_cursors(&mut self) {
         self.lists.clear();
-        if self.copies == Place::Failed {
-            self.copies = Place::Nowhere;
+        if self.copies == RefillCursor::Failed {
+            self.copies = RefillCursor::Nowhere;
         }
     }
 
     /// Fails the scan if an owner did not answer the survey of its sheet.
     pub(crate) fn missed(&mut self, sheet: SheetId) {
         if self.asked.is_some_and(|(asked, _)| asked == sheet) {
-            self.copies = Place::Failed;
+            self.copies = RefillCursor::Failed;
         }
     }
 
@@ -95,28 +95,28 @@ impl Resume {
 
     /// Whether a scan for overflowed replicas is open.
     pub(crate) fn is_refilling(&self) -> bool {
-        self.copies != Place::Nowhere
+        self.copies != RefillCursor::Nowhere
     }
 
     /// Whether that scan continues without a new round.
     pub(crate) fn is_refill_running(&self) -> bool {
-        self.is_refilling() && self.copies != Place::Failed
+        self.is_refilling() && self.copies != RefillCursor::Failed
     }
 }
 
 impl Replicator {
     /// Resumes the scan of every queue that has room again.
-    pub(crate) fn resume(&mut self) {
+    pub(crate) fn refill_queues(&mut self) {
         if Bug::FullListWaits.is_planted() {
             return;
         }
-        let (any, single) = (self.plan.overflow.any(), self.plan.overflow.any_single());
+        let (any, single) = (self.repair_queue.overflow.any(), self.repair_queue.overflow.any_single());
         // The round must end first. Until then it is unknown which chunks have a single replica.
-        if any && !self.resume.is_refilling() && self.rounds.ended && self.survey.is_idle() {
-            (self.resume.copies, self.resume.single) = (Place::Waits(None), single);
+        if any && !self.refill.is_refilling() && self.rounds.ended && self.survey.is_idle() {
+            (self.refill.copies, self.refill.single) = (RefillCursor::Waits(None), single);
         }
-        if self.plan.has_room()
-            && let Some(after) = self.resume.copies.begin()
+        if self.repair_queue.has_room()
+            && let Some(after) = self.refill.copies.begin()
         {
             self.request_page(Call::LeftOut, after);
         }
@@ -125,35 +125,37 @@ impl Replicator {
             return;
         }
         let lists = [
-            (List::Collection, self.collection.has_room()),
-            (List::Releases, self.releases.has_room()),
-            (List::Fetches, self.fetches.has_room()),
+            (QueueKind::Collection, self.collection.has_room()),
+            (QueueKind::Releases, self.releases.has_room()),
+            (QueueKind::Fetches, self.fetches.has_room()),
         ];
         for (list, has_room) in lists {
-            if has_room && let Some(after) = self.resume.place(list).begin() {
+            if has_room && let Some(after) = self.refill.place(list).begin() {
                 self.request_page(Call::Resumed(list), after);
             }
         }
     }
 
     /// Refills a queue from a page.
-    pub(crate) fn refill_queue(&mut self, now: Instant, list: List, page: Option<Page>) {
+    pub(crate) fn refill_queue(&mut self, now: Instant, list: QueueKind, page: Option<Page>) {
         if page.is_none() {
             self.rounds.retry_later(now);
         }
-        let Place::Reading(after) = *self.resume.place(list) else { return };
+        let RefillCursor::Reading(after) = *self.refill.place(list) else { return };
         let mut note = Note::default();
         let place = take_until_full(after, page, |holding| {
             let (kept, file, mine) = (holding.kept, holding.file, self.rings.is_mine(&holding.chunk));
             match list {
-                List::Collection => self.collect(holding),
+                QueueKind::Collection => self.queue_garbage(holding),
                 _ if self.rings.is_striped(holding) => true,
-                List::Releases => mine || !file || self.release(now, holding, &mut note),
-                List::Fetches => !mine || file || !kept || self.fetches.want_overflowed(now, holding.chunk),
+                QueueKind::Releases => mine || !file || self.queue_surplus(now, holding, &mut note),
+                QueueKind::Fetches => {
+                    !mine || file || !kept || self.fetches.want_overflowed(now, holding.chunk)
+                }
             }
         });
-        *self.resume.place(list) = place;
-        if list == List::Fetches && place == Place::Nowhere {
+        *self.refill.place(list) = place;
+        if list == QueueKind::Fetches && place == RefillCursor::Nowhere {
             self.fetches.found_again();
         }
         if !note.is_empty() {
@@ -166,9 +168,9 @@ impl Replicator {
         if page.is_none() {
             self.rounds.retry_later(now);
         }
-        let Place::Reading(_) = self.resume.copies else { return };
+        let RefillCursor::Reading(_) = self.refill.copies else { return };
         let Some(page) = page else {
-            self.resume.copies = Place::Failed;
+            self.refill.copies = RefillCursor::Failed;
             return;
         };
         let mut sheet = Sheet::default();
@@ -185,8 +187,8 @@ impl Replicator {
         }
         let next = page.holdings.last().filter(|_| page.more).map(|last| last.chunk);
         let id = self.survey(sheet);
-        self.resume.came.clear();
-        self.resume.asked = Some((id, next));
+        self.refill.came.clear();
+        self.refill.asked = Some((id, next));
         if !self.survey.has(id) {
             self.refill_repair_queue(now, id, &mut []);
         }
@@ -199,23 +201,24 @@ impl Replicator {
         sheet: SheetId,
         found: &mut [OwnerAnswers],
     ) -> bool {
-        let Some((_, next)) = self.resume.asked.take_if(|(asked, _)| *asked == sheet) else { return false };
-        let Place::Reading(mut after) = self.resume.copies else { return true };
+        let Some((_, next)) = self.refill.asked.take_if(|(asked, _)| *asked == sheet) else { return false };
+        let RefillCursor::Reading(mut after) = self.refill.copies else { return true };
         for one in found {
-            one.lacks.retain(|owner| !self.resume.came.contains(&(one.chunk, *owner)));
+            one.lacks.retain(|owner| !self.refill.came.contains(&(one.chunk, *owner)));
             if !self.take_up(now, one) {
-                self.resume.copies = Place::Waits(after);
+                self.refill.copies = RefillCursor::Waits(after);
                 return true;
             }
             after = Some(one.chunk);
         }
         if next.is_some() {
-            self.resume.copies = Place::Waits(next);
+            self.refill.copies = RefillCursor::Waits(next);
             return true;
         }
-        self.plan.overflow.found_again(self.resume.single);
-        self.resume.copies = if self.resume.single { Place::Waits(None) } else { Place::Nowhere };
-        if !std::mem::take(&mut self.resume.single) {
+        self.repair_queue.overflow.found_again(self.refill.single);
+        self.refill.copies =
+            if self.refill.single { RefillCursor::Waits(None) } else { RefillCursor::Nowhere };
+        if !std::mem::take(&mut self.refill.single) {
             // A round finds the chunks that arrived meanwhile, and those whose transfers failed.
             self.rounds.retry_later(now);
         }
@@ -226,12 +229,12 @@ impl Replicator {
     fn take_up(&mut self, now: Instant, found: &OwnerAnswers) -> bool {
         let [references, copies] = self.judge(found);
         let others = copies.turn.is_others();
-        self.plan.again |= others;
-        if self.resume.single && !copies.single {
+        self.repair_queue.again |= others;
+        if self.refill.single && !copies.single {
             return true;
         }
-        self.plan.enqueue_overflowed(now, &references)
-            && (others || self.plan.enqueue_overflowed(now, &copies))
+        self.repair_queue.enqueue_overflowed(now, &references)
+            && (others || self.repair_queue.enqueue_overflowed(now, &copies))
     }
 }
 
@@ -240,14 +243,14 @@ fn take_until_full(
     after: Option<ChunkId>,
     page: Option<Page>,
     mut take: impl FnMut(&Holding) -> bool,
-) -> Place {
-    let Some(page) = page else { return Place::Failed };
+) -> RefillCursor {
+    let Some(page) = page else { return RefillCursor::Failed };
     let mut before = after;
     for holding in &page.holdings {
         if !take(holding) {
-            return Place::Waits(before);
+            return RefillCursor::Waits(before);
         }
         before = Some(holding.chunk);
     }
-    if page.more { Place::Waits(before) } else { Place::Nowhere }
+    if page.more { RefillCursor::Waits(before) } else { RefillCursor::Nowhere }
 }

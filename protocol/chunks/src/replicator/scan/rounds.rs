@@ -103,7 +103,7 @@ pub(crate) struct Rounds {
     next: Instant,
     /// When the last round began.
     last: Instant,
-    /// Whether `overflow` is refilling the repair queue. That scan finds the same work as a round, and each round restarts it.
+    /// Whether `scan::refill` is refilling the repair queue. That scan finds the same work as a round, and each round restarts it.
     /// So until it ends, rounds start only at the regular interval.
     pub(crate) held: bool,
     backoff: Duration,
@@ -161,7 +161,7 @@ impl Rounds {
     }
 
     /// Schedules a round for `at`, but late enough that passes do not run back to back.
-    pub fn grace_over(&mut self, now: Instant, at: Instant) {
+    pub fn schedule_paced(&mut self, now: Instant, at: Instant) {
         self.schedule_by(at.max(now + self.took.max(Duration::from_secs(1))));
     }
 

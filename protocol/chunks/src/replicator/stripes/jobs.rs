@@ -28,7 +28,7 @@ use kepler_types::shard::Redundancy;
 use kepler_types::time::Instant;
 use kepler_types::version::Dot;
 
-use super::survey::{Purpose, Subject};
+use super::survey::{SurveyPurpose, SurveySubject};
 use crate::coding::stripe::{Slot, Stripe, Verdict};
 use crate::replicator::Replicator;
 use crate::replicator::calls::{Call, DEADLINE, VOUCH_DEADLINE};
@@ -64,7 +64,7 @@ struct JobPriority {
 struct WaitingJob {
     priority: JobPriority,
     due: Instant,
-    subject: Subject,
+    subject: SurveySubject,
 }
 
 #[derive(Debug)]
@@ -81,7 +81,7 @@ enum JobStep {
 
 #[derive(Debug)]
 struct Job {
-    subject: Subject,
+    subject: SurveySubject,
     step: JobStep,
     /// How often it has sent pieces or references.
     attempts: u8,
@@ -115,7 +115,7 @@ impl StripeJobs {
     }
 
     /// Queues a job, merging it with an earlier one for the stripe. A full queue drops the least urgent job.
-    fn enqueue(&mut self, mut priority: JobPriority, mut due: Instant, mut subject: Subject) {
+    fn enqueue(&mut self, mut priority: JobPriority, mut due: Instant, mut subject: SurveySubject) {
         if let Some(before) = self.forget(&priority.chunk) {
             priority = priority.min(before.priority);
             due = due.min(before.due);
@@ -142,7 +142,7 @@ impl StripeJobs {
     }
 
     /// Starts the most urgent job that is due, unless one runs for its stripe.
-    fn start(&mut self, now: Instant) -> Option<(u64, Subject)> {
+    fn start(&mut self, now: Instant) -> Option<(u64, SurveySubject)> {
         while let Some((_, priority)) = self.delayed.first().copied().filter(|(due, _)| *due <= now) {
             self.delayed.pop_first();
             self.ready.insert(priority);
@@ -191,7 +191,7 @@ impl Replicator {
     pub(crate) fn plan_job(
         &mut self,
         now: Instant,
-        subject: &Subject,
+        subject: &SurveySubject,
         margin: i8,
         verdict: &Verdict,
     ) -> bool {
@@ -201,13 +201,13 @@ impl Replicator {
         } else if !verdict.differing.is_empty() || self.releasable(subject, verdict).is_some() {
             0
         } else {
-            self.mending.forget(&chunk);
+            self.stripe_jobs.forget(&chunk);
             return false;
         };
         let mut fresh = subject.clone();
         fresh.stripe = Stripe::new(chunk);
         let priority = JobPriority { margin, turn, shuffle: self.shuffled(&chunk), chunk };
-        self.mending.enqueue(priority, now + TURN * turn as u32, fresh);
+        self.stripe_jobs.enqueue(priority, now + TURN * turn as u32, fresh);
         self.rounds.retry_later(now);
         true
     }
@@ -216,7 +216,7 @@ impl Replicator {
     pub(crate) fn review(&mut self, now: Instant, piece: ChunkId) {
         let priority =
             JobPriority { margin: 0, turn: 0, shuffle: self.shuffled(&piece), chunk: piece.whole() };
-        self.mending.enqueue(priority, now, Subject::of(piece));
+        self.stripe_jobs.enqueue(priority, now, SurveySubject::of(piece));
     }
 
     /// A chunk's place in an order that differs from node to node.
@@ -228,23 +228,23 @@ impl Replicator {
 
     /// A local piece that may be released now. A shard that is only misplaced waits for the handoff grace period, so that an
     /// owner's brief restart moves nothing back. An owner's second piece, and a piece in a former redundancy, do not wait.
-    fn releasable(&self, subject: &Subject, verdict: &Verdict) -> Option<ChunkId> {
+    fn releasable(&self, subject: &SurveySubject, verdict: &Verdict) -> Option<ChunkId> {
         let me = self.config.node;
         let is_owner = verdict.complete.iter().any(|slot| slot.node == me);
         let may_go = |piece: &ChunkId| {
-            is_owner || subject.handed_off || Redundancy::of(piece.shard()) != self.rings.redundancy()
+            is_owner || subject.is_handoff_due || Redundancy::of(piece.shard()) != self.rings.redundancy()
         };
         verdict.surplus.iter().filter(|(node, _)| *node == me).map(|(_, piece)| *piece).find(may_go)
     }
 
     /// Starts the jobs that are due.
-    pub(crate) fn mend_some(&mut self, now: Instant) {
-        while let Some((job, subject)) = self.mending.start(now) {
-            self.survey_stripes(Purpose::Job(job), vec![subject]);
+    pub(crate) fn start_stripe_jobs(&mut self, now: Instant) {
+        while let Some((job, subject)) = self.stripe_jobs.start(now) {
+            self.survey_stripes(SurveyPurpose::Job(job), vec![subject]);
         }
-        if self.mending.is_idle() && std::mem::take(&mut self.mending.has_progressed) {
+        if self.stripe_jobs.is_idle() && std::mem::take(&mut self.stripe_jobs.has_progressed) {
             self.rounds.progress();
-            self.rounds.grace_over(now, now);
+            self.rounds.schedule_paced(now, now);
         }
     }
 
@@ -253,9 +253,9 @@ impl Replicator {
     fn job_verdict(&self, job: &Job, stripe: &Stripe) -> Verdict {
         let lacks_room = |(owner, piece): &(NodeId, ChunkId)| {
             let is_foreign = self.rings.is_foreign(piece, owner);
-            stripe.is_waiting(owner) || self.mending.full.contains_key(&(*owner, is_foreign))
+            stripe.is_waiting(owner) || self.stripe_jobs.full.contains_key(&(*owner, is_foreign))
         };
-        let has_refused = |(owner, _): &(NodeId, ChunkId)| self.mending.refusing.contains_key(owner);
+        let has_refused = |(owner, _): &(NodeId, ChunkId)| self.stripe_jobs.refusing.contains_key(owner);
         let mut verdict = self.judge_stripe(&job.subject, stripe, job.has_failed);
         if verdict.lacking.iter().any(|target| has_refused(target) || lacks_room(target)) {
             verdict = self.judge_stripe(&job.subject, stripe, true);
@@ -266,9 +266,9 @@ impl Replicator {
 
     /// Chooses a job's next step once its survey is complete.
     pub(crate) fn handle_job_survey(&mut self, now: Instant, number: u64, stripe: &Stripe) {
-        self.mending.refusing.retain(|_, until| now < *until);
-        self.mending.full.retain(|_, until| now < *until);
-        let Some(job) = self.mending.running.get(&number) else { return };
+        self.stripe_jobs.refusing.retain(|_, until| now < *until);
+        self.stripe_jobs.full.retain(|_, until| now < *until);
+        let Some(job) = self.stripe_jobs.running.get(&number) else { return };
         let me = self.config.node;
         let verdict = self.job_verdict(job, stripe);
         let releasable = if self.may_delete() { self.releasable(&job.subject, &verdict) } else { None };
@@ -308,18 +308,18 @@ impl Replicator {
 
     /// Asks a peer to queue a job of its own for the stripe.
     fn request_review(&mut self, node: NodeId, piece: ChunkId) {
-        self.ask(node, Question::Review(piece), DEADLINE, Call::Told);
+        self.ask(node, Question::Review(piece), DEADLINE, Call::Review);
     }
 
     fn set_step(&mut self, number: u64, step: JobStep) {
-        if let Some(job) = self.mending.running.get_mut(&number) {
+        if let Some(job) = self.stripe_jobs.running.get_mut(&number) {
             job.step = step;
         }
     }
 
     /// Handles the results of a job's transfers, and surveys the stripe again.
     pub(crate) fn handle_job_sent(&mut self, now: Instant, number: u64, sent: &[SendOutcome]) {
-        let Some(job) = self.mending.running.get_mut(&number) else { return };
+        let Some(job) = self.stripe_jobs.running.get_mut(&number) else { return };
         let JobStep::Sending(targets) = std::mem::replace(&mut job.step, JobStep::Surveying) else { return };
         job.attempts += 1;
         job.has_failed =
@@ -337,23 +337,24 @@ impl Replicator {
                 }
                 SendOutcome::NoRoom => {
                     self.rounds.lacked_room = true;
-                    self.mending
+                    self.stripe_jobs
                         .full
                         .insert((to, self.rings.is_foreign(&piece, &to)), now + PAUSE_AFTER_REFUSAL);
                 }
                 // If no target took its piece, the cause may be this one chunk, which must not hold up the others.
                 SendOutcome::Failed if has_stored => {
-                    drop(self.mending.refusing.insert(to, now + PAUSE_AFTER_REFUSAL))
+                    drop(self.stripe_jobs.refusing.insert(to, now + PAUSE_AFTER_REFUSAL))
                 }
                 _ => {}
             }
         }
-        self.survey_stripes(Purpose::Job(number), vec![subject]);
+        self.survey_stripes(SurveyPurpose::Job(number), vec![subject]);
     }
 
     /// Takes the references of a job's surplus piece, and asks each owner to adopt them and promise its own piece.
     pub(crate) fn handle_job_dots(&mut self, now: Instant, number: u64, dots: Option<Vec<Dot>>) {
-        let Some(Job { step: JobStep::Reading(chunk, slots), .. }) = self.mending.running.get(&number) else {
+        let Some(Job { step: JobStep::Reading(chunk, slots), .. }) = self.stripe_jobs.running.get(&number)
+        else {
             return;
         };
         let chunk = *chunk;
@@ -390,7 +391,8 @@ impl Replicator {
 
     /// Asks the store to delete the piece once all owners have promised. One refusal ends the job.
     pub(crate) fn handle_job_promise(&mut self, now: Instant, number: u64, is_promised: bool) {
-        let Some(Job { step: JobStep::Asking(claim, awaited), .. }) = self.mending.running.get_mut(&number)
+        let Some(Job { step: JobStep::Asking(claim, awaited), .. }) =
+            self.stripe_jobs.running.get_mut(&number)
         else {
             return;
         };
@@ -407,7 +409,7 @@ impl Replicator {
 
     /// The store has decided about a job's surplus piece.
     pub(crate) fn handle_job_release(&mut self, now: Instant, number: u64, result: Result<u64, KeepReason>) {
-        let Some(job) = self.mending.running.get_mut(&number) else { return };
+        let Some(job) = self.stripe_jobs.running.get_mut(&number) else { return };
         let JobStep::Releasing(piece) = job.step else { return };
         match result {
             Ok(bytes) => {
@@ -418,7 +420,7 @@ impl Replicator {
                 }
                 self.events.push_back(Event::Released { chunk: piece.whole(), bytes });
             }
-            Err(KeepReason::Promised) => self.rounds.grace_over(now, now + self.config.promise),
+            Err(KeepReason::Promised) => self.rounds.schedule_paced(now, now + self.config.promise),
             Err(_) => {}
         }
         self.end_job(now, number);
@@ -426,8 +428,8 @@ impl Replicator {
 
     /// Ends a job. A later round finds any remaining work: soon if the job made progress, else with backoff.
     fn end_job(&mut self, now: Instant, number: u64) {
-        match self.mending.running.remove(&number) {
-            Some(job) if job.has_progressed && !job.has_failed => self.mending.has_progressed = true,
+        match self.stripe_jobs.running.remove(&number) {
+            Some(job) if job.has_progressed && !job.has_failed => self.stripe_jobs.has_progressed = true,
             _ => self.rounds.retry_later(now),
         }
     }

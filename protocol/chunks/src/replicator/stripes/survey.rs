@@ -40,7 +40,7 @@ const LOSSES_EVERY: Duration = Duration::from_secs(10);
 
 /// A stripe that is being surveyed, with what this node's disk showed before the questions were sent.
 #[derive(Clone, Debug)]
-pub(crate) struct Subject {
+pub(crate) struct SurveySubject {
     pub(crate) stripe: Stripe,
     /// The size of a piece here.
     size: u64,
@@ -51,7 +51,7 @@ pub(crate) struct Subject {
     /// Whether no upload is still storing the other pieces.
     is_settled: bool,
     /// Whether a shard here belongs to other nodes and its handoff grace is over.
-    pub(crate) handed_off: bool,
+    pub(crate) is_handoff_due: bool,
     /// The widest layout that may hold pieces.
     form: Redundancy,
     /// A piece here that is marked as unreadable.
@@ -62,7 +62,7 @@ pub(crate) struct Subject {
     is_pending: bool,
 }
 
-impl Subject {
+impl SurveySubject {
     /// The stripe of a piece, of which nothing else is known.
     pub(crate) fn of(piece: ChunkId) -> Self {
         let form = Redundancy::of(piece.shard());
@@ -72,7 +72,7 @@ impl Subject {
             live: false,
             in_doubt: false,
             is_settled: false,
-            handed_off: false,
+            is_handoff_due: false,
             form,
             unreadable: None,
             at_rest: None,
@@ -86,7 +86,7 @@ impl Subject {
         self.live |= other.live;
         self.in_doubt |= other.in_doubt;
         self.is_settled |= other.is_settled;
-        self.handed_off |= other.handed_off;
+        self.is_handoff_due |= other.is_handoff_due;
         self.form = self.form.max(other.form);
         self.unreadable = self.unreadable.or(other.unreadable);
         self.at_rest = None;
@@ -95,7 +95,7 @@ impl Subject {
 
 /// The purpose of a survey.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub(crate) enum Purpose {
+pub(crate) enum SurveyPurpose {
     /// The round under way.
     Round,
     /// The job with this number.
@@ -108,8 +108,8 @@ pub(crate) enum Purpose {
 
 #[derive(Debug)]
 struct Survey {
-    purpose: Purpose,
-    subjects: Vec<Subject>,
+    purpose: SurveyPurpose,
+    subjects: Vec<SurveySubject>,
     outstanding: usize,
     all_answered: bool,
 }
@@ -144,7 +144,7 @@ struct Round {
 #[derive(Debug, Default)]
 pub(crate) struct Stripes {
     /// Subjects of the pass that have not been asked about yet.
-    sheet: Vec<Subject>,
+    sheet: Vec<SurveySubject>,
     surveys: BTreeMap<SheetId, Survey>,
     last_survey: SheetId,
     round: Option<Round>,
@@ -158,7 +158,7 @@ pub(crate) struct Stripes {
 
 impl Stripes {
     fn open(&self) -> usize {
-        self.surveys.values().filter(|survey| survey.purpose == Purpose::Round).count()
+        self.surveys.values().filter(|survey| survey.purpose == SurveyPurpose::Round).count()
     }
 
     /// Whether the round waits for no answer about stripes.
@@ -258,7 +258,8 @@ impl Replicator {
             self.pass.counting.surplus += u64::from(is_converted && !is_in_place);
             is_listed = is_in_place && !is_second && self.count_shard(chunk, references);
         }
-        let handed_off = is_converted && !is_in_place && file && self.is_past_grace(now, holding, note);
+        let is_handoff_due =
+            is_converted && !is_in_place && file && self.is_past_handoff_grace(now, holding, note);
         let Some(round) = &self.stripes.round else { return };
         let is_suspect =
             is_surplus || !file || holding.pending || (round.surveys_all && self.rings.leads(&chunk));
@@ -272,16 +273,16 @@ impl Replicator {
         let unreadable = holding.unreadable.then_some(chunk);
         let at_rest = self.is_at_rest(holding).then_some(Item { chunk, references });
         let is_pending = holding.pending;
-        let subject = Subject {
+        let subject = SurveySubject {
             size,
             live,
             in_doubt,
             is_settled,
-            handed_off,
+            is_handoff_due,
             unreadable,
             at_rest,
             is_pending,
-            ..Subject::of(chunk)
+            ..SurveySubject::of(chunk)
         };
         if let Some(last) = self.stripes.sheet.last_mut().filter(|last| last.stripe.chunk() == chunk.whole())
         {
@@ -307,12 +308,12 @@ impl Replicator {
     pub(crate) fn survey_sheet(&mut self) {
         let subjects = std::mem::take(&mut self.stripes.sheet);
         if !subjects.is_empty() {
-            self.survey_stripes(Purpose::Round, subjects);
+            self.survey_stripes(SurveyPurpose::Round, subjects);
         }
     }
 
     /// Asks this node and all possible holders which pieces of these stripes they have. `subjects` must not be empty.
-    pub(crate) fn survey_stripes(&mut self, purpose: Purpose, subjects: Vec<Subject>) {
+    pub(crate) fn survey_stripes(&mut self, purpose: SurveyPurpose, subjects: Vec<SurveySubject>) {
         let mut questions: BTreeMap<NodeId, Vec<usize>> = BTreeMap::new();
         for (place, subject) in subjects.iter().enumerate() {
             for node in self.rings.possible_holders(&subject.stripe.chunk(), subject.form) {
@@ -349,7 +350,7 @@ impl Replicator {
                     }
                 }
             }
-            None if survey.purpose == Purpose::Round => self.rounds.missed(now, asked.owner),
+            None if survey.purpose == SurveyPurpose::Round => self.rounds.missed(now, asked.owner),
             None => survey.all_answered = false,
         }
         survey.outstanding -= 1;
@@ -359,7 +360,7 @@ impl Replicator {
         }
         let Survey { purpose, mut subjects, all_answered, .. } = survey;
         match purpose {
-            Purpose::Round => {
+            SurveyPurpose::Round => {
                 let mut note = Note::default();
                 subjects.iter().for_each(|subject| self.surveyed_stripe(now, subject, &mut note));
                 if !note.is_empty() {
@@ -367,9 +368,9 @@ impl Replicator {
                 }
                 self.continue_pass();
             }
-            Purpose::Job(job) => self.handle_job_survey(now, job, &subjects.remove(0).stripe),
-            Purpose::Losses => self.losses_surveyed(now, &subjects),
-            Purpose::Collection => {
+            SurveyPurpose::Job(job) => self.handle_job_survey(now, job, &subjects.remove(0).stripe),
+            SurveyPurpose::Losses => self.losses_surveyed(now, &subjects),
+            SurveyPurpose::Collection => {
                 let is_referred = |stripe: &Stripe| stripe.pieces().any(|(_, piece)| piece.references != 0);
                 let stripes = subjects.iter().map(|subject| &subject.stripe);
                 let kept = stripes.filter(|stripe| !all_answered || is_referred(stripe));
@@ -384,16 +385,19 @@ impl Replicator {
             return;
         }
         self.stripes.losses_due = now + LOSSES_EVERY;
-        let subject = |(chunk, form): (&ChunkId, &Redundancy)| Subject { form: *form, ..Subject::of(*chunk) };
-        let subjects: Vec<Subject> = self.stripes.tally.unreadable.iter().map(subject).collect();
+        let subject = |(chunk, form): (&ChunkId, &Redundancy)| SurveySubject {
+            form: *form,
+            ..SurveySubject::of(*chunk)
+        };
+        let subjects: Vec<SurveySubject> = self.stripes.tally.unreadable.iter().map(subject).collect();
         for sheet in subjects.chunks(self.config.limits.chunks_per_question) {
-            self.survey_stripes(Purpose::Losses, sheet.to_vec());
+            self.survey_stripes(SurveyPurpose::Losses, sheet.to_vec());
         }
     }
 
     /// Withdraws the report of the stripes that can be read again. A new round finds their margin.
-    fn losses_surveyed(&mut self, now: Instant, subjects: &[Subject]) {
-        for Subject { stripe, .. } in subjects.iter().filter(|subject| subject.stripe.margin() >= 0) {
+    fn losses_surveyed(&mut self, now: Instant, subjects: &[SurveySubject]) {
+        for SurveySubject { stripe, .. } in subjects.iter().filter(|subject| subject.stripe.margin() >= 0) {
             self.stripes.tally.unreadable.remove(&stripe.chunk());
             self.rounds.invalidate(now);
         }
@@ -404,7 +408,7 @@ impl Replicator {
     }
 
     /// What this node can do about the stripe of a subject, as a survey has just shown it.
-    pub(crate) fn judge_stripe(&self, subject: &Subject, stripe: &Stripe, fall_back: bool) -> Verdict {
+    pub(crate) fn judge_stripe(&self, subject: &SurveySubject, stripe: &Stripe, fall_back: bool) -> Verdict {
         let (me, goal) = (self.config.node, self.rings.redundancy());
         let layout = |redundancy| self.rings.layout_with_stand_ins(stripe, redundancy);
         // An upload that is under way may yet give the heir another shard, and would count the two as separate.
@@ -418,7 +422,7 @@ impl Replicator {
         stripe.judge(me, goal, fall_back, layout)
     }
 
-    fn surveyed_stripe(&mut self, now: Instant, subject: &Subject, note: &mut Note) {
+    fn surveyed_stripe(&mut self, now: Instant, subject: &SurveySubject, note: &mut Note) {
         let (stripe, me) = (&subject.stripe, self.config.node);
         let (chunk, margin, verdict) =
             (stripe.chunk(), stripe.margin(), self.judge_stripe(subject, stripe, false));
@@ -460,7 +464,7 @@ impl Replicator {
     }
 
     /// Tells the round which owners have no piece with the references of the shard here.
-    fn count_differences(&mut self, subject: &Subject, shard: &Item) {
+    fn count_differences(&mut self, subject: &SurveySubject, shard: &Item) {
         let stripe = &subject.stripe;
         for owner in self.rings.other_owners(&shard.chunk) {
             let agrees =
