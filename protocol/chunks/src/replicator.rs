@@ -5,6 +5,42 @@
 //! local chunks page by page, and to carry out the resulting actions. It does no I/O and has no durable state. It may lose
 //! its state at any time, because the next pass over the disk finds the pending work again.
 //!
+//! # Terms
+//!
+//! - A *piece* is a whole copy or one shard. A chunk's *owners* are the nodes that the ring assigns it to: N for copies,
+//!   k+m for shards. A piece beyond one for each owner is *surplus*.
+//! - A [reference](rules::Reference) is the id (*dot*) of a write that uses the chunk. It *ends* when that write is known and
+//!   no version of it remains. A piece is *kept* while a reference has not ended, or may have been lost with a database.
+//! - A *pass* is one scan of the local pieces. A *round* is one cycle of anti-entropy: passes, and comparisons with peers.
+//! - A *survey* asks other nodes which pieces they hold. A *sheet* is a batch of chunks in one survey.
+//!
+//! # When a chunk is repaired
+//!
+//! A kept chunk is repaired when a reachable owner lacks its piece or a reference, unless an operator has paused repair.
+//!
+//! | cause | noticed |
+//! | --- | --- |
+//! | a member is dead | after [`Config::repair_delay`], when the [rings] give its chunks new owners and a round starts |
+//! | a member joins or leaves, or a disk or the redundancy changes | by a round that this starts |
+//! | an owner missed a write | by the round of each [`Config::inventory_interval`], unless a [hint](crate::hint) delivers it first |
+//! | a piece is corrupt, missing or unreadable | by a read or the [scrub](losses::scrub), which lead to [`Replicator::handle_lost`] |
+//!
+//! [`copies`] or [`stripes`] then restore it, the most endangered chunks first. The pieces of absent members take at most
+//! [half of a node's free space](placement::budget).
+//!
+//! # When a piece is deleted
+//!
+//! | piece | waits for | then needs | final check |
+//! | --- | --- | --- | --- |
+//! | garbage (not kept) is [*collected*](deletion::collection) | [`Config::gc_grace`] | every reachable owner to report no reference | [`rules::collect`] |
+//! | a surplus copy is [*released*](deletion::release) | [`Config::handoff_grace`], unless this node is leaving | every owner to *vouch*: to hash its piece, and promise to keep it for [`Config::promise`] | [`rules::release`] |
+//! | a surplus piece of a coded chunk is released by a [job](stripes::jobs) | the same, but only a shard whose owner has changed | the same | [`rules::release`] |
+//!
+//! None of these starts unless [`Replicator::may_delete`], and a piece that this node has promised stays. The store makes the
+//! final check in the transaction that deletes. It also [discards](rules::discard) the pieces of an abandoned write on request.
+//!
+//! To follow either path in the code, start at `process_holding` in [`scan::pass`], and at [`Replicator::pump`].
+//!
 //! # Driving it
 //!
 //! Pass inputs to [`Replicator::handle`], and call [`Replicator::handle_timeout`] at [`Replicator::poll_timeout`]. After
@@ -42,13 +78,6 @@
 //! The executor adds [deferred references](kepler_catalog::deferred) before [`Action::Sum`], [`Action::References`] and
 //! [`Action::Collect`]. The last [may need a sync](crate::reference::must_sync_to_collect) before that.
 //!
-//! # Terms
-//!
-//! - A *pass* is one scan of the local chunks. A *round* is one cycle of anti-entropy: passes, and comparisons with peers.
-//! - A *survey* asks other nodes which copies or shards they hold. A *sheet* is a batch of chunks in one survey.
-//! - A *surplus* copy is on a node that does not own it. That node *releases* (deletes) it once each owner has *vouched*,
-//!   which means that the owner has promised to keep its own copy for a while.
-//!
 //! # The subjects
 //!
 //! Each adds its methods to [`Replicator`], and imports only from the rows below its own.
@@ -67,7 +96,7 @@
 //! # Invariants
 //!
 //! - A copy or shard is deleted only if all its references have ended, or if enough other nodes have promised to keep
-//!   theirs: all N owners of copies, or k+m holders of distinct shards.
+//!   theirs: all N owners of copies, k+m holders of distinct shards, or the one node that took a leaving node's shard.
 //! - A piece that fails a read is kept until it is replaced.
 //! - A chunk is reported as lost only if a version that this node knows refers to it.
 //! - Nothing is deleted while too many members are dead.
@@ -154,6 +183,7 @@ pub struct Replicator {
     recounting: bool,
     pass: Pass,
     collection: Collection,
+    /// The pieces and bytes that were sent since the last [`Event::Repaired`].
     repaired: (u64, u64),
     rate: Rate,
     calls: Calls,
@@ -397,11 +427,12 @@ impl Replicator {
         }
     }
 
+    /// Whether a deletion may start: the catalog is ready, repair is not paused, and [few members are dead](rules::breaker).
     fn may_delete(&self) -> bool {
         // A node that was removed while it was leaving is never ready again. It relies on the others' promises.
-        let last = self.rings.is_leaving() && self.rings.is_removed();
-        let may = self.ready || last || Bug::CollectWhenCutOff.is_planted();
-        may && !self.paused && (!self.breaker() || Bug::BreakerIgnored.is_planted())
+        let is_removed = self.rings.is_leaving() && self.rings.is_removed();
+        let is_ready = self.ready || is_removed || Bug::CollectWhenCutOff.is_planted();
+        is_ready && !self.paused && (!self.breaker() || Bug::BreakerIgnored.is_planted())
     }
 }
 

@@ -1,8 +1,8 @@
 //! Garbage collection of pieces whose references have all ended.
 //!
-//! Unreferenced chunks are *collected*, one batch at a time. The owners are asked first, because they may know a reference
+//! Unreferenced chunks are *collected*, one batch at a time. The reachable owners are asked first: they may know a reference
 //! that has not reached this node. Only chunks for which no owner has a reference go to the store's transaction. If an owner
-//! does not answer, all chunks that it was asked about are kept.
+//! does not answer, all chunks that it was asked about are kept. Dead owners are not asked or waited for.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 

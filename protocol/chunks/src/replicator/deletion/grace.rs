@@ -14,7 +14,10 @@ const PASSES_PER_GRACE: u32 = 4;
 impl Replicator {
     /// Queues an unreferenced chunk for garbage collection if its grace period has ended. Returns `false` on overflow.
     pub(crate) fn queue_garbage(&mut self, holding: &Holding) -> bool {
-        holding.kept || !self.is_past_gc_grace(holding) || self.collection.candidate(holding.chunk)
+        if holding.kept || !self.is_past_gc_grace(holding) {
+            return true;
+        }
+        self.collection.candidate(holding.chunk)
     }
 
     /// Whether a chunk has been unreferenced for its whole grace period.
@@ -25,12 +28,16 @@ impl Replicator {
 
     /// Queues a surplus copy for release if its grace period has ended. Returns `false` on overflow.
     pub(crate) fn queue_surplus(&mut self, now: Instant, holding: &Holding, note: &mut Note) -> bool {
-        !self.is_past_handoff_grace(now, holding, note)
-            || self.rings.present_owners(&holding.chunk).len() < self.rings.promises_needed()
-            || self.releases.candidate(holding.chunk, holding.size)
+        let has_enough_owners =
+            self.rings.present_owners(&holding.chunk).len() >= self.rings.promises_needed();
+        if !self.is_past_handoff_grace(now, holding, note) || !has_enough_owners {
+            return true;
+        }
+        self.releases.candidate(holding.chunk, holding.size)
     }
 
     /// Whether the handoff grace period of a surplus copy or shard has ended. Starts the period if necessary.
+    /// It restarts when the owners change, when one of them dies, and with this process. A leaving node does not wait.
     pub(crate) fn is_past_handoff_grace(&mut self, now: Instant, holding: &Holding, note: &mut Note) -> bool {
         let chunk = holding.chunk;
         if holding.lost && !holding.kept && !self.is_past_gc_grace(holding) {

@@ -1,4 +1,4 @@
-//! Deletion of surplus copies.
+//! Deletion of surplus copies. [Stripe jobs](crate::replicator::stripes::jobs) delete the surplus pieces of coded chunks.
 //!
 //! A surplus copy is *released* after its grace period, in batches. This node sends the copy's references to all N owners in
 //! parallel, and asks each for a promise. Once all have promised, the store checks the claim in a transaction. A change of

@@ -153,6 +153,7 @@ impl Replicator {
         }
     }
 
+    /// Decides what one local piece needs: garbage collection, a stripe survey, a fetch, a survey of its owners, or a release.
     fn process_holding(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
         let Holding { chunk, size, kept, .. } = *holding;
         self.pass.counting.recovered |= holding.recovered;
