@@ -186,8 +186,17 @@ fn no_subject_of_the_services_imports_itself_by_a_detour() {
 
 #[test]
 fn no_subject_of_two_way_sync_imports_itself_by_a_detour() {
-    let inside = |module: &Module| module.strip_prefix(&["two_way".to_owned()]).map(<[String]>::to_vec);
-    let all = imports(&modules("cli/sync"));
+    assert_subjects_import_one_way("cli/sync", "two_way");
+}
+
+#[test]
+fn no_subject_of_the_replicator_imports_itself_by_a_detour() {
+    assert_subjects_import_one_way("protocol/chunks", "replicator");
+}
+
+fn assert_subjects_import_one_way(package: &str, folder: &str) {
+    let inside = |module: &Module| module.strip_prefix(&[folder.to_owned()]).map(<[String]>::to_vec);
+    let all = imports(&modules(package));
     let own =
         all.iter().filter_map(|(from, to)| Some((inside(from)?, to.iter().filter_map(inside).collect())));
     let subjects = of_parts(&own.collect());
