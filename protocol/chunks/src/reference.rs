@@ -23,7 +23,7 @@ use kepler_types::view::View;
 use crate::cluster::{Cluster, may_defer, writes_without_second_owner};
 use crate::coding::FORMER_OWNERS;
 use crate::coding::placement::hit_needs;
-use crate::coding::stripe::{Layout, Piece, Stripe};
+use crate::coding::stripe::{HeldPiece, Layout, Stripe};
 use crate::quorum;
 use crate::write::PlacedChunk;
 
@@ -152,7 +152,7 @@ impl Attempt {
             Self::Stripe(scheme) | Self::Remains(scheme) => (scheme, hit_needs(scheme, durability)),
         };
         let mut stripe = Stripe::new(chunk);
-        let piece = |shard: &Option<Shard>| Piece { shard: *shard, references: 0, kept: true };
+        let piece = |shard: &Option<Shard>| HeldPiece { shard: *shard, references: 0, kept: true };
         referred.iter().for_each(|(node, shards)| stripe.answer(*node, shards.iter().map(piece).collect()));
         let layout =
             Layout { redundancy: Redundancy::Coded(scheme), owners: holders, wanted: scheme.width() };

@@ -15,7 +15,7 @@ use std::time::Duration;
 
 use kepler_api::DiskId;
 use kepler_api::wire::{Forms, Uncoded};
-use kepler_chunks::coding::stripe::Piece;
+use kepler_chunks::coding::stripe::HeldPiece;
 use kepler_chunks::coding::{MIN_CODED_BYTES, is_codable};
 use kepler_chunks::replicator::holding::{Note, PAGE, Page, digest_of};
 use kepler_chunks::replicator::message::{Holds, Item};
@@ -210,7 +210,7 @@ impl Holdings {
     ///
     /// # Errors
     /// The database failed.
-    pub async fn pieces(&self, ids: Vec<ChunkId>) -> Result<Vec<Vec<Piece>>, DatabaseError> {
+    pub async fn pieces(&self, ids: Vec<ChunkId>) -> Result<Vec<Vec<HeldPiece>>, DatabaseError> {
         self.find_pieces(ids, false).await
     }
 
@@ -219,7 +219,7 @@ impl Holdings {
     ///
     /// # Errors
     /// The database failed.
-    pub async fn survey(&self, ids: Vec<ChunkId>) -> Result<Vec<Vec<Piece>>, DatabaseError> {
+    pub async fn survey(&self, ids: Vec<ChunkId>) -> Result<Vec<Vec<HeldPiece>>, DatabaseError> {
         self.find_pieces(ids, true).await
     }
 
@@ -227,7 +227,7 @@ impl Holdings {
         &self,
         ids: Vec<ChunkId>,
         is_routine: bool,
-    ) -> Result<Vec<Vec<Piece>>, DatabaseError> {
+    ) -> Result<Vec<Vec<HeldPiece>>, DatabaseError> {
         let read = move |db: &Connection| {
             let (mut judge, mut found) = (Judge::new(db), Vec::with_capacity(ids.len()));
             for id in &ids {
@@ -241,19 +241,20 @@ impl Holdings {
                         continue;
                     };
                     let file = held.in_file.then_some((id, held.disk));
-                    pieces.push((Piece { shard: id.shard(), references: digest_of(&dots), kept }, file));
+                    pieces.push((HeldPiece { shard: id.shard(), references: digest_of(&dots), kept }, file));
                 }
                 found.push(pieces);
             }
             Ok(found)
         };
-        let found: Vec<Vec<(Piece, Option<File>)>> = self.db.query(move |db| in_snapshot(db, read)).await?;
+        let found: Vec<Vec<(HeldPiece, Option<File>)>> =
+            self.db.query(move |db| in_snapshot(db, read)).await?;
         let files = found.iter().flatten().filter_map(|(_, file)| *file).collect();
         let present = match is_routine {
             true => self.present_or_resting(files, self.db.now()).await?,
             false => self.blobs.files_present(files).await,
         };
-        let with_bytes = |(piece, file): (Piece, Option<File>)| {
+        let with_bytes = |(piece, file): (HeldPiece, Option<File>)| {
             file.is_none_or(|(id, _)| present.contains(&id)).then_some(piece)
         };
         Ok(found.into_iter().map(|pieces| pieces.into_iter().filter_map(with_bytes).collect()).collect())

@@ -1,7 +1,7 @@
 //! Shards are stored, checked, referenced and deleted like chunks.
 
 use kepler_chunks::coding::codec;
-use kepler_chunks::coding::stripe::Piece;
+use kepler_chunks::coding::stripe::HeldPiece;
 use kepler_chunks::replicator::holding::{Note, digest_of};
 use kepler_types::crc::Crc64;
 use kepler_types::shard::{self, Redundancy, Scheme};
@@ -18,8 +18,8 @@ fn stripe() -> [Chunk; 3] {
     [whole, filed, packed]
 }
 
-fn piece(of: &Chunk, dots: &[Dot]) -> Piece {
-    Piece { shard: of.id().shard(), references: digest_of(dots), kept: !dots.is_empty() }
+fn piece(of: &Chunk, dots: &[Dot]) -> HeldPiece {
+    HeldPiece { shard: of.id().shard(), references: digest_of(dots), kept: !dots.is_empty() }
 }
 
 #[tokio::test]
@@ -118,7 +118,7 @@ async fn a_shard_file_outlives_the_database_and_gets_the_references_of_its_chunk
     std::fs::remove_file(dir.path().join("data/kepler.db")).unwrap();
     let (store, _) = open(dir.path());
     let found = store.holdings().pieces(vec![whole.id()]).await.unwrap();
-    assert_eq!(found, [[Piece { kept: true, ..piece(&filed, &[]) }]]);
+    assert_eq!(found, [[HeldPiece { kept: true, ..piece(&filed, &[]) }]]);
     store.references().refer(vec![(whole.id(), dot(1))]).await.unwrap();
     assert!(store.references().trust(store.references().doubts()).await.unwrap());
     let kept = ChunkReferences { size: filed.bytes().len() as u64, dots: vec![dot(1)], recovered: false };

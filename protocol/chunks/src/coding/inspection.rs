@@ -9,7 +9,7 @@ use kepler_types::ring::Ring;
 use kepler_types::shard::{Redundancy, Scheme, Shard};
 
 use super::is_codable;
-use super::stripe::{Layout, Piece, Stripe};
+use super::stripe::{HeldPiece, Layout, Stripe};
 
 /// The copies and shards of one chunk that were found, each with its holder.
 #[derive(Clone, Debug, PartialEq, Eq)]
@@ -68,9 +68,9 @@ impl FoundPieces {
     }
 
     fn stripe(&self) -> Stripe {
-        let mut answers: BTreeMap<NodeId, Vec<Piece>> = BTreeMap::new();
+        let mut answers: BTreeMap<NodeId, Vec<HeldPiece>> = BTreeMap::new();
         for (node, shard) in &self.pieces {
-            answers.entry(*node).or_default().push(Piece { shard: *shard, references: 0, kept: true });
+            answers.entry(*node).or_default().push(HeldPiece { shard: *shard, references: 0, kept: true });
         }
         let mut stripe = Stripe::new(self.chunk);
         answers.into_iter().for_each(|(node, pieces)| stripe.answer(node, pieces));

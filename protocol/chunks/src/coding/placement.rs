@@ -22,7 +22,7 @@ use kepler_types::time::Instant;
 use kepler_types::view::{State, View};
 
 use super::is_codable;
-use super::stripe::{Layout, Piece, Stripe};
+use super::stripe::{HeldPiece, Layout, Stripe};
 
 /// How long an owner may make no progress before the write goes on without it.
 const STALL: Duration = Duration::from_secs(2);
@@ -142,7 +142,7 @@ impl Placement {
     /// An owner has durably added the reference to these shards, which may be none.
     pub fn handle_referred(&mut self, now: Instant, node: NodeId, shards: &[Shard]) {
         if !self.is_sending && self.open.remove(&node).is_some() {
-            let piece = |shard: &Shard| Piece { shard: Some(*shard), references: 0, kept: true };
+            let piece = |shard: &Shard| HeldPiece { shard: Some(*shard), references: 0, kept: true };
             self.stripe.answer(node, shards.iter().map(piece).collect());
             self.decide(now);
         }

@@ -23,7 +23,7 @@ pub const MAX_PIECES: usize = 21;
 /// A shard or a whole copy that a node holds.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
-pub struct Piece {
+pub struct HeldPiece {
     /// `None` for a whole copy.
     #[n(0)]
     pub shard: Option<Shard>,
@@ -66,7 +66,7 @@ pub struct Slot {
     /// The id of the piece.
     pub piece: ChunkId,
     /// The piece as the owner reported it, if the owner holds it.
-    pub held: Option<Piece>,
+    pub held: Option<HeldPiece>,
 }
 
 /// What one node can do about a stripe.
@@ -88,7 +88,7 @@ pub struct Verdict {
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Stripe {
     chunk: ChunkId,
-    answers: BTreeMap<NodeId, Vec<Piece>>,
+    answers: BTreeMap<NodeId, Vec<HeldPiece>>,
     /// The nodes that have no room for another piece.
     full: BTreeSet<NodeId>,
     /// The nodes that wait for one of their disks.
@@ -112,7 +112,7 @@ impl Stripe {
     }
 
     /// Records the pieces that a node holds, if any.
-    pub fn answer(&mut self, node: NodeId, mut pieces: Vec<Piece>) {
+    pub fn answer(&mut self, node: NodeId, mut pieces: Vec<HeldPiece>) {
         pieces.sort_by_key(|piece| piece.shard);
         self.answers.insert(node, pieces);
     }
@@ -145,7 +145,7 @@ impl Stripe {
     }
 
     /// Every piece with its holder.
-    pub fn pieces(&self) -> impl Iterator<Item = (NodeId, Piece)> {
+    pub fn pieces(&self) -> impl Iterator<Item = (NodeId, HeldPiece)> {
         self.answers.iter().flat_map(|(node, pieces)| pieces.iter().map(|piece| (*node, *piece)))
     }
 
@@ -154,11 +154,11 @@ impl Stripe {
         self.pieces().map(|(node, piece)| (node, self.chunk.piece(piece.shard))).collect()
     }
 
-    fn of(&self, node: &NodeId) -> &[Piece] {
+    fn of(&self, node: &NodeId) -> &[HeldPiece] {
         self.answers.get(node).map_or(&[], Vec::as_slice)
     }
 
-    fn find(&self, node: &NodeId, shard: Option<Shard>) -> Option<Piece> {
+    fn find(&self, node: &NodeId, shard: Option<Shard>) -> Option<HeldPiece> {
         self.of(node).iter().find(|piece| piece.shard == shard).copied()
     }
 

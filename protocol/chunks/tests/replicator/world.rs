@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_catalog::roster::{Constants, Entry, Roster};
-use kepler_chunks::coding::stripe::{Piece, Stripe};
+use kepler_chunks::coding::stripe::{HeldPiece, Stripe};
 use kepler_chunks::replicator::health::Health;
 use kepler_chunks::replicator::memory::{ChunkRows, Judge};
 use kepler_chunks::replicator::message::{Answer, Question, StripeReport, Vouch};
@@ -387,7 +387,7 @@ impl World {
         stripe
     }
 
-    fn pieces(&self, at: usize, chunk: &ChunkId) -> Vec<Piece> {
+    fn pieces(&self, at: usize, chunk: &ChunkId) -> Vec<HeldPiece> {
         let node = &self.nodes[at];
         let worth = |dot: &Dot| Self::worth(&self.fates, self.now(), at, dot);
         node.rows.pieces(&worth, chunk, |piece| node.files.contains(piece) && !node.rotten.contains(piece))

@@ -21,7 +21,7 @@ fn stripe_of(held: &PiecesByNode) -> Stripe {
     for (at, pieces) in held.iter().enumerate() {
         stripe.answer(
             node(at),
-            pieces.iter().map(|&shard| Piece { shard, references: 1, kept: true }).collect(),
+            pieces.iter().map(|&shard| HeldPiece { shard, references: 1, kept: true }).collect(),
         );
     }
     stripe
@@ -224,7 +224,7 @@ fn a_copy_whose_references_were_lost_stays_beside_shards_that_nothing_keeps() {
 #[test]
 fn references_go_to_the_owners_that_have_others() {
     let mut stripe = stripe("0 1 2");
-    stripe.answer(node(2), vec![Piece { shard: SCHEME.shard(2), references: 0, kept: false }]);
+    stripe.answer(node(2), vec![HeldPiece { shard: SCHEME.shard(2), references: 0, kept: false }]);
     let differing = |at| words(&stripe.judge(node(at), CODED, false, layout).differing);
     assert_eq!([differing(0), differing(2)], ["n2:2", ""]);
 }
@@ -248,7 +248,7 @@ fn a_leaving_node_hands_a_shard_that_no_stripe_releases_to_the_node_with_the_few
         assert_eq!(hand_over(&stripe(text)), expected.map(|words| words.map(String::from)), "{text}");
     }
 
-    let piece = |shard, references, kept| Piece { shard, references, kept };
+    let piece = |shard, references, kept| HeldPiece { shard, references, kept };
     let mut mixed = stripe(". . . 0");
     mixed
         .answer(node(0), vec![piece(SCHEME.shard(0), 1, true), piece(Scheme::FourPlusTwo.shard(0), 1, true)]);

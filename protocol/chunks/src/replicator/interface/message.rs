@@ -12,7 +12,7 @@ use minicbor::{Decode, Encode};
 
 pub use super::holding::Item;
 use super::holding::{Fingerprint, MAX_DEPTH, Prefix};
-use crate::coding::stripe::{MAX_PIECES, Piece};
+use crate::coding::stripe::{HeldPiece, MAX_PIECES};
 use crate::replicator::rules::PROMISE;
 
 /// The longest encoded question or answer: [`MAX_DOTS`] dots of the longest node ids fit.
@@ -156,7 +156,7 @@ pub enum Answer {
 pub struct StripeReport {
     /// For each chunk, in the order asked, its pieces that have their bytes and are not marked gone.
     #[n(0)]
-    pub pieces: Vec<Vec<Piece>>,
+    pub pieces: Vec<Vec<HeldPiece>>,
     /// Whether the node has no room for another piece.
     #[n(1)]
     pub is_full: bool,
@@ -291,8 +291,8 @@ mod tests {
             Answer::Pieces(StripeReport {
                 pieces: vec![
                     vec![
-                        Piece { shard: None, references: 0, kept: false },
-                        Piece { shard, references: 7, kept: true },
+                        HeldPiece { shard: None, references: 0, kept: false },
+                        HeldPiece { shard, references: 7, kept: true },
                     ],
                     vec![],
                 ],
@@ -345,7 +345,7 @@ mod tests {
         let chunk = ChunkId::of(Codec::Raw, b"a");
         let asks = |chunks| question(&Question::Pieces(vec![chunk; chunks]).to_bytes()).is_some();
         assert!(asks(MAX_CHUNKS) && !asks(MAX_CHUNKS + 1));
-        let piece = Piece { shard: Scheme::EightPlusThree.shard(10), references: u64::MAX, kept: true };
+        let piece = HeldPiece { shard: Scheme::EightPlusThree.shard(10), references: u64::MAX, kept: true };
         let told = |chunks, pieces| {
             Answer::Pieces(StripeReport {
                 pieces: vec![vec![piece; pieces]; chunks],

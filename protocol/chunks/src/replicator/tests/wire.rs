@@ -7,7 +7,7 @@ use kepler_types::shard::Scheme;
 use kepler_types::version::{Dot, Origin};
 use kepler_types::wire::Message;
 
-use crate::coding::stripe::Piece;
+use crate::coding::stripe::HeldPiece;
 use crate::replicator::holding::{Fingerprint, MAX_DEPTH, Prefix};
 use crate::replicator::message::{
     Answer, Compare, HeldQuestion, Holds, Item, Question, Range, StripeReport, Vouch,
@@ -42,8 +42,8 @@ fn questions_and_answers_are_written_and_read_as_recorded() {
         Answer::Pieces(StripeReport {
             pieces: vec![
                 vec![
-                    Piece { shard: None, references: 0, kept: false },
-                    Piece { shard, references: 7, kept: true },
+                    HeldPiece { shard: None, references: 0, kept: false },
+                    HeldPiece { shard, references: 7, kept: true },
                 ],
                 vec![],
             ],

@@ -19,7 +19,7 @@ use super::message::{Holds, Item};
 use super::rules::{self, Claim, Facts, GcGrace, KeepReason, PROMISE, Reference};
 use super::sums::PassScope;
 use super::{LastScrub, ScrubReport};
-use crate::coding::stripe::Piece;
+use crate::coding::stripe::HeldPiece;
 
 /// Why passes need not read a chunk.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
@@ -335,11 +335,11 @@ impl ChunkRows {
         worth: &dyn Fn(&Dot) -> Reference,
         chunk: &ChunkId,
         file: impl Fn(&ChunkId) -> bool,
-    ) -> Vec<Piece> {
+    ) -> Vec<HeldPiece> {
         let rows = self.rows.range(chunk.whole()..).take_while(|(id, _)| id.whole() == chunk.whole());
         let piece = |(id, row): (&ChunkId, &Row)| {
             let alive = row.alive(worth);
-            Piece {
+            HeldPiece {
                 shard: id.shard(),
                 kept: row.recovered || !alive.is_empty(),
                 references: digest_of(alive),
