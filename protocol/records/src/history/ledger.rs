@@ -1,6 +1,12 @@
-//! What a pass has found, summed by ranges of names, so that the next pass reads only the ranges that have changed or are due.
+//! A cache that lets a pass over file history skip the names that have not changed.
 //!
-//! The number of ranges is capped. Beyond the cap, each range takes twice as many versions.
+//! Two kinds of *pass* read versions in name order: the [sweep](super::sweep) expires them, and the [count](super::space) adds
+//! up their bytes. A [`Ledger`] divides the names into ranges, and keeps the last pass's [`Finding`] for each.
+//! A range is read again when a write [touches](Ledger::touch) it, when its due time comes, or for a
+//! [spot check](Ledger::plan_check) of the cache.
+//!
+//! A pass calls [`Ledger::revise`], reads each [`Revision::next_range`], and gets the new ledger from [`Revision::finish`].
+//! The number of ranges is capped. At the cap, the size of a range doubles and neighbours are merged.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -22,7 +28,7 @@ impl Default for RangeSize {
 /// The most ranges of all ledgers of one kind together.
 const MAX_RANGES: usize = 16_384;
 
-/// After this many checks every range has had its turn.
+/// The number of spot checks that cover all ranges: one week of hourly checks.
 pub(super) const CHECKS_A_ROUND: usize = 7 * 24;
 
 /// The due time of what the next pass must read.
@@ -31,9 +37,9 @@ pub(super) const AT_ONCE: Option<UnixMillis> = Some(UnixMillis(0));
 /// What was found for a name, or for a range of names.
 #[derive(Clone, Copy, Debug, Default)]
 pub(super) struct Finding {
-    /// The versions that were read.
+    /// The work of reading it, counted in versions. It decides where ranges are split.
     pub cost: u64,
-    /// When the finding may change although nothing is written.
+    /// When the finding may change without a write, for example because a version expires.
     pub due: Option<UnixMillis>,
     /// Bytes of history, as in [`HistoryBytes`](kepler_types::quota::HistoryBytes).
     pub pinned: u64,
@@ -79,7 +85,7 @@ impl NameRange {
     }
 }
 
-/// A range that begins where the previous one ends.
+/// A range with its finding. It begins after the previous section, and includes `until`. The last one has no end.
 #[derive(Clone, Debug, Default)]
 struct Section {
     until: Option<Arc<str>>,
@@ -92,9 +98,11 @@ struct Section {
 #[derive(Clone, Debug)]
 pub(super) struct Ledger {
     sections: Vec<Section>,
-    range_cost: u64,
+    /// Neighbouring sections are merged while their combined [`Finding::cost`] is at most this.
+    max_section_cost: u64,
+    /// Where the next spot check continues; `None` at the first name.
     checked_to: Option<Arc<str>>,
-    /// The ranges in which the last pass found something else than expected.
+    /// The ranges in which the last spot check contradicted the cached finding.
     differences: Vec<NameRange>,
     /// Only the count of a quota fills this.
     pub busy_files: BusyFiles,
@@ -106,7 +114,7 @@ impl Default for Ledger {
         let all = Section { finding: Finding { due: AT_ONCE, ..Finding::default() }, ..Section::default() };
         Self {
             sections: vec![all],
-            range_cost: 1,
+            max_section_cost: 1,
             checked_to: None,
             differences: Vec::new(),
             busy_files: BusyFiles::default(),
@@ -115,16 +123,16 @@ impl Default for Ledger {
 }
 
 impl Ledger {
-    /// Names from `first` to `last` have changed.
+    /// Makes the next pass read the names from `first` to `last`, which have changed.
     pub fn touch(&mut self, first: &str, last: &str) {
         for index in self.index_of(first)..=self.index_of(last) {
             self.sections[index].finding.due = AT_ONCE;
         }
-        // The check may have read this change already.
+        // A spot check may have read this change before it was reported. That is no fault of the cache.
         self.differences.retain(|range| range.ends_before(first) || range.after.as_deref() >= Some(last));
     }
 
-    /// Has the next pass check the ranges whose turn it is.
+    /// Marks the next few ranges for a spot check: the next pass reads them although they are not due.
     pub fn plan_check(&mut self) {
         let first = self
             .sections
@@ -136,7 +144,7 @@ impl Ledger {
         }
     }
 
-    /// How many differences the last pass has corrected.
+    /// Returns and resets the number of wrong findings that the last pass has corrected.
     pub fn take_differences(&mut self) -> usize {
         std::mem::take(&mut self.differences).len()
     }
@@ -145,24 +153,25 @@ impl Ledger {
         self.sections.iter().map(|section| section.finding).fold(Finding::default(), Finding::and)
     }
 
-    /// Begins a pass. This is one of so many `ledgers`, which share the cap.
+    /// Begins a pass. `ledgers` is the number of ledgers that share [`MAX_RANGES`].
     pub fn revise(mut self, now: UnixMillis, ledgers: usize, least: RangeSize) -> Revision {
-        self.range_cost = self.range_cost.max(least.0);
+        self.max_section_cost = self.max_section_cost.max(least.0);
         self.differences.clear();
         let old = std::mem::take(&mut self.sections).into();
-        let most = MAX_RANGES.div_ceil(ledgers.max(1));
-        Revision { old, new: self, now, most, reading: None, next_due: None }
+        let max_sections = MAX_RANGES.div_ceil(ledgers.max(1));
+        Revision { old, new: self, now, max_sections, reading: None, next_due: None }
     }
 
     fn index_of(&self, name: &str) -> usize {
         self.sections.partition_point(|section| section.until.as_deref().is_some_and(|until| until < name))
     }
 
+    /// Appends a section. It is merged into the last one if it is empty, continues the same name, or fits.
     fn push(&mut self, next: Section) {
         let fits = |last: &Section| {
             next.finding.cost == 0
                 || last.until == next.until
-                || last.finding.cost + next.finding.cost <= self.range_cost
+                || last.finding.cost + next.finding.cost <= self.max_section_cost
         };
         match self.sections.last_mut() {
             Some(last) if fits(last) => {
@@ -174,20 +183,20 @@ impl Ledger {
     }
 }
 
-/// One pass over a ledger.
+/// A pass in progress. It moves sections from `old` to `new`, and replaces those that it reads.
 pub(super) struct Revision {
     old: VecDeque<Section>,
     new: Ledger,
     now: UnixMillis,
-    most: usize,
+    max_sections: usize,
     reading: Option<RangeRead>,
-    /// When the first of the ranges that were passed over is due.
+    /// When the first of the ranges that were skipped is due.
     pub next_due: Option<UnixMillis>,
 }
 
 struct RangeRead {
     range: NameRange,
-    /// The previous finding, if it should still hold.
+    /// The cached finding, if this is a spot check.
     expected: Option<Finding>,
     found: Finding,
 }
@@ -202,8 +211,10 @@ impl Revision {
             self.push(section);
             section = self.old.pop_front()?;
         }
-        let expected = (!section.finding.is_due(self.now)).then_some(section.finding);
-        while expected.is_none() && self.old.front().is_some_and(|next| next.finding.is_due(self.now)) {
+        let is_spot_check = !section.finding.is_due(self.now);
+        let expected = is_spot_check.then_some(section.finding);
+        // Consecutive sections that are due are read as one range.
+        while !is_spot_check && self.old.front().is_some_and(|next| next.finding.is_due(self.now)) {
             section = self.old.pop_front()?;
         }
         let after = self.new.sections.last().and_then(|last| last.until.as_deref()).map(str::to_owned);
@@ -227,6 +238,7 @@ impl Revision {
         self.new
     }
 
+    /// Extends the new ledger to the end of the range that was read, and records a failed spot check.
     fn end_range(&mut self) {
         let Some(RangeRead { range, expected, found }) = self.reading.take() else { return };
         self.push(Section { until: range.until.as_deref().map(Arc::from), ..Section::default() });
@@ -235,10 +247,11 @@ impl Revision {
         }
     }
 
+    /// Appends a section to the new ledger, and merges sections until it is within its cap.
     fn push(&mut self, section: Section) {
         self.new.push(section);
-        while self.new.sections.len() > self.most {
-            self.new.range_cost *= 2;
+        while self.new.sections.len() > self.max_sections {
+            self.new.max_section_cost *= 2;
             for section in std::mem::take(&mut self.new.sections) {
                 self.new.push(section);
             }
