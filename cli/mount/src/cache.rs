@@ -1,5 +1,5 @@
-//! Chunks that were read, on this disk. Each is checked against its CID whenever it is read from there, so the folder may be
-//! damaged, and shared with other mounts. All of it blocks.
+//! The disk cache of chunks. Every read verifies the CID, so the folder may be damaged or shared with other mounts. All
+//! functions block.
 
 use std::fs::{self, File};
 use std::io::Read as _;
@@ -10,40 +10,38 @@ use kepler_protocol::chunk::{Chunk, ChunkId};
 use kepler_transfer::attempts::random_id;
 use parking_lot::Mutex;
 
-/// What a file takes of a disk is a multiple of so many bytes.
+/// File sizes are rounded up to this to estimate disk usage.
 const PAGE: u64 = 4096;
 
-/// A folder of chunks, of which those go first that were not read for the longest time.
+/// A folder of chunks with LRU eviction, by modification time.
 pub struct Cache {
     folder: PathBuf,
-    /// The most bytes in it.
     pub most: u64,
     used: Mutex<u64>,
 }
 
 impl Cache {
-    /// The one in `folder`.
     pub fn new(folder: PathBuf, most: u64) -> Self {
         let cache = Self { folder, most, used: Mutex::new(0) };
         *cache.used.lock() = cache.make_room();
         cache
     }
 
-    /// Whether a chunk seems to be here.
+    /// Whether the chunk's file exists. It is not verified.
     pub fn has(&self, id: ChunkId) -> bool {
         self.path(id).exists()
     }
 
-    /// A chunk, if it is here and intact.
+    /// `None` if the chunk is missing or corrupt.
     pub fn read(&self, id: ChunkId) -> Option<Chunk> {
         let (mut file, mut bytes) = (File::open(self.path(id)).ok()?, Vec::new());
         file.read_to_end(&mut bytes).ok()?;
-        // Else it only goes sooner.
+        // If this fails, the chunk is only evicted sooner.
         let _ = file.set_modified(SystemTime::now());
         Chunk::verify(id, bytes.into()).ok()
     }
 
-    /// Keeps a chunk, if the disk takes it: nothing depends on it.
+    /// Caches a chunk. Errors are ignored, because it can be fetched again.
     pub fn write(&self, chunk: &Chunk) {
         let path = self.path(chunk.id());
         let partial = path.with_extension(random_id());
@@ -62,7 +60,7 @@ impl Cache {
         self.folder.join(id.to_string())
     }
 
-    /// Where there is too much, removes chunks until a tenth of the room is free. Returns the bytes that are left.
+    /// If the cache exceeds its capacity, evicts chunks until it is 90 % full. Returns the bytes in use.
     fn make_room(&self) -> u64 {
         let entries = fs::read_dir(&self.folder).into_iter().flatten().flatten();
         let files = entries.filter_map(|entry| {

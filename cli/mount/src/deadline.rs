@@ -27,11 +27,11 @@ tokio::task_local! {
 #[derive(Debug, thiserror::Error)]
 #[error("no majority of the nodes answered within {} s", PATIENCE.as_secs())]
 pub struct DeadlineError {
-    /// A request was under way, and may have been carried out.
+    /// A request was in flight, and may have been applied.
     pub was_sent: bool,
 }
 
-/// What the calls of one mount know about the cluster.
+/// When the cluster last answered or timed out, shared by all calls of one mount.
 #[derive(Clone, Default)]
 pub struct Deadlines(Arc<Mutex<Contact>>);
 
@@ -104,7 +104,7 @@ pub fn note_timeout() {
     });
 }
 
-/// Gives the current call back time that it spent working and not waiting.
+/// Extends the current call's deadline by time that it spent working, not waiting.
 pub fn extend(by: Duration) {
     if let Some(deadline) = current() {
         CALL.with(|call| call.ends.set(deadline + by));
@@ -112,9 +112,6 @@ pub fn extend(by: Duration) {
 }
 
 /// Runs a request until the deadline of the current call. Up to `transfer` of its time counts as sending its body, not as waiting.
-///
-/// # Errors
-/// Those of the request, or [`DeadlineError`].
 pub async fn limit<T>(transfer: Duration, request: impl Future<Output = Result<T>>) -> Result<T> {
     if has_passed() {
         note_timeout();

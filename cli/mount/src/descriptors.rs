@@ -6,8 +6,8 @@ use std::time::Duration;
 /// `/proc` blocks while a process is in `execve`, which may itself be waiting for the `close` that is being answered.
 const PATIENCE: Duration = Duration::from_secs(1);
 
-/// Whether a thread's process has the file with this inode number and path below the mount open for writing. False where `/proc`
-/// does not tell.
+/// Whether a thread's process has the file with this inode number and mount-relative path open for writing. False if `/proc`
+/// cannot be read in time.
 pub async fn is_open_for_writing(thread: u32, number: u64, path: String) -> bool {
     let scan = tokio::task::spawn_blocking(move || {
         let Ok(descriptors) = fs::read_dir(format!("/proc/{thread}/fd")) else { return false };

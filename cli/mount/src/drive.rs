@@ -1,6 +1,6 @@
-//! A mounted folder: what its parts share, and how something is found in it.
+//! The shared state of a mount, and name lookup.
 //!
-//! Locks are taken in this order: a path, a spool, the tree, the scans. The last two are never held during a wait.
+//! Lock order: a path, a spool, the tree, the scans. The last two are never held across an `await`.
 
 use std::path::PathBuf;
 use std::sync::Arc;
@@ -20,32 +20,30 @@ use super::store::{Store, StoreItem};
 use super::tree::{STATUS, Tree};
 use super::unfinished::UnfinishedFiles;
 
-/// Bytes that programs are advised to read and write at a time: each write is a question of the kernel.
+/// The I/O size that `stat` recommends. It is large because each write is a FUSE request.
 const BLOCK: u32 = 128 << 10;
 
-/// Threads of which it is remembered that they were sent back.
 const MOST_SENT_BACK: usize = 1024;
 
 /// A mounted folder of the store.
 pub struct Drive {
     pub(super) store: Store,
     pub(super) reader: Arc<Reader>,
-    /// The folder of its spools.
+    /// The state folder, which holds the spools.
     pub(super) state: PathBuf,
     pub(super) unfinished: UnfinishedFiles,
     pub(super) deadlines: Deadlines,
     pub(super) tree: Mutex<Tree>,
     pub(super) paths: PathLocks,
-    /// Threads that were told `ESTALE` and have not come back yet: of which path, unless that is one of a conflict copy which the
-    /// kernel does not know, and when they were last heard of.
+    /// Threads that got `ESTALE` and have not retried yet, with the path and the time of their last request. The path is
+    /// `None` for a conflict copy, whose new name the kernel does not know.
     sent_back: Mutex<LruCache<u32, (Option<String>, Instant)>>,
     scans: Mutex<Scans>,
-    /// To whom all files belong: user and group.
+    /// The uid and gid of all files.
     pub(super) owner: (u32, u32),
 }
 
 impl Drive {
-    /// The folder of `store`.
     pub fn new(store: Store, reader: Reader, state: PathBuf, owner: (u32, u32)) -> Self {
         Self {
             store,
@@ -61,25 +59,21 @@ impl Drive {
         }
     }
 
-    /// The path of an inode.
-    ///
-    /// # Errors
-    /// `ENOENT`: it was deleted.
+    /// Fails with `ENOENT` if the inode was deleted.
     pub fn path(&self, number: u64) -> Result<String, Errno> {
         self.tree.lock().get(number)?.path.clone().ok_or(Errno::ENOENT)
     }
 
-    /// The path of a name in a folder.
     pub(super) fn child(&self, parent: u64, name: &str) -> Result<String, Errno> {
         Ok(join(&self.path(parent)?, name))
     }
 
-    /// The path of an inode, which stays that while the guard is held.
+    /// Takes a shared lock on an inode's path, so that this mount cannot move or delete it.
     pub(super) async fn hold(&self, number: u64) -> Result<([String; 1], PathGuard<'_>), Errno> {
         self.paths.lock(Access::Shared, || Ok([self.path(number)?])).await
     }
 
-    /// The same of a name in a folder.
+    /// Locks the path of `name` in the folder `parent`.
     pub(super) async fn hold_child(
         &self,
         access: Access,
@@ -89,18 +83,14 @@ impl Drive {
         self.paths.lock(access, || Ok([self.child(parent, name)?])).await
     }
 
-    /// Finds a name in a folder for a thread; the kernel knows its number from then on. Also returns how long the kernel may rely
-    /// on the answer.
-    ///
-    /// # Errors
-    /// `ENOENT`, or nobody answers.
+    /// Looks up a name for a thread, and increments the inode's lookup count. Also returns the entry's cache timeout.
     pub async fn lookup(&self, parent: u64, name: &str, thread: u32) -> Result<(FileAttr, Duration), Errno> {
-        // A thread that finds nothing does not come back: what it opens next, it has found at another time.
+        // The retry ends if the lookup fails, so the thread's next `open` must be revalidated.
         let on_its_way = self.take_sent_back(thread);
         let ([path], _held) = self.hold_child(Access::Shared, parent, name).await?;
         let missing = if name.len() > LONGEST_PART { Errno::ENAMETOOLONG } else { Errno::ENOENT };
         let mut ahead = None;
-        // The `open` of a thread that was sent back is not checked again, so only the store may answer it.
+        // An `open` that is retried after `ESTALE` is not revalidated, so its lookup must ask the store.
         if on_its_way.is_none() {
             let tree = &mut *self.tree.lock();
             match self.follow_scan(tree, thread, &path) {
@@ -109,7 +99,7 @@ impl Drive {
                 Some((_, Answer::Ask)) | None => {}
             }
         }
-        // First, so that the answer does not age while a slow page is awaited.
+        // Prefetch first, so that the lookup's result does not age during a slow listing.
         if let Some(names) = ahead {
             self.look_ahead(thread, &path, names).await;
         }
@@ -127,7 +117,8 @@ impl Drive {
         Some((number, self.scans.lock().follow(thread, path, &known.etag, Instant::now())))
     }
 
-    /// Fetches a page of so many names after `path` for the next lookups. Without it they ask the store, and report its errors.
+    /// Prefetches the ETags of the `names` entries after `path`. If that fails, later lookups ask the store and report its
+    /// errors.
     async fn look_ahead(&self, thread: u32, path: &str, names: u16) {
         let asked = Instant::now();
         if let Some(etags) = self.store.etags_after(path, names).await {
@@ -139,7 +130,7 @@ impl Drive {
         self.sent_back.lock().remove(&thread).filter(|(_, at)| at.elapsed() < FRESH).map(|(from, _)| from)
     }
 
-    /// Asks the store what is at a path, unless something waits to be published there, and hands its inode to `then`.
+    /// Refreshes a path from the store, unless it has unpublished changes, and passes its inode number to `then`.
     async fn refresh<T>(
         &self,
         path: &str,
@@ -153,7 +144,7 @@ impl Drive {
                 if known.0.is_some_and(|number| number == STATUS || tree.is_dirty(number)) {
                     return then(tree, known.0);
                 }
-                // What was published here while the store was asked is newer than its answer.
+                // Ask again if this mount changed the path during the request, because the answer may be outdated.
                 if let Some((_, found)) = asked.take().filter(|(then_known, _)| *then_known == known) {
                     let number = match &found {
                         Some(found) => Some(tree.learn(path, found)),
@@ -167,20 +158,20 @@ impl Drive {
         }
     }
 
-    /// Makes sure that a file which a thread has found by its name is what the store has under it now.
+    /// Checks that an inode is still the file that the store has under its name.
     ///
     /// # Errors
-    /// `ESTALE` where it is not. The kernel then looks the name up anew, and comes back once with what it finds; that is let
-    /// through, however often others write. Or nobody answers.
+    /// `ESTALE` if it is not. The kernel then repeats the lookup and retries only once, so that retry passes unchecked,
+    /// however often other clients write.
     pub(super) async fn revalidate(&self, number: u64, thread: u32) -> Result<(), Errno> {
         let has_come_back = self.take_sent_back(thread);
-        // What was deleted here can be opened by its descriptor alone.
+        // A file that was deleted here has no name to check: it can be reopened only through a descriptor.
         let Ok(([path], _held)) = self.hold(number).await else { return Ok(()) };
         if has_come_back.is_some_and(|from| from.is_none_or(|from| from == path)) {
             return Ok(());
         }
         let check = |tree: &mut Tree, now: Option<u64>| {
-            // The kernel was not told of it.
+            // Drop the inode again if the kernel has no reference to it.
             now.inspect(|now| tree.forget(*now, 0));
             let is_set_aside = tree.get(number)?.set_aside.is_some_and(|at| at.elapsed() <= 2 * FRESH);
             if now == Some(number) && !is_set_aside {
@@ -192,17 +183,14 @@ impl Drive {
         self.refresh(&path, check).await
     }
 
-    /// What an inode is. The kernel looks its name up anew whenever this is due, so the store is not asked.
-    ///
-    /// # Errors
-    /// There is no such inode.
+    /// An inode's attributes, without asking the store: the kernel repeats the lookup whenever they expire.
     pub fn stat(&self, number: u64) -> Result<FileAttr, Errno> {
         let mut tree = self.tree.lock();
         let inode = tree.get(number)?;
         Ok(FileAttr { nlink: inode.path.is_some().into(), ..self.attributes(number, inode.stat) })
     }
 
-    /// The same where the kernel is told its number.
+    /// Increments an inode's lookup count, and returns its attributes for the reply to the kernel.
     pub(super) fn tell(&self, tree: &mut Tree, number: u64) -> Result<FileAttr, Errno> {
         let inode = tree.get(number)?;
         inode.lookups += 1;
@@ -224,7 +212,7 @@ impl Drive {
             crtime: mtime,
             kind,
             perm: u16::try_from(mode).unwrap_or(0o644),
-            // Of a folder: those in it are not counted. With 2, programs that walk trees would believe that there are none.
+            // For a folder, 1 means that subfolders are not counted. With 2, tree walkers would assume that it has none.
             nlink: 1,
             uid: self.owner.0,
             gid: self.owner.1,

@@ -1,4 +1,4 @@
-//! Follows the store's change feed, to move the [times of folders](super::folder_times) in which others change names.
+//! Follows the store's change feed, to update the [times of folders](super::folder_times) that other clients change.
 //!
 //! No call waits for it, and nothing else relies on it.
 
@@ -19,19 +19,19 @@ use super::drive::Drive;
 use super::folder_times::FolderTimes;
 use super::state;
 
-/// Between two requests, so that a busy store costs few.
+/// The delay between requests, which limits their rate on a busy store.
 const PAUSE: Duration = Duration::from_secs(1);
 const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(5);
 
 /// How long the start and the end of a mount wait for the feed.
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(2);
 
-/// A cursor is refused while its node restarts. After this time it is given up, and all folders count as changed.
+/// A cursor is refused while its node restarts. After this time it is dropped, and all folders count as changed.
 const CURSOR_PATIENCE: Duration = Duration::from_secs(120);
 
 const SAVE_EVERY: Duration = Duration::from_secs(60);
 
-/// What the next mount continues from. After a crash, it reads the later changes again.
+/// The checkpoint for the next mount. After a crash, the changes since the checkpoint are read again.
 #[derive(Serialize, Deserialize)]
 struct SavedFeed {
     top: String,
@@ -40,19 +40,19 @@ struct SavedFeed {
     times: FolderTimes,
 }
 
-/// How far the feed was read.
 #[derive(Default)]
 struct FeedPosition {
     cursor: Option<String>,
     /// The digest of what the key may list. The feed does not report names that enter or leave it.
     scope: Option<String>,
-    /// Whether the cursor was answered to this mount. A saved one gets no patience, or short mounts would never give it up.
+    /// Whether this mount got the cursor from a node. A saved cursor is dropped at the first refusal, because short-lived
+    /// mounts would never reach the timeout.
     is_confirmed: bool,
     refused_since: Option<Instant>,
 }
 
 impl FeedPosition {
-    /// Notes that a node has refused the cursor. Returns whether it was given up.
+    /// Records that a node refused the cursor. Returns whether it was dropped.
     fn note_refusal(&mut self, now: Instant) -> bool {
         let since = *self.refused_since.get_or_insert(now);
         if self.is_confirmed && now.duration_since(since) < CURSOR_PATIENCE {
@@ -69,7 +69,6 @@ impl FeedPosition {
     }
 }
 
-/// A mount's reader of the feed.
 pub struct Feed {
     drive: Arc<Drive>,
     client: Client,
@@ -84,7 +83,7 @@ pub struct Feed {
 impl Feed {
     /// Continues where the last mount of this folder ended, and gives `drive` its times.
     pub fn resume(drive: Arc<Drive>, mut client: Client, options: &Options) -> Self {
-        // A wait that fails must not turn the programs' requests to another node.
+        // A failed long poll must not make the programs' requests fail over to another node.
         client.nodes = client.nodes.detached();
         let file = options.state.join("folder-times.json");
         let saved = state::load::<SavedFeed>(&file).ok().flatten();
@@ -120,7 +119,7 @@ impl Feed {
         let mut may_wait = true;
         loop {
             let read = self.read_page(may_wait).await;
-            // The node may have refused only to let the request wait.
+            // The node may have refused only the long poll, so retry without waiting.
             may_wait = read.is_ok();
             if self.has_unsaved_changes && self.saved_at.elapsed() >= SAVE_EVERY {
                 self.save();
@@ -175,8 +174,8 @@ impl Feed {
     }
 }
 
-/// The folders above the changed names, with the time of the latest change. It is all of them, because the feed does not say
-/// which folders came or went with a name.
+/// All ancestors of the changed names, each with the time of its latest change. Parents are not enough, because the feed
+/// does not report which folders appeared or vanished with a name.
 fn changed_folders<'a>(
     top: &str,
     changes: impl Iterator<Item = &'a ChangedName>,

@@ -3,7 +3,7 @@
 //! The store keeps no such time, and media servers skip a folder whose time is the same. So a mount notes its own changes,
 //! learns those of others from the [`feed`](super::feed), and leaves the times to the next mount at the same place.
 //!
-//! A time may move without need, but never stays when a name was added or removed.
+//! Invariant: a folder's time changes whenever a name is added or removed. It may also change spuriously.
 
 use std::collections::HashMap;
 use std::time::{Duration, SystemTime};
@@ -16,10 +16,9 @@ use super::store::Entry;
 /// With more folders, all count as changed, and the table starts again.
 const MOST_FOLDERS: usize = if cfg!(test) { 4 } else { 100_000 };
 
-/// The least step of a time, if a change arrives late or from a node with a slow clock.
+/// The minimum increment of a folder's time, for a change that arrives late or from a node with a slow clock.
 pub const TICK: Duration = Duration::from_millis(1);
 
-/// The times of one mount point.
 #[derive(Clone, Serialize, Deserialize)]
 pub struct FolderTimes {
     /// The time of a folder that has no marker and no known change: that of the first mount here.
@@ -31,7 +30,6 @@ pub struct FolderTimes {
 }
 
 impl FolderTimes {
-    /// No change is known after `since`.
     pub fn new(since: SystemTime) -> Self {
         Self { since, missed_at: None, changed: HashMap::new() }
     }

@@ -14,32 +14,28 @@ use super::ranges::Ranges;
 use super::spool::Spool;
 use super::store::{Entry, StoreItem};
 
-/// How long the kernel relies on what it was told: others' changes are seen after this.
+/// How long the kernel may cache entries and attributes. Other clients' changes become visible after this time.
 pub const FRESH: Duration = Duration::from_secs(1);
 
-/// What `stat` says.
 #[derive(Clone, Copy, Debug)]
 pub struct Stat {
     pub kind: FileType,
-    /// Bytes.
     pub size: u64,
     /// Permission bits.
     pub mode: u32,
     pub mtime: SystemTime,
     /// When its version was written, unless it was changed here since. Unlike `mtime`, no writer can set it.
     pub ctime: SystemTime,
-    /// It is not kept in the store, and begins as `mtime`.
+    /// Not stored in the cluster. It starts as `mtime`.
     pub atime: SystemTime,
 }
 
 impl Stat {
-    /// Of something that is made now.
     pub fn new(kind: FileType, mode: u32) -> Self {
         let now = SystemTime::now();
         Self { kind, size: 0, mode: mode & 0o777, mtime: now, ctime: now, atime: now }
     }
 
-    /// Of what the store has.
     pub fn of(found: &StoreItem) -> Self {
         let item = match found {
             StoreItem::File(entry) | StoreItem::Folder(Some(entry)) => {
@@ -62,16 +58,13 @@ impl Stat {
         Self { kind, size, mode: item.mode.unwrap_or(mode), mtime, ctime, atime: mtime }
     }
 
-    /// Its bytes have changed.
+    /// Sets `mtime` and `ctime` to now.
     pub fn touch(&mut self) {
         let now = SystemTime::now();
         (self.mtime, self.ctime) = (now, now);
     }
 
-    /// The attributes of `base`, with this mode and time.
-    ///
-    /// # Errors
-    /// There is no room for them.
+    /// The attributes of `base`, with this mode and time. Fails if they would exceed the size limit.
     pub fn attributes(&self, base: Option<&Entry>) -> Result<Attributes> {
         let mut attributes = base.map(|base| base.attributes.clone()).unwrap_or_default();
         let mode = (self.kind != FileType::Symlink).then_some(self.mode);
@@ -81,37 +74,35 @@ impl Stat {
     }
 }
 
-/// What has a number.
 pub struct Inode {
     /// `None` once it was deleted here.
     pub path: Option<String>,
-    /// The version that it is, but for what is in its spool. A new file has none yet, a folder may have none.
+    /// The stored version that the spool's changes apply to. `None` for a new file, or a folder without a marker.
     pub base: Option<Entry>,
     pub stat: Stat,
-    /// How often the kernel was told the number, and has not forgotten it.
+    /// The FUSE lookup count: the kernel's references to this inode.
     pub lookups: u64,
-    /// How often it is open for writing.
+    /// The number of handles that are open for writing.
     pub writers: usize,
     /// When it became a conflict copy. The kernel knows it by its old name a little longer.
     pub set_aside: Option<Instant>,
-    /// A write has failed since it was last opened: the kernel still has those bytes in its pages.
+    /// A write has failed since the last `open`, and the kernel's page cache still has its bytes.
     pub has_refused: bool,
-    /// The bytes of failed writes that were neither written again nor cut off. While there are any, it is not published.
+    /// The ranges of failed writes that were neither rewritten nor truncated away. They block publishing.
     pub unwritten: Ranges,
-    /// Why the last failed write failed.
+    /// The error of the last failed write.
     pub write_error: Errno,
     /// Its bytes have changed since it was last closed or synced.
     pub is_unflushed: bool,
-    /// Why it could not be published, if that was tried.
+    /// The error of the last attempt to publish.
     pub problem: Option<String>,
     /// The path of its spool's origin, if it may have one. Reading that from the spool would wait for an upload.
     pub copied_from: Option<String>,
-    /// What is not published yet. Whoever publishes holds this, and so has readers and writers wait.
+    /// The unpublished changes. Publishing holds this lock, so reads and writes wait for it.
     pub spool: Arc<tokio::sync::Mutex<Option<Spool>>>,
 }
 
 impl Inode {
-    /// One that the kernel was not told of yet.
     pub fn new(path: &str, base: Option<Entry>, stat: Stat) -> Self {
         let (path, spool) = (Some(path.to_owned()), Arc::default());
         Self {
@@ -131,7 +122,7 @@ impl Inode {
         }
     }
 
-    /// These bytes are in its spool now.
+    /// Records a successful write to the spool.
     pub fn note_written(&mut self, range: Range<u64>) {
         self.stat.touch();
         self.is_unflushed = true;
@@ -148,7 +139,7 @@ impl Inode {
         (!self.unwritten.is_empty()).then_some(self.write_error)
     }
 
-    /// What the store had of it last.
+    /// The last known state in the store.
     pub fn found(&self) -> Option<StoreItem> {
         match self.stat.kind {
             FileType::Directory => Some(StoreItem::Folder(self.base.clone())),

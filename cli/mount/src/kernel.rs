@@ -1,4 +1,4 @@
-//! What the kernel asks by FUSE, handed to the [`Drive`].
+//! Dispatches FUSE requests to the [`Drive`].
 
 use std::collections::HashMap;
 use std::ffi::OsStr;
@@ -29,10 +29,9 @@ use super::reader::Run;
 use super::replies::{self, text};
 use super::tree::STATUS;
 
-/// The most bytes that are read or written at once.
+/// The maximum size of a write request and of the kernel's read-ahead.
 const MOST: u32 = 1 << 20;
 
-/// What is kept for something that is open.
 enum OpenHandle {
     File {
         /// The thread that opened it for writing, or last wrote to it; `None` if it is only read.
@@ -42,11 +41,10 @@ enum OpenHandle {
         run: Run,
     },
     Folder(Arc<tokio::sync::Mutex<Listing>>),
-    /// As it was when it was opened.
+    /// The content of the status file when it was opened.
     Status(Vec<u8>),
 }
 
-/// The kernel's side of a mount.
 pub struct Kernel {
     drive: Arc<Drive>,
     runtime: Handle,
@@ -78,13 +76,12 @@ impl Handles {
 }
 
 impl Kernel {
-    /// Answers by what `drive` does, in tasks of `runtime`.
     pub fn new(drive: Arc<Drive>, runtime: Handle, is_sync: bool) -> Self {
         Self { drive, runtime, handles: Arc::default(), is_sync }
     }
 
-    /// Answers at once what waits for nothing, as most reads and writes do: to wake another thread would take longer. The rest
-    /// goes on in a task of its own.
+    /// Polls a request once on this thread, and spawns a task only if it has to wait. Most reads and writes finish at once,
+    /// faster than another thread could wake.
     fn run<F: Future<Output = ()> + Send + 'static>(&self, answer: impl FnOnce(Arc<Drive>) -> F) {
         let _within = self.runtime.enter();
         let mut answer = self.drive.deadlines.call(answer(Arc::clone(&self.drive))).boxed();
@@ -111,7 +108,7 @@ impl Filesystem for Kernel {
         config
             .add_capabilities(InitFlags::FUSE_DO_READDIRPLUS)
             .map_err(|_| io::Error::other("this kernel's FUSE is too old"))?;
-        // What else a kernel does not know it does without.
+        // The remaining settings are optional, so an older kernel may refuse them.
         let _ = config.add_capabilities(InitFlags::FUSE_PARALLEL_DIROPS);
         let _ = (config.set_max_write(MOST), config.set_max_readahead(MOST), config.set_max_background(64));
         Ok(())
@@ -419,7 +416,7 @@ impl Filesystem for Kernel {
         if let Some(OpenHandle::File { writer: Some(_), .. }) = closed {
             self.run(|drive| async move { drive.release(number.0).await });
         }
-        // No program waits for this, but the kernel has only so many such requests at a time.
+        // No program waits for this reply, but the kernel limits the number of background requests.
         reply.ok();
     }
 
@@ -456,7 +453,7 @@ impl Filesystem for Kernel {
     }
 
     fn fsyncdir(&self, _: &Request, _: INodeNo, _: FileHandle, _: bool, reply: ReplyEmpty) {
-        // Whatever is done with names is in the store before it is answered.
+        // Namespace changes reach the store before their calls return, so there is nothing to sync.
         reply.ok();
     }
 

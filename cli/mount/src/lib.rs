@@ -1,15 +1,15 @@
-//! A folder of the store as a folder of this machine, in which programs work as on a disk.
+//! Mounts a folder of the store as a local file system through FUSE.
 //!
 //! | module | owns |
 //! | --- | --- |
-//! | `kernel`, `replies` | what the kernel asks by FUSE |
-//! | [`drive`], `scans`, `listing`, `names`, `opened` | what programs do: find, list, make and move, read and write |
-//! | `publish`, `descriptors` | what was written, on its way into the store, and when it goes |
-//! | `waiting`, `unfinished`, `socket` | what did not get there, and how `--status` learns of it |
-//! | `tree`, `inode`, `numbers`, `locks` | what is known here, by number and by path |
+//! | `kernel`, `replies` | FUSE requests and replies |
+//! | [`drive`], `scans`, `listing`, `names`, `opened` | file system operations: lookup, readdir, create and rename, read and write |
+//! | `publish`, `descriptors` | how and when local changes are written to the store |
+//! | `waiting`, `unfinished`, `socket` | files that could not be published, and their report for `--status` |
+//! | `tree`, `inode`, `numbers`, `locks` | the inode table, inode numbers and path locks |
 //! | `folder_times`, `feed` | when the names in a folder last changed, here or elsewhere |
-//! | `spool`, `ranges`, `state` | what was written, on this disk |
-//! | `reader`, `cache` | what is read |
+//! | `spool`, `ranges`, `state` | unpublished writes on the local disk |
+//! | `reader`, `cache` | reads, read-ahead and the chunk cache |
 //! | `store`, `retry`, `deadline` | requests to the nodes |
 //!
 //! This crate is internal to KeplerFS: any release may change it.
@@ -74,19 +74,19 @@ use self::store::Store;
 pub use self::tree::STATUS_NAME;
 pub use self::waiting::left_in;
 
-/// Between two attempts to publish what could not be published, and two looks for strays.
+/// The interval for retrying unpublished files and looking for strays.
 const AGAIN: Duration = Duration::from_secs(5);
 
-/// How long the end of a mount waits for the rest to be published, and for the rest to be cached.
+/// The time limit for each step of shutdown, such as publishing the remaining files or finishing cache writes.
 const LAST: Duration = Duration::from_secs(10);
 
 /// How a folder is mounted.
 pub struct Options {
-    /// What the names in it begin with: nothing, or a folder with its slash.
+    /// The prefix of all names in the mount: empty, or a folder with its trailing slash.
     pub top: String,
-    /// What the table of mounts calls it.
+    /// The source shown in the mount table.
     pub source: String,
-    /// Nothing is written.
+    /// Mount with `ro`, and publish nothing.
     pub read_only: bool,
     /// Other users of this machine may use it.
     pub allow_other: bool,
@@ -96,23 +96,20 @@ pub struct Options {
     pub sync: bool,
     /// The user and group that own all files.
     pub owner: (u32, u32),
-    /// What the mount before could not publish is thrown away.
+    /// Discard the files that the previous mount could not publish.
     pub discard: bool,
-    /// No node answers yet, so none is asked before the mount is there.
+    /// No node is reachable yet, so mounting sends no request.
     pub is_offline: bool,
-    /// The folder of this mount point's own, for what was written.
+    /// This mount point's state folder, which holds unpublished writes.
     pub state: PathBuf,
-    /// Where chunks that were read are kept.
+    /// The folder of the chunk cache.
     pub cache: PathBuf,
-    /// The most bytes of chunks there.
+    /// The capacity of the cache, in bytes.
     pub cache_size: u64,
 }
 
-/// Serves a mount until it is unmounted, or `stop` ends; `mounted` is called once programs can use it. Returns what was not
-/// published and stays on this disk.
-///
-/// # Errors
-/// It cannot be mounted there.
+/// Serves a mount until it is unmounted or `stop` completes. Calls `mounted` once programs can use it. Returns the
+/// unpublished files that remain on this disk.
 pub async fn serve(
     client: Client,
     at: &Path,
@@ -122,17 +119,17 @@ pub async fn serve(
 ) -> Result<Vec<PendingFile>> {
     let _alone = state::lock(&options.state).await?;
     let drive = Arc::new(open(client.clone(), &options).await?);
-    // The past does not change.
+    // A mount of a past time has no changes to follow.
     let mut feed = client.as_of.is_none().then(|| Feed::resume(Arc::clone(&drive), client, &options));
     if let Some(feed) = &mut feed
         && !options.is_offline
     {
         feed.catch_up().await;
     }
-    // Each file that is being written has a descriptor here. Without more, programs are told that there are too many.
+    // Each file being written needs a descriptor for its spool. If the limit cannot be raised, programs may get `EMFILE`.
     let most = getrlimit(Resource::Nofile).maximum;
     let _ = setrlimit(Resource::Nofile, Rlimit { current: most, maximum: most });
-    // Each question is answered on its own, also where one hashes for long.
+    // Several threads, so that a request that hashes for a long time does not block the others.
     let runtime =
         tokio::runtime::Builder::new_multi_thread().enable_all().build().context("start threads")?;
     let ended = run(&drive, runtime.handle(), at, &options, feed.as_mut(), mounted, stop).await;
@@ -141,18 +138,18 @@ pub async fn serve(
         let _ =
             tokio::time::timeout(LAST, runtime.spawn(async move { last.publish_waiting(true).await })).await;
     }
-    // The next mount would take this one's last changes for those of others.
+    // Otherwise the next mount would mistake this one's last changes for those of other clients.
     if let Some(feed) = &mut feed {
         feed.catch_up().await;
     }
     let _ = tokio::time::timeout(LAST, drive.reader.finish_caching()).await;
-    // Whatever is still being sent lets go of its spool.
+    // Cancels the remaining uploads, which releases their spool locks.
     runtime.shutdown_background();
     let left = drive.keep_all().await;
     ended.map(|()| left)
 }
 
-/// The drive, with what the mount before has left.
+/// Builds the drive and recovers the previous mount's unpublished files.
 async fn open(client: Client, options: &Options) -> Result<Drive> {
     let Options { top, state, cache, .. } = options;
     let names_chunks = may_name_chunks(&client, options).await?;
@@ -178,7 +175,7 @@ async fn open(client: Client, options: &Options) -> Result<Drive> {
     Ok(drive)
 }
 
-/// Whether the key may ask for chunks by their CIDs. Without a node, the answer of the last mount here is taken.
+/// Whether the key may request chunks by CID. An offline mount uses the result that the previous mount saved.
 async fn may_name_chunks(client: &Client, options: &Options) -> Result<bool> {
     let noted = options.state.join("names-chunks.json");
     if options.is_offline {
@@ -224,7 +221,7 @@ async fn run(
         })?;
     let (ended, over) = oneshot::channel();
     std::thread::Builder::new().name("kernel".into()).spawn(move || ended.send(session.run()))?;
-    // From now on the kernel knows that name.
+    // This lookup also puts the status file into the kernel's entry cache.
     let device = tokio::fs::metadata(at.join(STATUS_NAME)).await.context("check the new mount")?.dev();
     mounted();
     if !options.read_only {
@@ -238,7 +235,7 @@ async fn run(
     }
 }
 
-/// Never ends.
+/// Never returns.
 async fn follow(feed: Option<&mut Feed>) {
     match feed {
         Some(feed) => feed.follow().await,
@@ -246,11 +243,11 @@ async fn follow(feed: Option<&mut Feed>) {
     }
 }
 
-/// Publishes what waits and deletes strays, for ever.
+/// Periodically retries unpublished files and deletes strays.
 async fn tend(drive: Arc<Drive>) {
     loop {
         drive.publish_waiting(false).await;
-        // They stay noted.
+        // After a failure the strays stay recorded for the next round.
         let _ = drive.deadlines.background(drive.store.sweep()).await;
         tokio::time::sleep(AGAIN).await;
     }
@@ -265,10 +262,7 @@ async fn unmount_own(at: &Path, device: u64) -> Result<()> {
     }
 }
 
-/// Takes a mount away, also where it is in use or its process is gone.
-///
-/// # Errors
-/// It is none of ours.
+/// Unmounts lazily, which works even if the mount is busy or its process has died.
 pub fn unmount(at: &Path) -> Result<()> {
     let by = |(program, lazily): (&str, &str)| {
         Command::new(program)

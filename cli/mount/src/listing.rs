@@ -1,4 +1,4 @@
-//! What is in a folder: read from the store a page at a time, and handed to the kernel as it has room.
+//! Folder listings: fetched from the store by page, and returned to the kernel as its buffer allows.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::time::{Duration, Instant};
@@ -11,38 +11,34 @@ use super::inode::{FRESH, Stat};
 use super::store::StoreItem;
 use super::tree::{STATUS_NAME, TOP, Tree};
 
-/// A folder that is being listed.
+/// The read position of an open folder.
 #[derive(Default)]
 pub struct Listing {
-    /// What was read and not passed yet; `None` of a file that the store does not have.
+    /// Fetched entries that the kernel has not consumed. The item is `None` for an unpublished file.
     entries: VecDeque<(String, Option<StoreItem>)>,
-    /// The position of the first of them.
+    /// The offset of the first of `entries`.
     position: u64,
-    /// When they were asked for, and [`Tree::changes`] then. `None` before the first page.
+    /// The time of the page's request, and [`Tree::changes`] at that time. `None` before the first page.
     asked: Option<(Instant, u64)>,
-    /// After which name the store goes on.
+    /// The cursor for the next page.
     next: Option<String>,
     /// Files that a folder of the same name on a later page would hide.
     held_back: BTreeMap<String, Option<StoreItem>>,
-    /// Files that waited to be published at the beginning, and that no page has had.
+    /// Files that were unpublished when the listing began, and have not appeared in a page yet.
     unpublished: BTreeSet<String>,
 }
 
-/// One name in a folder, for the kernel.
 pub struct FolderEntry<'a> {
     pub name: &'a str,
     pub attributes: FileAttr,
-    /// How long the kernel may rely on them.
+    /// How long the kernel may cache the entry.
     pub fresh: Duration,
-    /// The position after it.
+    /// The offset of the next entry.
     pub next: u64,
 }
 
 impl Drive {
-    /// Hands on what is in a folder from a position on, until `is_full` says so of a name, or a page ends.
-    ///
-    /// # Errors
-    /// Nobody answers.
+    /// Passes the entries from `position` on to `is_full`, until it returns true or the page ends.
     pub async fn list(
         &self,
         number: u64,
@@ -71,7 +67,7 @@ impl Drive {
             let known = if is_dot { None } else { inode_of(tree, &join(&path, name), found.as_ref(), fresh) };
             let (attributes, fresh) = match known {
                 Some((number, fresh)) => (self.tell(tree, number)?, fresh),
-                // The kernel notes nothing under the number of the top, and looks the name up when it is used.
+                // The kernel caches no entry that has the root's inode number, and looks the name up when it is used.
                 None => {
                     let stat = found.as_ref().map_or_else(|| Stat::new(FileType::RegularFile, 0), Stat::of);
                     (self.attributes(if name == "." { number } else { TOP }, stat), Duration::ZERO)
@@ -80,7 +76,7 @@ impl Drive {
             if is_full(FolderEntry { name, attributes, fresh, next }) {
                 let before = tree.changes();
                 known.inspect(|(number, _)| tree.forget(*number, 1));
-                // To forget what came from this very page does not outdate it.
+                // Dropping an inode that came from this page does not make the page stale.
                 if let Some((_, changes)) = listing.asked.as_mut().filter(|(_, changes)| *changes == before) {
                     *changes = tree.changes();
                 }
@@ -114,7 +110,7 @@ impl Drive {
         );
         let folders = page.prefixes.iter().map(|prefix| last(prefix.trim_end_matches('/')));
         entries.extend(folders.map(|name| (name, Some(StoreItem::Folder(None)))));
-        // The folder's own marker has no name in it.
+        // The folder's own marker has an empty name here.
         entries.retain(|name, _| !name.is_empty() && join(path, name) != STATUS_NAME);
         listing.unpublished.retain(|name| !entries.contains_key(name));
         match &page.next {
@@ -132,8 +128,8 @@ impl Drive {
     }
 }
 
-/// The inode for a name of a page that is `fresh` for so long yet, and how long the kernel may rely on it. A page may be older than
-/// what is known here, so it replaces nothing; and of a folder it has only the name.
+/// The inode for a listed name, and how long the kernel may cache it. `fresh` is the page's remaining lifetime. A page may
+/// be older than the tree, so it replaces no known version. It has no attributes for folders.
 fn inode_of(
     tree: &mut Tree,
     path: &str,
@@ -152,7 +148,7 @@ fn inode_of(
         (Some(StoreItem::Folder(_)), Some(StoreItem::Folder(_))) => Some((number, Duration::ZERO)),
         _ if tree.is_dirty(number) => Some((number, Duration::ZERO)),
         (Some(StoreItem::Folder(_)), _) if !fresh.is_zero() => {
-            // A lookup of a file that is known does not ask for a folder that hides it.
+            // A new folder hides this file. Drop the file, because a lookup of a known file does not check for a folder.
             tree.displace(path);
             None
         }

@@ -1,7 +1,7 @@
-//! Locks on paths, which keep a path from changing under whoever talks to the store about it.
+//! Path locks, which keep a path from changing during a request to the store.
 //!
-//! Who moves or deletes something locks it exclusively, with all that is in it; everybody else shares. Locks are granted in
-//! the order asked, and no operation takes two, so none waits in a circle. There are as many as the kernel has requests.
+//! Creating, moving or deleting locks a path and its subtree exclusively. Other operations share the lock. Locks are granted
+//! in FIFO order and no operation takes two, so there is no deadlock. The kernel's open requests bound their number.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,6 @@ use kepler_local::paths::is_within;
 use parking_lot::Mutex;
 use tokio::sync::Notify;
 
-/// Whether others may use a path meanwhile.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum Access {
     Shared,
@@ -36,17 +35,13 @@ pub struct PathLocks {
     released: Notify,
 }
 
-/// A lock, until this is dropped.
 pub struct PathGuard<'a> {
     locks: &'a PathLocks,
     ticket: u64,
 }
 
 impl PathLocks {
-    /// Locks the paths that `resolve` gives; if they were moved during the wait, then where they are now.
-    ///
-    /// # Errors
-    /// Those of `resolve`.
+    /// Locks the paths that `resolve` returns. If they moved during the wait, locks their new paths instead.
     pub async fn lock<const N: usize>(
         &self,
         access: Access,

@@ -1,4 +1,5 @@
-//! What programs do with names: make, move and delete them. It is in the store before it is answered, but for a new file.
+//! Namespace operations: create, rename and delete. Except for a non-exclusive create, each reaches the store before it
+//! returns.
 
 use fuser::{Errno, FileAttr, FileType};
 use kepler_local::paths::split;
@@ -14,10 +15,8 @@ use super::store::{Entry, StoreItem};
 use super::tree::{STATUS_NAME, TOP};
 
 impl Drive {
-    /// Makes a file and opens it for writing. Where it must not be there yet it is in the store at once, for whoever else tries.
-    ///
-    /// # Errors
-    /// `EEXIST`, or nobody answers.
+    /// Creates a file and opens it for writing. An `exclusive` create is published at once, so that other clients get
+    /// `EEXIST`.
     pub async fn create(
         &self,
         parent: u64,
@@ -44,10 +43,7 @@ impl Drive {
         Ok(made)
     }
 
-    /// Makes a folder, an empty file, or a symbolic link to `target`.
-    ///
-    /// # Errors
-    /// `EEXIST`, or nobody answers.
+    /// Creates a folder, an empty file, or a symbolic link to `target`.
     pub async fn make(
         &self,
         parent: u64,
@@ -75,19 +71,12 @@ impl Drive {
         self.tell(tree, number)
     }
 
-    /// Where a symbolic link leads.
-    ///
-    /// # Errors
-    /// It is none.
     pub fn read_link(&self, number: u64) -> Result<Vec<u8>, Errno> {
         let base = self.tree.lock().get(number)?.base.clone();
         base.and_then(|base| FileMeta::of(&base.attributes).link().map(<[u8]>::to_vec)).ok_or(Errno::EINVAL)
     }
 
-    /// Deletes a file. Who has it open keeps it.
-    ///
-    /// # Errors
-    /// `ENOENT`, or nobody answers.
+    /// Deletes a file. Open descriptors remain usable.
     pub async fn delete(&self, parent: u64, name: &str) -> Result<(), Errno> {
         let ([path], _held) = self.hold_child(Access::Exclusive, parent, name).await?;
         self.before_leaving(parent, &path).await?;
@@ -108,10 +97,6 @@ impl Drive {
         if was_there || is_unsent.is_some() { Ok(()) } else { Err(Errno::ENOENT) }
     }
 
-    /// Deletes an empty folder.
-    ///
-    /// # Errors
-    /// `ENOTEMPTY`, or nobody answers.
     pub async fn delete_folder(&self, parent: u64, name: &str) -> Result<(), Errno> {
         let ([path], _held) = self.hold_child(Access::Exclusive, parent, name).await?;
         self.before_leaving(parent, &path).await?;
@@ -119,20 +104,22 @@ impl Drive {
         self.remove(parent, &path).await
     }
 
-    /// Something is about to leave a folder. One without a marker gets one, or it would go with the last name in it.
+    /// Prepares to remove `path` from its folder. A folder without a marker gets one, or it would vanish with its last
+    /// entry.
     async fn before_leaving(&self, parent: u64, path: &str) -> Result<(), Errno> {
         if path == STATUS_NAME {
             return Err(Errno::EPERM);
         }
         if parent != TOP && self.tree.lock().get(parent)?.base.is_none() {
             let change = Change { mtime: Some(std::time::SystemTime::now()), ..Change::default() };
-            // Somebody else may have been quicker, and a store that is full still takes deletions.
+            // Errors are ignored: another client may have written the marker first, and a full store must still allow
+            // deletes.
             let _ = self.rewrite_empty(parent, split(path).0, change).await;
         }
         Ok(())
     }
 
-    /// What was at a path is gone from the store, and so is what waited to be published there.
+    /// Drops a path that is gone from the store, together with its unpublished changes.
     async fn remove(&self, parent: u64, path: &str) -> Result<(), Errno> {
         let number = self.tree.lock().number(path);
         if let Some(number) = number
@@ -147,7 +134,7 @@ impl Drive {
         tree.touch_folder(parent)
     }
 
-    /// Removes the marker of a folder in which nothing is.
+    /// Deletes a folder's marker, or fails with `ENOTEMPTY`.
     async fn clear_folder(&self, path: &str) -> Result<(), Errno> {
         let (folder, mut page) = (self.store.folder(path)?, self.store.list(path, None).await?);
         let is_used = !page.prefixes.is_empty() || page.files.iter().any(|entry| entry.name != folder);
@@ -160,10 +147,7 @@ impl Drive {
         Ok(())
     }
 
-    /// Gives something another name. With `replace` false nothing that is there is replaced.
-    ///
-    /// # Errors
-    /// `ENOENT`, `EEXIST`, `ENOTEMPTY`, or nobody answers.
+    /// `old` and `new` are each a parent inode and a name. Without `replace`, an existing target gives `EEXIST`.
     pub async fn rename(&self, old: (u64, &str), new: (u64, &str), replace: bool) -> Result<(), Errno> {
         let both = || Ok([self.child(old.0, old.1)?, self.child(new.0, new.1)?]);
         let ([from, to], _held) = self.paths.lock(Access::Exclusive, both).await?;
@@ -172,7 +156,7 @@ impl Drive {
         }
         self.before_leaving(old.0, &from).await?;
         let number = self.tree.lock().number(&from).ok_or(Errno::ESTALE)?;
-        // What was written under the old name has to be found under the new one.
+        // Publish pending writes first, so that they move to the new name.
         let waiting = self.tree.lock().waiting_within(&from);
         for number in waiting {
             self.publish(number, When::Now).await?;

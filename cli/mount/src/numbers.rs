@@ -1,35 +1,34 @@
-//! Which number an inode gets.
+//! Allocates inode numbers.
 //!
-//! The kernel forgets inodes whenever it wants memory, and programs rely on finding the same number later: tar, before it makes
-//! the links that it has put off. So a number follows from the path, and the exceptions are remembered.
+//! The kernel evicts inodes under memory pressure, but programs expect stable numbers: tar checks them before it creates its
+//! delayed links. So a number is a hash of the path, and the exceptions are remembered.
 
 use std::collections::HashSet;
 
 use hashlink::LruCache;
 use kepler_protocol::chunk::{ChunkId, Codec};
 
-/// Exceptions that are remembered, the latest.
+/// Beyond this, the oldest exception is dropped.
 const MOST: usize = if cfg!(test) { 4 } else { 100_000 };
 
-/// Numbers that follow from paths begin here; those below are counted out.
+/// Numbers derived from paths start here. Lower ones are allocated sequentially.
 const FIRST_OF_PATHS: u64 = 1 << 62;
 
-/// The numbers of one mount.
 pub struct Numbers {
-    /// Of forgotten inodes that were moved, or whose path's number was taken.
+    /// The numbers of evicted inodes that were moved, or whose hashed number was taken.
     exceptions: LruCache<String, u64>,
-    /// The same numbers, which nothing else may get.
+    /// The numbers in `exceptions`, which no other inode may get.
     reserved: HashSet<u64>,
     last: u64,
 }
 
 impl Numbers {
-    /// Those up to `last` are never given out.
+    /// Numbers up to `last` are never allocated.
     pub fn after(last: u64) -> Self {
         Self { exceptions: LruCache::new_unbounded(), reserved: HashSet::new(), last }
     }
 
-    /// The number for a new inode at a path; none that `is_used`.
+    /// Returns a number for a new inode at `path`, avoiding those for which `is_used` holds.
     pub fn give(&mut self, path: &str, is_used: impl Fn(u64) -> bool) -> u64 {
         let number = self.take(path).unwrap_or_else(|| of_path(path));
         if !is_used(number) && !self.reserved.contains(&number) {
@@ -39,7 +38,7 @@ impl Numbers {
         self.last
     }
 
-    /// The inode at a path is forgotten.
+    /// Records the number of an evicted inode, so that its path gets the same one again.
     pub fn remember(&mut self, path: &str, number: u64) {
         self.take(path);
         if number != of_path(path) {

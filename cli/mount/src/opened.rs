@@ -1,4 +1,4 @@
-//! What programs do with files: open, read, write, close, and change what `stat` says.
+//! File operations: open, read, write, copy, close and setattr.
 
 use std::io;
 use std::ops::Range;
@@ -18,13 +18,13 @@ use super::spool::{Part, Spool};
 use super::store::Entry;
 use super::tree::{STATUS, TOP, Tree};
 
-/// While so many files could not be published, no further one is written.
+/// While this many files have failed to publish, writes to further files fail with `ENOSPC`.
 const MOST_FAILED: usize = 256;
 
-/// The most bytes of one copy. The answer has 32 bits, and programs go on after a short one.
+/// The limit for one `copy_file_range`. Its reply has 32 bits, and programs continue after a short copy.
 const MOST_COPIED: u64 = 1 << 30;
 
-/// What is changed of a file beside its bytes.
+/// The fields of a `setattr` request.
 #[derive(Clone, Copy, Default)]
 pub struct Change {
     pub size: Option<u64>,
@@ -45,19 +45,18 @@ impl Change {
 }
 
 impl Drive {
-    /// The spool of an inode, if it has one, once nobody else works on it.
+    /// Locks an inode's spool, which is `None` if the file has no unpublished changes.
     pub(super) async fn spool(&self, number: u64) -> Result<OwnedMutexGuard<Option<Spool>>, Errno> {
         let spool = Arc::clone(&self.tree.lock().get(number)?.spool);
         Ok(spool.lock_owned().await)
     }
 
-    /// A spool for a file of `size` bytes.
     pub(super) fn new_spool(&self, size: u64) -> Result<Spool, Errno> {
         let failed = self.tree.lock().waiting().filter(|(.., inode)| inode.problem.is_some()).count();
         if failed >= MOST_FAILED { Err(Errno::ENOSPC) } else { Ok(Spool::new(&self.state, size)?) }
     }
 
-    /// Opens a file as the store has it now, for a thread; whether the pages that the kernel has of it are right.
+    /// Opens a file after revalidating it. Returns whether the kernel may keep its cached pages.
     ///
     /// # Errors
     /// As [`Drive::revalidate`].
@@ -73,10 +72,7 @@ impl Drive {
         Ok(!std::mem::take(&mut inode.has_refused))
     }
 
-    /// Bytes of an open file, as far as it has them.
-    ///
-    /// # Errors
-    /// `EIO`: nobody has them.
+    /// Reads up to the end of the file, from the spool and the stored version. Unavailable chunks give `EIO`.
     pub async fn read(
         &self,
         number: u64,
@@ -107,10 +103,6 @@ impl Drive {
         Ok(if let [one] = &pieces[..] { one.clone() } else { pieces.concat().into() })
     }
 
-    /// Writes to an open file.
-    ///
-    /// # Errors
-    /// `ENOSPC` and the like, of this disk.
     pub async fn write(&self, number: u64, offset: u64, bytes: &[u8]) -> Result<(), Errno> {
         let range = offset..offset.saturating_add(bytes.len() as u64);
         let note = |inode: &mut Inode| inode.note_written(range.clone());
@@ -121,7 +113,7 @@ impl Drive {
         written
     }
 
-    /// Keeps a file from being published until this range is written again or cut off.
+    /// Blocks publishing until this range is rewritten or truncated away.
     fn note_failed_write(&self, number: u64, range: Range<u64>, error: Errno) -> Result<(), Errno> {
         let mut tree = self.tree.lock();
         let inode = tree.get(number)?;
@@ -134,7 +126,7 @@ impl Drive {
     /// Copies bytes of a stored file to the same offset of a new one, without reading them. Returns how many.
     ///
     /// # Errors
-    /// `EOPNOTSUPP` for any other copy, which the kernel then makes by reading and writing. Or as [`Drive::write`].
+    /// `EOPNOTSUPP` for any other copy, which the kernel then makes by reading and writing.
     pub async fn copy(&self, from: u64, to: u64, offset: u64, length: u64) -> Result<u32, Errno> {
         // A delete or a move of the source waits for this lock, and then finds the copy.
         let ([path], _held) = self.hold(from).await.map_err(|_| Errno::EOPNOTSUPP)?;
@@ -233,8 +225,8 @@ impl Drive {
         }
     }
 
-    /// Changes size, permissions or time. Of a file that is open for writing that is published with what is written.
-    /// `by_name`: the thread that asks, unless it is known to have the file open.
+    /// Changes size, permissions or times. If the file is open for writing, the change is published together with its
+    /// writes. `by_name` is the calling thread, unless the request came with a file handle.
     ///
     /// # Errors
     /// As [`Drive::revalidate`] and [`Drive::flush`].
@@ -242,7 +234,7 @@ impl Drive {
         let writers = || self.tree.lock().get(number).map(|inode| inode.writers);
         match self.stat(number)?.kind {
             _ if number == STATUS => return Err(Errno::EPERM),
-            // The top has no marker of its own, and the store does not keep when something was read.
+            // These changes stay local: the mount's root has no marker of its own, and the store has no access times.
             _ if number == TOP || (change.size, change.mode, change.mtime) == (None, None, None) => {
                 change.apply(&mut self.tree.lock().get(number)?.stat)
             }
@@ -271,13 +263,13 @@ impl Drive {
         self.stat(number)
     }
 
-    /// Writes a link, or the marker of a folder, anew.
+    /// Rewrites a link or a folder's marker with changed attributes.
     async fn change_empty(&self, number: u64, change: Change) -> Result<(), Errno> {
         let ([path], _held) = self.hold(number).await?;
         self.rewrite_empty(number, &path, change).await
     }
 
-    /// The same for who holds its path.
+    /// Like [`Self::change_empty`], for a caller that has locked `path`.
     pub(super) async fn rewrite_empty(&self, number: u64, path: &str, change: Change) -> Result<(), Errno> {
         let (mut stat, base) = self.tree.lock().get(number).map(|inode| (inode.stat, inode.base.clone()))?;
         change.apply(&mut stat);

@@ -1,7 +1,7 @@
-//! What was written here, on its way into the store.
+//! Publishing: writing a file's local changes to the store.
 //!
-//! A file is published in one step, whatever was changed in it, and only in place of the version that was opened. Where somebody
-//! else has written it meanwhile, it is kept beside theirs. A file with a failed write is not published at all.
+//! All changes of a file are published atomically, and replace only the version that was opened. If another client has
+//! written the file meanwhile, ours becomes a conflict copy. A file with a failed write is never published.
 
 use std::ops::Range;
 use std::time::Instant;
@@ -21,13 +21,12 @@ use super::retry::{errno, is_outdated};
 use super::spool::Spool;
 use super::store::{Attempts, Content, Draft, Entry, OriginGone, StoreItem};
 
-/// Places that a node writes in one request.
+/// The maximum number of ranges that a node accepts in one write.
 const MOST_PLACES: usize = 1000;
 
-/// Bytes of a base that are fetched at a time.
+/// How many bytes of a base are fetched at a time.
 const FILLED: u64 = 4 << 20;
 
-/// When a file is published.
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub enum When {
     /// A program has asked for it.
@@ -45,7 +44,8 @@ impl Drive {
     /// Publishes all that was written to a file, for `close` or `fsync`. A file that was deleted while open is not published.
     ///
     /// # Errors
-    /// That of an earlier write that failed. Or what stopped it: then its spool is kept, and retried later.
+    /// The error of an earlier failed write, or that of the upload. After a failed upload the spool is persisted and
+    /// retried.
     pub async fn flush(&self, number: u64) -> Result<(), Errno> {
         {
             let mut tree = self.tree.lock();
@@ -68,9 +68,9 @@ impl Drive {
         }
     }
 
-    /// Publishes a file whose path the caller holds.
+    /// Publishes a file whose path the caller has locked.
     pub(super) async fn publish(&self, number: u64, when: When) -> Result<(), Errno> {
-        // No call holds two spools, so this comes first.
+        // This comes first, because no call may lock two spools at once.
         let detached = match self.path(number) {
             Ok(path) => self.detach_copies(&path).await,
             Err(_) => Ok(()),
@@ -97,7 +97,7 @@ impl Drive {
         }
         match sent {
             Ok(entry) => {
-                // Another machine may have changed it meanwhile.
+                // Another client may have changed the mode meanwhile.
                 let mode = Stat::of(&StoreItem::File(entry.clone())).mode;
                 self.tree
                     .lock()
@@ -136,7 +136,7 @@ impl Drive {
         Ok(())
     }
 
-    /// The path of a file, what it is based on, and what it is now.
+    /// A file's path, base version and current attributes.
     fn describe(&self, number: u64) -> Result<(String, Option<Entry>, Stat)> {
         let mut tree = self.tree.lock();
         let described = tree
@@ -157,10 +157,10 @@ impl Drive {
     /// zeros in their place, and its name says that it is incomplete.
     async fn step_aside(&self, number: u64, spool: &mut Spool) -> Result<bool> {
         let (path, base, _) = self.describe(number)?;
-        // The other client's version is seen here from now on, even if ours cannot be put together yet.
+        // From now on lookups find the other client's version, even if the conflict copy cannot be assembled yet.
         self.tree.lock().unlist(number, Some(path.clone()));
         let now = jiff::Timestamp::now().strftime("%Y-%m-%dT%H.%M.%SZ").to_string();
-        // Two machines may be in conflict with a third within one second.
+        // The random part is needed because two mounts may create conflict copies in the same second.
         let label = format!("{now} {:.4}", random_id());
         let mut beside = conflict_path(&path, &label, self.store.longest_path());
         let (unchanged, mut copy, mut lost) = (spool.unchanged(), None, Vec::new());
@@ -171,7 +171,7 @@ impl Drive {
         {
             match self.store.copy(&base, self.name(&beside)?).await {
                 Ok(entry) => copy = Some(entry),
-                // The key may not name chunks, or some are gone.
+                // The key may not copy by CID, or some chunks are gone.
                 Err(error) => lost = self.fill(spool, &base, unchanged, error.status() == Some(404)).await?,
             }
         }
@@ -202,7 +202,7 @@ impl Drive {
         }
         let (path, base, stat) = self.describe(number)?;
         if let Some(base) = &base {
-            // So much of the base is sent too that the places are not too many, the smallest gaps first.
+            // Fill the smallest gaps from the base, until the number of ranges is within the node's limit.
             let mut gaps = spool.changed().gaps();
             gaps.truncate((gaps.len() + 1).saturating_sub(MOST_PLACES));
             ensure!(self.fill(spool, base, gaps, false).await?.is_empty(), BaseCollected);
@@ -232,7 +232,8 @@ impl Drive {
         Ok(None)
     }
 
-    /// Fetches the bytes that a copy has in its origin, and returns the lost ranges. With none, it needs no origin any more.
+    /// Fetches a copy's unchanged bytes from its origin, and returns the lost ranges. If none is lost, the origin is
+    /// cleared.
     async fn fetch_origin(&self, spool: &mut Spool) -> Result<Vec<Range<u64>>> {
         let Some(origin) = spool.origin.clone() else { return Ok(Vec::new()) };
         let lost = self.fill(spool, &origin, spool.unchanged(), false).await?;
@@ -274,7 +275,7 @@ impl Drive {
     }
 }
 
-/// Ranges in pieces of `most` bytes at most.
+/// Splits ranges into pieces of at most `max_bytes`.
 fn cut(ranges: Vec<Range<u64>>, most: u64) -> impl Iterator<Item = Range<u64>> {
     ranges.into_iter().flat_map(move |Range { start, end }| {
         (start..end).step_by(most as usize).map(move |start| start..end.min(start + most))

@@ -9,21 +9,18 @@ use rangemap::RangeSet;
 pub struct Ranges(RangeSet<u64>);
 
 impl Ranges {
-    /// Adds these bytes.
     pub fn add(&mut self, range: Range<u64>) {
         if !range.is_empty() {
             self.0.insert(range);
         }
     }
 
-    /// Removes these bytes.
     pub fn remove(&mut self, range: Range<u64>) {
         if !range.is_empty() {
             self.0.remove(range);
         }
     }
 
-    /// Whether there are none.
     pub fn is_empty(&self) -> bool {
         self.0.is_empty()
     }
@@ -45,7 +42,6 @@ impl Ranges {
         parts
     }
 
-    /// All ranges, in order.
     pub fn iter(&self) -> impl Iterator<Item = Range<u64>> {
         self.0.iter().cloned()
     }

@@ -1,4 +1,4 @@
-//! Bytes of versions: from memory, from the cache on this disk, or from a node.
+//! Reads stored versions from memory, the disk cache or a node.
 //!
 //! Sequential reads get whole chunks, which are fetched ahead and checked against their CIDs. Random reads get just their
 //! bytes, which the node checks. Where an older node withholds a manifest, the file is read in unverified windows, with a
@@ -27,75 +27,73 @@ use super::cache::Cache;
 use super::retry::Retry;
 use super::store::Entry;
 
-/// Bytes that are kept in memory.
+/// The capacity of the memory cache.
 const IN_MEMORY: u64 = 192 << 20;
 
-/// Of files that do not fit there, so many chunks stay after they were read to their end. The kernel's reads may come late.
+/// For files larger than the memory cache: how many fully read chunks are kept, because the kernel's reads may arrive late.
 const MOST_PASSED: usize = 2;
 
-/// What a manifest node counts for there, and anything at least, in bytes.
+/// The minimum size charged for an entry of the memory cache, and the size charged for a manifest node.
 const LEAST: u64 = 64 << 10;
 
-/// A chunk up to this size, in bytes, is fetched whole whatever is read of it.
+/// A chunk up to this size is always fetched whole.
 const SMALL: u64 = 256 << 10;
 
-/// A reader that has read so many bytes in a row is expected to go on.
+/// Reads count as sequential after this many contiguous bytes.
 const RUN: u64 = 256 << 10;
 
-/// How far ahead of such a reader bytes are fetched at most; never further than eight times what was read.
+/// Read-ahead is eight times the contiguous bytes read so far, up to this limit.
 const AHEAD: u64 = 16 << 20;
 
-/// Bytes that are fetched at a time where the chunks are not known.
+/// The size of a fetch when the manifest is withheld.
 const WINDOW: u64 = 4 << 20;
 
-/// Chunks that are fetched at a time, and as many that are written to the cache; further ones are not cached.
+/// The limit on concurrent fetches, and on concurrent cache writes. Beyond the latter, chunks are not cached.
 const AT_ONCE: usize = 16;
 
 /// How many versions are remembered as collected.
 const MOST_COLLECTED: usize = 64;
 
-/// Files of which the extent that was read last is remembered, and as many suspect ones.
+/// The capacity of [`Reader::last_read`] and of [`Reader::suspect`].
 const MOST_FILES: usize = 64;
 
-/// How a file is read.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Pattern {
     Random,
     Sequential,
-    /// The same, and it is time to fetch so many bytes ahead.
+    /// Sequential, and this many bytes should be prefetched now.
     Ahead(u64),
 }
 
-/// The bytes that were last read in a row through one descriptor.
+/// The latest contiguous range read through one descriptor.
 #[derive(Default)]
 pub struct Run(Range<u64>);
 
 impl Run {
-    /// Notes a read.
+    /// Records a read and classifies it.
     pub fn follow(&mut self, offset: u64, length: u32) -> Pattern {
         let end = offset.saturating_add(length.into());
         self.0 = if offset == self.0.end { self.0.start..end } else { offset..end };
         match offset - self.0.start {
             ..RUN => Pattern::Random,
-            // Once a MiB.
+            // Prefetch once per MiB.
             run if offset >> 20 != end >> 20 => Pattern::Ahead(run.saturating_mul(8).min(AHEAD)),
             _ => Pattern::Sequential,
         }
     }
 }
 
-/// What is fetched as one.
+/// The unit of fetching and caching.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 enum Key {
     Chunk(ChunkId),
-    /// Of the file with this root, from this offset on.
+    /// A file's root and the window's offset.
     Window(ChunkId, u64),
 }
 
 /// A leaf or a window, and where it lies in its file.
 type Extent = (Key, Range<u64>);
 
-/// The bytes of a [`Key`].
 #[derive(Clone)]
 enum FetchedBytes {
     Chunk(Chunk),
@@ -115,7 +113,7 @@ impl FetchedBytes {
     }
 }
 
-/// What is in memory or on its way there; all its readers wait for the same request.
+/// A finished or running fetch. All readers of a key share one request.
 type SharedFetch = Shared<BoxFuture<'static, Result<FetchedBytes, Arc<anyhow::Error>>>>;
 
 /// A node has answered that the store does not have the bytes.
@@ -139,7 +137,7 @@ impl Memory {
         self.bytes -= self.held.remove(key).map_or(0, |(_, size)| size);
     }
 
-    /// Frees what a sequential reader has left behind. The next chunks then reuse its pages, and evict no other file.
+    /// Frees chunks that a sequential reader has finished. The next chunks then reuse their pages, and evict no other file.
     fn note_passed(&mut self, key: Key) {
         self.passed.retain(|earlier| *earlier != key);
         self.passed.push_back(key);
@@ -151,16 +149,16 @@ impl Memory {
     }
 }
 
-/// Reads for one mount.
 pub struct Reader {
     client: Client,
     cache: Cache,
     /// [`Route::Cid`] if the key may ask for chunks by their CIDs.
     route: Route,
     memory: Mutex<Memory>,
-    /// The entity tags of versions whose chunks are not waited for.
+    /// The ETags of garbage-collected versions, whose fetches are not retried.
     collected: Mutex<LruCache<String, ()>>,
-    /// By a file's root. The kernel reads a chunk in up to 32 pieces, and each would decode the manifest again.
+    /// The extent read last, by file root. The kernel reads a chunk in up to 32 pieces, which would each decode the
+    /// manifest.
     last_read: Mutex<LruCache<ChunkId, Extent>>,
     /// The roots of files of which a chunk arrived damaged. They are read only in whole chunks: the kernel repeats a failed
     /// read page by page, which would pass as random and unverified.
@@ -170,7 +168,6 @@ pub struct Reader {
 }
 
 impl Reader {
-    /// One with nothing in memory.
     pub fn new(client: Client, cache: Cache, names_chunks: bool) -> Self {
         let memory = Mutex::new(Memory::new());
         let (fetching, caching) = (Semaphore::new(AT_ONCE), Arc::new(Semaphore::new(AT_ONCE)));
@@ -181,27 +178,24 @@ impl Reader {
         Self { client, cache, route, memory, collected, last_read, suspect, fetching, caching }
     }
 
-    /// The store no longer has this version: a chunk of it that cannot be fetched at once will not come back.
+    /// Records that the store no longer has this version, so retrying its missing chunks is pointless.
     pub fn note_collected(&self, file: &FileEntry) {
         self.collected.lock().insert(file.etag.clone(), ());
     }
 
-    /// Waits until what is on its way into the cache is there.
+    /// Waits for the running cache writes.
     pub async fn finish_caching(&self) {
         let _all = self.caching.acquire_many(AT_ONCE as u32).await;
     }
 
-    /// A file is being opened: if it is small, it is fetched meanwhile.
+    /// Lets the fetch of a small file overlap with its `open`.
     pub fn expect(self: &Arc<Self>, file: &Entry) {
         if (1..=SMALL).contains(&file.size) {
             self.read_ahead(file, 0..file.size);
         }
     }
 
-    /// A range of a file's bytes, which lies within it.
-    ///
-    /// # Errors
-    /// Nobody has an intact copy of a chunk, or lets us read it.
+    /// Reads a range, which must lie within the file.
     pub async fn read(
         self: &Arc<Self>,
         file: &Entry,
@@ -238,7 +232,7 @@ impl Reader {
         Ok(pieces)
     }
 
-    /// Begins to fetch a range. What fails is left to whoever reads it.
+    /// Prefetches a range in the background. Errors are left for the actual read to report.
     fn read_ahead(self: &Arc<Self>, file: &Entry, range: Range<u64>) {
         let (reader, file) = (Arc::clone(self), Arc::clone(file));
         tokio::spawn(async move {
@@ -250,7 +244,7 @@ impl Reader {
         });
     }
 
-    /// What a range touches.
+    /// The leaves or windows that overlap a range.
     async fn extents(self: &Arc<Self>, file: &Entry, range: Range<u64>) -> Result<Vec<Extent>> {
         if range.is_empty() {
             return Ok(Vec::new());
@@ -316,7 +310,8 @@ impl Reader {
         let download = || self.download(file, key, place.clone());
         let is_collected = self.collected.lock().contains_key(&file.etag);
         let fetched = if is_collected { download().await } else { Retry::default().ask(download).await }?;
-        // A file that is too large would push all else out, and its own beginning before that is read again.
+        // Very large files bypass the disk cache: they would evict everything, including their own start before it is
+        // reread.
         if let FetchedBytes::Chunk(chunk) = &fetched
             && file.size <= self.cache.most / 2
             && let Ok(turn) = Arc::clone(&self.caching).try_acquire_owned()
@@ -330,8 +325,8 @@ impl Reader {
         Ok(fetched)
     }
 
-    /// A large leaf is requested by its file's name even if the key may name chunks. For a CID the node hashes the chunk,
-    /// which costs more than asking a majority for the name.
+    /// A large leaf is requested by file name even if the key may read by CID. For a CID the node hashes the chunk, which
+    /// costs more than a quorum read of the name.
     async fn download(&self, file: &FileEntry, key: Key, place: Range<u64>) -> Result<FetchedBytes> {
         let remote = Remote::listed(file);
         let source = |route| Source::by(route, &self.client, &remote);

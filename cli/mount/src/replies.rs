@@ -1,4 +1,4 @@
-//! Names as the kernel gives them, and results as it takes them.
+//! Conversions of FUSE arguments and replies.
 
 use std::ffi::OsStr;
 use std::time::Duration;
@@ -9,22 +9,19 @@ use kepler_local::paths::LONGEST_PART;
 use super::inode::FRESH;
 use super::tree::STATUS;
 
-/// How long the kernel relies on the name of the status. A lookup would wait for whoever is stuck in the same folder, just when
-/// somebody wants to know why.
+/// How long the kernel caches the status file's entry. A new lookup would queue behind a stuck call in the same folder, just
+/// when the user wants to know why it is stuck.
 const FOR_EVER: Duration = Duration::from_secs(365 * 86_400);
 
-/// Bytes of room where the nodes do not say: with none, file managers would not even try.
+/// The capacity reported if the nodes report none. With zero, file managers would not try to write.
 const PLENTY: u64 = 1 << 50;
 
-/// A name as the store takes it.
-///
-/// # Errors
-/// It is no UTF-8.
+/// Names in the store must be UTF-8.
 pub fn text(name: &OsStr) -> Result<String, Errno> {
     name.to_str().map(str::to_owned).ok_or(Errno::EILSEQ)
 }
 
-/// Answers with what something new or found is, and how long the kernel may rely on that.
+/// `found` includes how long the kernel may cache the entry.
 pub fn entry(reply: ReplyEntry, found: Result<(FileAttr, Duration), Errno>) {
     match found {
         Ok((found, fresh)) => {
@@ -34,7 +31,6 @@ pub fn entry(reply: ReplyEntry, found: Result<(FileAttr, Duration), Errno>) {
     }
 }
 
-/// Answers with what `stat` says.
 pub fn attributes(reply: ReplyAttr, found: Result<FileAttr, Errno>) {
     match found {
         Ok(found) => reply.attr(&FRESH, &found),
@@ -42,7 +38,6 @@ pub fn attributes(reply: ReplyAttr, found: Result<FileAttr, Errno>) {
     }
 }
 
-/// Answers with bytes.
 pub fn data(reply: ReplyData, read: Result<impl AsRef<[u8]>, Errno>) {
     match read {
         Ok(bytes) => reply.data(bytes.as_ref()),
@@ -50,7 +45,6 @@ pub fn data(reply: ReplyData, read: Result<impl AsRef<[u8]>, Errno>) {
     }
 }
 
-/// Answers whether something was done.
 pub fn done(reply: ReplyEmpty, done: Result<(), Errno>) {
     match done {
         Ok(()) => reply.ok(),
@@ -58,7 +52,7 @@ pub fn done(reply: ReplyEmpty, done: Result<(), Errno>) {
     }
 }
 
-/// Answers with the bytes that there is room for, and those that are free.
+/// Replies to `statfs` with the total and the free bytes.
 pub fn room(reply: ReplyStatfs, room: Option<(u64, u64)>) {
     let (all, free) = room.unwrap_or((PLENTY, PLENTY));
     reply.statfs(all / 4096, free / 4096, free / 4096, 1 << 40, 1 << 40, 4096, LONGEST_PART as u32, 4096);

@@ -1,7 +1,7 @@
-//! Waiting for nodes, and what their refusals are to a program.
+//! Retries, and the mapping of request errors to `errno`.
 //!
-//! A disk does not say that it cannot be reached. So whatever fails for that is asked again, of the next node if there are
-//! several, until [`PATIENCE`] is over or the system call has reached its [`deadline`].
+//! Programs do not expect a disk to be unreachable. So transient failures are retried, on the next node if there are
+//! several, until [`PATIENCE`] has passed or the system call has reached its [`deadline`].
 
 use std::time::{Duration, Instant};
 
@@ -12,32 +12,26 @@ pub use kepler_transfer::attempts::is_outdated;
 
 use super::deadline::{self, DeadlineError, PATIENCE};
 
-/// Between two attempts.
+/// The delay between attempts.
 const PAUSE: Duration = Duration::from_millis(250);
 
-/// The attempts at one question.
+/// The retry state of one request.
 #[derive(Default)]
 pub struct Retry {
     failing_since: Option<Instant>,
-    /// One of those that failed may have been done.
+    /// A failed attempt may have been applied.
     pub is_unsure: bool,
 }
 
 impl Retry {
-    /// Waits until it is time for the next attempt.
-    ///
-    /// # Errors
-    /// `error`, where waiting does not help against it, or has not.
+    /// Waits before the next attempt. Returns `error` if it is permanent or time has run out.
     pub async fn after(&mut self, error: Error) -> Result<()> {
         self.is_unsure |= effect(&error) != Effect::NotApplied;
         let passes = matches!(error.status(), Some(408 | 429 | 503)) || error.is_outage();
         if passes { self.pause(error).await } else { Err(error) }
     }
 
-    /// The same where the caller knows that waiting may help.
-    ///
-    /// # Errors
-    /// `error`, where it has not.
+    /// Like [`Self::after`], for an error that is known to be transient.
     pub async fn pause(&mut self, error: Error) -> Result<()> {
         if self.failing_since.get_or_insert_with(Instant::now).elapsed() < PATIENCE && !deadline::has_passed()
         {
@@ -50,10 +44,7 @@ impl Retry {
         Err(error)
     }
 
-    /// Asks until there is an answer.
-    ///
-    /// # Errors
-    /// As [`Retry::after`].
+    /// Repeats a request until it succeeds or [`Self::after`] gives up.
     pub async fn ask<T, F: Future<Output = Result<T>>>(&mut self, mut ask: impl FnMut() -> F) -> Result<T> {
         loop {
             match deadline::limit(Duration::ZERO, ask()).await {
@@ -67,7 +58,7 @@ impl Retry {
     }
 }
 
-/// What became of a request that failed, or whose system call ran out of time.
+/// Whether a failed or timed-out request was applied.
 pub fn effect(error: &Error) -> Effect {
     match error.downcast_ref() {
         Some(DeadlineError { was_sent: true }) => Effect::Unknown,
@@ -75,7 +66,6 @@ pub fn effect(error: &Error) -> Effect {
     }
 }
 
-/// What an error is to a program that works on files.
 pub fn errno(error: Error) -> Errno {
     match error.failure() {
         Some(Failure::Problem(problem)) => match (problem.status, problem.kind.as_str()) {

@@ -14,14 +14,14 @@ use kepler_local::paths::split;
 
 use super::inode::FRESH;
 
-/// Lookups in ascending order that make a scan, and that lie between two pages at least. Random order rarely has so many.
+/// The number of ascending lookups that triggers a prefetch, and the minimum between two. Random access rarely reaches it.
 const RUN: u16 = 8;
 
-/// Names in a page: twice as many as were looked up since the last one, within these bounds.
+/// Bounds on the page size, which is twice the number of lookups since the last page.
 const SMALLEST_PAGE: u16 = 32;
 const LARGEST_PAGE: u16 = 1000;
 
-/// Folders that are followed at a time. A folder counts once for each thread.
+/// The maximum number of tracked scans. Each pair of thread and folder is one.
 const MOST_FOLDERS: usize = 16;
 
 /// The entity tags of the files that a majority listed, by path.
@@ -31,14 +31,13 @@ pub struct Page {
     pub etags: HashMap<String, String>,
 }
 
-/// How a lookup is answered.
 #[derive(Debug, PartialEq, Eq)]
 pub enum Answer {
-    /// By the known version, which the kernel may trust for so long.
+    /// The known version is current, and the kernel may cache it for this long.
     Confirmed(Duration),
-    /// By the store.
+    /// Ask the store.
     Ask,
-    /// By the store, which is also asked for a page of so many following names.
+    /// Ask the store, and prefetch a page of this many following names.
     AskAhead(u16),
 }
 

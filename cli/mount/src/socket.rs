@@ -24,10 +24,7 @@ fn address(state: &File) -> String {
     format!("/proc/self/fd/{}/status.sock", state.as_raw_fd())
 }
 
-/// Opens the socket in the folder `state`, in place of that of an earlier mount.
-///
-/// # Errors
-/// The folder cannot hold one.
+/// Binds the socket in the folder `state`, replacing that of an earlier mount.
 pub fn listen(state: &Path) -> io::Result<UnixListener> {
     let state = File::open(state)?;
     let _ = fs::remove_file(address(&state));
@@ -47,9 +44,6 @@ pub async fn serve(listener: Option<UnixListener>, drive: &Drive) {
 }
 
 /// The status of the mount that uses the folder `state`; `None` if no mount listens there.
-///
-/// # Errors
-/// Its process does not answer.
 pub async fn ask(state: &Path) -> Result<Option<Status>> {
     let Ok(state) = File::open(state) else { return Ok(None) };
     let Ok(mut mount) = UnixStream::connect(address(&state)).await else { return Ok(None) };

@@ -1,12 +1,12 @@
-//! What was written to a file and is not in the store yet: a file on this disk, as sparse as it was written.
+//! Spools: sparse local files that hold the unpublished writes to a file.
 //!
-//! All other bytes are those of the *base*, the version that was opened. Invariant: each byte of the file is either among the
-//! changed ones, and in the spool, or that of the base: what is cut off and comes again counts as changed.
+//! Invariant: each byte of the file is either marked as changed and in the spool, or equal to that of the *base*, the
+//! version that was opened. A range that is truncated away and then extended again counts as changed.
 //!
-//! In a copy that `copy_file_range` has made, the *origin* takes the place of the base for those bytes.
+//! In a copy made by `copy_file_range`, the *origin* supplies the unchanged bytes instead of the base.
 //!
-//! A spool ends with its mount, unless it was *kept*: then a record beside it says what it was then. Of what is written later, a crash
-//! leaves some or none, as on a disk.
+//! A spool is deleted with its mount unless it was *persisted*, with a [`Record`] of its state at that time. A crash may
+//! lose later writes, as on a local disk.
 
 use std::fs::{self, File};
 use std::io;
@@ -25,7 +25,7 @@ use super::ranges::Ranges;
 use super::state;
 use super::store::{Attempts, Entry};
 
-/// The ending of a record.
+/// The file extension of a [`Record`].
 const RECORD: &str = "json";
 
 /// The name of [`Record::changed`] in the record of a copy. Version 0.3.0 would ignore the origin and publish wrong bytes, but
@@ -35,21 +35,21 @@ const CHANGED_IN_COPY: &str = "changed_in_copy";
 /// The changes of one file.
 pub struct Spool {
     path: PathBuf,
-    /// As long as the whole file.
+    /// Sparse, with the length of the whole file.
     file: File,
     size: u64,
     changed: Ranges,
     is_kept: bool,
     /// The version of another file that has its unchanged bytes, at the same offsets.
     pub origin: Option<Entry>,
-    /// What was tried to publish it.
+    /// The attempts to publish it so far.
     pub attempts: Attempts,
 }
 
 /// What another mount needs to publish a spool.
 #[derive(Serialize, Deserialize)]
 pub struct Record {
-    /// Below the top of the mount.
+    /// Relative to the mount's root.
     pub path: String,
     pub base: Option<FileEntry>,
     #[serde(default)]
@@ -64,17 +64,14 @@ pub struct Record {
     pub attempts: Attempts,
 }
 
-/// Where some bytes of a file are.
+/// A part of a read: bytes from the spool, or a range to read from the base or origin.
 pub enum Part {
     Here(Bytes),
     InBase(Range<u64>),
 }
 
 impl Spool {
-    /// One in `folder` for a file of `size` bytes, none of which is changed yet.
-    ///
-    /// # Errors
-    /// Whatever the disk says; so it is with all that follows.
+    /// Creates a spool without changes in `folder`, for a file of `size` bytes.
     pub fn new(folder: &Path, size: u64) -> io::Result<Self> {
         let path = folder.join(random_id());
         let file = File::create_new(&path)?;
@@ -95,7 +92,7 @@ impl Spool {
         Ok(spool)
     }
 
-    /// Those that were kept in a folder.
+    /// Loads the persisted spools in a folder.
     pub fn kept(folder: &Path) -> Result<Vec<(Self, Record)>> {
         let mut kept = Vec::new();
         for path in spools(folder)? {
@@ -115,13 +112,13 @@ impl Spool {
         Ok(kept)
     }
 
-    /// Removes those that a mount has left in a folder and not kept, as it was killed while programs wrote them.
+    /// Removes the spools without a record, which a mount leaves if it is killed while programs are writing.
     pub fn clear(folder: &Path) -> io::Result<()> {
         let mut left = spools(folder)?.into_iter().filter(|path| !path.with_extension(RECORD).exists());
         left.try_for_each(fs::remove_file)
     }
 
-    /// Has it outlive this process, and a power cut.
+    /// Syncs the spool and writes its record, so that it survives this process and a power cut.
     pub fn keep(&mut self, record: &Record) -> io::Result<()> {
         self.file.sync_all()?;
         let mut json = serde_json::to_value(record)?;
@@ -136,7 +133,7 @@ impl Spool {
         Ok(())
     }
 
-    /// Undoes [`Spool::keep`]: bytes that its record names are cut off, or it is not needed any more.
+    /// Undoes [`Spool::keep`], when the spool is no longer needed or a truncation would invalidate its record.
     pub fn unkeep(&mut self) -> io::Result<()> {
         if self.is_kept {
             state::remove(&self.path.with_extension(RECORD))?;
@@ -145,7 +142,7 @@ impl Spool {
         Ok(())
     }
 
-    /// Makes its file an ordinary one at `to`, durably. No mount publishes it afterwards.
+    /// Durably renames the spool to an ordinary file, which no mount will publish.
     pub fn move_to(&mut self, to: &Path) -> io::Result<()> {
         self.file.sync_all()?;
         fs::rename(&self.path, to)?;
@@ -153,36 +150,33 @@ impl Spool {
         self.unkeep()
     }
 
-    /// Takes zeros for unchanged bytes that the base can no longer supply.
+    /// Substitutes zeros for unchanged bytes that the base can no longer supply.
     pub fn replace_by_zeros(&mut self, range: Range<u64>) {
         self.changed.add(range);
     }
 
-    /// Where it lies.
     pub fn path(&self) -> &Path {
         &self.path
     }
 
-    /// Bytes of the whole file.
+    /// The size of the whole file.
     pub const fn size(&self) -> u64 {
         self.size
     }
 
-    /// Which of them are here.
     pub const fn changed(&self) -> &Ranges {
         &self.changed
     }
 
-    /// Which are not.
     pub fn unchanged(&self) -> Vec<Range<u64>> {
         let parts = self.changed.split(0..self.size).into_iter();
         parts.filter_map(|(range, is_here)| (!is_here).then_some(range)).collect()
     }
 
-    /// Writes bytes; what lies between the end of the file and them has zeros.
+    /// A write beyond the end fills the gap with zeros.
     pub fn write(&mut self, at: u64, bytes: &[u8]) -> io::Result<()> {
         if let Err(error) = self.file.write_all_at(bytes, at) {
-            // What was written of it is no part of a longer file later.
+            // Drop any partial write beyond the end, or it would reappear when the file grows.
             self.file.set_len(self.size)?;
             return Err(error);
         }
@@ -207,7 +201,7 @@ impl Spool {
         Ok(())
     }
 
-    /// Cuts the file, or makes it longer by zeros.
+    /// Truncates the file, or extends it with zeros.
     pub fn resize(&mut self, size: u64) -> io::Result<()> {
         if size < self.size {
             self.unkeep()?;
@@ -222,7 +216,7 @@ impl Spool {
         Ok(())
     }
 
-    /// Where the bytes of a range within the file are.
+    /// Splits a range within the file into changed and unchanged parts, and reads the changed ones.
     pub fn parts(&self, range: Range<u64>) -> io::Result<Vec<Part>> {
         let part = |(range, is_here)| match is_here {
             true => read(&self.file, range).map(Part::Here),
@@ -235,22 +229,18 @@ impl Spool {
 impl Drop for Spool {
     fn drop(&mut self) {
         if !self.is_kept {
-            // Else the next mount clears it away.
+            // If this fails, the next mount removes the file.
             let _ = fs::remove_file(&self.path);
         }
     }
 }
 
-/// Bytes of a spool's file.
-///
-/// # Errors
-/// Whatever the disk says.
 pub fn read(file: &File, range: Range<u64>) -> io::Result<Bytes> {
     let mut bytes = vec![0; (range.end - range.start) as usize];
     file.read_exact_at(&mut bytes, range.start).map(|()| bytes.into())
 }
 
-/// Of the files of a mount's own only spools have no ending.
+/// In the state folder, only spools have no extension.
 fn spools(folder: &Path) -> io::Result<Vec<PathBuf>> {
     let mut paths = fs::read_dir(folder)?.map(|entry| Ok(entry?.path())).collect::<io::Result<Vec<_>>>()?;
     paths.retain(|path| path.extension().is_none());
@@ -263,7 +253,6 @@ pub mod tests {
 
     use super::*;
 
-    /// A stored file.
     pub fn entry(name: &str, size: u64) -> FileEntry {
         let json = serde_json::json!({
             "name": name,
@@ -276,7 +265,7 @@ pub mod tests {
         serde_json::from_value(json).expect("an entry")
     }
 
-    /// Against a file in memory, as `fsx` does it on the mount.
+    /// Compares with an in-memory model, as `fsx` does on the mount.
     #[test]
     fn whatever_is_written_and_cut_is_read_again() -> io::Result<()> {
         let place = tempfile::tempdir()?;

@@ -1,4 +1,4 @@
-//! What a mount keeps on this disk for the next one at the same place: writes that are not in the store yet, and strays.
+//! The state folder, in which a mount leaves unpublished writes and strays for the next mount at the same mount point.
 
 use std::fs::{self, File};
 use std::io::{self, ErrorKind};
@@ -14,7 +14,7 @@ use kepler_protocol::chunk::{ChunkId, Codec};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-/// How long the mount that was here before may take to end.
+/// How long to wait for the previous mount to exit.
 const PATIENCE: Duration = Duration::from_secs(20);
 
 /// The folder in `states` that belongs to the mount point `at`, an absolute path.
@@ -22,20 +22,14 @@ pub fn folder_of(states: &Path, at: &Path) -> PathBuf {
     states.join(format!("{:016x}", ChunkId::of(Codec::Raw, at.as_os_str().as_bytes()).key()))
 }
 
-/// Makes a folder that no other user can look into.
-///
-/// # Errors
-/// Whatever the disk says.
+/// Creates a folder that only its owner can access.
 pub fn make_private(folder: &Path) -> Result<()> {
     make_folder(folder)?;
     fs::set_permissions(folder, fs::Permissions::from_mode(0o700))
         .with_context(|| format!("restrict the permissions of {}", folder.display()))
 }
 
-/// Keeps other processes out of a folder until what is returned is dropped.
-///
-/// # Errors
-/// Another has it, and does not end.
+/// Locks a folder against other mounts until the returned file is dropped.
 pub async fn lock(folder: &Path) -> Result<File> {
     let file = File::open(folder).with_context(|| format!("open {}", folder.display()))?;
     let begun = Instant::now();
@@ -49,34 +43,22 @@ pub async fn lock(folder: &Path) -> Result<File> {
     Ok(file)
 }
 
-/// Writes a JSON document durably, whole or not at all.
-///
-/// # Errors
-/// Whatever the disk says.
+/// Writes a JSON document atomically and durably.
 pub fn save(path: &Path, value: &impl Serialize) -> io::Result<()> {
     replace(path, &path.with_extension("tmp"), Readers::Umask, &serde_json::to_vec(value)?)
 }
 
 /// Removes a file durably.
-///
-/// # Errors
-/// Whatever the disk says.
 pub fn remove(path: &Path) -> io::Result<()> {
     fs::remove_file(path).and_then(|()| sync_folder_of(path))
 }
 
 /// Makes the name of a file, or its removal, durable.
-///
-/// # Errors
-/// Those of the disk.
 pub fn sync_folder_of(path: &Path) -> io::Result<()> {
     path.parent().map_or(Ok(()), |folder| File::open(folder)?.sync_all())
 }
 
-/// What [`save`] wrote, if anything.
-///
-/// # Errors
-/// It cannot be read, or is damaged.
+/// Reads a document that [`save`] wrote; `None` if the file does not exist.
 pub fn load<T: DeserializeOwned>(path: &Path) -> Result<Option<T>> {
     match fs::read(path) {
         Err(error) if error.kind() == ErrorKind::NotFound => Ok(None),

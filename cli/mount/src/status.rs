@@ -5,22 +5,22 @@ use serde::{Deserialize, Serialize};
 /// The status of one mount.
 #[derive(Default, Serialize, Deserialize)]
 pub struct Status {
-    /// What the names in the mount begin with.
+    /// The prefix of all names in the mount.
     pub folder: String,
-    /// The addresses that it asks, with commas between them.
+    /// The node addresses, separated by commas.
     pub nodes: String,
-    /// What is not in the store yet.
+    /// Unpublished and unfinished files.
     pub waiting: Vec<PendingFile>,
 }
 
-/// A file of which something is not in the store.
+/// A file with unpublished changes.
 #[derive(Serialize, Deserialize)]
 pub struct PendingFile {
-    /// Below the top of the mount.
+    /// Relative to the mount's root.
     pub name: String,
-    /// Bytes of the whole file.
+    /// The size of the whole file.
     pub size: u64,
-    /// What stopped it; nothing while it is only being written.
+    /// Why publishing failed; `None` if the file is only being written.
     pub problem: Option<String>,
     /// Where it is on this disk, if it is unfinished and will not be published.
     #[serde(default, skip_serializing_if = "Option::is_none")]

@@ -28,27 +28,24 @@ pub use self::write::{Content, Draft, OriginGone};
 use super::deadline;
 use super::retry::{Retry, errno};
 
-/// The most bytes of a name.
 const LONGEST_NAME: usize = 1024;
 
-/// Names in one answer.
 const PAGE: u16 = 1000;
 
 /// Names that a lookup asks for: `a.c` and `a.h` lie between the file `a` and the folder `a/`.
 const NEIGHBOURS: u16 = 4;
 
-/// Where no node knew all names, they are not all asked again for so long.
+/// After every node returned a partial listing, the search for a complete one pauses for this long.
 const PARTIAL_FOR: Duration = Duration::from_secs(10);
 
 /// A version of a file, of a link, or of a folder's marker.
 pub type Entry = Arc<FileEntry>;
 
-/// What is at a path.
 #[derive(Clone)]
 pub enum StoreItem {
     /// A file or a link.
     File(Entry),
-    /// With its marker, unless it is there only by what is in it.
+    /// A folder with its marker; `None` if only its contents imply it.
     Folder(Option<Entry>),
 }
 
@@ -57,62 +54,49 @@ pub fn is_same(one: &FileEntry, other: &FileEntry) -> bool {
     one.cid == other.cid && one.attributes == other.attributes
 }
 
-/// Whether they differ at most in mode and time.
+/// Whether two versions have the same content and kind. Mode and time may differ.
 pub fn has_same_bytes(one: &FileEntry, other: &FileEntry) -> bool {
     one.cid == other.cid && FileMeta::of(&one.attributes).kind == FileMeta::of(&other.attributes).kind
 }
 
-/// One folder of a store. Every call waits for nodes as [`Retry`] does.
+/// The mounted folder in the store. Requests are retried by [`Retry`].
 pub struct Store {
-    /// Whom to ask.
     pub client: Client,
-    /// What names in the folder begin with.
+    /// The prefix of all names in the folder.
     pub top: String,
     strays: Strays,
     pub own_changes: OwnChanges,
-    /// No program writes what it has concluded from an old answer, so a node that is cut off may give one.
+    /// A read-only mount accepts stale listings from a partitioned node, because no write can be based on them.
     is_read_only: bool,
-    /// When no node knew all names last.
+    /// When every node last returned a partial listing.
     partial_at: Mutex<Option<Instant>>,
 }
 
 impl Store {
-    /// The folder `top`, with what earlier mounts have noted in the folder `state`.
-    ///
-    /// # Errors
-    /// That is damaged.
+    /// Loads the strays that earlier mounts recorded in the folder `state`.
     pub fn new(client: Client, top: String, state: &Path, is_read_only: bool) -> Result<Self> {
         let strays = Strays::load(state.join("strays.json"))?;
         let own_changes = OwnChanges::default();
         Ok(Self { client, top, strays, own_changes, is_read_only, partial_at: Mutex::default() })
     }
 
-    /// The most bytes of a path.
+    /// The maximum length of a path, in bytes.
     pub fn longest_path(&self) -> usize {
         LONGEST_NAME.saturating_sub(self.top.len())
     }
 
-    /// The name of a path.
-    ///
-    /// # Errors
-    /// There can be no such name.
+    /// The store's name for a path in the mount.
     pub fn name(&self, path: &str) -> Result<Name, Errno> {
         let why = if path.len() > self.longest_path() { Errno::ENAMETOOLONG } else { Errno::EINVAL };
         format!("{}{path}", self.top).parse().map_err(|_| why)
     }
 
-    /// The same of a folder.
-    ///
-    /// # Errors
-    /// There can be no such name.
+    /// The name of a folder's marker, which ends in a slash.
     pub fn folder(&self, path: &str) -> Result<Name, Errno> {
         self.name(&format!("{path}/"))
     }
 
-    /// What is at a path: a folder before a file of the same name. What was there `before` is asked for first.
-    ///
-    /// # Errors
-    /// There can be no such name, or nobody answers.
+    /// Looks up a path. A folder hides a file of the same name. As a shortcut, `before` is returned if it is still the head.
     pub async fn look(&self, path: &str, before: Option<&StoreItem>) -> Result<Option<StoreItem>, Errno> {
         let (file, folder) = (self.name(path)?, self.folder(path).ok());
         if let Some(StoreItem::File(entry) | StoreItem::Folder(Some(entry))) = before
@@ -135,7 +119,7 @@ impl Store {
 
     /// Whether a majority says that this is still the head of its name. It costs less than a listing, which asks all members.
     async fn is_head(&self, entry: &FileEntry) -> bool {
-        // The past does not change.
+        // A mount of a past time never changes.
         if self.client.as_of.is_some() {
             return true;
         }
@@ -148,10 +132,10 @@ impl Store {
         })
     }
 
-    /// What [`Store::is_head`] would confirm of up to `limit` names that follow `path` in its folder: entity tags by path.
-    /// `None` unless the first node that answers knows all names.
+    /// The ETags, by path, of up to `limit` files after `path` in its folder, as [`Store::is_head`] would confirm them.
+    /// `None` unless the first node that answers has a complete listing.
     pub async fn etags_after(&self, path: &str, limit: u16) -> Option<HashMap<String, String>> {
-        // The past is confirmed without a request.
+        // For a mount of a past time, `is_head` needs no request anyway.
         if self.client.as_of.is_some() {
             return None;
         }
@@ -166,9 +150,6 @@ impl Store {
     }
 
     /// Whether the store still has a version: as a live one, or in history.
-    ///
-    /// # Errors
-    /// No node answers.
     pub async fn has_version(&self, entry: &FileEntry) -> Result<bool> {
         let version = Some(entry.etag.trim_matches('"').to_owned());
         let request = GetFile { version, ..GetFile::new(entry.name.clone()) };
@@ -185,24 +166,18 @@ impl Store {
         Ok(head.and_then(|head| head.version).is_none_or(|version| version != entry.etag.trim_matches('"')))
     }
 
-    /// A page of what is in a folder, after `after`.
-    ///
-    /// # Errors
-    /// Nobody answers.
+    /// One page of a folder's listing.
     pub async fn list(&self, path: &str, after: Option<&str>) -> Result<Listing, Errno> {
         let prefix = if path.is_empty() { self.top.clone() } else { self.folder(path)?.to_string() };
         self.page(&prefix, Some("/"), after, PAGE).await.map_err(errno)
     }
 
     /// The head of a name, if there is one.
-    ///
-    /// # Errors
-    /// Nobody answers.
     pub async fn entry(&self, name: &Name) -> Result<Option<Entry>> {
         Ok(self.first(name).await?.filter(|entry| entry.name == *name))
     }
 
-    /// The first of the entries whose names begin so.
+    /// The first entry with this prefix.
     async fn first(&self, prefix: &Name) -> Result<Option<Entry>> {
         Ok(self.page(prefix.as_str(), None, None, 1).await?.files.into_iter().next().map(Arc::new))
     }
@@ -226,8 +201,8 @@ impl Store {
         Retry::default().ask(ask).await
     }
 
-    /// A listing by a node that knows all names; else by one that has a majority for the name `prefix`; else, on a mount
-    /// that is read-only, by any.
+    /// Prefers a node with a complete listing, then one that reaches a majority for the name `prefix`. A read-only mount
+    /// falls back to any node.
     async fn current<F>(&self, prefix: &str, list: impl Fn() -> F) -> Result<Listing>
     where
         F: Future<Output = Result<(Listing, bool)>>,
@@ -254,9 +229,9 @@ impl Store {
         Ok(page)
     }
 
-    /// Whether the node reads a name from a majority, by which it also learns what they know of it.
+    /// Whether the node can read a name from a majority. The read also brings the node up to date on that name.
     async fn has_majority(&self, name: &str) -> Result<bool> {
-        // The top of the store has no name: any other shows whether the node is cut off.
+        // The store's root has no name, but any name shows whether the node is partitioned.
         let name: Name = if name.is_empty() { "top" } else { name }.parse()?;
         Ok(match self.client.head(GetFile::new(name)).await {
             Ok(headers) => headers.get("kepler-consistency").is_some_and(|said| said == "majority"),
@@ -272,7 +247,7 @@ impl Store {
         }
     }
 
-    /// Deletes the strays among the versions of an entry's name; whether there were any.
+    /// Deletes the strays among a name's versions. Returns whether `head` may be outdated now.
     async fn delete_strays(&self, head: &FileEntry) -> Result<bool> {
         if self.is_read_only
             || head.conflicts == 0
@@ -288,7 +263,7 @@ impl Store {
                 left -= 1;
             }
         }
-        // Another task may have been quicker.
+        // Another task may have deleted them first.
         Ok(left != head.conflicts + 1 || left < versions.len())
     }
 
@@ -304,10 +279,7 @@ impl Store {
         }
     }
 
-    /// Deletes the strays that have surfaced under names that nobody here has looked at.
-    ///
-    /// # Errors
-    /// Nobody answers.
+    /// Looks up the names where strays are expected, so that they are deleted even if no program accesses them.
     pub async fn sweep(&self) -> Result<()> {
         for name in self.strays.awaited() {
             let head = self.entry(&name).await?;
@@ -319,8 +291,8 @@ impl Store {
         Ok(())
     }
 
-    /// Bytes that there is room for, and those that are free: on the nodes, or in the tightest quota around the top.
-    /// `None` where the nodes do not say.
+    /// The total and free bytes of the cluster or of a quota that covers the mount, whichever has the least free. `None` if
+    /// the nodes report neither.
     pub async fn room(&self) -> Option<(u64, u64)> {
         let (cluster, quotas) =
             tokio::join!(self.client.call(GetCluster).send(), self.client.call(ListQuotas).send());

@@ -1,7 +1,8 @@
-//! The inodes of a mount, by number and by path, for as long as the kernel remembers them or something of them waits.
+//! The inode table, indexed by number and by path. An inode stays while the kernel references it or it has unpublished
+//! changes.
 //!
-//! A file that another machine has written is another inode, as on a disk where it was saved by renaming. So the bytes of an
-//! inode change only through this kernel, whose page cache is therefore never wrong.
+//! A file that another client has rewritten gets a new inode, as if it had been saved by renaming. An inode's bytes thus
+//! change only through this kernel, so other clients cannot make its page cache stale.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::time::SystemTime;
@@ -14,20 +15,19 @@ use super::inode::{Inode, Stat};
 use super::numbers::Numbers;
 use super::store::{Entry, StoreItem, has_same_bytes};
 
-/// The number of the top.
+/// The inode number of the mount's root.
 pub const TOP: u64 = 1;
 
-/// That of the file which says what waits: see [`STATUS_NAME`].
+/// The inode number of [`STATUS_NAME`].
 pub const STATUS: u64 = 2;
 
-/// At the top, shown in no listing: `kepler mount --status` reads it.
+/// An unlisted file in the mount's root, which `kepler mount --status` reads.
 pub const STATUS_NAME: &str = ".kepler-mount";
 
-/// All inodes.
 pub struct Tree {
     inodes: HashMap<u64, Inode>,
     numbers: BTreeMap<String, u64>,
-    /// Those that have a spool.
+    /// The inodes that have a spool.
     dirty: BTreeSet<u64>,
     unused: Numbers,
     changes: u64,
@@ -35,7 +35,7 @@ pub struct Tree {
 }
 
 impl Tree {
-    /// Only the top.
+    /// A tree with only the root and the status file.
     pub fn new() -> Self {
         let (inodes, numbers, dirty) = Default::default();
         let times = FolderTimes::new(SystemTime::UNIX_EPOCH);
@@ -49,36 +49,31 @@ impl Tree {
         tree
     }
 
-    /// What has this number.
-    ///
-    /// # Errors
-    /// `ESTALE`: nothing has.
     pub fn get(&mut self, number: u64) -> Result<&mut Inode, Errno> {
         self.inodes.get_mut(&number).ok_or(Errno::ESTALE)
     }
 
-    /// The number of what is known at a path.
     pub fn number(&self, path: &str) -> Option<u64> {
         self.numbers.get(path).copied()
     }
 
-    /// What the store had at a path last, as far as that is known.
+    /// The last known state of a path in the store.
     pub fn found(&self, path: &str) -> Option<StoreItem> {
         self.inodes.get(self.numbers.get(path)?)?.found()
     }
 
-    /// The same without folders that have no marker.
+    /// The last known version at a path; `None` also for a folder without a marker.
     pub fn base(&self, path: &str) -> Option<Entry> {
         self.inodes.get(self.numbers.get(path)?)?.base.clone()
     }
 
-    /// Rises whenever a path is forgotten. While it stays, all that was done here is known by path, so that an older listing cannot
-    /// bring back what was before.
+    /// Incremented whenever a path leaves the tree. While it is unchanged, the tree reflects every local change, so an older
+    /// listing cannot resurrect a previous state.
     pub const fn changes(&self) -> u64 {
         self.changes
     }
 
-    /// A new inode, in place of what was known at its path.
+    /// Adds an inode, displacing any other at its path.
     pub fn insert(&mut self, path: &str, base: Option<Entry>, stat: Stat) -> u64 {
         self.displace(path);
         let number = self.unused.give(path, |number| self.inodes.contains_key(&number));
@@ -87,7 +82,7 @@ impl Tree {
         number
     }
 
-    /// The inode at a path, if it is what the store has there now. Otherwise it is displaced.
+    /// Updates and returns the inode at a path if it matches `found`, the store's current state. Otherwise displaces it.
     pub fn confirm(&mut self, path: &str, found: Option<&StoreItem>) -> Option<u64> {
         let number = self.number(path)?;
         let inode = self.inodes.get_mut(&number)?;
@@ -101,7 +96,7 @@ impl Tree {
                 inode.base = Some(now.clone());
             }
             (Some(StoreItem::Folder(known)), Some(found @ StoreItem::Folder(now))) => {
-                // When names in it were last changed here is not in its marker.
+                // Keep `stat` unless the marker changed, because the marker lacks the time of local changes in the folder.
                 if known.as_ref().map(|known| &known.attributes) != now.as_ref().map(|now| &now.attributes) {
                     inode.stat = Stat::of(found);
                     self.times.apply(path, now.as_ref(), &mut inode.stat);
@@ -116,7 +111,7 @@ impl Tree {
         Some(number)
     }
 
-    /// The inode of what the store has at a path now.
+    /// Returns the inode for the store's current item at a path, creating it if necessary.
     pub fn learn(&mut self, path: &str, found: &StoreItem) -> u64 {
         self.confirm(path, Some(found)).unwrap_or_else(|| {
             let mut stat = Stat::of(found);
@@ -136,7 +131,7 @@ impl Tree {
         &self.times
     }
 
-    /// Takes over those of the last mount, before any folder is looked up.
+    /// Restores the previous mount's folder times. Call it before any folder is looked up.
     pub fn set_folder_times(&mut self, times: FolderTimes) {
         self.times = times;
         if let Some(top) = self.inodes.get_mut(&TOP) {
@@ -144,10 +139,7 @@ impl Tree {
         }
     }
 
-    /// A name was added to a folder here, or removed from it.
-    ///
-    /// # Errors
-    /// As [`Tree::get`].
+    /// Updates a folder's times after this mount added or removed an entry.
     pub fn touch_folder(&mut self, number: u64) -> Result<(), Errno> {
         let folder = self.inodes.get_mut(&number).ok_or(Errno::ESTALE)?;
         let now = SystemTime::now();
@@ -157,7 +149,7 @@ impl Tree {
         Ok(())
     }
 
-    /// The same for the folder that contains `path`, which may have no inode.
+    /// Like [`Self::touch_folder`], for the parent of `path`, which may have no inode.
     pub fn touch_folder_of(&mut self, path: &str) {
         let (folder, _) = split(path);
         let is_touched = self.number(folder).is_some_and(|number| self.touch_folder(number).is_ok());
@@ -166,7 +158,7 @@ impl Tree {
         }
     }
 
-    /// A folder's marker was written here, with the time that it shows.
+    /// This mount wrote the folder's marker, which now carries the folder's time.
     pub fn note_marker_written(&mut self, path: &str) {
         self.times.forget(path);
     }
@@ -193,14 +185,15 @@ impl Tree {
         }
     }
 
-    /// Another machine has changed what is at a path. What is open goes on as it was, and keeps the path for its conflict copy.
+    /// Hides the inode at a path from lookups, as when another client has replaced it. Open handles keep working, and the
+    /// inode keeps its path to name a conflict copy.
     pub fn displace(&mut self, path: &str) -> Option<&mut Inode> {
         let inode = self.inodes.get_mut(&self.numbers.remove(path)?)?;
         self.changes += 1;
         Some(inode)
     }
 
-    /// What is at a path was deleted here. What is open goes on without one.
+    /// Records a local delete. Open handles keep the inode, which no longer has a path.
     pub fn remove(&mut self, path: &str) {
         self.times.forget(path);
         if let Some(inode) = self.displace(path) {
@@ -208,7 +201,7 @@ impl Tree {
         }
     }
 
-    /// One inode has another path from now on.
+    /// Moves one inode, without its descendants.
     pub fn relocate(&mut self, number: u64, to: &str) {
         self.displace(to);
         let Some(inode) = self.inodes.get_mut(&number) else { return };
@@ -217,7 +210,7 @@ impl Tree {
         self.numbers.insert(to.to_owned(), number);
     }
 
-    /// Something, with all that is in it, has another path from now on.
+    /// Moves an inode with its descendants.
     pub fn rename(&mut self, from: &str, to: &str) {
         self.remove(to);
         let below = self.numbers.range(format!("{from}/")..).take_while(|(path, _)| is_within(path, from));
@@ -227,7 +220,7 @@ impl Tree {
         moved.into_iter().for_each(|(number, path)| self.relocate(number, &path));
     }
 
-    /// The kernel has forgotten a number, as often as it was told.
+    /// Subtracts `times` from the lookup count. At zero the inode is dropped, unless it still has to be published.
     pub fn forget(&mut self, number: u64, times: u64) {
         let Some(inode) = self.inodes.get_mut(&number).filter(|_| number > STATUS) else { return };
         inode.lookups = inode.lookups.saturating_sub(times);
@@ -241,7 +234,7 @@ impl Tree {
         }
     }
 
-    /// An inode is no longer what is found at this path, if it was.
+    /// Removes `path` from the index if it refers to this inode.
     pub fn unlist(&mut self, number: u64, path: Option<String>) {
         if let Some(path) = path.filter(|path| self.number(path) == Some(number)) {
             self.numbers.remove(&path);
@@ -254,18 +247,17 @@ impl Tree {
         self.dirty.contains(&number)
     }
 
-    /// It has got one.
     pub fn mark_dirty(&mut self, number: u64) {
         self.dirty.insert(number);
     }
 
-    /// It has none any more.
+    /// Also drops the inode if the kernel no longer references it.
     pub fn mark_clean(&mut self, number: u64) {
         self.dirty.remove(&number);
         self.forget(number, 0);
     }
 
-    /// Those that have one and were not deleted, with their numbers and paths.
+    /// The dirty inodes that were not deleted, with their numbers and paths.
     pub fn waiting(&self) -> impl Iterator<Item = (u64, &str, &Inode)> {
         self.dirty.iter().filter_map(|number| {
             let inode = self.inodes.get(number)?;
@@ -282,7 +274,7 @@ impl Tree {
         self.dirty.iter().copied().filter(|number| self.inodes.get(number).is_some_and(is_copy)).collect()
     }
 
-    /// The files that wait at a path, or in it.
+    /// The unpublished files at or below a path.
     pub fn waiting_within(&self, path: &str) -> Vec<u64> {
         self.waiting().filter(|(_, own, _)| is_within(own, path)).map(|(number, ..)| number).collect()
     }
@@ -303,7 +295,7 @@ mod tests {
         let tree = &mut Tree::new();
         let plain = tell(tree, "plain");
         tree.forget(plain, 1);
-        // More than are remembered, each saved by renaming.
+        // A file that is saved by renaming does not have the number of its path.
         let saved = ["0", "1", "2", "3", "4"].map(|path| {
             let number = tell(tree, "new");
             tree.rename("new", path);
@@ -331,7 +323,7 @@ mod tests {
         assert!(tree.get(b).is_ok());
         tree.forget(b, 1);
         assert!(tree.get(b).is_err());
-        // Somebody else has replaced what is open.
+        // Another client replaces an open file.
         let old = tell(tree, "f");
         assert_eq!(tree.confirm("f", None), None);
         let new = tell(tree, "f");

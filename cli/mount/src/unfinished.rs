@@ -1,6 +1,6 @@
 //! Half-written files. They are never published, and kept as ordinary local files until the user deletes them.
 //!
-//! All that is known of one is in its file name, `ID.CAUSE.EXTENT.PATH`, because a full disk has no room for a record beside it.
+//! All metadata is in the file name, `ID.CAUSE.EXTENT.PATH`, because a full disk has no room for a separate record.
 
 use std::path::{Path, PathBuf};
 use std::{fs, io};
@@ -14,7 +14,7 @@ use super::status::PendingFile;
 /// Within a mount's state folder, where only spools have no extension.
 const FOLDER: &str = "unfinished.d";
 
-/// The most bytes of a path in a file name; a longer one loses its beginning.
+/// The maximum length of the path in a file name. A longer path is truncated at the front.
 const LONGEST_PATH: usize = 200;
 
 const ESCAPED: &AsciiSet = &CONTROLS.add(b'/').add(b'%');
@@ -45,15 +45,11 @@ impl Cause {
 pub struct UnfinishedFiles(PathBuf);
 
 impl UnfinishedFiles {
-    /// Those in the state folder of a mount.
     pub fn in_state(state: &Path) -> Self {
         Self(state.join(FOLDER))
     }
 
-    /// Creates their folder while the disk has room for it. With `discard` it is emptied.
-    ///
-    /// # Errors
-    /// A file cannot be discarded.
+    /// Creates the folder early, while the disk has room for it. With `discard` it is emptied.
     pub fn prepare(&self, discard: bool) -> io::Result<()> {
         if discard && self.0.exists() {
             fs::remove_dir_all(&self.0)?;
@@ -64,9 +60,6 @@ impl UnfinishedFiles {
     }
 
     /// Turns the spool of `path` into an unfinished file.
-    ///
-    /// # Errors
-    /// Those of the disk.
     pub fn add(&self, spool: &mut Spool, path: &str, cause: Cause) -> io::Result<()> {
         let extent = if spool.unchanged().is_empty() { WHOLE } else { CHANGES };
         let path = escape(path);
@@ -75,7 +68,8 @@ impl UnfinishedFiles {
         spool.move_to(&self.0.join(format!("{:.8}.{}.{extent}.{path}", random_id(), cause.label())))
     }
 
-    /// Deletes what failed writes left of `path`, which is being saved anew. On a disk that would replace the stump too.
+    /// Deletes what failed writes left of `path`, which is being saved again. A local disk would overwrite the partial file
+    /// too.
     pub fn replace(&self, path: &str) {
         let path = escape(path);
         for (file, name) in self.files() {
@@ -87,7 +81,7 @@ impl UnfinishedFiles {
         }
     }
 
-    /// All of them, by name.
+    /// Sorted by name.
     pub fn list(&self) -> Vec<PendingFile> {
         let describe = |(file, name): (PathBuf, String)| {
             let [cause, extent, path] = fields(&name)?;

@@ -1,4 +1,4 @@
-//! What could not be published: kept on this disk, listed, retried, and left to the next mount.
+//! Files that could not be published: they are persisted locally, listed, retried, and passed to the next mount.
 
 use std::io;
 use std::path::Path;
@@ -16,7 +16,6 @@ use super::status::{PendingFile, Status};
 use super::store::StoreItem;
 use super::unfinished::{Cause, UnfinishedFiles};
 
-/// Files that are tried again at a time.
 const AT_ONCE: usize = 8;
 
 impl PendingFile {
@@ -30,10 +29,7 @@ impl PendingFile {
     }
 }
 
-/// What a mount has left in the folder `state`.
-///
-/// # Errors
-/// It cannot be read.
+/// The unpublished and unfinished files that a mount has left in the folder `state`.
 pub fn left_in(state: &Path) -> Result<Vec<PendingFile>> {
     let mut kept = Spool::kept(state)?;
     kept.sort_by(|(_, one), (_, other)| one.path.cmp(&other.path));
@@ -43,7 +39,6 @@ pub fn left_in(state: &Path) -> Result<Vec<PendingFile>> {
 }
 
 impl Drive {
-    /// What waits to be published, and what stopped it.
     pub fn status(&self) -> Status {
         let mut waiting: Vec<_> =
             self.tree.lock().waiting().map(|(_, path, inode)| PendingFile::of(path, inode)).collect();
@@ -51,9 +46,9 @@ impl Drive {
         Status { folder: self.store.top.clone(), nodes: self.store.client.nodes.to_string(), waiting }
     }
 
-    /// Brings back the stored version of a file that was closed after a failed write, and keeps the stump as an unfinished file.
-    ///
-    /// A stump that hides no stored bytes stays in place, unpublished, so that its program can delete it as it would on a disk.
+    /// Restores the stored version of a file that was closed after a failed write, and saves the partial content as an
+    /// unfinished file. A partial file that hides no stored bytes stays in place, unpublished, so that its program can
+    /// delete it.
     pub(super) async fn withdraw_failed(&self, number: u64) {
         let has_failed = self.tree.lock().get(number).is_ok_and(|inode| inode.failed_write().is_some());
         if !has_failed {
@@ -78,12 +73,12 @@ impl Drive {
             inode.stat = base.map_or(inode.stat, |base| Stat::of(&StoreItem::File(base)));
             (inode.unwritten, inode.problem) = Default::default();
         }
-        // The kernel has the stump's size and pages, so the stored version becomes another inode.
+        // The kernel has cached the partial file's size and pages, so the stored version needs a new inode.
         tree.unlist(number, Some(path));
         tree.mark_clean(number);
     }
 
-    /// Notes why a spool is not published, and has it outlive this process.
+    /// Records why publishing failed, and persists the spool for the next mount.
     pub(super) fn keep(&self, number: u64, spool: &mut Spool, problem: &str) {
         let record = self.tree.lock().get(number).ok().and_then(|inode| {
             Some(Record {
@@ -112,10 +107,7 @@ impl Drive {
         }
     }
 
-    /// Takes over what the mount before has kept; with `discard` it is thrown away.
-    ///
-    /// # Errors
-    /// It cannot be read.
+    /// Recovers the spools that the previous mount persisted, or deletes them if `discard` is set.
     pub fn take_over(&self, discard: bool) -> Result<()> {
         Spool::clear(&self.state)?;
         self.unfinished.prepare(discard)?;
@@ -125,7 +117,7 @@ impl Drive {
                 spool.unkeep()?;
                 continue;
             }
-            // It may have grown after it was kept.
+            // The spool may have grown after its record was written.
             spool.resize(size)?;
             let mut stat = Stat { size, ..Stat::new(FileType::RegularFile, mode) };
             stat.mtime = Time::parse(&mtime).map_or(stat.mtime, Into::into);
@@ -141,7 +133,8 @@ impl Drive {
         Ok(())
     }
 
-    /// Retries what waits. A file that is open for writing is included only if `also_open`, and never while it is half-written.
+    /// Retries unpublished files. One that is open for writing is included only if `also_open`, and never while
+    /// half-written.
     pub async fn publish_waiting(&self, also_open: bool) {
         let numbers: Vec<u64> = {
             let tree = self.tree.lock();
@@ -163,7 +156,7 @@ impl Drive {
         for number in numbers {
             let Ok(mut slot) = self.spool(number).await else { continue };
             left.extend(slot.as_mut().and_then(|spool| self.keep_one(number, spool)));
-            // A program that still has it open could change it otherwise.
+            // Hold the lock for ever, so that a program that still has the file open cannot change it.
             std::mem::forget(slot);
         }
         left.extend(self.unfinished.list());

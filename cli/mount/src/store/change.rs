@@ -1,5 +1,5 @@
-//! Deletes and renames. Each names the version that it means, so that it can be repeated after a lost answer without
-//! hitting what another client has made since.
+//! Deletes and renames. Each is conditional on a version, so a retry after a lost response cannot affect a file that another
+//! client has written since.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -18,7 +18,7 @@ use super::{Entry, LONGEST_NAME, PAGE, Store, is_same};
 use crate::deadline;
 use crate::retry::{Retry, errno};
 
-/// How often other clients may write a name between a lookup and the change that depends on it.
+/// The maximum number of retries when another client writes a name between our lookup and our conditional change.
 const RACES: usize = 10;
 
 fn condition(head: Option<&Entry>) -> Condition {
@@ -26,10 +26,7 @@ fn condition(head: Option<&Entry>) -> Condition {
 }
 
 impl Store {
-    /// Deletes a file with its conflicts, or the marker of a folder; whether there was one. `known` saves a look at it.
-    ///
-    /// # Errors
-    /// The store refuses it, or nobody answers.
+    /// Deletes a file with its conflicts, or a folder's marker, and returns whether it existed. `known` saves a lookup.
     pub async fn delete(&self, name: &Name, known: Option<Entry>) -> Result<bool> {
         let deleting = self.own_changes.begin(ChangeKind::Delete, name);
         let (mut head, mut retry, mut races) = (known, Retry::default(), 0);
@@ -42,7 +39,7 @@ impl Store {
                 Err(error) if !is_outdated(&error) || races == RACES => return Err(error),
                 Err(_) => races += 1,
             }
-            // After an attempt that may have been done, another file is one that somebody has made since.
+            // If an attempt may have been applied, a different file here is another client's new one, and must stay.
             head = self.entry(name).await?.filter(|now| !retry.is_unsure || is_same(now, meant));
         }
         if head.is_some() {
@@ -52,7 +49,7 @@ impl Store {
         Ok(head.is_some() || retry.is_unsure)
     }
 
-    /// The head goes last: once the name is free, whatever is there is somebody else's.
+    /// Deletes the head last: once the name is free, any version under it belongs to another client.
     async fn delete_once(&self, name: &Name, head: &Entry) -> Result<()> {
         if head.conflicts > 0
             && let [first, conflicts @ ..] = &self.versions(name).await?[..]
@@ -66,10 +63,10 @@ impl Store {
         self.client.call(delete).condition(&condition(Some(head))).send().await
     }
 
-    /// Gives a file another name, and says what it is there. With `replace` false nothing that is there is replaced.
+    /// Renames a file and returns its new entry.
     ///
     /// # Errors
-    /// There is no such file, one is in the way, it has conflicts, or nobody answers.
+    /// The file is missing or has conflicts, or the target exists and `replace` is false.
     pub async fn rename(&self, from: &Name, to: &Name, replace: bool) -> Result<Entry> {
         let leaving = self.own_changes.begin(ChangeKind::Delete, from);
         let arriving = self.own_changes.begin(ChangeKind::Write, to);
@@ -83,7 +80,7 @@ impl Store {
                 break arrived.ok_or_else(|| anyhow!("it is unknown whether {from} was moved"))?;
             }
             let here = here.ok_or_else(|| Failure::NotFound(format!("no such file: {from}")))?;
-            // A node may have learnt of one half of an earlier attempt so far.
+            // The node may have seen only the new name from an earlier attempt, and not yet the tombstone.
             let is_ours = |there: &Entry| retry.is_unsure && is_same(there, &here);
             ensure!(replace || there.as_ref().is_none_or(is_ours), Failure::Exists(format!("{to} is there")));
             let request = CopyRequest {
@@ -115,10 +112,10 @@ impl Store {
         Ok(arrived)
     }
 
-    /// Refuses the move of a folder of which something would stay behind.
+    /// Refuses a folder move that would leave files behind.
     ///
     /// # Errors
-    /// `EBUSY`: a file has conflicts. `ENAMETOOLONG`: one would have no name there. Or nobody answers.
+    /// `EBUSY` if a file has conflicts, and `ENAMETOOLONG` if a new name would be too long.
     pub async fn check_movable(&self, from: &Name, to: &Name) -> Result<(), Errno> {
         let (longest, mut after) = (LONGEST_NAME + from.as_str().len() - to.as_str().len(), None);
         loop {
@@ -136,10 +133,7 @@ impl Store {
         }
     }
 
-    /// Moves a folder with all that is in it.
-    ///
-    /// # Errors
-    /// Something stayed where it was, or nobody answers.
+    /// Moves a folder with its contents. Fails if any file stays behind.
     pub async fn rename_folder(&self, from: Name, to: Name) -> Result<()> {
         let leaving = self.own_changes.begin(ChangeKind::Within, &from);
         let arriving = self.own_changes.begin(ChangeKind::Within, &to);
@@ -153,12 +147,12 @@ impl Store {
                 Ok(())
             };
             self.client.call_with(MoveFolder, &request).for_each(line).await?;
-            // Without its last line it is not finished: asked again, it goes on.
+            // Without the final line the move is incomplete. A retry resumes it.
             failed.ok_or_else(|| self.client.silent("it did not finish").into())
         };
         let mut retry = Retry::default();
         let failed = loop {
-            // It takes as long as the folder has names, so only the node's silence ends an attempt.
+            // The duration grows with the folder, so an attempt times out only if the node stops responding.
             let begun = Instant::now();
             let attempt: Result<_> = rename().await;
             deadline::extend(begun.elapsed());

@@ -1,4 +1,4 @@
-//! The names that this mount has just written or deleted, so that it does not take them for others' changes in the feed.
+//! This mount's recent writes and deletes, so that the feed's reports of them are not mistaken for other clients' changes.
 
 use std::collections::HashMap;
 use std::time::Instant;
@@ -7,10 +7,9 @@ use kepler_protocol::api::ChangedName;
 use kepler_protocol::name::Name;
 use parking_lot::Mutex;
 
-/// More pile up only while the feed cannot be read. A forgotten change moves a folder's time once more.
+/// Reached only while the feed cannot be read. Forgetting a change merely updates a folder's time once more.
 const MOST: usize = 100_000;
 
-/// What a request does to a name.
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ChangeKind {
     Write,
@@ -53,7 +52,7 @@ impl OwnChanges {
         has(kind, name) || name.match_indices('/').any(|(slash, _)| has(ChangeKind::Within, &name[..=slash]))
     }
 
-    /// The feed has reported all changes that ended before `time`.
+    /// Forgets the changes that ended before `time`, all of which the feed has reported.
     pub fn forget_before(&self, time: Instant) {
         self.0.lock().retain(|_, ended| ended.is_none_or(|ended| ended >= time));
     }

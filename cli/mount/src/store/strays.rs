@@ -1,5 +1,5 @@
-//! The [strays](kepler_transfer::strays) of a mount. It deletes one as soon as it meets it, since an old journal that comes
-//! back ruins a database.
+//! A mount's [strays](kepler_transfer::strays): unanswered writes that may surface later. They are deleted on sight, because
+//! an old journal that reappears corrupts a database.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::path::PathBuf;
@@ -15,14 +15,14 @@ use serde::{Deserialize, Serialize};
 
 use crate::state;
 
-/// How many of the latest writes are remembered. A node that dies leaves one for each write that was under way.
+/// The number of writes remembered. A node's crash adds one for each write in flight.
 const MOST: usize = 256;
 
-/// For so long the mount looks for a stray by itself; later it only knows one when it meets it.
+/// How long the mount polls for a stray. Afterwards it recognizes one only during a lookup or listing.
 const AWAITED: Duration = Duration::from_secs(30 * 86_400);
 
-/// A stray that is alone, and may have been there for longer than this, stays unless its file is known to have ended: somebody
-/// may have seen the conflict, and chosen it.
+/// A stray is kept if it is its name's only version and may have been visible for this long, because a user may have
+/// resolved the conflict in its favour. That does not apply if the file is known to be deleted or moved.
 const UNNOTICED: Duration = Duration::from_secs(120);
 
 #[derive(Serialize, Deserialize)]
@@ -30,7 +30,7 @@ struct Stray {
     name: Name,
     attempts: Vec<Attempt>,
     noted: SystemTime,
-    /// When it had not surfaced yet, as far as this mount has looked.
+    /// When this mount last saw that the stray had not surfaced.
     missed: SystemTime,
     /// The file was deleted or moved since.
     is_ended: bool,
@@ -43,15 +43,11 @@ pub struct Strays {
 }
 
 impl Strays {
-    /// Those that are written down in a file.
-    ///
-    /// # Errors
-    /// It is damaged.
     pub fn load(path: PathBuf) -> Result<Self> {
         Ok(Self { all: Mutex::new(state::load(&path)?.unwrap_or_default()), path })
     }
 
-    /// These attempts to write a name do not count; `is_ended`: nor does any other.
+    /// Records attempts to delete if they surface. `is_ended` means that none of the file's writes should remain.
     pub fn add(&self, name: &Name, attempts: Vec<Attempt>, is_ended: bool) {
         if attempts.is_empty() {
             return;
@@ -61,7 +57,7 @@ impl Strays {
         self.save(&all);
     }
 
-    /// Nothing of ours is to be under this name any more, nor in it if it is a folder.
+    /// Records that a file, or a folder with its contents, was deleted or moved, so its strays are always deleted.
     pub fn end(&self, name: &Name) {
         let is_meant =
             |other: &Name| other == name || name.is_folder() && other.as_str().starts_with(name.as_str());
@@ -74,7 +70,7 @@ impl Strays {
         }
     }
 
-    /// Notes what a look at a name has found, by the attributes of its head.
+    /// Records a lookup of `name`, given the attributes of its head.
     pub fn saw(&self, name: &Name, head: Option<&Attributes>) {
         let is_head = |attempt: &Attempt| head.is_some_and(|head| has_mark(head, &attempt.id));
         let mut all = self.all.lock();
@@ -84,18 +80,18 @@ impl Strays {
         }
     }
 
-    /// The names under which one is looked for.
+    /// The names to poll for strays.
     pub fn awaited(&self) -> BTreeSet<Name> {
         let is_awaited = |stray: &&Stray| stray.noted.elapsed().unwrap_or_default() < AWAITED;
         self.all.lock().iter().filter(is_awaited).map(|stray| stray.name.clone()).collect()
     }
 
-    /// Whether one may surface under this name.
+    /// Whether a stray may surface under this name.
     pub fn is_expected(&self, name: &Name) -> bool {
         self.all.lock().iter().any(|stray| stray.name == *name)
     }
 
-    /// Whether a version is to be deleted. `is_alone`: no other of its name lives.
+    /// Whether a version is a stray that should be deleted. `is_alone` means that it is the name's only live version.
     pub fn is_one(
         &self,
         name: &Name,
@@ -112,7 +108,7 @@ impl Strays {
     }
 
     fn save(&self, all: &VecDeque<Stray>) {
-        // This mount still knows them, and the write that they belong to has succeeded.
+        // Only a warning: the strays are still in memory, and must not fail a write that has succeeded.
         if let Err(error) = state::save(&self.path, all) {
             kepler_terminal::output::complain(&format!("kepler: write {}: {error}", self.path.display()));
         }

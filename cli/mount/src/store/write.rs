@@ -1,4 +1,4 @@
-//! Writes one version through the transfer engine, with the patience of a mount.
+//! Writes one version through the transfer engine, with a mount's retries and deadlines.
 //!
 //! Every attempt is marked, so that it can be told from another machine's write, and deleted if it surfaces late.
 
@@ -29,7 +29,7 @@ use crate::retry::{self, Retry};
 /// The lowest rate, in bytes per second, at which sending a body does not count as waiting.
 const SLOWEST: u64 = 32 << 10;
 
-/// The same for a copy that a node makes.
+/// The corresponding rate for a server-side copy.
 const SLOWEST_COPY: u64 = 16 << 20;
 
 /// The version of a [`Content::StartOf`] was moved, replaced or deleted.
@@ -42,7 +42,6 @@ pub struct Draft<'a> {
     pub name: Name,
     /// The head that it replaces, or `None` if there must be none.
     pub base: Option<Entry>,
-    /// Its length in bytes.
     pub size: u64,
     pub attributes: Attributes,
     pub content: Content<'a>,
@@ -50,21 +49,21 @@ pub struct Draft<'a> {
 
 /// Where the bytes of a [`Draft`] come from.
 pub enum Content<'a> {
-    /// It has none: an empty file, a link or a folder's marker.
+    /// An empty file, a link or a folder's marker.
     Empty,
     /// These ranges are in a local file, and the rest in the base.
     Changed(&'a Path, Vec<Range<u64>>),
-    /// The store has them under this root CID.
+    /// Stored content with this root CID.
     Stored(ChunkId),
-    /// They are the first bytes of this version, or all of them.
+    /// A prefix of this version, or all of it.
     StartOf(&'a FileEntry),
 }
 
 impl Store {
-    /// Writes a version, as often as it takes. A caller that drops this or tries again later keeps `attempts`.
+    /// Writes a version, with retries. A caller that cancels this or retries later must keep `attempts`.
     ///
     /// # Errors
-    /// One that [`is_outdated`] if another client has written the name; or the store refuses it, or no node answers.
+    /// The error satisfies [`is_outdated`] if another client has written the name.
     pub async fn write(&self, draft: Draft<'_>, attempts: &mut Attempts) -> Result<Entry> {
         let writing = self.own_changes.begin(ChangeKind::Write, &draft.name);
         let base = Base::Content(draft.base.as_ref().map(|base| Box::new(Remote::listed(base))));
@@ -96,7 +95,7 @@ impl Store {
         let draft = Draft { name: name.clone(), base, size: 0, attributes, content: Content::Empty };
         let written = self.write(draft, &mut attempts).await;
         if is_new {
-            // A program that is told that it has not got a lock file would never delete it.
+            // A failed create must not surface later: a program never deletes a lock file that it failed to create.
             self.abandon(&name, &mut attempts);
         }
         written
@@ -105,7 +104,7 @@ impl Store {
     /// Stores the content of a version under a new name.
     ///
     /// # Errors
-    /// No node answers, its chunks are gone, or this key may not name chunks.
+    /// The chunks are gone, or the key may not copy by CID.
     pub async fn copy(&self, from: &FileEntry, name: Name) -> Result<Entry> {
         let attributes = from.attributes.clone();
         let draft =
@@ -119,7 +118,7 @@ impl Store {
     }
 }
 
-/// The entry of a new version, without what a receipt does not tell.
+/// The entry of a new version, with defaults for the fields that a receipt lacks.
 pub(super) fn entry_of(Receipt { name, cid, size, created_at, version, .. }: Receipt) -> FileEntry {
     let etag = format!("\"{version}\"");
     FileEntry {
@@ -164,7 +163,7 @@ impl Writer<'_> {
             Change::Ranges { ranges: ranges.to_vec(), size },
         );
         if length == size && size >= LARGE {
-            // It goes in parts, and each has its own patience.
+            // This is a multipart upload, and each part has its own timeout.
             return upload.await;
         }
         deadline::limit(Duration::from_secs(length / SLOWEST), upload).await
@@ -188,7 +187,7 @@ impl Writer<'_> {
         }
     }
 
-    /// Names the origin and not its CID, which only a key for the whole store may do.
+    /// Copies by the origin's name, because copying by CID requires a key for the whole store.
     async fn compose(&self, write: &Write, origin: &FileEntry) -> Result<Receipt> {
         let Draft { name, size, .. } = self.draft;
         let piece = ComposePiece::Stored {
@@ -206,7 +205,7 @@ impl Writer<'_> {
         };
         let call = self.store.client.call_with(ComposeFile, &request).condition(&write.condition());
         match deadline::limit(Duration::from_secs(size / SLOWEST_COPY), call.send()).await {
-            // It would be taken for another client's write of the new name.
+            // A plain 404 would be mistaken for another client's change of the target.
             Err(error) if error.status() == Some(404) => Err(OriginGone.into()),
             receipt => receipt,
         }
