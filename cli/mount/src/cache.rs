@@ -16,14 +16,14 @@ const PAGE: u64 = 4096;
 /// A folder of chunks with LRU eviction, by modification time.
 pub struct Cache {
     folder: PathBuf,
-    pub most: u64,
+    pub capacity: u64,
     used: Mutex<u64>,
 }
 
 impl Cache {
-    pub fn new(folder: PathBuf, most: u64) -> Self {
-        let cache = Self { folder, most, used: Mutex::new(0) };
-        *cache.used.lock() = cache.make_room();
+    pub fn new(folder: PathBuf, capacity: u64) -> Self {
+        let cache = Self { folder, capacity, used: Mutex::new(0) };
+        *cache.used.lock() = cache.evict();
         cache
     }
 
@@ -51,8 +51,8 @@ impl Cache {
         }
         let mut used = self.used.lock();
         *used += (chunk.bytes().len() as u64).next_multiple_of(PAGE);
-        if *used > self.most {
-            *used = self.make_room();
+        if *used > self.capacity {
+            *used = self.evict();
         }
     }
 
@@ -61,7 +61,7 @@ impl Cache {
     }
 
     /// If the cache exceeds its capacity, evicts chunks until it is 90 % full. Returns the bytes in use.
-    fn make_room(&self) -> u64 {
+    fn evict(&self) -> u64 {
         let entries = fs::read_dir(&self.folder).into_iter().flatten().flatten();
         let files = entries.filter_map(|entry| {
             let found = entry.metadata().ok()?;
@@ -69,10 +69,10 @@ impl Cache {
         });
         let mut files: Vec<_> = files.collect();
         let mut used: u64 = files.iter().map(|(_, size, _)| size).sum();
-        if used > self.most {
+        if used > self.capacity {
             files.sort();
             for (_, size, path) in files {
-                if used > self.most / 10 * 9 && fs::remove_file(path).is_ok() {
+                if used > self.capacity / 10 * 9 && fs::remove_file(path).is_ok() {
                     used -= size;
                 }
             }
@@ -88,7 +88,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn it_stays_within_its_size_and_gives_nothing_that_is_damaged() -> std::io::Result<()> {
+    fn the_cache_stays_within_its_capacity_and_returns_no_corrupt_chunk() -> std::io::Result<()> {
         let place = tempfile::tempdir()?;
         let cache = Cache::new(place.path().to_owned(), 10 * PAGE);
         let chunks: Vec<Chunk> = (0..50).map(|byte| Chunk::new(Codec::Raw, vec![byte].into())).collect();

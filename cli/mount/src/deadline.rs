@@ -1,6 +1,6 @@
 //! How long one system call may wait for the cluster.
 //!
-//! A call fails once it has waited for [`PATIENCE`] and the cluster has answered no call of this mount in that time.
+//! A call fails once it has waited for [`CALL_TIMEOUT`] and the cluster has answered no call of this mount in that time.
 //!
 //! The kernel lets only one call at a time change a folder, and queues the others where the mount cannot see them. Their waits would
 //! add up. So calls that arrive right after one has timed out are taken to have been queued behind it, and fail with it.
@@ -14,7 +14,7 @@ use parking_lot::Mutex;
 use tokio::time::Instant;
 
 /// How long a call waits for an answer.
-pub const PATIENCE: Duration = Duration::from_secs(60);
+pub const CALL_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// How long the kernel may take to deliver the calls that were queued behind one that timed out.
 const DRAIN: Duration = Duration::from_secs(2);
@@ -25,7 +25,7 @@ tokio::task_local! {
 
 /// The deadline of a call has passed.
 #[derive(Debug, thiserror::Error)]
-#[error("no majority of the nodes answered within {} s", PATIENCE.as_secs())]
+#[error("no majority of the nodes answered within {} s", CALL_TIMEOUT.as_secs())]
 pub struct DeadlineError {
     /// A request was in flight, and may have been applied.
     pub was_sent: bool,
@@ -53,22 +53,22 @@ impl Deadlines {
     /// Runs a system call that has just arrived.
     pub fn call<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
         let was_queued = self.0.lock().timed_out.is_some_and(|at| at.elapsed() < DRAIN);
-        self.run(if was_queued { Duration::ZERO } else { PATIENCE }, !was_queued, work)
+        self.run(if was_queued { Duration::ZERO } else { CALL_TIMEOUT }, !was_queued, work)
     }
 
     /// Runs work that no program waits for. Its timeout fails no other call.
     pub fn background<F: Future>(&self, work: F) -> impl Future<Output = F::Output> + use<F> {
-        self.run(PATIENCE, false, work)
+        self.run(CALL_TIMEOUT, false, work)
     }
 
     fn run<F: Future>(
         &self,
-        patience: Duration,
+        timeout: Duration,
         blocks_others: bool,
         work: F,
     ) -> impl Future<Output = F::Output> + use<F> {
         CALL.scope(
-            Call { mount: self.clone(), ends: Cell::new(Instant::now() + patience), blocks_others },
+            Call { mount: self.clone(), ends: Cell::new(Instant::now() + timeout), blocks_others },
             work,
         )
     }
@@ -77,7 +77,7 @@ impl Deadlines {
 /// The deadline of the current call; `None` outside of one.
 fn current() -> Option<Instant> {
     let deadline = |call: &Call| {
-        let renewed = call.mount.0.lock().answered.map(|at| at + PATIENCE);
+        let renewed = call.mount.0.lock().answered.map(|at| at + CALL_TIMEOUT);
         renewed.into_iter().fold(call.ends.get(), Instant::max)
     };
     CALL.try_with(deadline).ok()
@@ -98,7 +98,7 @@ pub fn note_answer() {
 pub fn note_timeout() {
     let _ = CALL.try_with(|call| {
         let mut contact = call.mount.0.lock();
-        if call.blocks_others && contact.answered.is_none_or(|at| at.elapsed() >= PATIENCE) {
+        if call.blocks_others && contact.answered.is_none_or(|at| at.elapsed() >= CALL_TIMEOUT) {
             contact.timed_out = Some(Instant::now());
         }
     });
@@ -182,7 +182,7 @@ mod tests {
                 tokio::time::sleep(Duration::from_millis(1100)).await;
                 Ok(())
             };
-            limit(PATIENCE, sending).await
+            limit(CALL_TIMEOUT, sending).await
         };
         assert!(mount.run(Duration::from_secs(1), true, slow).await.is_ok());
     }

@@ -4,7 +4,7 @@ use std::fs;
 use std::time::Duration;
 
 /// `/proc` blocks while a process is in `execve`, which may itself be waiting for the `close` that is being answered.
-const PATIENCE: Duration = Duration::from_secs(1);
+const SCAN_TIMEOUT: Duration = Duration::from_secs(1);
 
 /// Whether a thread's process has the file with this inode number and mount-relative path open for writing. False if `/proc`
 /// cannot be read in time.
@@ -19,7 +19,7 @@ pub async fn is_open_for_writing(thread: u32, number: u64, path: String) -> bool
                 && info().is_ok_and(|info| writes_to(&info, number))
         })
     });
-    matches!(tokio::time::timeout(PATIENCE, scan).await, Ok(Ok(true)))
+    matches!(tokio::time::timeout(SCAN_TIMEOUT, scan).await, Ok(Ok(true)))
 }
 
 /// Reads an entry of `/proc/PID/fdinfo`. Before Linux 5.14 it has no inode number.

@@ -12,18 +12,18 @@ use kepler_local::paths::{LONGEST_PART, join};
 use parking_lot::Mutex;
 
 use super::deadline::Deadlines;
-use super::inode::{FRESH, Stat};
+use super::inode::{CACHE_TTL, Stat};
 use super::locks::{Access, PathGuard, PathLocks};
 use super::reader::Reader;
-use super::scans::{Answer, Page, Scans};
+use super::scans::{LookupAction, Page, Scans};
 use super::store::{Store, StoreItem};
 use super::tree::{STATUS, Tree};
 use super::unfinished::UnfinishedFiles;
 
 /// The I/O size that `stat` recommends. It is large because each write is a FUSE request.
-const BLOCK: u32 = 128 << 10;
+const IO_BLOCK_BYTES: u32 = 128 << 10;
 
-const MOST_SENT_BACK: usize = 1024;
+const MAX_STALE_RETRIES: usize = 1024;
 
 /// A mounted folder of the store.
 pub struct Drive {
@@ -37,7 +37,7 @@ pub struct Drive {
     pub(super) paths: PathLocks,
     /// Threads that got `ESTALE` and have not retried yet, with the path and the time of their last request. The path is
     /// `None` for a conflict copy, whose new name the kernel does not know.
-    sent_back: Mutex<LruCache<u32, (Option<String>, Instant)>>,
+    stale_retries: Mutex<LruCache<u32, (Option<String>, Instant)>>,
     scans: Mutex<Scans>,
     /// The uid and gid of all files.
     pub(super) owner: (u32, u32),
@@ -53,7 +53,7 @@ impl Drive {
             deadlines: Deadlines::default(),
             tree: Mutex::new(Tree::new()),
             paths: PathLocks::default(),
-            sent_back: Mutex::new(LruCache::new(MOST_SENT_BACK)),
+            stale_retries: Mutex::new(LruCache::new(MAX_STALE_RETRIES)),
             scans: Mutex::default(),
             owner,
         }
@@ -69,12 +69,12 @@ impl Drive {
     }
 
     /// Takes a shared lock on an inode's path, so that this mount cannot move or delete it.
-    pub(super) async fn hold(&self, number: u64) -> Result<([String; 1], PathGuard<'_>), Errno> {
+    pub(super) async fn lock_path(&self, number: u64) -> Result<([String; 1], PathGuard<'_>), Errno> {
         self.paths.lock(Access::Shared, || Ok([self.path(number)?])).await
     }
 
     /// Locks the path of `name` in the folder `parent`.
-    pub(super) async fn hold_child(
+    pub(super) async fn lock_child(
         &self,
         access: Access,
         parent: u64,
@@ -86,32 +86,34 @@ impl Drive {
     /// Looks up a name for a thread, and increments the inode's lookup count. Also returns the entry's cache timeout.
     pub async fn lookup(&self, parent: u64, name: &str, thread: u32) -> Result<(FileAttr, Duration), Errno> {
         // The retry ends if the lookup fails, so the thread's next `open` must be revalidated.
-        let on_its_way = self.take_sent_back(thread);
-        let ([path], _held) = self.hold_child(Access::Shared, parent, name).await?;
+        let retry = self.take_stale_retry(thread);
+        let ([path], _guard) = self.lock_child(Access::Shared, parent, name).await?;
         let missing = if name.len() > LONGEST_PART { Errno::ENAMETOOLONG } else { Errno::ENOENT };
         let mut ahead = None;
         // An `open` that is retried after `ESTALE` is not revalidated, so its lookup must ask the store.
-        if on_its_way.is_none() {
+        if retry.is_none() {
             let tree = &mut *self.tree.lock();
             match self.follow_scan(tree, thread, &path) {
-                Some((number, Answer::Confirmed(fresh))) => return Ok((self.tell(tree, number)?, fresh)),
-                Some((_, Answer::AskAhead(names))) => ahead = Some(names),
-                Some((_, Answer::Ask)) | None => {}
+                Some((number, LookupAction::Confirmed(ttl))) => {
+                    return Ok((self.add_lookup(tree, number)?, ttl));
+                }
+                Some((_, LookupAction::AskAhead(names))) => ahead = Some(names),
+                Some((_, LookupAction::Ask)) | None => {}
             }
         }
         // Prefetch first, so that the lookup's result does not age during a slow listing.
         if let Some(names) = ahead {
             self.look_ahead(thread, &path, names).await;
         }
-        let found = self.refresh(&path, |tree, number| self.tell(tree, number.ok_or(missing)?)).await?;
-        if let Some(from) = on_its_way {
-            self.sent_back.lock().insert(thread, (from, Instant::now()));
+        let found = self.refresh(&path, |tree, number| self.add_lookup(tree, number.ok_or(missing)?)).await?;
+        if let Some(from) = retry {
+            self.stale_retries.lock().insert(thread, (from, Instant::now()));
         }
-        Ok((found, FRESH))
+        Ok((found, CACHE_TTL))
     }
 
     /// Notes a lookup in the thread's scan of its folder, if the path is that of a known file without unpublished changes.
-    fn follow_scan(&self, tree: &Tree, thread: u32, path: &str) -> Option<(u64, Answer)> {
+    fn follow_scan(&self, tree: &Tree, thread: u32, path: &str) -> Option<(u64, LookupAction)> {
         let number = tree.number(path).filter(|number| !tree.is_dirty(*number))?;
         let StoreItem::File(known) = tree.found(path)? else { return None };
         Some((number, self.scans.lock().follow(thread, path, &known.etag, Instant::now())))
@@ -126,8 +128,12 @@ impl Drive {
         }
     }
 
-    fn take_sent_back(&self, thread: u32) -> Option<Option<String>> {
-        self.sent_back.lock().remove(&thread).filter(|(_, at)| at.elapsed() < FRESH).map(|(from, _)| from)
+    fn take_stale_retry(&self, thread: u32) -> Option<Option<String>> {
+        self.stale_retries
+            .lock()
+            .remove(&thread)
+            .filter(|(_, at)| at.elapsed() < CACHE_TTL)
+            .map(|(from, _)| from)
     }
 
     /// Refreshes a path from the store, unless it has unpublished changes, and passes its inode number to `then`.
@@ -154,7 +160,7 @@ impl Drive {
                 }
                 (known, tree.found(path))
             };
-            asked = Some((known, self.store.look(path, before.as_ref()).await?));
+            asked = Some((known, self.store.lookup(path, before.as_ref()).await?));
         }
     }
 
@@ -164,20 +170,23 @@ impl Drive {
     /// `ESTALE` if it is not. The kernel then repeats the lookup and retries only once, so that retry passes unchecked,
     /// however often other clients write.
     pub(super) async fn revalidate(&self, number: u64, thread: u32) -> Result<(), Errno> {
-        let has_come_back = self.take_sent_back(thread);
+        let retry = self.take_stale_retry(thread);
         // A file that was deleted here has no name to check: it can be reopened only through a descriptor.
-        let Ok(([path], _held)) = self.hold(number).await else { return Ok(()) };
-        if has_come_back.is_some_and(|from| from.is_none_or(|from| from == path)) {
+        let Ok(([path], _guard)) = self.lock_path(number).await else { return Ok(()) };
+        if retry.is_some_and(|from| from.is_none_or(|from| from == path)) {
             return Ok(());
         }
         let check = |tree: &mut Tree, now: Option<u64>| {
             // Drop the inode again if the kernel has no reference to it.
             now.inspect(|now| tree.forget(*now, 0));
-            let is_set_aside = tree.get(number)?.set_aside.is_some_and(|at| at.elapsed() <= 2 * FRESH);
-            if now == Some(number) && !is_set_aside {
+            let is_conflict_copy =
+                tree.get(number)?.conflict_copy_at.is_some_and(|at| at.elapsed() <= 2 * CACHE_TTL);
+            if now == Some(number) && !is_conflict_copy {
                 return Ok(());
             }
-            self.sent_back.lock().insert(thread, ((!is_set_aside).then(|| path.clone()), Instant::now()));
+            self.stale_retries
+                .lock()
+                .insert(thread, ((!is_conflict_copy).then(|| path.clone()), Instant::now()));
             Err(Errno::ESTALE)
         };
         self.refresh(&path, check).await
@@ -191,7 +200,7 @@ impl Drive {
     }
 
     /// Increments an inode's lookup count, and returns its attributes for the reply to the kernel.
-    pub(super) fn tell(&self, tree: &mut Tree, number: u64) -> Result<FileAttr, Errno> {
+    pub(super) fn add_lookup(&self, tree: &mut Tree, number: u64) -> Result<FileAttr, Errno> {
         let inode = tree.get(number)?;
         inode.lookups += 1;
         Ok(self.attributes(number, inode.stat))
@@ -217,7 +226,7 @@ impl Drive {
             uid: self.owner.0,
             gid: self.owner.1,
             rdev: 0,
-            blksize: BLOCK,
+            blksize: IO_BLOCK_BYTES,
             flags: 0,
         }
     }

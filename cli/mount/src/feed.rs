@@ -27,7 +27,7 @@ const PAUSE_AFTER_FAILURE: Duration = Duration::from_secs(5);
 const CATCH_UP_WITHIN: Duration = Duration::from_secs(2);
 
 /// A cursor is refused while its node restarts. After this time it is dropped, and all folders count as changed.
-const CURSOR_PATIENCE: Duration = Duration::from_secs(120);
+const CURSOR_TIMEOUT: Duration = Duration::from_secs(120);
 
 const SAVE_EVERY: Duration = Duration::from_secs(60);
 
@@ -55,7 +55,7 @@ impl FeedPosition {
     /// Records that a node refused the cursor. Returns whether it was dropped.
     fn note_refusal(&mut self, now: Instant) -> bool {
         let since = *self.refused_since.get_or_insert(now);
-        if self.is_confirmed && now.duration_since(since) < CURSOR_PATIENCE {
+        if self.is_confirmed && now.duration_since(since) < CURSOR_TIMEOUT {
             return false;
         }
         self.cursor.take().is_some()
@@ -208,7 +208,7 @@ mod tests {
         assert!(position.note_refusal(now));
         assert!(!position.advance("2".to_owned(), None), "changes were missed");
         assert!(!position.note_refusal(now));
-        assert!(position.note_refusal(now + CURSOR_PATIENCE));
+        assert!(position.note_refusal(now + CURSOR_TIMEOUT));
     }
 
     #[test]

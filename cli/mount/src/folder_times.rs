@@ -14,7 +14,7 @@ use super::inode::Stat;
 use super::store::Entry;
 
 /// With more folders, all count as changed, and the table starts again.
-const MOST_FOLDERS: usize = if cfg!(test) { 4 } else { 100_000 };
+const MAX_FOLDERS: usize = if cfg!(test) { 4 } else { 100_000 };
 
 /// The minimum increment of a folder's time, for a change that arrives late or from a node with a slow clock.
 pub const TICK: Duration = Duration::from_millis(1);
@@ -36,7 +36,7 @@ impl FolderTimes {
 
     /// Notes a change in a folder, and returns the folder's new time.
     pub fn note(&mut self, path: &str, at: SystemTime) -> SystemTime {
-        if self.changed.len() >= MOST_FOLDERS && !self.changed.contains_key(path) {
+        if self.changed.len() >= MAX_FOLDERS && !self.changed.contains_key(path) {
             let latest = self.changed.values().copied().fold(at, SystemTime::max);
             self.note_missed(latest + TICK);
         }
@@ -81,7 +81,7 @@ mod tests {
         SystemTime::UNIX_EPOCH + Duration::from_secs(number)
     }
 
-    fn shown(times: &FolderTimes, path: &str) -> SystemTime {
+    fn mtime_of(times: &FolderTimes, path: &str) -> SystemTime {
         let mut stat = Stat::of(&StoreItem::Folder(None));
         times.apply(path, None, &mut stat);
         stat.mtime
@@ -92,8 +92,8 @@ mod tests {
         let mut times = FolderTimes::new(second(1));
         times.note("a", second(9));
         times.note("a", second(5));
-        assert!(shown(&times, "a") > second(9));
-        assert_eq!(shown(&times, "b"), second(1));
+        assert!(mtime_of(&times, "a") > second(9));
+        assert_eq!(mtime_of(&times, "b"), second(1));
     }
 
     #[test]
@@ -102,7 +102,7 @@ mod tests {
         for number in 10..20 {
             times.note(&number.to_string(), second(number));
         }
-        assert!(times.changed.len() <= MOST_FOLDERS);
-        assert!((10..20).all(|number| shown(&times, &number.to_string()) >= second(number)));
+        assert!(times.changed.len() <= MAX_FOLDERS);
+        assert!((10..20).all(|number| mtime_of(&times, &number.to_string()) >= second(number)));
     }
 }

@@ -15,7 +15,7 @@ use super::spool::Spool;
 use super::store::{Entry, StoreItem};
 
 /// How long the kernel may cache entries and attributes. Other clients' changes become visible after this time.
-pub const FRESH: Duration = Duration::from_secs(1);
+pub const CACHE_TTL: Duration = Duration::from_secs(1);
 
 #[derive(Clone, Copy, Debug)]
 pub struct Stat {
@@ -85,9 +85,9 @@ pub struct Inode {
     /// The number of handles that are open for writing.
     pub writers: usize,
     /// When it became a conflict copy. The kernel knows it by its old name a little longer.
-    pub set_aside: Option<Instant>,
+    pub conflict_copy_at: Option<Instant>,
     /// A write has failed since the last `open`, and the kernel's page cache still has its bytes.
-    pub has_refused: bool,
+    pub has_stale_pages: bool,
     /// The ranges of failed writes that were neither rewritten nor truncated away. They block publishing.
     pub unwritten: Ranges,
     /// The error of the last failed write.
@@ -111,8 +111,8 @@ impl Inode {
             stat,
             lookups: 0,
             writers: 0,
-            set_aside: None,
-            has_refused: false,
+            conflict_copy_at: None,
+            has_stale_pages: false,
             unwritten: Ranges::default(),
             write_error: Errno::EIO,
             is_unflushed: false,

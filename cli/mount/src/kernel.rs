@@ -22,15 +22,15 @@ use tokio::runtime::Handle;
 
 use super::deadline;
 use super::drive::Drive;
-use super::inode::{FRESH, Stat};
+use super::inode::{CACHE_TTL, Stat};
 use super::listing::{FolderEntry, Listing};
-use super::opened::Change;
-use super::reader::Run;
-use super::replies::{self, text};
+use super::opened::StatChange;
+use super::reader::SequentialRun;
+use super::replies::{self, utf8_name};
 use super::tree::STATUS;
 
 /// The maximum size of a write request and of the kernel's read-ahead.
-const MOST: u32 = 1 << 20;
+const MAX_IO_BYTES: u32 = 1 << 20;
 
 enum OpenHandle {
     File {
@@ -38,7 +38,7 @@ enum OpenHandle {
         writer: Option<u32>,
         /// It was opened with `O_SYNC` or `O_DSYNC`.
         is_sync: bool,
-        run: Run,
+        run: SequentialRun,
     },
     Folder(Arc<tokio::sync::Mutex<Listing>>),
     /// The content of the status file when it was opened.
@@ -91,10 +91,10 @@ impl Kernel {
     }
 
     fn make(&self, parent: INodeNo, name: &OsStr, stat: Stat, target: Option<Vec<u8>>, reply: ReplyEntry) {
-        let name = text(name);
+        let name = utf8_name(name);
         self.run(|drive| async move {
             let made = async { drive.make(parent.0, &name?, stat, target.as_deref()).await };
-            replies::entry(reply, made.await.map(|made| (made, FRESH)));
+            replies::entry(reply, made.await.map(|made| (made, CACHE_TTL)));
         });
     }
 }
@@ -110,12 +110,16 @@ impl Filesystem for Kernel {
             .map_err(|_| io::Error::other("this kernel's FUSE is too old"))?;
         // The remaining settings are optional, so an older kernel may refuse them.
         let _ = config.add_capabilities(InitFlags::FUSE_PARALLEL_DIROPS);
-        let _ = (config.set_max_write(MOST), config.set_max_readahead(MOST), config.set_max_background(64));
+        let _ = (
+            config.set_max_write(MAX_IO_BYTES),
+            config.set_max_readahead(MAX_IO_BYTES),
+            config.set_max_background(64),
+        );
         Ok(())
     }
 
     fn lookup(&self, request: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEntry) {
-        let (name, thread) = (text(name), request.pid());
+        let (name, thread) = (utf8_name(name), request.pid());
         self.run(|drive| async move {
             replies::entry(reply, async { drive.lookup(parent.0, &name?, thread).await }.await)
         });
@@ -157,7 +161,7 @@ impl Filesystem for Kernel {
             TimeOrNow::Now => SystemTime::now(),
         };
         let (change, by_name) = (
-            Change { size, mode, mtime: mtime.map(when), atime: atime.map(when) },
+            StatChange { size, mode, mtime: mtime.map(when), atime: atime.map(when) },
             handle.is_none().then(|| request.pid()),
         );
         self.run(
@@ -213,14 +217,14 @@ impl Filesystem for Kernel {
     }
 
     fn unlink(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let name = text(name);
+        let name = utf8_name(name);
         self.run(|drive| async move {
             replies::done(reply, async { drive.delete(parent.0, &name?).await }.await)
         });
     }
 
     fn rmdir(&self, _: &Request, parent: INodeNo, name: &OsStr, reply: ReplyEmpty) {
-        let name = text(name);
+        let name = utf8_name(name);
         self.run(|drive| async move {
             replies::done(reply, async { drive.delete_folder(parent.0, &name?).await }.await)
         });
@@ -240,7 +244,7 @@ impl Filesystem for Kernel {
         if flags.intersects(!RenameFlags::RENAME_NOREPLACE) {
             return reply.error(Errno::EINVAL);
         }
-        let (from, to, replace) = (text(from), text(to), flags.is_empty());
+        let (from, to, replace) = (utf8_name(from), utf8_name(to), flags.is_empty());
         self.run(|drive| async move {
             let renamed = async { drive.rename((parent.0, &from?), (new_parent.0, &to?), replace).await };
             replies::done(reply, renamed.await);
@@ -264,10 +268,13 @@ impl Filesystem for Kernel {
         let is_sync = has_flag(flags.0, OFlags::SYNC);
         self.run(|drive| async move {
             match drive.open(number.0, thread, writes).await {
-                Ok(is_cache_right) => {
-                    how.set(FopenFlags::FOPEN_KEEP_CACHE, is_cache_right);
-                    let opened =
-                        OpenHandle::File { writer: writes.then_some(thread), is_sync, run: Run::default() };
+                Ok(is_cache_valid) => {
+                    how.set(FopenFlags::FOPEN_KEEP_CACHE, is_cache_valid);
+                    let opened = OpenHandle::File {
+                        writer: writes.then_some(thread),
+                        is_sync,
+                        run: SequentialRun::default(),
+                    };
                     reply.opened(handles.add(opened), how);
                 }
                 Err(error) => reply.error(error),
@@ -287,14 +294,15 @@ impl Filesystem for Kernel {
         _: Owner,
         reply: ReplyCreate,
     ) {
-        let (name, exclusive) = (text(name), has_flag(flags, OFlags::EXCL));
+        let (name, exclusive) = (utf8_name(name), has_flag(flags, OFlags::EXCL));
         let is_sync = has_flag(flags, OFlags::SYNC);
         let (writer, handles) = (Some(request.pid()), Arc::clone(&self.handles));
         self.run(|drive| async move {
             match async { drive.create(parent.0, &name?, mode, exclusive).await }.await {
                 Ok(new) => {
-                    let handle = handles.add(OpenHandle::File { writer, is_sync, run: Run::default() });
-                    reply.created(&FRESH, &new, Generation(0), handle, FopenFlags::empty());
+                    let handle =
+                        handles.add(OpenHandle::File { writer, is_sync, run: SequentialRun::default() });
+                    reply.created(&CACHE_TTL, &new, Generation(0), handle, FopenFlags::empty());
                 }
                 Err(error) => reply.error(error),
             }
@@ -437,8 +445,8 @@ impl Filesystem for Kernel {
             _ => return reply.error(Errno::EBADF),
         };
         self.run(|drive| async move {
-            let add = |FolderEntry { name, attributes, fresh, next }: FolderEntry<'_>| {
-                reply.add(attributes.ino, next, name, &fresh, &attributes, Generation(0))
+            let add = |FolderEntry { name, attributes, ttl, next }: FolderEntry<'_>| {
+                reply.add(attributes.ino, next, name, &ttl, &attributes, Generation(0))
             };
             match drive.list(number.0, &mut *listing.lock().await, offset, add).await {
                 Ok(()) => reply.ok(),
@@ -459,8 +467,8 @@ impl Filesystem for Kernel {
 
     fn statfs(&self, _: &Request, _: INodeNo, reply: ReplyStatfs) {
         self.run(|drive| async move {
-            let room = deadline::limit(Duration::ZERO, drive.store.room().map(Ok)).await;
-            replies::room(reply, room.ok().flatten());
+            let space = deadline::limit(Duration::ZERO, drive.store.space().map(Ok)).await;
+            replies::space(reply, space.ok().flatten());
         });
     }
 }

@@ -75,10 +75,10 @@ pub use self::tree::STATUS_NAME;
 pub use self::waiting::left_in;
 
 /// The interval for retrying unpublished files and looking for strays.
-const AGAIN: Duration = Duration::from_secs(5);
+const RETRY_INTERVAL: Duration = Duration::from_secs(5);
 
 /// The time limit for each step of shutdown, such as publishing the remaining files or finishing cache writes.
-const LAST: Duration = Duration::from_secs(10);
+const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
 /// How a folder is mounted.
 pub struct Options {
@@ -117,7 +117,7 @@ pub async fn serve(
     mounted: impl FnOnce(),
     stop: impl Future<Output = ()>,
 ) -> Result<Vec<PendingFile>> {
-    let _alone = state::lock(&options.state).await?;
+    let _state_lock = state::lock(&options.state).await?;
     let drive = Arc::new(open(client.clone(), &options).await?);
     // A mount of a past time has no changes to follow.
     let mut feed = client.as_of.is_none().then(|| Feed::resume(Arc::clone(&drive), client, &options));
@@ -127,63 +127,66 @@ pub async fn serve(
         feed.catch_up().await;
     }
     // Each file being written needs a descriptor for its spool. If the limit cannot be raised, programs may get `EMFILE`.
-    let most = getrlimit(Resource::Nofile).maximum;
-    let _ = setrlimit(Resource::Nofile, Rlimit { current: most, maximum: most });
+    let limit = getrlimit(Resource::Nofile).maximum;
+    let _ = setrlimit(Resource::Nofile, Rlimit { current: limit, maximum: limit });
     // Several threads, so that a request that hashes for a long time does not block the others.
     let runtime =
         tokio::runtime::Builder::new_multi_thread().enable_all().build().context("start threads")?;
     let ended = run(&drive, runtime.handle(), at, &options, feed.as_mut(), mounted, stop).await;
     if !options.read_only {
         let last = Arc::clone(&drive);
-        let _ =
-            tokio::time::timeout(LAST, runtime.spawn(async move { last.publish_waiting(true).await })).await;
+        let _ = tokio::time::timeout(
+            SHUTDOWN_TIMEOUT,
+            runtime.spawn(async move { last.publish_waiting(true).await }),
+        )
+        .await;
     }
     // Otherwise the next mount would mistake this one's last changes for those of other clients.
     if let Some(feed) = &mut feed {
         feed.catch_up().await;
     }
-    let _ = tokio::time::timeout(LAST, drive.reader.finish_caching()).await;
+    let _ = tokio::time::timeout(SHUTDOWN_TIMEOUT, drive.reader.finish_caching()).await;
     // Cancels the remaining uploads, which releases their spool locks.
     runtime.shutdown_background();
-    let left = drive.keep_all().await;
+    let left = drive.persist_all().await;
     ended.map(|()| left)
 }
 
 /// Builds the drive and recovers the previous mount's unpublished files.
 async fn open(client: Client, options: &Options) -> Result<Drive> {
     let Options { top, state, cache, .. } = options;
-    let names_chunks = may_name_chunks(&client, options).await?;
+    let reads_by_cid = may_read_by_cid(&client, options).await?;
     let client = client.with_watchdog()?;
-    let (noted, nodes) = (state.join("source.json"), client.nodes.to_string());
-    if let Some((folder, before)) = state::load::<(String, String)>(&noted)?
+    let (file, nodes) = (state.join("source.json"), client.nodes.to_string());
+    if let Some((folder, before)) = state::load::<(String, String)>(&file)?
         && (folder != *top
             || client.as_of.is_some()
             || before.split(", ").all(|url| nodes.split(", ").all(|ours| ours != url)))
     {
         ensure!(
-            options.discard || Spool::kept(state)?.is_empty(),
+            options.discard || Spool::load_persisted(state)?.is_empty(),
             "this mount point has pending files for /{folder} at {before}: mount that folder here \
              again as it is now, or add --discard"
         );
     }
     make_private(cache)?;
-    let reader = Reader::new(client.clone(), Cache::new(cache.clone(), options.cache_size), names_chunks);
+    let reader = Reader::new(client.clone(), Cache::new(cache.clone(), options.cache_size), reads_by_cid);
     let store = Store::new(client, top.clone(), state, options.read_only)?;
     let drive = Drive::new(store, reader, state.clone(), options.owner);
-    drive.take_over(options.discard)?;
-    state::save(&noted, &(top, nodes)).with_context(|| format!("write {}", noted.display()))?;
+    drive.recover_spools(options.discard)?;
+    state::save(&file, &(top, nodes)).with_context(|| format!("write {}", file.display()))?;
     Ok(drive)
 }
 
 /// Whether the key may request chunks by CID. An offline mount uses the result that the previous mount saved.
-async fn may_name_chunks(client: &Client, options: &Options) -> Result<bool> {
-    let noted = options.state.join("names-chunks.json");
+async fn may_read_by_cid(client: &Client, options: &Options) -> Result<bool> {
+    let file = options.state.join("names-chunks.json");
     if options.is_offline {
-        return Ok(state::load(&noted)?.unwrap_or(false));
+        return Ok(state::load(&file)?.unwrap_or(false));
     }
     let Me { id, grants, knows_cluster, .. } = client.call(GetMe).send().await?;
     let may = Caller { id, grants, knows_cluster }.may_all(Right::Read, "");
-    state::save(&noted, &may).with_context(|| format!("write {}", noted.display()))?;
+    state::save(&file, &may).with_context(|| format!("write {}", file.display()))?;
     Ok(may)
 }
 
@@ -225,7 +228,7 @@ async fn run(
     let device = tokio::fs::metadata(at.join(STATUS_NAME)).await.context("check the new mount")?.dev();
     mounted();
     if !options.read_only {
-        runtime.spawn(tend(Arc::clone(drive)));
+        runtime.spawn(retry_and_sweep(Arc::clone(drive)));
     }
     tokio::select! {
         ended = over => ended.context("the mount ended unexpectedly")?.context("serve the mount"),
@@ -244,18 +247,18 @@ async fn follow(feed: Option<&mut Feed>) {
 }
 
 /// Periodically retries unpublished files and deletes strays.
-async fn tend(drive: Arc<Drive>) {
+async fn retry_and_sweep(drive: Arc<Drive>) {
     loop {
         drive.publish_waiting(false).await;
         // After a failure the strays stay recorded for the next round.
         let _ = drive.deadlines.background(drive.store.sweep()).await;
-        tokio::time::sleep(AGAIN).await;
+        tokio::time::sleep(RETRY_INTERVAL).await;
     }
 }
 
 /// Unmounts `at` if it is still the mount with this device number. After a lazy unmount, it is whatever lay beneath.
 async fn unmount_own(at: &Path, device: u64) -> Result<()> {
-    match tokio::time::timeout(LAST, tokio::fs::metadata(at.join(STATUS_NAME))).await {
+    match tokio::time::timeout(SHUTDOWN_TIMEOUT, tokio::fs::metadata(at.join(STATUS_NAME))).await {
         Ok(Ok(status)) if status.dev() != device => Ok(()),
         Ok(Err(error)) if error.kind() == ErrorKind::NotFound => Ok(()),
         _ => unmount(at),

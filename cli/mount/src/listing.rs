@@ -7,9 +7,9 @@ use fuser::{Errno, FileAttr, FileType};
 use kepler_local::paths::{join, split};
 
 use super::drive::Drive;
-use super::inode::{FRESH, Stat};
+use super::inode::{CACHE_TTL, Stat};
 use super::store::StoreItem;
-use super::tree::{STATUS_NAME, TOP, Tree};
+use super::tree::{ROOT, STATUS_NAME, Tree};
 
 /// The read position of an open folder.
 #[derive(Default)]
@@ -32,7 +32,7 @@ pub struct FolderEntry<'a> {
     pub name: &'a str,
     pub attributes: FileAttr,
     /// How long the kernel may cache the entry.
-    pub fresh: Duration,
+    pub ttl: Duration,
     /// The offset of the next entry.
     pub next: u64,
 }
@@ -46,7 +46,7 @@ impl Drive {
         position: u64,
         mut is_full: impl FnMut(FolderEntry<'_>) -> bool,
     ) -> Result<(), Errno> {
-        let ([path], _held) = self.hold(number).await?;
+        let ([path], _guard) = self.lock_path(number).await?;
         if position == 0 || position < listing.position {
             *listing = Listing::default();
         }
@@ -61,19 +61,19 @@ impl Drive {
         }
         let tree = &mut *self.tree.lock();
         let asked = listing.asked.filter(|(_, changes)| *changes == tree.changes());
-        let fresh = asked.map_or(Duration::ZERO, |(at, _)| FRESH.saturating_sub(at.elapsed()));
+        let ttl = asked.map_or(Duration::ZERO, |(at, _)| CACHE_TTL.saturating_sub(at.elapsed()));
         for ((name, found), next) in listing.entries.iter().zip(position + 1..) {
             let is_dot = matches!(name.as_str(), "." | "..");
-            let known = if is_dot { None } else { inode_of(tree, &join(&path, name), found.as_ref(), fresh) };
-            let (attributes, fresh) = match known {
-                Some((number, fresh)) => (self.tell(tree, number)?, fresh),
+            let known = if is_dot { None } else { inode_of(tree, &join(&path, name), found.as_ref(), ttl) };
+            let (attributes, ttl) = match known {
+                Some((number, ttl)) => (self.add_lookup(tree, number)?, ttl),
                 // The kernel caches no entry that has the root's inode number, and looks the name up when it is used.
                 None => {
                     let stat = found.as_ref().map_or_else(|| Stat::new(FileType::RegularFile, 0), Stat::of);
-                    (self.attributes(if name == "." { number } else { TOP }, stat), Duration::ZERO)
+                    (self.attributes(if name == "." { number } else { ROOT }, stat), Duration::ZERO)
                 }
             };
-            if is_full(FolderEntry { name, attributes, fresh, next }) {
+            if is_full(FolderEntry { name, attributes, ttl, next }) {
                 let before = tree.changes();
                 known.inspect(|(number, _)| tree.forget(*number, 1));
                 // Dropping an inode that came from this page does not make the page stale.
@@ -128,26 +128,26 @@ impl Drive {
     }
 }
 
-/// The inode for a listed name, and how long the kernel may cache it. `fresh` is the page's remaining lifetime. A page may
+/// The inode for a listed name, and how long the kernel may cache it. `ttl` is the page's remaining lifetime. A page may
 /// be older than the tree, so it replaces no known version. It has no attributes for folders.
 fn inode_of(
     tree: &mut Tree,
     path: &str,
     found: Option<&StoreItem>,
-    fresh: Duration,
+    ttl: Duration,
 ) -> Option<(u64, Duration)> {
     let number = match (tree.number(path), found) {
         (Some(number), _) => number,
-        (None, Some(found)) if !fresh.is_zero() => tree.learn(path, found),
+        (None, Some(found)) if !ttl.is_zero() => tree.learn(path, found),
         (None, _) => return None,
     };
     match (found, tree.found(path)) {
         (Some(StoreItem::File(listed)), Some(StoreItem::File(known))) if *listed == known => {
-            Some((number, fresh))
+            Some((number, ttl))
         }
         (Some(StoreItem::Folder(_)), Some(StoreItem::Folder(_))) => Some((number, Duration::ZERO)),
         _ if tree.is_dirty(number) => Some((number, Duration::ZERO)),
-        (Some(StoreItem::Folder(_)), _) if !fresh.is_zero() => {
+        (Some(StoreItem::Folder(_)), _) if !ttl.is_zero() => {
             // A new folder hides this file. Drop the file, because a lookup of a known file does not check for a folder.
             tree.displace(path);
             None

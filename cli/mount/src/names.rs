@@ -8,11 +8,11 @@ use kepler_protocol::file_meta::{FileMeta, Kind};
 use super::drive::Drive;
 use super::inode::Stat;
 use super::locks::Access;
-use super::opened::Change;
-use super::publish::When;
+use super::opened::StatChange;
+use super::publish::PublishTrigger;
 use super::retry::errno;
 use super::store::{Entry, StoreItem};
-use super::tree::{STATUS_NAME, TOP};
+use super::tree::{ROOT, STATUS_NAME};
 
 impl Drive {
     /// Creates a file and opens it for writing. An `exclusive` create is published at once, so that other clients get
@@ -28,10 +28,10 @@ impl Drive {
         let made = if exclusive {
             self.make(parent, name, stat, None).await?
         } else {
-            let ([path], _held) = self.hold_child(Access::Exclusive, parent, name).await?;
+            let ([path], _guard) = self.lock_child(Access::Exclusive, parent, name).await?;
             self.store.name(&path)?;
             let spool = self.new_spool(0)?;
-            let made = self.enter(parent, &path, None, stat)?;
+            let made = self.add_inode(parent, &path, None, stat)?;
             *self.spool(made.ino.0).await? = Some(spool);
             self.tree.lock().mark_dirty(made.ino.0);
             made
@@ -51,7 +51,7 @@ impl Drive {
         mut stat: Stat,
         target: Option<&[u8]>,
     ) -> Result<FileAttr, Errno> {
-        let ([path], _held) = self.hold_child(Access::Exclusive, parent, name).await?;
+        let ([path], _guard) = self.lock_child(Access::Exclusive, parent, name).await?;
         let mut attributes = stat.attributes(None).map_err(errno)?;
         if let Some(target) = target {
             let link = FileMeta { kind: Kind::Link(target.to_vec()), ..FileMeta::default() };
@@ -61,14 +61,14 @@ impl Drive {
         let name =
             if stat.kind == FileType::Directory { self.store.folder(&path) } else { self.store.name(&path) }?;
         let written = self.store.write_empty(name, None, attributes).await.map_err(errno)?;
-        self.enter(parent, &path, Some(written), stat)
+        self.add_inode(parent, &path, Some(written), stat)
     }
 
-    fn enter(&self, parent: u64, path: &str, base: Option<Entry>, stat: Stat) -> Result<FileAttr, Errno> {
+    fn add_inode(&self, parent: u64, path: &str, base: Option<Entry>, stat: Stat) -> Result<FileAttr, Errno> {
         let tree = &mut *self.tree.lock();
         tree.touch_folder(parent)?;
         let number = tree.insert(path, base, stat);
-        self.tell(tree, number)
+        self.add_lookup(tree, number)
     }
 
     pub fn read_link(&self, number: u64) -> Result<Vec<u8>, Errno> {
@@ -78,8 +78,8 @@ impl Drive {
 
     /// Deletes a file. Open descriptors remain usable.
     pub async fn delete(&self, parent: u64, name: &str) -> Result<(), Errno> {
-        let ([path], _held) = self.hold_child(Access::Exclusive, parent, name).await?;
-        self.before_leaving(parent, &path).await?;
+        let ([path], _guard) = self.lock_child(Access::Exclusive, parent, name).await?;
+        self.prepare_removal(parent, &path).await?;
         self.detach_copies(&path).await.map_err(errno)?;
         let (number, base) = {
             let tree = self.tree.lock();
@@ -98,20 +98,20 @@ impl Drive {
     }
 
     pub async fn delete_folder(&self, parent: u64, name: &str) -> Result<(), Errno> {
-        let ([path], _held) = self.hold_child(Access::Exclusive, parent, name).await?;
-        self.before_leaving(parent, &path).await?;
+        let ([path], _guard) = self.lock_child(Access::Exclusive, parent, name).await?;
+        self.prepare_removal(parent, &path).await?;
         self.clear_folder(&path).await?;
         self.remove(parent, &path).await
     }
 
     /// Prepares to remove `path` from its folder. A folder without a marker gets one, or it would vanish with its last
     /// entry.
-    async fn before_leaving(&self, parent: u64, path: &str) -> Result<(), Errno> {
+    async fn prepare_removal(&self, parent: u64, path: &str) -> Result<(), Errno> {
         if path == STATUS_NAME {
             return Err(Errno::EPERM);
         }
-        if parent != TOP && self.tree.lock().get(parent)?.base.is_none() {
-            let change = Change { mtime: Some(std::time::SystemTime::now()), ..Change::default() };
+        if parent != ROOT && self.tree.lock().get(parent)?.base.is_none() {
+            let change = StatChange { mtime: Some(std::time::SystemTime::now()), ..StatChange::default() };
             // Errors are ignored: another client may have written the marker first, and a full store must still allow
             // deletes.
             let _ = self.rewrite_empty(parent, split(path).0, change).await;
@@ -127,7 +127,7 @@ impl Drive {
             && let Some(spool) = &mut *slot
         {
             self.store.abandon(&self.store.name(path)?, &mut spool.attempts);
-            spool.unkeep()?;
+            spool.unpersist()?;
         }
         let mut tree = self.tree.lock();
         tree.remove(path);
@@ -150,16 +150,16 @@ impl Drive {
     /// `old` and `new` are each a parent inode and a name. Without `replace`, an existing target gives `EEXIST`.
     pub async fn rename(&self, old: (u64, &str), new: (u64, &str), replace: bool) -> Result<(), Errno> {
         let both = || Ok([self.child(old.0, old.1)?, self.child(new.0, new.1)?]);
-        let ([from, to], _held) = self.paths.lock(Access::Exclusive, both).await?;
+        let ([from, to], _guard) = self.paths.lock(Access::Exclusive, both).await?;
         if to == STATUS_NAME {
             return Err(Errno::EPERM);
         }
-        self.before_leaving(old.0, &from).await?;
+        self.prepare_removal(old.0, &from).await?;
         let number = self.tree.lock().number(&from).ok_or(Errno::ESTALE)?;
         // Publish pending writes first, so that they move to the new name.
         let waiting = self.tree.lock().waiting_within(&from);
         for number in waiting {
-            self.publish(number, When::Now).await?;
+            self.publish(number, PublishTrigger::Now).await?;
         }
         // It may have become a conflict copy.
         let from = self.path(number)?;
@@ -185,7 +185,7 @@ impl Drive {
     async fn rename_folder(&self, from: &str, to: &str, replace: bool) -> Result<(), Errno> {
         let (old, new) = (self.store.folder(from)?, self.store.folder(to)?);
         self.store.check_movable(&old, &new).await?;
-        match self.store.look(to, None).await? {
+        match self.store.lookup(to, None).await? {
             Some(_) if !replace => return Err(Errno::EEXIST),
             Some(StoreItem::File(_)) => return Err(Errno::ENOTDIR),
             Some(StoreItem::Folder(_)) => self.clear_folder(to).await?,

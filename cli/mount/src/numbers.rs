@@ -9,12 +9,12 @@ use hashlink::LruCache;
 use kepler_protocol::chunk::{ChunkId, Codec};
 
 /// Beyond this, the oldest exception is dropped.
-const MOST: usize = if cfg!(test) { 4 } else { 100_000 };
+const MAX_EXCEPTIONS: usize = if cfg!(test) { 4 } else { 100_000 };
 
 /// Numbers derived from paths start here. Lower ones are allocated sequentially.
-const FIRST_OF_PATHS: u64 = 1 << 62;
+const FIRST_HASHED: u64 = 1 << 62;
 
-pub struct Numbers {
+pub struct InodeNumbers {
     /// The numbers of evicted inodes that were moved, or whose hashed number was taken.
     exceptions: LruCache<String, u64>,
     /// The numbers in `exceptions`, which no other inode may get.
@@ -22,15 +22,15 @@ pub struct Numbers {
     last: u64,
 }
 
-impl Numbers {
+impl InodeNumbers {
     /// Numbers up to `last` are never allocated.
     pub fn after(last: u64) -> Self {
         Self { exceptions: LruCache::new_unbounded(), reserved: HashSet::new(), last }
     }
 
     /// Returns a number for a new inode at `path`, avoiding those for which `is_used` holds.
-    pub fn give(&mut self, path: &str, is_used: impl Fn(u64) -> bool) -> u64 {
-        let number = self.take(path).unwrap_or_else(|| of_path(path));
+    pub fn allocate(&mut self, path: &str, is_used: impl Fn(u64) -> bool) -> u64 {
+        let number = self.take(path).unwrap_or_else(|| hashed_number(path));
         if !is_used(number) && !self.reserved.contains(&number) {
             return number;
         }
@@ -41,11 +41,11 @@ impl Numbers {
     /// Records the number of an evicted inode, so that its path gets the same one again.
     pub fn remember(&mut self, path: &str, number: u64) {
         self.take(path);
-        if number != of_path(path) {
+        if number != hashed_number(path) {
             self.exceptions.insert(path.to_owned(), number);
             self.reserved.insert(number);
         }
-        if self.exceptions.len() > MOST
+        if self.exceptions.len() > MAX_EXCEPTIONS
             && let Some((_, oldest)) = self.exceptions.remove_lru()
         {
             self.reserved.remove(&oldest);
@@ -57,6 +57,6 @@ impl Numbers {
     }
 }
 
-fn of_path(path: &str) -> u64 {
-    FIRST_OF_PATHS + ChunkId::of(Codec::Raw, path.as_bytes()).key() % FIRST_OF_PATHS
+fn hashed_number(path: &str) -> u64 {
+    FIRST_HASHED + ChunkId::of(Codec::Raw, path.as_bytes()).key() % FIRST_HASHED
 }

@@ -12,28 +12,28 @@ use tokio::sync::OwnedMutexGuard;
 use super::descriptors::is_open_for_writing;
 use super::drive::Drive;
 use super::inode::{Inode, Stat};
-use super::reader::Pattern;
+use super::reader::ReadPattern;
 use super::retry::{errno, is_outdated};
 use super::spool::{Part, Spool};
 use super::store::Entry;
-use super::tree::{STATUS, TOP, Tree};
+use super::tree::{ROOT, STATUS, Tree};
 
 /// While this many files have failed to publish, writes to further files fail with `ENOSPC`.
-const MOST_FAILED: usize = 256;
+const MAX_FAILED_FILES: usize = 256;
 
 /// The limit for one `copy_file_range`. Its reply has 32 bits, and programs continue after a short copy.
-const MOST_COPIED: u64 = 1 << 30;
+const MAX_COPY_BYTES: u64 = 1 << 30;
 
 /// The fields of a `setattr` request.
 #[derive(Clone, Copy, Default)]
-pub struct Change {
+pub struct StatChange {
     pub size: Option<u64>,
     pub mode: Option<u32>,
     pub mtime: Option<SystemTime>,
     pub atime: Option<SystemTime>,
 }
 
-impl Change {
+impl StatChange {
     fn apply(self, stat: &mut Stat) {
         if self.size.is_some() {
             stat.touch();
@@ -53,7 +53,7 @@ impl Drive {
 
     pub(super) fn new_spool(&self, size: u64) -> Result<Spool, Errno> {
         let failed = self.tree.lock().waiting().filter(|(.., inode)| inode.problem.is_some()).count();
-        if failed >= MOST_FAILED { Err(Errno::ENOSPC) } else { Ok(Spool::new(&self.state, size)?) }
+        if failed >= MAX_FAILED_FILES { Err(Errno::ENOSPC) } else { Ok(Spool::new(&self.state, size)?) }
     }
 
     /// Opens a file after revalidating it. Returns whether the kernel may keep its cached pages.
@@ -63,13 +63,13 @@ impl Drive {
     pub async fn open(&self, number: u64, thread: u32, writes: bool) -> Result<bool, Errno> {
         let base = self.tree.lock().get(number)?.base.clone();
         if let Some(base) = base.filter(|_| !writes) {
-            self.reader.expect(&base);
+            self.reader.prefetch_if_small(&base);
         }
         self.revalidate(number, thread).await?;
         let mut tree = self.tree.lock();
         let inode = tree.get(number)?;
         inode.writers += usize::from(writes);
-        Ok(!std::mem::take(&mut inode.has_refused))
+        Ok(!std::mem::take(&mut inode.has_stale_pages))
     }
 
     /// Reads up to the end of the file, from the spool and the stored version. Unavailable chunks give `EIO`.
@@ -78,7 +78,7 @@ impl Drive {
         number: u64,
         offset: u64,
         length: u32,
-        pattern: Pattern,
+        pattern: ReadPattern,
     ) -> Result<Bytes, Errno> {
         let (parts, base) = {
             let spool = self.spool(number).await?;
@@ -119,7 +119,7 @@ impl Drive {
         let inode = tree.get(number)?;
         inode.unwritten.add(range);
         inode.write_error = error;
-        inode.has_refused = true;
+        inode.has_stale_pages = true;
         Ok(())
     }
 
@@ -129,9 +129,9 @@ impl Drive {
     /// `EOPNOTSUPP` for any other copy, which the kernel then makes by reading and writing.
     pub async fn copy(&self, from: u64, to: u64, offset: u64, length: u64) -> Result<u32, Errno> {
         // A delete or a move of the source waits for this lock, and then finds the copy.
-        let ([path], _held) = self.hold(from).await.map_err(|_| Errno::EOPNOTSUPP)?;
+        let ([path], _guard) = self.lock_path(from).await.map_err(|_| Errno::EOPNOTSUPP)?;
         let origin = self.origin_at(&self.tree.lock(), from, &path).ok_or(Errno::EOPNOTSUPP)?;
-        let length = length.min(origin.size.saturating_sub(offset)).min(MOST_COPIED);
+        let length = length.min(origin.size.saturating_sub(offset)).min(MAX_COPY_BYTES);
         if length == 0 {
             return Ok(0);
         }
@@ -230,12 +230,17 @@ impl Drive {
     ///
     /// # Errors
     /// As [`Drive::revalidate`] and [`Drive::flush`].
-    pub async fn change(&self, number: u64, change: Change, by_name: Option<u32>) -> Result<FileAttr, Errno> {
+    pub async fn change(
+        &self,
+        number: u64,
+        change: StatChange,
+        by_name: Option<u32>,
+    ) -> Result<FileAttr, Errno> {
         let writers = || self.tree.lock().get(number).map(|inode| inode.writers);
         match self.stat(number)?.kind {
             _ if number == STATUS => return Err(Errno::EPERM),
             // These changes stay local: the mount's root has no marker of its own, and the store has no access times.
-            _ if number == TOP || (change.size, change.mode, change.mtime) == (None, None, None) => {
+            _ if number == ROOT || (change.size, change.mode, change.mtime) == (None, None, None) => {
                 change.apply(&mut self.tree.lock().get(number)?.stat)
             }
             FileType::RegularFile => {
@@ -264,13 +269,18 @@ impl Drive {
     }
 
     /// Rewrites a link or a folder's marker with changed attributes.
-    async fn change_empty(&self, number: u64, change: Change) -> Result<(), Errno> {
-        let ([path], _held) = self.hold(number).await?;
+    async fn change_empty(&self, number: u64, change: StatChange) -> Result<(), Errno> {
+        let ([path], _guard) = self.lock_path(number).await?;
         self.rewrite_empty(number, &path, change).await
     }
 
     /// Like [`Self::change_empty`], for a caller that has locked `path`.
-    pub(super) async fn rewrite_empty(&self, number: u64, path: &str, change: Change) -> Result<(), Errno> {
+    pub(super) async fn rewrite_empty(
+        &self,
+        number: u64,
+        path: &str,
+        change: StatChange,
+    ) -> Result<(), Errno> {
         let (mut stat, base) = self.tree.lock().get(number).map(|inode| (inode.stat, inode.base.clone()))?;
         change.apply(&mut stat);
         let name =

@@ -16,19 +16,19 @@ use kepler_transfer::attempts::random_id;
 use super::deadline;
 use super::drive::Drive;
 use super::inode::Stat;
-use super::reader::{MissingChunk, Pattern};
+use super::reader::{MissingChunk, ReadPattern};
 use super::retry::{errno, is_outdated};
 use super::spool::Spool;
 use super::store::{Attempts, Content, Draft, Entry, OriginGone, StoreItem};
 
 /// The maximum number of ranges that a node accepts in one write.
-const MOST_PLACES: usize = 1000;
+const MAX_RANGES: usize = 1000;
 
 /// How many bytes of a base are fetched at a time.
-const FILLED: u64 = 4 << 20;
+const FILL_BYTES: u64 = 4 << 20;
 
 #[derive(Clone, Copy, PartialEq, Eq)]
-pub enum When {
+pub enum PublishTrigger {
     /// A program has asked for it.
     Now,
     /// Unless a program is in the middle of writing it.
@@ -56,20 +56,20 @@ impl Drive {
                 return Ok(());
             }
         }
-        let Ok(_held) = self.hold(number).await else { return Ok(()) };
-        self.publish(number, When::Now).await
+        let Ok(_guard) = self.lock_path(number).await else { return Ok(()) };
+        self.publish(number, PublishTrigger::Now).await
     }
 
     /// Publishes a file that no program is waiting for. A failure is listed in the status.
     pub(super) async fn publish_finished(&self, number: u64) {
         let is_dirty = self.tree.lock().is_dirty(number);
-        if is_dirty && let Ok(_held) = self.hold(number).await {
-            let _ = self.deadlines.background(self.publish(number, When::Finished)).await;
+        if is_dirty && let Ok(_guard) = self.lock_path(number).await {
+            let _ = self.deadlines.background(self.publish(number, PublishTrigger::Finished)).await;
         }
     }
 
     /// Publishes a file whose path the caller has locked.
-    pub(super) async fn publish(&self, number: u64, when: When) -> Result<(), Errno> {
+    pub(super) async fn publish(&self, number: u64, when: PublishTrigger) -> Result<(), Errno> {
         // This comes first, because no call may lock two spools at once.
         let detached = match self.path(number) {
             Ok(path) => self.detach_copies(&path).await,
@@ -80,7 +80,7 @@ impl Drive {
         let (failed_write, is_being_written) =
             self.tree.lock().get(number).map(|inode| (inode.failed_write(), inode.is_being_written()))?;
         failed_write.map_or(Ok(()), Err)?;
-        if when == When::Finished && is_being_written {
+        if when == PublishTrigger::Finished && is_being_written {
             return Ok(());
         }
         let mut sent = match detached {
@@ -90,7 +90,7 @@ impl Drive {
         let mut is_whole = true;
         if sent.as_ref().is_err_and(|error| is_outdated(error) || error.is::<BaseCollected>()) {
             sent = async {
-                is_whole = self.step_aside(number, spool).await?;
+                is_whole = self.make_conflict_copy(number, spool).await?;
                 self.send(number, spool).await
             }
             .await;
@@ -103,13 +103,13 @@ impl Drive {
                     .lock()
                     .get(number)
                     .map(|inode| (inode.base, inode.problem, inode.stat.mode) = (Some(entry), None, mode))?;
-                spool.unkeep()?;
+                spool.unpersist()?;
                 *slot = None;
                 self.tree.lock().mark_clean(number);
                 if is_whole { Ok(()) } else { Err(Errno::EIO) }
             }
             Err(error) => {
-                self.keep(number, spool, &format!("{error:#}"));
+                self.persist(number, spool, &format!("{error:#}"));
                 Err(if is_outdated(&error) { Errno::EIO } else { errno(error) })
             }
         }
@@ -130,7 +130,7 @@ impl Drive {
             self.fetch_origin(spool).await.context("fetch the bytes of an unpublished copy")?;
             if let Some(problem) = problem {
                 // Its record still names the origin.
-                self.keep(number, spool, &problem);
+                self.persist(number, spool, &problem);
             }
         }
         Ok(())
@@ -155,21 +155,21 @@ impl Drive {
     ///
     /// If the version that was opened or copied is gone, the unchanged bytes that are not in the cache are lost. The copy then has
     /// zeros in their place, and its name says that it is incomplete.
-    async fn step_aside(&self, number: u64, spool: &mut Spool) -> Result<bool> {
+    async fn make_conflict_copy(&self, number: u64, spool: &mut Spool) -> Result<bool> {
         let (path, base, _) = self.describe(number)?;
         // From now on lookups find the other client's version, even if the conflict copy cannot be assembled yet.
         self.tree.lock().unlist(number, Some(path.clone()));
         let now = jiff::Timestamp::now().strftime("%Y-%m-%dT%H.%M.%SZ").to_string();
         // The random part is needed because two mounts may create conflict copies in the same second.
         let label = format!("{now} {:.4}", random_id());
-        let mut beside = conflict_path(&path, &label, self.store.longest_path());
+        let mut copy_path = conflict_path(&path, &label, self.store.longest_path());
         let (unchanged, mut copy, mut lost) = (spool.unchanged(), None, Vec::new());
         if spool.origin.is_some() {
             lost = self.fetch_origin(spool).await?;
         } else if let Some(base) = base
             && !unchanged.is_empty()
         {
-            match self.store.copy(&base, self.name(&beside)?).await {
+            match self.store.copy(&base, self.name(&copy_path)?).await {
                 Ok(entry) => copy = Some(entry),
                 // The key may not copy by CID, or some chunks are gone.
                 Err(error) => lost = self.fill(spool, &base, unchanged, error.status() == Some(404)).await?,
@@ -177,7 +177,7 @@ impl Drive {
         }
         let is_whole = lost.is_empty();
         if !is_whole {
-            beside = conflict_path(&path, &format!("{label} incomplete"), self.store.longest_path());
+            copy_path = conflict_path(&path, &format!("{label} incomplete"), self.store.longest_path());
             if spool.origin.take().is_some() {
                 // An unanswered attempt may have stored the whole copy, which must not be deleted as a stray.
                 spool.attempts = Attempts::default();
@@ -186,10 +186,10 @@ impl Drive {
         self.store.abandon(&self.name(&path)?, &mut spool.attempts);
         lost.into_iter().for_each(|range| spool.replace_by_zeros(range));
         let mut tree = self.tree.lock();
-        tree.relocate(number, &beside);
-        tree.touch_folder_of(&beside);
+        tree.relocate(number, &copy_path);
+        tree.touch_folder_of(&copy_path);
         if let Ok(inode) = tree.get(number) {
-            (inode.base, inode.set_aside) = (copy, Some(Instant::now()));
+            (inode.base, inode.conflict_copy_at) = (copy, Some(Instant::now()));
         }
         Ok(is_whole)
     }
@@ -204,7 +204,7 @@ impl Drive {
         if let Some(base) = &base {
             // Fill the smallest gaps from the base, until the number of ranges is within the node's limit.
             let mut gaps = spool.changed().gaps();
-            gaps.truncate((gaps.len() + 1).saturating_sub(MOST_PLACES));
+            gaps.truncate((gaps.len() + 1).saturating_sub(MAX_RANGES));
             ensure!(self.fill(spool, base, gaps, false).await?.is_empty(), BaseCollected);
         }
         let (name, attributes) = (self.name(&path)?, stat.attributes(base.as_ref())?);
@@ -258,8 +258,8 @@ impl Drive {
         }
         parts.sort_by_key(|part| part.start);
         let (begun, mut lost) = (Instant::now(), Vec::new());
-        for part in cut(parts, FILLED) {
-            match self.reader.read(base, part.clone(), Pattern::Sequential).await {
+        for part in cut(parts, FILL_BYTES) {
+            match self.reader.read(base, part.clone(), ReadPattern::Sequential).await {
                 Ok(bytes) => spool.write(part.start, &bytes.concat())?,
                 Err(_) if is_collected => lost.push(part),
                 // Without history, a node still knows a replaced version after its chunks were collected.
@@ -276,8 +276,8 @@ impl Drive {
 }
 
 /// Splits ranges into pieces of at most `max_bytes`.
-fn cut(ranges: Vec<Range<u64>>, most: u64) -> impl Iterator<Item = Range<u64>> {
+fn cut(ranges: Vec<Range<u64>>, max_bytes: u64) -> impl Iterator<Item = Range<u64>> {
     ranges.into_iter().flat_map(move |Range { start, end }| {
-        (start..end).step_by(most as usize).map(move |start| start..end.min(start + most))
+        (start..end).step_by(max_bytes as usize).map(move |start| start..end.min(start + max_bytes))
     })
 }

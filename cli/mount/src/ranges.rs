@@ -60,7 +60,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn ranges_do_as_single_bytes_do() {
+    fn ranges_match_a_bytewise_model() {
         let mut rng = fastrand::Rng::with_seed(3);
         for _ in 0..300 {
             let (mut ranges, mut bytes) = (Ranges::default(), [false; 40]);

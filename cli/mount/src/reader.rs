@@ -28,37 +28,37 @@ use super::retry::Retry;
 use super::store::Entry;
 
 /// The capacity of the memory cache.
-const IN_MEMORY: u64 = 192 << 20;
+const MEMORY_BYTES: u64 = 192 << 20;
 
 /// For files larger than the memory cache: how many fully read chunks are kept, because the kernel's reads may arrive late.
-const MOST_PASSED: usize = 2;
+const MAX_PASSED: usize = 2;
 
 /// The minimum size charged for an entry of the memory cache, and the size charged for a manifest node.
-const LEAST: u64 = 64 << 10;
+const MIN_ENTRY_BYTES: u64 = 64 << 10;
 
 /// A chunk up to this size is always fetched whole.
-const SMALL: u64 = 256 << 10;
+const SMALL_BYTES: u64 = 256 << 10;
 
 /// Reads count as sequential after this many contiguous bytes.
-const RUN: u64 = 256 << 10;
+const SEQUENTIAL_BYTES: u64 = 256 << 10;
 
 /// Read-ahead is eight times the contiguous bytes read so far, up to this limit.
-const AHEAD: u64 = 16 << 20;
+const MAX_READ_AHEAD: u64 = 16 << 20;
 
 /// The size of a fetch when the manifest is withheld.
 const WINDOW: u64 = 4 << 20;
 
 /// The limit on concurrent fetches, and on concurrent cache writes. Beyond the latter, chunks are not cached.
-const AT_ONCE: usize = 16;
+const CONCURRENCY: usize = 16;
 
 /// How many versions are remembered as collected.
-const MOST_COLLECTED: usize = 64;
+const MAX_COLLECTED: usize = 64;
 
 /// The capacity of [`Reader::last_read`] and of [`Reader::suspect`].
-const MOST_FILES: usize = 64;
+const MAX_FILES: usize = 64;
 
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-pub enum Pattern {
+pub enum ReadPattern {
     Random,
     Sequential,
     /// Sequential, and this many bytes should be prefetched now.
@@ -67,18 +67,18 @@ pub enum Pattern {
 
 /// The latest contiguous range read through one descriptor.
 #[derive(Default)]
-pub struct Run(Range<u64>);
+pub struct SequentialRun(Range<u64>);
 
-impl Run {
+impl SequentialRun {
     /// Records a read and classifies it.
-    pub fn follow(&mut self, offset: u64, length: u32) -> Pattern {
+    pub fn follow(&mut self, offset: u64, length: u32) -> ReadPattern {
         let end = offset.saturating_add(length.into());
         self.0 = if offset == self.0.end { self.0.start..end } else { offset..end };
         match offset - self.0.start {
-            ..RUN => Pattern::Random,
+            ..SEQUENTIAL_BYTES => ReadPattern::Random,
             // Prefetch once per MiB.
-            run if offset >> 20 != end >> 20 => Pattern::Ahead(run.saturating_mul(8).min(AHEAD)),
-            _ => Pattern::Sequential,
+            run if offset >> 20 != end >> 20 => ReadPattern::Ahead(run.saturating_mul(8).min(MAX_READ_AHEAD)),
+            _ => ReadPattern::Sequential,
         }
     }
 }
@@ -141,7 +141,7 @@ impl Memory {
     fn note_passed(&mut self, key: Key) {
         self.passed.retain(|earlier| *earlier != key);
         self.passed.push_back(key);
-        if self.passed.len() > MOST_PASSED
+        if self.passed.len() > MAX_PASSED
             && let Some(oldest) = self.passed.pop_front()
         {
             self.remove(&oldest);
@@ -168,13 +168,13 @@ pub struct Reader {
 }
 
 impl Reader {
-    pub fn new(client: Client, cache: Cache, names_chunks: bool) -> Self {
+    pub fn new(client: Client, cache: Cache, reads_by_cid: bool) -> Self {
         let memory = Mutex::new(Memory::new());
-        let (fetching, caching) = (Semaphore::new(AT_ONCE), Arc::new(Semaphore::new(AT_ONCE)));
-        let collected = Mutex::new(LruCache::new(MOST_COLLECTED));
-        let last_read = Mutex::new(LruCache::new(MOST_FILES));
-        let suspect = Mutex::new(LruCache::new(MOST_FILES));
-        let route = if names_chunks { Route::Cid } else { Route::Name };
+        let (fetching, caching) = (Semaphore::new(CONCURRENCY), Arc::new(Semaphore::new(CONCURRENCY)));
+        let collected = Mutex::new(LruCache::new(MAX_COLLECTED));
+        let last_read = Mutex::new(LruCache::new(MAX_FILES));
+        let suspect = Mutex::new(LruCache::new(MAX_FILES));
+        let route = if reads_by_cid { Route::Cid } else { Route::Name };
         Self { client, cache, route, memory, collected, last_read, suspect, fetching, caching }
     }
 
@@ -185,12 +185,12 @@ impl Reader {
 
     /// Waits for the running cache writes.
     pub async fn finish_caching(&self) {
-        let _all = self.caching.acquire_many(AT_ONCE as u32).await;
+        let _all = self.caching.acquire_many(CONCURRENCY as u32).await;
     }
 
     /// Lets the fetch of a small file overlap with its `open`.
-    pub fn expect(self: &Arc<Self>, file: &Entry) {
-        if (1..=SMALL).contains(&file.size) {
+    pub fn prefetch_if_small(self: &Arc<Self>, file: &Entry) {
+        if (1..=SMALL_BYTES).contains(&file.size) {
             self.read_ahead(file, 0..file.size);
         }
     }
@@ -200,9 +200,9 @@ impl Reader {
         self: &Arc<Self>,
         file: &Entry,
         range: Range<u64>,
-        pattern: Pattern,
+        pattern: ReadPattern,
     ) -> Result<Vec<Bytes>> {
-        if let Pattern::Ahead(bytes) = pattern {
+        if let ReadPattern::Ahead(bytes) = pattern {
             self.read_ahead(file, range.end..file.size.min(range.end.saturating_add(bytes)));
         }
         let mut pieces = Vec::new();
@@ -210,8 +210,8 @@ impl Reader {
             self.last_read.lock().insert(file.cid, (key, place.clone()));
             let (wanted, size) =
                 (range.start.max(place.start)..range.end.min(place.end), place.end - place.start);
-            let is_whole = pattern != Pattern::Random
-                || size <= SMALL
+            let is_whole = pattern != ReadPattern::Random
+                || size <= SMALL_BYTES
                 || self.suspect.lock().get(&file.cid).is_some()
                 || self.memory.lock().held.contains_key(&key)
                 || place.start == 0 && matches!(key, Key::Chunk(id) if self.cache.has(id));
@@ -222,7 +222,7 @@ impl Reader {
             }
             let whole = self.get(file, key, place.clone()).await?.into_bytes();
             ensure!(whole.len() as u64 == size, "a chunk of {} has an unexpected size", file.name);
-            if pattern != Pattern::Random && wanted.end == place.end && file.size > IN_MEMORY {
+            if pattern != ReadPattern::Random && wanted.end == place.end && file.size > MEMORY_BYTES {
                 self.memory.lock().note_passed(key);
             }
             pieces.push(
@@ -283,7 +283,7 @@ impl Reader {
         if let Some((fetching, _)) = memory.held.get(&key) {
             return fetching.clone();
         }
-        let size = (place.end - place.start).max(LEAST);
+        let size = (place.end - place.start).max(MIN_ENTRY_BYTES);
         let (reader, file) = (Arc::clone(self), Arc::clone(file));
         let task = tokio::spawn(async move {
             reader.fetch(&file, key, place).await.inspect_err(|_| reader.memory.lock().remove(&key))
@@ -291,7 +291,7 @@ impl Reader {
         let fetching = task.map(|ended| ended?).map(|fetched| fetched.map_err(Arc::new)).boxed().shared();
         memory.held.insert(key, (fetching.clone(), size));
         memory.bytes += size;
-        while memory.bytes > IN_MEMORY
+        while memory.bytes > MEMORY_BYTES
             && let Some((_, (_, size))) = memory.held.remove_lru()
         {
             memory.bytes -= size;
@@ -300,7 +300,7 @@ impl Reader {
     }
 
     async fn fetch(self: &Arc<Self>, file: &FileEntry, key: Key, place: Range<u64>) -> Result<FetchedBytes> {
-        let (_turn, reader) = (self.fetching.acquire().await?, Arc::clone(self));
+        let (_permit, reader) = (self.fetching.acquire().await?, Arc::clone(self));
         if let Key::Chunk(id) = key
             && self.cache.has(id)
             && let Some(chunk) = spawn_blocking(move || reader.cache.read(id)).await?
@@ -313,13 +313,13 @@ impl Reader {
         // Very large files bypass the disk cache: they would evict everything, including their own start before it is
         // reread.
         if let FetchedBytes::Chunk(chunk) = &fetched
-            && file.size <= self.cache.most / 2
-            && let Ok(turn) = Arc::clone(&self.caching).try_acquire_owned()
+            && file.size <= self.cache.capacity / 2
+            && let Ok(permit) = Arc::clone(&self.caching).try_acquire_owned()
         {
             let (reader, chunk) = (Arc::clone(self), chunk.clone());
             spawn_blocking(move || {
                 reader.cache.write(&chunk);
-                drop(turn);
+                drop(permit);
             });
         }
         Ok(fetched)
@@ -345,7 +345,7 @@ impl Reader {
             };
         }
         let leaf = Leaf { id, range: place };
-        let first_route = if leaf.length() > SMALL { Route::Name } else { self.route };
+        let first_route = if leaf.length() > SMALL_BYTES { Route::Name } else { self.route };
         let mut chunk = source(first_route).leaf(&leaf, leaf.range.end).await;
         // A version that was replaced may be forgotten while its chunks are still there.
         let is_refused =
@@ -377,11 +377,12 @@ mod tests {
 
     #[test]
     fn only_sequential_reads_are_prefetched() {
-        let (mut run, step) = (Run::default(), 128 << 10);
-        let seen: Vec<Pattern> = (0..80).map(|n| run.follow((1 << 30) + n * u64::from(step), step)).collect();
-        assert_eq!(seen[..3], [Pattern::Random, Pattern::Random, Pattern::Sequential]);
-        assert_eq!([seen[7], seen[79]], [Pattern::Ahead(7 << 20), Pattern::Ahead(AHEAD)]);
-        assert_eq!(run.follow(4096, 4096), Pattern::Random);
+        let (mut run, step) = (SequentialRun::default(), 128 << 10);
+        let seen: Vec<ReadPattern> =
+            (0..80).map(|n| run.follow((1 << 30) + n * u64::from(step), step)).collect();
+        assert_eq!(seen[..3], [ReadPattern::Random, ReadPattern::Random, ReadPattern::Sequential]);
+        assert_eq!([seen[7], seen[79]], [ReadPattern::Ahead(7 << 20), ReadPattern::Ahead(MAX_READ_AHEAD)]);
+        assert_eq!(run.follow(4096, 4096), ReadPattern::Random);
     }
 
     #[tokio::test]
@@ -393,7 +394,7 @@ mod tests {
         let place = tempfile::tempdir()?;
         let reader = Arc::new(Reader::new(client, Cache::new(place.path().to_owned(), u64::MAX), true));
         let mut files = Vec::new();
-        for number in 0..=MOST_FILES {
+        for number in 0..=MAX_FILES {
             let text = format!("file {number}");
             let chunk = Chunk::new(Codec::Raw, text.clone().into());
             reader.cache.write(&chunk);
@@ -412,10 +413,10 @@ mod tests {
         for start in [0_usize, 5] {
             for file in &files {
                 assert!(!reader.last_read.lock().contains_key(&file.cid));
-                let read = reader.read(file, start as u64..file.size, Pattern::Sequential).await?;
+                let read = reader.read(file, start as u64..file.size, ReadPattern::Sequential).await?;
                 assert_eq!(read.concat(), file.name.as_str().as_bytes()[start..]);
             }
-            assert_eq!(reader.last_read.lock().len(), MOST_FILES);
+            assert_eq!(reader.last_read.lock().len(), MAX_FILES);
         }
         Ok(())
     }

@@ -1,7 +1,7 @@
 //! Retries, and the mapping of request errors to `errno`.
 //!
 //! Programs do not expect a disk to be unreachable. So transient failures are retried, on the next node if there are
-//! several, until [`PATIENCE`] has passed or the system call has reached its [`deadline`].
+//! several, until [`CALL_TIMEOUT`] has passed or the system call has reached its [`deadline`].
 
 use std::time::{Duration, Instant};
 
@@ -10,7 +10,7 @@ use fuser::Errno;
 use kepler_requests::{Effect, ErrorExt as _, Failure};
 pub use kepler_transfer::attempts::is_outdated;
 
-use super::deadline::{self, DeadlineError, PATIENCE};
+use super::deadline::{self, CALL_TIMEOUT, DeadlineError};
 
 /// The delay between attempts.
 const PAUSE: Duration = Duration::from_millis(250);
@@ -20,20 +20,21 @@ const PAUSE: Duration = Duration::from_millis(250);
 pub struct Retry {
     failing_since: Option<Instant>,
     /// A failed attempt may have been applied.
-    pub is_unsure: bool,
+    pub may_have_applied: bool,
 }
 
 impl Retry {
     /// Waits before the next attempt. Returns `error` if it is permanent or time has run out.
     pub async fn after(&mut self, error: Error) -> Result<()> {
-        self.is_unsure |= effect(&error) != Effect::NotApplied;
-        let passes = matches!(error.status(), Some(408 | 429 | 503)) || error.is_outage();
-        if passes { self.pause(error).await } else { Err(error) }
+        self.may_have_applied |= effect(&error) != Effect::NotApplied;
+        let is_transient = matches!(error.status(), Some(408 | 429 | 503)) || error.is_outage();
+        if is_transient { self.pause(error).await } else { Err(error) }
     }
 
     /// Like [`Self::after`], for an error that is known to be transient.
     pub async fn pause(&mut self, error: Error) -> Result<()> {
-        if self.failing_since.get_or_insert_with(Instant::now).elapsed() < PATIENCE && !deadline::has_passed()
+        if self.failing_since.get_or_insert_with(Instant::now).elapsed() < CALL_TIMEOUT
+            && !deadline::has_passed()
         {
             tokio::time::sleep(PAUSE).await;
             if !deadline::has_passed() {

@@ -17,7 +17,7 @@ use super::drive::Drive;
 use super::status::Status;
 
 /// How long either side waits for the other.
-const PATIENCE: Duration = Duration::from_secs(5);
+const IO_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The socket's address in an open folder. The folder's own path may exceed the 107 bytes of an address.
 fn address(state: &File) -> String {
@@ -36,7 +36,7 @@ pub async fn serve(listener: Option<UnixListener>, drive: &Drive) {
     let Some(listener) = listener else { return std::future::pending().await };
     loop {
         match (listener.accept().await, serde_json::to_vec(&drive.status())) {
-            (Ok((mut client, _)), Ok(status)) => drop(timeout(PATIENCE, client.write_all(&status)).await),
+            (Ok((mut client, _)), Ok(status)) => drop(timeout(IO_TIMEOUT, client.write_all(&status)).await),
             // Out of descriptors.
             _ => tokio::time::sleep(Duration::from_millis(100)).await,
         }
@@ -48,7 +48,7 @@ pub async fn ask(state: &Path) -> Result<Option<Status>> {
     let Ok(state) = File::open(state) else { return Ok(None) };
     let Ok(mut mount) = UnixStream::connect(address(&state)).await else { return Ok(None) };
     let mut status = Vec::new();
-    let read = timeout(PATIENCE, mount.read_to_end(&mut status)).await;
+    let read = timeout(IO_TIMEOUT, mount.read_to_end(&mut status)).await;
     let read = read.ok().context("the mount's process does not answer: is it stopped?")?;
     // A mount that is ending closes the connection.
     Ok(read.ok().and_then(|_| serde_json::from_slice(&status).ok()))

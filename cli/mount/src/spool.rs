@@ -26,7 +26,7 @@ use super::state;
 use super::store::{Attempts, Entry};
 
 /// The file extension of a [`Record`].
-const RECORD: &str = "json";
+const RECORD_EXTENSION: &str = "json";
 
 /// The name of [`Record::changed`] in the record of a copy. Version 0.3.0 would ignore the origin and publish wrong bytes, but
 /// it refuses a record without `changed`, and leaves it in place.
@@ -39,7 +39,7 @@ pub struct Spool {
     file: File,
     size: u64,
     changed: Ranges,
-    is_kept: bool,
+    is_persisted: bool,
     /// The version of another file that has its unchanged bytes, at the same offsets.
     pub origin: Option<Entry>,
     /// The attempts to publish it so far.
@@ -80,7 +80,7 @@ impl Spool {
             file,
             size,
             changed: Ranges::default(),
-            is_kept: false,
+            is_persisted: false,
             origin: None,
             attempts: Attempts::default(),
         };
@@ -93,10 +93,12 @@ impl Spool {
     }
 
     /// Loads the persisted spools in a folder.
-    pub fn kept(folder: &Path) -> Result<Vec<(Self, Record)>> {
-        let mut kept = Vec::new();
+    pub fn load_persisted(folder: &Path) -> Result<Vec<(Self, Record)>> {
+        let mut persisted = Vec::new();
         for path in spools(folder)? {
-            let Some(record) = state::load::<Record>(&path.with_extension(RECORD))? else { continue };
+            let Some(record) = state::load::<Record>(&path.with_extension(RECORD_EXTENSION))? else {
+                continue;
+            };
             let file = File::options().read(true).write(true).open(&path);
             let file = file.with_context(|| format!("open {}", path.display()))?;
             let mut changed = Ranges::default();
@@ -104,22 +106,23 @@ impl Spool {
             changed.cut(record.size);
             let attempts = record.attempts.clone();
             let origin = record.origin.clone().map(Arc::new);
-            kept.push((
-                Self { path, file, size: record.size, changed, is_kept: true, origin, attempts },
+            persisted.push((
+                Self { path, file, size: record.size, changed, is_persisted: true, origin, attempts },
                 record,
             ));
         }
-        Ok(kept)
+        Ok(persisted)
     }
 
     /// Removes the spools without a record, which a mount leaves if it is killed while programs are writing.
-    pub fn clear(folder: &Path) -> io::Result<()> {
-        let mut left = spools(folder)?.into_iter().filter(|path| !path.with_extension(RECORD).exists());
+    pub fn remove_orphans(folder: &Path) -> io::Result<()> {
+        let mut left =
+            spools(folder)?.into_iter().filter(|path| !path.with_extension(RECORD_EXTENSION).exists());
         left.try_for_each(fs::remove_file)
     }
 
     /// Syncs the spool and writes its record, so that it survives this process and a power cut.
-    pub fn keep(&mut self, record: &Record) -> io::Result<()> {
+    pub fn persist(&mut self, record: &Record) -> io::Result<()> {
         self.file.sync_all()?;
         let mut json = serde_json::to_value(record)?;
         if record.origin.is_some()
@@ -128,16 +131,16 @@ impl Spool {
         {
             fields.insert(CHANGED_IN_COPY.to_owned(), changed);
         }
-        state::save(&self.path.with_extension(RECORD), &json)?;
-        self.is_kept = true;
+        state::save(&self.path.with_extension(RECORD_EXTENSION), &json)?;
+        self.is_persisted = true;
         Ok(())
     }
 
-    /// Undoes [`Spool::keep`], when the spool is no longer needed or a truncation would invalidate its record.
-    pub fn unkeep(&mut self) -> io::Result<()> {
-        if self.is_kept {
-            state::remove(&self.path.with_extension(RECORD))?;
-            self.is_kept = false;
+    /// Undoes [`Spool::persist`], when the spool is no longer needed or a truncation would invalidate its record.
+    pub fn unpersist(&mut self) -> io::Result<()> {
+        if self.is_persisted {
+            state::remove(&self.path.with_extension(RECORD_EXTENSION))?;
+            self.is_persisted = false;
         }
         Ok(())
     }
@@ -147,7 +150,7 @@ impl Spool {
         self.file.sync_all()?;
         fs::rename(&self.path, to)?;
         state::sync_folder_of(to)?;
-        self.unkeep()
+        self.unpersist()
     }
 
     /// Substitutes zeros for unchanged bytes that the base can no longer supply.
@@ -204,7 +207,7 @@ impl Spool {
     /// Truncates the file, or extends it with zeros.
     pub fn resize(&mut self, size: u64) -> io::Result<()> {
         if size < self.size {
-            self.unkeep()?;
+            self.unpersist()?;
         }
         self.file.set_len(size)?;
         if size == 0 {
@@ -228,7 +231,7 @@ impl Spool {
 
 impl Drop for Spool {
     fn drop(&mut self) {
-        if !self.is_kept {
+        if !self.is_persisted {
             // If this fails, the next mount removes the file.
             let _ = fs::remove_file(&self.path);
         }
@@ -267,7 +270,7 @@ pub mod tests {
 
     /// Compares with an in-memory model, as `fsx` does on the mount.
     #[test]
-    fn whatever_is_written_and_cut_is_read_again() -> io::Result<()> {
+    fn writes_and_truncations_match_a_model() -> io::Result<()> {
         let place = tempfile::tempdir()?;
         let mut rng = fastrand::Rng::with_seed(11);
         for _ in 0..200 {
@@ -314,11 +317,11 @@ pub mod tests {
                 changed: vec![1..2, 4..6],
                 attempts: Attempts::default(),
             };
-            spool.keep(&record)?;
+            spool.persist(&record)?;
             let json: serde_json::Value =
-                serde_json::from_slice(&fs::read(spool.path.with_extension(RECORD))?)?;
+                serde_json::from_slice(&fs::read(spool.path.with_extension(RECORD_EXTENSION))?)?;
             assert_eq!(json.get("changed").is_none(), record.origin.is_some());
-            let (_, read) = Spool::kept(place.path())?.remove(0);
+            let (_, read) = Spool::load_persisted(place.path())?.remove(0);
             assert_eq!(read.changed, record.changed);
             assert_eq!(read.origin, record.origin);
         }

@@ -15,7 +15,7 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 
 /// How long to wait for the previous mount to exit.
-const PATIENCE: Duration = Duration::from_secs(20);
+const LOCK_TIMEOUT: Duration = Duration::from_secs(20);
 
 /// The folder in `states` that belongs to the mount point `at`, an absolute path.
 pub fn folder_of(states: &Path, at: &Path) -> PathBuf {
@@ -35,7 +35,7 @@ pub async fn lock(folder: &Path) -> Result<File> {
     let begun = Instant::now();
     while file.try_lock().is_err() {
         ensure!(
-            begun.elapsed() < PATIENCE,
+            begun.elapsed() < LOCK_TIMEOUT,
             "the previous mount here is still in use: close the programs that have its files open"
         );
         tokio::time::sleep(Duration::from_millis(50)).await;

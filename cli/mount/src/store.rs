@@ -28,9 +28,9 @@ pub use self::write::{Content, Draft, OriginGone};
 use super::deadline;
 use super::retry::{Retry, errno};
 
-const LONGEST_NAME: usize = 1024;
+const MAX_NAME_BYTES: usize = 1024;
 
-const PAGE: u16 = 1000;
+const PAGE_NAMES: u16 = 1000;
 
 /// Names that a lookup asks for: `a.c` and `a.h` lie between the file `a` and the folder `a/`.
 const NEIGHBOURS: u16 = 4;
@@ -82,7 +82,7 @@ impl Store {
 
     /// The maximum length of a path, in bytes.
     pub fn longest_path(&self) -> usize {
-        LONGEST_NAME.saturating_sub(self.top.len())
+        MAX_NAME_BYTES.saturating_sub(self.top.len())
     }
 
     /// The store's name for a path in the mount.
@@ -97,7 +97,7 @@ impl Store {
     }
 
     /// Looks up a path. A folder hides a file of the same name. As a shortcut, `before` is returned if it is still the head.
-    pub async fn look(&self, path: &str, before: Option<&StoreItem>) -> Result<Option<StoreItem>, Errno> {
+    pub async fn lookup(&self, path: &str, before: Option<&StoreItem>) -> Result<Option<StoreItem>, Errno> {
         let (file, folder) = (self.name(path)?, self.folder(path).ok());
         if let Some(StoreItem::File(entry) | StoreItem::Folder(Some(entry))) = before
             && (entry.name == file || Some(&entry.name) == folder.as_ref())
@@ -169,7 +169,7 @@ impl Store {
     /// One page of a folder's listing.
     pub async fn list(&self, path: &str, after: Option<&str>) -> Result<Listing, Errno> {
         let prefix = if path.is_empty() { self.top.clone() } else { self.folder(path)?.to_string() };
-        self.page(&prefix, Some("/"), after, PAGE).await.map_err(errno)
+        self.page(&prefix, Some("/"), after, PAGE_NAMES).await.map_err(errno)
     }
 
     /// The head of a name, if there is one.
@@ -191,7 +191,8 @@ impl Store {
         limit: u16,
     ) -> Result<Listing> {
         let ask = || async {
-            let page = self.current(prefix, || self.client.page(prefix, delimiter, after, limit)).await?;
+            let page =
+                self.best_listing(prefix, || self.client.page(prefix, delimiter, after, limit)).await?;
             let mut is_changed = false;
             for entry in page.files.iter().filter(|entry| self.strays.is_expected(&entry.name)) {
                 is_changed |= self.delete_strays(entry).await?;
@@ -203,7 +204,7 @@ impl Store {
 
     /// Prefers a node with a complete listing, then one that reaches a majority for the name `prefix`. A read-only mount
     /// falls back to any node.
-    async fn current<F>(&self, prefix: &str, list: impl Fn() -> F) -> Result<Listing>
+    async fn best_listing<F>(&self, prefix: &str, list: impl Fn() -> F) -> Result<Listing>
     where
         F: Future<Output = Result<(Listing, bool)>>,
     {
@@ -251,14 +252,14 @@ impl Store {
     async fn delete_strays(&self, head: &FileEntry) -> Result<bool> {
         if self.is_read_only
             || head.conflicts == 0
-                && !self.strays.is_one(&head.name, (head.cid, head.size), &head.attributes, true)
+                && !self.strays.should_delete(&head.name, (head.cid, head.size), &head.attributes, true)
         {
             return Ok(false);
         }
         let versions = self.versions(&head.name).await?;
         let mut left = versions.len();
         for VersionInfo { version, cid, size, attributes, .. } in &versions {
-            if self.strays.is_one(&head.name, (*cid, *size), attributes, left == 1) {
+            if self.strays.should_delete(&head.name, (*cid, *size), attributes, left == 1) {
                 self.delete_version(&head.name, version).await?;
                 left -= 1;
             }
@@ -283,7 +284,7 @@ impl Store {
     pub async fn sweep(&self) -> Result<()> {
         for name in self.strays.awaited() {
             let head = self.entry(&name).await?;
-            self.strays.saw(&name, head.as_ref().map(|head| &head.attributes));
+            self.strays.note_lookup(&name, head.as_ref().map(|head| &head.attributes));
             if head.is_none() && !name.is_folder() {
                 self.strays.end(&name);
             }
@@ -293,7 +294,7 @@ impl Store {
 
     /// The total and free bytes of the cluster or of a quota that covers the mount, whichever has the least free. `None` if
     /// the nodes report neither.
-    pub async fn room(&self) -> Option<(u64, u64)> {
+    pub async fn space(&self) -> Option<(u64, u64)> {
         let (cluster, quotas) =
             tokio::join!(self.client.call(GetCluster).send(), self.client.call(ListQuotas).send());
         let disks = cluster.ok().and_then(|Cluster { members, roster, space, .. }| {
@@ -307,8 +308,8 @@ impl Store {
             Some((all, all.saturating_sub(used)))
         });
         let quotas = quotas.into_iter().flat_map(|all| all.quotas);
-        let around = quotas.filter(|quota| self.top.starts_with(quota.folder.as_str()));
-        let rooms = around.map(|quota| (quota.bytes, quota.bytes.saturating_sub(quota.used)));
-        rooms.chain(disks).min_by_key(|(_, free)| *free)
+        let covering = quotas.filter(|quota| self.top.starts_with(quota.folder.as_str()));
+        let quota_spaces = covering.map(|quota| (quota.bytes, quota.bytes.saturating_sub(quota.used)));
+        quota_spaces.chain(disks).min_by_key(|(_, free)| *free)
     }
 }

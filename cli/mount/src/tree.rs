@@ -12,11 +12,11 @@ use kepler_local::paths::{is_within, split};
 
 use super::folder_times::{FolderTimes, TICK};
 use super::inode::{Inode, Stat};
-use super::numbers::Numbers;
+use super::numbers::InodeNumbers;
 use super::store::{Entry, StoreItem, has_same_bytes};
 
 /// The inode number of the mount's root.
-pub const TOP: u64 = 1;
+pub const ROOT: u64 = 1;
 
 /// The inode number of [`STATUS_NAME`].
 pub const STATUS: u64 = 2;
@@ -29,7 +29,7 @@ pub struct Tree {
     numbers: BTreeMap<String, u64>,
     /// The inodes that have a spool.
     dirty: BTreeSet<u64>,
-    unused: Numbers,
+    allocator: InodeNumbers,
     changes: u64,
     times: FolderTimes,
 }
@@ -39,9 +39,10 @@ impl Tree {
     pub fn new() -> Self {
         let (inodes, numbers, dirty) = Default::default();
         let times = FolderTimes::new(SystemTime::UNIX_EPOCH);
-        let mut tree = Self { inodes, numbers, dirty, unused: Numbers::after(STATUS), changes: 0, times };
+        let mut tree =
+            Self { inodes, numbers, dirty, allocator: InodeNumbers::after(STATUS), changes: 0, times };
         for (number, path, kind, mode) in
-            [(TOP, "", FileType::Directory, 0o755), (STATUS, STATUS_NAME, FileType::RegularFile, 0o400)]
+            [(ROOT, "", FileType::Directory, 0o755), (STATUS, STATUS_NAME, FileType::RegularFile, 0o400)]
         {
             tree.inodes.insert(number, Inode::new(path, None, Stat::new(kind, mode)));
             tree.numbers.insert(path.to_owned(), number);
@@ -76,7 +77,7 @@ impl Tree {
     /// Adds an inode, displacing any other at its path.
     pub fn insert(&mut self, path: &str, base: Option<Entry>, stat: Stat) -> u64 {
         self.displace(path);
-        let number = self.unused.give(path, |number| self.inodes.contains_key(&number));
+        let number = self.allocator.allocate(path, |number| self.inodes.contains_key(&number));
         self.inodes.insert(number, Inode::new(path, base, stat));
         self.numbers.insert(path.to_owned(), number);
         number
@@ -134,7 +135,7 @@ impl Tree {
     /// Restores the previous mount's folder times. Call it before any folder is looked up.
     pub fn set_folder_times(&mut self, times: FolderTimes) {
         self.times = times;
-        if let Some(top) = self.inodes.get_mut(&TOP) {
+        if let Some(top) = self.inodes.get_mut(&ROOT) {
             self.times.apply("", None, &mut top.stat);
         }
     }
@@ -228,7 +229,7 @@ impl Tree {
             self.dirty.remove(&number);
             let path = self.inodes.remove(&number).and_then(|inode| inode.path);
             if let Some(path) = path.as_ref().filter(|path| self.number(path) == Some(number)) {
-                self.unused.remember(path, number);
+                self.allocator.remember(path, number);
             }
             self.unlist(number, path);
         }
@@ -284,39 +285,39 @@ impl Tree {
 mod tests {
     use super::*;
 
-    fn tell(tree: &mut Tree, path: &str) -> u64 {
+    fn look_up(tree: &mut Tree, path: &str) -> u64 {
         let number = tree.learn(path, &StoreItem::Folder(None));
         tree.get(number).expect("it was just learnt").lookups += 1;
         number
     }
 
     #[test]
-    fn what_the_kernel_has_forgotten_has_the_same_number_when_it_is_found_again() {
+    fn an_evicted_inode_gets_its_number_back() {
         let tree = &mut Tree::new();
-        let plain = tell(tree, "plain");
+        let plain = look_up(tree, "plain");
         tree.forget(plain, 1);
         // A file that is saved by renaming does not have the number of its path.
         let saved = ["0", "1", "2", "3", "4"].map(|path| {
-            let number = tell(tree, "new");
+            let number = look_up(tree, "new");
             tree.rename("new", path);
             tree.forget(number, 1);
             number
         });
         assert_eq!(BTreeSet::from(saved).len(), saved.len());
-        assert_eq!(tell(tree, "plain"), plain);
-        assert_eq!(["1", "2", "3", "4"].map(|path| tell(tree, path)), saved[1..]);
-        assert!(!saved.contains(&tell(tree, "0")), "the oldest made room");
+        assert_eq!(look_up(tree, "plain"), plain);
+        assert_eq!(["1", "2", "3", "4"].map(|path| look_up(tree, path)), saved[1..]);
+        assert!(!saved.contains(&look_up(tree, "0")), "the oldest made room");
     }
 
     #[test]
     fn numbers_last_as_long_as_they_are_known_and_follow_what_is_moved() {
         let tree = &mut Tree::new();
-        let [a, b, other] = ["a", "a/b", "a.b"].map(|path| tell(tree, path));
-        assert_eq!(tell(tree, "a/b"), b);
+        let [a, b, other] = ["a", "a/b", "a.b"].map(|path| look_up(tree, path));
+        assert_eq!(look_up(tree, "a/b"), b);
         tree.rename("a", "c/d");
         let path = |tree: &mut Tree, number| tree.get(number).ok().and_then(|inode| inode.path.clone());
         assert_eq!([a, b, other].map(|n| path(tree, n)), ["c/d", "c/d/b", "a.b"].map(|p| Some(p.to_owned())));
-        assert!(![a, b, other].contains(&tell(tree, "a")));
+        assert!(![a, b, other].contains(&look_up(tree, "a")));
         tree.rename("a.b", "c/d/b");
         assert_eq!(path(tree, b), None, "it was replaced");
         tree.forget(b, 1);
@@ -324,9 +325,9 @@ mod tests {
         tree.forget(b, 1);
         assert!(tree.get(b).is_err());
         // Another client replaces an open file.
-        let old = tell(tree, "f");
+        let old = look_up(tree, "f");
         assert_eq!(tree.confirm("f", None), None);
-        let new = tell(tree, "f");
+        let new = look_up(tree, "f");
         tree.relocate(old, "f (conflict)");
         assert_eq!([old, new].map(|n| path(tree, n)), ["f (conflict)", "f"].map(|p| Some(p.to_owned())));
         tree.mark_dirty(old);
@@ -334,19 +335,19 @@ mod tests {
         assert!(tree.get(old).is_ok(), "it waits to be published");
         tree.mark_clean(old);
         assert!(tree.get(old).is_err());
-        assert_eq!(tell(tree, "f"), new);
-        tree.forget(TOP, 9);
-        assert!(tree.get(TOP).is_ok());
+        assert_eq!(look_up(tree, "f"), new);
+        tree.forget(ROOT, 9);
+        assert!(tree.get(ROOT).is_ok());
     }
 
     #[test]
     fn a_new_name_moves_the_time_of_its_folder_with_or_without_an_inode() {
         let tree = &mut Tree::new();
-        tell(tree, "known");
+        look_up(tree, "known");
         tree.touch_folder_of("known/file");
         tree.touch_folder_of("unknown/file");
         for (path, has_moved) in [("known", true), ("unknown", true), ("other", false)] {
-            let number = tell(tree, path);
+            let number = look_up(tree, path);
             let mtime = tree.get(number).expect("it was just learnt").stat.mtime;
             assert_eq!(mtime > SystemTime::UNIX_EPOCH, has_moved, "{path}");
         }

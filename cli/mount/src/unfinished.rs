@@ -138,7 +138,7 @@ mod tests {
             spool.write(0, b"half")?;
             unfinished.add(&mut spool, path, cause)?;
         }
-        Spool::clear(state.path())?;
+        Spool::remove_orphans(state.path())?;
         let is_listed = |name: &str| unfinished.list().iter().any(|file| file.name.ends_with(name));
         assert!(is_listed("a/100% ü.c") && is_listed("b") && is_listed("üü.txt"));
         for file in unfinished.list() {

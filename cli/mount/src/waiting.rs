@@ -16,7 +16,7 @@ use super::status::{PendingFile, Status};
 use super::store::StoreItem;
 use super::unfinished::{Cause, UnfinishedFiles};
 
-const AT_ONCE: usize = 8;
+const CONCURRENT_RETRIES: usize = 8;
 
 impl PendingFile {
     fn of(path: &str, inode: &Inode) -> Self {
@@ -31,7 +31,7 @@ impl PendingFile {
 
 /// The unpublished and unfinished files that a mount has left in the folder `state`.
 pub fn left_in(state: &Path) -> Result<Vec<PendingFile>> {
-    let mut kept = Spool::kept(state)?;
+    let mut kept = Spool::load_persisted(state)?;
     kept.sort_by(|(_, one), (_, other)| one.path.cmp(&other.path));
     let waiting =
         |(_, Record { path, size, problem, .. })| PendingFile { name: path, size, problem, local_file: None };
@@ -54,7 +54,7 @@ impl Drive {
         if !has_failed {
             return;
         }
-        let Ok(([path], _held)) = self.hold(number).await else { return };
+        let Ok(([path], _guard)) = self.lock_path(number).await else { return };
         let Ok(mut slot) = self.spool(number).await else { return };
         let is_closed = |inode: &&mut Inode| inode.writers == 0 && inode.failed_write().is_some();
         let Some(base) = self.tree.lock().get(number).ok().filter(is_closed).map(|inode| inode.base.clone())
@@ -79,7 +79,7 @@ impl Drive {
     }
 
     /// Records why publishing failed, and persists the spool for the next mount.
-    pub(super) fn keep(&self, number: u64, spool: &mut Spool, problem: &str) {
+    pub(super) fn persist(&self, number: u64, spool: &mut Spool, problem: &str) {
         let record = self.tree.lock().get(number).ok().and_then(|inode| {
             Some(Record {
                 path: inode.path.clone()?,
@@ -93,7 +93,7 @@ impl Drive {
                 attempts: spool.attempts.clone(),
             })
         });
-        let problem = match record.map(|record| spool.keep(&record)) {
+        let problem = match record.map(|record| spool.persist(&record)) {
             Some(Err(error)) => {
                 format!(
                     "{problem}; it will be LOST at unmount, because the local disk could not save it: \
@@ -108,13 +108,15 @@ impl Drive {
     }
 
     /// Recovers the spools that the previous mount persisted, or deletes them if `discard` is set.
-    pub fn take_over(&self, discard: bool) -> Result<()> {
-        Spool::clear(&self.state)?;
+    pub fn recover_spools(&self, discard: bool) -> Result<()> {
+        Spool::remove_orphans(&self.state)?;
         self.unfinished.prepare(discard)?;
         let mut tree = self.tree.lock();
-        for (mut spool, Record { path, base, size, mode, mtime, problem, .. }) in Spool::kept(&self.state)? {
+        for (mut spool, Record { path, base, size, mode, mtime, problem, .. }) in
+            Spool::load_persisted(&self.state)?
+        {
             if discard {
-                spool.unkeep()?;
+                spool.unpersist()?;
                 continue;
             }
             // The spool may have grown after its record was written.
@@ -144,18 +146,18 @@ impl Drive {
                 .collect()
         };
         futures::stream::iter(numbers)
-            .for_each_concurrent(AT_ONCE, |number| self.publish_finished(number))
+            .for_each_concurrent(CONCURRENT_RETRIES, |number| self.publish_finished(number))
             .await;
     }
 
     /// Ends the mount: finished files are kept for the next mount, half-written ones become unfinished files. Returns all that is
     /// left on this disk. No file changes afterwards.
-    pub async fn keep_all(&self) -> Vec<PendingFile> {
+    pub async fn persist_all(&self) -> Vec<PendingFile> {
         let numbers: Vec<_> = self.tree.lock().waiting().map(|(number, ..)| number).collect();
         let mut left = Vec::new();
         for number in numbers {
             let Ok(mut slot) = self.spool(number).await else { continue };
-            left.extend(slot.as_mut().and_then(|spool| self.keep_one(number, spool)));
+            left.extend(slot.as_mut().and_then(|spool| self.persist_at_unmount(number, spool)));
             // Hold the lock for ever, so that a program that still has the file open cannot change it.
             std::mem::forget(slot);
         }
@@ -164,7 +166,7 @@ impl Drive {
     }
 
     /// Keeps one file at the end of the mount, and describes it unless it became an unfinished file.
-    fn keep_one(&self, number: u64, spool: &mut Spool) -> Option<PendingFile> {
+    fn persist_at_unmount(&self, number: u64, spool: &mut Spool) -> Option<PendingFile> {
         let describe = || {
             let mut tree = self.tree.lock();
             let inode = tree.get(number).ok()?;
@@ -177,7 +179,7 @@ impl Drive {
         let (file, cause) = describe()?;
         let kept = match cause {
             None => {
-                self.keep(
+                self.persist(
                     number,
                     spool,
                     file.problem.as_deref().unwrap_or("the mount ended before the upload"),
@@ -185,7 +187,7 @@ impl Drive {
                 return describe().map(|(file, _)| file);
             }
             // Nothing was written to it yet.
-            Some(Cause::StillOpen) if spool.size() == 0 => spool.unkeep(),
+            Some(Cause::StillOpen) if spool.size() == 0 => spool.unpersist(),
             Some(cause) => self.unfinished.add(spool, &file.name, cause),
         };
         let problem = format!("half-written, and LOST because this disk did not keep it: {}", kept.err()?);

@@ -14,12 +14,12 @@ use kepler_transfer::attempts::is_outdated;
 
 use super::own_changes::ChangeKind;
 use super::write::entry_of;
-use super::{Entry, LONGEST_NAME, PAGE, Store, is_same};
+use super::{Entry, MAX_NAME_BYTES, PAGE_NAMES, Store, is_same};
 use crate::deadline;
 use crate::retry::{Retry, errno};
 
 /// The maximum number of retries when another client writes a name between our lookup and our conditional change.
-const RACES: usize = 10;
+const MAX_RACES: usize = 10;
 
 fn condition(head: Option<&Entry>) -> Condition {
     head.map_or(Condition::Absent, |head| Condition::Is(head.etag.clone()))
@@ -33,20 +33,20 @@ impl Store {
         if head.is_none() {
             head = self.entry(name).await?;
         }
-        while let Some(meant) = &head {
-            match retry.ask(|| self.delete_once(name, meant)).await {
+        while let Some(target) = &head {
+            match retry.ask(|| self.delete_once(name, target)).await {
                 Ok(()) => break,
-                Err(error) if !is_outdated(&error) || races == RACES => return Err(error),
+                Err(error) if !is_outdated(&error) || races == MAX_RACES => return Err(error),
                 Err(_) => races += 1,
             }
             // If an attempt may have been applied, a different file here is another client's new one, and must stay.
-            head = self.entry(name).await?.filter(|now| !retry.is_unsure || is_same(now, meant));
+            head = self.entry(name).await?.filter(|now| !retry.may_have_applied || is_same(now, target));
         }
         if head.is_some() {
             deleting.succeed();
         }
         self.strays.end(name);
-        Ok(head.is_some() || retry.is_unsure)
+        Ok(head.is_some() || retry.may_have_applied)
     }
 
     /// Deletes the head last: once the name is free, any version under it belongs to another client.
@@ -73,7 +73,7 @@ impl Store {
         let (mut retry, mut races, mut tried) = (Retry::default(), 0, None::<Entry>);
         let arrived = loop {
             let (here, there) = tokio::try_join!(self.entry(from), self.entry(to))?;
-            if let Some(tried) = tried.filter(|_| retry.is_unsure)
+            if let Some(tried) = tried.filter(|_| retry.may_have_applied)
                 && here.as_ref().is_none_or(|here| !is_same(here, &tried))
             {
                 let arrived = there.filter(|there| is_same(there, &tried));
@@ -81,7 +81,7 @@ impl Store {
             }
             let here = here.ok_or_else(|| Failure::NotFound(format!("no such file: {from}")))?;
             // The node may have seen only the new name from an earlier attempt, and not yet the tombstone.
-            let is_ours = |there: &Entry| retry.is_unsure && is_same(there, &here);
+            let is_ours = |there: &Entry| retry.may_have_applied && is_same(there, &here);
             ensure!(replace || there.as_ref().is_none_or(is_ours), Failure::Exists(format!("{to} is there")));
             let request = CopyRequest {
                 from: Some(from.clone()),
@@ -99,7 +99,7 @@ impl Store {
                     break Arc::new(FileEntry { content_type, attributes, ..entry_of(receipt) });
                 }
                 // A conflict that was not there a moment ago may be a stray.
-                Err(error) if races < RACES && (is_outdated(&error) || error.status() == Some(409)) => {
+                Err(error) if races < MAX_RACES && (is_outdated(&error) || error.status() == Some(409)) => {
                     races += 1
                 }
                 Err(error) => retry.after(error).await?,
@@ -117,9 +117,9 @@ impl Store {
     /// # Errors
     /// `EBUSY` if a file has conflicts, and `ENAMETOOLONG` if a new name would be too long.
     pub async fn check_movable(&self, from: &Name, to: &Name) -> Result<(), Errno> {
-        let (longest, mut after) = (LONGEST_NAME + from.as_str().len() - to.as_str().len(), None);
+        let (longest, mut after) = (MAX_NAME_BYTES + from.as_str().len() - to.as_str().len(), None);
         loop {
-            let page = self.page(from.as_str(), None, after.as_deref(), PAGE).await.map_err(errno)?;
+            let page = self.page(from.as_str(), None, after.as_deref(), PAGE_NAMES).await.map_err(errno)?;
             if page.files.iter().any(|entry| entry.conflicts > 0) {
                 return Err(Errno::EBUSY);
             }
@@ -166,7 +166,7 @@ impl Store {
             }
         };
         match failed {
-            Err(error) if retry.is_unsure && error.status() == Some(404) => {}
+            Err(error) if retry.may_have_applied && error.status() == Some(404) => {}
             failed => ensure!(failed? == 0, "{} was only partly moved", request.from),
         }
         leaving.succeed();

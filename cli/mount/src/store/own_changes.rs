@@ -8,7 +8,7 @@ use kepler_protocol::name::Name;
 use parking_lot::Mutex;
 
 /// Reached only while the feed cannot be read. Forgetting a change merely updates a folder's time once more.
-const MOST: usize = 100_000;
+const MAX_CHANGES: usize = 100_000;
 
 #[derive(Clone, Copy, PartialEq, Eq, Hash)]
 pub enum ChangeKind {
@@ -36,7 +36,7 @@ impl OwnChanges {
     pub fn begin(&self, kind: ChangeKind, name: &Name) -> RunningChange<'_> {
         let key = (kind, name.to_string());
         let mut changes = self.0.lock();
-        if changes.len() >= MOST {
+        if changes.len() >= MAX_CHANGES {
             changes.clear();
         }
         changes.insert(key.clone(), None);

@@ -16,10 +16,10 @@ use serde::{Deserialize, Serialize};
 use crate::state;
 
 /// The number of writes remembered. A node's crash adds one for each write in flight.
-const MOST: usize = 256;
+const MAX_STRAYS: usize = 256;
 
 /// How long the mount polls for a stray. Afterwards it recognizes one only during a lookup or listing.
-const AWAITED: Duration = Duration::from_secs(30 * 86_400);
+const POLL_FOR: Duration = Duration::from_secs(30 * 86_400);
 
 /// A stray is kept if it is its name's only version and may have been visible for this long, because a user may have
 /// resolved the conflict in its favour. That does not apply if the file is known to be deleted or moved.
@@ -53,7 +53,11 @@ impl Strays {
             return;
         }
         let (mut all, now) = (self.all.lock(), SystemTime::now());
-        remember(&mut all, Stray { name: name.clone(), attempts, noted: now, missed: now, is_ended }, MOST);
+        remember(
+            &mut all,
+            Stray { name: name.clone(), attempts, noted: now, missed: now, is_ended },
+            MAX_STRAYS,
+        );
         self.save(&all);
     }
 
@@ -71,7 +75,7 @@ impl Strays {
     }
 
     /// Records a lookup of `name`, given the attributes of its head.
-    pub fn saw(&self, name: &Name, head: Option<&Attributes>) {
+    pub fn note_lookup(&self, name: &Name, head: Option<&Attributes>) {
         let is_head = |attempt: &Attempt| head.is_some_and(|head| has_mark(head, &attempt.id));
         let mut all = self.all.lock();
         for stray in all.iter_mut().filter(|stray| stray.name == *name && !stray.attempts.iter().any(is_head))
@@ -82,7 +86,7 @@ impl Strays {
 
     /// The names to poll for strays.
     pub fn awaited(&self) -> BTreeSet<Name> {
-        let is_awaited = |stray: &&Stray| stray.noted.elapsed().unwrap_or_default() < AWAITED;
+        let is_awaited = |stray: &&Stray| stray.noted.elapsed().unwrap_or_default() < POLL_FOR;
         self.all.lock().iter().filter(is_awaited).map(|stray| stray.name.clone()).collect()
     }
 
@@ -92,7 +96,7 @@ impl Strays {
     }
 
     /// Whether a version is a stray that should be deleted. `is_alone` means that it is the name's only live version.
-    pub fn is_one(
+    pub fn should_delete(
         &self,
         name: &Name,
         (root, size): (ChunkId, u64),
@@ -123,7 +127,7 @@ mod tests {
     use super::*;
 
     #[test]
-    fn only_a_repeat_of_what_counted_is_a_stray_also_for_the_next_mount() -> Result<()> {
+    fn only_recorded_attempts_are_strays_also_after_a_remount() -> Result<()> {
         let place = tempfile::tempdir()?;
         let load = || Strays::load(place.path().join("strays.json"));
         let (name, root): (Name, _) = ("a/b".parse()?, ChunkId::of(Codec::Raw, b"ours"));
@@ -133,23 +137,23 @@ mod tests {
             attributes
         };
         let first = load()?;
-        for id in 0..=MOST {
+        for id in 0..=MAX_STRAYS {
             first.add(&name, vec![Attempt { id: id.to_string(), size: 4, root: Some(root) }], false);
         }
         let root = (root, 4);
         let strays = load()?;
-        assert!(strays.is_one(&name, root, &of("1"), false));
-        assert!(!strays.is_one(&name, root, &of("0"), false), "the oldest made room");
-        assert!(!strays.is_one(&name, (ChunkId::of(Codec::Raw, b"hers"), 4), &of("1"), false));
-        assert!(!strays.is_one(&"copy".parse()?, root, &of("1"), false));
-        assert!(strays.is_one(&name, root, &of("1"), true), "another machine has deleted the file");
+        assert!(strays.should_delete(&name, root, &of("1"), false));
+        assert!(!strays.should_delete(&name, root, &of("0"), false), "the oldest made room");
+        assert!(!strays.should_delete(&name, (ChunkId::of(Codec::Raw, b"hers"), 4), &of("1"), false));
+        assert!(!strays.should_delete(&"copy".parse()?, root, &of("1"), false));
+        assert!(strays.should_delete(&name, root, &of("1"), true), "another machine has deleted the file");
         strays.all.lock().iter_mut().for_each(|stray| stray.missed -= UNNOTICED);
-        strays.saw(&name, Some(&of("1")));
-        assert!(strays.is_one(&name, root, &of("2"), true), "it was not there a moment ago");
+        strays.note_lookup(&name, Some(&of("1")));
+        assert!(strays.should_delete(&name, root, &of("2"), true), "it was not there a moment ago");
         strays.end(&"a".parse()?);
-        assert!(!strays.is_one(&name, root, &of("1"), true), "it is all that is left of the file");
+        assert!(!strays.should_delete(&name, root, &of("1"), true), "it is all that is left of the file");
         strays.end(&"a/".parse()?);
-        assert!(load()?.is_one(&name, root, &of("1"), true));
+        assert!(load()?.should_delete(&name, root, &of("1"), true));
         Ok(())
     }
 }

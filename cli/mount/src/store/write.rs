@@ -27,10 +27,10 @@ use crate::deadline;
 use crate::retry::{self, Retry};
 
 /// The lowest rate, in bytes per second, at which sending a body does not count as waiting.
-const SLOWEST: u64 = 32 << 10;
+const MIN_UPLOAD_RATE: u64 = 32 << 10;
 
 /// The corresponding rate for a server-side copy.
-const SLOWEST_COPY: u64 = 16 << 20;
+const MIN_COPY_RATE: u64 = 16 << 20;
 
 /// The version of a [`Content::StartOf`] was moved, replaced or deleted.
 #[derive(Debug, thiserror::Error)]
@@ -166,7 +166,7 @@ impl Writer<'_> {
             // This is a multipart upload, and each part has its own timeout.
             return upload.await;
         }
-        deadline::limit(Duration::from_secs(length / SLOWEST), upload).await
+        deadline::limit(Duration::from_secs(length / MIN_UPLOAD_RATE), upload).await
     }
 
     async fn copy(&self, write: &Write, root: ChunkId) -> Result<Receipt> {
@@ -204,7 +204,7 @@ impl Writer<'_> {
             durability: Durability::default(),
         };
         let call = self.store.client.call_with(ComposeFile, &request).condition(&write.condition());
-        match deadline::limit(Duration::from_secs(size / SLOWEST_COPY), call.send()).await {
+        match deadline::limit(Duration::from_secs(size / MIN_COPY_RATE), call.send()).await {
             // A plain 404 would be mistaken for another client's change of the target.
             Err(error) if error.status() == Some(404) => Err(OriginGone.into()),
             receipt => receipt,
