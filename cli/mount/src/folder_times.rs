@@ -14,7 +14,7 @@ use super::inode::Stat;
 use super::store::Entry;
 
 /// With more folders, all count as changed, and the table starts again.
-const MAX_FOLDERS: usize = if cfg!(test) { 4 } else { 100_000 };
+const MAX_FOLDERS: usize = 100_000;
 
 /// The minimum increment of a folder's time, for a change that arrives late or from a node with a slow clock.
 pub const TICK: Duration = Duration::from_millis(1);
@@ -99,10 +99,11 @@ mod tests {
     #[test]
     fn no_time_goes_back_when_the_table_is_full() {
         let mut times = FolderTimes::new(second(1));
-        for number in 10..20 {
+        let mut numbers = 10..20 + MAX_FOLDERS as u64;
+        for number in numbers.clone() {
             times.note(&number.to_string(), second(number));
         }
         assert!(times.changed.len() <= MAX_FOLDERS);
-        assert!((10..20).all(|number| mtime_of(&times, &number.to_string()) >= second(number)));
+        assert!(numbers.all(|number| mtime_of(&times, &number.to_string()) >= second(number)));
     }
 }

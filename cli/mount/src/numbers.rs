@@ -9,7 +9,7 @@ use hashlink::LruCache;
 use kepler_protocol::chunk::{ChunkId, Codec};
 
 /// Beyond this, the oldest exception is dropped.
-const MAX_EXCEPTIONS: usize = if cfg!(test) { 4 } else { 100_000 };
+const MAX_EXCEPTIONS: usize = 100_000;
 
 /// Numbers derived from paths start here. Lower ones are allocated sequentially.
 const FIRST_HASHED: u64 = 1 << 62;
@@ -59,4 +59,21 @@ impl InodeNumbers {
 
 fn hashed_number(path: &str) -> u64 {
     FIRST_HASHED + ChunkId::of(Codec::Raw, path.as_bytes()).key() % FIRST_HASHED
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn past_the_limit_only_the_oldest_exception_is_dropped() {
+        let last = MAX_EXCEPTIONS as u64;
+        let mut numbers = InodeNumbers::after(last);
+        for number in 0..=last {
+            numbers.remember(&number.to_string(), number);
+        }
+        assert_eq!(numbers.reserved.len(), MAX_EXCEPTIONS);
+        assert_eq!(numbers.allocate("0", |_| false), hashed_number("0"));
+        assert_eq!(numbers.allocate("1", |_| false), 1);
+    }
 }

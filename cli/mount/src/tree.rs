@@ -297,7 +297,7 @@ mod tests {
         let plain = look_up(tree, "plain");
         tree.forget(plain, 1);
         // A file that is saved by renaming does not have the number of its path.
-        let saved = ["0", "1", "2", "3", "4"].map(|path| {
+        let saved = ["1", "2", "3", "4"].map(|path| {
             let number = look_up(tree, "new");
             tree.rename("new", path);
             tree.forget(number, 1);
@@ -305,8 +305,7 @@ mod tests {
         });
         assert_eq!(BTreeSet::from(saved).len(), saved.len());
         assert_eq!(look_up(tree, "plain"), plain);
-        assert_eq!(["1", "2", "3", "4"].map(|path| look_up(tree, path)), saved[1..]);
-        assert!(!saved.contains(&look_up(tree, "0")), "the oldest made room");
+        assert_eq!(["1", "2", "3", "4"].map(|path| look_up(tree, path)), saved);
     }
 
     #[test]
