@@ -1,7 +1,7 @@
-//! The way to the catalog: commands in, outcomes out; and its talk with other members.
+//! Connects the catalog to the services and to other members.
 //!
-//! The [`Replica`](kepler_members::replica::Replica) itself runs on the store's writer thread.
-//! This file carries its messages to and from the swarm and wakes whoever waits for a command.
+//! The [`Replica`](kepler_members::replica::Replica) runs on the store's writer thread. This file passes its messages to and
+//! from the swarm, and returns each command's outcome to the caller.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::{AtomicU64, AtomicUsize, Ordering};
@@ -27,35 +27,35 @@ use tracing::{debug, info, warn};
 
 use crate::{Handles, RosterStatus, ask};
 
-/// How long a command waits for a disk that does not answer; the catalog itself is done within 10 s.
+/// The timeout of a command on an unresponsive disk. The catalog's own deadline is 10 s.
 const COMMAND_WITHIN: Duration = Duration::from_secs(20);
 
-/// When a busy catalog is asked again to close a dot.
+/// The retry interval for closing a dot while the catalog is busy.
 const CLOSE_AGAIN: Duration = Duration::from_millis(500);
 
-/// Commands that wait for their outcome at most; further ones are refused.
+/// The most pending commands. Further ones are refused.
 const MAX_WAITING: usize = 65_536;
 
-/// Peers' requests that wait for the catalog's answer at most; the oldest makes room, for the catalog
-/// may leave one unanswered, and a peer that has waited longest has probably given up.
+/// The most pending requests from peers. The oldest is evicted, because the catalog may never answer it and its peer has
+/// probably timed out.
 const MAX_REPLIES: usize = 4_096;
 
-/// Outputs of the catalog that may wait to be carried out before no further input is taken.
+/// The number of unprocessed catalog outputs at which new inputs are refused.
 const MAX_BACKLOG: usize = 65_536;
 
 /// Why a command has no outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
-    /// Too much is under way; nothing was done.
+    /// The catalog is overloaded; nothing was done.
     #[error("too many operations are in progress")]
     Busy,
     /// The disk is too full for it; nothing was done.
     #[error("the disk is full")]
     Full,
-    /// The catalog is gone, and the command was not taken: the node is stopping, or its database failed.
+    /// The node is stopping, or its database failed; nothing was done.
     #[error("it is shutting down")]
     Stopped,
-    /// The command was taken and the catalog is gone: whether it was done is unknown.
+    /// The catalog accepted the command but did not answer, so it may have been applied.
     #[error("it stopped during the operation")]
     Lost,
     /// See [`CatalogHandle::halt`]; nothing was done.
@@ -66,7 +66,7 @@ pub enum CommandError {
     Halted,
 }
 
-/// The way to the catalog; cheap to clone.
+/// Sends commands to the catalog; cheap to clone.
 #[derive(Clone)]
 pub struct CatalogHandle {
     store: Store,
@@ -77,19 +77,17 @@ pub struct CatalogHandle {
 struct PendingWork {
     next: AtomicU64,
     commands: Mutex<BTreeMap<CommandId, oneshot::Sender<Outcome>>>,
-    /// Who waits for an answer, since when, by token; tokens rise, so the first is the oldest.
+    /// Pending requests from peers with their arrival times. Tokens increase, so the first is the oldest.
     replies: Mutex<BTreeMap<u64, (Reply, Instant)>>,
     words: Mutex<BTreeMap<CommandId, oneshot::Sender<Result<(), OperatorRefused>>>>,
-    /// Outputs that wait to be carried out. The writer must not be held up, so what bounds them is that no
-    /// further input is taken while they are too many.
+    /// The number of unprocessed outputs. The writer must not block, so backpressure applies to inputs instead.
     backlog: AtomicUsize,
     /// Why the catalog is halted, and what the operator can do.
     halted: OnceLock<String>,
 }
 
 impl CatalogHandle {
-    /// Asks the catalog and waits for its answer, which it gives within its own deadlines, or until its disk
-    /// has kept it waiting for [`COMMAND_WITHIN`].
+    /// Runs a command. The catalog has its own deadlines, and [`COMMAND_WITHIN`] covers an unresponsive disk.
     ///
     /// # Errors
     /// See [`CommandError`].
@@ -106,7 +104,7 @@ impl CatalogHandle {
             (Room::Enough, _) => false,
             // Deleting makes room.
             (Room::Low, command) => matches!(command, Command::Begin { .. }),
-            // It would only stand in the way of what is to end.
+            // These would delay the commands that finish open writes.
             (Room::Nothing, command) => {
                 harmless
                     || matches!(command, Command::Delete { .. } | Command::Mark { .. } | Command::End { .. })
@@ -124,7 +122,7 @@ impl CatalogHandle {
             }
             commands.insert(id, sender);
         }
-        // Whoever is dropped while waiting for its turn takes its entry along.
+        // Removes the entry if the caller is cancelled before the command is sent.
         let mut entry = Entry { waiting: &self.waiting, id: Some(id) };
         let stuck = tokio::time::timeout(COMMAND_WITHIN, self.store.database().stuck());
         let mut stuck = std::pin::pin!(stuck);
@@ -135,7 +133,7 @@ impl CatalogHandle {
                 full = &mut stuck => return Err(if full.is_ok() { CommandError::Full } else { CommandError::Busy }),
             }
         } else {
-            // What ends something waits for the room: left out, its dot would stay open until a restart.
+            // A command that finishes a write waits for disk space. Otherwise its dot would stay open until a restart.
             tokio::time::timeout(COMMAND_WITHIN, send).await.map_err(|_| CommandError::Busy)?
         };
         sent.map_err(|_| CommandError::Stopped)?;
@@ -150,9 +148,8 @@ impl CatalogHandle {
         }
     }
 
-    /// Closes the dot of a write that is given up, however long it takes until the catalog takes that. Open, it
-    /// would keep its chunks until a restart, and stay a gap before all that is seen after it. Once the node is told to
-    /// `stop` that is left to its next start.
+    /// Closes the dot of an abandoned write, retrying until the catalog accepts. An open dot would keep its chunks until a
+    /// restart, and leave a gap in the log. After `stop`, the next start closes it.
     pub async fn close(&self, dot: Dot, stop: &CancellationToken) {
         while let Err(CommandError::Busy | CommandError::Full) = self.command(Command::Abort { dot }).await {
             if stop.run_until_cancelled(tokio::time::sleep(CLOSE_AGAIN)).await.is_none() {
@@ -181,12 +178,12 @@ impl CatalogHandle {
         self.waiting.backlog.load(Ordering::Relaxed) >= MAX_BACKLOG
     }
 
-    /// Whether the catalog waits for room on its disk: it answers nothing until it has it.
+    /// Whether the catalog is blocked until its disk has free space.
     pub fn is_stuck(&self) -> bool {
         self.store.database().room() == Room::Nothing
     }
 
-    /// Hands the catalog something that is no command.
+    /// Sends an input other than a command to the catalog.
     ///
     /// # Errors
     /// [`CommandError::Stopped`] when there is no catalog any more.
@@ -194,7 +191,7 @@ impl CatalogHandle {
         self.store.database().tell_replica(input).await.map_err(|_| CommandError::Stopped)
     }
 
-    /// Hands an operator's word to the catalog and waits for what becomes of it.
+    /// Sends an operator's request to the catalog, and waits for the result.
     ///
     /// # Errors
     /// The refusal; `None` when there is no catalog any more.
@@ -214,7 +211,7 @@ impl CatalogHandle {
         answered?.map_err(Some)
     }
 
-    /// Hands a peer's request to the catalog. One that cannot be taken is dropped: the peer is told so.
+    /// Passes a peer's request to the catalog. Under overload it is dropped, and the peer gets an error.
     pub fn inbound(&self, inbound: Inbound) {
         if self.is_busy() {
             debug!(peer = %inbound.from.node, "dropped a request: the queue is full");
@@ -233,7 +230,7 @@ impl CatalogHandle {
             }
         }
         let from = inbound.from;
-        // Other calls wait behind this one.
+        // Do not block: other inbound calls are queued behind this one.
         if !self.store.database().try_tell_replica(Input::Request { from, token, request }).unwrap_or(false) {
             self.waiting.replies.lock().remove(&token);
         }
@@ -254,7 +251,7 @@ impl Drop for Entry<'_> {
     }
 }
 
-/// Carries out what the replica wants done.
+/// Executes the replica's outputs.
 pub struct Driver {
     catalog: CatalogHandle,
     outputs: mpsc::UnboundedReceiver<Vec<Output>>,
@@ -277,7 +274,7 @@ impl Driver {
         let catalog = CatalogHandle { store: handles.store.clone(), waiting: waiting.clone() };
         let say = move |said: Vec<Output>| {
             waiting.backlog.fetch_add(said.len(), Ordering::Relaxed);
-            // Once nobody carries it out, the node is stopping.
+            // The receiver is dropped only at shutdown.
             let _ = sender.send(said);
         };
         catalog.store.database().open_replica(config, say).await?;
@@ -292,7 +289,7 @@ impl Driver {
                 self.catalog.waiting.backlog.fetch_sub(1, Ordering::Relaxed);
             }
         }
-        // Whoever still waits is told that there is nobody left to answer.
+        // Dropping the senders fails the pending requests.
         self.catalog.waiting.commands.lock().clear();
         self.catalog.waiting.replies.lock().clear();
         self.catalog.waiting.words.lock().clear();
@@ -303,8 +300,7 @@ impl Driver {
         match output {
             Output::Completed(id, outcome) => {
                 let sender = self.catalog.waiting.commands.lock().remove(&id);
-                // The asker may have given up; the outcome stands all the same, but what only he could have
-                // gone on with is ended.
+                // The outcome stands even if the caller has gone. Only the caller could use a new dot, so close it.
                 if let Some(Outcome::Begun { dot }) = sender.and_then(|sender| sender.send(outcome).err()) {
                     let (catalog, stop) = (self.catalog.clone(), tasks.stop().clone());
                     tasks.spawn(async move { catalog.close(dot, &stop).await });
@@ -326,7 +322,7 @@ impl Driver {
                 if !matches!(response, Response::Catalog(catalog::message::Response::Page(_))) {
                     return reply.send(body);
                 }
-                // There may be thousands of pages, and clients wait while one is made: the next is asked for after this one.
+                // Building a page blocks clients, and a sync may have thousands. Delaying the reply paces the next request.
                 let (swarm, stop) = (swarm.clone(), tasks.stop().clone());
                 tasks.spawn(async move {
                     stop.run_until_cancelled(swarm.throttle().rest(asked.elapsed())).await;

@@ -1,4 +1,4 @@
-//! Chunks by name: placing them on their owners and fetching them from wherever they are.
+//! Writes chunks to their owners, and reads them from any holder.
 //!
 //! | module | job |
 //! | --- | --- |
@@ -61,22 +61,22 @@ use crate::{Budget, Handles, Share};
 /// Held while one chunk is being sent to one node.
 type SendLock = tokio::sync::Mutex<()>;
 
-/// Bytes of chunks that uploads have under way at once, over all clients.
+/// The memory for chunks that are being uploaded, over all clients.
 const UPLOAD_BYTES: usize = 32 << 20;
 
-/// The same of small chunks, which must not wait behind large ones on a slow link.
+/// A separate budget for small chunks, which must not wait behind large ones on a slow link.
 const SMALL_UPLOAD_BYTES: usize = 8 << 20;
 
-/// Bytes of chunks held for readers, over all clients: what each is given now, and what is fetched ahead.
+/// The memory for chunks that are being read or prefetched, over all clients.
 const READING_BYTES: usize = 64 << 20;
 
-/// Bytes of pieces on their way to clients, over all of them; a download without a share goes on with small ones.
+/// The memory for response buffers, over all clients. A download without a share continues with small buffers.
 const PIECES_BYTES: usize = 64 << 20;
 
-/// Bytes of chunks still on their way to stragglers after the answer was given.
+/// The memory for transfers to slow owners that continue after a write was acknowledged.
 const STRAGGLING_BYTES: usize = 16 << 20;
 
-/// Bytes of chunks on their way to whom they are owed, over all targets.
+/// The memory for background transfers, over all targets.
 const BACKGROUND_BYTES: usize = 16 << 20;
 
 /// Bytes of chunks that are encoded or decoded at once for clients. They may be in memory twice meanwhile.
@@ -85,13 +85,13 @@ const CODING_BYTES: usize = 16 << 20;
 /// Reports that wait for the replicator; further ones replace the oldest.
 const REPORTS: usize = 1_024;
 
-/// How long another node has to take a request for a review.
+/// The timeout of a request to review a stripe.
 const REVIEW_WITHIN: Duration = Duration::from_secs(5);
 
-/// How long a busy member may take to say what it holds, where the answer has to be right and not quick.
+/// The timeout of a lookup of holders, when accuracy matters more than latency.
 pub const HOLDERS_WITHIN: Duration = Duration::from_secs(30);
 
-/// What a chunk of unknown size counts for in a budget, in bytes, at least: other nodes may cut larger ones.
+/// The least that a chunk of unknown size takes from a budget. Other nodes may use a larger chunk size.
 const UNKNOWN_BYTES: usize = 4 << 20;
 
 /// Repairs that readers queue at the same time; further ones are left to the next reader.
@@ -118,22 +118,22 @@ pub enum PlaceError {
         answered: usize,
         /// How many were needed.
         needed: usize,
-        /// Which links stalled and how fast they were, for people.
+        /// A description of the stalled links and their throughput.
         links: String,
     },
-    /// There were enough nodes, but their disks are full, or they hold all that they offer.
+    /// Enough nodes were reachable, but their disks are full or at their configured capacity.
     #[error("the nodes that should store it have full disks or have used up their CAPACITY")]
     NoRoom,
     /// The member that holds everything until a redundancy is chosen is full.
     #[error("{0} is full, and no other member may store it")]
     SoleHolderFull(NodeId),
-    /// This node's own copy failed, and that is why.
+    /// The write failed because the local copy could not be stored.
     #[error(transparent)]
     Store(#[from] store::WriteError),
     /// A peer did not take its copy.
     #[error(transparent)]
     Transfer(#[from] PeerError),
-    /// A chunk that should be somewhere is nowhere.
+    /// A chunk that was given by its id could not be fetched.
     #[error(transparent)]
     Fetch(#[from] Unavailable),
 }
@@ -158,7 +158,7 @@ pub enum LeafBytes {
     InChunk(Bytes),
 }
 
-/// What a read of a leaf gives.
+/// The result of reading a leaf.
 #[derive(Debug)]
 pub enum RetrievedLeaf {
     /// The wanted bytes, in order.
@@ -177,7 +177,7 @@ impl RetrievedLeaf {
     }
 }
 
-/// What is to be placed: bytes in hand, or a chunk that is stored already.
+/// The chunk to place: its bytes, or the id of a stored one.
 #[derive(Clone, Debug)]
 pub enum Source {
     /// The bytes.
@@ -195,7 +195,7 @@ impl Source {
     }
 }
 
-/// What a reader or writer has found, for the replicator.
+/// A fault that a read or write reports to the replicator.
 #[derive(Clone, Copy, Debug)]
 pub enum Report {
     /// The stripe of this piece lacks a shard or a reference.
@@ -206,7 +206,7 @@ pub enum Report {
     Lost(ChunkId),
 }
 
-/// The way to chunks, here and elsewhere; cheap to clone.
+/// Reads and writes chunks across the cluster; cheap to clone.
 #[derive(Clone)]
 pub struct Chunks {
     handles: Handles,
@@ -215,7 +215,7 @@ pub struct Chunks {
 
 struct SharedState {
     ack_grace: Duration,
-    /// What a chunk counts for in a budget that is not here.
+    /// The size that budgets assume for a remote chunk.
     unknown_bytes: usize,
     /// Held while a read chooses its holders and queues there, so that concurrent reads see each other.
     choosing: Mutex<()>,
@@ -239,7 +239,7 @@ struct SharedState {
 }
 
 impl Chunks {
-    /// The way to chunks of one node. `ack_grace` is `ACK_GRACE_MS`; `chunk_bytes` what a chunk that is not here may have.
+    /// `ack_grace` is `ACK_GRACE_MS`, and `chunk_bytes` is the expected size of a remote chunk.
     pub fn new(handles: &Handles, ack_grace: Duration, chunk_bytes: usize) -> Self {
         let shared = SharedState {
             ack_grace,
@@ -285,12 +285,12 @@ impl Chunks {
         Some(scheme.shard_bytes(size as u64) as usize * scheme.width())
     }
 
-    /// What chunks that are held for readers share.
+    /// The budget for chunks that are being read or prefetched.
     pub fn reading(&self) -> &Budget {
         &self.shared.reading
     }
 
-    /// What pieces on their way to clients share.
+    /// The budget for response buffers.
     pub fn downloads(&self) -> &Budget {
         &self.shared.pieces
     }
@@ -345,13 +345,13 @@ impl Chunks {
         }
     }
 
-    /// Tells people that a copy here was set aside.
+    /// Reports that a local copy was quarantined.
     pub fn note_quarantined(&self, id: ChunkId) {
         self.handles.metrics.disk.quarantined.inc();
         let _ = self.handles.events.send(api::Event::Quarantined { cid: id.whole() });
     }
 
-    /// What readers and writers find from now on.
+    /// Subscribes to the faults that reads and writes find.
     pub fn reports(&self) -> broadcast::Receiver<Report> {
         self.shared.reports.subscribe()
     }
@@ -371,7 +371,7 @@ impl Chunks {
         if is_full { PlaceError::SoleHolderFull(holder) } else { error }
     }
 
-    /// Has an incomplete stripe reviewed. The result has its time by the store's clock, which callers use.
+    /// Requests a review if the stripe is incomplete. The result's time is by the store's clock, which callers use.
     fn note_placed(&self, placed: PlacedChunk) -> PlacedChunk {
         if placed.needs_review {
             self.review(placed.id.piece(placed.scheme.and_then(|scheme| scheme.shard(0))), &placed.acked);

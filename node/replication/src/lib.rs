@@ -38,22 +38,22 @@ use kepler_types::view::View;
 use tokio::sync::{OwnedSemaphorePermit, Semaphore, broadcast, watch};
 use tracing::debug;
 
-/// The ways to disk, network, members and tasks; cheap to clone.
+/// The store, the network and the membership state that all replication tasks share; cheap to clone.
 #[derive(Clone)]
 pub struct Handles {
     /// This node.
     pub me: NodeId,
     /// Its disk.
     pub store: Store,
-    /// The other nodes.
+    /// Requests and transfers to peers.
     pub swarm: swarm::Handle,
-    /// What the members say of each other.
+    /// The membership protocol.
     pub gossip: gossip::Handle,
-    /// Who is here.
+    /// The members and their liveness.
     pub view: watch::Receiver<Arc<View>>,
-    /// Who votes, and whether this node does.
+    /// The voting members, and whether this node is ready to vote.
     pub roster_status: watch::Receiver<RosterStatus>,
-    /// What happens, for people.
+    /// The event stream for clients and operators.
     pub events: broadcast::Sender<api::Event>,
     /// What is counted.
     pub metrics: Arc<Metrics>,
@@ -70,7 +70,7 @@ impl Handles {
     }
 }
 
-/// Asks a member, and parses its answer; `None` where none comes that can be understood.
+/// Sends a request to a member, and parses the response. `None` if it fails or is malformed.
 async fn ask<T, E: Display>(
     swarm: &swarm::Handle,
     to: NodeId,
@@ -88,12 +88,12 @@ async fn ask<T, E: Display>(
 #[derive(Clone, Debug)]
 pub struct RosterStatus {
     roster: Option<Arc<Roster>>,
-    /// Who would own what if every member of the roster were up.
+    /// The placement of chunks if every member of the roster were up.
     ring: Ring,
     /// Which members vote on which names.
     voter_ring: Ring,
     standing: Result<(), String>,
-    /// Whether this node once knew all that a roster started from.
+    /// Whether this node's catalog has ever caught up with a roster.
     caught_up: bool,
     /// The id of this node's database, once the catalog has announced it.
     database: Option<DatabaseId>,
@@ -154,7 +154,7 @@ impl RosterStatus {
         &self.standing
     }
 
-    /// Whether what this node lists is all that there was when it last heard of the others.
+    /// Whether this node's listings were complete when it last reached the other members.
     pub const fn was_caught_up(&self) -> bool {
         self.caught_up
     }
@@ -164,7 +164,7 @@ impl RosterStatus {
         self.removals.as_ref()
     }
 
-    /// Where the node `me` stands, for health; `None` until its catalog is open.
+    /// The admission state of node `me`, for health; `None` until its catalog is open.
     pub fn report(&self, me: &NodeId) -> Option<api::Standing> {
         let (database, roster) = (self.database?, self.roster.as_ref());
         Some(api::Standing {
@@ -188,15 +188,14 @@ const UNIT: usize = 1 << 10;
 
 /// A bound on the bytes of chunks that are in memory for one purpose, over all transfers of the node; cheap to clone.
 ///
-/// The shares that live at once stand for at most the budget, but that a chunk larger than the whole budget takes all of it
-/// and goes alone. Shares are given in the order they were asked for.
+/// Outstanding shares never exceed the budget, except that a larger chunk takes all of it. Waiters are served in order.
 #[derive(Clone, Debug)]
 pub struct Budget {
     units: Arc<Semaphore>,
     most: u32,
-    /// How many wait for a share.
+    /// The number of tasks that wait for a share.
     waiting: watch::Sender<usize>,
-    /// How many have got a share after waiting.
+    /// The number of tasks that got a share after waiting.
     served: Arc<AtomicU64>,
 }
 
@@ -225,7 +224,7 @@ impl Budget {
         }
     }
 
-    /// Waits for room for `bytes`. Whoever holds a share has a deadline of its own, so this ends.
+    /// Waits for room for `bytes`. The wait ends because every holder of a share has a deadline.
     pub async fn take(&self, bytes: usize) -> Share {
         if let Some(share) = self.try_take(bytes) {
             return share;
@@ -262,7 +261,7 @@ impl Budget {
         self.units.clone().try_acquire_many_owned(self.share_of(bytes)).ok()
     }
 
-    /// Waits until somebody waits for a share: whoever holds one that it does not use gives it back then.
+    /// Returns once a task waits for a share. Holders of idle shares should then release them.
     pub async fn wanted(&self) {
         // The sender lives as long as `self`.
         let _ = self.waiting.subscribe().wait_for(|waiting| *waiting > 0).await;

@@ -44,16 +44,16 @@ use crate::Handles;
 use crate::catalog::CatalogHandle;
 use crate::chunks::{Chunks, Report};
 
-/// Commands and questions that wait for the replicator at most; further questions are refused.
+/// The most queued commands and peer requests. Further requests are refused.
 const MAX_COMMANDS: usize = 1_024;
 
-/// Peers' questions that wait for their answer at most; the oldest makes room.
+/// The most peer requests that await a reply. The oldest is evicted.
 const MAX_REPLIES: usize = 1_024;
 
-/// How often what is kept on disk for a time is looked through, and gauges are set.
+/// How often expired promises and holds are removed, and gauges are updated.
 const TIDY_EVERY: Duration = Duration::from_secs(5);
 
-/// What the replicator is told.
+/// A message from a [`Handle`] to the [`Driver`].
 #[derive(Debug)]
 enum Command {
     Health(oneshot::Sender<NodeReport>),
@@ -64,7 +64,7 @@ enum Command {
         load: Load,
         answer: oneshot::Sender<bool>,
     },
-    /// An operator steers repair or the scrub, or the disks have changed.
+    /// An operator controls repair or the scrub, or the disks have changed.
     Steer(Input, oneshot::Sender<()>),
     Leave {
         fewer_copies: bool,
@@ -78,7 +78,7 @@ enum Command {
     Lost(ChunkId),
 }
 
-/// The way to the replicator; cheap to clone. What it answers is `None` once the node stops.
+/// Sends commands to the replicator; cheap to clone. Its methods return `None` after shutdown.
 #[derive(Clone, Debug)]
 pub struct Handle {
     commands: mpsc::Sender<Command>,
@@ -87,11 +87,11 @@ pub struct Handle {
     foreign_bytes: Arc<AtomicU64>,
 }
 
-/// Where what a [`Handle`] is told arrives.
+/// The receiving end of a [`Handle`].
 pub struct Inbox(mpsc::Receiver<Command>);
 
 impl Handle {
-    /// A handle, and where its commands arrive.
+    /// Creates a handle with its inbox.
     pub fn new() -> (Self, Inbox) {
         let (commands, inbox) = mpsc::channel(MAX_COMMANDS);
         let handle = Self {
@@ -103,7 +103,7 @@ impl Handle {
         (handle, Inbox(inbox))
     }
 
-    /// How healed this node is; without its replication queue.
+    /// This node's health, without its replication queue.
     pub async fn health(&self) -> Option<NodeReport> {
         self.ask(Command::Health).await
     }
@@ -113,17 +113,17 @@ impl Handle {
         self.ask(Command::StandInBytes).await?
     }
 
-    /// Whether copies that peers bring are taken: not by who leaves.
+    /// Whether this node accepts copies from peers. A leaving node refuses them.
     pub fn takes_copies(&self) -> bool {
         !self.refusing.load(Ordering::Relaxed)
     }
 
-    /// Hurries or pauses the scrub.
+    /// Starts or pauses the scrub.
     pub async fn scrub(&self, action: api::Action) -> Option<()> {
         self.ask(|done| Command::Steer(Input::Scrub(action), done)).await
     }
 
-    /// Hurries or pauses repair.
+    /// Starts or pauses repair.
     pub async fn repair(&self, action: api::Action) -> Option<()> {
         self.ask(|done| Command::Steer(Input::Repair(action), done)).await
     }
@@ -133,7 +133,7 @@ impl Handle {
         self.ask(|done| Command::Steer(Input::DiskChanged, done)).await
     }
 
-    /// Has the copies that writes have fallen back to counted and coded soon.
+    /// Schedules the conversion of copies that writes stored in place of shards.
     pub async fn report_uncoded(&self) -> Option<()> {
         self.ask(|done| Command::Steer(Input::Uncoded, done)).await
     }
@@ -157,33 +157,33 @@ impl Handle {
         self.ask(|answer| Command::Admit { piece, bytes, load, answer }).await
     }
 
-    /// Begins to drain this node, durably; says why not if it stays. `fewer_copies`: also where there are fewer of
-    /// everything then. The answer may take [`HEARD_WITHIN`](kepler_chunks::replicator::departure::HEARD_WITHIN).
+    /// Durably starts to decommission this node, or returns why it must stay. `fewer_copies` accepts a lower redundancy. The
+    /// answer may take [`HEARD_WITHIN`](kepler_chunks::replicator::departure::HEARD_WITHIN).
     pub async fn leave(&self, fewer_copies: bool) -> Option<Result<(), Stays>> {
         self.ask(|answer| Command::Leave { fewer_copies, answer }).await
     }
 
-    /// Calls that off, durably; `false` where this node is not leaving, or has left.
+    /// Durably cancels the leave. Returns `false` if this node is not leaving, or has left.
     pub async fn stay(&self) -> Option<bool> {
         self.ask(Command::Stay).await
     }
 
-    /// A copy on this disk was found rotten or gone: it is looked at again, set aside and fetched anew.
+    /// Reports a corrupt or missing local copy, to be rechecked, quarantined and fetched again.
     pub async fn report_bad(&self, id: ChunkId) {
         let _ = self.commands.send(Command::Bad(id)).await;
     }
 
-    /// A copy on this disk was set aside: it is fetched anew. Where too much waits, the inventory finds it.
+    /// Reports a quarantined copy, to be fetched again. If the inbox is full, anti-entropy finds it.
     pub fn report_lost(&self, id: ChunkId) {
         let _ = self.commands.try_send(Command::Lost(id));
     }
 
-    /// A copy on this disk could not be read: it is looked at again. Where too much waits, the scrub finds it.
+    /// Reports an unreadable copy, to be rechecked. If the inbox is full, the scrub finds it.
     pub fn report_unreadable(&self, id: ChunkId) {
         let _ = self.commands.try_send(Command::Bad(id));
     }
 
-    /// Hands over a peer's question. One that cannot be taken is dropped: the peer is told so.
+    /// Passes on a peer's request. If the inbox is full it is dropped, and the peer gets an error.
     pub fn inbound(&self, call: Inbound) {
         let _ = self.commands.try_send(Command::Question(call));
     }
@@ -195,16 +195,16 @@ impl Handle {
     }
 }
 
-/// Owns the machine.
+/// The task that owns the state machine.
 pub struct Driver {
     handles: Handles,
     machine: Replicator,
-    /// The way to itself.
+    /// The sending end of `inbox`.
     handle: Handle,
     inbox: mpsc::Receiver<Command>,
     inputs: mpsc::UnboundedReceiver<Input>,
     worker: Worker,
-    /// The number of the roster that the machine was told last.
+    /// The number of the last roster that the machine received.
     told: Option<u64>,
     replies: BTreeMap<u64, Reply>,
     next_token: u64,
@@ -214,7 +214,7 @@ pub struct Driver {
     departure: Departure,
     /// Since when the catalog has not let this node leave, and its latest reason.
     leave_refusal: Option<(Instant, String)>,
-    /// Who told this node to leave and waits to be told whether it does.
+    /// The requests to leave that await the decision.
     operators: Vec<oneshot::Sender<Result<(), Stays>>>,
     catalog: CatalogHandle,
     left: CancellationToken,
@@ -225,7 +225,7 @@ pub struct Driver {
 }
 
 impl Driver {
-    /// The replicator at the end of `handle`. It cancels `left` once this node has left: the process may end.
+    /// Creates the driver for `handle`. It cancels `left` once this node has left and the process may exit.
     pub fn new(
         config: replicator::Config,
         handles: &Handles,
@@ -346,7 +346,7 @@ impl Driver {
         if let Some(roster) = roster_status.roster()
             && self.told != Some(roster.number)
         {
-            // At once: a database that is lost before this is noted leaves chunks that nobody would dare to collect.
+            // Record this first. If the database were lost before that, its chunks could never be collected safely.
             if self.told.is_none()
                 && let Err(error) = self.handles.store.cluster().is_home(roster.constants.cluster).await
             {
@@ -427,7 +427,7 @@ impl Driver {
         self.machine.handle(self.handles.store.now(), Input::Lost(piece));
     }
 
-    /// Does what the machine wants done, and tells what it has to tell.
+    /// Starts the machine's actions, and publishes its events.
     fn carry_out(&mut self) {
         self.handle.foreign_bytes.store(self.machine.foreign_bytes(), Ordering::Relaxed);
         self.handle.limits_repair.store(self.machine.limits_repair(), Ordering::Relaxed);
@@ -442,7 +442,7 @@ impl Driver {
                         }
                     };
                     self.noted = noting.boxed().shared();
-                    // Whether or not a page is asked for next.
+                    // Write the marks even if no page is requested next.
                     self.handles.tasks.spawn(self.noted.clone());
                 }
                 Action::Sum { id, cuts, may_prune } => {
@@ -468,8 +468,8 @@ impl Driver {
         }
     }
 
-    /// Notes which databases the roster binds, and which it dropped: what nobody has seen of their logs is ended
-    /// then. Only once this node has seen all that the others know of them.
+    /// Records which databases the roster binds and which it has dropped. Unseen dots of dropped ones then count as ended, so
+    /// this waits until the catalog has caught up.
     async fn end_lost_logs(&self) -> anyhow::Result<()> {
         let Handles { store, roster_status, .. } = &self.handles;
         let roster_status = roster_status.borrow().clone();

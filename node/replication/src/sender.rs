@@ -34,23 +34,23 @@ const BATCH: usize = 256;
 /// Rows of a full target that are examined with each probe. Its other rows stay untouched, however many they are.
 const PROBE_BATCH: usize = 16;
 
-/// Chunks on their way to one target at the same time.
+/// The most concurrent transfers to one target.
 const IN_FLIGHT: usize = 4;
 
 /// Versions published in one round.
 const SETTLE_BATCH: usize = 256;
 
-/// How often rows are looked for whose target is no member any more.
+/// How often the queue is checked for rows whose target is no longer a member.
 const RE_AIM_EVERY: Duration = Duration::from_secs(30);
 
-/// How long a member that turned alive is tried without back-off: it may take a moment longer to see this
-/// node alive, and refuses it until then. What failed while it was away says nothing of now.
+/// How long a returning member is retried without backoff. It refuses this node until it sees it alive, and failures from its
+/// absence no longer apply.
 const WELCOME: Duration = Duration::from_secs(15);
 
-/// How often the queue is looked at when nothing announces work.
+/// How often the queue is polled without a notification.
 const LOOK_EVERY: Duration = Duration::from_millis(500);
 
-/// Delivers what is owed.
+/// The task that delivers queued copies.
 pub struct Sender {
     handles: Handles,
     chunks: Chunks,
@@ -65,7 +65,7 @@ pub struct Sender {
 }
 
 impl Sender {
-    /// A sender that looks at the queue when `grew` says that there is more.
+    /// `grew` wakes the sender when rows are added to the queue.
     pub fn new(handles: &Handles, chunks: Chunks, catalog: CatalogHandle, grew: Arc<Notify>) -> Self {
         let reporter = |name, purpose| handles.tasks.reporter(Spec::new(name, purpose));
         Self {
@@ -109,7 +109,7 @@ impl Sender {
                 self.redirections.report(redirected.context("update the replication queue"));
             }
             let mut read = Ok(());
-            // This node too: what it should have and lacks is fetched. And who joins: it can hold chunks already.
+            // The targets include this node, which fetches its missing copies, and joining members, which can store chunks.
             for target in view.members().filter(|m| m.state.is_reachable()).map(|m| &m.id) {
                 if lanes.contains_key(target) {
                     continue;
@@ -144,8 +144,7 @@ impl Sender {
         }
     }
 
-    /// The next rows of a node; with `all`, those too whose back-off is not over. Those that belong elsewhere by now are
-    /// re-aimed.
+    /// The next rows for `target`. `all` ignores their backoff. Rows whose owners have changed are redirected instead.
     async fn due(&self, target: NodeId, all: bool, aims: &Aims) -> Result<Vec<DueRow>, DatabaseError> {
         let queue = self.handles.store.queue();
         let rows = if !self.chunks.is_known_full(&target) {
@@ -158,7 +157,7 @@ impl Sender {
         self.re_aim(rows, aims).await
     }
 
-    /// Gives the rows of nodes that are no members any more to the owners there are.
+    /// Redirects the rows of former members to the current owners.
     async fn re_aim_strangers(&self, aims: &Aims) -> Result<(), DatabaseError> {
         let Handles { store, tasks, .. } = &self.handles;
         let targets = store.queue().status().await?.targets;
@@ -168,19 +167,19 @@ impl Sender {
                 while !tasks.stop().is_cancelled() && self.re_aim_some(target, aims).await? {}
                 Ok::<(), DatabaseError>(())
             };
-            // The others' may be deleted, which makes room.
+            // Continue after a failure, because deleting the rows of other targets frees space.
             result = result.and(all.await);
         }
         result
     }
 
-    /// The next rows of a node; whether there may be more to re-aim.
+    /// Redirects one batch of rows, and returns whether more may remain.
     async fn re_aim_some(&self, target: NodeId, aims: &Aims) -> Result<bool, DatabaseError> {
         let rows = self.handles.store.queue().due(target, BATCH, true).await?;
         Ok(!rows.is_empty() && self.re_aim(rows, aims).await?.is_empty())
     }
 
-    /// Re-aims those rows whose target is no owner, and returns the others.
+    /// Redirects the rows whose target is no longer an owner, and returns the others.
     async fn re_aim(&self, rows: Vec<DueRow>, aims: &Aims) -> Result<Vec<DueRow>, DatabaseError> {
         let (mut kept, mut moved, mut copies) = (Vec::new(), Vec::new(), Vec::new());
         for row in rows {
@@ -204,7 +203,7 @@ impl Sender {
         Ok(kept)
     }
 
-    /// Delivers one batch to one target, until the node stops: what is not answered for stays queued.
+    /// Delivers one batch to one target. At shutdown, unacknowledged rows stay queued.
     fn lane(
         &self,
         target: NodeId,
@@ -272,7 +271,7 @@ impl Sender {
         }
     }
 
-    /// Tells the catalog which members are regularly late, if that differs from what it was `told`.
+    /// Reports the members that are regularly late to the catalog, if they have changed.
     async fn report_lagging(&self, told: &mut BTreeSet<NodeId>) {
         let lagging = self.handles.swarm.links().lagging();
         if lagging != *told && self.catalog.tell(Input::Lagging(lagging.clone())).await.is_ok() {
@@ -281,7 +280,7 @@ impl Sender {
         }
     }
 
-    /// Tells the catalog the longest round trip to a distant member among `alive`, if that differs from what it was `told`.
+    /// Reports the longest round trip to a distant live member to the catalog, if it has changed.
     async fn report_round_trip(&self, alive: &BTreeSet<NodeId>, told: &mut Duration) {
         let links = self.handles.swarm.links().all();
         let distant = links.iter().filter(|(peer, link)| alive.contains(peer) && link.is_distant());
@@ -294,8 +293,7 @@ impl Sender {
     /// Publishes `fast` versions whose every chunk has a majority of its owners.
     async fn settle(&self, aims: &Aims) -> anyhow::Result<()> {
         let Some(most_owed) = aims.most_owed() else { return Ok(()) };
-        // Rows for all owners were queued before the version was stored: what is not owed any more
-        // was acknowledged.
+        // Rows for all owners were queued before the version was stored, so a missing row means an acknowledged copy.
         let settled = self.handles.store.queue().settled(most_owed, SETTLE_BATCH).await;
         let mut result = Ok(());
         for dot in settled.context("find versions to publish")? {

@@ -1,5 +1,5 @@
-//! Chunks that move while nobody waits: copies owed, repair, hand-off. Every byte of them waits for the
-//! throttle, and they have turns and slots of their own, so that no client waits for one of them.
+//! Background transfers: queued copies, repair and handoff. They are throttled and have their own slots, so that no client
+//! waits for them.
 
 use kepler_base::telemetry::{Direction, Purpose};
 use kepler_chunks::coding::{MIN_CODED_BYTES, is_codable};
@@ -19,11 +19,11 @@ use super::mend::CHUNKS_IN_MEMORY;
 use super::{Chunks, HOLDERS_WITHIN};
 use crate::Handles;
 
-/// Chunks with more references go alone.
+/// A chunk with more references than this is not sent in a pack.
 const FEW_DOTS: usize = MAX_DOTS / MAX_PACKED;
 
 impl Chunks {
-    /// Sends those of the owed chunks that are small and here, many at a time. Which `target` has now, and which are still owed.
+    /// Sends the small local chunks of queued rows in packs. Returns the delivered rows, and the remaining ones.
     pub async fn deliver_small(&self, target: NodeId, owed: Vec<DueRow>) -> (Vec<DueRow>, Vec<DueRow>) {
         let ids: Vec<ChunkId> = owed.iter().map(|row| row.chunk).collect();
         let as_owed = |at: usize, entry| Entry { dots: owed[at].dots.clone(), recovered: false, ..entry };
@@ -35,11 +35,11 @@ impl Chunks {
         (taken, rest)
     }
 
-    /// Sends a chunk that is owed to `target`, from here or from wherever it is. What is owed to this
-    /// node is fetched. A chunk that is to be coded goes to the owners of its shards instead, if they all take it.
+    /// Delivers a queued copy to `target`, which may be this node, fetching it if necessary. A chunk that is to be coded goes
+    /// to the owners of its shards instead, if they all accept it.
     ///
     /// # Errors
-    /// When no copy can be had, or the target does not take it.
+    /// No copy is available, or the target refuses it.
     pub async fn deliver(&self, target: NodeId, id: ChunkId, dots: &[Dot]) -> anyhow::Result<()> {
         let Handles { me, store, swarm, .. } = &self.handles;
         let held = store.chunks().held(vec![id]).await?;
@@ -82,8 +82,8 @@ impl Chunks {
         Ok(())
     }
 
-    /// Brings chunks that are here to `to`, with those of their references that have not ended: small ones together, if it
-    /// takes them so. The answers are in the order of `ids`.
+    /// Sends local chunks to `to`, with their references that have not ended. Small ones go in packs if the peer accepts those.
+    /// The results are in the order of `ids`.
     pub async fn send(&self, ids: Vec<ChunkId>, to: NodeId, pace: Pace) -> Vec<SendOutcome> {
         let sent = self.send_small(&ids, to, pace, |_, entry| entry).await;
         let mut all = Vec::with_capacity(ids.len());
@@ -98,8 +98,8 @@ impl Chunks {
         all
     }
 
-    /// Sends those that are small and here in packs, if `to` takes them; what became of each. `address` says with which
-    /// references one goes. What is held in memory is one pack.
+    /// Sends the small local chunks in packs, if `to` accepts those, and returns each result. `address` sets a chunk's
+    /// references. Only one pack is in memory at a time.
     async fn send_small(
         &self,
         ids: &[ChunkId],
@@ -164,7 +164,7 @@ impl Chunks {
                 return SendOutcome::Failed;
             }
         };
-        // It may lack nothing but references; then nothing has to be read here.
+        // If the peer lacks only references, the chunk need not be read.
         if !kept.recovered {
             match swarm.adopt(to, id, &kept.dots).await {
                 Ok(true) => return SendOutcome::Stored(0),
@@ -181,7 +181,7 @@ impl Chunks {
             Err(ReadError::Missing(_)) => return SendOutcome::NotHere,
             Err(error) => {
                 warn!(chunk = %id, %error, "could not read a chunk to be sent");
-                // A disk that fails may have lost the chunk; a database that fails says nothing of it.
+                // A disk error may mean that the chunk is lost. A database error does not.
                 return if matches!(error, ReadError::Database(_)) {
                     SendOutcome::Failed
                 } else {
@@ -200,13 +200,12 @@ impl Chunks {
         }
     }
 
-    /// Fetches a chunk that should be here from one of `from`, else from whoever has it, and stores it
-    /// under the references that are known here. Returns the answer for the replicator.
+    /// Fetches a missing chunk from one of `from`, or else from any holder, and stores it under its local references.
     pub async fn restore(&self, id: ChunkId, from: &[NodeId]) -> ActionOutcome {
         let store = &self.handles.store;
         let local = match store.chunks().for_repair(&id) {
             Ok(local) if !(store.disks().has_outage() && self.is_full().await) => local,
-            // The chunks of a whole disk are not fetched only to be dropped. Health must still learn which are lost.
+            // Do not fetch chunks that cannot be stored. Health must still learn which are lost.
             _ => {
                 return without_room(id, self.pieces(&[id], HOLDERS_WITHIN).await);
             }
@@ -233,7 +232,7 @@ impl Chunks {
         }
     }
 
-    /// Pushes a chunk, and counts that. How many bytes were sent.
+    /// Pushes a chunk, updates the metrics, and returns the bytes sent.
     pub(super) async fn push(
         &self,
         to: NodeId,

@@ -124,7 +124,7 @@ impl Chunks {
         }
     }
 
-    /// Reads or makes the `wanted` pieces, which belong to one redundancy. Those that cannot be had are left out.
+    /// Reads or encodes the `wanted` pieces, which belong to one redundancy. Unavailable ones are omitted.
     async fn obtain(
         &self,
         wanted: &BTreeSet<ChunkId>,

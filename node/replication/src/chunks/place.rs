@@ -61,8 +61,8 @@ impl Chunks {
     /// Brings copies of a chunk to its owners under `dot`, as `durability` asks. It may take any time, but fails after `within` or
     /// [`PLACEMENT_DEADLINE`] without progress.
     ///
-    /// Copies to peers that are still under way at the end are given up if it failed, and go on if it succeeded and there
-    /// is memory for them. A copy to this node's disk goes on in any case: cut off, it would leave a file without its row.
+    /// Unfinished transfers to peers are cancelled after a failure, and continue after a success if memory allows. The local
+    /// write always continues, because cancelling it would leave a file without its row.
     ///
     /// # Errors
     /// [`PlaceError::NoQuorum`] or [`PlaceError::Stalled`] if too few acknowledged, [`PlaceError::NoRoom`] if the others were
@@ -92,8 +92,8 @@ impl Chunks {
         self.write(source, Some(size as u64), dot, durability, Some(within)).await
     }
 
-    /// Pays an owed copy with shards, as background traffic: the copy would only be converted and released again. Returns
-    /// whether a stripe has all these references now. With the `chunk` in hand, missing shards are made and sent.
+    /// Delivers a queued copy as shards, in the background: a copy would only be converted and released again. Returns whether
+    /// a stripe has all these references now. If `chunk` is given, missing shards are encoded and sent.
     pub(super) async fn deliver_shards(&self, id: ChunkId, dots: &[Dot], chunk: Option<&Chunk>) -> bool {
         let (Some(scheme), size) = (self.scheme(), chunk.map(|chunk| chunk.bytes().len() as u64)) else {
             return false;
@@ -240,7 +240,7 @@ impl ActiveWrite<'_> {
         Ok(self.shards[shard.index()].clone())
     }
 
-    /// Gives up the shards that are on their way to peers.
+    /// Cancels the transfers of shards to peers.
     fn fall_back(&mut self, late: Vec<NodeId>) {
         let links = self.chunks.handles.swarm.links();
         debug!(chunk = %self.id, "storing a chunk as copies, because not all owners took their shards");

@@ -64,7 +64,7 @@ struct ActiveRead<'a> {
 impl Chunks {
     /// A chunk from here or from another member, verified.
     ///
-    /// If `reader` names the version that is read, owners that turn out to lack their copy are owed it from then on.
+    /// If `reader` names the version that is read, a copy is queued for each owner that turns out to lack one.
     ///
     /// # Errors
     /// [`Unavailable`] if no member that answers has an intact copy, and too few have shards.

@@ -17,7 +17,7 @@ use super::forward::Role;
 use super::{Chunks, PlaceError, Source};
 use crate::Handles;
 
-/// What a piece for one node is doing.
+/// The state of one piece's transfer to one node.
 #[derive(Clone, Copy, Default, PartialEq, Eq)]
 pub(super) enum Phase {
     /// No byte has been sent: it waits for the link's window, or is written to this node's disk.

@@ -1,4 +1,4 @@
-//! What people are told of healing: health, events, metrics, and a few lines in the log.
+//! Reports repair to operators: health, events, metrics and log lines.
 
 use std::collections::BTreeMap;
 use std::sync::atomic::Ordering;
@@ -18,20 +18,20 @@ use tracing::{debug, info, warn};
 
 use super::Driver;
 
-/// What repair waits for while the chunks of a disk are not all known again.
+/// The reason for waiting while a returned disk is indexed.
 pub const DISK_SCAN: &str = "the scan of a disk that has returned";
 
-/// The most moved chunks that are told one by one within a second.
+/// The most events about single moved chunks per second.
 const MOVED_A_SECOND: u32 = 10;
 
-/// Deletions of single chunks are told together, this often.
+/// Deletions are batched into one event per interval.
 const RELEASED_EVERY: Duration = Duration::from_secs(1);
 
 /// The most entries of [`NodeHealth::waiting`].
 const MAX_WAITING: usize = 16;
 
 impl Driver {
-    /// How healed this node is, as people are told it.
+    /// This node's health report.
     pub(super) async fn health(&self) -> NodeReport {
         let health = self.machine.health(self.handles.store.now());
         let usage = self.handles.store.space().usage().await;
@@ -93,12 +93,12 @@ impl Driver {
     }
 }
 
-/// Tells people.
+/// Turns the replicator's events into API events, metrics and log lines.
 pub(super) struct Teller {
     me: NodeId,
     events: broadcast::Sender<api::Event>,
     counts: Counts,
-    /// Chunks and bytes sent since there was nothing to send, by receiver.
+    /// Chunks and bytes sent since repair was last idle, by receiver.
     sent: BTreeMap<NodeId, (u64, u64)>,
     told: (Instant, u32),
     released: (Instant, u64),
@@ -244,7 +244,7 @@ impl Teller {
         }
     }
 
-    /// Sets the gauges, and tells what was gathered.
+    /// Updates the gauges, and publishes the batched deletions.
     pub(super) fn measure(&mut self, health: &NodeHealth) {
         let gauge = |value: u64| i64::try_from(value).unwrap_or(i64::MAX);
         let repair = health.repair.unwrap_or_default();
@@ -279,7 +279,7 @@ impl Teller {
     }
 
     fn send(&self, event: api::Event) {
-        // Whether anybody follows makes no difference.
+        // An error only means that there is no subscriber.
         let _ = self.events.send(event);
     }
 }

@@ -11,14 +11,14 @@ use tracing::{debug, info, warn};
 
 use super::{Command, Driver};
 
-/// When noting that this node has left is tried again.
+/// The retry interval for recording that this node has left.
 const NOTE_AGAIN: Duration = Duration::from_secs(1);
 
 /// The catalog refuses every leave for a moment. After this long, that is a problem.
 const REFUSED_FOR_LONG: Duration = Duration::from_secs(10);
 
 impl Driver {
-    /// An operator tells this node to leave. The answer comes once it is decided; none where it could not be noted.
+    /// Handles an operator's request to leave. `answer` gets the decision, or is dropped if the leave cannot be recorded.
     pub(super) async fn told_to_leave(
         &mut self,
         fewer_copies: bool,
@@ -46,7 +46,7 @@ impl Driver {
         self.operators.push(answer);
     }
 
-    /// It owns nothing from now on.
+    /// Announces the leave. From now on this node owns no chunks.
     pub(super) async fn leaves(&mut self) {
         self.leave_refusal = None;
         info!("leaving: handing off all chunks");
@@ -54,11 +54,11 @@ impl Driver {
         let _ = self.handles.gossip.leave().await;
     }
 
-    /// It leaves no more.
+    /// Cancels the leave.
     pub(super) async fn stay(&mut self) {
         info!("leave cancelled: this node owns its share again");
         if let Err(error) = self.handles.store.cluster().set_leaving(false).await {
-            // It would go on to leave after a restart, and may be told again.
+            // A restart would resume the leave. The operator can cancel it again.
             warn!(%error, "could not record that this node stays");
         }
         self.own_share_again().await;
@@ -96,7 +96,7 @@ impl Driver {
         self.handle.refusing.store(!self.departure.takes_copies(), Ordering::Relaxed);
     }
 
-    /// Does what is to be done now, if this node leaves.
+    /// Takes the next step of a leave, if one is due.
     pub(super) async fn look_whether_to_leave(&mut self) {
         if self.departure.is_leaving() || self.departure.suspension().is_some() {
             self.follow_disks().await;
@@ -125,7 +125,7 @@ impl Driver {
         }
     }
 
-    /// Everything has its copies elsewhere: asks whether the others know all that this node's catalog knows.
+    /// Once all chunks are handed off, asks whether the other members have this node's whole catalog.
     fn ask_to_leave(&self) {
         let (catalog, replicator) = (self.catalog.clone(), self.handle.clone());
         self.handles.tasks.spawn(async move {
@@ -166,7 +166,7 @@ impl Driver {
         }
     }
 
-    /// Says that it has left, and ends the process.
+    /// Records and announces that this node has left, and ends the process.
     fn end(&self) {
         info!("left the cluster: all chunks are replicated on other nodes");
         let (store, left) = (self.handles.store.clone(), self.left.clone());
@@ -179,7 +179,7 @@ impl Driver {
             };
             while let Err(error) = record().await {
                 warn!(%error, "could not record that this node has left");
-                // Who is stopped meanwhile leaves at its next start.
+                // A node that is stopped now finishes leaving at its next start.
                 if stop.run_until_cancelled(tokio::time::sleep(NOTE_AGAIN)).await.is_none() {
                     return;
                 }

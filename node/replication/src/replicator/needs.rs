@@ -1,6 +1,5 @@
-//! What the files need: all surviving and past versions are walked, chunk by chunk. That finds what was lost with all disks that had it,
-//! and the references that were lost with a database. Versions with [deferred references](kepler_catalog::deferred) are
-//! walked in the same way.
+//! Walks the chunks of all surviving and past versions. That finds chunks whose every replica is gone, and references that were
+//! lost with a database. It also adds [deferred references](kepler_catalog::deferred).
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::atomic::Ordering;
@@ -23,7 +22,7 @@ use crate::chunks::HOLDERS_WITHIN;
 /// Versions read at a time.
 const VERSIONS: usize = 1_000;
 
-/// Chunks told at a time, or a few more.
+/// The approximate number of chunks in a batch.
 const CHUNKS: usize = 1_024;
 
 /// Survivors come first, so that a version that is superseded during the walk is met as a past version.
@@ -40,11 +39,11 @@ struct Needs<'a> {
     versions: VecDeque<Version>,
     /// Where the next page of versions begins.
     next: Next,
-    /// Of the present version, what is still to be looked at.
+    /// The unvisited chunks of the current version.
     below: Vec<ChunkId>,
     /// The present version.
     of: Option<(Name, Dot)>,
-    /// The last manifest that could not be had, and whose it is: what it lists is left out.
+    /// The last unavailable manifest, with its file. The walk skips its chunks.
     unreadable: Option<(Name, ChunkId)>,
     /// The versions of the present page that have such a manifest.
     incomplete: BTreeSet<Dot>,
@@ -64,7 +63,7 @@ impl<'a> Needs<'a> {
         }
     }
 
-    /// Some more chunks, each with the version that needs it; none at the end.
+    /// The next batch of chunks, each with the version that needs it. Empty at the end.
     async fn next(&mut self) -> Result<Vec<(ChunkId, Dot)>, DatabaseError> {
         let mut found = Vec::with_capacity(CHUNKS);
         while found.len() < CHUNKS {
@@ -89,7 +88,7 @@ impl<'a> Needs<'a> {
         Ok(found)
     }
 
-    /// Ends the walk. Fails if a member holds a manifest that could not be read, because its chunks are still to be looked at.
+    /// Ends the walk. Fails if a member holds a manifest that could not be read, because its chunks were skipped.
     async fn finish(self) -> Result<(), ReadError> {
         match self.unreadable {
             Some((_, manifest)) if self.worker.is_held(manifest).await? => Err(ReadError::Missing(manifest)),
@@ -119,7 +118,7 @@ impl<'a> Needs<'a> {
     }
 }
 
-/// Why nothing can be said of references that were lost.
+/// Why lost references could not be rebuilt.
 #[derive(Debug, thiserror::Error)]
 enum RecountError {
     #[error(
@@ -227,7 +226,7 @@ impl Worker {
             .is_ok()
     }
 
-    /// Counts the references of all chunks here that are in doubt. What it does not come to the next pass finds again.
+    /// Rebuilds the references of all local chunks in doubt. The next pass finds any that remain.
     pub(super) async fn recount(&self) {
         let counted = self.recount_all().await;
         self.is_recount_blocked
@@ -256,7 +255,7 @@ impl Worker {
             }
             self.handles.swarm.throttle().beside_clients(self.handles.store.references().refer(some)).await?;
         }
-        // Where the catalog is ready no more, it may lack versions after all.
+        // A catalog that is no longer ready may have lacked versions during the walk.
         if !self.ready() {
             return Ok(false);
         }
@@ -301,7 +300,7 @@ impl Worker {
         }
     }
 
-    /// What a manifest node lists.
+    /// The chunks that a manifest node lists.
     async fn children(&self, id: ChunkId) -> Option<Vec<ChunkId>> {
         let chunk = match self.handles.store.chunks().read(id).await {
             Ok(chunk) => chunk,

@@ -15,7 +15,7 @@ use tracing::warn;
 
 use crate::{Handles, RosterStatus, ask};
 
-/// How long a member has to say whether it keeps such chunks.
+/// The timeout for asking a member about its hold.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
 /// Members asked at once.
@@ -39,7 +39,7 @@ async fn open_hold(handles: &Handles) -> Result<Dot> {
     handles.store.unclaimed().open_hold().await
 }
 
-/// Closes the open hold once it has had its time, unless a disk is away that may bring more chunks.
+/// Closes the open hold once it has expired, unless an absent disk may bring more chunks.
 pub(super) async fn close_expired_hold(Handles { store, .. }: &Handles) -> Result<()> {
     if store.unclaimed().is_hold_over().await?
         && !store.disks().status().await?.iter().any(|disk| disk.state.is_fault())

@@ -30,10 +30,10 @@ use crate::catalog::CatalogHandle;
 use crate::chunks::Chunks;
 use crate::{Handles, ask};
 
-/// Promises of one question that are given at a time: so many share a commit.
+/// The promises of one request that run concurrently, and so can share a commit.
 const PROMISED_AT_ONCE: usize = 64;
 
-/// What work needs.
+/// The state that the tasks of all actions share.
 #[derive(Clone)]
 pub(super) struct Worker {
     pub(super) handles: Handles,
@@ -158,7 +158,7 @@ impl Worker {
                 let asked = items.len();
                 self.start(id, async move {
                     let looked = worker.handles.store.holdings().look(items).await;
-                    // Where nothing can be looked up, nothing is said to be here.
+                    // After a failed lookup, report no chunk as held.
                     let nothing = vec![replicator::message::Holds::NotMine; asked];
                     ActionOutcome::Looked(or_warn(looked, "could not look up chunks for a peer", nothing))
                 });
@@ -248,12 +248,12 @@ impl Worker {
                 }
                 ActionOutcome::Mended(mended.sent)
             }),
-            // Carried out by who owns the machine.
+            // The driver executes these itself.
             Action::Sum { .. } | Action::Page { .. } | Action::Note(_) | Action::Answer { .. } => {}
         }
     }
 
-    /// Looks at a copy that was reported as bad, and has it fetched anew if it is.
+    /// Rechecks a copy that was reported as bad, and starts its repair if it is.
     pub(super) fn look_again(&self, id: ChunkId) {
         let worker = self.clone();
         self.spawn(async move { worker.set_aside(id, Unreadable::Stays).await });
@@ -348,22 +348,22 @@ impl Worker {
         self.spawn(async move { worker.tell(Input::Done { id, done: work.await }) });
     }
 
-    /// Work is dropped where it stands when the node stops: whatever must not be is in tasks of its own.
+    /// Shutdown cancels the work at any await. Steps that must complete run in their own tasks.
     fn spawn(&self, work: impl Future<Output = ()> + Send + 'static) {
         let stop = self.handles.tasks.stop().clone();
-        // The machine waits for what it began: without an end of it, healing would stand still.
+        // The machine awaits every action's result, so a lost one would stall repair.
         self.handles.tasks.spawn_awaited("replicator", async move {
             let _ = stop.run_until_cancelled(work).await;
         });
     }
 
     pub(super) fn tell(&self, input: Input) {
-        // Nobody listens any more only where the node stops.
+        // The receiver is dropped only at shutdown.
         let _ = self.inputs.send(input);
     }
 }
 
-/// What the disk said; where it failed, what stands for that.
+/// Returns the value, or logs the error and returns `otherwise`.
 fn or_warn<T>(said: Result<T, impl Display>, message: &str, otherwise: T) -> T {
     said.unwrap_or_else(|error| {
         warn!(%error, "{message}");
