@@ -31,7 +31,7 @@ use crate::{Handles, RosterStatus, ask};
 const COMMAND_WITHIN: Duration = Duration::from_secs(20);
 
 /// The retry interval for closing a dot while the catalog is busy.
-const CLOSE_AGAIN: Duration = Duration::from_millis(500);
+const CLOSE_RETRY: Duration = Duration::from_millis(500);
 
 /// The most pending commands. Further ones are refused.
 const MAX_WAITING: usize = 65_536;
@@ -79,7 +79,7 @@ struct PendingWork {
     commands: Mutex<BTreeMap<CommandId, oneshot::Sender<Outcome>>>,
     /// Pending requests from peers with their arrival times. Tokens increase, so the first is the oldest.
     replies: Mutex<BTreeMap<u64, (Reply, Instant)>>,
-    words: Mutex<BTreeMap<CommandId, oneshot::Sender<Result<(), OperatorRefused>>>>,
+    operator_requests: Mutex<BTreeMap<CommandId, oneshot::Sender<Result<(), OperatorRefused>>>>,
     /// The number of unprocessed outputs. The writer must not block, so backpressure applies to inputs instead.
     backlog: AtomicUsize,
     /// Why the catalog is halted, and what the operator can do.
@@ -123,7 +123,7 @@ impl CatalogHandle {
             commands.insert(id, sender);
         }
         // Removes the entry if the caller is cancelled before the command is sent.
-        let mut entry = Entry { waiting: &self.waiting, id: Some(id) };
+        let mut entry = UnsentCommandGuard { waiting: &self.waiting, id: Some(id) };
         let stuck = tokio::time::timeout(COMMAND_WITHIN, self.store.database().stuck());
         let mut stuck = std::pin::pin!(stuck);
         let send = self.store.database().tell_replica(Input::Command(id, command));
@@ -152,7 +152,7 @@ impl CatalogHandle {
     /// restart, and leave a gap in the log. After `stop`, the next start closes it.
     pub async fn close(&self, dot: Dot, stop: &CancellationToken) {
         while let Err(CommandError::Busy | CommandError::Full) = self.command(Command::Abort { dot }).await {
-            if stop.run_until_cancelled(tokio::time::sleep(CLOSE_AGAIN)).await.is_none() {
+            if stop.run_until_cancelled(tokio::time::sleep(CLOSE_RETRY)).await.is_none() {
                 return;
             }
         }
@@ -195,19 +195,19 @@ impl CatalogHandle {
     ///
     /// # Errors
     /// The refusal; `None` when there is no catalog any more.
-    pub async fn operate(&self, word: Operator) -> Result<(), Option<OperatorRefused>> {
+    pub async fn operate(&self, request: Operator) -> Result<(), Option<OperatorRefused>> {
         let id = CommandId(self.waiting.next.fetch_add(1, Ordering::Relaxed));
         let (sender, receiver) = oneshot::channel();
-        self.waiting.words.lock().insert(id, sender);
+        self.waiting.operator_requests.lock().insert(id, sender);
         let asked = async {
-            match self.tell(Input::Operator(id, word)).await {
+            match self.tell(Input::Operator(id, request)).await {
                 Ok(()) => receiver.await.map_err(|_| None),
                 Err(_) => Err(None),
             }
         };
         let late = || Err(Some(OperatorRefused::NotYet("its disk is full or unresponsive".into())));
         let answered = tokio::time::timeout(COMMAND_WITHIN, asked).await.unwrap_or_else(|_| late());
-        self.waiting.words.lock().remove(&id);
+        self.waiting.operator_requests.lock().remove(&id);
         answered?.map_err(Some)
     }
 
@@ -238,12 +238,12 @@ impl CatalogHandle {
 }
 
 /// Removes a command that was never handed over.
-struct Entry<'a> {
+struct UnsentCommandGuard<'a> {
     waiting: &'a PendingWork,
     id: Option<CommandId>,
 }
 
-impl Drop for Entry<'_> {
+impl Drop for UnsentCommandGuard<'_> {
     fn drop(&mut self) {
         if let Some(id) = self.id {
             self.waiting.commands.lock().remove(&id);
@@ -272,12 +272,12 @@ impl Driver {
         let (sender, outputs) = mpsc::unbounded_channel();
         let waiting = Arc::<PendingWork>::default();
         let catalog = CatalogHandle { store: handles.store.clone(), waiting: waiting.clone() };
-        let say = move |said: Vec<Output>| {
-            waiting.backlog.fetch_add(said.len(), Ordering::Relaxed);
+        let send_outputs = move |batch: Vec<Output>| {
+            waiting.backlog.fetch_add(batch.len(), Ordering::Relaxed);
             // The receiver is dropped only at shutdown.
-            let _ = sender.send(said);
+            let _ = sender.send(batch);
         };
-        catalog.store.database().open_replica(config, say).await?;
+        catalog.store.database().open_replica(config, send_outputs).await?;
         Ok((Self { catalog: catalog.clone(), outputs, handles: handles.clone(), roster_status }, catalog))
     }
 
@@ -292,7 +292,7 @@ impl Driver {
         // Dropping the senders fails the pending requests.
         self.catalog.waiting.commands.lock().clear();
         self.catalog.waiting.replies.lock().clear();
-        self.catalog.waiting.words.lock().clear();
+        self.catalog.waiting.operator_requests.lock().clear();
     }
 
     async fn carry_out(&self, output: Output) {
@@ -330,7 +330,7 @@ impl Driver {
                 });
             }
             Output::Operated(id, result) => {
-                let sender = self.catalog.waiting.words.lock().remove(&id);
+                let sender = self.catalog.waiting.operator_requests.lock().remove(&id);
                 let _ = sender.map(|sender| sender.send(result));
             }
             Output::MajorityLost(lost) => {

@@ -192,7 +192,7 @@ const UNIT: usize = 1 << 10;
 #[derive(Clone, Debug)]
 pub struct Budget {
     units: Arc<Semaphore>,
-    most: u32,
+    total_units: u32,
     /// The number of tasks that wait for a share.
     waiting: watch::Sender<usize>,
     /// The number of tasks that got a share after waiting.
@@ -214,11 +214,11 @@ pub type Share = OwnedSemaphorePermit;
 impl Budget {
     /// A budget of `bytes`, at least 1 KiB.
     pub fn new(bytes: usize) -> Self {
-        let most =
+        let total_units =
             u32::try_from((bytes / UNIT).max(1)).unwrap_or(u32::MAX).min(Semaphore::MAX_PERMITS as u32);
         Self {
-            units: Arc::new(Semaphore::new(most as usize)),
-            most,
+            units: Arc::new(Semaphore::new(total_units as usize)),
+            total_units,
             waiting: watch::Sender::new(0),
             served: Arc::default(),
         }
@@ -268,7 +268,7 @@ impl Budget {
     }
 
     fn share_of(&self, bytes: usize) -> u32 {
-        u32::try_from(bytes.div_ceil(UNIT)).unwrap_or(u32::MAX).clamp(1, self.most)
+        u32::try_from(bytes.div_ceil(UNIT)).unwrap_or(u32::MAX).clamp(1, self.total_units)
     }
 }
 
@@ -288,7 +288,7 @@ mod tests {
     }
 
     #[tokio::test]
-    async fn whoever_holds_a_share_learns_that_another_waits_for_it() {
+    async fn the_holder_of_a_share_learns_that_another_task_waits() {
         let budget = Budget::new(1 << 20);
         let held = budget.take(1 << 20).await;
         let nobody = tokio::time::timeout(std::time::Duration::from_millis(20), budget.wanted()).await;

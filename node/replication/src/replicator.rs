@@ -38,7 +38,7 @@ use tracing::{debug, warn};
 
 use self::deletions::Deletions;
 pub use self::events::DISK_SCAN;
-use self::events::Teller;
+use self::events::EventPublisher;
 use self::work::Worker;
 use crate::Handles;
 use crate::catalog::CatalogHandle;
@@ -65,7 +65,7 @@ enum Command {
         answer: oneshot::Sender<bool>,
     },
     /// An operator controls repair or the scrub, or the disks have changed.
-    Steer(Input, oneshot::Sender<()>),
+    Control(Input, oneshot::Sender<()>),
     Leave {
         fewer_copies: bool,
         answer: oneshot::Sender<Result<(), Stays>>,
@@ -120,22 +120,22 @@ impl Handle {
 
     /// Starts or pauses the scrub.
     pub async fn scrub(&self, action: api::Action) -> Option<()> {
-        self.ask(|done| Command::Steer(Input::Scrub(action), done)).await
+        self.ask(|done| Command::Control(Input::Scrub(action), done)).await
     }
 
     /// Starts or pauses repair.
     pub async fn repair(&self, action: api::Action) -> Option<()> {
-        self.ask(|done| Command::Steer(Input::Repair(action), done)).await
+        self.ask(|done| Command::Control(Input::Repair(action), done)).await
     }
 
     /// A disk was lost or came back: all chunks are compared with the other owners now.
     pub async fn report_disk_change(&self) -> Option<()> {
-        self.ask(|done| Command::Steer(Input::DiskChanged, done)).await
+        self.ask(|done| Command::Control(Input::DiskChanged, done)).await
     }
 
     /// Schedules the conversion of copies that writes stored in place of shards.
     pub async fn report_uncoded(&self) -> Option<()> {
-        self.ask(|done| Command::Steer(Input::Uncoded, done)).await
+        self.ask(|done| Command::Control(Input::Uncoded, done)).await
     }
 
     /// See [`Replicator::limits_repair`].
@@ -205,12 +205,12 @@ pub struct Driver {
     inputs: mpsc::UnboundedReceiver<Input>,
     worker: Worker,
     /// The number of the last roster that the machine received.
-    told: Option<u64>,
+    applied_roster: Option<u64>,
     replies: BTreeMap<u64, Reply>,
     next_token: u64,
     /// Done once all marks handed over so far are on disk.
     noted: Shared<BoxFuture<'static, ()>>,
-    teller: Teller,
+    publisher: EventPublisher,
     departure: Departure,
     /// Since when the catalog has not let this node leave, and its latest reason.
     leave_refusal: Option<(Instant, String)>,
@@ -264,11 +264,11 @@ impl Driver {
                 )),
                 scrubs: handles.tasks.reporter(Spec::new("scrub", "checks the local chunks for corruption")),
             },
-            told: None,
+            applied_roster: None,
             replies: BTreeMap::new(),
             next_token: 0,
             noted: std::future::ready(()).boxed().shared(),
-            teller: Teller::new(me, handles.events.clone(), &handles.metrics),
+            publisher: EventPublisher::new(me, handles.events.clone(), &handles.metrics),
             departure: Departure::new(me, config.repair_delay),
             leave_refusal: None,
             operators: Vec::new(),
@@ -289,7 +289,7 @@ impl Driver {
         let stop = self.handles.tasks.stop().clone();
         if matches!(self.handles.store.cluster().is_leaving().await, Ok(true)) {
             self.departure.resume();
-            self.leaves().await;
+            self.begin_leave().await;
         }
         self.handles.tasks.spawn_worker(Deletions::new(&self.handles));
         match self.handles.store.scrubber().last_scrub().await {
@@ -297,14 +297,14 @@ impl Driver {
             Ok(None) => {}
             Err(error) => self.worker.scrubs.failed(&error),
         }
-        self.tell_view();
-        self.tell_roster().await;
+        self.apply_view();
+        self.apply_roster().await;
         let mut reports = self.worker.chunks.reports();
         let activity = self.handles.store.activity().clone();
         let mut tidy = std::pin::pin!(activity.pause(Duration::ZERO));
         loop {
             self.carry_out();
-            self.look_whether_to_leave().await;
+            self.advance_leave().await;
             let now = self.handles.store.now();
             let due = [self.machine.poll_timeout(), self.departure.poll_timeout()];
             let due = due.into_iter().flatten().min().map_or(TIDY_EVERY, |at| at.since(now));
@@ -314,13 +314,13 @@ impl Driver {
                 // An error means that reports were dropped; a round or the scrub finds their pieces.
                 report = reports.recv() => match report {
                     Ok(Report::Incomplete(piece)) => self.machine.handle(self.handles.store.now(), Input::Review(piece)),
-                    Ok(Report::Unreadable(piece)) => self.worker.look_again(piece),
+                    Ok(Report::Unreadable(piece)) => self.worker.recheck(piece),
                     Ok(Report::Lost(piece)) => self.handle_lost(piece),
                     Err(_) => {}
                 },
                 Some(command) = self.inbox.recv() => self.command(command).await,
-                Ok(()) = self.handles.view.changed() => self.tell_view(),
-                Ok(()) = self.handles.roster_status.changed() => self.tell_roster().await,
+                Ok(()) = self.handles.view.changed() => self.apply_view(),
+                Ok(()) = self.handles.roster_status.changed() => self.apply_roster().await,
                 () = tokio::time::sleep(due) => self.machine.handle_timeout(self.handles.store.now()),
                 () = &mut tidy => {
                     self.tidy().await;
@@ -330,13 +330,13 @@ impl Driver {
         }
     }
 
-    fn tell_view(&mut self) {
+    fn apply_view(&mut self) {
         self.handles.store.holdings().disturb();
         let view = self.handles.view.borrow_and_update().clone();
         self.machine.handle(self.handles.store.now(), Input::View(view));
     }
 
-    async fn tell_roster(&mut self) {
+    async fn apply_roster(&mut self) {
         let roster_status = self.handles.roster_status.borrow_and_update().clone();
         // If this fails, the next recount tries again before it clears any doubt.
         if let Err(error) = unclaimed::act_on_evidence(&self.handles, &roster_status).await {
@@ -344,10 +344,10 @@ impl Driver {
         }
         let now = self.handles.store.now();
         if let Some(roster) = roster_status.roster()
-            && self.told != Some(roster.number)
+            && self.applied_roster != Some(roster.number)
         {
             // Record this first. If the database were lost before that, its chunks could never be collected safely.
-            if self.told.is_none()
+            if self.applied_roster.is_none()
                 && let Err(error) = self.handles.store.cluster().is_home(roster.constants.cluster).await
             {
                 warn!(%error, "could not record which cluster the local chunks belong to");
@@ -359,7 +359,7 @@ impl Driver {
                 warn!(%error, "could not record that references may be lost");
                 return;
             }
-            if self.told.is_none() {
+            if self.applied_roster.is_none() {
                 match self.handles.store.cluster().last_search().await {
                     Ok(record) => self.machine.handle(now, Input::LastSearch(record)),
                     Err(error) => {
@@ -367,7 +367,7 @@ impl Driver {
                     }
                 }
             }
-            self.told = Some(roster.number);
+            self.applied_roster = Some(roster.number);
             self.machine.handle(now, Input::Roster(roster.as_ref().clone()));
         }
         self.machine.handle(now, Input::Ready(roster_status.standing().is_ok()));
@@ -375,7 +375,7 @@ impl Driver {
 
     async fn command(&mut self, command: Command) {
         let now = self.handles.store.now();
-        if matches!(command, Command::Steer(..) | Command::Bad(_)) {
+        if matches!(command, Command::Control(..) | Command::Bad(_)) {
             self.handles.store.holdings().disturb();
         }
         match command {
@@ -388,11 +388,11 @@ impl Driver {
             Command::Admit { piece, bytes, load, answer } => {
                 let _ = answer.send(self.machine.admit(&piece, bytes, load));
             }
-            Command::Steer(input, done) => {
+            Command::Control(input, done) => {
                 self.machine.handle(now, input);
                 let _ = done.send(());
             }
-            Command::Leave { fewer_copies, answer } => self.told_to_leave(fewer_copies, answer).await,
+            Command::Leave { fewer_copies, answer } => self.handle_leave_request(fewer_copies, answer).await,
             Command::Stay(done) => {
                 let was_leaving = self.departure.cancel();
                 if was_leaving {
@@ -414,7 +414,7 @@ impl Driver {
                 }
                 Err(error) => debug!(peer = %call.from.node, %error, "malformed replicator request"),
             },
-            Command::Bad(id) => self.worker.look_again(id),
+            Command::Bad(id) => self.worker.recheck(id),
             Command::Lost(id) => {
                 let _ = self.handles.events.send(api::Event::Quarantined { cid: id.whole() });
                 self.handle_lost(id);
@@ -464,7 +464,7 @@ impl Driver {
                 }
                 _ => 0,
             };
-            self.teller.tell(event, under_replicated);
+            self.publisher.publish(event, under_replicated);
         }
     }
 
@@ -486,7 +486,7 @@ impl Driver {
     async fn tidy(&mut self) {
         let mut health = self.health().await.health;
         health.count_awaited();
-        self.teller.measure(&health);
+        self.publisher.measure(&health);
         let forgotten = self.handles.store.release().forget_promises().await;
         self.promises.report(forgotten.context("remove expired promises"));
         let ended = self.end_lost_logs().await;

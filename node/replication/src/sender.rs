@@ -41,14 +41,14 @@ const IN_FLIGHT: usize = 4;
 const SETTLE_BATCH: usize = 256;
 
 /// How often the queue is checked for rows whose target is no longer a member.
-const RE_AIM_EVERY: Duration = Duration::from_secs(30);
+const REDIRECT_EVERY: Duration = Duration::from_secs(30);
 
 /// How long a returning member is retried without backoff. It refuses this node until it sees it alive, and failures from its
 /// absence no longer apply.
-const WELCOME: Duration = Duration::from_secs(15);
+const NO_BACKOFF_AFTER_RETURN: Duration = Duration::from_secs(15);
 
 /// How often the queue is polled without a notification.
-const LOOK_EVERY: Duration = Duration::from_millis(500);
+const POLL_EVERY: Duration = Duration::from_millis(500);
 
 /// The task that delivers queued copies.
 pub struct Sender {
@@ -86,7 +86,7 @@ impl Sender {
         let mut returned: BTreeMap<NodeId, Instant> = BTreeMap::new();
         let mut lanes: BTreeMap<NodeId, tokio::task::JoinHandle<()>> = BTreeMap::new();
         let mut aims = Aims::default();
-        let mut re_aimed: Option<Instant> = None;
+        let mut redirected_at: Option<Instant> = None;
         let (mut lagging, mut round_trip) = (BTreeSet::new(), Duration::ZERO);
         while !stop.is_cancelled() {
             let view = self.handles.view.borrow_and_update().clone();
@@ -97,15 +97,17 @@ impl Sender {
                 returned.insert(*node, at);
                 self.chunks.note_returned(node);
             }
-            returned.retain(|node, since| now_alive.contains(node) && at.since(*since) < WELCOME);
+            returned
+                .retain(|node, since| now_alive.contains(node) && at.since(*since) < NO_BACKOFF_AFTER_RETURN);
             alive = now_alive;
             lanes.retain(|_, lane| !lane.is_finished());
             let roster = self.handles.roster_status.borrow().roster().cloned();
             if let Some(roster) = roster
-                && (aims.follow(&roster, &view) || re_aimed.is_none_or(|last| at.since(last) >= RE_AIM_EVERY))
+                && (aims.follow(&roster, &view)
+                    || redirected_at.is_none_or(|last| at.since(last) >= REDIRECT_EVERY))
             {
-                let redirected = self.re_aim_strangers(&aims).await;
-                re_aimed = redirected.is_ok().then_some(at);
+                let redirected = self.redirect_from_former_members(&aims).await;
+                redirected_at = redirected.is_ok().then_some(at);
                 self.redirections.report(redirected.context("update the replication queue"));
             }
             let mut read = Ok(());
@@ -137,8 +139,8 @@ impl Sender {
             tokio::select! {
                 () = self.grew.notified() => {}
                 _ = self.handles.view.changed() => {}
-                () = tokio::time::sleep(LOOK_EVERY), if !is_empty => {}
-                () = self.handles.store.activity().pause(LOOK_EVERY), if is_empty => {}
+                () = tokio::time::sleep(POLL_EVERY), if !is_empty => {}
+                () = self.handles.store.activity().pause(POLL_EVERY), if is_empty => {}
                 () = stop.cancelled() => {}
             }
         }
@@ -154,17 +156,17 @@ impl Sender {
         } else {
             queue.untried(target, BATCH).await?
         };
-        self.re_aim(rows, aims).await
+        self.redirect(rows, aims).await
     }
 
     /// Redirects the rows of former members to the current owners.
-    async fn re_aim_strangers(&self, aims: &Aims) -> Result<(), DatabaseError> {
+    async fn redirect_from_former_members(&self, aims: &Aims) -> Result<(), DatabaseError> {
         let Handles { store, tasks, .. } = &self.handles;
         let targets = store.queue().status().await?.targets;
         let mut result = Ok(());
         for target in targets.into_keys().filter(|target| !aims.is_owed(target)) {
             let all = async {
-                while !tasks.stop().is_cancelled() && self.re_aim_some(target, aims).await? {}
+                while !tasks.stop().is_cancelled() && self.redirect_batch(target, aims).await? {}
                 Ok::<(), DatabaseError>(())
             };
             // Continue after a failure, because deleting the rows of other targets frees space.
@@ -174,13 +176,13 @@ impl Sender {
     }
 
     /// Redirects one batch of rows, and returns whether more may remain.
-    async fn re_aim_some(&self, target: NodeId, aims: &Aims) -> Result<bool, DatabaseError> {
+    async fn redirect_batch(&self, target: NodeId, aims: &Aims) -> Result<bool, DatabaseError> {
         let rows = self.handles.store.queue().due(target, BATCH, true).await?;
-        Ok(!rows.is_empty() && self.re_aim(rows, aims).await?.is_empty())
+        Ok(!rows.is_empty() && self.redirect(rows, aims).await?.is_empty())
     }
 
     /// Redirects the rows whose target is no longer an owner, and returns the others.
-    async fn re_aim(&self, rows: Vec<DueRow>, aims: &Aims) -> Result<Vec<DueRow>, DatabaseError> {
+    async fn redirect(&self, rows: Vec<DueRow>, aims: &Aims) -> Result<Vec<DueRow>, DatabaseError> {
         let (mut kept, mut moved, mut copies) = (Vec::new(), Vec::new(), Vec::new());
         for row in rows {
             match aims.aim(row.target, row.chunk.key()) {
@@ -272,21 +274,21 @@ impl Sender {
     }
 
     /// Reports the members that are regularly late to the catalog, if they have changed.
-    async fn report_lagging(&self, told: &mut BTreeSet<NodeId>) {
+    async fn report_lagging(&self, reported: &mut BTreeSet<NodeId>) {
         let lagging = self.handles.swarm.links().lagging();
-        if lagging != *told && self.catalog.tell(Input::Lagging(lagging.clone())).await.is_ok() {
+        if lagging != *reported && self.catalog.tell(Input::Lagging(lagging.clone())).await.is_ok() {
             info!(?lagging, "the members that writes do not wait for have changed");
-            *told = lagging;
+            *reported = lagging;
         }
     }
 
     /// Reports the longest round trip to a distant live member to the catalog, if it has changed.
-    async fn report_round_trip(&self, alive: &BTreeSet<NodeId>, told: &mut Duration) {
+    async fn report_round_trip(&self, alive: &BTreeSet<NodeId>, reported: &mut Duration) {
         let links = self.handles.swarm.links().all();
         let distant = links.iter().filter(|(peer, link)| alive.contains(peer) && link.is_distant());
         let longest = distant.filter_map(|(_, link)| link.round_trip()).max().unwrap_or_default();
-        if longest != *told && self.catalog.tell(Input::RoundTrip(longest)).await.is_ok() {
-            *told = longest;
+        if longest != *reported && self.catalog.tell(Input::RoundTrip(longest)).await.is_ok() {
+            *reported = longest;
         }
     }
 

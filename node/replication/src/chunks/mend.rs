@@ -33,7 +33,7 @@ pub struct MendOutcome {
 }
 
 /// The pieces of one chunk on this node, taken together.
-struct Local {
+struct LocalPieces {
     pieces: BTreeSet<ChunkId>,
     /// The size of the whole chunk, rounded up.
     size: u64,
@@ -41,7 +41,7 @@ struct Local {
     recovered: bool,
 }
 
-impl Local {
+impl LocalPieces {
     fn of(pieces: &[(ChunkId, ChunkReferences)]) -> Option<Self> {
         let whole_size = |(id, kept): &(ChunkId, ChunkReferences)| {
             kept.size * id.shard().map_or(1, |shard| shard.scheme().data() as u64)
@@ -68,7 +68,7 @@ impl Chunks {
     ) -> MendOutcome {
         let for_all = |sent| MendOutcome { sent: vec![sent; targets.len()], suspects: Vec::new() };
         let local = match self.handles.store.references().of_pieces(chunk).await {
-            Ok(pieces) => Local::of(&pieces),
+            Ok(pieces) => LocalPieces::of(&pieces),
             Err(error) => {
                 warn!(%chunk, %error, "could not read references");
                 return for_all(SendOutcome::Failed);
@@ -128,7 +128,7 @@ impl Chunks {
     async fn obtain(
         &self,
         wanted: &BTreeSet<ChunkId>,
-        local: &Local,
+        local: &LocalPieces,
         holders: &[(NodeId, ChunkId)],
         pace: Pace,
         suspects: &mut Vec<ChunkId>,

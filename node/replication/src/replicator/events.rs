@@ -94,13 +94,13 @@ impl Driver {
 }
 
 /// Turns the replicator's events into API events, metrics and log lines.
-pub(super) struct Teller {
+pub(super) struct EventPublisher {
     me: NodeId,
     events: broadcast::Sender<api::Event>,
     counts: Counts,
     /// Chunks and bytes sent since repair was last idle, by receiver.
     sent: BTreeMap<NodeId, (u64, u64)>,
-    told: (Instant, u32),
+    moved_events: (Instant, u32),
     released: (Instant, u64),
 }
 
@@ -127,7 +127,7 @@ struct Counts {
     margin: Family<[(&'static str, String); 1], Gauge>,
 }
 
-impl Teller {
+impl EventPublisher {
     pub(super) fn new(me: NodeId, events: broadcast::Sender<api::Event>, metrics: &Metrics) -> Self {
         let counts = Counts::default();
         metrics.register(|registry| {
@@ -177,10 +177,17 @@ impl Teller {
             );
         });
         let long_ago = Instant::now();
-        Self { me, events, counts, sent: BTreeMap::new(), told: (long_ago, 0), released: (long_ago, 0) }
+        Self {
+            me,
+            events,
+            counts,
+            sent: BTreeMap::new(),
+            moved_events: (long_ago, 0),
+            released: (long_ago, 0),
+        }
     }
 
-    pub(super) fn tell(&mut self, event: Event, under_replicated: u64) {
+    pub(super) fn publish(&mut self, event: Event, under_replicated: u64) {
         match event {
             Event::RepairStarted { node } => {
                 info!(peer = %node, chunks = under_replicated, "repair begins");
@@ -192,11 +199,11 @@ impl Teller {
                 let sum = self.sent.entry(to).or_default();
                 *sum = (sum.0 + 1, sum.1 + bytes);
                 debug!(chunk = %chunk, peer = %to, bytes, "moved");
-                if self.told.0.elapsed() >= Duration::from_secs(1) {
-                    self.told = (Instant::now(), 0);
+                if self.moved_events.0.elapsed() >= Duration::from_secs(1) {
+                    self.moved_events = (Instant::now(), 0);
                 }
-                if self.told.1 < MOVED_A_SECOND {
-                    self.told.1 += 1;
+                if self.moved_events.1 < MOVED_A_SECOND {
+                    self.moved_events.1 += 1;
                     self.send(api::Event::Moved { cid: chunk, from: self.me, to, bytes });
                 }
             }

@@ -12,14 +12,14 @@ use tracing::{debug, info, warn};
 use super::{Command, Driver};
 
 /// The retry interval for recording that this node has left.
-const NOTE_AGAIN: Duration = Duration::from_secs(1);
+const RECORD_RETRY: Duration = Duration::from_secs(1);
 
 /// The catalog refuses every leave for a moment. After this long, that is a problem.
 const REFUSED_FOR_LONG: Duration = Duration::from_secs(10);
 
 impl Driver {
     /// Handles an operator's request to leave. `answer` gets the decision, or is dropped if the leave cannot be recorded.
-    pub(super) async fn told_to_leave(
+    pub(super) async fn handle_leave_request(
         &mut self,
         fewer_copies: bool,
         answer: oneshot::Sender<Result<(), Stays>>,
@@ -27,12 +27,12 @@ impl Driver {
         let view = self.handles.view.borrow().clone();
         let Some(roster) = self.handles.roster_status.borrow().roster().cloned() else { return };
         let was_leaving = self.departure.is_leaving();
-        let told = if self.handles.store.disks().has_unreadable() {
+        let decision = if self.handles.store.disks().has_unreadable() {
             Err(Stays::Disk)
         } else {
             self.departure.tell(self.handles.store.now(), fewer_copies, &view, &roster)
         };
-        if let Err(stays) = told {
+        if let Err(stays) = decision {
             let _ = answer.send(Err(stays));
             return;
         }
@@ -41,13 +41,13 @@ impl Driver {
                 self.departure.cancel();
                 return warn!(%error, "could not record that this node is leaving");
             }
-            self.leaves().await;
+            self.begin_leave().await;
         }
         self.operators.push(answer);
     }
 
     /// Announces the leave. From now on this node owns no chunks.
-    pub(super) async fn leaves(&mut self) {
+    pub(super) async fn begin_leave(&mut self) {
         self.leave_refusal = None;
         info!("leaving: handing off all chunks");
         self.set_refusing();
@@ -81,7 +81,7 @@ impl Driver {
             let view = self.handles.view.borrow().clone();
             let Some(roster) = self.handles.roster_status.borrow().roster().cloned() else { return };
             if self.departure.retry(self.handles.store.now(), &view, &roster) {
-                self.leaves().await;
+                self.begin_leave().await;
             }
         }
     }
@@ -97,7 +97,7 @@ impl Driver {
     }
 
     /// Takes the next step of a leave, if one is due.
-    pub(super) async fn look_whether_to_leave(&mut self) {
+    pub(super) async fn advance_leave(&mut self) {
         if self.departure.is_leaving() || self.departure.suspension().is_some() {
             self.follow_disks().await;
         }
@@ -107,20 +107,20 @@ impl Driver {
         let roster_status = self.handles.roster_status.borrow().clone();
         let (now, drained) = (self.handles.store.now(), self.is_drained());
         let (view, ready) = (self.handles.view.borrow().clone(), roster_status.standing().is_ok());
-        let mut told = Ok(());
+        let mut decision = Ok(());
         match self.departure.look(now, drained, ready, &view, roster_status.roster().map(AsRef::as_ref)) {
             None => {}
             Some(Step::Ask) => self.ask_to_leave(),
-            Some(Step::End) => self.end(),
+            Some(Step::End) => self.finish_leave(),
             Some(Step::Stay(stays)) => {
                 warn!(why = %stays, "the leave cannot go on: this node stays");
                 self.stay().await;
-                told = Err(stays);
+                decision = Err(stays);
             }
         }
         if !self.departure.is_undecided() {
             for answer in self.operators.drain(..) {
-                let _ = answer.send(told);
+                let _ = answer.send(decision);
             }
         }
     }
@@ -160,14 +160,14 @@ impl Driver {
         }
         let drained = self.is_drained();
         if self.departure.answered(self.handles.store.now(), may, drained) == Some(Step::End) {
-            self.end();
+            self.finish_leave();
         } else if may {
             info!("received a chunk that has no copies elsewhere yet");
         }
     }
 
     /// Records and announces that this node has left, and ends the process.
-    fn end(&self) {
+    fn finish_leave(&self) {
         info!("left the cluster: all chunks are replicated on other nodes");
         let (store, left) = (self.handles.store.clone(), self.left.clone());
         let stop = self.handles.tasks.stop().clone();
@@ -180,7 +180,7 @@ impl Driver {
             while let Err(error) = record().await {
                 warn!(%error, "could not record that this node has left");
                 // A node that is stopped now finishes leaving at its next start.
-                if stop.run_until_cancelled(tokio::time::sleep(NOTE_AGAIN)).await.is_none() {
+                if stop.run_until_cancelled(tokio::time::sleep(RECORD_RETRY)).await.is_none() {
                     return;
                 }
             }

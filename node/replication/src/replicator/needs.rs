@@ -27,18 +27,18 @@ const CHUNKS: usize = 1_024;
 
 /// Survivors come first, so that a version that is superseded during the walk is met as a past version.
 #[derive(Clone, Copy)]
-enum Next {
+enum WalkCursor {
     Survivors(Option<Dot>),
     Past(Option<Dot>),
     Done,
 }
 
 /// A walk through all files.
-struct Needs<'a> {
+struct FileWalk<'a> {
     worker: &'a Worker,
     versions: VecDeque<Version>,
     /// Where the next page of versions begins.
-    next: Next,
+    next: WalkCursor,
     /// The unvisited chunks of the current version.
     below: Vec<ChunkId>,
     /// The present version.
@@ -49,13 +49,13 @@ struct Needs<'a> {
     incomplete: BTreeSet<Dot>,
 }
 
-impl<'a> Needs<'a> {
+impl<'a> FileWalk<'a> {
     fn new(worker: &'a Worker) -> Self {
         let (versions, below) = Default::default();
         Self {
             worker,
             versions,
-            next: Next::Survivors(None),
+            next: WalkCursor::Survivors(None),
             below,
             of: None,
             unreadable: None,
@@ -101,17 +101,18 @@ impl<'a> Needs<'a> {
         let (catalog, throttle) = (self.worker.handles.store.catalog(), self.worker.handles.swarm.throttle());
         let last = |versions: &VecDeque<Version>| versions.get(VERSIONS - 1).map(|version| version.dot);
         match self.next {
-            Next::Survivors(after) => {
+            WalkCursor::Survivors(after) => {
                 let page = throttle.beside_clients(catalog.versions_after(after, VERSIONS)).await?;
                 self.versions = page.into_iter().map(|survivor| survivor.version).collect();
-                self.next = last(&self.versions).map_or(Next::Past(None), |dot| Next::Survivors(Some(dot)));
+                self.next = last(&self.versions)
+                    .map_or(WalkCursor::Past(None), |dot| WalkCursor::Survivors(Some(dot)));
             }
-            Next::Past(after) => {
+            WalkCursor::Past(after) => {
                 let page = throttle.beside_clients(catalog.past_after(after, VERSIONS)).await?;
                 self.versions = page.into_iter().map(|record| record.version).collect();
-                self.next = last(&self.versions).map_or(Next::Done, |dot| Next::Past(Some(dot)));
+                self.next = last(&self.versions).map_or(WalkCursor::Done, |dot| WalkCursor::Past(Some(dot)));
             }
-            Next::Done => return Ok(false),
+            WalkCursor::Done => return Ok(false),
         }
         self.incomplete.clear();
         Ok(true)
@@ -150,7 +151,7 @@ impl Worker {
     }
 
     async fn find_lacking(&self, goal: SearchGoal) -> Result<SearchReport, ReadError> {
-        let mut needs = Needs::new(self);
+        let mut needs = FileWalk::new(self);
         let mut report = SearchReport::default();
         let mut lost = 0;
         loop {
@@ -180,7 +181,7 @@ impl Worker {
             if goal == SearchGoal::Losses {
                 let missed = self.handles.store.references().miss(unreachable).await?;
                 lost += missed.len();
-                missed.into_iter().for_each(|chunk| self.tell(Input::Lost(chunk)));
+                missed.into_iter().for_each(|chunk| self.send_input(Input::Lost(chunk)));
             }
         }
         needs.finish().await?;
@@ -208,7 +209,7 @@ impl Worker {
     /// could be looked at. A manifest that no member has is a loss of its own, and does not count against that.
     pub(super) async fn refer(&self) -> bool {
         let walk = async {
-            let mut needs = Needs::new(self);
+            let mut needs = FileWalk::new(self);
             loop {
                 let some = needs.next().await?;
                 if some.is_empty() {
@@ -244,7 +245,7 @@ impl Worker {
         let is_home = self.handles.store.cluster().is_home(roster.constants.cluster).await?;
         unclaimed::act_on_evidence(&self.handles, &status).await.map_err(RecountError::Hold)?;
         let doubts = self.handles.store.references().doubts();
-        let mut needs = Needs::new(self);
+        let mut needs = FileWalk::new(self);
         loop {
             let some = needs.next().await?;
             if let Some((name, node)) = needs.unreadable {
@@ -282,7 +283,7 @@ impl Worker {
             let Some((last, _)) = page.last() else { return result };
             after = Some(*last);
             let versions = page.iter().filter_map(|(_, version)| version.clone()).collect();
-            let mut needs = Needs { versions, next: Next::Done, ..Needs::new(self) };
+            let mut needs = FileWalk { versions, next: WalkCursor::Done, ..FileWalk::new(self) };
             loop {
                 let some = needs.next().await?;
                 if some.is_empty() {

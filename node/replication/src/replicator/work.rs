@@ -151,7 +151,7 @@ impl Worker {
                         true => swarm.throttle().beside_clients(asking).await,
                         false => asking.await,
                     };
-                    worker.tell(Input::Answer { id, result: answer.ok_or(Unreachable) });
+                    worker.send_input(Input::Answer { id, result: answer.ok_or(Unreachable) });
                 });
             }
             Action::Look { id, items } => {
@@ -183,7 +183,7 @@ impl Worker {
                         if sent == SendOutcome::NotHere {
                             worker.set_aside(chunk, Unreadable::Stays).await;
                         }
-                        worker.tell(Input::Done { id, done: ActionOutcome::Sent(sent) });
+                        worker.send_input(Input::Done { id, done: ActionOutcome::Sent(sent) });
                     }
                 });
             }
@@ -254,7 +254,7 @@ impl Worker {
     }
 
     /// Rechecks a copy that was reported as bad, and starts its repair if it is.
-    pub(super) fn look_again(&self, id: ChunkId) {
+    pub(super) fn recheck(&self, id: ChunkId) {
         let worker = self.clone();
         self.spawn(async move { worker.set_aside(id, Unreadable::Stays).await });
     }
@@ -281,10 +281,10 @@ impl Worker {
         match self.handles.store.scrubber().quarantine(id, unreadable).await {
             Ok(RecheckOutcome::SetAside) => {
                 self.chunks.note_quarantined(id);
-                self.tell(Input::Lost(id));
+                self.send_input(Input::Lost(id));
             }
             Ok(RecheckOutcome::Unreadable) if !held.is_unreadable => self.report_unreadable(id),
-            Ok(RecheckOutcome::Intact) if held.is_unreadable => self.tell(Input::Readable),
+            Ok(RecheckOutcome::Intact) if held.is_unreadable => self.send_input(Input::Readable),
             Ok(RecheckOutcome::Intact | RecheckOutcome::Unreadable | RecheckOutcome::Untried) => {}
             Err(error) => warn!(chunk = %id, %error, "could not quarantine"),
         }
@@ -293,7 +293,7 @@ impl Worker {
     fn report_unreadable(&self, id: ChunkId) {
         warn!(chunk = %id, "cannot read a chunk from disk: keeping it until it is replaced");
         self.handles.metrics.disk.unreadable.inc();
-        self.tell(Input::Unreadable(id));
+        self.send_input(Input::Unreadable(id));
     }
 
     async fn promise(&self, vouch: Vouch) -> bool {
@@ -345,7 +345,7 @@ impl Worker {
 
     fn start(&self, id: ActionId, work: impl Future<Output = ActionOutcome> + Send + 'static) {
         let worker = self.clone();
-        self.spawn(async move { worker.tell(Input::Done { id, done: work.await }) });
+        self.spawn(async move { worker.send_input(Input::Done { id, done: work.await }) });
     }
 
     /// Shutdown cancels the work at any await. Steps that must complete run in their own tasks.
@@ -357,15 +357,15 @@ impl Worker {
         });
     }
 
-    pub(super) fn tell(&self, input: Input) {
+    pub(super) fn send_input(&self, input: Input) {
         // The receiver is dropped only at shutdown.
         let _ = self.inputs.send(input);
     }
 }
 
 /// Returns the value, or logs the error and returns `otherwise`.
-fn or_warn<T>(said: Result<T, impl Display>, message: &str, otherwise: T) -> T {
-    said.unwrap_or_else(|error| {
+fn or_warn<T>(result: Result<T, impl Display>, message: &str, otherwise: T) -> T {
+    result.unwrap_or_else(|error| {
         warn!(%error, "{message}");
         otherwise
     })
