@@ -37,7 +37,6 @@ use tokio_util::sync::CancellationToken;
 use tracing::{debug, warn};
 
 use self::deletions::Deletions;
-pub use self::events::DISK_SCAN;
 use self::events::EventPublisher;
 use self::work::Worker;
 use crate::Handles;

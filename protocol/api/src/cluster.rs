@@ -579,7 +579,7 @@ pub struct Waiting {
     pub until_secs: Option<u64>,
 }
 
-// Other members and the CLI recognize a pending command by these words, so they must not change.
+// Members before 0.5.0 and the CLI recognize a pending command by these words, so they must not change.
 const LEAVE: &str = "its leave: ";
 const REMOVAL: &str = "the removal of ";
 

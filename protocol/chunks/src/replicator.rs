@@ -148,7 +148,6 @@ use self::losses::doubts::Doubts;
 use self::losses::recheck::Rechecks;
 use self::losses::scrub::Scrub;
 use self::losses::search::Search;
-pub use self::placement::budget::AWAITED_ROOM;
 use self::placement::budget::RepairBudget;
 pub use self::placement::departure;
 use self::placement::rings::{self, Rings};

@@ -141,7 +141,12 @@ impl Node {
         let write_failure = room.disk.is_read_only.then(|| "read-only".to_owned());
         NodeReport {
             health: report,
-            condition: NodeCondition { fill: health.fill, write_failure, clock_jump_ms: None },
+            condition: NodeCondition {
+                fill: health.fill,
+                write_failure,
+                is_repair_out_of_room: health.is_out_of_room,
+                ..NodeCondition::default()
+            },
         }
     }
 

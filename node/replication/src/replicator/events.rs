@@ -18,9 +18,6 @@ use tracing::{debug, info, warn};
 
 use super::Driver;
 
-/// The reason for waiting while a returned disk is indexed.
-pub const DISK_SCAN: &str = "the scan of a disk that has returned";
-
 /// The most events about single moved chunks per second.
 const MOVED_A_SECOND: u32 = 10;
 
@@ -51,11 +48,22 @@ impl Driver {
         };
         let room_left = usage.and_then(|usage| usage.room_left().or(refuses_shards.then(|| usage.room())));
         let for_disks = self.waiting_for_disks().await;
-        // Other members judge by what the machine waits for, so many removals must not displace that.
+        // Older members judge by what the machine waits for, so many removals must not displace that.
         let room = MAX_WAITING.saturating_sub(health.waiting.len() + for_disks.iter().len());
-        let commands = self.waiting_commands().into_iter().take(room);
+        let disks = self.handles.store.disks();
+        let condition = NodeCondition {
+            fill: health.fill,
+            is_repair_out_of_room: health.is_out_of_room,
+            is_scanning_disk: disks.repair_wait().is_some() && !disks.has_outage(),
+            leave_obstacle: self.why_leave_waits(),
+            removal_obstacles: self.removal_obstacles(),
+            ..NodeCondition::default()
+        };
+        let leave = condition.leave_obstacle.as_deref().map(api::Waiting::leave);
+        let removals =
+            condition.removal_obstacles.iter().map(|(id, cause)| api::Waiting::removal(*id, cause));
+        let commands = leave.into_iter().chain(removals).take(room);
         let counts = health.counts(self.handles.me);
-        let condition = NodeCondition { fill: health.fill, ..NodeCondition::default() };
         let health = NodeHealth {
             scrub,
             room_left,
@@ -68,14 +76,10 @@ impl Driver {
         NodeReport { health, condition }
     }
 
-    /// The accepted leave and removals that cannot go on.
-    fn waiting_commands(&self) -> Vec<api::Waiting> {
-        let mut waiting = Vec::from_iter(self.why_leave_waits().as_deref().map(api::Waiting::leave));
-        if let Some(pending) = self.handles.roster_status.borrow().removals() {
-            waiting
-                .extend(pending.members.iter().map(|member| api::Waiting::removal(*member, &pending.cause)));
-        }
-        waiting
+    fn removal_obstacles(&self) -> BTreeMap<NodeId, String> {
+        let status = self.handles.roster_status.borrow();
+        let Some(pending) = status.removals() else { return BTreeMap::new() };
+        pending.members.iter().take(MAX_WAITING).map(|member| (*member, pending.cause.clone())).collect()
     }
 
     /// Why a disk that is out of use holds up repair, if one does.
@@ -83,7 +87,8 @@ impl Driver {
         let disks = self.handles.store.disks();
         let (what, wait) = match (disks.repair_wait(), disks.has_outage()) {
             (Some(wait), true) => ("a disk to return before its chunks are fetched", Some(wait)),
-            (Some(_), false) => (DISK_SCAN, None),
+            // Members before 0.5.0 recognize these words.
+            (Some(_), false) => ("the scan of a disk that has returned", None),
             (None, true) if self.worker.chunks.is_full().await => {
                 ("a disk to return or be replaced: the others have no room for repair", None)
             }

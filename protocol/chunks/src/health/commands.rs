@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use kepler_api::HealthStatus::Degraded;
-use kepler_api::{HealthProblem, NodeHealth, ProblemKind, Waiting};
+use kepler_api::{HealthProblem, NodeHealth, ProblemKind};
 use kepler_catalog::roster::Roster;
 use kepler_types::node_id::NodeId;
 use kepler_types::view::State;
@@ -15,23 +15,24 @@ pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], findings: &mut Fin
     let silent = silent_members(facts, nodes, roster);
     for node in nodes.iter().filter(|node| node.answered) {
         let id = node.node;
-        let removals = || node.waiting.iter().filter_map(Waiting::as_removal);
-        let forgotten: BTreeSet<NodeId> = removals().map(|(member, _)| member).collect();
+        let condition = facts.conditions.get(&id).cloned().unwrap_or_default();
+        let forgotten: BTreeSet<NodeId> = condition.removal_obstacles.keys().copied().collect();
         let advice = advice_on_absent(&(&silent - &forgotten), id);
         let problem = |command: &str, text: String, advice: &str| {
             HealthProblem::new(ProblemKind::COMMAND_WAITING, Degraded, text)
                 .on_part(id, command)
                 .remedy(format!("{advice}To cancel, run `kepler cluster {command} --cancel` on {id}"))
         };
-        for (member, cause) in removals() {
+        for (member, cause) in &condition.removal_obstacles {
             findings.push(problem(
                 &format!("forget {member}"),
                 format!("{member} is not removed yet: {cause}"),
                 &advice,
             ));
         }
-        let reported = node.waiting.iter().find_map(Waiting::as_leave).map(str::to_owned);
-        if let Some(cause) = reported.or_else(|| why_handoff_stalls(facts, roster, nodes, node)) {
+        if let Some(cause) =
+            condition.leave_obstacle.or_else(|| why_handoff_stalls(facts, roster, nodes, node))
+        {
             findings.push(problem("leave", format!("{id} cannot leave yet: {cause}"), &advice));
         }
     }

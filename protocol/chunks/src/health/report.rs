@@ -2,13 +2,13 @@
 
 use std::collections::BTreeMap;
 
-use kepler_api::NodeHealth;
+use kepler_api::{NodeHealth, Waiting};
 use kepler_types::node_id::NodeId;
 use minicbor::{Decode, Encode};
 
 use crate::replicator::FillStage;
 
-/// The facts that releases before 0.5.0 do not report.
+/// The facts that releases before 0.5.0 have no field for.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct NodeCondition {
@@ -21,6 +21,33 @@ pub struct NodeCondition {
     /// By how many milliseconds its clock has jumped ahead, for as long as expiry waits because of that.
     #[n(2)]
     pub clock_jump_ms: Option<u64>,
+    /// Repair has used all the room that it may take for the chunks of absent members.
+    #[n(3)]
+    pub is_repair_out_of_room: bool,
+    /// A disk has returned, and its chunks are not all known again.
+    #[n(4)]
+    pub is_scanning_disk: bool,
+    /// Why its leave cannot go on.
+    #[n(5)]
+    pub leave_obstacle: Option<String>,
+    /// Why each removal that it has accepted is not done yet.
+    #[n(6)]
+    pub removal_obstacles: BTreeMap<NodeId, String>,
+}
+
+impl NodeCondition {
+    /// Releases before 0.5.0 report these facts only as texts. Their words are final, whatever this release says.
+    fn of_earlier_release(waiting: &[Waiting]) -> Self {
+        let awaits = |what: &str| waiting.iter().any(|wait| wait.what == what);
+        let removals = waiting.iter().filter_map(Waiting::as_removal);
+        Self {
+            is_repair_out_of_room: awaits("room for the chunks of absent members"),
+            is_scanning_disk: awaits("the scan of a disk that has returned"),
+            leave_obstacle: waiting.iter().find_map(Waiting::as_leave).map(str::to_owned),
+            removal_obstacles: removals.map(|(member, cause)| (member, cause.to_owned())).collect(),
+            ..Self::default()
+        }
+    }
 }
 
 /// The condition of each member.
@@ -57,7 +84,8 @@ impl NodeReport {
     /// Decodes the answer of any release; `None` if the bytes are no such answer.
     pub fn from_answer(bytes: &[u8]) -> Option<Self> {
         let HealthAnswer::Health(health, condition) = minicbor::decode(bytes).ok()?;
-        Some(Self { health, condition: condition.unwrap_or_default() })
+        let condition = condition.unwrap_or_else(|| NodeCondition::of_earlier_release(&health.waiting));
+        Some(Self { health, condition })
     }
 
     /// Separates the two parts of each report.
@@ -97,6 +125,27 @@ mod tests {
         vectors::hold(MESSAGES, "health.report", &examples, kind, write, |bytes| {
             minicbor::decode(bytes).ok()
         });
+    }
+
+    #[test]
+    fn the_texts_of_an_earlier_release_become_its_condition() {
+        let texts = [
+            "room for the chunks of absent members",
+            "the scan of a disk that has returned",
+            "its leave: x",
+            "the removal of b: y",
+        ];
+        let waiting = texts.map(|what| Waiting { what: what.to_owned(), until_secs: None }).into();
+        let health = NodeHealth { waiting, ..NodeHealth::idle("a".parse().unwrap()) };
+        let report = NodeReport::from_answer(&Answer::Health(Box::new(health)).to_bytes()).unwrap();
+        let expected = NodeCondition {
+            is_repair_out_of_room: true,
+            is_scanning_disk: true,
+            leave_obstacle: Some("x".to_owned()),
+            removal_obstacles: [("b".parse().unwrap(), "y".to_owned())].into(),
+            ..NodeCondition::default()
+        };
+        assert_eq!(report.condition, expected);
     }
 
     #[test]

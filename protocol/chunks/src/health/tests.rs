@@ -605,13 +605,12 @@ fn a_silent_member_may_hold_more_than_fits_without_the_forgotten_one() {
 
 #[test]
 fn a_repair_that_lacks_room_names_its_size_and_the_machine_to_start() {
-    let health = health(4, &[3], |at, node| {
+    let condition = NodeCondition { is_repair_out_of_room: true, ..NodeCondition::default() };
+    let health = health_with(&roster(4, 3), &[3], &[(id("n0"), condition)].into(), |at, node| {
         node.under_replicated = 2;
         node.repair = Some(RepairProgress { lacking_bytes: 1 << 20, ..RepairProgress::default() });
         if at == 0 {
             node.room_left = Some(0);
-            node.waiting
-                .push(kepler_api::Waiting { what: crate::replicator::AWAITED_ROOM.into(), until_secs: None });
         }
     });
     let said = health.reasons.join("\n");

@@ -8,7 +8,6 @@ use kepler_api::{Health, HealthProblem, HealthStatus, NodeHealth, ProblemKind};
 use kepler_types::node_id::NodeId;
 
 use super::{Facts, Findings, count, listed, note, verb};
-use crate::replicator::AWAITED_ROOM;
 
 /// Queued copies younger than this are normal after a write, and do not degrade the status.
 const OWED_FOR_LONG_SECS: u64 = 60;
@@ -17,7 +16,7 @@ pub(super) fn report(facts: &Facts<'_>, nodes: &[NodeHealth], health: &Health, f
     findings.extend(queue(health));
     findings.extend(comparing(nodes));
     findings.extend(breaker(nodes));
-    findings.extend(repair_without_room(nodes, health));
+    findings.extend(repair_without_room(facts, nodes, health));
     // Each member has problems of its own here, so that the first full disk does not hide the second.
     findings.extend(nodes.iter().filter_map(paused_repair));
     findings.extend(nodes.iter().filter_map(|node| full(facts, nodes, node)));
@@ -71,8 +70,10 @@ fn breaker(nodes: &[NodeHealth]) -> Option<HealthProblem> {
     Some(problem.remedy("it resumes once they are back or forgotten"))
 }
 
-fn repair_without_room(nodes: &[NodeHealth], health: &Health) -> Option<HealthProblem> {
-    let limited = nodes_where(nodes, |node| node.waiting.iter().any(|wait| wait.what == AWAITED_ROOM));
+fn repair_without_room(facts: &Facts<'_>, nodes: &[NodeHealth], health: &Health) -> Option<HealthProblem> {
+    let limited = nodes_where(nodes, |node| {
+        facts.conditions.get(&node.node).is_some_and(|it| it.is_repair_out_of_room)
+    });
     let absent = nodes_where(nodes, |node| !node.answered);
     if limited.is_empty() || absent.is_empty() || health.under_replicated == 0 {
         return None;

@@ -8,7 +8,6 @@ use kepler_types::time::Instant;
 use super::Replicator;
 use super::interface::health::Health;
 use super::interface::search::FillStage;
-use super::placement::budget::AWAITED_ROOM;
 
 impl Replicator {
     /// The current health report of this node.
@@ -28,7 +27,8 @@ impl Replicator {
             wait("absent members to return before their chunks are copied", Some(at));
         }
         if self.budget.is_spent() {
-            wait(AWAITED_ROOM, None);
+            // Members before 0.5.0 recognize these words.
+            wait("room for the chunks of absent members", None);
         }
         // A node without a roster deletes nothing either, although no member is dead.
         let breaker = self.rings.has_roster() && self.breaker();
@@ -56,6 +56,7 @@ impl Replicator {
             redundancy: self.rings.redundancy(),
             roster: self.rings.roster_number(),
             fill,
+            is_out_of_room: self.budget.is_spent(),
             absent,
             replaced,
             comparing: self.rounds.incomplete.map(|since| now.since(since)),

@@ -5,9 +5,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use kepler_api::NodeHealth;
-use kepler_api::wire::{Answer, Question};
 use kepler_backup::last_replica::Absences;
-use kepler_replication::replicator::DISK_SCAN;
+use kepler_chunks::health::NodeReport;
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
 use kepler_types::time::Instant;
@@ -48,7 +47,9 @@ impl LossWatch {
         if handles.store.now().since(*since) >= ASK_EVERY || *reachable != self.members.reachable() {
             return false;
         }
-        self.own_health().await.is_some_and(|health| !may_have_losses(&health) && !lacks_a_disk(&health))
+        self.own_health().await.is_some_and(|health| {
+            !may_have_losses(&health) && !lacks_a_disk(&health) && !condition.is_scanning_disk
+        })
     }
 
     /// This node's report, unless it is stopping or overloaded.
@@ -68,13 +69,14 @@ impl LossWatch {
         let mut is_paused = false;
         let mut is_calm = true;
         let reachable = self.members.reachable();
-        for (node, answer) in self.members.ask(reachable.clone(), &Question::Health).await {
-            let Some(Answer::Health(health)) = answer else { continue };
-            if !lacks_a_disk(&health) {
-                absent.remove(&node);
+        let view = handles.view.borrow().clone();
+        let reports = self.members.health(reachable.clone(), &view).await;
+        for NodeReport { health, condition } in reports.into_iter().filter(|report| report.health.answered) {
+            if !lacks_a_disk(&health) && !condition.is_scanning_disk {
+                absent.remove(&health.node);
             }
             is_calm &= !may_have_losses(&health);
-            is_paused |= node == handles.me && health.paused;
+            is_paused |= health.node == handles.me && health.paused;
             losses.listed.extend(health.lost.iter().map(|piece| piece.whole()));
             losses.unlisted =
                 losses.unlisted.saturating_add(health.missing.saturating_sub(health.lost.len() as u64));
@@ -96,5 +98,4 @@ fn may_have_losses(health: &NodeHealth) -> bool {
 
 fn lacks_a_disk(health: &NodeHealth) -> bool {
     health.disks.iter().any(|disk| disk.state.is_fault() && !disk.state.is_readable())
-        || health.waiting.iter().any(|waiting| waiting.what == DISK_SCAN)
 }

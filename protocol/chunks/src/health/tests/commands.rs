@@ -1,5 +1,3 @@
-use kepler_api::Waiting;
-
 use super::*;
 
 fn waiting_commands(health: &Health) -> Vec<String> {
@@ -9,11 +7,9 @@ fn waiting_commands(health: &Health) -> Vec<String> {
 
 #[test]
 fn a_waiting_removal_names_the_other_absent_member_and_the_node_to_tell() {
-    let health = health(5, &[3, 4], |index, node| {
-        if index == 1 {
-            node.waiting.push(Waiting::removal(id("n4"), "a cause"));
-        }
-    });
+    let removal_obstacles = [(id("n4"), "a cause".to_owned())].into();
+    let condition = NodeCondition { removal_obstacles, ..NodeCondition::default() };
+    let health = health_with(&roster(5, 3), &[3, 4], &[(id("n1"), condition)].into(), |_, _| {});
     let expected = "n4 is not removed yet: a cause. Start or reconnect n3, or run `kepler cluster forget` on n1 for any \
                     that is gone for good. To cancel, run `kepler cluster forget n4 --cancel` on n1";
     assert_eq!(waiting_commands(&health), [expected]);
@@ -42,5 +38,8 @@ fn a_leave_is_a_problem_only_while_something_holds_it_up() {
     assert!(said(|nodes| nodes[0].paused = true).contains("repair --resume"));
     assert!(said(|nodes| nodes[1].answered = false).contains("Start or reconnect n1"));
     assert!(said(|nodes| nodes[2].room_left = Some(0)).contains("no room on n2"));
-    assert!(said(|nodes| nodes[0].waiting.push(Waiting::leave(&"é".repeat(300)))).contains("yet: é"));
+
+    let condition = NodeCondition { leave_obstacle: Some("a cause".to_owned()), ..NodeCondition::default() };
+    let health = health_with(&roster(4, 3), &[], &[(id("n0"), condition)].into(), |_, _| {});
+    assert!(waiting_commands(&health).concat().contains("n0 cannot leave yet: a cause"));
 }

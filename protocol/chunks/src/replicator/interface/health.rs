@@ -22,6 +22,8 @@ pub struct Health {
     pub searching: bool,
     /// `None` once this node is filled.
     pub fill: Option<FillStage>,
+    /// Repair has used all the room that it may take for the chunks of absent members.
+    pub is_out_of_room: bool,
     /// The number of the roster that the counts refer to.
     pub roster: Option<u64>,
     /// Chunks that an owner lacks, and for which this node is the first sender.

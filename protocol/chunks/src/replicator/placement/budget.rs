@@ -11,9 +11,6 @@ use kepler_types::wire::Load;
 
 use crate::replicator::Replicator;
 
-/// What a node reports that it waits for once it has refused a piece.
-pub const AWAITED_ROOM: &str = "room for the chunks of absent members";
-
 /// The foreign bytes of a node, and the room beside them.
 #[derive(Debug, Default)]
 pub(crate) struct RepairBudget {
