@@ -37,7 +37,7 @@ async fn run() -> ExitCode {
         Ok(()) => ExitCode::SUCCESS,
         Err(error) if exit::reader_left(&error) => ExitCode::SUCCESS,
         Err(error) => {
-            if !exit::is_told(&error) {
+            if !exit::is_already_reported(&error) {
                 output.error(&error);
             }
             exit::exit(&error)

@@ -29,7 +29,7 @@ pub fn reader_left(error: &anyhow::Error) -> bool {
 }
 
 /// Whether the command has already printed its result.
-pub fn is_told(error: &anyhow::Error) -> bool {
+pub fn is_already_reported(error: &anyhow::Error) -> bool {
     matches!(error.failure(), Some(Failure::AlreadyReported(_)))
 }
 
