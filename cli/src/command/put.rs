@@ -17,6 +17,7 @@ use kepler_local::platform::{names, wildcards};
 use kepler_protocol::api::{Receipt, Replicas};
 use kepler_protocol::name::Name;
 use kepler_requests::given::{in_store, parse};
+use kepler_requests::step::FileStep;
 use kepler_requests::{Cause, Client, Failure};
 use kepler_terminal::confirm::{Confirm, Policy, require_yes};
 use kepler_terminal::output::{Output, count, is_terminal, list, literal, size};
@@ -282,7 +283,7 @@ fn add_folder(output: &Output, put: &Put, folder: &Path, root: &str, found: &mut
             Kind::Unreadable(_) if path.is_symlink() && !path.exists() => {
                 output.note(&format!("skipped {shown}: a dangling symbolic link"));
             }
-            Kind::Unreadable(why) => found.bad.push(anyhow!("{why}").context(format!("walk {shown}"))),
+            Kind::Unreadable(why) => found.bad.push(anyhow!("{why}").context(FileStep::new("walk", &shown))),
         }
     });
     for (rules, problem) in rules.iter().flat_map(|rules| rules.problems()) {
