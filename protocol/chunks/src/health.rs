@@ -33,7 +33,7 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use bytesize::ByteSize;
 use kepler_api::HealthStatus::{AtRisk, Degraded, Unavailable};
-use kepler_api::{DiskStatus, Health, HealthProblem, HealthStatus, NodeHealth, ProblemKind, RepairProgress};
+use kepler_api::{Health, HealthProblem, HealthStatus, NodeHealth, ProblemKind, RepairProgress};
 use kepler_catalog::roster::Roster;
 use kepler_types::chunk::ChunkId;
 use kepler_types::node_id::NodeId;
@@ -274,8 +274,7 @@ fn report_chunks(facts: &Facts<'_>, health: &Health, nodes: &[NodeHealth], findi
         let chunks_have = count(health.missing, "chunk has|chunks have");
         let shards = if is_coded { " too few shards and" } else { "" };
         let away = |n: &NodeHealth| !n.answered || facts.states.get(&n.node) == Some(&State::Dead);
-        let is_absent = |disk: &DiskStatus| disk.state.is_fault() && !disk.state.is_readable();
-        let (what, remedy) = if nodes.iter().flat_map(|n| &n.disks).any(is_absent) {
+        let (what, remedy) = if nodes.iter().flat_map(|n| &n.disks).any(disks::is_unreadable) {
             (
                 "no reachable copy",
                 "bring back the disks and nodes that are missing; `kepler verify --all` lists the affected files",

@@ -9,7 +9,12 @@ use super::recovery::safeguards;
 
 /// Whether a disk that holds chunks cannot be read.
 pub(super) fn is_missing(disk: &DiskStatus) -> bool {
-    disk.id.is_some() && disk.state.is_fault() && !disk.state.is_readable()
+    disk.id.is_some() && is_unreadable(disk)
+}
+
+/// Unlike [`is_missing`], this includes a listed folder in which the node knows of no disk.
+pub(super) fn is_unreadable(disk: &DiskStatus) -> bool {
+    disk.state.is_fault() && !disk.state.is_readable()
 }
 
 /// Names each disk that is not in normal use. A fault degrades the cluster until an operator has dealt with it, also once its
@@ -21,9 +26,7 @@ pub(super) fn report(nodes: &[NodeHealth], chunks_are_missing: bool, findings: &
         for disk in node.disks.iter().filter(|disk| disk.state != DiskState::Full || node.room_left.is_none())
         {
             let Some((problem, mut advice)) = describe_disk(node.node, disk) else { continue };
-            let is_absent =
-                matches!(disk.state, DiskState::Missing | DiskState::Failed | DiskState::Unlisted);
-            if chunks_are_missing && is_absent && disk.id.is_some() {
+            if chunks_are_missing && is_missing(disk) && disk.state != DiskState::Refused {
                 advice = "it may hold the last copies of the missing chunks, so try to bring it back before you give it up".to_owned();
             }
             let is_stalled = disk.state == DiskState::Draining && disk.detail.is_some();
