@@ -1,4 +1,4 @@
-//! A catalog whose disk has no room: whoever asks is refused at once, and nobody waits behind another.
+//! A catalog on a full disk refuses each request at once, and no request waits behind another.
 
 use std::time::Instant as Wall;
 
@@ -13,7 +13,7 @@ use kepler_types::version::Origin;
 
 use super::*;
 
-/// The catalog of a cluster of one, whose answers nobody carries out.
+/// The catalog of a cluster of one, with no task that executes its outputs.
 async fn handle(store: &Store) -> CatalogHandle {
     store.database().open_replica(founder(), |_| {}).await.unwrap();
     CatalogHandle { store: store.clone(), waiting: Arc::default() }
