@@ -5,6 +5,7 @@ use serde::Serialize;
 
 /// A line of a response, with the stable name of its failure's cause.
 #[derive(Debug, Serialize)]
+#[non_exhaustive]
 pub struct CodedLine<T> {
     /// The released fields.
     #[serde(flatten)]
@@ -12,6 +13,13 @@ pub struct CodedLine<T> {
     /// A problem's `reason` or `type`.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub code: Option<&'static str>,
+}
+
+impl<T> CodedLine<T> {
+    /// Adds `code` to the fields of `line`.
+    pub const fn new(line: T, code: Option<&'static str>) -> Self {
+        Self { line, code }
+    }
 }
 
 impl<T> From<T> for CodedLine<T> {

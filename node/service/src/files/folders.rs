@@ -266,7 +266,7 @@ impl Folders {
             while let Some(event) = job.poll_event() {
                 let line = match event {
                     Event::Failed { name, problem, code } => {
-                        CodedLine { line: FolderLine::Failed { name, problem }, code }
+                        CodedLine::new(FolderLine::Failed { name, problem }, code)
                     }
                     Event::Finished { done, mut failed } => {
                         if let Some(failure) = self.finish(job.work().clone()).boxed().await {

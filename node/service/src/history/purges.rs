@@ -201,7 +201,7 @@ impl Purge {
                     Err(failure) => {
                         progress.failed += 1;
                         let line = FolderLine::Failed { name, problem: failure.to_string() };
-                        lines.push(CodedLine { line, code: WriteError::from(failure).code() });
+                        lines.push(CodedLine::new(line, WriteError::from(failure).code()));
                     }
                 }
             }
@@ -226,7 +226,7 @@ pub fn writable_parts(caller: &Caller, folder: &Folder) -> Vec<Folder> {
 }
 
 fn failed_line(name: Name, error: &WriteError) -> CodedLine<FolderLine> {
-    CodedLine { line: FolderLine::Failed { name, problem: error.to_string() }, code: error.code() }
+    CodedLine::new(FolderLine::Failed { name, problem: error.to_string() }, error.code())
 }
 
 /// The lines that `work` sends from a task of its own.

@@ -371,7 +371,7 @@ impl Restorer {
         mut after: Option<Name>,
         lines: &mpsc::Sender<CodedLine<RestoreLine>>,
     ) -> Option<CodedLine<RestoreLine>> {
-        let stopped = |problem, code| Some(CodedLine { line: RestoreLine::Stopped { problem }, code });
+        let stopped = |problem, code| Some(CodedLine::new(RestoreLine::Stopped { problem }, code));
         let (prefix, undeletes) = (restore.folder.as_str(), restore.moment.is_none());
         let total = match self.past.count_names(prefix, undeletes).await {
             Ok(total) => total,
@@ -423,7 +423,7 @@ impl Restorer {
                     counts.failed += 1;
                     let line =
                         RestoreLine::Failed { name: name.clone(), problem: problem(&error), older: false };
-                    lines.send(CodedLine { line, code: code(error) }).await.ok()?;
+                    lines.send(CodedLine::new(line, code(error))).await.ok()?;
                 }
             }
             (done, after) = (done + 1, Some(name));

@@ -93,7 +93,7 @@ impl Report {
         self.total.failed += 1;
         let problem = "another file has this name, and was kept: see --replace and --to".to_owned();
         let line = BackupRestoreEvent::Failed(SkippedFile { name: name.to_string(), problem });
-        self.send(CodedLine { line, code: Some("exists") }).await;
+        self.send(CodedLine::new(line, Some("exists"))).await;
     }
 
     pub async fn finish(&self, result: Result<()>) {
