@@ -352,7 +352,7 @@ mod tests {
 
     fn departure(me: &str) -> (Departure, Instant) {
         let mut departure = Departure::new(me.parse().expect("an id"), 30 * SECOND);
-        departure.refill_queues();
+        departure.resume();
         (departure, Instant::ZERO + SECOND)
     }
 
@@ -421,7 +421,7 @@ mod tests {
         let due = departure.poll_timeout().expect("it looks again");
         assert_eq!(due, now + 61 * SECOND);
         let mut other = Departure::new("b".parse().expect("an id"), SECOND);
-        other.refill_queues();
+        other.resume();
         assert_eq!(other.look(now, false, true, &nobody, Some(&roster)), None);
         assert_eq!(other.look(due, false, true, &nobody, Some(&roster)), None, "the other one does");
         assert_eq!(departure.look(due, true, true, &nobody, Some(&roster)), Some(Step::Stay(Stays::Alone)));
