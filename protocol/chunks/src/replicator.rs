@@ -1,18 +1,19 @@
-//! The replicator: the background work that keeps N copies of every chunk on the right nodes.
+//! The replicator: the background work that keeps every chunk's N copies or k+m shards on the right nodes, and deletes the rest.
 //!
 //! Each node runs one [`Replicator`]. Its inputs say which members are reachable ([`Input::View`]), which are in the roster
-//! ([`Input::Roster`]), and whether the local catalog is reliable ([`Input::Ready`]). It asks the executor to list the
-//! local chunks page by page, and to carry out the resulting actions. It does no I/O and has no durable state. It may lose
-//! its state at any time, because the next pass over the disk finds the pending work again.
+//! ([`Input::Roster`]), and whether the local catalog is reliable ([`Input::Ready`]). It asks its caller, the *executor*, to
+//! list the local chunks page by page, and to carry out the resulting actions. It does no I/O and has no durable state. It may
+//! lose its state at any time, because the next pass over the disk finds the pending work again.
 //!
 //! # Terms
 //!
 //! - A *piece* is a whole copy or one shard. A chunk's *owners* are the nodes that the ring assigns it to: N for copies,
-//!   k+m for shards. A piece beyond one for each owner is *surplus*.
+//!   k+m for shards. A piece beyond one for each owner is *surplus*. A chunk's *form* is copies, or a k+m scheme.
 //! - A [reference](rules::Reference) is the id (*dot*) of a write that uses the chunk. It *ends* when that write is known and
 //!   no version of it remains. A piece is *kept* while a reference has not ended, or may have been lost with a database.
 //! - A *pass* is one scan of the local pieces. A *round* is one cycle of anti-entropy: passes, and comparisons with peers.
 //! - A *survey* asks other nodes which pieces they hold. A *sheet* is a batch of chunks in one survey.
+//! - A changed chunk is *pending* until a pass finds no work for it. Then it is *settled*, and [passes may skip it](sums).
 //!
 //! # When a chunk is repaired
 //!
@@ -34,7 +35,7 @@
 //! | --- | --- | --- | --- |
 //! | garbage (not kept) is [*collected*](deletion::collection) | [`Config::gc_grace`] | every reachable owner to report no reference | [`rules::collect`] |
 //! | a surplus copy is [*released*](deletion::release) | [`Config::handoff_grace`], unless this node is leaving | every owner to *vouch*: to hash its piece, and promise to keep it for [`Config::promise`] | [`rules::release`] |
-//! | a surplus piece of a coded chunk is released by a [job](stripes::jobs) | the same, but only a shard whose owner has changed | the same | [`rules::release`] |
+//! | a surplus piece of a coded chunk is released by a [job](stripes::jobs) | the same if it is a shard of the cluster's scheme on a non-owner, else nothing | every owner to vouch | [`rules::release`] |
 //!
 //! None of these starts unless [`Replicator::may_delete`], and a piece that this node has promised stays. The store makes the
 //! final check in the transaction that deletes. It also [discards](rules::discard) the pieces of an abandoned write on request.
@@ -97,7 +98,8 @@
 //!
 //! - A copy or shard is deleted only if all its references have ended, or if enough other nodes have promised to keep
 //!   theirs: all N owners of copies, k+m holders of distinct shards, or the one node that took a leaving node's shard.
-//! - A piece that fails a read is kept until it is replaced.
+//!   The exception is a piece that only [abandoned writes](rules::discard) refer to.
+//! - A kept piece that fails a read stays on disk until it is replaced.
 //! - A chunk is reported as lost only if a version that this node knows refers to it.
 //! - Nothing is deleted while too many members are dead.
 //! - Every queue is bounded. A later pass finds the work that did not fit.
@@ -435,7 +437,7 @@ impl Replicator {
     }
 }
 
-/// What a toy cluster needs to know of the placement.
+/// Placement queries for tests.
 #[cfg(feature = "test-store")]
 impl Replicator {
     /// The nodes to which this node would upload a chunk.

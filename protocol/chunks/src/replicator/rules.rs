@@ -1,4 +1,4 @@
-//! Pure predicates that decide whether a copy may be deleted or promised.
+//! Pure predicates that decide whether a piece (a copy or a shard) may be deleted or promised.
 //!
 //! The store evaluates them *inside* the transaction that marks the chunk *gone* or records the promise, on facts read in
 //! that transaction. The replicator's earlier knowledge is only a reason to try.
@@ -58,8 +58,7 @@ pub enum Reference {
 
 impl Reference {
     /// Judges a reference. `survives`: a surviving version, published or not, has the dot.
-    /// `declared`: its origin belongs to a database that the roster dropped, and the floor of that
-    /// roster lacks the dot.
+    /// `declared`: the roster has [dropped](is_dropped) the database of the dot's log.
     pub fn judge(dot: &Dot, seen: &Seen, survives: bool, declared: bool) -> Self {
         if survives {
             Self::Live
@@ -152,7 +151,7 @@ impl DatabaseBindings {
     }
 }
 
-/// Whether garbage collection treats a log's dots that the floor lacks as ended. That is so if a database of its node was
+/// Whether garbage collection treats a log's unseen dots as [lost](Reference::Lost). That is so if a database of its node was
 /// dropped, and the log does not belong to the node's current database.
 pub fn is_dropped(origin: &Origin, dropped: &DroppedDatabases) -> bool {
     let began_in = |now: &Option<DatabaseId>| now.is_some_and(|database| database.began(origin.generation));
@@ -314,7 +313,7 @@ pub fn discard(
     Ok(())
 }
 
-/// Whether a reference may be deleted from a chunk that others keep. It waits as long as an unshared chunk would, because a
+/// Whether a reference may be deleted from a chunk that other references keep. It waits for [`GcGrace::ended`], because a
 /// version can look ended until its history arrives. Garbage keeps its references until it is collected.
 pub fn prune(state: Reference, ended_for: Duration, gc_grace: GcGrace) -> bool {
     state == Reference::Ended && ended_for >= gc_grace.ended

@@ -56,7 +56,7 @@ pub(crate) struct Want {
     lack: Lack,
     state: State,
     single: bool,
-    /// Whether the owner only stands in, so that its [budget](crate::replicator::placement::budget) applies.
+    /// Whether the owner replaces an absent member, so that its [budget](crate::replicator::placement::budget) applies.
     is_for_stand_in: bool,
 }
 
@@ -410,7 +410,7 @@ impl RepairQueue {
         all.take_while(move |((of, _), _)| *of == chunk).map(|((_, to), want)| (*to, want.lack))
     }
 
-    /// Whether nothing is lacking.
+    /// Whether no work is queued or counted as overflow.
     pub fn is_empty(&self) -> bool {
         self.wants.is_empty() && !self.overflow.any()
     }

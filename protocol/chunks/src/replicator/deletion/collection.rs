@@ -2,7 +2,9 @@
 //!
 //! Unreferenced chunks are *collected*, one batch at a time. The reachable owners are asked first: they may know a reference
 //! that has not reached this node. Only chunks for which no owner has a reference go to the store's transaction. If an owner
-//! does not answer, all chunks that it was asked about are kept. Dead owners are not asked or waited for.
+//! does not answer, all chunks that it was asked about stay. Dead owners are not asked or waited for.
+//!
+//! For shards, all reachable nodes that may hold a piece are asked. If one does not answer, all shards of the batch stay.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 
@@ -91,6 +93,7 @@ impl Replicator {
     pub(crate) fn handle_owner_references(&mut self, asked: &[ChunkId], holds: Option<Vec<Holds>>) {
         let CollectionPhase::Asking(chunks, outstanding) = &mut self.collection.batch else { return };
         *outstanding -= 1;
+        // The request carried no references, so `Holds::Other` means that the owner has some.
         // An owner that does not answer may have a reference to any of the chunks.
         let holds = holds.unwrap_or_else(|| vec![Holds::Other; asked.len()]);
         for (chunk, _) in asked.iter().zip(holds).filter(|(_, holds)| *holds == Holds::Other) {

@@ -71,7 +71,7 @@ impl Replicator {
         self.schedule_grace_end(now, wait.max(self.shortest_wait(self.config.gc_grace.ended)));
     }
 
-    /// The shortest time until the end of a `grace` period causes a pass. During steady saves each pass starts new periods, so
+    /// The shortest time until the end of a `grace` period causes a pass. Under steady writes each pass starts new periods, so
     /// without this limit the passes would multiply.
     fn shortest_wait(&self, grace: Duration) -> Duration {
         (grace / PASSES_PER_GRACE).min(self.config.inventory_interval)

@@ -333,7 +333,7 @@ impl Rings {
         Layout { redundancy, owners: self.owners_on(&self.repair, chunk, redundancy), wanted }
     }
 
-    /// The same for a stripe that was surveyed, with stand-ins for its full owners. They are among the
+    /// The [layout](Rings::layout) of a surveyed stripe, with stand-ins for its full owners. They are among the
     /// [possible holders](Rings::possible_holders).
     pub fn layout_with_stand_ins(&self, stripe: &Stripe, redundancy: Redundancy) -> Layout {
         let layout = self.layout(&stripe.chunk(), redundancy);
@@ -463,7 +463,7 @@ impl Rings {
         self.member(node).map_or(0, |member| member.metadata.level)
     }
 
-    /// Whether all roster members are up and ready.
+    /// Whether every roster member is alive, suspect or leaving.
     pub const fn is_whole(&self) -> bool {
         self.whole_since.is_some()
     }
@@ -476,7 +476,7 @@ impl Rings {
         }
     }
 
-    /// Whether all roster members have been up and ready for at least `time`.
+    /// Whether [`Rings::is_whole`] has been true for at least `time`.
     pub fn is_whole_for(&self, now: Instant, time: Duration) -> bool {
         self.whole_since.is_some_and(|since| now.since(since) >= time)
     }

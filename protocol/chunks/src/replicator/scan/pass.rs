@@ -1,6 +1,6 @@
 //! A pass over the local inventory, and the decision for each chunk that it finds.
 //!
-//! The pass adds each chunk to the fingerprints for its other owners, and asks them about it if the round lists it. Grace
+//! The pass adds each chunk to the fingerprints for its other owners, and surveys it if those differ from theirs. Grace
 //! periods start and end here. For backpressure, the pass pauses while too many surveys are outstanding.
 
 use std::time::Duration;
@@ -21,6 +21,7 @@ use crate::replicator::interface::sums::PassScope;
 /// What a pass over the disk has counted.
 #[derive(Clone, Copy, Debug, Default)]
 pub(crate) struct Counts {
+    /// Pieces that are [kept](Holding::kept) and have a readable file.
     pub(crate) kept: u64,
     pub(crate) surplus: u64,
     /// See [`Replicator::stand_in_bytes`].
@@ -33,6 +34,7 @@ pub(crate) struct Counts {
     has_missing: bool,
     /// Whether a disk changed during the pass, which may then have missed its chunks.
     is_outdated: bool,
+    /// Readable chunks whose repair waits for an absent owner.
     pub(crate) awaited: Awaited,
     /// Whether any chunk may have lost references with a database.
     pub(crate) recovered: bool,

@@ -9,7 +9,7 @@
 //!
 //! | verdict | the job |
 //! | --- | --- |
-//! | pieces are missing, and this node holds no needed piece | asks a node that does to start a job, and ends |
+//! | pieces are missing, and this node is not a *maker* (a holder of a kept piece) | asks the first maker to *review* the stripe (queue its own job), and ends |
 //! | a local piece is surplus, and may be deleted | asks every owner to promise to keep its piece, deletes the local one, and ends |
 //! | pieces are missing, or their references differ | sends them, and surveys again. It sends a second time only after a failure |
 //!
@@ -47,6 +47,7 @@ const MAX_TURNS: usize = 2;
 
 /// For how long nothing is converted for an owner that failed to take its piece while others took theirs. Each such attempt
 /// leaves a partial stripe beside the old form, so one full disk would otherwise fill the others.
+/// Also how long jobs send no new pieces to an owner that had no room.
 const PAUSE_AFTER_REFUSAL: Duration = Duration::from_secs(5);
 
 /// The smallest runs first. Fields are compared from top to bottom.
@@ -87,7 +88,7 @@ struct Job {
     attempts: u8,
     /// Whether the last attempt failed.
     has_failed: bool,
-    /// Whether it has stored or released a piece.
+    /// Whether it has stored or released a piece. Sending only references does not count.
     has_progressed: bool,
 }
 
@@ -178,7 +179,7 @@ impl StripeJobs {
         self.running.is_empty() && self.ready.is_empty()
     }
 
-    /// The number of pieces that are being made.
+    /// The number of pieces that are being sent, including those that only need references.
     pub(crate) fn moving(&self) -> u64 {
         let pieces =
             |job: &Job| if let JobStep::Sending(targets) = &job.step { targets.len() as u64 } else { 0 };
@@ -298,6 +299,7 @@ impl Replicator {
         if targets.is_empty() || !may_send {
             return self.end_job(now, number);
         }
+        // After correlated failures, only stripes without margin are repaired at full speed.
         let is_slow = self.rings.died_together() && stripe.margin() > 0;
         let pace = if is_slow { Pace::Tenth } else { Pace::Full };
         let chunk = stripe.chunk();
@@ -426,7 +428,7 @@ impl Replicator {
         self.end_job(now, number);
     }
 
-    /// Ends a job. A later round finds any remaining work: soon if the job made progress, else with backoff.
+    /// Ends a job. A later round finds any remaining work: soon if the job made progress and did not fail, else with backoff.
     fn end_job(&mut self, now: Instant, number: u64) {
         match self.stripe_jobs.running.remove(&number) {
             Some(job) if job.has_progressed && !job.has_failed => self.stripe_jobs.has_progressed = true,

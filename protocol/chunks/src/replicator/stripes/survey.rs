@@ -48,7 +48,7 @@ pub(crate) struct SurveySubject {
     live: bool,
     /// Whether the references of a piece here may have been lost with a database.
     in_doubt: bool,
-    /// Whether no upload is still storing the other pieces.
+    /// Whether its upload is presumed over, see [`SETTLING`]. Unrelated to [`Note::settled`].
     is_settled: bool,
     /// Whether a shard here belongs to other nodes and its handoff grace is over.
     pub(crate) is_handoff_due: bool,
@@ -56,7 +56,7 @@ pub(crate) struct SurveySubject {
     form: Redundancy,
     /// A piece here that is marked as unreadable.
     unreadable: Option<ChunkId>,
-    /// The only piece here, if only the survey decides whether it settles.
+    /// The local piece, if there is just one and it is [at rest](Replicator::is_at_rest). The survey may then settle it.
     at_rest: Option<Item>,
     /// Whether that piece is pending.
     is_pending: bool,
@@ -408,6 +408,7 @@ impl Replicator {
     }
 
     /// What this node can do about the stripe of a subject, as a survey has just shown it.
+    /// With `fall_back`, it repairs the form that it holds instead of converting the chunk.
     pub(crate) fn judge_stripe(&self, subject: &SurveySubject, stripe: &Stripe, fall_back: bool) -> Verdict {
         let (me, goal) = (self.config.node, self.rings.redundancy());
         let layout = |redundancy| self.rings.layout_with_stand_ins(stripe, redundancy);
@@ -422,6 +423,7 @@ impl Replicator {
         stripe.judge(me, goal, fall_back, layout)
     }
 
+    /// Acts on a round's survey of a stripe: plans a job, settles the local shard or makes it pending, and counts for health.
     fn surveyed_stripe(&mut self, now: Instant, subject: &SurveySubject, note: &mut Note) {
         let (stripe, me) = (&subject.stripe, self.config.node);
         let (chunk, margin, verdict) =
