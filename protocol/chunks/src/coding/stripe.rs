@@ -48,7 +48,7 @@ pub struct Layout {
 
 impl Layout {
     /// Whether the ring has enough nodes.
-    pub fn is_full(&self) -> bool {
+    pub fn has_enough_owners(&self) -> bool {
         self.owners.len() >= self.wanted.max(1)
     }
 
@@ -299,7 +299,8 @@ impl Stripe {
         let all_answer = self.has_all_answers(&wanted);
         let advances = !fall_back && margin >= 0 && (all_answer || goal == Redundancy::Copies);
         let held = self.of(&me).iter().filter(|piece| piece.kept).map(|piece| Redundancy::of(piece.shard));
-        let form = held.min_by_key(|form| (*form == goal) == fall_back).filter(|_| !advances);
+        let is_preferred = |form: &Redundancy| if fall_back { *form != goal } else { *form == goal };
+        let form = if advances { None } else { held.min_by_key(|form| !is_preferred(form)) };
         let used = form.map_or_else(|| wanted.clone(), &layout);
         let slots = self.assign(&used);
 
@@ -366,7 +367,7 @@ impl Stripe {
 
     /// Whether the ring has enough owners, and all have answered.
     fn has_all_answers(&self, layout: &Layout) -> bool {
-        layout.is_full() && layout.owners.iter().all(|owner| self.has_answered(owner))
+        layout.has_enough_owners() && layout.owners.iter().all(|owner| self.has_answered(owner))
     }
 
     /// Holders whose pieces are still needed. Sending a piece as it is costs least, and coding a local copy less than

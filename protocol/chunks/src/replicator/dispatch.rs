@@ -138,7 +138,7 @@ impl Replicator {
 
     pub(crate) fn handle_question(&mut self, now: Instant, from: NodeId, token: u64, question: Question) {
         let epoch = self.rings.epoch();
-        let refusal = match question {
+        let answer = match question {
             Question::Compare(_) if !self.rings.has_place(&from) && self.rounds.awaits_return(now, from) => {
                 Answer::Later
             }
@@ -173,7 +173,7 @@ impl Replicator {
                 return self.promise(token, vec![vouch], false, Rings::may_inherit);
             }
         };
-        self.actions.push_back(Action::Answer { token, answer: refusal });
+        self.actions.push_back(Action::Answer { token, answer });
     }
 
     /// Replies to a peer's inventory query with the result of the store's lookup.

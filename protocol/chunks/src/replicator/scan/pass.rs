@@ -190,7 +190,7 @@ impl Replicator {
         self.count_unconverted(holding);
         self.count_stand_in(holding, mine);
         if self.rings.is_striped(holding) {
-            return self.process_piece(now, holding, note);
+            return self.process_striped_piece(now, holding, note);
         }
         // Unreferenced chunks are not repaired. Otherwise two nodes that delete one would keep restoring it to each other.
         if !kept && !Bug::OffersTheDead.is_planted() {

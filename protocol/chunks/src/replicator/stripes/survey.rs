@@ -242,7 +242,7 @@ impl Replicator {
     }
 
     /// Processes a shard that the pass has found, or a copy that is due for coding.
-    pub(crate) fn process_piece(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
+    pub(crate) fn process_striped_piece(&mut self, now: Instant, holding: &Holding, note: &mut Note) {
         let Holding { chunk, size, file, kept, live, recovered: in_doubt, age, references, .. } = *holding;
         let is_converted = Redundancy::of(chunk.shard()) == self.rings.redundancy();
         // The row of a lost piece can stay for good, and must not make the piece after it look like a second one.
