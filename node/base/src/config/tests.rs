@@ -1,11 +1,13 @@
 use std::io::Write;
+use std::net::IpAddr;
 use std::os::unix::fs::PermissionsExt;
+use std::path::PathBuf;
+use std::time::Duration;
 
-use clap::CommandFactory;
 use proptest::prelude::*;
 
-use super::args::Arguments;
 use super::*;
+use crate::telemetry::LogFormat;
 
 const KEY: &str = "00112233445566778899aabbccddeeff00112233445566778899aabbccddeeff";
 const TOKEN: &str = "0123456789abcdef";
@@ -165,8 +167,7 @@ fn each_variable_refuses_what_it_cannot_be() {
         }
     }
     let tested: Vec<&str> = cases.iter().map(|(variable, _)| *variable).collect();
-    for arg in Arguments::command().get_arguments() {
-        let Some(variable) = arg.get_env().and_then(|v| v.to_str()) else { continue };
+    for variable in command::variables() {
         assert!(variable == "DATA_DIR" || tested.contains(&variable), "{variable} has no bad values here");
     }
     assert_eq!(faults(&["--data-dir="], &[("NODE_ID", "n")]), ["DATA_DIR"]);
@@ -399,10 +400,8 @@ fn print_config_shows_value_and_source_and_no_secret() {
     assert_eq!(line("CLUSTER_KEY"), "CLUSTER_KEY=(hidden, 1) # environment");
     assert_eq!(line("API_TOKEN_FILE"), format!("API_TOKEN_FILE={path} # environment"));
     assert_eq!(line("DATA_DIR"), "DATA_DIR=kepler-data/n # default");
-    for arg in Arguments::command().get_arguments() {
-        if let Some(variable) = arg.get_env().and_then(|v| v.to_str()) {
-            line(variable);
-        }
+    for variable in command::variables() {
+        line(variable);
     }
     for shown in [text.clone(), format!("{config:?}")] {
         assert!(!shown.contains(KEY) && !shown.contains(TOKEN), "{shown}");
@@ -416,7 +415,7 @@ fn usage_faults_are_told_by_the_command_line_itself() {
     }
     let Err(Faults::Usage(help)) = parse(&["--help"], &[]) else { panic!("help ends here") };
     assert_eq!(help.kind(), clap::error::ErrorKind::DisplayHelp);
-    let text = Arguments::command().render_help().to_string();
+    let text = COMMAND.clone().render_help().to_string();
     for shown in ["--node-id", "[env: NODE_ID]", "[default: 3000]", "Security:", "--print-config"] {
         assert!(text.contains(shown), "{shown} is missing in\n{text}");
     }
@@ -425,9 +424,7 @@ fn usage_faults_are_told_by_the_command_line_itself() {
 proptest! {
     #[test]
     fn no_value_makes_the_parser_panic(which in 0..29usize, value in "\\PC{0,30}|[0-9a-f:.,\\[\\]-]{0,40}") {
-        let command = Arguments::command();
-        let variable = command.get_arguments().filter_map(|a| a.get_env()?.to_str()).nth(which);
-        let Some(variable) = variable else { return Ok(()) };
+        let variable = command::variables()[which];
         // Files are not opened by chance.
         if !variable.ends_with("_FILE") {
             let _ = parse(&[], &[("NODE_ID", "n"), (variable, &value)]);
@@ -441,12 +438,9 @@ fn no_value_of_any_variable_harms_the_reader() {
     let examples =
         ["10.0.0.1:4000,[::1]:4001,node-b:4002", "1.5TiB", KEY, "0123456789abcdef,", "info,a::b=debug"];
     let examples = examples.map(|text| text.as_bytes().to_vec());
-    let variables: Vec<String> = Arguments::command()
-        .get_arguments()
-        .filter_map(|arg| arg.get_env()?.to_str().map(ToOwned::to_owned))
-        // What they name would be read.
-        .filter(|variable| !variable.ends_with("_FILE"))
-        .collect();
+    let mut variables = command::variables();
+    // What they name would be read.
+    variables.retain(|variable| !variable.ends_with("_FILE"));
     assert!(variables.len() > 20, "{variables:?}");
     let seeds = if std::env::var("FULL").is_ok_and(|full| full == "1") { 60 } else { 10 };
     let mut taken = 0;
