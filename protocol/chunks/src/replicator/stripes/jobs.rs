@@ -345,7 +345,7 @@ impl Replicator {
                 }
                 // If no target took its piece, the cause may be this one chunk, which must not hold up the others.
                 SendOutcome::Failed if has_stored => {
-                    drop(self.stripe_jobs.refusing.insert(to, now + PAUSE_AFTER_REFUSAL))
+                    self.stripe_jobs.refusing.insert(to, now + PAUSE_AFTER_REFUSAL);
                 }
                 _ => {}
             }
