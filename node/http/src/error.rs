@@ -271,7 +271,7 @@ impl From<InvalidTarget> for Failure {
 
 impl From<WriteError> for Failure {
     fn from(error: WriteError) -> Self {
-        let reason = error.reason();
+        let reason = error.stable_reason();
         let mut failure = match error {
             WriteError::NotReady(why) => Self::not_ready(&why),
             WriteError::NoQuorum { answered, needed } => {

@@ -266,7 +266,7 @@ pub enum WriteError {
 
 impl WriteError {
     /// The causes that a client may want to explain in its own words.
-    pub const fn reason(&self) -> Option<&'static str> {
+    pub const fn stable_reason(&self) -> Option<&'static str> {
         Some(match self {
             Self::FullOfHistory(..) => "history-full",
             Self::Taken(_) => "exists",

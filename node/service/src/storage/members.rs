@@ -225,16 +225,18 @@ impl Members {
         api::Tasks { nodes: nodes.collect() }
     }
 
-    async fn ask_for_report(&self, node: NodeId) -> Option<NodeReport> {
-        if node == self.me {
-            return tokio::time::timeout(ANSWER_WITHIN, self.responder.own_report()).await.ok()?;
-        }
-        let answer = send_question(&self.swarm, node, Question::Health, ANSWER_WITHIN).await.ok()?;
-        NodeReport::from_answer(&answer)
+    pub fn ask_for_report(&self, node: NodeId) -> BoxFuture<'_, Option<NodeReport>> {
+        Box::pin(async move {
+            if node == self.me {
+                return tokio::time::timeout(ANSWER_WITHIN, self.responder.own_report()).await.ok()?;
+            }
+            let answer = send_question(&self.swarm, node, Question::Health, ANSWER_WITHIN).await.ok()?;
+            NodeReport::from_answer(&answer)
+        })
     }
 
     async fn health_of(&self, node: NodeId, member: Option<&Member>) -> NodeReport {
-        let answer = Box::pin(self.ask_for_report(node)).await;
+        let answer = self.ask_for_report(node).await;
         let answered = answer.is_some();
         let NodeReport { health, condition } = answer.unwrap_or_else(|| NodeReport::silent(node));
         // The transport has proved which node answered, whatever the answer says.

@@ -278,7 +278,7 @@ impl CallError for WriteError {
             Self::Full(_) | Self::NoRoom | Self::NoRoomFor(_) | Self::SoleHolderFull(_) => Some("disk-full"),
             Self::OverQuota(_) => Some("quota-exceeded"),
             Self::Denied(_) => Some("forbidden"),
-            _ => self.reason(),
+            _ => self.stable_reason(),
         }
     }
 

@@ -53,7 +53,7 @@ pub async fn run(client: &Client, output: &Output, local: &Path, config: &Config
         if !error.is::<MissingStateError>() && !error.is::<PauseError>() {
             return Err(error);
         }
-        watch.warn([error.to_string()].into());
+        watch.warn([error.to_string().into()].into());
         signals.unless_stopped(sleep(TICK)).await?;
     }
 }

@@ -47,7 +47,7 @@ impl LossWatch {
         if handles.store.now().since(*since) >= ASK_EVERY || *reachable != self.members.reachable() {
             return false;
         }
-        self.own_health().await.is_some_and(|health| {
+        self.members.ask_for_report(handles.me).await.is_some_and(|NodeReport { health, condition }| {
             !may_have_losses(&health) && !lacks_a_disk(&health) && !condition.is_scanning_disk
         })
     }
@@ -55,10 +55,7 @@ impl LossWatch {
     /// This node's report, unless it is stopping or overloaded.
     pub async fn own_health(&self) -> Option<Box<NodeHealth>> {
         let me = self.backups.handles.me;
-        match self.members.ask([me].into(), &Question::Health).await.remove(&me)?? {
-            Answer::Health(health) => Some(health),
-            _ => None,
-        }
+        Some(Box::new(self.members.ask_for_report(me).await?.health))
     }
 
     /// `None` while this node's repair is paused, or a member or disk has not been away for long.
