@@ -265,7 +265,8 @@ impl Placement {
         if holders.len() >= hit_needs(self.scheme, self.durability) {
             return self.end(Outcome::Coded(holders));
         }
-        if !self.layout.has_enough_owners() || !slots.iter().all(|slot| self.stripe.has_answered(&slot.node)) {
+        if !self.layout.has_enough_owners() || !slots.iter().all(|slot| self.stripe.has_answered(&slot.node))
+        {
             return self.end(Outcome::Copies);
         }
         debug_assert!(holders.len() < slots.len(), "the write would wait without a shard to send");
