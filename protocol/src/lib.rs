@@ -25,6 +25,8 @@
 //! # Ok::<(), kepler_protocol::name::InvalidName>(())
 //! ```
 
+#![warn(missing_docs)]
+
 pub use kepler_api as api;
 pub use kepler_types::{
     access, attributes, chunk, chunker, file_meta, holes, identity, invitation, level, link, manifest, name,

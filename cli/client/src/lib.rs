@@ -22,6 +22,8 @@
 //! The functions need a Tokio runtime, and print nothing. A program that compiles against one release compiles against every
 //! later one.
 
+#![warn(missing_docs)]
+
 mod error;
 mod file;
 mod options;

@@ -43,7 +43,6 @@ impl Glob {
         Self::compile("**/", pattern)
     }
 
-    /// Whether the pattern matches `path`.
     pub fn matches(&self, path: &str) -> bool {
         match &self.alphabet {
             Some(alphabet) => self.matcher.is_match(&*narrow(path, alphabet)),

@@ -17,7 +17,6 @@ use crate::platform::{HAS_MODES, files};
 pub struct Item {
     /// Below the folder that is looked at, whose own is empty. That of a folder ends in a slash, as its name does in the store.
     pub path: Vec<u8>,
-    /// What it is.
     pub kind: Kind,
     /// When it was changed; unknown of a folder without a marker.
     pub mtime: Option<Time>,
@@ -27,7 +26,6 @@ pub struct Item {
     pub version: Option<String>,
 }
 
-/// What an item is.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// A regular file.
@@ -39,7 +37,6 @@ pub enum Kind {
     },
     /// A symbolic link, and where it leads.
     Link(Vec<u8>),
-    /// A folder.
     Folder,
     /// A pipe, socket or device.
     Special,
@@ -49,7 +46,6 @@ pub enum Kind {
     Skipped(SkipReason),
 }
 
-/// Why an item is not looked at.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SkipReason {
     /// A rule excludes it.

@@ -8,7 +8,6 @@ use tempfile::{NamedTempFile, TempPath};
 
 use crate::platform::{files, flush};
 
-/// The users that may read a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Readers {
     /// Only its owner.

@@ -148,9 +148,6 @@ impl Client {
 
     /// A client for addresses that may have been copied from a page of the web UI. A path such as `/files` can also be the
     /// prefix of a reverse proxy, so it is dropped only if the API does not answer below it.
-    ///
-    /// # Errors
-    /// As [`Client::new`].
     pub async fn locate(given: LoginOptions, kept: Option<Login>) -> Result<Self> {
         let client = Self::choose(given.clone(), kept.clone())?;
         match given.url.as_deref().and_then(address::without_pages) {

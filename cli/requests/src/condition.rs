@@ -3,7 +3,6 @@
 /// What must hold of a name for a write to it.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub enum Condition {
-    /// Nothing.
     #[default]
     None,
     /// There is no such file.

@@ -13,11 +13,8 @@ pub enum Failure {
         "no response from {url}: {reason}; check that the node is running (`kepler start` on its machine), or set --url or KEPLER_URL"
     )]
     Unreachable {
-        /// The node's address.
         url: String,
-        /// What happened.
         reason: String,
-        /// What became of the request.
         effect: Effect,
         /// The status of a reverse proxy that answered in place of the node, such as 502.
         proxy_status: Option<u16>,
@@ -27,14 +24,7 @@ pub enum Failure {
     Interrupted(String),
     /// The node's certificate is not trusted, so no request was sent.
     #[error("{url} cannot be trusted: {reason}; {advice}")]
-    Insecure {
-        /// The node's address.
-        url: String,
-        /// What is wrong.
-        reason: String,
-        /// What to do.
-        advice: &'static str,
-    },
+    Insecure { url: String, reason: String, advice: &'static str },
     /// Names may be missing in a listing, where all are needed.
     #[error(
         "too few nodes are up to confirm that the listing is complete, so nothing is deleted: retry \
@@ -73,7 +63,6 @@ pub enum Effect {
 }
 
 impl Failure {
-    /// What became of the request.
     pub fn effect(&self) -> Effect {
         match self {
             Self::Unreachable { effect, .. } => *effect,
@@ -166,7 +155,6 @@ pub enum Cause {
     PreconditionFailed,
     /// Too few nodes answer; a retry may succeed.
     Unavailable,
-    /// Anything else.
     Other,
 }
 

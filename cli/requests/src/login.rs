@@ -156,9 +156,6 @@ impl Login {
     }
 
     /// Writes the file, whole or not at all, and lets nobody else read it.
-    ///
-    /// # Errors
-    /// Whatever the disk says.
     pub fn save(&self, path: &Path) -> Result<()> {
         let write = || {
             if let Some(folder) = path.parent() {

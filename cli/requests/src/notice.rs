@@ -15,7 +15,6 @@ pub enum Notice {
     /// History does not have the file's exact state at the requested time.
     #[error("{name}: {problem}")]
     Inexact {
-        /// The file.
         name: Name,
         /// What is unknown.
         problem: String,
@@ -23,17 +22,13 @@ pub enum Notice {
     /// The file was read without the checksums of its manifest.
     #[error("{name} is not verified against its CID: {problem}")]
     Unverified {
-        /// The file.
         name: Name,
         /// Why the manifest is not available.
         problem: String,
     },
     /// The login's file could not be updated.
     #[error("the current addresses of the cluster are not saved: {problem}")]
-    UnsavedAddresses {
-        /// What went wrong.
-        problem: String,
-    },
+    UnsavedAddresses { problem: String },
     /// The node has answered from its own catalog.
     #[error(
         "the node cannot reach a majority of the cluster, so names and contents may be outdated; see `kepler status`"

@@ -78,7 +78,6 @@ impl Draft {
         self.service.has_left(&self.settings)
     }
 
-    /// The data directory.
     pub fn data_dir(&self) -> PathBuf {
         self.service.data_dir(&self.settings)
     }

@@ -148,9 +148,6 @@ impl Service {
     }
 
     /// The saved settings; a missing file has none.
-    ///
-    /// # Errors
-    /// The file cannot be read.
     pub fn settings(&self) -> Result<Settings> {
         if !self.starts_at_boot() {
             return Settings::load(&self.settings_file(), Syntax::Plain);
@@ -167,9 +164,6 @@ impl Service {
     }
 
     /// Writes the environment of the unit, which runs this before each start.
-    ///
-    /// # Errors
-    /// A file cannot be read or written.
     pub fn prepare_start(&self) -> Result<()> {
         let file = self.settings_file();
         let environment = self.settings()?.for_systemd();
@@ -339,9 +333,6 @@ impl Service {
     }
 
     /// Has systemd start the node at boot. systemd then also runs the generator, which finds the node's disks.
-    ///
-    /// # Errors
-    /// `systemctl` fails.
     pub fn enable(&self) -> Result<()> {
         if self.starts_at_boot() { systemctl(&["enable", UNIT]) } else { Ok(()) }
     }
@@ -365,10 +356,6 @@ impl Service {
         systemctl(&["daemon-reload"])
     }
 
-    /// Undoes [`Service::enable`].
-    ///
-    /// # Errors
-    /// `systemctl` fails.
     pub fn disable(&self) -> Result<()> {
         if !self.starts_at_boot() {
             return Ok(());

@@ -27,9 +27,6 @@ pub struct Settings {
 
 impl Settings {
     /// Reads the file; a missing one has no settings.
-    ///
-    /// # Errors
-    /// It cannot be read.
     pub fn load(path: &Path, syntax: Syntax) -> Result<Self> {
         match fs::read(path) {
             Ok(bytes) => Ok(Self {
@@ -46,9 +43,6 @@ impl Settings {
     }
 
     /// Replaces the file durably.
-    ///
-    /// # Errors
-    /// The disk fails.
     pub fn save(&self, path: &Path) -> Result<()> {
         replace_private(path, &self.text())
     }
@@ -153,14 +147,12 @@ impl Settings {
         text.parse().ok().filter(|number| *number != 0).ok_or_else(wrong)
     }
 
-    /// The address that the gateway listens on.
     pub fn gateway_address(&self) -> std::net::IpAddr {
         let text = self.get("HTTP_BIND_ADDR").or_else(|| self.get("BIND_ADDR")).unwrap_or_default();
         text.trim_matches(['[', ']']).parse().unwrap_or([127, 0, 0, 1].into())
     }
 }
 
-/// One of the node's ports.
 #[derive(Clone, Copy)]
 pub struct Port {
     /// Its variable.
@@ -170,7 +162,6 @@ pub struct Port {
 }
 
 impl Port {
-    /// All three.
     pub const ALL: [Self; 3] = [Self::HTTP, Self::GOSSIP, Self::TRANSFER];
     /// The gateway (TCP).
     pub const HTTP: Self = Self { setting: "HTTP_PORT", default: 3000, is_udp: false };
@@ -190,9 +181,6 @@ impl Port {
 }
 
 /// Replaces a file that only this user can read, whole or not at all, and syncs it and its folder.
-///
-/// # Errors
-/// The disk fails.
 pub fn replace_private(path: &Path, text: &str) -> Result<()> {
     // A link, as configuration managers make them, stays a link.
     let target = fs::canonicalize(path).unwrap_or_else(|_| path.to_owned());

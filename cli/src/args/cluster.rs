@@ -152,7 +152,6 @@ pub struct Steer {
 }
 
 impl Steer {
-    /// The requested action.
     pub const fn action(self) -> api::Action {
         match self {
             Self { pause: true, .. } => api::Action::Pause,

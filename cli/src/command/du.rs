@@ -18,7 +18,6 @@ use super::history::policy;
 /// The names on a page of an earlier release.
 const PAGE: u16 = 1000;
 
-/// A line of the output.
 #[derive(Serialize)]
 struct Line<'a> {
     #[serde(flatten)]

@@ -50,18 +50,12 @@ pub async fn make(
 }
 
 /// Whether anything is in a folder, or it has a marker.
-///
-/// # Errors
-/// A request fails.
 pub async fn is_there(client: &Client, folder: &Name) -> Result<bool> {
     let first = ListFiles { prefix: Some(folder.to_string()), limit: Some(1), ..ListFiles::default() };
     Ok(!client.call(first).send().await?.files.is_empty())
 }
 
 /// Whether a folder without contents is shown to the key all the same, because the key was given it.
-///
-/// # Errors
-/// A request fails.
 pub async fn is_granted(client: &Client, folder: &str) -> Result<bool> {
     let key = client.login().token.as_deref().and_then(|token| token.split_once('.'));
     if key.is_none_or(|(id, _)| id.parse::<KeyId>().is_err()) {
@@ -74,9 +68,6 @@ pub async fn is_granted(client: &Client, folder: &str) -> Result<bool> {
 }
 
 /// Copies or moves a folder, and returns how many names it had, including those that were done `before`.
-///
-/// # Errors
-/// As [`change`].
 pub async fn relocate(
     client: &Client,
     output: &Output,
@@ -93,9 +84,6 @@ pub async fn relocate(
 }
 
 /// Deletes a folder with all that is in it, and says how many names it had.
-///
-/// # Errors
-/// As [`change`].
 pub async fn delete(client: &Client, output: &Output, folder: &Name) -> Result<u64> {
     let files = if output.is_json() { files_in(client, folder).await? } else { BTreeSet::new() };
     change(client, output, folder, "deleted", 0, files, || client.call(DeleteFolder { name: folder.clone() }))

@@ -277,7 +277,6 @@ fn plan(
     Ok(None)
 }
 
-/// What became of a name.
 enum GetOutcome {
     File(DownloadedFile),
     /// It was saved with holes, under another name.

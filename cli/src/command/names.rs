@@ -16,7 +16,6 @@ use super::folders;
 use super::target::{explain_folder, explain_missing, is_file, is_folder};
 use crate::args::Durability;
 
-/// Lists names.
 pub async fn ls(client: &Client, output: &Output, folder: &str, recursive: bool, long: bool) -> Result<()> {
     let prefix = in_folder(folder);
     let delimiter = (!recursive).then_some("/");

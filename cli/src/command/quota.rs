@@ -14,9 +14,6 @@ use super::caller;
 use crate::args::Most;
 
 /// Shows quotas, that of one folder, or sets it.
-///
-/// # Errors
-/// A request fails.
 pub async fn run(client: &Client, output: &Output, folder: Option<&str>, most: Option<Most>) -> Result<()> {
     let folder = folder.map(as_folder).transpose()?;
     if let (Some(folder), Some(Most(bytes))) = (&folder, most) {
@@ -57,9 +54,6 @@ fn row(quota: &Quota) -> [String; 5] {
 }
 
 /// Sets how many bytes the files in a folder may have together, any number with `None`.
-///
-/// # Errors
-/// A request fails.
 pub async fn set(client: &Client, folder: &Name, bytes: Option<u64>) -> Result<()> {
     let name = folder.clone();
     let call = match bytes {

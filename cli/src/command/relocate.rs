@@ -35,9 +35,6 @@ pub struct Of {
 }
 
 /// Copies a file or folder.
-///
-/// # Errors
-/// As the node says.
 pub async fn copy(client: &Client, output: &Output, copy: Copy, of: Of) -> Result<()> {
     let usage = |e: &dyn std::fmt::Display| Failure::Usage(format!("{:?}: {e}", copy.from));
     if of.recursive && (copy.from.ends_with('/') || is_there(client, &as_folder(&copy.from)?).await?) {
@@ -74,9 +71,6 @@ pub async fn copy(client: &Client, output: &Output, copy: Copy, of: Of) -> Resul
 }
 
 /// Moves a file or folder.
-///
-/// # Errors
-/// As the node says.
 pub async fn rename(client: &Client, output: &Output, copy: Copy) -> Result<()> {
     if copy.from.ends_with('/') {
         return folder(client, output, &copy, false).await;

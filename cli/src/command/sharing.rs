@@ -14,9 +14,6 @@ use serde_json::json;
 use crate::args::Sharing;
 
 /// Lists the shared folders, or changes and shows the members of one.
-///
-/// # Errors
-/// A request fails.
 pub async fn run(client: &Client, output: &Output, flags: Sharing) -> Result<()> {
     let Some(name) = flags.folder.as_deref().map(as_folder).transpose()? else {
         return output.print(&client.call(ListSharing::default()).send().await?, folders);

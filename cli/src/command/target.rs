@@ -9,9 +9,6 @@ use kepler_requests::{Cause, Client, ErrorExt as _};
 use super::folders::{is_granted, is_there};
 
 /// Whether `name` is a folder and not also a file. A key that may not list the folder is told that it is none.
-///
-/// # Errors
-/// A request fails.
 pub async fn is_folder(client: &Client, name: &Name) -> Result<bool> {
     let Ok(folder) = as_folder(name.as_str()) else { return Ok(false) };
     let exists =
@@ -24,9 +21,6 @@ pub async fn is_folder(client: &Client, name: &Name) -> Result<bool> {
 }
 
 /// Whether `name` is a file that the key may read.
-///
-/// # Errors
-/// A request fails.
 pub async fn is_file(client: &Client, name: &Name) -> Result<bool> {
     match client.head(GetFile::new(name.clone())).await {
         Err(error) if Cause::of(&error) == Cause::NotFound => Ok(false),
@@ -67,7 +61,6 @@ pub fn explain_no_clobber(mut error: anyhow::Error, name: &Name) -> anyhow::Erro
     error
 }
 
-/// The last segment of a name.
 pub fn last_segment(name: &str) -> &str {
     let name = name.trim_end_matches('/');
     name.rsplit('/').next().unwrap_or(name)

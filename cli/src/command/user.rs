@@ -23,10 +23,6 @@ use crate::args::{Most, Permissions, User};
 /// A quota below this many bytes was probably meant to have a unit.
 const SMALL_QUOTA: u64 = 100_000;
 
-/// Runs a subcommand.
-///
-/// # Errors
-/// A request fails.
 pub async fn run(client: &Client, output: &Output, command: User) -> Result<()> {
     match command {
         User::Add { name, home, permissions } => {

@@ -71,9 +71,6 @@ impl WebLink {
 
 impl Base {
     /// Asks the node.
-    ///
-    /// # Errors
-    /// A request fails.
     pub async fn of(client: &Client) -> Result<Self> {
         let Me { public_url, home_url, .. } = client.call(GetMe).send().await?;
         if let Some(url) = public_url {
@@ -114,9 +111,6 @@ impl Base {
 }
 
 /// How the cluster is reached at home. It is empty if the node's release or the key cannot tell.
-///
-/// # Errors
-/// The request fails.
 pub async fn home_address(client: &Client) -> Result<AddressInfo> {
     match client.call(GetAddress).send().await {
         Err(error) if matches!(error.status(), Some(401 | 403 | 404)) => Ok(AddressInfo::default()),
@@ -125,9 +119,6 @@ pub async fn home_address(client: &Client) -> Result<AddressInfo> {
 }
 
 /// Prints a one-time link that signs a browser in with the caller's permissions.
-///
-/// # Errors
-/// A request fails.
 pub async fn open(client: &Client, output: &Output) -> Result<()> {
     let base = Base::of(client).await?;
     let new = NewSignIn { name: "browser".to_owned(), ..NewSignIn::default() };

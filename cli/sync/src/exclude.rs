@@ -24,7 +24,6 @@ pub use self::copies::RuleCopy;
 use crate::flags::RuleArg;
 use crate::ignore_files::{IgnoreFiles, is_metadata};
 
-/// The most rules of one sync.
 const MAX_RULES: usize = 10_000;
 
 /// The largest file of patterns, in bytes.

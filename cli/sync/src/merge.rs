@@ -29,7 +29,6 @@ pub enum Action {
 }
 
 impl Action {
-    /// The item that it is about.
     pub const fn item(&self) -> &Item {
         match self {
             Self::Write { item, .. } | Self::Keep(item) | Self::Delete(item) => item,
@@ -68,7 +67,6 @@ pub enum NextSide {
     Both,
 }
 
-/// What the flags ask for.
 #[derive(Clone, Debug, Default)]
 pub struct Options {
     /// Delete what is not in the source.
@@ -83,7 +81,6 @@ pub struct Options {
     pub prefix: String,
 }
 
-/// The state of a merge.
 #[derive(Default)]
 pub struct Merge {
     options: Options,

@@ -29,9 +29,6 @@ pub struct ClusterPairing<'a> {
 
 impl<'a> ClusterPairing<'a> {
     /// Asks which cluster `client` talks to.
-    ///
-    /// # Errors
-    /// A request fails.
     pub async fn new(client: &'a Client, local: &'a Path, prefix: &'a str) -> Result<Self> {
         let cluster = cluster_id(client).await?;
         Ok(Self { client, local, prefix, cluster, node: Cell::new(client.nodes.current()) })
@@ -69,9 +66,6 @@ impl<'a> ClusterPairing<'a> {
     }
 
     /// Pairs the folder with the cluster.
-    ///
-    /// # Errors
-    /// The record cannot be written.
     pub fn save(&self) -> Result<()> {
         let (Some(cluster), Some(path)) = (&self.cluster, self.record()) else { return Ok(()) };
         if self.known()?.contains(cluster) {

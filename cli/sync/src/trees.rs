@@ -67,9 +67,6 @@ impl Trees<'_> {
     }
 
     /// Reads both sides and counts the deletions, without changing anything. `bar` counts the target's files.
-    ///
-    /// # Errors
-    /// The store cannot be listed.
     pub async fn survey(&self, options: Options, bar: &ProgressBar) -> Result<Survey> {
         let is_file = |item: &Item| matches!(item.kind, Kind::File { .. } | Kind::Link(_));
         let (source_files, target_files) = (Cell::new(0), Cell::new(0));
@@ -98,9 +95,6 @@ impl Trees<'_> {
     }
 
     /// Lists the store again, to report the conflicts that it has now.
-    ///
-    /// # Errors
-    /// The store cannot be listed.
     pub async fn find_conflicts(&self) -> Result<()> {
         self.stored(false).try_for_each(|_| async { Ok(()) }).await
     }

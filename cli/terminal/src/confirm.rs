@@ -23,7 +23,6 @@ pub struct Confirm {
 /// What happens where something is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Policy {
-    /// It is replaced.
     Replace,
     /// It stays.
     Leave,
@@ -49,9 +48,6 @@ impl Confirm {
     }
 
     /// Whether `what` is replaced.
-    ///
-    /// # Errors
-    /// When standard input cannot be read.
     pub async fn replace(&self, what: &str) -> Result<bool> {
         let _turn = self.turn.lock().await;
         if self.policy() != Policy::Ask {
@@ -79,9 +75,6 @@ pub async fn require_yes(question: &str) -> Result<()> {
 }
 
 /// Asks a question whose default answer is no.
-///
-/// # Errors
-/// Standard input cannot be read.
 pub async fn is_yes(question: &str) -> Result<bool> {
     Ok(matches!(ask(&format!("{question} [y/N]")).await?.as_str(), "y" | "yes"))
 }

@@ -6,7 +6,6 @@ use std::process::ExitCode;
 use kepler_requests::{Cause, ErrorExt as _, Failure};
 use serde_json::{Value, json};
 
-/// The exit code for an error.
 pub fn code(error: &anyhow::Error) -> u8 {
     if let Some(Failure::AlreadyReported(code)) = error.failure() {
         return *code;

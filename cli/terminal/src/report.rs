@@ -129,7 +129,6 @@ impl<'a> Report<'a> {
         self.done + self.deleted > 0
     }
 
-    /// Whether any file has failed.
     pub const fn has_failures(&self) -> bool {
         self.failed > 0
     }

@@ -41,7 +41,6 @@ pub fn literal(text: impl std::fmt::Display) -> String {
     if is_terminal() { layout::mark_literal(&text) } else { text }
 }
 
-/// An output stream of the program.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Stream {
     /// Results.

@@ -19,7 +19,6 @@ const KEPT: usize = 1000;
 /// The most names of one kind that are shown as text.
 const SHOWN: usize = 5;
 
-/// What is remarkable about a file.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "snake_case")]
 pub enum Warning {

@@ -15,7 +15,6 @@ pub struct Request {
 }
 
 impl Request {
-    /// Method and path.
     pub fn line(&self) -> (&str, &str) {
         let mut words = self.head.split(' ');
         (words.next().unwrap_or_default(), words.next().unwrap_or_default())

@@ -88,7 +88,6 @@ pub struct Attempts {
     unused: Option<String>,
 }
 
-/// A write that succeeded.
 pub struct SuccessfulWrite {
     /// The answer to its last attempt.
     pub receipt: Receipt,
@@ -256,7 +255,6 @@ impl Attempts {
 }
 
 impl Write {
-    /// What must hold of the name.
     pub fn condition(&self) -> Condition {
         match &self.base {
             Base::Condition(condition) => condition.clone(),

@@ -16,9 +16,6 @@ use crate::remote::Remote;
 const AT_ONCE: usize = 4;
 
 /// The CID that a node with this chunk size gives the bytes. `check` runs after every few chunks.
-///
-/// # Errors
-/// The read or the check fails.
 pub fn root_of(mut source: impl Read, chunk_bytes: u64, check: impl Fn() -> Result<()>) -> Result<ChunkId> {
     ensure!((1..=MAX_CHUNK_BYTES as u64).contains(&chunk_bytes), "invalid chunk size {chunk_bytes}");
     let (mut builder, mut buffers, mut is_first) = (Builder::default(), Default::default(), true);
@@ -37,9 +34,6 @@ pub fn root_of(mut source: impl Read, chunk_bytes: u64, check: impl Fn() -> Resu
 }
 
 /// Whether the `length` local `bytes` are those of a stored file. They are not if its manifest is no longer available.
-///
-/// # Errors
-/// A request fails, or the bytes cannot be read.
 pub async fn is_same(client: &Client, file: &Remote, length: u64, bytes: impl Read) -> Result<bool> {
     Ok(length == file.size && shared_prefix(&Source::new(client, file), length, bytes).await? == length)
 }

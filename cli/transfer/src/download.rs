@@ -33,7 +33,6 @@ use crate::remote::Remote;
 /// How many chunks of a file are requested at the same time.
 const IN_FLIGHT: usize = 4;
 
-/// How a file is downloaded.
 #[derive(Clone, Default)]
 pub struct Options {
     /// A local file that may have some of the chunks at the same offsets, such as the previous version. Those are not fetched.
@@ -116,9 +115,6 @@ impl<'a> Download<'a> {
     }
 
     /// Writes the rest of the file to `target`, with zeros for lost bytes, and returns where those are.
-    ///
-    /// # Errors
-    /// As [`Download::next_piece`], or `target` fails.
     pub async fn copy_to(mut self, target: &mut impl Write, bar: &ProgressBar) -> Result<Holes> {
         let mut holes = Holes::default();
         while let Some(piece) = self.next_piece().await? {

@@ -16,7 +16,6 @@ use reqwest::header::HeaderMap;
 /// A version of a stored file. A download trusts only its `root`.
 #[derive(Clone, Debug)]
 pub struct Remote {
-    /// The file's name.
     pub name: Name,
     /// The version, without the quotes of its ETag. `None` stands for the head.
     pub version: Option<String>,
@@ -118,9 +117,6 @@ pub async fn look_up(client: &Client, name: &Name, version: Option<&str>) -> Res
 }
 
 /// Looks up the head of a name, which may not exist.
-///
-/// # Errors
-/// As [`look_up`].
 pub async fn head_of(client: &Client, name: &Name) -> Result<Option<Remote>> {
     let found = match client.head(GetFile::new(name.clone())).await {
         Ok(headers) => Remote::from_headers(name, &headers),

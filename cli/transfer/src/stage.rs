@@ -46,7 +46,6 @@ pub struct StagedDownload<'a> {
     folder: &'a Folder,
     partial: OsString,
     _turn: MutexGuard<'static, ()>,
-    /// The file.
     pub file: File,
     /// How many of its bytes an earlier download had left.
     pub resumed: u64,
@@ -71,9 +70,6 @@ impl StagedDownload<'_> {
     }
 
     /// Removes the file.
-    ///
-    /// # Errors
-    /// The disk fails.
     pub fn give_up(&self) -> Result<()> {
         Ok(self.folder.remove(&self.partial)?)
     }

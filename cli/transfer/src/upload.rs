@@ -48,15 +48,12 @@ const RETRY_PAUSES: [Duration; 2] = [Duration::from_millis(200), Duration::from_
 /// What is stored, and how.
 #[derive(Clone)]
 pub struct Upload {
-    /// Where its bytes come from.
     pub source: Source,
     /// The name to store them under.
     pub name: Name,
     /// The media type. Without one, it is guessed from the name.
     pub content_type: Option<String>,
-    /// The durability level of the write.
     pub durability: Durability,
-    /// What must hold of the name.
     pub condition: Condition,
     /// What is stored beside the bytes.
     pub attributes: Attributes,
@@ -105,9 +102,6 @@ pub async fn store(client: &Client, upload: &Upload, bar: &ProgressBar) -> Resul
 }
 
 /// As [`store`], with the attributes that `describe` gives for the state of the file that is sent.
-///
-/// # Errors
-/// As [`store`], or `describe` fails.
 pub async fn store_described(
     client: &Client,
     upload: &Upload,

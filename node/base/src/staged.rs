@@ -15,9 +15,6 @@ pub struct StagedFile(NamedTempFile);
 
 impl StagedFile {
     /// Creates an empty file with `mode`, less the umask.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub fn create(temporary: &Path, mode: u32) -> io::Result<Self> {
         // A leftover of an earlier attempt would keep its permissions.
         match fs::remove_file(temporary) {
@@ -29,7 +26,6 @@ impl StagedFile {
         Ok(Self(NamedTempFile::from_parts(file, TempPath::try_from_path(temporary)?)))
     }
 
-    /// The open file.
     pub fn file(&self) -> &File {
         self.0.as_file()
     }

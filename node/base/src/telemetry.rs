@@ -72,7 +72,6 @@ impl Default for Metrics {
     }
 }
 
-/// Adds a metric to the registry.
 fn register<M: Metric + Clone>(registry: &mut Registry, name: &str, help: &str, metric: M) -> M {
     registry.register(name, help, metric.clone());
     metric
@@ -106,14 +105,11 @@ pub struct RouteLabels {
     pub route: &'static str,
 }
 
-/// What the gateway counts.
 #[derive(Clone, Debug)]
 pub struct HttpMetrics {
-    /// Requests answered.
     pub requests: Family<RequestLabels, Counter>,
     /// Seconds from a request's head to the end of its answer's head.
     pub seconds: Family<RouteLabels, Histogram, fn() -> Histogram>,
-    /// Body bytes received.
     pub bytes_in: Counter,
     /// Body bytes sent.
     pub bytes_out: Counter,
@@ -121,7 +117,6 @@ pub struct HttpMetrics {
     pub content_out: Counter,
     /// Requests under way, answer's body included.
     pub in_flight: Gauge,
-    /// Connections open.
     pub connections: Gauge,
     /// Connections refused at the cap.
     pub connections_refused: Counter,
@@ -146,7 +141,6 @@ impl HttpMetrics {
     }
 }
 
-/// What the replication queue counts.
 #[derive(Clone, Debug)]
 pub struct QueueMetrics {
     /// Rows waiting.
@@ -155,7 +149,6 @@ pub struct QueueMetrics {
     pub oldest_seconds: Gauge,
     /// Rows delivered.
     pub delivered: Counter,
-    /// Attempts that failed.
     pub failed: Counter,
 }
 
@@ -179,9 +172,7 @@ impl QueueMetrics {
 /// Which way bytes went, as seen from this node.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelValue)]
 pub enum Direction {
-    /// From a peer.
     In,
-    /// To a peer.
     Out,
 }
 
@@ -194,25 +185,18 @@ pub enum Purpose {
     Background,
 }
 
-/// A transfer's direction and purpose.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct TransferLabels {
-    /// Which way.
     pub direction: Direction,
-    /// Why.
     pub purpose: Purpose,
 }
 
-/// What transfers between members count.
 #[derive(Clone, Debug)]
 pub struct TransferMetrics {
     /// Chunks moved.
     pub chunks: Family<TransferLabels, Counter>,
-    /// Their bytes.
     pub bytes: Family<TransferLabels, Counter>,
-    /// Transfers that failed.
     pub failed: Family<TransferLabels, Counter>,
-    /// Transfers under way.
     pub in_flight: Gauge,
     /// Seconds a chunk took.
     pub seconds: Histogram,
@@ -266,20 +250,17 @@ impl TransferMetrics {
         self.seconds.observe(seconds);
     }
 
-    /// Counts a transfer that failed.
     pub fn failed(&self, direction: Direction, purpose: Purpose) {
         self.failed.get_or_create(&TransferLabels { direction, purpose }).inc();
     }
 }
 
-/// A member state.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash, EncodeLabelSet)]
 pub struct StateLabels {
     /// `alive`, `suspect` …
     pub state: &'static str,
 }
 
-/// What membership counts.
 #[derive(Clone, Debug)]
 pub struct MembershipMetrics {
     /// Members by state, this node included.
@@ -318,14 +299,11 @@ impl MembershipMetrics {
     }
 }
 
-/// What the data directory counts.
 #[derive(Clone, Debug)]
 pub struct DiskMetrics {
     /// Chunks stored.
     pub chunks: Gauge,
-    /// Their bytes.
     pub bytes: Gauge,
-    /// Bytes free.
     pub free_bytes: Gauge,
     /// Chunks that failed their hash and were set aside.
     pub quarantined: Counter,
@@ -362,7 +340,6 @@ pub struct HistoryMetrics {
     pub expired: Counter,
     /// Past versions that were ended early for lack of space.
     pub evicted: Counter,
-    /// Passes of the sweep that failed.
     pub failed_sweeps: Counter,
     /// Due times, sums and rows of the trash that a check found wrong.
     pub corrections: Counter,

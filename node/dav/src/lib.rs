@@ -90,7 +90,6 @@ pub fn discovery() -> Response {
     response
 }
 
-/// Answers a request.
 pub fn respond(asked: AuthenticatedRequest, head: Parts, body: Incoming) -> BoxFuture<'static, Response> {
     Box::pin(receive(asked, head, body))
 }

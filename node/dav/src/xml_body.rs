@@ -28,7 +28,6 @@ const MAX_ELEMENTS: usize = 500;
 /// The most elements inside each other.
 const MAX_DEPTH: usize = 32;
 
-/// The most attributes of one element.
 const MAX_ATTRIBUTES: usize = 32;
 
 /// The most namespaces in scope.

@@ -58,7 +58,6 @@ pub struct Total {
     pub names_may_be_missing: bool,
 }
 
-/// Prints what happens, and counts it.
 pub struct Report {
     json: bool,
     bar: ProgressBar,

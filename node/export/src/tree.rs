@@ -117,7 +117,6 @@ impl Tree {
         Ok(Self { root, scratch: (scratch.clone(), open(&scratch)?), last: None, is_resumed })
     }
 
-    /// Where the temporary index belongs.
     pub fn index_path(&self) -> PathBuf {
         self.scratch().join(INDEX)
     }

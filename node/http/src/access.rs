@@ -78,7 +78,6 @@ impl AccessControl {
         self.0.read().granted.clone()
     }
 
-    /// Whether any API token is configured.
     pub fn has_tokens(&self) -> bool {
         !self.0.read().access.tokens.is_empty()
     }

@@ -22,7 +22,6 @@ pub(crate) trait Answer<Declared> {
 /// The documents of a response in JSON lines.
 pub(crate) type LineStream<T> = Pin<Box<dyn Stream<Item = T> + Send + Sync>>;
 
-/// A JSON response with further headers.
 pub(crate) struct WithHeaders<T> {
     value: T,
     headers: HeaderMap,

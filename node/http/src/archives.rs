@@ -29,7 +29,6 @@ use crate::{Call, body, headers, set, url};
 /// The most characters of a selection in an address. Proxies commonly refuse a request line over 8 KiB.
 const MAX_SELECTION_CHARS: usize = 6_000;
 
-/// The most names of a selection.
 const MAX_SELECTED: usize = 10_000;
 
 /// The most bytes of a selection before it is compressed, and of its full names.

@@ -17,7 +17,6 @@ use warp::http::header::{self, HeaderName, HeaderValue};
 use warp::http::{HeaderMap, StatusCode};
 use warp::reply::Response;
 
-/// The media type of a problem.
 pub const PROBLEM_JSON: &str = "application/problem+json";
 
 /// The version that a write may have made, although it was not acknowledged.
@@ -64,7 +63,6 @@ impl Failure {
         Self { status, problem: Box::new(problem), cause: None, headers: Box::default() }
     }
 
-    /// Adds a header to the answer.
     pub fn with_header(mut self, name: HeaderName, value: &str) -> Self {
         if let Ok(value) = HeaderValue::from_str(value) {
             self.headers.insert(name, value);
@@ -89,7 +87,6 @@ impl Failure {
         self
     }
 
-    /// Adds the ETag of a version.
     pub fn with_etag(self, version: Dot) -> Self {
         self.with_header(header::ETAG, &format!("\"{version}\""))
     }
@@ -223,7 +220,6 @@ impl Failure {
         self
     }
 
-    /// Its status.
     pub fn status(&self) -> StatusCode {
         self.status
     }
@@ -246,7 +242,6 @@ impl Failure {
         serde_json::to_string(&body).expect("a problem is text and numbers")
     }
 
-    /// The answer.
     pub fn into_response(self) -> Response {
         let mut response = Response::new(self.to_json().into());
         *response.status_mut() = self.status;

@@ -35,7 +35,6 @@ pub(crate) const KEPLER_SCOPE: HeaderName = HeaderName::from_static(api::SCOPE_H
 const KEPLER_INEXACT: HeaderName = HeaderName::from_static("kepler-inexact");
 const KEPLER_CONFLICTS: HeaderName = HeaderName::from_static("kepler-conflicts");
 
-/// The most entries of a page.
 pub(crate) const MAX_PAGE: usize = 1000;
 
 pub(crate) async fn put(call: Call, params: PutFile) -> Result<WithHeaders<api::Receipt>, Failure> {

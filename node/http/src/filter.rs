@@ -26,9 +26,7 @@ use crate::{AuthenticatedRequest, Call, json_body};
 /// An operation with the code that serves it.
 pub(crate) struct Handler {
     pub operation: &'static Operation,
-    /// Describes the request body.
     pub body: Describe,
-    /// Describes the response.
     pub response: Describe,
     check: Check,
     run: Run,

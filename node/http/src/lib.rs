@@ -93,11 +93,9 @@ pub use self::tls::Tls;
 
 /// What all requests to one listener share.
 pub struct ListenerState {
-    /// The listener's settings.
     pub config: Config,
     /// The services, without a caller's permissions.
     pub services: Arc<Services>,
-    /// The node's metrics.
     pub metrics: Arc<Metrics>,
     /// Cancelled when the node shuts down.
     pub stop: CancellationToken,
@@ -144,7 +142,6 @@ impl ListenerState {
 pub struct AuthenticatedRequest {
     /// The listener that it came to.
     pub shared: Arc<ListenerState>,
-    /// The client that sent it.
     pub caller: Caller,
     /// The services behind the caller's permissions.
     pub services: Arc<GuardedServices>,

@@ -20,7 +20,6 @@ use crate::body::{PIECE, in_pieces};
 use crate::error::Failure;
 use crate::{Call, headers, url};
 
-/// The most parts of one form.
 const MAX_PARTS: usize = 1000;
 /// The most bytes that the parser holds before it has found a part in them.
 const MAX_UNPARSED: usize = 4 * PIECE;

@@ -39,14 +39,11 @@ pub fn is_drive(path: &str) -> bool {
     path.strip_prefix(DRIVE).is_some_and(|rest| rest.is_empty() || rest.starts_with('/'))
 }
 
-/// What a path refers to.
 #[derive(Clone, Copy, Debug)]
 pub enum Resource {
     /// The UI's page, which all its screens share.
     Page,
-    /// A file of the UI.
     Asset,
-    /// A path of the API.
     Api(&'static ApiPath),
 }
 

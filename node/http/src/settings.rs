@@ -9,7 +9,6 @@ use kepler_service::ServedCertificate;
 use crate::access::{Access, AccessControl};
 use crate::tls::Tls;
 
-/// What the gateway needs to know.
 #[derive(Clone, Debug, Default)]
 pub struct Config {
     /// The bound and the advertised address.
@@ -32,7 +31,6 @@ pub struct Config {
     pub bound: Option<SocketAddr>,
     /// Whether everything is S3 here, signed or not.
     pub only_s3: bool,
-    /// Deadlines and caps.
     pub limits: Limits,
 }
 
@@ -80,10 +78,8 @@ impl Config {
     }
 }
 
-/// Deadlines and caps.
 #[derive(Clone, Debug)]
 pub struct Limits {
-    /// Connections at once.
     pub max_connections: usize,
     /// Uploads at once; more are answered 429.
     pub max_uploads: usize,

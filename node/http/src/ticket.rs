@@ -17,7 +17,6 @@ use kepler_types::name::Name;
 use kepler_types::time::UnixMillis;
 use kepler_types::version::Dot;
 
-/// How long a ticket is valid.
 pub const TICKET_LIFETIME: Duration = Duration::from_secs(600);
 
 /// How long after its expiry an archive's ticket can resume a download.
@@ -31,7 +30,6 @@ const MAX_CLOCK_SKEW: Duration = Duration::from_secs(900);
 pub enum Subject {
     /// A file and its thumbnail, in `version` if one is given.
     File {
-        /// Its name.
         name: Name,
         /// `None` for the current version.
         version: Option<Dot>,

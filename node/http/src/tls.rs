@@ -35,7 +35,6 @@ const UNKNOWN_LOGIN: &[u8] = &[0x15, 3, 3, 0, 2, 2, 120];
 pub struct Tls(Arc<RwLock<Certificate>>);
 
 impl Tls {
-    /// Starts with this certificate.
     pub fn new(certificate: Certificate) -> Self {
         Self(Arc::new(RwLock::new(certificate)))
     }

@@ -13,7 +13,6 @@ use futures::{Stream, StreamExt as _};
 use crate::sandbox::memory_file;
 use crate::{Format, NoThumbnail};
 
-/// The most bytes of an excerpt.
 const MAX_BYTES: u64 = 128 << 20;
 
 /// How much of a video's frames is copied.

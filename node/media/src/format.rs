@@ -5,7 +5,6 @@ use image::ImageFormat;
 /// The kinds of files that have thumbnails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Format {
-    /// JPEG.
     Jpeg,
     /// PNG, GIF or WebP.
     Image(ImageFormat),
@@ -13,7 +12,6 @@ pub enum Format {
     Heif,
     /// A video, with the name of ffmpeg's demuxer. Playlists, which name other files, are not among them.
     Video(&'static str),
-    /// PDF.
     Pdf,
 }
 

@@ -31,7 +31,6 @@ pub use self::support::UnsupportedKinds;
 /// A JPEG, or why there is none.
 pub type RenderResult = Result<Vec<u8>, NoThumbnail>;
 
-/// An image as a decoder returns it.
 struct DecodedImage {
     image: image::DynamicImage,
     orientation: Option<image::metadata::Orientation>,
@@ -39,7 +38,6 @@ struct DecodedImage {
     profile: Option<Vec<u8>>,
 }
 
-/// The sizes of thumbnails.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ThumbnailSize {
     /// For a grid.
@@ -66,10 +64,8 @@ impl ThumbnailSize {
     }
 }
 
-/// Why some content has no thumbnail.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum NoThumbnail {
-    /// The format is not one of ours.
     #[error("it is not a JPEG, PNG, GIF, WebP, HEIC, video or PDF file that this node can decode")]
     Unsupported,
     /// Decoding failed.
@@ -78,7 +74,6 @@ pub enum NoThumbnail {
     /// The image exceeds the limits of decoding.
     #[error("the image has more than 128 megapixels, or needs more than 64 MiB to decode")]
     TooManyPixels,
-    /// The file is too large.
     #[error(
         "the file is larger than 32 MiB (PNG and GIF) or 128 MiB (JPEG, WebP, HEIC, PDF and a video's index)"
     )]
@@ -86,7 +81,6 @@ pub enum NoThumbnail {
     /// An optional program is missing.
     #[error("the program {program} is not installed on this node (Debian package {package})")]
     NeedsProgram {
-        /// Its name.
         program: &'static str,
         /// The package that has it.
         package: &'static str,

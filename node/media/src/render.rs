@@ -13,7 +13,6 @@ use image::{
 
 use crate::{DecodedImage, Format, NoThumbnail, RenderResult, ThumbnailSize, colour, jpeg};
 
-/// The most pixels of an image.
 const MAX_PIXELS: u64 = 128_000_000;
 
 /// The memory for decoding, of one image and of all that are decoded at once.

@@ -34,10 +34,8 @@ pub struct Sandbox {
     pub timeout: Duration,
 }
 
-/// What a child process left.
 #[derive(Debug)]
 pub struct ProcessOutput {
-    /// How it ended.
     pub status: ExitStatus,
     /// Its standard output.
     pub output: Vec<u8>,

@@ -30,7 +30,6 @@ pub struct UnsupportedKinds {
     pub kinds: &'static str,
     /// What this machine lacks.
     pub cause: String,
-    /// What to do.
     pub fix: String,
 }
 

@@ -2,7 +2,7 @@
 //!
 //! `cargo bench -p kepler-net --bench transfer`. The receiver hashes on a blocking thread while bytes
 //! arrive and throws them away: this measures the swarm, not a disk.
-#![allow(clippy::unwrap_used, missing_docs)]
+#![allow(clippy::unwrap_used)]
 
 use std::io::{BufRead, BufReader, Write};
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};

@@ -38,7 +38,6 @@ const MAX_EVENTS: usize = 1_024;
 /// Commands waiting for the gossip thread.
 const MAX_COMMANDS: usize = 256;
 
-/// How the node gossips.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// The machine's settings. Where `metadata.gossip_port` is 0 it becomes the bound port.
@@ -63,7 +62,6 @@ pub enum Event {
 /// The events; ends when the gossip thread ends.
 pub type Inbox = mpsc::Receiver<Event>;
 
-/// The gossip thread has ended.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("gossip has stopped")]
 pub struct GossipStoppedError;
@@ -92,7 +90,6 @@ impl Handle {
         self.view.clone()
     }
 
-    /// Where this node listens.
     pub const fn local_addr(&self) -> SocketAddr {
         self.local_addr
     }
@@ -201,7 +198,6 @@ impl Handle {
         .await
     }
 
-    /// Replaces the seed addresses.
     pub async fn set_seeds(&self, seeds: Vec<SocketAddr>) -> Result<(), GossipStoppedError> {
         self.tell(|driver| driver.swim.set_seeds(seeds)).await
     }

@@ -171,23 +171,14 @@ pub trait ChunkStore: Send + Sync + 'static {
     }
 
     /// Adds references to a chunk if it is here and intact (its file is hashed again), and says whether.
-    ///
-    /// # Errors
-    /// Reading or recording failed.
     async fn adopt(&self, id: ChunkId, dots: Vec<Dot>) -> Result<bool, Refusal>;
 
     /// Adds a reference to each of these chunks that is here and was hashed lately; which those are, in the order asked.
-    ///
-    /// # Errors
-    /// Recording failed.
     async fn refer_known(&self, page: Vec<(ChunkId, Dot)>) -> Result<Vec<bool>, Refusal> {
         Ok(vec![false; page.len()])
     }
 
     /// Like [`ChunkStore::refer_known`], for every shard of `scheme` that is here; which shards those are.
-    ///
-    /// # Errors
-    /// Recording failed.
     async fn refer_shards(
         &self,
         ids: Vec<ChunkId>,
@@ -198,17 +189,11 @@ pub trait ChunkStore: Send + Sync + 'static {
     }
 
     /// The shards of each of these chunks that are here, in the order asked; `None` stands for a whole copy.
-    ///
-    /// # Errors
-    /// The index cannot be read.
     async fn pieces(&self, ids: Vec<ChunkId>) -> Result<Vec<Vec<Option<Shard>>>, Refusal> {
         Ok(self.held(ids).await?.into_iter().map(|held| Vec::from_iter(held.then_some(None))).collect())
     }
 
     /// Notes that references of a chunk that is here may have been lost with a database elsewhere.
-    ///
-    /// # Errors
-    /// Recording failed.
     async fn mark_recovered(&self, _id: ChunkId) -> Result<(), Refusal> {
         Ok(())
     }
@@ -259,9 +244,6 @@ pub trait ChunkStore: Send + Sync + 'static {
     }
 
     /// Which of these chunks are here, in the order asked; at most [`MAX_IDS`].
-    ///
-    /// # Errors
-    /// The index cannot be read.
     async fn held(&self, ids: Vec<ChunkId>) -> Result<Vec<bool>, Refusal>;
 }
 
@@ -366,7 +348,6 @@ impl AsRef<str> for Protocol {
     }
 }
 
-/// Why there is no stream.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 enum OpenError {
     #[error("it is not a member")]

@@ -1,5 +1,5 @@
 //! Swarms of two and three nodes on loopback, with chunk stores in memory and views made by hand.
-#![allow(clippy::unwrap_used, missing_docs)]
+#![allow(clippy::unwrap_used)]
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::io::{Read, Write};

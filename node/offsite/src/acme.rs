@@ -48,7 +48,6 @@ pub struct Previous {
 /// An order, and the key that its certificate is for.
 #[derive(Clone)]
 pub struct KeyedOrder {
-    /// The URL of the order.
     pub url: String,
     /// The private key in PEM.
     pub key: String,
@@ -64,7 +63,6 @@ pub enum Step {
     Finalize(KeyedOrder),
 }
 
-/// A new certificate.
 pub struct NewCertificate {
     /// The private key and the chain.
     pub pem: String,
@@ -72,7 +70,6 @@ pub struct NewCertificate {
     pub from: UnixMillis,
     /// The end of its validity.
     pub until: UnixMillis,
-    /// The URL of its order.
     pub order_url: String,
 }
 

@@ -25,7 +25,6 @@ use crate::disk::Disk;
 use crate::s3::{Address, S3};
 use crate::storage::{ColdStorageError, Meter, Progress, Storage};
 
-/// How a target is used.
 pub struct Options {
     /// `BACKUP_DIRS`.
     pub backup_dirs: Vec<PathBuf>,

@@ -43,11 +43,9 @@ const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 pub struct Message<'a> {
     /// The text. Its first line is a headline.
     pub text: &'a str,
-    /// Why it is sent.
     pub occasion: Occasion,
 }
 
-/// Why a message is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Occasion {
     /// An admin asked for a test.
@@ -64,7 +62,6 @@ impl Occasion {
     }
 }
 
-/// Why a message did not arrive.
 #[derive(Debug)]
 pub struct DeliveryFailure {
     /// What the receiver answered, or why it could not be reached: one bounded line without the secrets of the URL.

@@ -43,7 +43,6 @@ const MAX_REPLIES: usize = 4_096;
 /// The number of unprocessed catalog outputs at which new inputs are refused.
 const MAX_BACKLOG: usize = 65_536;
 
-/// Why a command has no outcome.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum CommandError {
     /// The catalog is overloaded; nothing was done.
@@ -88,9 +87,6 @@ struct PendingWork {
 
 impl CatalogHandle {
     /// Runs a command. The catalog has its own deadlines, and [`COMMAND_WITHIN`] covers an unresponsive disk.
-    ///
-    /// # Errors
-    /// See [`CommandError`].
     pub async fn command(&self, command: Command) -> Result<Outcome, CommandError> {
         if self.is_halted() {
             return Err(CommandError::Halted);
@@ -164,12 +160,10 @@ impl CatalogHandle {
         self.waiting.halted.set(why).is_ok()
     }
 
-    /// The reason that [`CatalogHandle::halt`] was given.
     pub fn why_halted(&self) -> Option<&str> {
         self.waiting.halted.get().map(String::as_str)
     }
 
-    /// Whether [`CatalogHandle::halt`] was called.
     pub fn is_halted(&self) -> bool {
         self.why_halted().is_some()
     }

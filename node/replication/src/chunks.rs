@@ -108,7 +108,6 @@ pub enum PlaceError {
     NoQuorum {
         /// How many acknowledged.
         answered: usize,
-        /// How many were needed.
         needed: usize,
     },
     /// Too few nodes acknowledged it because transfers to members that are alive stopped half-way.
@@ -116,7 +115,6 @@ pub enum PlaceError {
     Stalled {
         /// How many acknowledged.
         answered: usize,
-        /// How many were needed.
         needed: usize,
         /// A description of the stalled links and their throughput.
         links: String,
@@ -142,7 +140,6 @@ pub enum PlaceError {
 #[derive(Clone, Copy, Debug, thiserror::Error)]
 #[error("no reachable node has an intact copy of chunk {id}")]
 pub struct Unavailable {
-    /// The chunk.
     pub id: ChunkId,
     /// Every member of the roster, this node included, answered that it has none and keeps no reference to it:
     /// it was collected, or never stored. It is `false` where copies are only damaged or lost.

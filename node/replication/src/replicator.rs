@@ -143,9 +143,6 @@ impl Handle {
     }
 
     /// What `store` holds, with its [foreign bytes](Replicator::foreign_bytes).
-    ///
-    /// # Errors
-    /// The disk or the database failed.
     pub async fn load(&self, store: &Store) -> Result<Load, WriteError> {
         let load = store.space().load().await?;
         Ok(Load { foreign: Some(self.foreign_bytes.load(Ordering::Relaxed)), ..load })

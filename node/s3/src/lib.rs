@@ -97,7 +97,6 @@ pub async fn busy() -> Response {
     answer::finish(refusal.into(), &RequestId::new()).await
 }
 
-/// Answers S3 requests.
 pub struct Door {
     doorkeeper: Arc<Doorkeeper>,
     verifier: Verifier,

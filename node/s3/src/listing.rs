@@ -16,7 +16,6 @@ use crate::access::Asker;
 use crate::names::{Encoding, date, etag, owner};
 use crate::{buckets, names};
 
-/// The most entries of a page.
 const MOST: i32 = 1000;
 
 /// What all listings ask.

@@ -100,7 +100,6 @@ pub fn owner() -> Owner {
     Owner { display_name: Some("kepler".to_owned()), id: Some("kepler".to_owned()) }
 }
 
-/// An entity tag.
 pub fn etag(text: String) -> ETag {
     ETag::Strong(text)
 }

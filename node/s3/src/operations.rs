@@ -115,7 +115,6 @@ const MAX_LIST: usize = 4 << 20;
 /// The most bytes of any other XML body.
 const MAX_SETTING: usize = 64 << 10;
 
-/// What the body of an operation is.
 #[derive(Clone, Copy, Debug)]
 pub enum BodyKind {
     None,

@@ -24,7 +24,6 @@ use crate::sums::{ALGORITHMS, checksum_type, with_sums};
 use crate::versioning::VERSION_ID;
 use crate::{conditions, lifecycle, metadata, object, object_lock};
 
-/// The most parts in one answer.
 const MAX_LISTED_PARTS: i32 = 1000;
 
 /// The headers that describe an object.

@@ -17,7 +17,6 @@ use crate::{buckets, names, settings};
 
 pub const VERSION_ID: &str = "x-amz-version-id";
 
-/// Which version a request means.
 #[derive(Clone, Copy, Debug)]
 pub enum VersionSelector {
     /// The object of a bucket without versioning.

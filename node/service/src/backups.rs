@@ -48,7 +48,6 @@ use crate::people::keys::Keys;
 use crate::storage::recoder::Recoder;
 use crate::storage::{MemberDisks, Members, Names, Past, Procedures, Reader, Records, Storage, Writer};
 
-/// The cluster's backups.
 pub struct Backups {
     handles: Handles,
     chunks: Chunks,

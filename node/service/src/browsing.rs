@@ -24,7 +24,6 @@ use self::sizes::Sizes;
 use self::thumbnails::Thumbnails;
 use crate::storage::Storage;
 
-/// The parts of this subject.
 pub(crate) struct BrowsingServices {
     pub search: Search,
     pub recent_files: RecentFiles,

@@ -102,7 +102,6 @@ struct LastContact {
     at: Option<UnixMillis>,
 }
 
-/// The parts of this subject.
 pub(crate) struct ClusterServices {
     pub cluster: Arc<Cluster>,
     pub invitations: Arc<Invitations>,

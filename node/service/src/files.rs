@@ -54,7 +54,6 @@ const MAX_STAT_CHUNKS: u64 = 65_536;
 /// How long members have to say which chunks they hold.
 const LOOK_WITHIN: Duration = Duration::from_secs(3);
 
-/// The parts of this subject.
 pub(crate) struct FileServices {
     pub files: Arc<Files>,
     pub folders: Arc<Folders>,
@@ -80,7 +79,6 @@ impl FileServices {
 
 /// A file opened for reading.
 pub struct OpenFile {
-    /// The version that is read.
     pub version: Version,
     /// The number of other surviving versions, without tombstones.
     pub conflicts: usize,
@@ -150,7 +148,6 @@ impl Files {
         self.writer.detached(delete).await
     }
 
-    /// Moves a file.
     pub async fn rename(&self, request: Rename, by: Option<CallerId>) -> Result<Receipt, WriteError> {
         let procedures = self.procedures.clone();
         let receipt = self.writer.detached(async move { procedures.run(rename(request), by).await }).await?;

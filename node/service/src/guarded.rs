@@ -286,7 +286,6 @@ impl GuardedServices {
 
 /// Files.
 impl GuardedServices {
-    /// Writes a file.
     pub async fn write(&self, request: WriteRequest) -> Result<Receipt, WriteError> {
         self.write_object(request, None).await
     }
@@ -487,7 +486,6 @@ impl GuardedServices {
 
 /// Multipart uploads.
 impl GuardedServices {
-    /// Starts an upload.
     pub async fn begin_upload(&self, new: api::NewUpload) -> Result<Upload, WriteError> {
         self.begin_object_upload(new, None).await
     }
@@ -563,7 +561,6 @@ impl GuardedServices {
         self.after_upload(done)
     }
 
-    /// Aborts an upload.
     pub async fn abort_upload(&self, id: &UploadId) -> Result<(), WriteError> {
         self.check_upload(id).await?;
         self.services.multipart.abort_upload(id).await

@@ -50,7 +50,6 @@ const CHECK_EVERY: Duration = Duration::from_secs(2);
 /// How long a pass or a count may take. Either can read every version in the store.
 const OVERDUE_AFTER: Duration = Duration::from_secs(12 * 3_600);
 
-/// The parts of this subject.
 pub(crate) struct HistoryServices {
     pub history: Arc<History>,
     pub reader: Arc<HistoryReader>,
@@ -75,11 +74,9 @@ impl HistoryServices {
 pub struct History {
     /// How long folders keep their history.
     pub policies: PolicyStore,
-    /// Snapshots.
     pub snapshots: Snapshots,
     /// The versioning, object lock and lifecycle settings of buckets.
     pub buckets: Buckets,
-    /// Purges.
     pub purges: Purges,
     restore_rooms: RestoreRooms,
     past: Arc<Past>,

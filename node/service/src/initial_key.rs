@@ -20,7 +20,6 @@ use crate::{ChosenKey, GuardedServices, Services, WriteError, is_same};
 
 const RETRY_AFTER: Duration = Duration::from_millis(250);
 
-/// The worker that creates an [`InitialKey`].
 pub struct InitialKeyCreator {
     services: Arc<Services>,
     wanted: InitialKey,

@@ -20,7 +20,6 @@ use self::keys::Keys;
 pub use self::syncs::Syncs;
 use crate::storage::Storage;
 
-/// The parts of this subject.
 pub(crate) struct PeopleServices {
     pub keys: Arc<Keys>,
     pub first_run: Arc<FirstRun>,

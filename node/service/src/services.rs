@@ -33,14 +33,12 @@ pub struct Services {
     pub(crate) chains: Arc<storage::chains::Chains>,
     pub(crate) members: Arc<storage::Members>,
     recent: Arc<storage::recent::RecentActivity>,
-    /// Access keys.
     pub keys: Arc<people::keys::Keys>,
     /// The state of each device's two-way sync.
     pub syncs: Arc<people::Syncs>,
     /// The sign-in of a new cluster's owner.
     pub first_run: Arc<people::FirstRun>,
     pub(crate) approvals: people::Approvals,
-    /// Multipart uploads.
     pub multipart: Arc<files::multipart::Multipart>,
     pub(crate) files: Arc<files::Files>,
     pub(crate) folders: Arc<files::folders::Folders>,
@@ -66,7 +64,6 @@ pub struct Services {
     pub alerts: Arc<cluster::alerts::Alerts>,
     /// The cluster's address at home.
     pub address: Arc<cluster::address::ClusterAddress>,
-    /// Automatic https.
     pub https: Arc<cluster::https::Https>,
     pub(crate) dynamic_dns: Arc<cluster::dynamic_dns::DynamicDns>,
     pub(crate) operations: cluster::operations::Operations,

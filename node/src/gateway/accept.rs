@@ -36,7 +36,6 @@ use warp::http::StatusCode;
 use super::requests::{Connection, Idle};
 use super::{Gateway, respond};
 
-/// The most headers of a request.
 const MAX_HEADERS: usize = 100;
 /// How much a connection reads ahead; also the largest head.
 const READ_BUFFER: usize = kepler_http::body::PIECE;

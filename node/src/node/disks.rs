@@ -90,7 +90,6 @@ impl Worker for Work {
 
 type Gauges = Family<[(&'static str, String); 1], Gauge>;
 
-/// The gauges of all disks.
 #[derive(Default)]
 pub(super) struct DiskMetrics {
     faulty: Gauges,

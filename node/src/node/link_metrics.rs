@@ -10,7 +10,6 @@ use prometheus_client::metrics::gauge::Gauge;
 
 type Gauges = Family<Vec<(&'static str, String)>, Gauge<f64, AtomicU64>>;
 
-/// The gauges of all links.
 #[derive(Default)]
 pub(super) struct LinkMetrics {
     round_trip: Gauges,

@@ -434,7 +434,6 @@ pub(crate) fn holds(db: &Connection, dot: &Dot) -> Result<bool, DatabaseError> {
     Ok(db.prepare_cached(sql)?.exists(dot_params(dot))?)
 }
 
-/// All dots that are seen.
 pub(crate) fn seen(db: &Connection) -> Result<Seen, DatabaseError> {
     let mut seen = Seen::default();
     origins(db)?.into_iter().for_each(|(origin, set)| seen.set_origin(origin, set));
@@ -453,7 +452,6 @@ pub(crate) fn put_seen(db: &Connection, origin: &Origin, seen: &SeenSet) -> Resu
     Ok(db.prepare_cached(PUT_SEEN)?.execute(params).map(drop)?)
 }
 
-/// What is seen of one origin.
 pub(crate) fn seen_of(db: &Connection, origin: &Origin) -> Result<Option<SeenSet>, DatabaseError> {
     let sql = "SELECT record FROM seen WHERE owner_node = ?1 AND generation = ?2";
     one(db, sql, params![origin.node.as_str(), generation(origin)], |row| decode(row, 0))

@@ -539,17 +539,11 @@ impl StoredChunks {
     }
 
     /// Which of these chunks are stored here, in the order asked.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn held(&self, ids: Vec<ChunkId>) -> Result<Vec<Option<HeldChunk>>, DatabaseError> {
         self.db.query(move |db| in_snapshot(db, |db| ids.iter().map(|id| find(db, id)).collect())).await
     }
 
     /// Chunks that are stored here, in the order of their CIDs, after `after`, at most `limit`.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn after(
         &self,
         after: Option<ChunkId>,

@@ -44,7 +44,6 @@ const MAX_JOBS: usize = 2_048;
 /// The most inputs that wait for the replica. Each request in a peer's batch counts.
 const MAX_INPUTS: usize = 4_096;
 
-/// How much room the database has.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Room {
     /// Enough.
@@ -304,7 +303,6 @@ impl Database {
         self.send(Message::Input(Box::new(input), self.now(), permit)).map(|()| true)
     }
 
-    /// How much room the database has now.
     pub fn room(&self) -> Room {
         *self.inner.room.borrow()
     }

@@ -9,7 +9,6 @@ use kepler_types::chunk::{ChunkId, Corrupt};
 use kepler_types::node_id::NodeId;
 use rusqlite::ErrorCode;
 
-/// Why a data directory was not opened.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenError {
     /// Another process has it.
@@ -49,7 +48,6 @@ pub enum OpenError {
         path: PathBuf,
         /// Who made it.
         theirs: String,
-        /// Who wants it.
         ours: NodeId,
     },
     /// It is a folder of some node's `CHUNK_DIRS`, for example since that node has adopted it.
@@ -113,7 +111,6 @@ impl From<rusqlite::Error> for OpenError {
     }
 }
 
-/// The disk failed.
 #[derive(Debug, thiserror::Error)]
 #[error("{action} {path}")]
 pub struct DiskError {
@@ -161,7 +158,6 @@ pub enum DatabaseError {
     /// The disk has no room for the database.
     #[error("the disk is too full for the database")]
     Full,
-    /// SQLite failed.
     #[error("database: {0}")]
     Sql(Arc<rusqlite::Error>),
     /// A row is not what was written.
@@ -238,17 +234,14 @@ pub enum WriteError {
     /// More or fewer bytes than announced, or more than any chunk has.
     #[error("chunk {id} has {actual} bytes and not {expected}")]
     Size {
-        /// The chunk.
         id: ChunkId,
         /// Bytes announced.
         expected: u64,
         /// Bytes that came, or the bound they crossed.
         actual: u64,
     },
-    /// The disk failed.
     #[error(transparent)]
     Io(DiskError),
-    /// The database failed.
     #[error(transparent)]
     Database(#[from] DatabaseError),
 }
@@ -295,7 +288,6 @@ pub enum DiskCommandError {
     Store(#[from] WriteError),
 }
 
-/// Why a chunk was not read.
 #[derive(Debug, thiserror::Error)]
 pub enum ReadError {
     /// Ordinary: another node has it.
@@ -304,10 +296,8 @@ pub enum ReadError {
     /// The disk lied: quarantine the chunk, fetch a good copy.
     #[error(transparent)]
     Corrupt(#[from] Corrupt),
-    /// The disk failed.
     #[error(transparent)]
     Io(#[from] DiskError),
-    /// The database failed.
     #[error(transparent)]
     Database(#[from] DatabaseError),
 }

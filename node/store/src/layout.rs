@@ -79,7 +79,6 @@ impl Layout {
         self.root.join("packs")
     }
 
-    /// A pack, by its number.
     pub(crate) fn pack(&self, number: i64) -> PathBuf {
         self.root.join(Self::relative_pack(number))
     }

@@ -160,7 +160,6 @@ impl Store {
         &self.0.database
     }
 
-    /// Stores and reads chunks.
     pub fn chunks(&self) -> &StoredChunks {
         &self.0.chunks
     }
@@ -190,7 +189,6 @@ impl Store {
         &self.0.scrubber
     }
 
-    /// The replication queue.
     pub fn queue(&self) -> &Queue {
         &self.0.queue
     }
@@ -220,7 +218,6 @@ impl Store {
         &self.0.disks
     }
 
-    /// The store's metrics.
     pub fn meters(&self) -> &Meters {
         &self.0.meters
     }

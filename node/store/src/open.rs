@@ -43,7 +43,6 @@ use crate::{Meters, catalog};
 const UPGRADE_BYTES_PER_CHUNK: u64 = 500;
 const UPGRADE_BASE_BYTES: u64 = 32 << 20;
 
-/// Settings of the store.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// The data directory; created if there is none.

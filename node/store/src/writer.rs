@@ -49,7 +49,6 @@ const BUSY_TICK: Duration = Duration::from_secs(1);
 /// A transaction takes no further message after this time, so that slow reads do not add up before anything is answered.
 const LONGEST_BATCH: Duration = Duration::from_millis(250);
 
-/// The state of the thread.
 pub(crate) struct Writer {
     connection: Connection,
     clock: Clock,
@@ -80,7 +79,6 @@ pub(crate) struct Parts {
 }
 
 impl Writer {
-    /// Starts the thread.
     pub(crate) fn start(
         connection: Connection,
         clock: Clock,

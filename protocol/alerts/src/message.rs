@@ -29,13 +29,11 @@ const ADVICE: &str = " Run `kepler doctor` for the cause and its fix.";
 pub struct Message {
     /// The summary, which starts with its headline, and then a line for each problem.
     pub text: String,
-    /// Why it is sent.
     pub occasion: Occasion,
     /// What the receiver knows once it has the message.
     pub(crate) notices: Vec<Notice>,
 }
 
-/// Why a message is sent.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Occasion {
     /// The periodic sign of life.

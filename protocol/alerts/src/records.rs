@@ -59,12 +59,10 @@ pub struct Notice {
 }
 
 impl Notice {
-    /// What the keys of an alert's notices begin with.
     pub fn key_prefix(alert: &str) -> String {
         format!("{alert}-")
     }
 
-    /// The key of an alert's notice.
     pub fn key(alert: &str, id: u64) -> String {
         format!("{}{id:016x}", Self::key_prefix(alert))
     }

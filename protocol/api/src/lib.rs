@@ -29,6 +29,8 @@
 //!
 //! This crate is internal to KeplerFS: any release may change it. Clients reach it as `kepler_protocol::api`.
 
+#![warn(missing_docs)]
+
 pub mod endpoint;
 pub mod recent;
 pub mod wire;

@@ -112,7 +112,6 @@ impl Damage {
         }
     }
 
-    /// Notes the error of a procedure.
     pub(crate) fn note_error(&mut self, error: &Error) {
         self.is_broken |= matches!(error, Error::Damaged(_));
     }

@@ -29,11 +29,9 @@ const MODE_LINK: u32 = 1 << 27;
 /// A version that is backed up.
 #[derive(Clone, Debug)]
 pub struct Entry {
-    /// Its name.
     pub name: Name,
     /// The version.
     pub dot: Dot,
-    /// When it was written.
     pub created_at: UnixMillis,
     /// Its file.
     pub content: Content,

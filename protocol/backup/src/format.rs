@@ -27,7 +27,6 @@ const LEVEL: i32 = 1;
 pub struct Id(#[cbor(n(0), with = "minicbor::bytes")] pub [u8; 32]);
 
 impl Id {
-    /// The id of these bytes.
     pub fn of(bytes: &[u8]) -> Self {
         Self(digest(&SHA256, bytes).as_ref().try_into().expect("a SHA-256 has 32 bytes"))
     }

@@ -11,7 +11,6 @@ use kepler_types::time::UnixMillis;
 
 use crate::format::Id;
 
-/// The result of a procedure.
 pub type Result<T> = std::result::Result<T, Error>;
 
 /// Why a procedure stopped. No text contains a secret.
@@ -33,7 +32,6 @@ pub enum Error {
 
 /// A folder of the repository.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
-#[allow(missing_docs, reason = "they are restic's")]
 pub enum Folder {
     Keys,
     Locks,
@@ -43,7 +41,6 @@ pub enum Folder {
 }
 
 impl Folder {
-    /// Its name.
     pub const fn as_str(self) -> &'static str {
         match self {
             Self::Keys => "keys",
@@ -66,7 +63,6 @@ impl Folder {
 /// The path of the file that makes a folder a repository.
 pub const CONFIG: &str = "config";
 
-/// A file of a [`Folder`].
 #[derive(Clone, Copy, Debug)]
 pub struct ListedFile {
     /// Its name.
@@ -83,9 +79,6 @@ pub type BlobKey = [u8; 33];
 /// A temporary map with an entry for each blob, which may be too large for memory.
 pub trait BlobMap {
     /// The value of a key.
-    ///
-    /// # Errors
-    /// The local disk failed.
     fn load(&self, key: &BlobKey) -> Result<Option<Vec<u8>>>;
 
     /// Sets the value of a key.
@@ -122,14 +115,10 @@ pub trait Io {
     async fn delete(&self, path: &str) -> Result<()>;
 
     /// An empty map. The default is in memory, which suits only small repositories.
-    ///
-    /// # Errors
-    /// The local disk failed.
     fn blob_map(&self) -> Result<Box<dyn BlobMap>> {
         Ok(Box::new(BTreeMap::new()))
     }
 
-    /// Waits.
     async fn sleep(&self, time: Duration);
 
     /// The wall clock.

@@ -61,7 +61,6 @@ pub struct Client {
     pub cluster: String,
     /// The backup and the node. No two procedures with the same runner run at once.
     pub runner: String,
-    /// Its limits.
     pub limits: Limits,
 }
 

@@ -36,7 +36,6 @@ use crate::trees::CLUSTER;
 
 /// A walk through one snapshot.
 pub struct SnapshotReader<'a> {
-    /// The snapshot.
     pub snapshot: ListedBackupSnapshot,
     /// The folders that it leaves out.
     pub excludes: Vec<String>,
@@ -99,17 +98,11 @@ impl<'a> SnapshotReader<'a> {
     }
 
     /// The next file, or a part of the snapshot that cannot be restored. `None` at the end.
-    ///
-    /// # Errors
-    /// The target failed.
     pub async fn next(&mut self) -> Result<Option<std::result::Result<File, SkippedFile>>> {
         self.walk.next(&mut self.blobs).await
     }
 
     /// The length of one of a file's blobs; `None` if the repository lacks it.
-    ///
-    /// # Errors
-    /// The temporary index failed.
     pub fn length(&self, id: Id) -> Result<Option<u64>> {
         self.blobs.index.length(Kind::Data, id)
     }

@@ -58,7 +58,6 @@ pub trait Source {
 /// The particulars of one run.
 #[derive(Clone, Copy, Debug, Default)]
 pub struct Plan<'a> {
-    /// The time of the snapshot.
     pub time: UnixMillis,
     /// The folders to leave out, each with a final slash.
     pub excludes: &'a [String],

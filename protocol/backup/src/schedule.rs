@@ -45,16 +45,13 @@ pub struct Backup {
     /// The password and the credentials, encrypted with the cluster's master secret.
     #[cbor(n(2), with = "minicbor::bytes")]
     pub sealed: Vec<u8>,
-    /// The time between two runs.
     #[n(3)]
     pub every: Duration,
     /// Whether it is never pruned.
     #[n(4)]
     pub append_only: bool,
-    /// When it was added.
     #[n(5)]
     pub added_at: UnixMillis,
-    /// Its further settings.
     #[n(6)]
     #[cbor(default, skip_if = "is_default")]
     pub options: BackupOptions,
@@ -206,7 +203,6 @@ pub struct Lease {
     pub progress: BackupProgress,
 }
 
-/// How a task has ended.
 #[derive(Clone, Debug, Default)]
 pub struct Outcome {
     /// The repository that it opened.
@@ -219,7 +215,6 @@ pub struct Outcome {
     pub snapshot: Option<BackupSnapshot>,
     /// The packs that are known to be bad now.
     pub damage: Damage,
-    /// Why it failed.
     pub error: Option<String>,
 }
 

@@ -25,7 +25,6 @@ pub enum Target {
     S3 {
         /// The server, without a path.
         endpoint: Url,
-        /// The bucket.
         bucket: String,
         /// Empty, or with a slash at its end.
         prefix: String,

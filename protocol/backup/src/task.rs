@@ -9,12 +9,9 @@ use crate::run::{Plan, Source};
 use crate::schedule::{Backup, Outcome, State};
 use crate::{check, prune, run};
 
-/// One attempt at a task.
 #[derive(Clone, Copy)]
 pub struct Task<'a> {
-    /// What it does.
     pub kind: BackupTask,
-    /// Its backup.
     pub backup: &'a Backup,
     /// The state in which it became due.
     pub state: &'a State,
@@ -28,9 +25,6 @@ pub struct Task<'a> {
 
 impl Task<'_> {
     /// Fills `outcome` as it goes, also if it fails. `take_source` is called if the task needs the cluster's files.
-    ///
-    /// # Errors
-    /// The procedure failed.
     pub async fn perform<S: Source>(
         self,
         repository: &Repository<'_>,

@@ -78,7 +78,6 @@ struct Round {
 pub(crate) struct Auditor {
     pace: Pace<Name>,
     round: Option<Round>,
-    /// The number of completed passes.
     pub passes: u64,
 }
 

@@ -67,12 +67,10 @@ impl Bucket {
         self.last() < other.first
     }
 
-    /// Whether it can be split.
     pub const fn is_divisible(self) -> bool {
         self.depth < MAX_DEPTH
     }
 
-    /// The buckets that it splits into.
     pub fn children(self) -> impl Iterator<Item = Self> {
         let depth = (self.depth + 1).min(MAX_DEPTH);
         (0..SPLIT as u64)
@@ -90,7 +88,6 @@ pub struct Census {
 }
 
 impl Census {
-    /// The census of all that is seen.
     pub fn of(seen: &Seen) -> Self {
         let mut census = Self::default();
         seen.iter().for_each(|(origin, set)| census.update(origin, set));
@@ -119,7 +116,6 @@ impl Census {
         *self.digest.get_or_init(|| self.whole.digest())
     }
 
-    /// The fingerprint of a bucket.
     pub fn fingerprint(&self, bucket: Bucket) -> Fingerprint {
         if bucket == Bucket::WHOLE {
             return self.whole;
@@ -134,7 +130,6 @@ impl Census {
         bucket.children().map(|child| self.fingerprint(child).short()).collect()
     }
 
-    /// The origins of a bucket.
     pub fn origins(&self, bucket: Bucket) -> impl Iterator<Item = &Origin> {
         self.range(bucket).map(|((_, origin), _)| origin)
     }
@@ -174,7 +169,6 @@ pub struct Fingerprint {
 }
 
 impl Fingerprint {
-    /// Adds an element.
     pub fn add(&mut self, hash: &[u8; 32]) {
         self.merge(&Self::of(hash));
     }
@@ -202,7 +196,6 @@ impl Fingerprint {
         self.count = self.count.wrapping_add(other.count);
     }
 
-    /// The number of elements.
     pub const fn count(&self) -> u64 {
         self.count
     }

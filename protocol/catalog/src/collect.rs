@@ -345,10 +345,6 @@ impl Catalog {
     }
 
     /// Describes the writes that only this node may know of, if any: running ones, and unpublished `fast` ones.
-    ///
-    /// # Errors
-    ///
-    /// If the storage fails.
     pub fn unfinished(&self, storage: &dyn Storage) -> Result<Option<String>> {
         let writes = self.operations.values().filter(|op| !matches!(op.goal, Goal::Read { .. })).count();
         if writes > 0 {

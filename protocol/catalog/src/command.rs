@@ -18,7 +18,6 @@ use kepler_types::version::{Content, Dot, Fate, Moved, Version};
 use crate::message::{MAX_BATCH, Request};
 use crate::seen::Seen;
 
-/// Settings of a catalog.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// This node.
@@ -34,7 +33,6 @@ pub struct Config {
 }
 
 impl Config {
-    /// The defaults, for this node.
     pub fn new(node: NodeId) -> Self {
         Self {
             node,
@@ -140,7 +138,6 @@ impl Electorate {
         if Bug::LossSpreads.is_planted() { Ends::Missed } else { self.ends }
     }
 
-    /// Whether this node may vote.
     pub fn may_vote(&self) -> bool {
         self.standing.is_ok() || Bug::AnswerBeforeReady.is_planted()
     }
@@ -155,10 +152,8 @@ impl Electorate {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct CommandId(pub u64);
 
-/// The condition of a conditional write.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Precondition {
-    /// The write is unconditional.
     #[default]
     None,
     /// `If-Match`: the head has this dot.
@@ -173,11 +168,8 @@ pub enum Command {
     /// Reserves a dot for a write of `name` and begins to read the name from a majority.
     /// Answered by [`Outcome::Begun`] or [`Outcome::Refused`] as soon as the dot is durable.
     Begin {
-        /// The name to be written.
         name: Name,
-        /// The condition of the write.
         precondition: Precondition,
-        /// The durability level of the write.
         durability: Durability,
         /// The source of a move, which must have been read from a quorum. It is deleted atomically with the write.
         moved: Option<Moved>,
@@ -215,13 +207,10 @@ pub enum Command {
     /// Writes a tombstone. With `version`, supersedes that version alone. Answered by
     /// [`Outcome::Published`] or [`Outcome::Refused`].
     Delete {
-        /// The name to delete.
         name: Name,
         /// Only this version of it.
         version: Option<Dot>,
-        /// The condition of the delete.
         precondition: Precondition,
-        /// The durability level of the tombstone.
         durability: Durability,
         /// The wall clock, which dates the version.
         created_at: UnixMillis,
@@ -231,15 +220,11 @@ pub enum Command {
     /// Writes a delete marker: a tombstone that is a past version too, even where nothing is live. Turns history on.
     /// Answered by [`Outcome::Published`] or [`Outcome::Refused`].
     Mark {
-        /// The name to delete.
         name: Name,
-        /// The attributes of the marker.
         attributes: Attributes,
-        /// The condition of the write.
         precondition: Precondition,
         /// The wall clock.
         created_at: UnixMillis,
-        /// The caller.
         by: Option<CallerId>,
     },
     /// Ends past versions, and turns history on; without dots it does only that. A version that is still live or unknown
@@ -251,13 +236,11 @@ pub enum Command {
         fate: Fate,
         /// The wall clock.
         created_at: UnixMillis,
-        /// The caller.
         by: Option<CallerId>,
     },
     /// Reads the survivors of a name from a majority. Answered by [`Outcome::Read`] or
     /// [`Outcome::Refused`] with [`Refusal::NoQuorum`] or [`Refusal::NotReady`].
     Read {
-        /// The name.
         name: Name,
         /// The weakest acceptable consistency. A caller that writes what it reads needs a majority.
         least: Consistency,
@@ -269,7 +252,6 @@ pub enum Command {
     SeenForSnapshot,
 }
 
-/// The consistency that a read achieved.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Consistency {
     /// A majority of the home replicas answered.
@@ -288,7 +270,6 @@ impl Consistency {
     }
 }
 
-/// The answer to a command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 #[allow(
     clippy::large_enum_variant,
@@ -297,12 +278,10 @@ impl Consistency {
 pub enum Outcome {
     /// The write may go on under this dot.
     Begun {
-        /// The dot of the new version.
         dot: Dot,
     },
     /// The version is durable as the write asked.
     Published {
-        /// The version.
         version: Version,
         /// Home replicas that acknowledged it, or this node alone for `fast`.
         acked: Vec<NodeId>,
@@ -322,11 +301,9 @@ pub enum Outcome {
     Seen(Seen),
     /// The command succeeded without a result.
     Done,
-    /// The command failed.
     Refused(Refusal),
 }
 
-/// Why a command failed.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum Refusal {
     /// This node is not admitted or not ready.
@@ -370,11 +347,9 @@ pub enum Refusal {
 /// A request that is to be sent to a member.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transmit {
-    /// The member.
     pub to: NodeId,
     /// The id to pass back with the response.
     pub id: u64,
-    /// The request.
     pub request: Request,
     /// When to give up and report [`Unreachable`](kepler_types::wire::Unreachable).
     pub deadline: Instant,
@@ -388,11 +363,9 @@ pub enum Event {
     Completed(CommandId, Outcome),
     /// This replica has a new surviving version, written locally or received from a peer.
     Written {
-        /// The name.
         name: Name,
         /// The version.
         dot: Dot,
-        /// When it was written.
         created_at: UnixMillis,
         /// Whether it is a tombstone.
         deleted: bool,
@@ -400,10 +373,7 @@ pub enum Event {
         by: Option<CallerId>,
     },
     /// A name has just gained a second live version, concurrent with the first.
-    Conflict {
-        /// The name.
-        name: Name,
-    },
+    Conflict { name: Name },
     /// This many versions were repaired, because the local disk had lost or resurrected them.
     Repaired(usize),
     /// The seen dots grew, or an exchange completed. Announce [`crate::Catalog::seen_digest`] and notify the council.

@@ -19,9 +19,6 @@ pub(crate) fn note(storage: &mut dyn Storage, version: &Version) -> Result<()> {
 }
 
 /// At most `limit` listed dots after `after`, each with its version unless that has ended.
-///
-/// # Errors
-/// The storage failed.
 pub fn page(storage: &dyn Storage, after: Option<Dot>, limit: usize) -> Result<Vec<(Dot, Option<Version>)>> {
     let first = after.map_or_else(Vec::new, |dot| [to_record(dot), vec![0]].concat());
     let mut page = Vec::new();
@@ -33,9 +30,6 @@ pub fn page(storage: &dyn Storage, after: Option<Dot>, limit: usize) -> Result<V
 }
 
 /// Takes entries of a [`page`] off the list, once their references are durable.
-///
-/// # Errors
-/// The storage failed.
 pub fn finish(storage: &mut dyn Storage, done: &[(Dot, Option<Version>)]) -> Result<()> {
     for (dot, version) in done {
         // A version can look ended until its history arrives.
@@ -47,9 +41,6 @@ pub fn finish(storage: &mut dyn Storage, done: &[(Dot, Option<Version>)]) -> Res
 }
 
 /// The published survivor or the past version with this dot. Its chunks have reached a quorum, and are not garbage.
-///
-/// # Errors
-/// The storage failed.
 pub fn published_version(storage: &dyn Storage, dot: &Dot) -> Result<Option<Version>> {
     Ok(match storage.survivor(dot)? {
         Some(survivor) => survivor.published.then_some(survivor.version),

@@ -63,7 +63,6 @@ struct Current {
     learnt: bool,
 }
 
-/// The progress of an exchange.
 #[derive(Debug)]
 enum Phase {
     /// Comparing the seen dots.

@@ -46,21 +46,16 @@ pub struct End {
     /// The caller that wrote it.
     #[n(2)]
     pub by: Option<CallerId>,
-    /// What kind of write it was.
     #[n(3)]
     pub why: Why,
 }
 
-/// Why a version ended.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Why {
-    /// A newer version replaced it.
     #[n(0)]
     Replaced,
-    /// It was deleted.
     #[n(1)]
     Deleted,
-    /// It was moved.
     #[n(2)]
     Moved {
         /// The new name.
@@ -93,7 +88,6 @@ impl End {
 }
 
 impl PastVersion {
-    /// The dot of its version.
     pub const fn dot(&self) -> Dot {
         self.version.dot
     }
@@ -153,9 +147,7 @@ impl PastVersion {
 /// Orders the past versions of one name by when they were written. As text it is a cursor for listings.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Position {
-    /// When the version was written.
     pub created_at: UnixMillis,
-    /// Its dot.
     pub dot: Dot,
 }
 
@@ -165,7 +157,6 @@ impl fmt::Display for Position {
     }
 }
 
-/// A text that is not a [`Position`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid cursor: pass the value of `next` from the previous page")]
 pub struct InvalidPosition;

@@ -25,10 +25,6 @@ pub fn is_hold(dot: &Dot) -> bool {
 
 impl Catalog {
     /// Ends these holds. Other dots are ignored, because closing one could lose a write.
-    ///
-    /// # Errors
-    ///
-    /// If the storage fails.
     pub fn release_holds(&mut self, storage: &mut dyn Storage, holds: &[Dot]) -> Result<()> {
         holds.iter().filter(|dot| is_hold(dot)).try_for_each(|dot| self.knowledge.close(storage, *dot))
     }

@@ -18,9 +18,6 @@ use kepler_types::version::{Dot, Version, head};
 use crate::storage::{Result, Storage, Survivor, keeps_history};
 
 /// Whether versions carry their file's identity. All members then understand [`FILE_IDENTITY`](kepler_types::level::FILE_IDENTITY).
-///
-/// # Errors
-/// The storage failed.
 pub fn tracks_files(storage: &dyn Storage) -> Result<bool> {
     let name = record::name_of::<FileTracking>(&Singleton).expect("its prefix is a name");
     Ok(keeps_history(storage)? || !storage.survivors(&name)?.is_empty())

@@ -109,7 +109,6 @@ pub const LONGEST_REQUEST: Duration = Duration::from_secs(10);
 pub struct Step<'a> {
     /// The transaction.
     pub storage: &'a mut dyn Storage,
-    /// The current time.
     pub now: Instant,
     /// The current voters.
     pub electorate: &'a Electorate,
@@ -206,11 +205,6 @@ impl Catalog {
         Ok(catalog)
     }
 
-    /// Handles a member's request.
-    ///
-    /// # Errors
-    ///
-    /// If the storage fails.
     pub fn handle_request(
         &mut self,
         step: &mut Step<'_>,
@@ -240,10 +234,6 @@ impl Catalog {
     }
 
     /// Runs `work`, which handles a batch of messages, and stores the dots that it has seen once for all of them.
-    ///
-    /// # Errors
-    ///
-    /// If the storage fails.
     pub fn in_batch<T>(
         &mut self,
         step: &mut Step<'_>,
@@ -256,19 +246,11 @@ impl Catalog {
     }
 
     /// Takes back the dots that were opened ahead. Call it in the last transaction before a clean stop.
-    ///
-    /// # Errors
-    ///
-    /// If the storage fails.
     pub fn before_stop(&mut self, storage: &mut dyn Storage) -> Result<()> {
         self.dots.take_back(storage)
     }
 
     /// Handles a member's response. One that is no longer awaited is ignored.
-    ///
-    /// # Errors
-    ///
-    /// If the storage fails.
     pub fn handle_response(
         &mut self,
         step: &mut Step<'_>,
@@ -314,10 +296,6 @@ impl Catalog {
     }
 
     /// Sets the reachable members, this node included. Requests to members that came back are retried at once.
-    ///
-    /// # Errors
-    ///
-    /// If the storage fails.
     pub fn handle_reachable(&mut self, step: &mut Step<'_>, members: BTreeSet<NodeId>) -> Result<()> {
         let before = self.reachable.replace(members.clone()).unwrap_or_default();
         let returned: Vec<NodeId> = members.difference(&before).copied().collect();
@@ -335,10 +313,6 @@ impl Catalog {
 
     /// Handles a change of the roster, its floor or this node's standing. If the roster number changed, reservations
     /// become void and operations restart their current stage.
-    ///
-    /// # Errors
-    ///
-    /// If the storage fails.
     pub fn handle_roster(&mut self, step: &mut Step<'_>) -> Result<()> {
         let Electorate { number, members, standing, is_intact, .. } = step.electorate;
         self.fence.handle_roster(step.storage, *number)?;
@@ -356,10 +330,6 @@ impl Catalog {
 
     /// Handles the discovery that the database is an older copy. The dots that it records as open may have been
     /// published since, so they must not be closed.
-    ///
-    /// # Errors
-    ///
-    /// If the storage fails.
     pub fn handle_database_replaced(
         &mut self,
         storage: &mut dyn Storage,
@@ -368,11 +338,6 @@ impl Catalog {
         self.dots.replaced(storage, database)
     }
 
-    /// Runs the timers that are due.
-    ///
-    /// # Errors
-    ///
-    /// If the storage fails.
     pub fn handle_timeout(&mut self, step: &mut Step<'_>) -> Result<()> {
         let now = step.now;
         let due: Vec<(Instant, u64)> = self.alarms.iter().take_while(|(at, _)| *at <= now).copied().collect();
@@ -415,7 +380,6 @@ impl Catalog {
         })
     }
 
-    /// The dots that this node has seen.
     pub fn seen(&self) -> &Seen {
         self.knowledge.seen()
     }

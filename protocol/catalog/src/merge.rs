@@ -21,7 +21,6 @@ use crate::seen::{Seen, SeenSet};
 use crate::storage::{HISTORY_KEY, Result, Storage, Stub, Survivor, Table, keeps_history};
 use crate::{Catalog, Event, deferred, relocation, tombstones};
 
-/// The result of merging a version.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum LearnOutcome {
     /// It survives here now.
@@ -289,7 +288,6 @@ pub fn published(storage: &dyn Storage, name: &Name) -> Result<Vec<Version>> {
     Ok(only_published(storage.survivors(name)?))
 }
 
-/// The versions of the published survivors.
 pub fn only_published(survivors: Vec<Survivor>) -> Vec<Version> {
     survivors.into_iter().filter(|s| s.published).map(|s| s.version).collect()
 }

@@ -40,7 +40,6 @@ pub enum Request {
     /// Exchange the reservation for the version.
     #[n(3)]
     Vote(#[n(0)] Vote),
-    /// Release a reservation.
     #[n(4)]
     Release(#[n(0)] Release),
     /// Send a page of what I have not seen.
@@ -82,7 +81,6 @@ pub struct ReadRequest {
     /// The sender's roster.
     #[n(0)]
     pub roster: u64,
-    /// The name.
     #[n(1)]
     pub name: Name,
     /// The sender's survivors, which the response need not include.
@@ -100,7 +98,6 @@ pub struct Push {
     /// The roster over which acknowledgements are counted; absent where none is counted.
     #[n(0)]
     pub roster: Option<u64>,
-    /// The versions.
     #[n(1)]
     pub versions: Vec<Version>,
 }
@@ -119,14 +116,12 @@ pub enum Base {
     Any,
 }
 
-/// Reserves a name.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Reserve {
     /// The sender's roster.
     #[n(0)]
     pub roster: u64,
-    /// The name.
     #[n(1)]
     pub name: Name,
     /// The attempt: the dot that the version will have.
@@ -151,7 +146,6 @@ impl Reserve {
     }
 }
 
-/// Asks for a vote.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Vote {
@@ -174,23 +168,18 @@ impl Vote {
     }
 }
 
-/// Releases a reservation.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Release {
-    /// The name.
     #[n(0)]
     pub name: Name,
-    /// The attempt.
     #[n(1)]
     pub attempt: Dot,
 }
 
-/// Relays versions.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Relay {
-    /// The versions.
     #[n(0)]
     pub versions: Vec<Version>,
     /// The receiver passes them to the members after it, in the circle of node ids, up to this one.
@@ -198,10 +187,8 @@ pub struct Relay {
     pub until: kepler_types::node_id::NodeId,
 }
 
-/// The answer to a request.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Response {
-    /// To [`Request::Read`].
     #[n(0)]
     Read(#[n(0)] Survivors),
     /// To [`Request::Push`]: the versions are durable, except the refused ones.
@@ -243,25 +230,20 @@ pub enum Response {
     /// To [`Request::Check`]: the dots that are superseded here.
     #[n(13)]
     Superseded(#[n(0)] Vec<Dot>),
-    /// To [`Request::Compare`].
     #[n(14)]
     Compared(#[n(0)] CompareResponse),
     /// To [`Request::Audit`]: the ranges that differ, by their places in the request.
     #[n(15)]
     Audited(#[n(0)] Vec<u8>),
-    /// To [`Request::Recall`].
     #[n(16)]
     Recalled(#[n(0)] RecallResponse),
-    /// To [`Request::Testify`].
     #[n(17)]
     Testified(#[n(0)] Testimony),
-    /// To [`Request::Sync`].
     #[n(18)]
     Synced(#[n(0)] SyncResponse),
     /// Both names of a move are reserved for the attempt. Carries this replica's count of such reservations.
     #[n(19)]
     Ticket(#[n(0)] u64),
-    /// To [`Request::CheckPast`].
     #[n(20)]
     PastChecked(#[n(0)] PastChecked),
     /// To [`Request::Review`], if the past versions differ.
@@ -284,7 +266,6 @@ pub struct Survivors {
     pub superseded: Vec<Dot>,
 }
 
-/// The result of a push.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct PushResponse {

@@ -181,7 +181,6 @@ impl Operation {
     }
 }
 
-/// The result of advancing an operation.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(crate) enum Progress {
     /// It waits for a response or a timer.

@@ -40,7 +40,6 @@ pub enum Refusal {
 pub struct Relocation {
     /// The version that is moved.
     pub version: Version,
-    /// The durability level of the write.
     pub durability: Durability,
     /// The source, which the write deletes; `None` if the name stays the same.
     pub moved: Option<Moved>,
@@ -106,9 +105,6 @@ pub(crate) fn forget_arrived(storage: &mut dyn Storage, seen: &Seen, first: &[u8
 }
 
 /// The dots of a snapshot: those that are `seen`, and the new version of every move whose tombstone is among them.
-///
-/// # Errors
-/// The storage failed.
 pub fn seen_for_snapshot(storage: &dyn Storage, mut seen: Seen) -> Result<Seen> {
     if !Bug::SnapshotMissesMoves.is_planted() {
         for (key, _) in storage.records(Table::Awaited)? {

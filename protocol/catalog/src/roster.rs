@@ -45,7 +45,6 @@ use minicbor::{Decode, Encode};
 
 pub use self::arrangement::Arrangement;
 
-/// The most members a roster may have.
 pub const MAX_MEMBERS: usize = 4096;
 
 /// The size at which automatic removal stops, if a name has at least this many voters.
@@ -126,10 +125,8 @@ pub struct Roster {
     /// Counts decided lists from 1.
     #[n(0)]
     pub number: u64,
-    /// The cluster's constants.
     #[n(1)]
     pub constants: Constants,
-    /// The members.
     #[n(2)]
     pub members: BTreeMap<NodeId, Entry>,
     /// How large chunks are stored. `None` as long as the cluster has never been coded, so that no shard exists.
@@ -422,7 +419,6 @@ pub struct Change {
     /// The member's new entry, or `None` to remove it.
     #[n(1)]
     pub entry: Option<Entry>,
-    /// The reason for the change.
     #[n(2)]
     pub reason: Reason,
     /// The new redundancy. If it is set, no member changes.
@@ -471,7 +467,6 @@ impl Change {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct DecidedRoster {
-    /// The roster.
     #[n(0)]
     pub roster: Roster,
     /// The member in which it differs from the roster before; the proposer, if the redundancy changed.
@@ -480,7 +475,6 @@ pub struct DecidedRoster {
     /// That member's entry in the roster before; absent if it had none.
     #[n(2)]
     pub before: Option<Entry>,
-    /// The reason for the change.
     #[n(3)]
     pub reason: Reason,
     /// Further members that an operator forced out together with `changed`.

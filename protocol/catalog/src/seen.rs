@@ -29,12 +29,10 @@ impl SeenSet {
         self.runs.iter().map(|(first, last)| (*first, *last))
     }
 
-    /// Whether nothing is seen.
     pub fn is_empty(&self) -> bool {
         self.prefix == 0 && self.runs.is_empty()
     }
 
-    /// Whether `sequence` is seen.
     pub fn contains(&self, sequence: u64) -> bool {
         self.end_of(sequence).is_some()
     }
@@ -188,7 +186,6 @@ impl Seen {
         self.0.get(origin).unwrap_or(&SeenSet::default()).is_superset(set)
     }
 
-    /// The set of one origin.
     pub fn origin(&self, origin: &Origin) -> Option<&SeenSet> {
         self.0.get(origin)
     }

@@ -16,7 +16,6 @@ use crate::seen::{Seen, SeenSet};
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Survivor {
-    /// The version.
     #[n(0)]
     pub version: Version,
     /// Whether peers may know it. A `fast` version is visible only on its coordinator until a majority of the owners
@@ -29,7 +28,6 @@ pub struct Survivor {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Stub {
-    /// The version's dot.
     #[n(0)]
     pub dot: Dot,
     /// The name it wrote; absent for a closed dot.
@@ -43,9 +41,7 @@ pub struct Stub {
 /// The name and the dot of a survivor, a stub or a past version.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct NamedDot {
-    /// The name.
     pub name: Name,
-    /// The dot.
     pub dot: Dot,
 }
 
@@ -79,9 +75,6 @@ pub enum Table {
 pub const HISTORY_KEY: &[u8] = b"history";
 
 /// Whether superseded versions leave past versions.
-///
-/// # Errors
-/// The storage failed.
 pub fn keeps_history(storage: &dyn Storage) -> Result<bool> {
     Ok(storage.record(Table::Catalog, HISTORY_KEY)?.is_some())
 }
@@ -98,7 +91,6 @@ pub type Result<T, E = StorageError> = std::result::Result<T, E>;
 pub trait Storage {
     /// The survivors of `name`, by dot.
     fn survivors(&self, name: &Name) -> Result<Vec<Survivor>>;
-    /// The survivor with this dot.
     fn survivor(&self, dot: &Dot) -> Result<Option<Survivor>>;
     /// Inserts a survivor or replaces the one with its dot.
     fn put_survivor(&mut self, survivor: &Survivor) -> Result<()>;
@@ -109,7 +101,6 @@ pub trait Storage {
 
     /// The stubs of `name`, by dot, after `after`, at most `limit`.
     fn stubs(&self, name: &Name, after: Option<&Dot>, limit: usize) -> Result<Vec<Stub>>;
-    /// The stub of this dot.
     fn stub(&self, dot: &Dot) -> Result<Option<Stub>>;
     /// Inserts a stub or replaces the one with its dot.
     fn put_stub(&mut self, stub: &Stub) -> Result<()>;
@@ -118,7 +109,6 @@ pub trait Storage {
     /// All stubs, by dot, after `after`, at most `limit`.
     fn stubs_after(&self, after: Option<&Dot>, limit: usize) -> Result<Vec<Stub>>;
 
-    /// The past version with this dot.
     fn past(&self, dot: &Dot) -> Result<Option<PastVersion>>;
     /// Inserts a past version or replaces the one with its dot.
     fn put_past(&mut self, past_version: &PastVersion) -> Result<()>;

@@ -25,10 +25,6 @@ const READ_IS_FRESH: Duration = Duration::from_secs(1);
 
 impl Catalog {
     /// Starts a command. Each is answered by exactly one [`Event::Completed`].
-    ///
-    /// # Errors
-    ///
-    /// If the storage fails.
     pub fn handle_command(&mut self, step: &mut Step<'_>, id: CommandId, command: Command) -> Result<()> {
         if let Some(why) = self.refusal_reason(step, &command) {
             self.answer(id, Outcome::Refused(Refusal::NotReady(why)));

@@ -24,7 +24,6 @@ pub const LITTLE: u64 = 4 << 20;
 pub struct Volume {
     /// Its device number.
     pub device: u64,
-    /// Bytes free.
     pub free: u64,
     /// The total size in bytes.
     pub size: u64,
@@ -62,7 +61,6 @@ pub fn choose(folders: &[Volume], reserve: u64, chunk: &ChunkId, bytes: u64) -> 
 /// The space of several folders.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Total {
-    /// Bytes free.
     pub free: u64,
     /// The free bytes that chunks can use.
     pub room: u64,

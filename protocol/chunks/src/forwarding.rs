@@ -29,7 +29,6 @@ const MUCH_SLOWER: u64 = 8;
 /// A member that is to get a copy.
 #[derive(Clone, Copy, Debug)]
 pub struct Target {
-    /// The member.
     pub node: NodeId,
     /// The writer's link to it.
     pub link: Link,

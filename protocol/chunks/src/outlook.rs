@@ -113,7 +113,6 @@ pub fn suit_to_data(
 pub struct Present {
     /// What the members hold and have free.
     pub room: ClusterRoom,
-    /// The members that are down.
     pub down: Vec<NodeId>,
 }
 

@@ -39,7 +39,6 @@ const RETRIES: u32 = 2;
 /// The backoff after a node's first failure. It doubles with each further failure.
 const RETRY_BACKOFF: Backoff = Backoff::uncapped(Duration::from_millis(250));
 
-/// The parameters of a quorum write.
 #[derive(Clone, Copy, Debug)]
 pub struct Config {
     /// The durability level that the writer requested.
@@ -113,7 +112,6 @@ pub fn candidates(view: &View, key: u64, wanted: usize, owners: &[NodeId]) -> Ve
     candidates
 }
 
-/// The result of a quorum write.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// The write has reached its durability level.

@@ -228,7 +228,6 @@ impl Replicator {
         }
     }
 
-    /// Handles one input.
     pub fn handle(&mut self, now: Instant, input: Input) {
         match input {
             Input::View(view) => {
@@ -309,12 +308,10 @@ impl Replicator {
         work.chain(rest.into_iter().chain(losses).flatten()).min()
     }
 
-    /// The next action for the executor.
     pub fn poll_action(&mut self) -> Option<Action> {
         self.actions.pop_front()
     }
 
-    /// The next event to report to operators.
     pub fn poll_event(&mut self) -> Option<Event> {
         self.events.pop_front()
     }

@@ -39,10 +39,8 @@ const LOCAL_HEDGE_AFTER: Duration = Duration::from_secs(2);
 /// A node with the shard that it holds; `None` stands for a whole copy.
 pub type Holder = (NodeId, Option<Shard>);
 
-/// The parameters of a read.
 #[derive(Clone, Debug)]
 pub struct ReadTarget {
-    /// The chunk.
     pub chunk: ChunkId,
     /// Its size. An upper estimate will do for a read without a `part`.
     pub size: u64,
@@ -68,7 +66,6 @@ impl Request {
     }
 }
 
-/// The result of a [`Request`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// The bytes have arrived.
@@ -163,7 +160,6 @@ impl Retrieval {
         }
     }
 
-    /// The next step.
     pub fn poll(&mut self, cluster: &Cluster<'_>) -> Step {
         while self.sent == self.asked.len() {
             if let Some(step) = self.result().or_else(|| self.advance(cluster)) {
@@ -181,7 +177,6 @@ impl Retrieval {
         (self.holders, self.is_stale, self.is_looking) = (holders, false, false);
     }
 
-    /// Handles the result of a request.
     pub fn handle_answer(&mut self, now: Instant, number: usize, answer: Answer) {
         let holder = self.holder_of(number);
         // The chunk may have no shard to spare, so a node that still answers a lookup gets a second try.
@@ -377,7 +372,6 @@ fn guess(cluster: &Cluster<'_>, wanted: &ReadTarget, form: Redundancy) -> Vec<Ho
     ring.spread(key, scheme.width()).into_iter().zip(scheme.shards().map(Some)).collect()
 }
 
-/// The size of a piece of a chunk of `size` bytes.
 pub fn piece_bytes(shard: Option<Shard>, size: u64) -> u64 {
     shard.map_or(size, |shard| shard.scheme().shard_bytes(size))
 }

@@ -28,7 +28,6 @@ const CHECK_EVERY: Duration = Duration::from_millis(250);
 /// The minimum progress timeout for copies after a fallback from stalled shards.
 const FALLBACK_WITHIN: Duration = Duration::from_secs(2);
 
-/// The parameters of a chunk's write.
 #[derive(Clone, Copy, Debug)]
 pub struct Terms {
     /// The size of a leaf chunk that may be erasure coded; `None` if the chunk is always stored as copies.
@@ -51,7 +50,6 @@ pub enum Request {
     Store(Option<Shard>),
 }
 
-/// The result of a [`Request`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// The node has durably added the reference to these intact shards. The list may be empty.
@@ -64,7 +62,6 @@ pub enum Answer {
     Failed,
 }
 
-/// The coordinator's next step.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Send these requests, and report each result to [`ChunkWrite::handle_answer`].
@@ -80,7 +77,6 @@ pub enum Step {
 /// Where a written chunk is stored.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct PlacedChunk {
-    /// The chunk.
     pub id: ChunkId,
     /// The nodes that hold it durably.
     pub acked: Vec<NodeId>,
@@ -164,7 +160,6 @@ pub struct ChunkWrite {
 }
 
 impl ChunkWrite {
-    /// Begins a write.
     pub fn new(cluster: &Cluster<'_>, chunk: ChunkId, terms: Terms) -> Self {
         let Cluster { me, now, view, roster, .. } = *cluster;
         let begin = |size| placement::Placement::new(now, me, chunk, size, terms.durability, roster?, view);
@@ -172,7 +167,6 @@ impl ChunkWrite {
         Self { me, chunk, terms, stage, full: BTreeSet::new(), has_begun_stripe: false, progressed: None }
     }
 
-    /// The next step.
     pub fn poll(&mut self, cluster: &Cluster<'_>) -> Step {
         self.sample_links(cluster);
         let (now, requests) = (cluster.now, self.requests(cluster));
@@ -210,7 +204,6 @@ impl ChunkWrite {
         }
     }
 
-    /// Handles the result of a request to `node`.
     pub fn handle_answer(&mut self, now: Instant, node: NodeId, request: Request, answer: Answer) {
         self.has_begun_stripe |= matches!(request, Request::Store(Some(_)));
         match (&mut self.stage, request, answer) {

@@ -28,7 +28,6 @@ mod message;
 #[cfg(test)]
 mod tests;
 
-/// The timeout of a council request.
 const COUNCIL_DEADLINE: Duration = Duration::from_secs(5);
 
 /// Council and catalog of one node.
@@ -46,12 +45,9 @@ pub struct Replica {
     leaving: Option<(bool, Seen)>,
 }
 
-/// The settings of a [`Replica`].
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The council's settings.
     pub council: council::Config,
-    /// The catalog's settings.
     pub catalog: catalog::Config,
     /// Seeds back-off and the choice of peers.
     pub seed: u64,

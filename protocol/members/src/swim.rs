@@ -72,7 +72,6 @@ const MAX_EVENTS: usize = 65_536;
 pub enum Event {
     /// The state or metadata of a member, or of this node, changed.
     MemberChanged {
-        /// The member.
         node: NodeId,
         /// The previous state; `None` for a new member.
         previous: Option<State>,
@@ -83,7 +82,6 @@ pub enum Event {
     Announced {
         /// The member that announced it.
         node: NodeId,
-        /// The new announcement.
         announcement: Announcement,
     },
     /// `target` missed a UDP ping. Probe it over a stream, and report to [`Swim::handle_stream_probe`].
@@ -114,7 +112,6 @@ pub enum Event {
         node: NodeId,
         /// The source address.
         from: SocketAddr,
-        /// Its cluster.
         cluster: ClusterId,
         /// The number of its roster; 0 if it announced none.
         roster: u64,
@@ -124,7 +121,6 @@ pub enum Event {
 /// A sealed datagram to be sent.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Transmit {
-    /// The destination address.
     pub to: SocketAddr,
     /// At most [`crate::wire::seal::MAX_DATAGRAM`] bytes.
     pub datagram: Vec<u8>,
@@ -253,7 +249,6 @@ impl Swim {
         }
     }
 
-    /// This node's id.
     pub const fn id(&self) -> NodeId {
         self.config.id
     }
@@ -389,7 +384,6 @@ impl Swim {
         self.urgent.pop_front().or_else(|| self.relaxed.pop_front())
     }
 
-    /// The next event.
     pub fn poll_event(&mut self) -> Option<Event> {
         self.events.pop_front()
     }

@@ -43,7 +43,6 @@ impl Encoding for Approval {
     }
 }
 
-/// The digest of a version of a file.
 pub fn digest(name: &Name, version: Dot) -> Digest {
     *Sha256::digest(format!("{version}\n{name}")).first_chunk().expect("SHA-256 has 32 bytes")
 }

@@ -67,7 +67,6 @@ pub struct FollowSettings {
     pub every_secs: u64,
 }
 
-/// Why an update failed.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct UpdateFailure {
@@ -94,9 +93,7 @@ pub struct AcceptedUpdate {
 /// Where the name leads, as far as a node can tell.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum NameTarget {
-    /// To this node.
     Here,
-    /// To another address.
     Elsewhere,
     /// The name does not resolve, or the node does not know its public address.
     Unknown,
@@ -121,7 +118,6 @@ impl NameTarget {
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct DynamicDnsRecord {
-    /// The settings.
     #[n(0)]
     pub settings: FollowSettings,
     /// The random id of the latest update.
@@ -229,7 +225,6 @@ impl DynamicDnsRecord {
         Self { settings, ..Self::default() }
     }
 
-    /// Whether updates are on.
     pub const fn is_on(&self) -> bool {
         !self.settings.nodes.is_empty()
     }

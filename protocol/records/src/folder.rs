@@ -29,7 +29,6 @@ use sha2::{Digest as _, Sha256};
 /// The largest `seen` that is kept in a job's attributes, where it needs no chunk: a folder can be deleted on a full disk.
 const INLINE_SEEN_BYTES: usize = 4 << 10;
 
-/// What is done with a folder.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum FolderWork {
     /// It gets another name.
@@ -41,7 +40,6 @@ pub enum FolderWork {
         /// What happens to files that are there.
         existing: OverwritePolicy,
     },
-    /// It is copied.
     Copy {
         /// The folder.
         from: Name,
@@ -50,7 +48,6 @@ pub enum FolderWork {
         /// What happens to files that are there.
         existing: OverwritePolicy,
     },
-    /// It is deleted.
     Delete(Name),
 }
 
@@ -148,7 +145,6 @@ fn overlap(one: &Name, other: &Name) -> bool {
 /// A job, under a random id. The node that wrote the record's head owns the job.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct JobRecord {
-    /// What is done.
     pub work: FolderWork,
     /// The node that does it.
     pub node: NodeId,

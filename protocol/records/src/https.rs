@@ -23,7 +23,6 @@ const HOUR: u64 = 60 * MINUTE;
 const DAY: u64 = 24 * HOUR;
 const WEEK: u64 = 7 * DAY;
 
-/// How long an order may take.
 pub const ORDER_WITHIN: Duration = Duration::from_secs(180);
 
 /// The first order waits so long, until all nodes accept TLS connections.
@@ -93,7 +92,6 @@ pub struct IssuedCertificate {
     /// The node that ordered it.
     #[n(5)]
     pub by: NodeId,
-    /// The URL of its order.
     #[n(6)]
     pub order_url: Option<String>,
     /// When it is renewed, if the CA's [`Window`] excludes the usual time.
@@ -131,7 +129,6 @@ impl IssuedCertificate {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct FinalizedOrder {
-    /// The URL of the order.
     #[n(0)]
     pub url: String,
     /// The private key in PEM, encrypted with the master secret.
@@ -145,16 +142,13 @@ pub struct FinalizedOrder {
 /// A node that considers an order.
 #[derive(Clone, Debug)]
 pub struct Candidate {
-    /// That node.
     pub node: NodeId,
     /// The members that it sees alive.
     pub alive: Vec<NodeId>,
 }
 
-/// Why a renewal on request was refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum RenewError {
-    /// Automatic https is off.
     #[error("automatic https is off: turn it on with `kepler https enable NAME`")]
     Disabled,
     /// The weekly limit of early renewals holds until this time.

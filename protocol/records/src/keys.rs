@@ -58,7 +58,6 @@ impl Cbor for FormerKey {}
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct KeyAlias {
-    /// The key.
     #[n(0)]
     pub key: KeyId,
     /// The chosen secret, encrypted with the master secret.
@@ -79,9 +78,6 @@ impl Record for KeyAlias {
 impl Cbor for KeyAlias {}
 
 /// Whether an author is or was a device, app key or link of the user with this id.
-///
-/// # Errors
-/// A call failed.
 pub async fn is_of_user(calls: &Calls, author: Option<&CallerId>, user: &KeyId) -> Result<bool, Stop> {
     let Some(id) = author.and_then(CallerId::key) else { return Ok(false) };
     Ok(match get::<Key>(calls, id).await? {

@@ -16,7 +16,6 @@ use minicbor::{Decode, Encode};
 /// The attribute that holds a table while it fits.
 const LOCKS: &str = "locks";
 
-/// A lock.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Lock {
     /// What a client submits to use it.

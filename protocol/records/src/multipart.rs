@@ -43,7 +43,6 @@ pub type ChosenPart = (u32, Option<Dot>);
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct UploadId(pub u128);
 
-/// A text that is no [`UploadId`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("invalid upload id: expected the 32 hex digits that POST /v1/uploads returned")]
 pub struct InvalidUploadId;
@@ -84,14 +83,10 @@ impl fmt::Display for UploadId {
     }
 }
 
-/// An upload.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct UploadRecord {
-    /// The name of the file.
     pub name: Name,
-    /// Its MIME type.
     pub content_type: Option<String>,
-    /// Its attributes.
     pub attributes: Attributes,
     /// The size of the leaves of all parts, whichever nodes receive them.
     pub chunk_size: usize,
@@ -142,23 +137,19 @@ impl Record for OpenUpload {
 
 record::marker_encoding!(OpenUpload);
 
-/// What a client asks of a completion.
 #[derive(Clone, Debug)]
 pub struct CompleteRequest {
     /// The parts of the file, in order.
     pub parts: Vec<ChosenPart>,
     /// The checksums that are stored with the file.
     pub sums: Option<Sums>,
-    /// What must hold of the file's name.
     pub precondition: Precondition,
-    /// The durability level of the write.
     pub durability: Durability,
 }
 
 /// How a completion succeeded.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct CompletedUpload {
-    /// The receipt of the file.
     pub receipt: Receipt,
     /// Whether an earlier completion wrote the file.
     pub is_repeated: bool,

@@ -37,11 +37,9 @@ pub enum Call {
     Sync,
     /// Lists live names in the local catalog. Replied to with [`Reply::Page`].
     List {
-        /// What the names begin with.
         prefix: String,
         /// Only names after this one.
         after: Option<String>,
-        /// The most names.
         limit: usize,
     },
     /// Reads the survivors of a name from a majority, tombstones included. Replied to with [`Reply::Versions`].
@@ -54,18 +52,14 @@ pub enum Call {
     Put {
         /// Its system name.
         name: Name,
-        /// Its value.
         encoded: EncodedRecord,
-        /// What must hold.
         precondition: Precondition,
     },
     /// Deletes a name. Replied to with [`Reply::Done`].
     Delete {
-        /// The name.
         name: Name,
         /// Only this version of it.
         version: Option<Dot>,
-        /// What must hold.
         precondition: Precondition,
     },
     /// Writes the content of a version under another name. Replied to with [`Reply::Done`].
@@ -74,7 +68,6 @@ pub enum Call {
         version: Box<Version>,
         /// The new name.
         to: Name,
-        /// What must hold there.
         precondition: Precondition,
         /// The copy fails as [`ErrorKind::Unknown`] if it takes longer.
         within: Duration,
@@ -85,7 +78,6 @@ pub enum Call {
         relocation: Box<Relocation>,
         /// The new name.
         to: Name,
-        /// What must hold there.
         precondition: Precondition,
     },
     /// Writes a file that consists of other files. Replied to with [`Reply::Written`].
@@ -109,7 +101,6 @@ pub enum Call {
         suffix: &'static str,
         /// Only names after this one.
         after: Option<String>,
-        /// The most names.
         limit: usize,
     },
     /// Reads the live and past versions of names from the local catalog. Replied to with [`Reply::Timelines`].
@@ -120,14 +111,7 @@ pub enum Call {
     /// [`Reply::Chain`].
     Chain(Name, Versioning, Vec<VersionId>),
     /// Writes an S3 delete marker. Replied to with [`Reply::Stored`].
-    Mark {
-        /// The name.
-        name: Name,
-        /// The attributes of the marker.
-        attributes: Attributes,
-        /// What must hold.
-        precondition: Precondition,
-    },
+    Mark { name: Name, attributes: Attributes, precondition: Precondition },
     /// Writes an S3 version of a name again, under its label. Replied to with [`Reply::Done`].
     Reinstate(Name, Box<Entry>, Precondition),
     /// Ends past versions, whatever protects them. Replied to with [`Reply::Done`].
@@ -169,21 +153,16 @@ impl Call {
 /// A file that is made of stored files, without moving their bytes.
 #[derive(Clone, Debug)]
 pub struct Composition {
-    /// Its name.
     pub name: Name,
     /// The files that it consists of: the head of a name, or one version.
     pub parts: Vec<(Name, Option<Dot>)>,
-    /// Its MIME type.
     pub content_type: Option<String>,
-    /// Its attributes.
     pub attributes: Attributes,
     /// The checksums that are stored with it.
     pub sums: Option<Sums>,
     /// The size of its leaves.
     pub chunk_size: usize,
-    /// What must hold of its name.
     pub precondition: Precondition,
-    /// The durability level of the write.
     pub durability: Durability,
     /// A version that ends in the same write.
     pub moved: Option<Moved>,
@@ -225,7 +204,6 @@ pub enum Reply {
     Scanned(Vec<(Version, record::Body)>, Option<String>),
     /// Timelines in the order of their names, and the `after` of the next page.
     Timelines(Vec<Timeline>, Option<String>),
-    /// Past versions.
     Past(Vec<PastVersion>),
     /// A part of the S3 versions of a name.
     Chain(Box<Chain>),
@@ -234,7 +212,6 @@ pub enum Reply {
 /// A live name in a [`Reply::Page`].
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ListedName {
-    /// Its head.
     pub head: Version,
     /// Whether it has further live versions.
     pub has_conflicts: bool,
@@ -288,7 +265,6 @@ impl Reply {
 
 /// The error of a [`Call`]. Procedures look only at its kind.
 pub trait CallError: From<Failure> + Display + Send + 'static {
-    /// What a procedure can do about it.
     fn kind(&self) -> ErrorKind;
 
     /// The cause's stable name in the API, for a client that explains it in its own words.
@@ -305,7 +281,6 @@ pub trait CallError: From<Failure> + Display + Send + 'static {
 /// The errors that procedures tell apart.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ErrorKind {
-    /// The precondition does not hold.
     PreconditionFailed,
     /// The version that was to be deleted or moved is gone.
     NotFound,
@@ -317,7 +292,6 @@ pub enum ErrorKind {
     Other,
 }
 
-/// The kind of a call's error, if it failed.
 pub(crate) fn error_kind<E: CallError>(result: &Result<Reply, E>) -> Option<ErrorKind> {
     result.as_ref().err().map(CallError::kind)
 }

@@ -67,9 +67,6 @@ pub(crate) async fn scan_page<R: Record>(
 
 /// Deletes a record if `version` is still its head, and returns whether it did. Of several callers with one version, at most
 /// one gets `true`.
-///
-/// # Errors
-/// A call failed.
 pub async fn delete_if_unchanged<R: Record>(calls: &Calls, key: &R::Key, version: Dot) -> Result<bool, Stop> {
     let (name, precondition) = (record::name_of::<R>(key)?, Precondition::Head(version));
     Ok(calls.conditionally(Call::Delete { name, version: None, precondition }).await?.is_some())

@@ -11,7 +11,6 @@ use crate::procedure::{Call, ErrorKind, Failure, Procedure, Stop};
 /// How often a move reads its source before it gives up on one that keeps changing.
 const ATTEMPTS: usize = 5;
 
-/// A move that a client asks for.
 #[derive(Clone, Debug)]
 pub struct Rename {
     /// The old name.
@@ -22,7 +21,6 @@ pub struct Rename {
     pub to: Name,
     /// What must hold of the new name.
     pub precondition: Precondition,
-    /// The durability level of the write.
     pub durability: Durability,
 }
 

@@ -7,9 +7,6 @@ use crate::task::Entries;
 
 /// Answers for the `held` paths. `deleted` has the paths and versions that were deleted just before the question. Returns the
 /// paths and versions whose deletion is approved. The client stores `moves` together with the entries.
-///
-/// # Errors
-/// The storage fails.
 pub fn apply_answer<E: Entries>(
     entries: &mut E,
     answer: Answer,

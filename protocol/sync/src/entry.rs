@@ -93,7 +93,6 @@ pub enum Expect {
     Anything,
 }
 
-/// What to do with a path.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     /// Find out whether history shows that [`Entry::base_version`] ended.
@@ -184,7 +183,6 @@ pub enum Outcome {
 pub enum Answer {
     /// Keep what either side has.
     Keep,
-    /// Apply the changes.
     Apply,
 }
 
@@ -194,7 +192,6 @@ impl Entry {
         Self { path, ..Self::default() }
     }
 
-    /// Whether the path is a folder's.
     pub fn is_folder(&self) -> bool {
         self.path.ends_with('/')
     }
@@ -635,12 +632,10 @@ impl Entry {
         self.sent.iter().flatten()
     }
 
-    /// What the disk holds.
     pub fn local_content(&self) -> Option<&Content> {
         self.local.as_ref().map(|local| &local.content)
     }
 
-    /// What the store holds.
     pub fn remote_content(&self) -> Option<&Content> {
         self.remote.as_ref().map(|remote| &remote.content)
     }

@@ -167,7 +167,6 @@ fn new_name(
     (2 * count >= files.len()).then_some(to)
 }
 
-/// The last part of a path.
 pub fn file_name(path: &str) -> &str {
     path.trim_end_matches('/').rsplit('/').next().unwrap_or(path)
 }

@@ -26,7 +26,6 @@ const MANY: u64 = 1_000;
 /// From this many on, deleting half of the folder needs an answer.
 const SEVERAL: u64 = 20;
 
-/// What to do next.
 #[derive(Debug, Default, PartialEq, Eq)]
 pub struct Plan {
     /// These, in the order of their phases.
@@ -38,7 +37,6 @@ pub struct Plan {
 /// Changes that are not carried out until the user has answered.
 #[derive(Debug, PartialEq, Eq)]
 pub struct Question {
-    /// Why.
     pub pause: Pause,
     /// The indexes of their entries. For deletions, the client calls [`Entry::hold`] on them, and for
     /// [`Pause::FolderGone`] it calls [`Entry::hold_as_departed`]. [`Pause::SharedFolder`] needs [`Entry::hold_for_sharing`].
@@ -76,7 +74,6 @@ pub enum Pause {
 pub struct Action {
     /// The entry's index.
     pub entry: usize,
-    /// What to do.
     pub step: Step,
     /// When.
     pub phase: Phase,

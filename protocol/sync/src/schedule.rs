@@ -25,7 +25,6 @@ const LANES: [(u64, usize); 3] = [(1 << 20, 48), (32 << 20, 12), (u64::MAX, 4)];
 /// The index of the lane for steps without a transfer.
 const OTHER_STEPS: usize = LANES.len();
 
-/// The queue of one client.
 #[derive(Default)]
 pub struct Scheduler {
     entries: Vec<Entry>,
@@ -281,7 +280,6 @@ impl Scheduler {
     }
 }
 
-/// The size of the file that a step transfers.
 pub fn transfer_size(entry: &Entry, step: Step) -> u64 {
     match (step, entry.local_content(), entry.remote_content()) {
         (Step::Upload, Some(Content::File { size, .. }), _)

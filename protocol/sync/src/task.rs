@@ -9,26 +9,20 @@ use crate::planted::Bug;
 
 /// The entries that a client stores.
 pub trait Entries {
-    /// Why the storage failed.
     type Error;
 
     /// Changes the entry of a path. A path that has none gets [`Entry::new`].
-    ///
-    /// # Errors
-    /// The storage fails.
     fn update(&mut self, path: &str, change: impl FnOnce(&mut Entry)) -> Result<(), Self::Error>;
 }
 
 /// An action with the entries as they were planned.
 #[derive(Clone, Debug)]
 pub struct Task {
-    /// What to do.
     pub step: Step,
     /// The path to do it to. For a move, this is the new name.
     pub entry: Entry,
     /// The old name of a move.
     pub from: Option<Entry>,
-    /// When it runs.
     pub phase: Phase,
     /// As [`Action::is_loss`].
     pub is_loss: bool,
@@ -100,9 +94,6 @@ impl Task {
     }
 
     /// Notes the step. This must be durable before the step is taken.
-    ///
-    /// # Errors
-    /// The storage fails.
     pub fn begin<E: Entries>(&self, entries: &mut E) -> Result<(), E::Error> {
         entries.update(&self.entry.path, |entry| entry.begin(self.step))?;
         let ending =
@@ -116,9 +107,6 @@ impl Task {
     }
 
     /// Records the step's result. What it changed on the disk must be durable before this is.
-    ///
-    /// # Errors
-    /// The storage fails.
     pub fn finish<E: Entries>(&self, entries: &mut E, outcome: Outcome) -> Result<(), E::Error> {
         entries.update(&self.entry.path, |entry| entry.conclude(&self.entry, outcome))?;
         self.heirs.iter().try_for_each(|(path, _)| entries.update(path, Entry::confirm_moved_base))?;
@@ -126,9 +114,6 @@ impl Task {
     }
 
     /// Undoes [`Task::begin`] for a step that certainly had no effect.
-    ///
-    /// # Errors
-    /// The storage fails.
     pub fn withdraw<E: Entries>(&self, entries: &mut E) -> Result<(), E::Error> {
         for planned in [&self.entry].into_iter().chain(&self.vacated) {
             entries.update(&planned.path, |entry| entry.withdraw(planned))?;

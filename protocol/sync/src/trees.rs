@@ -16,12 +16,10 @@ pub enum Content {
     },
     /// A symbolic link with this target.
     Link(Vec<u8>),
-    /// A folder.
     Folder,
 }
 
 impl Content {
-    /// Whether it is a file without bytes.
     pub const fn is_empty_file(&self) -> bool {
         matches!(self, Self::File { size: 0, .. })
     }
@@ -30,7 +28,6 @@ impl Content {
 /// A path on the disk.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Local {
-    /// What it holds.
     pub content: Content,
     /// Permission bits, on a system that has them.
     pub mode: Option<u32>,
@@ -72,7 +69,6 @@ impl Local {
 /// The head of a name in the store.
 #[derive(Clone, Debug, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Remote {
-    /// What it holds.
     pub content: Content,
     /// Permission bits, if they were stored.
     pub mode: Option<u32>,

@@ -24,7 +24,6 @@ const SHIFTS: [u64; 64] = {
 pub struct Crc64(Digest);
 
 impl Crc64 {
-    /// The CRC of these bytes.
     #[inline(never)]
     pub fn of(bytes: &[u8]) -> u64 {
         crc_fast::checksum(CrcAlgorithm::Crc64Nvme, bytes)
@@ -41,13 +40,11 @@ impl Crc64 {
         Self::concatenate(first, Self::of(bytes), bytes.len() as u64)
     }
 
-    /// Adds bytes.
     #[inline(never)]
     pub fn update(&mut self, bytes: &[u8]) {
         self.0.update(bytes);
     }
 
-    /// The CRC of all bytes that were added.
     pub fn value(&self) -> u64 {
         self.0.finalize()
     }

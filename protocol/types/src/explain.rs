@@ -24,7 +24,6 @@ pub struct PlacementTrace {
 pub struct Step {
     /// Its first token after the key.
     pub token: u64,
-    /// The node.
     pub node: NodeId,
     /// Its failure zone.
     pub zone: Option<String>,
@@ -48,7 +47,6 @@ pub enum Why {
 }
 
 impl Why {
-    /// Whether the node is an owner.
     pub const fn is_owner(self) -> bool {
         matches!(self, Self::Next | Self::ZonesUsed)
     }

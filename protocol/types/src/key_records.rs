@@ -78,7 +78,6 @@ impl Record for WelcomeIssuer {
 
 impl Cbor for WelcomeIssuer {}
 
-/// Says that a key was revoked.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Revocation;
 

@@ -24,35 +24,56 @@
 //!
 //! This crate is internal to KeplerFS: any release may change it.
 
+#[warn(missing_docs)]
 pub mod access;
+#[warn(missing_docs)]
 pub mod attributes;
 pub mod backoff;
+#[warn(missing_docs)]
 pub mod chunk;
+#[warn(missing_docs)]
 pub mod chunker;
 pub mod crc;
+#[warn(missing_docs)]
 pub mod durability;
 pub mod explain;
+#[warn(missing_docs)]
 pub mod file_meta;
+#[warn(missing_docs)]
 pub mod holes;
+#[warn(missing_docs)]
 pub mod identity;
+#[warn(missing_docs)]
 pub mod invitation;
 pub mod key_records;
+#[warn(missing_docs)]
 pub mod level;
+#[warn(missing_docs)]
 pub mod link;
+#[warn(missing_docs)]
 pub mod manifest;
+#[warn(missing_docs)]
 pub mod name;
+#[warn(missing_docs)]
 pub mod node_id;
 pub mod planted;
 pub mod preconditions;
+#[warn(missing_docs)]
 pub mod quota;
 pub mod record;
 pub mod ring;
+#[warn(missing_docs)]
 pub mod shard;
 pub mod sliced;
+#[warn(missing_docs)]
 pub mod sums;
 pub mod text;
+#[warn(missing_docs)]
 pub mod time;
+#[warn(missing_docs)]
 pub mod typed;
+#[warn(missing_docs)]
 pub mod version;
+#[warn(missing_docs)]
 pub mod view;
 pub mod wire;

@@ -2,16 +2,11 @@
 //!
 //! Each interface reads its own headers, and maps the verdict to its own statuses. Times are seconds since 1970.
 
-/// The conditions of one request.
 #[derive(Clone, Debug, Default)]
 pub struct Conditions {
-    /// `If-Match`.
     pub if_match: Option<Tags>,
-    /// `If-None-Match`.
     pub if_none_match: Option<Tags>,
-    /// `If-Modified-Since`.
     pub if_modified_since: Option<u64>,
-    /// `If-Unmodified-Since`.
     pub if_unmodified_since: Option<u64>,
 }
 
@@ -20,7 +15,6 @@ pub struct Conditions {
 pub struct Validators<'a> {
     /// Its strong ETag, without quotes.
     pub etag: &'a str,
-    /// Its `Last-Modified`.
     pub last_modified: u64,
     /// When it was written. This is later than `last_modified` if a file was replaced by one with an older date.
     pub written: u64,
@@ -28,7 +22,6 @@ pub struct Validators<'a> {
     pub unchanged_until: u64,
 }
 
-/// The result of evaluating conditions.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Verdict {
     /// All conditions hold.
@@ -73,7 +66,6 @@ impl<'a> Validators<'a> {
 pub enum Tags {
     /// `*`.
     Any,
-    /// A list of ETags.
     List(Vec<Tag>),
 }
 

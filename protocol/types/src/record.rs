@@ -110,7 +110,6 @@ macro_rules! marker_encoding {
 
 pub use marker_encoding;
 
-/// The stored form of a record.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct EncodedRecord {
     /// The content type of its version.
@@ -199,9 +198,7 @@ impl FromStr for Singleton {
 /// A record as it was read.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct StoredRecord<R: Record> {
-    /// Its key.
     pub key: R::Key,
-    /// Its value.
     pub value: R,
     /// The version that a compare-and-swap expects.
     pub version: Dot,
@@ -298,16 +295,13 @@ pub type Body = Result<Vec<u8>, String>;
 pub struct Undecodable {
     /// Its system name.
     pub name: Name,
-    /// The version that cannot be decoded.
     pub version: Dot,
-    /// What is wrong with it.
     pub reason: Box<str>,
     /// Its body could not be read. The record may be intact, and come back with the members that hold it.
     pub is_unavailable: bool,
 }
 
 impl Undecodable {
-    /// This version cannot be decoded.
     pub fn new(version: &Version, reason: String) -> Self {
         Self {
             name: version.name.clone(),
@@ -345,7 +339,6 @@ pub fn prefix_of<R: Record>() -> String {
     format!("{OWN}{}", R::PREFIX)
 }
 
-/// The CBOR encoding of a value.
 pub fn to_cbor(value: &impl Encode<()>) -> Vec<u8> {
     minicbor::to_vec(value).expect("writing to memory cannot fail")
 }

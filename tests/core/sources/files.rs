@@ -3,7 +3,6 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-/// The workspace's folder.
 pub fn workspace() -> &'static Path {
     Path::new(env!("CARGO_MANIFEST_DIR")).parent().expect("this crate is inside the workspace")
 }
@@ -16,7 +15,6 @@ pub fn crates_in(folder: &str) -> Vec<String> {
     below.chain([folder.to_owned()]).collect()
 }
 
-/// All Rust files below a folder.
 pub fn rust_files(folder: &Path) -> Vec<PathBuf> {
     let files = entries(folder)
         .into_iter()

@@ -54,7 +54,6 @@ fn of(folder: &str) -> Vec<(PathBuf, String)> {
     found
 }
 
-/// The names of the types that `text` defines.
 fn defined_types(text: &str) -> impl Iterator<Item = &str> {
     text.lines().filter(|line| !line.trim_start().starts_with("//")).filter_map(|line| {
         let mut words = line.split(|c: char| !(c.is_alphanumeric() || c == '_')).filter(|w| !w.is_empty());

@@ -113,7 +113,6 @@ impl Node {
         format!("http://{}:{}", self.host, self.ports[0])
     }
 
-    /// The address of a file.
     pub fn file_url(&self, name: &str) -> String {
         format!("{}/v1/files/{}{name}", self.url(), self.home())
     }
@@ -182,7 +181,6 @@ impl Node {
         self.environment.remove(key);
     }
 
-    /// Its process id.
     pub fn pid(&self) -> Option<u32> {
         self.child.as_ref().map(Child::id)
     }
@@ -232,7 +230,6 @@ impl Node {
         Some(status.code().unwrap_or(-1))
     }
 
-    /// What it has logged.
     pub fn log(&self) -> String {
         std::fs::read_to_string(&self.log).unwrap_or_default()
     }

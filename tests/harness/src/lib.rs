@@ -19,8 +19,6 @@
 //! | [`signed`] | requests with an S3 signature |
 //! | [`observer`] | what clients ask real nodes and are answered, for the checker of `kepler-sim` |
 
-#![allow(missing_docs, reason = "only tests use it, and many names say all")]
-
 pub mod cluster;
 pub mod command;
 pub mod disk;

@@ -26,7 +26,6 @@ const PREFIX: &str = "kepler-";
 /// What a cut stops.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub enum Traffic {
-    /// Everything.
     All,
     /// Gossip.
     Udp,
@@ -133,12 +132,10 @@ impl Network {
         Ok(host)
     }
 
-    /// How many hosts there are.
     pub const fn hosts(&self) -> usize {
         self.hosts
     }
 
-    /// The address of a host.
     pub const fn address(&self, host: usize) -> Ipv4Addr {
         self.claim.address(host as u8 + 1)
     }

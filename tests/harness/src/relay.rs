@@ -38,7 +38,6 @@ struct State {
 
 /// One that serves until it is dropped.
 pub struct Relay {
-    /// Its address.
     pub url: String,
     state: Arc<Mutex<State>>,
     task: JoinHandle<()>,
@@ -64,7 +63,6 @@ impl Relay {
         format!("{0},{0}", self.url)
     }
 
-    /// How many requests have come.
     pub fn requests(&self) -> usize {
         self.state.lock().requests
     }

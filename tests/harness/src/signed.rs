@@ -11,7 +11,6 @@ use sha2::{Digest, Sha256};
 pub struct Key {
     /// Its id: the access key.
     pub id: String,
-    /// Its secret.
     pub secret: String,
 }
 
@@ -87,7 +86,6 @@ pub struct ChunkSigner {
 }
 
 impl ChunkSigner {
-    /// The signature of the next chunk.
     pub fn sign_chunk(&mut self, data: &[u8]) -> String {
         self.sign_next("PAYLOAD", &format!("{}\n{}", hex(&Sha256::digest("")), hex(&Sha256::digest(data))))
     }

@@ -112,12 +112,10 @@ impl<E> ClockHeap<E> {
         self.now = self.now.max(time);
     }
 
-    /// How many events wait.
     pub fn len(&self) -> usize {
         self.heap.len()
     }
 
-    /// Whether nothing waits.
     pub fn is_empty(&self) -> bool {
         self.heap.is_empty()
     }

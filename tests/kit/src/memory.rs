@@ -32,7 +32,6 @@ struct Dots {
     past: BTreeSet<Dot>,
 }
 
-/// A catalog database in memory.
 #[derive(Clone, Debug, Default)]
 pub struct MemoryStorage {
     survivors: BTreeMap<Dot, Survivor>,
@@ -50,7 +49,6 @@ pub struct MemoryStorage {
 }
 
 impl MemoryStorage {
-    /// An empty database.
     pub fn new() -> Self {
         Self::default()
     }

@@ -116,7 +116,6 @@ impl Network {
         }
     }
 
-    /// The link from one node to another.
     pub fn link(&self, from: Place, to: Place) -> Link {
         let link = self.links.get(&(from, to)).copied().unwrap_or(self.usual);
         let side = |node: Place| self.sides.get(node).copied().unwrap_or(0);

@@ -79,7 +79,6 @@ impl Known {
 enum Answer {
     Acknowledged,
     Refused,
-    /// There is no such file.
     NotFound,
     Unknown,
 }

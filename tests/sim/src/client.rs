@@ -23,22 +23,18 @@ use super::network::Place;
 use super::process::{Answer, Ask};
 use crate::history::{Action, History, Line, Phase};
 
-/// What kind of question.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Kind {
     /// A plain write.
     Put,
     /// A write if the head is still the one seen last.
     PutIfHead,
-    /// A write if there is no file.
     PutIfAbsent,
     /// A plain delete.
     Delete,
     /// A delete of the head seen last and nothing else.
     DeleteVersion,
-    /// A read.
     Get,
-    /// A listing.
     List,
     /// A read, and then a write that puts what was read under the new name with this number and ends it under the old one.
     Move {
@@ -55,13 +51,11 @@ pub enum Kind {
 /// A question to come.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Planned {
-    /// When.
     pub at: Instant,
     /// Through which node, if it runs then.
     pub place: Place,
     /// Which of the names.
     pub name: usize,
-    /// What.
     pub kind: Kind,
     /// What a write's 200 promises.
     pub durability: Durability,
@@ -93,7 +87,6 @@ pub enum Records {
     Folders,
     /// The completion of multipart uploads.
     Uploads,
-    /// Locks.
     Locks,
     /// Invitations, sign-in codes and share links.
     Invitations,
@@ -178,7 +171,6 @@ struct Open {
     value: Option<ChunkId>,
 }
 
-/// All clients together.
 #[derive(Default)]
 pub struct Clients {
     /// What they saw.
@@ -371,7 +363,6 @@ impl Clients {
         self.began.get(&operation).copied().unwrap_or_default()
     }
 
-    /// Operations under way.
     pub fn under_way(&self) -> usize {
         self.open.len()
     }

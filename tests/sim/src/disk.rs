@@ -25,7 +25,6 @@ pub enum Data {
     Unreadable,
 }
 
-/// Why the disk refused.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum DiskError {
     /// EIO.

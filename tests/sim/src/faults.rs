@@ -24,12 +24,10 @@ pub enum Damage {
     Unreadable,
 }
 
-/// One thing that goes wrong.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Fault {
     /// `kill -9`; with `power`, page cache and unsynced names are lost too. Starts again after `down`.
     Kill {
-        /// Where.
         place: Place,
         /// Whether the power failed.
         power: bool,
@@ -38,7 +36,6 @@ pub enum Fault {
     },
     /// SIGSTOP, then SIGCONT.
     Freeze {
-        /// Where.
         place: Place,
         /// For how long.
         time: Duration,
@@ -69,60 +66,47 @@ pub enum Fault {
     },
     /// The wall clock is set.
     Clock {
-        /// Whose.
         place: Place,
         /// Milliseconds to add to virtual time.
         wall: i64,
     },
     /// The database is deleted; the chunks stay.
     LoseDatabase {
-        /// Where.
         place: Place,
         /// Until it starts again.
         down: Duration,
     },
     /// The database is replaced by a copy made earlier in the run.
     RestoreDatabase {
-        /// Where.
         place: Place,
         /// Until it starts again.
         down: Duration,
     },
     /// The disk is replaced by an empty one, identity key and all.
     EmptyDisk {
-        /// Where.
         place: Place,
         /// Until it starts again.
         down: Duration,
     },
     /// The disk with the chunks is replaced by an empty one; the database stays.
     EmptyChunkDisk {
-        /// Where.
         place: Place,
         /// Until it starts again.
         down: Duration,
     },
     /// The next writes and syncs of chunk files fail.
-    DiskErrors {
-        /// Where.
-        place: Place,
-        /// How many.
-        count: u32,
-    },
+    DiskErrors { place: Place, count: u32 },
     /// Whole chunk files go bad: only of chunks that have another good copy that stays.
     Rot {
-        /// Where.
         place: Place,
         /// Chooses which files.
         pick: u64,
-        /// How many.
         count: u32,
         /// In which way.
         damage: Damage,
     },
     /// The chunk disk fails as a whole, and recovers with its files intact.
     Outage {
-        /// Where.
         place: Place,
         /// In which way.
         outage: Outage,
@@ -131,21 +115,18 @@ pub enum Fault {
     },
     /// No space for chunk files.
     DiskFull {
-        /// Where.
         place: Place,
         /// For how long.
         time: Duration,
     },
     /// The next commit of the database fails, which stops the process; it starts again after `down`.
     CommitFails {
-        /// Where.
         place: Place,
         /// Until it starts again.
         down: Duration,
     },
     /// Commits take so long.
     SlowDisk {
-        /// Where.
         place: Place,
         /// A commit.
         commit: Duration,
@@ -154,16 +135,12 @@ pub enum Fault {
     },
     /// Its operator has it leave; it starts again so long after it has left.
     Leave {
-        /// Where.
         place: Place,
         /// Until it starts again.
         away: Duration,
     },
     /// Its operator calls that off.
-    Stay {
-        /// Where.
-        place: Place,
-    },
+    Stay { place: Place },
     /// An operator asks a node to have another forgotten, which it refuses where it sees that one.
     Forget {
         /// Whom.
@@ -173,7 +150,6 @@ pub enum Fault {
     },
     /// An operator changes the cap of background traffic.
     Cap {
-        /// Where.
         place: Place,
         /// Bytes a second.
         cap: u64,
@@ -186,10 +162,7 @@ pub enum Fault {
         goal: Goal,
     },
     /// A copy of the database is put aside, for a later [`Fault::RestoreDatabase`].
-    Backup {
-        /// Where.
-        place: Place,
-    },
+    Backup { place: Place },
 }
 
 impl fmt::Display for Fault {

@@ -35,7 +35,6 @@ pub enum Phase {
     Unknown,
 }
 
-/// What a client asks.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Action {
@@ -43,7 +42,6 @@ pub enum Action {
     Put,
     /// Deletes a name, or one version of it.
     Delete,
-    /// Reads a name.
     #[default]
     Get,
 }
@@ -139,9 +137,7 @@ pub struct Operation {
     pub id: u64,
     /// The node asked and the run of its process.
     pub session: (String, u64),
-    /// What was asked.
     pub action: Action,
-    /// Of which name.
     pub name: String,
     /// What a 200 promises.
     pub durability: Durability,
@@ -205,12 +201,10 @@ pub struct History {
 }
 
 impl History {
-    /// Appends a line.
     pub fn push(&mut self, line: Line) {
         self.lines.push(line);
     }
 
-    /// The lines.
     pub fn lines(&self) -> &[Line] {
         &self.lines
     }

@@ -12,9 +12,7 @@ use kepler_types::version::{Dot, Version};
 /// Something that must not be.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Violation {
-    /// The run's seed.
     pub seed: u64,
-    /// Which invariant.
     pub invariant: &'static str,
     /// When it was found, in virtual time.
     pub at: Instant,

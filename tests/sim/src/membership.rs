@@ -77,19 +77,13 @@ pub struct Host {
 /// A change that a node saw in its view.
 #[derive(Clone, Debug)]
 pub struct Observed {
-    /// When.
     pub at: Instant,
-    /// Who saw it.
     pub observer: usize,
-    /// About whom.
     pub subject: usize,
-    /// Before.
     pub previous: Option<State>,
-    /// After.
     pub state: State,
     /// Whether the subject's process was running and not paused then.
     pub alive: bool,
-    /// Whether the subject was starved.
     pub starved: bool,
 }
 
@@ -143,7 +137,6 @@ pub fn constants() -> Constants {
     }
 }
 
-/// The address of a host.
 pub fn address(host: usize) -> SocketAddr {
     let [_, b, c, d] = (host as u32).to_be_bytes();
     SocketAddr::new(Ipv4Addr::new(10, b, c, d).into(), 4000)
@@ -159,7 +152,6 @@ fn host_at(addr: SocketAddr) -> usize {
     }
 }
 
-/// The id of a host.
 pub fn node_id(host: usize) -> NodeId {
     format!("n{host:05}").parse().expect("a node id")
 }
@@ -177,7 +169,6 @@ pub fn percentile(times: &[Duration], percent: f64) -> Duration {
 }
 
 impl Net {
-    /// An empty network.
     pub fn new(seed: u64) -> Self {
         Self {
             hosts: Vec::new(),
@@ -394,7 +385,6 @@ impl Net {
             .all(|h| self.state(h, subject) == Some(state))
     }
 
-    /// Runs for a while.
     pub fn run(&mut self, time: Duration) {
         let end = self.heap.now() + time;
         self.run_to(end);

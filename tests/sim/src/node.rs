@@ -116,7 +116,6 @@ impl Node {
         &self.view
     }
 
-    /// The roster that this node holds.
     pub fn held_roster(&self) -> Option<&Roster> {
         self.replica.council().roster()
     }

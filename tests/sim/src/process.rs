@@ -37,11 +37,9 @@ pub struct Clocks {
 pub enum Ask {
     /// Stores a value under a name.
     Put {
-        /// The name.
         name: Name,
         /// The value.
         value: ChunkId,
-        /// What must hold.
         precondition: Precondition,
         /// What 200 promises.
         durability: Durability,
@@ -52,22 +50,13 @@ pub enum Ask {
     },
     /// Deletes a name or one version of it.
     Delete {
-        /// The name.
         name: Name,
         /// Only this version.
         only: Option<Dot>,
-        /// What must hold.
         precondition: Precondition,
     },
     /// Writes a delete marker.
-    Mark {
-        /// The name.
-        name: Name,
-        /// The attributes of the marker.
-        attributes: Attributes,
-        /// What must hold.
-        precondition: Precondition,
-    },
+    Mark { name: Name, attributes: Attributes, precondition: Precondition },
     /// Ends past versions, and turns history on.
     End {
         /// The name that the request is filed under; the records may be of any.
@@ -77,22 +66,16 @@ pub enum Ask {
         /// How they end.
         fate: Fate,
     },
-    /// Reads a name.
     Get {
-        /// The name.
         name: Name,
         /// Whether what is read will be written under another name.
         copied: bool,
     },
     /// Lists this name: what the node holds of it once it is up to date.
-    List {
-        /// The name.
-        name: Name,
-    },
+    List { name: Name },
 }
 
 impl Ask {
-    /// The name asked about.
     pub fn name(&self) -> &Name {
         match self {
             Self::Put { name, .. }
@@ -105,7 +88,6 @@ impl Ask {
     }
 }
 
-/// What a client is answered.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Answer {
     /// 200 or 204.
@@ -121,7 +103,6 @@ pub enum Answer {
     },
     /// What a listing shows of a name.
     Listed {
-        /// Its head.
         head: Option<Version>,
         /// The node could not make sure that it is up to date.
         local: bool,
@@ -156,25 +137,19 @@ pub enum Word {
     Replug,
 }
 
-/// What happens to a process.
 #[derive(Clone, Debug)]
 pub enum Input<P: Process> {
-    /// An operator asks.
     Operator(Word),
-    /// A datagram came.
     Datagram {
         /// The node that sent it; its address is what the process sees.
         from: Place,
-        /// Its bytes.
         bytes: Vec<u8>,
     },
-    /// A peer asks.
     Request {
         /// Who.
         from: Place,
         /// Names the request for [`Output::Response`]; never reused.
         token: u64,
-        /// What.
         request: P::Request,
     },
     /// A peer answered, or the deadline of a request has passed.
@@ -186,52 +161,38 @@ pub enum Input<P: Process> {
         /// What was answered, if anything.
         response: Option<P::Response>,
     },
-    /// A client asks.
     Client {
         /// Names the operation.
         operation: u64,
-        /// What.
         ask: Ask,
     },
     /// The instant that the process asked for has come.
     Timeout,
 }
 
-/// What a process wants done.
 #[derive(Clone, Debug)]
 pub enum Output<P: Process> {
     /// It has left the cluster and ends.
     Exit,
-    /// Send a datagram.
     Datagram {
-        /// To whom.
         to: Place,
-        /// Its bytes.
         bytes: Vec<u8>,
     },
     /// Ask a peer. Answered by exactly one [`Input::Response`], or more where messages are doubled.
     Request {
-        /// Whom.
         to: Place,
         /// Comes back with the answer; never reused by this run of the process.
         id: u64,
-        /// What.
         request: P::Request,
         /// When to give up.
         deadline: Instant,
     },
-    /// Answer a peer.
     Response {
-        /// The request's token.
         token: u64,
-        /// What.
         response: P::Response,
     },
-    /// Answer a client.
     Answer {
-        /// The operation.
         operation: u64,
-        /// What.
         answer: Box<Answer>,
     },
 }
@@ -239,7 +200,6 @@ pub enum Output<P: Process> {
 /// A chunk that a node decided to delete: it is marked gone, its file still to be unlinked.
 #[derive(Clone, Debug)]
 pub struct Deleted {
-    /// The chunk.
     pub chunk: ChunkId,
     /// The references recorded with it.
     pub dots: BTreeSet<Dot>,
@@ -254,7 +214,6 @@ pub struct Deleted {
 pub struct Seat {
     /// Its place in the cluster.
     pub place: Place,
-    /// Its id.
     pub id: NodeId,
     /// All ids, by place.
     pub ids: Vec<NodeId>,
@@ -278,11 +237,9 @@ pub trait Durable {
     fn back_up(&mut self);
     /// Replaces the database by the copy, or by nothing where there is none.
     fn restore(&mut self);
-    /// Deletes the database.
     fn lose_database(&mut self);
     /// Makes the next commit fail.
     fn fail_commit(&mut self);
-    /// Sets how long commits take.
     fn set_commit_time(&mut self, commit: Duration);
 
     /// Versions stored since this was asked last.

@@ -61,9 +61,7 @@ const UNDO: u64 = 1 << 40;
 const QUESTION: u64 = 1 << 41;
 const RESTART: u64 = 1 << 42;
 
-/// A run under way.
 pub struct Run<P: Process> {
-    /// The cluster.
     pub world: World<P>,
     plan: Plan,
     clients: Clients,

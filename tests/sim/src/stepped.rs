@@ -28,12 +28,10 @@ impl SteppedRun {
         &mut self.0.world.network
     }
 
-    /// Starts a node.
     pub fn start(&mut self, place: Place) {
         self.0.world.start(place);
     }
 
-    /// Kills a node.
     pub fn kill(&mut self, place: Place) {
         self.0.world.kill(place, true);
     }

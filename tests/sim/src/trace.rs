@@ -11,12 +11,10 @@ impl Default for Trace {
 }
 
 impl Trace {
-    /// Mixes a number in.
     pub const fn mix(&mut self, word: u64) {
         self.0 = (self.0 ^ word).wrapping_mul(0x0000_0100_0000_01b3).rotate_left(23);
     }
 
-    /// Mixes bytes in.
     pub fn mix_bytes(&mut self, bytes: &[u8]) {
         self.mix(bytes.len() as u64);
         for piece in bytes.chunks(8) {

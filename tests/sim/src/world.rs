@@ -50,7 +50,6 @@ pub enum Forgery {
 
 /// A node: its disk, and its process while it runs.
 pub struct Node<P: Process> {
-    /// Its id.
     pub id: NodeId,
     /// What a kill leaves.
     pub durable: P::Durable,
@@ -80,29 +79,22 @@ struct Return {
 pub enum Happening {
     /// A process made a step.
     Stepped(Place),
-    /// A client was answered.
     Answered {
-        /// Its operation.
         operation: u64,
         /// By whom.
         place: Place,
-        /// What.
         answer: Answer,
         /// When that was decided; what is told then waits for the disk.
         decided: Instant,
     },
     /// A client gave up: its process died, or took too long.
-    Broken {
-        /// Its operation.
-        operation: u64,
-    },
+    Broken { operation: u64 },
     /// A mark set by [`World::mark`] was reached.
     Mark(u64),
     /// A forged datagram changed what a process believes of the members.
     Tampered {
         /// Who believed it.
         place: Place,
-        /// What was done.
         forgery: Forgery,
     },
     /// A process could not make a step durable and is gone.
@@ -132,7 +124,6 @@ pub struct World<P: Process> {
     pub nodes: Vec<Node<P>>,
     /// The fingerprint of all that happened.
     pub trace: Trace,
-    /// Counters.
     pub counts: Counts,
     config: P::Config,
     seed: u64,
@@ -185,7 +176,6 @@ impl<P: Process> World<P> {
         self.heap.now()
     }
 
-    /// The wall clock of a node.
     pub fn wall(&self, place: Place) -> UnixMillis {
         let millis = (self.now().as_micros() / 1000) as i64;
         UnixMillis(self.nodes[place].wall.saturating_add(millis).max(0) as u64)
@@ -494,7 +484,6 @@ fn kind_of<P: Process>(input: &Input<P>) -> u64 {
     }
 }
 
-/// The node id of a place.
 pub fn id_of(place: Place) -> NodeId {
     format!("n{place}").parse().expect("letters and digits make a node id")
 }

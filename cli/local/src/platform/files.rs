@@ -158,33 +158,21 @@ fn unless_refused(changed: io::Result<()>) -> io::Result<bool> {
 }
 
 /// Opens a file for reading without waiting, even if a pipe has taken its place.
-///
-/// # Errors
-/// As [`File::open`].
 pub fn open_without_blocking(path: &Path) -> io::Result<File> {
     File::options().read(true).custom_flags(rustix::fs::OFlags::NONBLOCK.bits().cast_signed()).open(path)
 }
 
 /// Writes at `position` and leaves the file's offset alone.
-///
-/// # Errors
-/// The write fails.
 pub fn write_at(file: &File, bytes: &[u8], position: u64) -> io::Result<()> {
     file.write_all_at(bytes, position)
 }
 
 /// Creates a folder, and its missing parents, that only this user can enter.
-///
-/// # Errors
-/// As [`std::fs::create_dir_all`].
 pub fn create_private_folder(path: &Path) -> io::Result<()> {
     DirBuilder::new().recursive(true).mode(0o700).create(path)
 }
 
 /// Like [`File::create`], but only this user can read a new file.
-///
-/// # Errors
-/// As [`File::create`].
 pub fn create_private(path: &Path) -> io::Result<File> {
     File::options().write(true).create(true).truncate(true).mode(0o600).open(path)
 }

@@ -57,9 +57,6 @@ pub const fn file_system(_: &Path) -> io::Result<bool> {
 }
 
 /// Has the drive of `folder` write what earlier flushes left in its cache.
-///
-/// # Errors
-/// The disk fails.
 #[cfg(target_os = "macos")]
 pub fn drive_cache(folder: &Path) -> io::Result<()> {
     unless_unsupported(rustix::fs::fcntl_fullfsync(File::open(folder)?))

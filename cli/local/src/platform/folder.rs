@@ -54,9 +54,6 @@ impl Folder {
 
     /// Makes the folder writable for its owner, and returns the previous mode if it changed. If this user may not change it,
     /// the following write reports the error.
-    ///
-    /// # Errors
-    /// The file system reports an error.
     pub fn unlock(&self) -> io::Result<Option<u32>> {
         let mode = rustix::fs::fstat(&self.0)?.st_mode & 0o7777;
         let is_locked = mode & 0o300 != 0o300;
@@ -178,9 +175,6 @@ impl Folder {
     }
 
     /// Syncs the whole file system that holds the folder.
-    ///
-    /// # Errors
-    /// The file system reports an error.
     pub fn sync_disk(&self) -> io::Result<()> {
         #[cfg(target_os = "linux")]
         rustix::fs::syncfs(&self.0)?;

@@ -7,7 +7,6 @@ use std::path::PathBuf;
 pub struct Mount {
     /// As [`super::files::device`] gives it for the files on the mount.
     pub device: u64,
-    /// The mount point.
     pub point: PathBuf,
     /// The folder of the store that is mounted.
     pub folder: PathBuf,

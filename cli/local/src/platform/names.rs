@@ -37,9 +37,6 @@ pub fn local(segment: &[u8]) -> io::Result<OsString> {
 }
 
 /// The place of a stored `path` below `root`. The path may be empty, or end in a slash.
-///
-/// # Errors
-/// As [`local`].
 pub fn below(root: &Path, path: &[u8]) -> io::Result<PathBuf> {
     let mut place = root.to_owned();
     for segment in path.split_inclusive(|byte| *byte == b'/') {

@@ -23,7 +23,6 @@ impl Interrupts {
         ]))
     }
 
-    /// Waits for the next one.
     pub async fn next(&mut self) {
         let [interrupt, terminate, hangup] = &mut self.0;
         tokio::select! {
@@ -40,9 +39,6 @@ pub fn replace_with(command: &mut Command) -> io::Error {
 }
 
 /// Starts a child that Ctrl-C at the terminal does not reach.
-///
-/// # Errors
-/// As [`Command::spawn`].
 pub fn spawn_in_own_group(command: &mut Command) -> io::Result<Child> {
     command.process_group(0).spawn()
 }

@@ -11,7 +11,6 @@ use rustix::process::{Pid, Signal, kill_process};
 pub struct User {
     /// The login name.
     pub name: String,
-    /// The home folder.
     pub home: PathBuf,
     uid: u32,
     gid: u32,
@@ -52,7 +51,6 @@ impl User {
     }
 }
 
-/// Whether this program runs as root.
 pub fn is_root() -> bool {
     rustix::process::geteuid().is_root()
 }

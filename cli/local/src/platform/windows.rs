@@ -1,7 +1,5 @@
 //! The Windows forms of the modules that are written for Unix. Their functions are documented there.
 
-#![allow(missing_docs)]
-
 pub mod files;
 pub mod flush;
 pub mod folder;

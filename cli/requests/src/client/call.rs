@@ -59,9 +59,6 @@ impl Client {
     }
 
     /// The headers that a `GET` operation would answer with. The error has a status, but no explanation.
-    ///
-    /// # Errors
-    /// As [`Call::response`].
     pub async fn head<E: Endpoint<Body = Nothing>>(&self, operation: E) -> Result<HeaderMap> {
         debug_assert_eq!(E::OPERATION.method, endpoint::Method::Get);
         let call: Call<'_, Nothing> = Call::new(self, &self.http, Method::HEAD, &operation);
@@ -80,7 +77,6 @@ impl<'a, R> Call<'a, R> {
         Self { request: change(self.request), ..self }
     }
 
-    /// Adds a request header.
     pub fn header(self, name: &str, value: impl ToString) -> Self {
         self.map(|request| request.header(name, value.to_string()))
     }
@@ -121,10 +117,6 @@ impl<'a, R> Call<'a, R> {
 }
 
 impl Call<'_, Nothing> {
-    /// Sends the request.
-    ///
-    /// # Errors
-    /// As [`Call::response`].
     pub async fn send(self) -> Result<()> {
         self.response().await.map(drop)
     }

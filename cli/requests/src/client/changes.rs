@@ -16,7 +16,6 @@ const WAIT: Duration = Duration::from_secs(35);
 
 /// A page, and what the node says about the names that it covers.
 pub struct ScopedPage<T> {
-    /// The page.
     pub page: T,
     /// Whether a majority confirms that no name is missing.
     pub has_majority: bool,
@@ -75,9 +74,6 @@ impl Client {
     }
 
     /// A page of the present files with `prefix`.
-    ///
-    /// # Errors
-    /// The request fails.
     pub async fn scoped_listing(&self, prefix: &str, after: Option<String>) -> Result<ScopedPage<Listing>> {
         let list = ListFiles { prefix: Some(prefix.to_owned()), after, ..ListFiles::default() };
         let (headers, listing) = self.call(list).send_for_headers().await?;

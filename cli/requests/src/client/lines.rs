@@ -21,25 +21,16 @@ pub struct LineReader<'a, T> {
 
 impl<'a, T: DeserializeOwned> Call<'a, Lines<T>> {
     /// Sends the request. An error before this returns is a refusal or a lost response; a later one is an interruption.
-    ///
-    /// # Errors
-    /// As [`Call::response`].
     pub async fn open(self) -> Result<LineReader<'a, T>> {
         self.open_with(parse_line).await
     }
 
     /// As `open`, for a caller that passes on the lines and fields that a newer node adds.
-    ///
-    /// # Errors
-    /// As [`Call::response`].
     pub async fn open_untyped(self) -> Result<LineReader<'a, Value>> {
         self.open_with(parse_line).await
     }
 
     /// Sends the request, and passes each line of the response to `each` as it arrives.
-    ///
-    /// # Errors
-    /// As [`Call::response`] and [`LineReader::for_each`].
     pub async fn for_each(self, each: impl FnMut(T) -> Result<()>) -> Result<()> {
         self.open().await?.for_each(each).await
     }
@@ -47,9 +38,6 @@ impl<'a, T: DeserializeOwned> Call<'a, Lines<T>> {
 
 impl<'a> Call<'a, Events> {
     /// Subscribes to the events. They stay untyped, because a newer node has more kinds.
-    ///
-    /// # Errors
-    /// As [`Call::response`].
     pub async fn subscribe(self) -> Result<LineReader<'a, Value>> {
         // The other lines are names and heartbeats, which only browsers need.
         self.open_with(|line| Ok(line.strip_prefix("data:").and_then(|json| read_json(json.as_bytes()).ok())))

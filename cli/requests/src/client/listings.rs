@@ -25,9 +25,6 @@ pub trait Page {
 impl Client {
     /// The first `limit` names that begin with `prefix` and come after `after`, and whether a majority confirms that none is
     /// missing.
-    ///
-    /// # Errors
-    /// The request fails.
     pub async fn page(
         &self,
         prefix: &str,
@@ -65,9 +62,6 @@ impl Client {
     }
 
     /// All files whose names begin with `prefix`, in byte order. Only one page is in memory at a time.
-    ///
-    /// # Errors
-    /// As [`paged`].
     pub fn files<'a>(&'a self, prefix: &'a str) -> impl Stream<Item = Result<FileEntry>> + 'a {
         files(self.pages(prefix, None, false))
     }

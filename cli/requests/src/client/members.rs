@@ -12,9 +12,6 @@ use crate::login::{Login, PinnedCluster};
 
 impl Client {
     /// A client of another node of the same cluster.
-    ///
-    /// # Errors
-    /// As [`Client::new`].
     pub fn at(&self, addr: &str, http_port: u16) -> Result<Self> {
         let scheme = self.nodes.scheme();
         Self::new(&Login {
@@ -25,9 +22,6 @@ impl Client {
     }
 
     /// The same client with only the addresses that the user gave, for a command that acts on the node that receives it.
-    ///
-    /// # Errors
-    /// As [`Client::new`].
     pub fn without_members(&self) -> Result<Self> {
         if self.roaming.is_none() {
             return Ok(self.clone());

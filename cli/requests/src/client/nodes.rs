@@ -94,7 +94,6 @@ impl Nodes {
         })
     }
 
-    /// The number of addresses.
     pub fn count(&self) -> usize {
         self.table.lock().urls.len()
     }
@@ -121,7 +120,6 @@ impl Nodes {
         table.urls[&table.or_fallback(node)].clone()
     }
 
-    /// All addresses.
     pub fn addresses(&self) -> Vec<String> {
         self.table.lock().urls.values().cloned().collect()
     }

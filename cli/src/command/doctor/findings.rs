@@ -3,7 +3,6 @@
 use kepler_protocol::node_id::NodeId;
 use serde::Serialize;
 
-/// How serious a finding is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Severity {
@@ -14,7 +13,6 @@ pub enum Severity {
     Problem,
 }
 
-/// The result of one check.
 #[derive(Serialize)]
 pub struct Check {
     pub name: &'static str,

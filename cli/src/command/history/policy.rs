@@ -17,7 +17,6 @@ use super::folder_parameter;
 use crate::args::History;
 use crate::command::folders::is_there;
 
-/// What the command prints.
 #[derive(Serialize)]
 struct PolicyReport {
     #[serde(flatten)]
@@ -87,9 +86,6 @@ async fn confirm_if_shorter(client: &Client, folder: &str, keep: Option<Duration
 }
 
 /// The history in a folder, and then in its subfolders down to `depth`.
-///
-/// # Errors
-/// A request fails.
 pub async fn usage(client: &Client, folder: &str, depth: usize) -> Result<Vec<FolderUsage>> {
     let usage = GetHistoryUsage { folder: Some(folder_parameter(folder)?), depth: Some(depth) };
     Ok(client.call(usage).send().await?.folders)

@@ -13,9 +13,6 @@ use kepler_terminal::output::{Output, literal, size, table};
 use super::authors::Authors;
 
 /// Lists the deleted files in a folder, or the deleted file of that name.
-///
-/// # Errors
-/// The node fails.
 pub async fn ls(client: &Client, output: &Output, folder: &str, recursive: bool, long: bool) -> Result<()> {
     let prefix = in_folder(folder);
     let print = async |page: &Trash| {

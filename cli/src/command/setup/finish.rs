@@ -26,7 +26,6 @@ const STALL: Duration = Duration::from_secs(60);
 
 const POLL_EVERY: Duration = Duration::from_millis(200);
 
-/// What the command did.
 #[derive(Clone, Copy, PartialEq, Eq, Serialize)]
 #[serde(rename_all = "lowercase")]
 pub enum Outcome {

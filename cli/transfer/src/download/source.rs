@@ -57,7 +57,6 @@ pub enum Route {
 pub struct Source<'a> {
     /// The cluster.
     pub client: &'a Client,
-    /// The file.
     pub file: &'a Remote,
     /// Decided by the answer to the first request, which is for the root.
     route: Arc<OnceLock<Route>>,

@@ -98,7 +98,6 @@ struct State {
     broken: Option<io::Error>,
 }
 
-/// What is known of an upload under way.
 pub struct UploadProgress {
     state: Arc<Mutex<State>>,
     bar: ProgressBar,

@@ -60,9 +60,6 @@ pub async fn store(request: Request<'_>, length: Option<u64>) -> Result<Receipt>
 }
 
 /// The next part of a pipe; less at its end.
-///
-/// # Errors
-/// Whatever reading it brings.
 pub async fn read_part(pipe: &mut (impl tokio::io::AsyncRead + Unpin)) -> io::Result<Bytes> {
     let mut bytes = Vec::new();
     pipe.take(PART).read_to_end(&mut bytes).await?;

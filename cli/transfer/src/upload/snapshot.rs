@@ -41,9 +41,6 @@ pub struct Snapshot {
 
 impl Snapshot {
     /// Records the state of `path`; `None` for a pipe or device.
-    ///
-    /// # Errors
-    /// The file cannot be read.
     pub async fn take(path: &Path) -> io::Result<Option<Self>> {
         let path = path.to_owned();
         let take = move || {

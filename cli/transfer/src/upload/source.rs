@@ -27,9 +27,6 @@ impl Source {
     pub const NOTHING: Self = Self::Bytes(Bytes::new());
 
     /// Begins to read standard input, and reads all of it if it is short.
-    ///
-    /// # Errors
-    /// It cannot be read.
     pub async fn piped() -> Result<Self> {
         let first = parts::read_part(&mut tokio::io::stdin()).await;
         let first = first.context("read standard input: nothing was stored")?;

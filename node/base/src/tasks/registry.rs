@@ -66,7 +66,6 @@ impl Reporter {
         }
     }
 
-    /// An attempt has succeeded.
     pub fn succeeded(&self) {
         let was_failing = self.attempts.lock().succeed(self.now());
         if was_failing {

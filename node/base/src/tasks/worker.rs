@@ -45,7 +45,6 @@ pub enum Step {
     Skipped,
 }
 
-/// Describes a background task.
 #[derive(Clone, Copy, Debug)]
 pub struct Spec {
     pub(super) name: &'static str,

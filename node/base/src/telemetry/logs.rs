@@ -20,7 +20,6 @@ const MAX_LINES: usize = 4_096;
 /// How long the end of the process waits for them.
 const FLUSH_WITHIN: Duration = Duration::from_secs(1);
 
-/// How log lines look.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum LogFormat {
     /// For people; coloured on a terminal.

@@ -19,7 +19,6 @@ impl PropertyName {
     }
 }
 
-/// The three kinds of `PROPFIND`.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub(super) enum SelectionKind {
     /// `prop`: only the named properties.
@@ -70,7 +69,6 @@ impl Selection {
             || self.names("quota-available-bytes")
     }
 
-    /// Whether the answer needs the locks.
     pub fn asks_for_locks(&self) -> bool {
         self.kind == SelectionKind::All || self.names("lockdiscovery")
     }

@@ -62,7 +62,6 @@ impl Target {
     }
 }
 
-/// The behaviour.
 pub(super) struct Members {
     node: NodeId,
     server: Arc<Server>,

@@ -64,7 +64,6 @@ const LINGER: Duration = Duration::from_millis(100);
 /// How long it waits for its connections to close.
 const GOODBYE: Duration = Duration::from_secs(1);
 
-/// What a swarm is started with.
 #[derive(Clone)]
 pub struct Config {
     /// This node.
@@ -75,7 +74,6 @@ pub struct Config {
     pub cluster_keys: Vec<[u8; 32]>,
     /// Where to accept connections; port 0 picks a free one.
     pub listen: SocketAddr,
-    /// Bounds and deadlines.
     pub limits: Limits,
     /// Where new machines' requests to join go; without it none is accepted.
     pub joins: Option<mpsc::Sender<JoinCall>>,
@@ -83,17 +81,11 @@ pub struct Config {
     pub use_relay: UseRelay,
 }
 
-/// Why a swarm did not start.
 #[derive(Debug, thiserror::Error)]
 pub enum StartError {
     /// The address cannot be listened on: taken, or not this machine's.
     #[error("listen for other nodes on {addr}")]
-    Listen {
-        /// The address.
-        addr: SocketAddr,
-        /// What the system said.
-        source: io::Error,
-    },
+    Listen { addr: SocketAddr, source: io::Error },
     /// The identity or its certificate cannot be used.
     #[error("prepare TLS: {0}")]
     Tls(String),
@@ -115,9 +107,6 @@ struct Behaviour {
 ///
 /// Returns the way into it, the calls of peers, and the address it listens on. The swarm ends by
 /// [`Handle::shutdown`] or when the last handle is dropped.
-///
-/// # Errors
-/// See [`StartError`].
 ///
 /// # Panics
 /// Outside a tokio runtime.

@@ -239,9 +239,6 @@ impl Handle {
 
     /// Adds references to a chunk if a member has it, which hashes its copy again, and says whether it
     /// does. No byte of the chunk is sent.
-    ///
-    /// # Errors
-    /// See [`PeerError`].
     pub async fn adopt(&self, at: NodeId, id: ChunkId, dots: &[Dot]) -> Result<bool, PeerError> {
         let limits = &self.inner.limits;
         for page in pages(dots) {
@@ -255,18 +252,12 @@ impl Handle {
 
     /// Gets a chunk from a member; what is returned has been verified. With a pace it is background traffic, for which
     /// no client waits.
-    ///
-    /// # Errors
-    /// See [`PeerError`].
     pub async fn fetch(&self, from: NodeId, id: ChunkId, pace: Option<Pace>) -> Result<Chunk, PeerError> {
         let hop = &self.hop(from);
         self.transfer(from, pace.is_some(), |stream| transfer::fetch(stream, id, pace, hop)).await
     }
 
     /// Gets a shard for a client from a member, verified, in pieces that can go to the client as they are.
-    ///
-    /// # Errors
-    /// See [`PeerError`].
     pub async fn fetch_shard(&self, from: NodeId, id: ChunkId) -> Result<SlicedChunk, PeerError> {
         let hop = &self.hop(from);
         let pool = &self.inner.buffers;
@@ -274,9 +265,6 @@ impl Handle {
     }
 
     /// Gets a part of a chunk in pieces from a member, which checks it by the sums of its blocks.
-    ///
-    /// # Errors
-    /// See [`PeerError`].
     pub async fn fetch_part(&self, from: NodeId, id: ChunkId, part: Part) -> Result<Vec<Bytes>, PeerError> {
         let hop = &self.hop(from);
         let pool = &self.inner.buffers;
@@ -300,9 +288,6 @@ impl Handle {
     }
 
     /// Asks a member which of these chunks it has; the answers are in the order asked.
-    ///
-    /// # Errors
-    /// See [`PeerError`].
     pub async fn held(&self, at: NodeId, ids: Vec<ChunkId>) -> Result<Vec<bool>, PeerError> {
         let limits = &self.inner.limits;
         let mut present = Vec::with_capacity(ids.len());
@@ -315,9 +300,6 @@ impl Handle {
 
     /// Adds a reference to each of these chunks that a member has and hashed lately; which those are, in the order asked.
     /// `level` is the member's format level.
-    ///
-    /// # Errors
-    /// See [`PeerError`].
     pub async fn refer(
         &self,
         at: NodeId,
@@ -340,9 +322,6 @@ impl Handle {
 
     /// The same for at most [`MAX_REFERENCES`](super::MAX_REFERENCES) references of several writes. The member must have the
     /// level [`REFERENCE_PAGES`](kepler_types::level::REFERENCE_PAGES).
-    ///
-    /// # Errors
-    /// See [`PeerError`].
     pub async fn refer_page(&self, at: NodeId, page: &[(ChunkId, Dot)]) -> Result<Vec<bool>, PeerError> {
         self.refer_by_line(at, page.len(), Question::refer_page(page)).await
     }
@@ -361,9 +340,6 @@ impl Handle {
 
     /// Asks a member which shards it holds of each of these chunks; `None` stands for a whole copy. The member must have the
     /// level [`CODING`](kepler_types::level::CODING).
-    ///
-    /// # Errors
-    /// See [`PeerError`].
     pub async fn pieces(&self, at: NodeId, ids: Vec<ChunkId>) -> Result<Vec<Vec<Option<Shard>>>, PeerError> {
         let mut pieces = Vec::with_capacity(ids.len());
         for page in ids.chunks(shards::MAX_IDS) {
@@ -375,9 +351,6 @@ impl Handle {
 
     /// Adds a reference to each shard of `scheme` that a member holds of these chunks and has verified lately. Returns those
     /// shards, in the order asked.
-    ///
-    /// # Errors
-    /// See [`PeerError`].
     pub async fn refer_shards(
         &self,
         at: NodeId,
@@ -426,7 +399,6 @@ impl Handle {
         &self.inner.counters.paths
     }
 
-    /// What the swarm has done and does.
     pub fn stats(&self) -> Stats {
         self.inner.counters.read()
     }
@@ -599,7 +571,6 @@ impl Handle {
     }
 }
 
-/// Waits for a turn.
 async fn turn(turns: Arc<Semaphore>) -> OwnedSemaphorePermit {
     turns.acquire_owned().await.expect("turns are never closed")
 }

@@ -291,16 +291,13 @@ impl Drop for PooledBuffer {
     }
 }
 
-/// What a swarm has done and does.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Stats {
     /// Bytes read from sockets, encryption and framing included.
     pub bytes_in: u64,
     /// Bytes written to sockets, encryption and framing included.
     pub bytes_out: u64,
-    /// Bytes of chunks received.
     pub chunk_bytes_in: u64,
-    /// Bytes of chunks sent.
     pub chunk_bytes_out: u64,
     /// Connections now.
     pub connections: u32,

@@ -33,7 +33,6 @@ const MAX_DEPTH: u64 = 12;
 /// A download may ask ahead for what its links deliver in this time, so that one busy holder leaves no other idle.
 const HOLDER_DELAY: Duration = Duration::from_millis(250);
 
-/// The links of a node.
 pub struct Links {
     peers: Mutex<BTreeMap<NodeId, Link>>,
     forwarding: Mutex<ForwardingState>,
@@ -70,7 +69,6 @@ impl Links {
         self.shared.now()
     }
 
-    /// The link to a peer.
     pub fn to(&self, peer: NodeId) -> Link {
         let new = || {
             let (state, queues, freed) = Default::default();

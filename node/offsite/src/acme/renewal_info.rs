@@ -23,13 +23,10 @@ pub struct RenewalInfo {
     pub window: Window,
     /// The URL of a page that says why.
     pub explanation: Option<String>,
-    /// When to ask again.
     pub retry_at: Option<UnixMillis>,
 }
 
-/// Why the CA gave no advice.
 pub struct NoRenewalInfo {
-    /// What happened.
     pub error: anyhow::Error,
     /// Whether a retry may soon succeed.
     pub is_temporary: bool,

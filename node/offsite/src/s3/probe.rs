@@ -19,16 +19,12 @@ pub enum BucketContents {
     NoBucket,
     /// No repository is at the prefix.
     Empty,
-    /// A repository is there.
     Repository,
 }
 
 /// Reads, lists, writes and deletes as a backup does. It creates no bucket.
 ///
 /// `while_stored` gets the test object's name, `BUCKET/KEY`, before that is deleted.
-///
-/// # Errors
-/// A request or `while_stored` fails.
 pub async fn try_bucket<F: Future<Output = Result<()>>>(
     target: &Target,
     credentials: S3Credentials,

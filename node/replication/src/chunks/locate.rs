@@ -67,9 +67,6 @@ pub(super) struct Lookup {
 impl Chunks {
     /// The reachable members that hold a copy or shard of each of `ids`, this node included, in the order of `ids`. A member
     /// that does not answer `within` this time is taken to hold none.
-    ///
-    /// # Errors
-    /// This node's database failed.
     pub async fn holders(&self, ids: &[ChunkId], within: Duration) -> Result<Vec<Vec<NodeId>>, ReadError> {
         let nodes = |pieces: Vec<Holder>| {
             let mut nodes: Vec<NodeId> = pieces.into_iter().map(|(node, _)| node).collect();
@@ -80,9 +77,6 @@ impl Chunks {
     }
 
     /// Like [`Chunks::holders`], with the piece that each holds: a shard, or `None` for a whole copy. They are sorted.
-    ///
-    /// # Errors
-    /// This node's database failed.
     pub fn pieces<'a>(
         &'a self,
         ids: &'a [ChunkId],

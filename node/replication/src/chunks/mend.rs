@@ -23,7 +23,6 @@ use super::Chunks;
 /// is held only during the milliseconds of coding.
 pub(super) const CHUNKS_IN_MEMORY: u64 = 2;
 
-/// The result of [`Chunks::mend`].
 #[derive(Debug)]
 pub struct MendOutcome {
     /// One for each target.

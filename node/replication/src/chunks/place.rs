@@ -38,7 +38,6 @@ const STRAGGLER_STALL: Duration = Duration::from_secs(10);
 /// How a request ended.
 type FinishedRequest = (NodeId, Request, Result<Answer, PlaceError>);
 
-/// One write in progress.
 struct ActiveWrite<'a> {
     chunks: &'a Chunks,
     id: ChunkId,

@@ -28,7 +28,6 @@ use super::fetch::Reply;
 use super::locate::Lookup;
 use super::{Chunks, LeafBytes, RetrievedLeaf, Unavailable};
 
-/// How a chunk is read.
 #[derive(Default)]
 struct Options<'a> {
     /// The size of the chunk, if it is known.
@@ -47,7 +46,6 @@ enum Event {
     Found(Lookup),
 }
 
-/// One read in progress.
 struct ActiveRead<'a> {
     chunks: &'a Chunks,
     id: ChunkId,

@@ -23,7 +23,6 @@ pub struct ReportedFold {
     pub node: NodeId,
     /// Which shard it is.
     pub shard: Shard,
-    /// Its fold.
     pub fold: ShardFold,
 }
 

@@ -18,7 +18,6 @@ use crate::{Handles, RosterStatus, ask};
 /// The timeout for asking a member about its hold.
 const ANSWER_WITHIN: Duration = Duration::from_secs(10);
 
-/// Members asked at once.
 const ASKED_AT_ONCE: usize = 16;
 
 /// Opens a hold if files may have been lost. Nothing may be collected under this status before it has succeeded.

@@ -60,7 +60,6 @@ impl Worker {
         self.handles.roster_status.borrow().roster().is_none_or(|roster| rules::breaker(roster, &view))
     }
 
-    /// Whether the catalog is ready.
     pub(super) fn ready(&self) -> bool {
         self.handles.roster_status.borrow().standing().is_ok()
     }
@@ -139,7 +138,6 @@ impl Worker {
         });
     }
 
-    /// Begins an action.
     pub(super) fn carry_out(&self, action: Action) {
         let worker = self.clone();
         match action {

@@ -17,7 +17,6 @@ const REMAINING_DAYS: &str = "s3:object-lock-remaining-retention-days";
 pub struct Policy {
     /// What everyone may read.
     pub grants: Vec<Grant>,
-    /// The longest retention.
     pub max_retention_days: Option<u32>,
 }
 

@@ -90,7 +90,6 @@ pub async fn verify(doorkeeper: &Doorkeeper, head: &Parts, target: &Target) -> S
     Err(s3_error!(SignatureDoesNotMatch, "The signature does not match the request and the secret key."))
 }
 
-/// The signature of a text.
 pub fn sign(secret: &str, text: &[u8]) -> String {
     let key = hmac::Key::new(hmac::HMAC_SHA1_FOR_LEGACY_USE_ONLY, secret.as_bytes());
     base64(hmac::sign(&key, text).as_ref())

@@ -42,7 +42,6 @@ const ENTRY_BYTES: usize = 256;
 /// Names read from the database at a time.
 const PAGE: usize = 1_000;
 
-/// Why an archive was refused.
 #[derive(Debug, thiserror::Error)]
 pub enum ArchiveError {
     /// It exceeds the limits.
@@ -56,7 +55,6 @@ pub enum ArchiveError {
     Read(#[from] ReadError),
 }
 
-/// Plans archives.
 pub struct Archives {
     tasks: Tasks,
     names: Arc<Names>,

@@ -8,7 +8,6 @@ use kepler_types::name::Name;
 pub enum Scope {
     /// All names with this prefix.
     Prefix(String),
-    /// One name.
     File(Name),
 }
 

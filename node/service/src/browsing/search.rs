@@ -19,7 +19,6 @@ use crate::{Page, ReadError};
 /// Batches of names that are searched at once. Further searches take turns, so other queries still get a connection.
 const BATCHES_AT_ONCE: usize = 2;
 
-/// What to search for, and where.
 #[derive(Debug)]
 pub struct SearchQuery {
     /// The words.
@@ -28,11 +27,9 @@ pub struct SearchQuery {
     pub folder: String,
     /// Only files and folders after this one.
     pub after: Option<String>,
-    /// The most results.
     pub limit: usize,
 }
 
-/// Searches names.
 pub struct Search {
     store: Store,
     names: Arc<Names>,

@@ -13,7 +13,6 @@ use crate::storage::{Names, Storage};
 /// The names that are read at a time. A page ends once it has as many sums.
 const BATCH: usize = 1_000;
 
-/// Sums sizes.
 pub struct Sizes {
     store: Store,
     names: Arc<Names>,

@@ -52,7 +52,6 @@ const NICE: i32 = 15;
 /// The same for a thumbnail that no client has asked for yet: the lowest priority.
 const IDLE_NICE: i32 = 19;
 
-/// Why a thumbnail was not returned.
 #[derive(Debug, thiserror::Error)]
 pub enum ThumbnailError {
     /// There is none.
@@ -61,7 +60,6 @@ pub enum ThumbnailError {
     /// The queue is full.
     #[error("{MAX_WAITING} thumbnails are already waiting on this node")]
     Busy,
-    /// The file could not be read.
     #[error(transparent)]
     Read(#[from] ReadError),
 }

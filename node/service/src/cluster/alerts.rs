@@ -24,7 +24,6 @@ const MAX_ALERTS: usize = 16;
 
 const DEFAULT_AFTER_SECS: u64 = 600;
 
-/// The cluster's alerts.
 pub struct Alerts {
     handles: Handles,
     names: Arc<Names>,

@@ -60,7 +60,6 @@ impl ServedCertificate {
     }
 }
 
-/// Automatic https.
 pub struct Https {
     /// What the gateway serves.
     pub served: ServedCertificate,

@@ -41,7 +41,6 @@ const REDEEMING: usize = 4;
 /// The name of the machine in the forecast of an invitation.
 const NEWCOMER: &str = "the-new-machine";
 
-/// Why an invitation was not made.
 #[derive(Debug, thiserror::Error)]
 pub enum InviteError {
     /// There is nothing to hand over.
@@ -64,7 +63,6 @@ struct Secrets {
     api_tokens: ApiTokens,
 }
 
-/// The cluster's invitations.
 pub struct Invitations {
     me: NodeId,
     cluster: Arc<Cluster>,

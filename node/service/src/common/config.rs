@@ -6,10 +6,8 @@ use std::time::Duration;
 
 use kepler_base::tasks::Patience;
 
-/// The settings that the services need.
 #[derive(Clone, Debug)]
 pub struct Config {
-    /// The folder of cached thumbnails.
     pub thumbnail_cache: PathBuf,
     /// `THUMBNAIL_CACHE_MB`, in bytes.
     pub thumbnail_cache_bytes: u64,

@@ -37,13 +37,11 @@ pub enum MissingResource {
     /// A chunk that was asked for by its CID.
     #[error("there is no chunk {0}")]
     Chunk(ChunkId),
-    /// A multipart upload.
     #[error("there is no upload {0}: it may have been completed or aborted, or have expired")]
     Upload(String),
     /// An access key or a share link.
     #[error("there is no key or link {0}")]
     Key(KeyId),
-    /// A snapshot.
     #[error("there is no snapshot {}", .0.describe())]
     Snapshot(SnapshotId),
     /// What the caller's share link was made for.
@@ -74,7 +72,6 @@ pub enum BodyError {
     /// Nothing came for longer than the idle deadline.
     #[error("the upload sent nothing for {0:?}")]
     Idle(Duration),
-    /// The body arrived too slowly.
     #[error("the upload sent only {received} bytes in {waited:?}")]
     Slow {
         /// Bytes received.
@@ -93,7 +90,6 @@ pub enum BodyError {
     TooLarge(u64),
 }
 
-/// Why a write was not done.
 #[derive(Debug, thiserror::Error)]
 pub enum WriteError {
     /// This node is not admitted or not ready.
@@ -101,18 +97,11 @@ pub enum WriteError {
     NotReady(String),
     /// Too few replicas answered; nothing was published.
     #[error("{answered} of the {needed} needed replicas answered; nothing was changed")]
-    NoQuorum {
-        /// How many answered.
-        answered: usize,
-        /// How many were needed.
-        needed: usize,
-    },
+    NoQuorum { answered: usize, needed: usize },
     /// Too few replicas answered because the links to members that are alive stalled; nothing was published.
     #[error("{links}; nothing was changed")]
     Stalled {
-        /// How many answered.
         answered: usize,
-        /// How many were needed.
         needed: usize,
         /// Which links stalled and how fast they were.
         links: String,
@@ -122,9 +111,7 @@ pub enum WriteError {
     Unknown {
         /// The version that may surface.
         version: Dot,
-        /// How many answered.
         answered: usize,
-        /// How many were needed.
         needed: usize,
     },
     /// A move in two steps wrote the new name, and then failed to delete the old one.
@@ -148,7 +135,6 @@ pub enum WriteError {
     /// A write was abandoned after this time; it may still be published.
     #[error("the write did not finish within {0:?}")]
     TimedOut(Duration),
-    /// The precondition does not hold.
     #[error("the file does not match the request's precondition")]
     PreconditionFailed {
         /// The head now, if there is one.
@@ -170,7 +156,6 @@ pub enum WriteError {
     MergesShared {
         /// The shared folder.
         from: Name,
-        /// The destination.
         to: Name,
     },
     /// What is to be changed does not exist.
@@ -185,7 +170,6 @@ pub enum WriteError {
     /// The description of a new access key is not valid.
     #[error(transparent)]
     InvalidKey(#[from] InvalidKey),
-    /// A record is too large to be stored.
     #[error(transparent)]
     RecordTooLarge(#[from] record::TooLarge),
     /// A range to copy lies outside its file.
@@ -196,7 +180,6 @@ pub enum WriteError {
     IntoItself {
         /// The folder.
         from: Name,
-        /// The destination.
         to: Name,
     },
     /// A multipart upload was completed with a part that is missing or has been replaced.
@@ -339,19 +322,13 @@ pub enum ReadError {
     NotFound(MissingResource),
     /// Too few home replicas answered to say whether the name exists.
     #[error("{answered} of the {needed} needed replicas answered")]
-    NoQuorum {
-        /// How many answered.
-        answered: usize,
-        /// How many were needed.
-        needed: usize,
-    },
+    NoQuorum { answered: usize, needed: usize },
     /// No live member has an intact copy of a chunk.
     #[error("no reachable node has an intact copy of chunk {0}")]
     ChunkUnavailable(ChunkId),
     /// Like [`ReadError::ChunkUnavailable`], for a file that was requested by name.
     #[error("{name} cannot be read: no reachable node has an intact copy of its chunk {chunk}")]
     FileUnavailable {
-        /// The file.
         name: Name,
         /// Its chunk.
         chunk: ChunkId,
@@ -361,7 +338,6 @@ pub enum ReadError {
     TooManyChunks {
         /// Its leaves.
         chunks: u64,
-        /// The most.
         most: u64,
     },
     /// A file was to be located as if this node were down, which is no member.
@@ -379,7 +355,6 @@ pub enum ReadError {
 }
 
 impl ReadError {
-    /// Adds the file's name to the error.
     pub(crate) fn of_file(self, name: &Name) -> Self {
         match self {
             Self::ChunkUnavailable(chunk) => Self::FileUnavailable { name: name.clone(), chunk },
@@ -388,16 +363,13 @@ impl ReadError {
     }
 }
 
-/// Why an operator's command was refused.
 #[derive(Debug, thiserror::Error)]
 pub enum OperatorError {
     /// This node is not admitted or not ready, or cannot decide it now.
     #[error("this node is not ready: {0}")]
     NotReady(String),
-    /// There is no such member.
     #[error("{0} is not a member of the cluster")]
     NotAMember(NodeId),
-    /// There is no such disk.
     #[error("{0}")]
     NoSuchDisk(String),
     /// A disk or the database failed.
@@ -412,7 +384,6 @@ pub enum OperatorError {
     /// Another verification is running.
     #[error("a verification is already running on this node")]
     Busy,
-    /// This node is stopping.
     #[error("this node is shutting down")]
     Stopping,
 }
@@ -603,10 +574,8 @@ pub enum AdminError {
     /// The caller is no admin.
     #[error(transparent)]
     Operator(#[from] OperatorError),
-    /// Reading a record failed.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// Writing a record failed.
     #[error(transparent)]
     Write(#[from] WriteError),
 }

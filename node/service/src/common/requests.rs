@@ -26,7 +26,6 @@ pub type Body = Pin<Box<dyn Stream<Item = Result<Bytes, BodyError>> + Send>>;
 /// Live events. An error is the number of events that a slow follower missed.
 pub type EventStream = Pin<Box<dyn Stream<Item = Result<api::Event, u64>> + Send>>;
 
-/// Lines of a verification.
 pub type VerifyStream = Pin<Box<dyn Stream<Item = api::VerifyLine> + Send + Sync>>;
 
 /// The progress of a folder operation.
@@ -34,7 +33,6 @@ pub type FolderStream = Pin<Box<dyn Stream<Item = api::CodedLine<api::FolderLine
 
 /// A file to be written: a put, a copy, an append and the end of an upload in parts differ only in their pieces.
 pub struct WriteRequest {
-    /// Its name.
     pub name: Name,
     /// Its pieces, in order.
     pub pieces: Vec<ContentPiece>,
@@ -42,7 +40,6 @@ pub struct WriteRequest {
     pub description: Option<Description>,
     /// The condition on the current head.
     pub precondition: Precondition,
-    /// The durability level of the write.
     pub durability: api::Durability,
     /// The client's checksums, if they are to be stored.
     pub sums: Option<SumsLater>,
@@ -51,7 +48,6 @@ pub struct WriteRequest {
 /// The result of a successful write.
 #[derive(Clone, Debug)]
 pub struct Receipt {
-    /// The name that was written.
     pub name: Name,
     /// The file's root CID.
     pub cid: ChunkId,
@@ -116,9 +112,7 @@ pub type SumsLater = Pin<Box<dyn Future<Output = Option<Sums>> + Send>>;
 /// A file's metadata.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Description {
-    /// Its MIME type.
     pub content_type: Option<String>,
-    /// Its attributes.
     pub attributes: Attributes,
 }
 
@@ -160,10 +154,8 @@ pub struct OpenChunk {
     pub reader: Box<dyn FnOnce(Range<u64>) -> ByteStream + Send>,
 }
 
-/// Which names to list.
 #[derive(Clone, Debug)]
 pub struct ListQuery {
-    /// Only names with this prefix.
     pub prefix: String,
     /// Fold what follows the prefix up to and including this text into one prefix.
     pub delimiter: Option<String>,

@@ -70,18 +70,14 @@ impl FromStr for ChangeCursor {
     }
 }
 
-/// What to read of the feed.
 #[derive(Debug)]
 pub struct ChangeQuery {
-    /// Only names with this prefix.
     pub prefix: String,
     /// Without one, the answer has only the current cursor.
     pub cursor: Option<ChangeCursor>,
-    /// The most names.
     pub limit: usize,
 }
 
-/// An answer of the feed.
 #[derive(Debug)]
 pub struct FeedPage {
     /// Each name once, in the order of their last change.
@@ -100,7 +96,6 @@ pub struct FeedPage {
     pub shared_folders: BTreeMap<String, Name>,
 }
 
-/// Why the feed was not read.
 #[derive(Debug, thiserror::Error)]
 pub enum FeedError {
     /// The client has to list again.

@@ -45,13 +45,10 @@ const RUNNING_FOR: Duration = Duration::from_secs(3_600);
 /// A multipart upload.
 #[derive(Clone, Debug)]
 pub struct Upload {
-    /// Its id.
     pub id: UploadId,
     /// The name that the file will have.
     pub name: Name,
-    /// The file's MIME type.
     pub content_type: Option<String>,
-    /// The file's attributes.
     pub attributes: Attributes,
     /// When it was started.
     pub created_at: UnixMillis,
@@ -74,7 +71,6 @@ pub struct UploadPart {
     pub cid: ChunkId,
     /// Its version, which changes when the part is uploaded again.
     pub version: Dot,
-    /// When it was stored.
     pub created_at: UnixMillis,
     /// The client's checksums.
     pub sums: Option<Sums>,
@@ -95,7 +91,6 @@ impl From<StoredRecord<UploadRecord>> for Upload {
     }
 }
 
-/// Multipart uploads.
 pub struct Multipart {
     store: Store,
     tasks: Tasks,

@@ -25,7 +25,6 @@ impl GuardedServices {
         self.services.backups.add(new).boxed().await
     }
 
-    /// Changes the settings of a backup.
     pub async fn change_backup(
         &self,
         name: String,
@@ -81,7 +80,6 @@ impl GuardedServices {
         self.services.backups.check_target(target)
     }
 
-    /// The state of automatic https.
     pub async fn https(&self) -> Result<api::HttpsStatus, AdminError> {
         self.check_operator().await?;
         self.services.https.status().boxed().await
@@ -100,7 +98,6 @@ impl GuardedServices {
         self.services.https.renew().boxed().await
     }
 
-    /// Turns automatic https off.
     pub async fn disable_https(&self) -> Result<api::HttpsStatus, AdminError> {
         self.check_operator().await?;
         self.services.https.disable().boxed().await
@@ -129,13 +126,11 @@ impl GuardedServices {
         })
     }
 
-    /// Adds an alert.
     pub async fn add_alert(&self, new: api::NewAlert) -> Result<api::AlertInfo, AdminError> {
         self.check_operator().await?;
         self.services.alerts.add(new).boxed().await
     }
 
-    /// Adds an alert that is sent by e-mail.
     pub async fn add_email_alert(&self, new: api::NewEmailAlert) -> Result<api::AlertInfo, AdminError> {
         self.check_operator().await?;
         self.services.alerts.add_email(new).boxed().await
@@ -147,7 +142,6 @@ impl GuardedServices {
         self.services.alerts.test(&id).boxed().await
     }
 
-    /// Removes an alert.
     pub async fn remove_alert(&self, id: String) -> Result<(), AdminError> {
         self.check_operator().await?;
         self.services.alerts.remove(&id).boxed().await

@@ -19,7 +19,6 @@ impl GuardedServices {
         self.services.keys.confirm_password(device, &owner.name, password).boxed().await
     }
 
-    /// Deletes a snapshot.
     pub async fn delete_snapshot(&self, id: &SnapshotId) -> Result<(), WriteError> {
         self.check_not_revoked().await?;
         let snapshots = &self.services.history.snapshots;

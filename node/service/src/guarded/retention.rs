@@ -81,13 +81,11 @@ impl GuardedServices {
         self.services.history.buckets.limit_retention(bucket, max_days).await
     }
 
-    /// The lifecycle rules of a bucket.
     pub async fn lifecycle(&self, bucket: &Name) -> Result<Lifecycle, ReadError> {
         self.check_touches(bucket.as_str())?;
         self.services.history.buckets.lifecycle(bucket).await
     }
 
-    /// Replaces them.
     pub async fn set_lifecycle(&self, bucket: &Name, lifecycle: Lifecycle) -> Result<(), WriteError> {
         self.check_admin_below(&Folder::of(bucket), "change the lifecycle rules of").await?;
         self.services.history.buckets.set_lifecycle(bucket, lifecycle).await

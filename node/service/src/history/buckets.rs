@@ -81,7 +81,6 @@ impl Buckets {
         Ok(rules)
     }
 
-    /// Replaces the lifecycle rules.
     pub async fn set_lifecycle(&self, bucket: &Name, rules: Lifecycle) -> Result<(), WriteError> {
         if rules.rules.is_empty() && !self.base.past.is_on().await? {
             return Ok(());

@@ -13,7 +13,6 @@ use tracing::info;
 use crate::storage::Storage;
 use crate::{ReadError, WriteError};
 
-/// The policies.
 pub struct PolicyStore(pub(super) Storage);
 
 impl PolicyStore {

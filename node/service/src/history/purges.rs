@@ -28,7 +28,6 @@ const BATCH: usize = 32;
 /// The time between two progress lines.
 const PROGRESS_EVERY: Duration = Duration::from_millis(500);
 
-/// Starts purges.
 pub struct Purges(pub(super) Storage);
 
 impl Purges {

@@ -47,7 +47,6 @@ const UNFINISHED: char = '\u{1}';
 /// Requests that sum up the space of history at the same time. Each holds its whole answer.
 const SUMS_AT_ONCE: usize = 2;
 
-/// Why a request on history was refused.
 #[derive(Debug, thiserror::Error)]
 pub enum HistoryError {
     /// No policy was ever set, so no past versions are kept.
@@ -90,7 +89,6 @@ pub enum HistoryError {
     /// The answer would be too large.
     #[error("more than {0} folders have history: ask for a smaller depth")]
     TooManyFolders(usize),
-    /// Reading failed.
     #[error(transparent)]
     Read(#[from] ReadError),
     /// Writing failed, or the caller lacks a permission.
@@ -142,7 +140,6 @@ enum FolderProbe {
     Stopped(Name),
 }
 
-/// The read side of history.
 pub struct HistoryReader {
     past: Arc<Past>,
     history: Arc<History>,

@@ -48,20 +48,16 @@ const RECENT_RECORDS: usize = 256;
 /// The lines of a restore.
 pub type RestoreStream = Pin<Box<dyn Stream<Item = CodedLine<RestoreLine>> + Send + Sync>>;
 
-/// A restore that a client asks for.
 #[derive(Clone, Debug)]
 pub struct Restore {
-    /// What is restored.
     pub subject: Subject,
     /// A time or a snapshot's name.
     pub as_of: Option<String>,
     /// The file or folder to restore to without replacing or deleting anything. It may be the subject itself.
     pub to: Option<Name>,
-    /// Only report the changes.
     pub dry_run: bool,
 }
 
-/// What is restored.
 #[derive(Clone, Debug)]
 pub enum Subject {
     /// A file, in this version if one is given.
@@ -70,7 +66,6 @@ pub enum Subject {
     Folder(Folder, Option<Name>),
 }
 
-/// Performs restores.
 pub struct Restorer {
     tasks: Tasks,
     keys: Arc<Keys>,

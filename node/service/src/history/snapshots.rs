@@ -12,7 +12,6 @@ use tracing::info;
 use crate::storage::Storage;
 use crate::{MissingResource, ReadError, WriteError};
 
-/// The snapshots.
 pub struct Snapshots(pub(super) Storage);
 
 impl Snapshots {

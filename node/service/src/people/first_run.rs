@@ -20,7 +20,6 @@ use super::keys::{Keys, Maker, SignInError, is_same};
 use crate::storage::{Names, Past, Records, Storage};
 use crate::{ListQuery, ReadError, Select, WriteError, random};
 
-/// How long a code is valid.
 const LIFETIME: Duration = DAY;
 
 /// Takes the place of the key id in other sign-in codes.

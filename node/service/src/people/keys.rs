@@ -384,7 +384,6 @@ impl Keys {
         secret::seal(&self.create_master_secret().await?.0, plain).map_err(WriteError::Store)
     }
 
-    /// Undoes [`Keys::seal`].
     pub(crate) async fn unseal(&self, sealed: &[u8]) -> Result<Vec<u8>, ReadError> {
         let opened = self.master_secret().await?.and_then(|master| secret::open(&master.0, sealed));
         opened.ok_or_else(|| {

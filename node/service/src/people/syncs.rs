@@ -125,9 +125,6 @@ impl Syncs {
     }
 
     /// Deletes the records of syncs whose keys have ended, or that have long been silent.
-    ///
-    /// # Errors
-    /// A record could not be read or deleted.
     pub async fn sweep(&self) -> Result<(), WriteError> {
         let now = wall_clock();
         for StoredRecord { key, value, .. } in self.records.scan::<SyncRecord>().await?.records {

@@ -33,7 +33,6 @@ use crate::storage::responder::Responder;
 /// How long a member has to answer.
 const ANSWER_WITHIN: Duration = Duration::from_secs(4);
 
-/// Members asked at once.
 const ASKED_AT_ONCE: usize = 64;
 
 /// The most members that are asked about the past, because each answer can be large.

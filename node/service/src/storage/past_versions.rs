@@ -65,9 +65,6 @@ impl Past {
     }
 
     /// Whether superseded versions leave past versions.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn is_on(&self) -> Result<bool, ReadError> {
         self.names.keeps_history().await
     }
@@ -97,10 +94,6 @@ impl Past {
         Ok(self.store.catalog().seen().await?)
     }
 
-    /// Whether this node has seen all of these dots.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn has_seen(&self, dots: &Seen) -> Result<bool, ReadError> {
         Ok(self.store.catalog().seen().await?.is_superset(dots))
     }
@@ -121,9 +114,6 @@ impl Past {
     }
 
     /// The selected versions of a name, with at most `limit` past versions that are older than `before`.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn of_name(
         &self,
         name: &Name,
@@ -135,9 +125,6 @@ impl Past {
     }
 
     /// A page of the selected names. Continue a name that has more past versions with [`Past::of_name`].
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn list(&self, query: ListQuery, select: Select) -> Result<HistoryPage, ReadError> {
         self.list_until(query, None, select).await
     }
@@ -154,18 +141,12 @@ impl Past {
     }
 
     /// The past version of a version of `name`.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn get(&self, name: &Name, dot: Dot) -> Result<Option<PastVersion>, ReadError> {
         Ok(self.store.catalog().past(dot).await?.filter(|record| record.version.name == *name))
     }
 
     /// The past versions of all names that ended from `since` on, by when they ended. Of those that ended at that time, only the
     /// ones whose dots follow `after`.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn oldest(
         &self,
         since: UnixMillis,
@@ -176,17 +157,11 @@ impl Past {
     }
 
     /// The past versions of the files that were moved to a name.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn moved_to(&self, name: &Name) -> Result<Vec<PastVersion>, ReadError> {
         Ok(self.store.catalog().past_moved_to(name).await?)
     }
 
     /// The versions that the files of a name had under earlier names, as far as they pass `is_visible`.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn trail(
         &self,
         name: &Name,
@@ -207,17 +182,11 @@ impl Past {
     }
 
     /// How many names with a prefix have a live version or a past version; with `only_gone`, a past version and no live version.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn count_names(&self, prefix: &str, only_gone: bool) -> Result<u64, ReadError> {
         Ok(self.store.catalog().count_with_history(prefix, only_gone).await?)
     }
 
     /// How much history the names with a prefix have.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn usage(&self, prefix: &str) -> Result<PastUsage, ReadError> {
         Ok(self.store.catalog().past_usage(prefix).await?)
     }
@@ -234,9 +203,6 @@ impl Past {
 
     /// The latest superseded versions of a name that may still be readable, most recently replaced first: past versions, and
     /// versions without one whose chunks wait for garbage collection.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn replaced(&self, name: &Name) -> Result<Vec<Replaced>, ReadError> {
         let mut replaced = self.members.replaced(name).await;
         if !self.is_on().await? {

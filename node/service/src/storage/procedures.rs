@@ -28,7 +28,6 @@ use crate::{
     ContentPiece, Description, MissingResource, ReadError, Source, SumsLater, WriteError, WriteRequest,
 };
 
-/// Runs procedures on this node.
 pub struct Procedures {
     pub(super) store: Store,
     pub(super) names: Arc<Names>,
@@ -115,7 +114,6 @@ impl Procedures {
         self.run(Procedure::new(delete), None).await
     }
 
-    /// Performs one call.
     pub async fn perform(&self, call: Call, by: Option<CallerId>) -> Result<Reply, WriteError> {
         self.perform_as(call, by, false).await
     }

@@ -39,7 +39,6 @@ async fn a_file_is_located_also_for_the_case_that_a_node_were_down() {
     }
 }
 
-/// This node's status.
 async fn status(gateway: &Gateway) -> api::NodeStatus {
     serde_json::from_value(gateway.get("/v1/status").await.json()).unwrap()
 }

@@ -56,7 +56,6 @@ impl Gateway {
     }
 }
 
-/// The id in a token.
 pub fn id_of(token: &str) -> &str {
     token.split_once('.').unwrap().0
 }

@@ -32,9 +32,6 @@ const ROWS_AT_FIRST: i64 = 100;
 impl CatalogTables {
     /// Up to `limit` wanted names that changed after a cursor, or `None` if that is not valid. Without a cursor, an empty
     /// page at the end of the log.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn changes(
         &self,
         after: Option<FeedPosition>,
@@ -45,9 +42,6 @@ impl CatalogTables {
     }
 
     /// Deletes the rows that are too old or too many.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn trim_changes(&self) -> Result<(), DatabaseError> {
         while self.db.execute(|db| trim(db, KEPT_ROWS)).await? > 0 {}
         Ok(())

@@ -13,17 +13,10 @@ impl Store {
     }
 
     /// The offset that was saved last under `key`, in milliseconds.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn clock_offset(&self, key: &'static str) -> Result<Option<i64>, DatabaseError> {
         self.database().query(move |db| meta(db, key)).await
     }
 
-    /// Saves the offset.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn save_clock_offset(&self, key: &'static str, offset: i64) -> Result<(), DatabaseError> {
         self.database().execute(move |db| Ok(set_meta(db, key, offset)?)).await
     }

@@ -75,9 +75,6 @@ impl ClusterState {
     }
 
     /// The members remembered, by id; a record that cannot be read is left out.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn load_peers(&self) -> Result<Vec<Arc<Record>>, DatabaseError> {
         let records = self.db.query(|db| {
             all(db, "SELECT id, record FROM peers ORDER BY id", [], |row| {
@@ -90,9 +87,6 @@ impl ClusterState {
     }
 
     /// The cluster of the stored roster; `None` if this node was never admitted to one.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn id(&self) -> Result<Option<ClusterId>, DatabaseError> {
         self.db
             .query(|db| {
@@ -104,25 +98,16 @@ impl ClusterState {
     }
 
     /// Whether this node was told to leave.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn is_leaving(&self) -> Result<bool, DatabaseError> {
         self.db.query(|db| Ok(meta::<i64>(db, LEAVING)? == Some(1))).await
     }
 
     /// Keeps whether this node leaves.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn set_leaving(&self, leaving: bool) -> Result<(), DatabaseError> {
         self.db.execute(move |db| Ok(set_meta(db, LEAVING, i64::from(leaving))?)).await
     }
 
     /// Records durably whether this node has left its cluster.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub async fn set_left(&self, has_left: bool) -> io::Result<()> {
         let (path, folder) = (self.layout.left(), self.layout.root.clone());
         let write = move || match has_left {
@@ -134,17 +119,11 @@ impl ClusterState {
     }
 
     /// The databases by the roster that was last noted, and those that were dropped by then.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn noted_databases(&self) -> Result<DatabaseBindings, DatabaseError> {
         self.db.query(|db| Ok(DatabaseBindings { databases: noted(db, BOUND)?, dropped: dropped(db)? })).await
     }
 
     /// The record of the last search. Releases up to 0.4.0 did not store whether the node was filled, so it searches again.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn last_search(&self) -> Result<SearchRecord, DatabaseError> {
         let members = self.db.query(|db| noted(db, SEARCHED)).await?;
         let filled_under = self.db.query(|db| noted(db, FILLED)).await?;
@@ -152,9 +131,6 @@ impl ClusterState {
     }
 
     /// Stores the record of a search.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn note_search(&self, record: SearchRecord) -> Result<(), DatabaseError> {
         self.db
             .execute(move |db| {
@@ -166,9 +142,6 @@ impl ClusterState {
 
     /// Records the bound and the dropped databases. From now on, unseen dots of a dropped database count as ended, so call
     /// it only after this node has caught up with the other members.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn note_databases(&self, bound: DatabaseBindings) -> Result<(), DatabaseError> {
         self.db
             .execute(move |db| {
@@ -180,9 +153,6 @@ impl ClusterState {
 
     /// Whether the chunks here are of this cluster; notes it where that is not in question. Where all databases of a
     /// cluster were lost, whatever is founded in its place knows none of its files, and must not have them collected.
-    ///
-    /// # Errors
-    /// The disk failed.
     pub async fn is_home(&self, cluster: ClusterId) -> io::Result<bool> {
         let path = self.layout.cluster();
         joined(tokio::task::spawn_blocking(move || match if_there(fs::read(&path))? {

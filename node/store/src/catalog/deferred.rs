@@ -11,9 +11,6 @@ use crate::error::DatabaseError;
 
 impl CatalogTables {
     /// See [`deferred::page`].
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn deferred(
         &self,
         after: Option<Dot>,
@@ -36,9 +33,6 @@ impl CatalogTables {
     }
 
     /// See [`deferred::published_version`].
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn published_version(&self, dot: Dot) -> Result<Option<Version>, DatabaseError> {
         self.db.query(move |db| with_storage(db, |storage| deferred::published_version(storage, &dot))).await
     }

@@ -45,7 +45,6 @@ pub enum Select {
     Under(Arc<Seen>),
 }
 
-/// A condition on past versions.
 #[derive(Clone)]
 pub struct PastFilter(Arc<dyn Fn(&PastVersion) -> bool + Send + Sync>);
 
@@ -56,7 +55,6 @@ impl fmt::Debug for PastFilter {
 }
 
 impl Select {
-    /// A [`Select::Gone`].
     pub fn gone(filter: impl Fn(&PastVersion) -> bool + Send + Sync + 'static) -> Self {
         Self::Gone(PastFilter(Arc::new(filter)))
     }
@@ -65,7 +63,6 @@ impl Select {
 /// The live and past versions of a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct NameHistory {
-    /// The name.
     pub name: Name,
     /// Its survivors, without tombstones.
     pub live: Vec<Version>,
@@ -95,7 +92,6 @@ pub struct HistoryPage {
     pub next: Option<String>,
 }
 
-/// How much history there is.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct PastUsage {
     /// Past versions.
@@ -147,9 +143,6 @@ pub(super) fn after(
 
 impl CatalogTables {
     /// Whether superseded versions leave past versions.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn keeps_history(&self) -> Result<bool, DatabaseError> {
         let sql = "SELECT 1 FROM records WHERE tab = ?1 AND key = ?2";
         self.db
@@ -158,17 +151,11 @@ impl CatalogTables {
     }
 
     /// The past version with this dot.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn past(&self, dot: Dot) -> Result<Option<PastVersion>, DatabaseError> {
         self.db.query(move |db| by_dot(db, &dot)).await
     }
 
     /// Past versions after `cursor`, by dot, at most `limit`.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn past_after(
         &self,
         cursor: Option<Dot>,
@@ -178,9 +165,6 @@ impl CatalogTables {
     }
 
     /// Past versions after the time `since` and the dot `after`, by when they ended and their dot, at most `limit`.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn oldest_past(
         &self,
         since: UnixMillis,
@@ -197,18 +181,12 @@ impl CatalogTables {
     }
 
     /// The past versions of the files that were moved to this name.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn past_moved_to(&self, name: &Name) -> Result<Vec<PastVersion>, DatabaseError> {
         let name = name.clone();
         self.db.query(move |db| all(db, MOVED_TO, [name.as_str()], record_of)).await
     }
 
     /// These names, and those from which files were moved to them; `None` if that makes more than `most`.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn with_former_names(
         &self,
         names: Vec<Name>,
@@ -218,9 +196,6 @@ impl CatalogTables {
     }
 
     /// Of [`CatalogTables::past_moved_to`], the `limit` that were current longest.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn longest_moved_to(
         &self,
         name: &Name,
@@ -231,9 +206,6 @@ impl CatalogTables {
     }
 
     /// How many names with a prefix have a live version or a past version; with `only_gone`, a past version and no live version.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn count_with_history(&self, prefix: &str, only_gone: bool) -> Result<u64, DatabaseError> {
         let (first, last) = (prefix.max(name::FIRST).to_owned(), successor(prefix));
         let combine = if only_gone { "EXCEPT" } else { "UNION" };
@@ -248,9 +220,6 @@ impl CatalogTables {
     }
 
     /// The history of the names with a prefix. For the empty prefix it reads one row, else all of their past versions.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn past_usage(&self, prefix: &str) -> Result<PastUsage, DatabaseError> {
         let (first, last) = (prefix.to_owned(), successor(prefix));
         self.db
@@ -272,9 +241,6 @@ impl CatalogTables {
     }
 
     /// The selected versions of a name, with at most `limit` past versions that are older than `before`.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn history_of(
         &self,
         name: &Name,
@@ -288,9 +254,6 @@ impl CatalogTables {
 
     /// A page of the selected names, folded and continued like [`CatalogTables::list`]. It may be short and still have a
     /// next page. No name after `until` is read.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn list_history(
         &self,
         prefix: String,

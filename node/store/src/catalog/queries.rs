@@ -22,7 +22,6 @@ use crate::error::DatabaseError;
 /// The size of a batch of [`CatalogTables::name_lines`].
 const LINES_BYTES: usize = 512 << 10;
 
-/// A live name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct LiveName {
     /// What a read of the name returns.
@@ -59,18 +58,12 @@ impl CatalogTables {
     }
 
     /// The survivors of a name, by dot, as last committed.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn survivors(&self, name: &Name) -> Result<Vec<Survivor>, DatabaseError> {
         let name = name.clone();
         self.db.query(move |db| survivors(db, &name)).await
     }
 
     /// Surviving versions after `after`, by dot, at most `limit`.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn versions_after(
         &self,
         after: Option<Dot>,
@@ -85,18 +78,12 @@ impl CatalogTables {
     }
 
     /// What is remembered of superseded versions of a name that have no past version, the last to go first; at most [`MAX_REPLACED`].
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn replaced(&self, name: &Name) -> Result<Vec<Replaced>, DatabaseError> {
         let name = name.clone();
         self.db.query(move |db| replaced(db, &name)).await
     }
 
     /// Notes the direct links of the root of a version's file, for people who read the database.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn note_links(&self, dot: Dot, links: &[ChunkId]) -> Result<(), DatabaseError> {
         let links = format!("[{}]", links.iter().map(|id| format!("\"{id}\"")).collect::<Vec<_>>().join(","));
         // The catalog neither caches nor buffers this column.
@@ -111,9 +98,6 @@ impl CatalogTables {
     }
 
     /// What this node has seen, as last committed.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn seen(&self) -> Result<Seen, DatabaseError> {
         self.db
             .query(|db| {
@@ -125,9 +109,6 @@ impl CatalogTables {
     }
 
     /// How many live names begin so.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn count(&self, prefix: &str) -> Result<u64, DatabaseError> {
         let (first, last) = (prefix.to_owned(), successor(prefix));
         self.db
@@ -142,17 +123,11 @@ impl CatalogTables {
 
     /// The next live names with `prefix` after `after`, each followed by a line break; about [`LINES_BYTES`] of them. Only
     /// the index is read, which is many times faster than a listing.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn name_lines(&self, prefix: String, after: String) -> Result<String, DatabaseError> {
         self.db.query(move |db| name_lines(db, &prefix, &after)).await
     }
 
     /// The next live names with `prefix` after `after`, each with the size of its head; at most `limit`.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn sizes(
         &self,
         prefix: String,
@@ -165,9 +140,6 @@ impl CatalogTables {
     /// A page of live names in the order of their bytes. With `delimiter`, names that hold it after
     /// `prefix` are folded into one entry that ends with it. Only entries after `after`; `limit` counts folded ones too.
     /// The store's own names are listed by a prefix of theirs alone.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn list(
         &self,
         prefix: String,
@@ -179,9 +151,6 @@ impl CatalogTables {
     }
 
     /// Whether one of these entries of a listing [`may_be_deleted`]. A folded prefix goes by its first live name.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn any_may_be_deleted(&self, entries: Vec<String>) -> Result<bool, DatabaseError> {
         self.db.query(move |db| any_may_be_deleted(db, &entries)).await
     }

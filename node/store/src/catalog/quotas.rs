@@ -107,9 +107,6 @@ impl Quotas {
     }
 
     /// Begins a count of history.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn before_count(&self) -> Result<BeforeCount, DatabaseError> {
         let quotas = self.db.query(quotas).await?.into_iter();
         Ok(BeforeCount(quotas.map(|(quota, retired)| (quota.folder, retired)).collect()))
@@ -142,18 +139,12 @@ impl Quotas {
     }
 
     /// All quotas, by folder.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn all(&self) -> Result<Vec<Quota>, DatabaseError> {
         Ok(self.db.query(quotas).await?.into_iter().map(|row| self.with_history(row)).collect())
     }
 
     /// The quotas of the folders that a name is in, each with the bytes that a write of the name frees there: those that it
     /// replaces, and those of a name that is `moved`.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn of(&self, name: &Name, moved: Option<&Name>) -> Result<Vec<(Quota, u64)>, DatabaseError> {
         let (name, moved) = (name.clone(), moved.cloned());
         let found =
@@ -167,9 +158,6 @@ impl Quotas {
     }
 
     /// Bytes of all files in a folder. Takes a second for some hundred thousand.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn size_below(&self, folder: &Name) -> Result<u64, DatabaseError> {
         let folder = folder.to_string();
         self.db.query(move |db| sum_of(db, &folder, &end_of(&folder))).await
@@ -177,9 +165,6 @@ impl Quotas {
 
     /// Replaces all quotas with `set`, and counts one batch of the files under a new quota. Returns whether there is more to
     /// count.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn set(&self, set: BTreeMap<Name, u64>) -> Result<bool, DatabaseError> {
         let (kept, to_count) = self.db.query(|db| Ok((quotas(db)?, uncounted(db)?.is_some()))).await?;
         let kept: BTreeMap<Name, u64> =

@@ -65,7 +65,6 @@ impl FromStr for RecentCursor {
     }
 }
 
-/// Which recent files to read.
 pub struct RecentQuery {
     /// Where to begin.
     pub cursor: RecentCursor,
@@ -92,7 +91,6 @@ pub struct SavedFile {
     pub first_save: Option<Version>,
 }
 
-/// A page of recent files.
 #[derive(Debug)]
 pub struct RecentPage {
     /// The last saved first.
@@ -103,9 +101,6 @@ pub struct RecentPage {
 
 impl CatalogTables {
     /// A page of the files that were saved lately.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn recent_files(&self, query: RecentQuery) -> Result<RecentPage, DatabaseError> {
         self.db.query(move |db| in_snapshot(db, |db| LogWindow::read(db, &query)?.page())).await
     }

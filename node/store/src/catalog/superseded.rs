@@ -19,9 +19,6 @@ pub(super) const KEPT_ROWS: i64 = 1_000_000;
 
 impl CatalogTables {
     /// Whether this node knows that a later version of `name` has superseded the version `dot`.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn is_superseded(&self, name: &Name, dot: Dot) -> Result<bool, DatabaseError> {
         let name = name.clone();
         self.db.query(move |db| is_superseded(db, &name, &dot)).await

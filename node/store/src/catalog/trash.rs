@@ -47,9 +47,6 @@ pub(super) fn rebuild(db: &Connection) -> rusqlite::Result<()> {
 
 impl CatalogTables {
     /// Checks the next `limit` names, also across restarts, and wraps around. Returns how many rows it has corrected.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn check_trash(&self, limit: usize) -> Result<u64, DatabaseError> {
         let positions = self.db.positions().clone();
         let names = self.db.query(move |db| names_after(db, &positions.get(db, POSITION)?, limit)).await?;

@@ -70,7 +70,6 @@ const LOOKED_UP_AT_ONCE: usize = 64;
 /// The number of locks that serialize operations on one chunk's file. Different chunks rarely share one.
 const STRIPES: usize = 1_024;
 
-/// Where a chunk's bytes are.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub(crate) enum BlobLocation {
     /// In a file on this disk, with this size.

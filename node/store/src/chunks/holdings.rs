@@ -86,9 +86,6 @@ impl Holdings {
 
     /// A page of the chunks after `after` that are pending or in `scope`. A version that was deleted since
     /// [`Holdings::sums`] may still count.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn page(&self, scope: PassScope, after: Option<ChunkId>) -> Result<Page, DatabaseError> {
         let RawPage { mut page, files, over, ended, .. } = self.read(scope, after, &self.premises).await?;
         let ended = Vec::from_iter(ended);
@@ -172,9 +169,6 @@ impl Holdings {
     }
 
     /// What this node has of chunks that a peer asks after, in its order.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn look(&self, items: Vec<Item>) -> Result<Vec<Holds>, DatabaseError> {
         let looked = self.db.query(move |db| {
             let (mut judge, mut files) = (Judge::new(db), Vec::new());
@@ -261,9 +255,6 @@ impl Holdings {
     }
 
     /// How the bytes of this node's `load` divide into forms. It reads every row.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn forms(&self, load: Load) -> Result<Forms, DatabaseError> {
         let promise = self.promise;
         let (clock, now) = (self.db.clock(), self.db.now());
@@ -297,9 +288,6 @@ impl Holdings {
     }
 
     /// The needed copies that are large enough to be coded, among the chunks that no pass has settled.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn uncoded(&self) -> Result<Uncoded, DatabaseError> {
         let read = |db: &Connection| -> Result<_, DatabaseError> {
             let sql = "SELECT id FROM pending_chunks CROSS JOIN chunks ON id = chunk_id

@@ -8,7 +8,6 @@ use rusqlite::Connection;
 use crate::database::columns::{all, chunk_at};
 use crate::error::DatabaseError;
 
-/// Which pieces to find.
 #[derive(Clone, Copy)]
 pub(crate) enum Pieces {
     /// Those that have a row and are not being deleted.

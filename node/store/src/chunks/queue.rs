@@ -35,7 +35,6 @@ const MAX_DUE: usize = 4_096;
 /// A row to be delivered now.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct DueRow {
-    /// The chunk.
     pub chunk: ChunkId,
     /// The node that needs it.
     pub target: NodeId,
@@ -45,7 +44,6 @@ pub struct DueRow {
     pub dots: Vec<Dot>,
 }
 
-/// The queue as a whole.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct QueueState {
     /// Rows.
@@ -100,18 +98,12 @@ impl Queue {
     /// Hands out up to `limit` rows for `target` that are due, new ones first, and leases them for two
     /// minutes. With `all`, those too whose back-off is not over. Answer each with [`Queue::delivered`] or
     /// [`Queue::failed`].
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn due(&self, target: NodeId, limit: usize, all: bool) -> Result<Vec<DueRow>, DatabaseError> {
         let now = if all { i64::MAX } else { self.db.clock().running_millis() };
         self.due_at(target, limit, now).await
     }
 
     /// Like [`Queue::due`], for the rows that have never been tried.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn untried(&self, target: NodeId, limit: usize) -> Result<Vec<DueRow>, DatabaseError> {
         self.due_at(target, limit, 0).await
     }
@@ -169,9 +161,6 @@ impl Queue {
 
     /// Puts rows back, each to be tried again after a wait that doubles from 1 s to 60 s. A row whose
     /// every reference has ended is dropped.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn failed(&self, rows: Vec<DueRow>) -> Result<(), DatabaseError> {
         let clock = self.db.clock();
         self.answer(rows, move |db, rows| {
@@ -239,9 +228,6 @@ impl Queue {
     /// Versions that are shown here alone, `fast` writes whose chunks are still on their way: those whose every chunk is
     /// owed to at most `owed` nodes, oldest first, at most `limit`. One that waits for a node that is away holds up no
     /// other.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn settled(&self, owed: usize, limit: usize) -> Result<Vec<Dot>, DatabaseError> {
         self.db
             .query(move |db| {
@@ -254,18 +240,11 @@ impl Queue {
             .await
     }
 
-    /// Whether no copy is queued.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn is_empty(&self) -> Result<bool, DatabaseError> {
         self.db.query(|db| Ok(!db.prepare_cached("SELECT 1 FROM replication_queue")?.exists([])?)).await
     }
 
     /// The unpublished versions that wait for this chunk, each with the number of nodes that it is owed to.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn waiting_for(&self, chunk: ChunkId) -> Result<Vec<(Dot, usize)>, DatabaseError> {
         self.db
             .query(move |db| {
@@ -279,10 +258,6 @@ impl Queue {
             .await
     }
 
-    /// The queue as a whole.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn status(&self) -> Result<QueueState, DatabaseError> {
         let now = self.db.clock().running_millis();
         self.db

@@ -40,10 +40,8 @@ const STEP: i64 = 4_096;
 const OF_CHUNK: &str = "SELECT file_id FROM chunks WHERE id = ?1 AND file_id NOT NULL
      UNION ALL SELECT dot FROM chunk_references WHERE chunk_id = ?1";
 
-/// A chunk's references.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ChunkReferences {
-    /// Its bytes.
     pub size: u64,
     /// The references that have not ended.
     pub dots: Vec<Dot>,
@@ -139,9 +137,6 @@ impl References {
     }
 
     /// The references of each of these chunks; `None` for one that is not here.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn kept(&self, ids: Vec<ChunkId>) -> Result<Vec<Option<ChunkReferences>>, DatabaseError> {
         self.db
             .query(move |db| {
@@ -152,9 +147,6 @@ impl References {
     }
 
     /// The copy and the shards of a chunk that are stored here, with their references.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn of_pieces(&self, id: ChunkId) -> Result<Vec<(ChunkId, ChunkReferences)>, DatabaseError> {
         let read = move |db: &Connection| {
             let (mut judge, mut found) = (Judge::new(db), Vec::new());
@@ -169,9 +161,6 @@ impl References {
     /// Whether a chunk or shard that cannot be read here should be here: references to it have not ended, or may have
     /// been lost with a database. Then its bytes were lost or set aside. One that this node never had, has
     /// collected or is deleting is not. A chunk also counts as lost if one of its shards was set aside.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn is_lost(&self, id: ChunkId) -> Result<bool, DatabaseError> {
         self.db
             .query(move |db| {
@@ -184,9 +173,6 @@ impl References {
     }
 
     /// What needs a chunk, by the references of its copy and its shards, whether or not they are still here.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn need(&self, id: ChunkId) -> Result<Need, DatabaseError> {
         let examine = move |db: &Connection| -> Result<Need, DatabaseError> {
             let mut judge = Judge::new(db);
@@ -201,9 +187,6 @@ impl References {
     }
 
     /// Whether a chunk or a shard of it is here for a version that survives, is not known yet, or ended after `time`.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn was_current_after(&self, id: ChunkId, time: UnixMillis) -> Result<bool, DatabaseError> {
         let examine = move |db: &Connection| -> Result<bool, DatabaseError> {
             let (mut judge, mut ended) = (Judge::new(db), Vec::new());
@@ -231,9 +214,6 @@ impl References {
 
     /// Notes that references of a chunk may have been lost: it is not collected for want of one before they were
     /// counted.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn mark_recovered(&self, id: ChunkId) -> Result<(), DatabaseError> {
         let store = self.clone();
         self.db.execute(move |db| store.doubt(db, &id)).await
@@ -256,9 +236,6 @@ impl References {
 
     /// The roster binds this node to a database. If that is another than before, this one was found to be from
     /// the past: references that were recorded since are lost, so that none here is taken for all.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn doubt_if_other(&self, database: DatabaseId) -> Result<(), DatabaseError> {
         let store = self.clone();
         self.db
@@ -283,17 +260,11 @@ impl References {
     }
 
     /// Records which versions need which chunks, for the copies and shards whose references are in doubt.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn refer(&self, needs: Vec<(ChunkId, Dot)>) -> Result<(), DatabaseError> {
         self.refer_pieces(Pieces::InDoubt, needs).await
     }
 
     /// The same for all copies and shards that are known here, also on a disk that is away.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn refer_all(&self, needs: Vec<(ChunkId, Dot)>) -> Result<(), DatabaseError> {
         self.refer_pieces(Pieces::Known, needs).await
     }
@@ -312,9 +283,6 @@ impl References {
     }
 
     /// Those of these chunks of which no copy or shard is stored here, each with the version that needs it.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn unknown(&self, needs: Vec<(ChunkId, Dot)>) -> Result<Vec<(ChunkId, Dot)>, DatabaseError> {
         self.db
             .query(move |db| {

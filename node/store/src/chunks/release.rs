@@ -117,9 +117,6 @@ impl Release {
     }
 
     /// Forgets promises that are over.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn forget_promises(&self) -> Result<(), DatabaseError> {
         if self.db.now() < Instant::ZERO + self.after_restart {
             return Ok(()); // Those of an earlier process hold until then, whatever their rows say.
@@ -179,9 +176,6 @@ impl Release {
 
     /// Deletes a chunk if `rule`, asked in the transaction that begins it, agrees to the facts; returns the bytes freed, or
     /// why it stays.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn delete(
         &self,
         id: ChunkId,
@@ -217,9 +211,6 @@ impl Release {
 
     /// Tries deletions again that the disk failed: until then this node neither has such a chunk nor takes it. A
     /// few of them, those after `after`; returns after which to go on, none for the first.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn retry_deletions(&self, after: Option<ChunkId>) -> Result<Option<ChunkId>, DatabaseError> {
         let gone = self.db.query(move |db| gone(db, after, RETRIED)).await?;
         let next = gone.last().filter(|_| gone.len() == RETRIED).map(|(id, _)| *id);

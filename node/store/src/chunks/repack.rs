@@ -27,7 +27,6 @@ const PACK_BYTES: u64 = 4 << 20;
 /// Fewer bytes are not worth a pack, unless they fill it with chunks.
 pub(crate) const WORTH_SEALING: u64 = 1 << 20;
 
-/// The result of moving chunks.
 #[derive(Default)]
 pub(crate) struct RepackOutcome {
     /// The number of the pack that has them now.

@@ -59,7 +59,6 @@ const BEGAN: &str = "scrub_began";
 /// When it last ended a pass that tried every chunk, by the wall clock.
 const ENDED: &str = "scrub_ended";
 
-/// The result of one step of the scrub.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScrubStep {
     /// Chunks hashed.
@@ -98,9 +97,6 @@ impl Scrubber {
     /// Sets the bytes of a chunk aside as evidence and forgets the chunk, but not its references: they hold
     /// again once it is fetched anew. Reads it again first: nothing is done if it is intact by now, or if the
     /// disk fails to give it and `unreadable` ones are to stay.
-    ///
-    /// # Errors
-    /// The disk or the database failed.
     pub async fn quarantine(
         &self,
         id: ChunkId,
@@ -150,9 +146,6 @@ impl Scrubber {
     /// Hashes the next `limit` chunks after where the last call ended, or the first ones. Rotten ones
     /// are quarantined, and those whose bytes are gone forgotten; their references stay. A pass
     /// with a chunk that could not be tried does not count for [`Scrubber::scrubbed_at`].
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn scrub(&self, restart: bool, limit: usize) -> Result<ScrubStep, WriteError> {
         let cursor: Option<String> = match restart {
             true => None,
@@ -217,9 +210,6 @@ impl Scrubber {
     }
 
     /// When the last pass ran, if it was complete and no other has begun. A time in the future counts as unknown.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn last_scrub(&self) -> Result<Option<LastScrub>, DatabaseError> {
         self.db
             .query(|db| {
@@ -234,9 +224,6 @@ impl Scrubber {
     }
 
     /// When everything was last hashed once, by the wall clock.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn scrubbed_at(&self) -> Result<Option<UnixMillis>, DatabaseError> {
         let at: Option<i64> = self.db.query(|db| meta(db, ENDED)).await?;
         Ok(at.map(|at| UnixMillis(u64::try_from(at).unwrap_or(0))))

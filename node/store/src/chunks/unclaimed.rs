@@ -33,9 +33,7 @@ const OPEN: &str = "open_hold";
 /// What is known of the unnamed chunks that are in doubt.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Orphans {
-    /// There is none.
     None,
-    /// There are some.
     Some,
     /// One was written while this database was not in use.
     Newer,
@@ -113,9 +111,6 @@ impl UnclaimedChunks {
     }
 
     /// Looks at the unnamed chunks that are in doubt.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn orphans(&self) -> Result<Orphans, DatabaseError> {
         let gaps = Arc::new(self.db.query(restored::gaps).await?);
         let (has_gaps, mut found, mut after) = (!gaps.is_empty(), Orphans::None, None);
@@ -182,9 +177,6 @@ impl UnclaimedChunks {
     }
 
     /// What is kept here, as of the last count; `None` without a hold.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn report(&self) -> Result<Option<api::Unclaimed>, DatabaseError> {
         let count = self.holdings.tally.lock().last.clone();
         let read = move |db: &Connection| {
@@ -207,9 +199,6 @@ impl UnclaimedChunks {
     }
 
     /// Whether the open hold has had its time, and the last count found no chunk that waits for it.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn is_hold_over(&self) -> Result<bool, DatabaseError> {
         let is_counted = self.holdings.tally.lock().last.as_ref().is_some_and(|count| !count.has_doubts);
         let now = self.db.clock().running_millis();
@@ -217,9 +206,6 @@ impl UnclaimedChunks {
     }
 
     /// Has the open hold take no further chunks, unless some are in doubt. It goes on keeping those that it has.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn close_hold(&self) -> Result<(), DatabaseError> {
         let sql = "DELETE FROM meta WHERE key = ?1 AND NOT EXISTS (SELECT 1 FROM chunks WHERE recovered = 1)";
         self.db.execute(move |db| Ok(db.execute(sql, [OPEN]).map(drop)?)).await

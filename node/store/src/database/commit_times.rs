@@ -27,7 +27,6 @@ pub struct CommitTimes {
 }
 
 impl CommitTimes {
-    /// A commit begins.
     pub const fn begin(&mut self, now: Instant) {
         self.running_since = Some(now);
     }

@@ -72,7 +72,6 @@ impl Gate {
         Turn(Some((self.clone(), now)))
     }
 
-    /// Moves the gate's clock forward.
     #[cfg(test)]
     pub fn advance(&self, time: std::time::Duration) {
         self.state.lock().origin -= time;

@@ -24,7 +24,6 @@ use crate::layout::{
 /// No marker that a node wrote is longer.
 const MAX_MARKER_BYTES: u64 = 4 << 10;
 
-/// The contents of a marker file.
 #[derive(Clone, Debug, Serialize, Deserialize)]
 pub(crate) struct Marker {
     pub node: NodeId,
@@ -70,7 +69,6 @@ pub(crate) struct Owner {
     pub disks: BTreeMap<DiskId, Depth>,
 }
 
-/// The result of a probe.
 pub(crate) struct ProbeOutcome {
     pub found: FolderState,
     /// The cluster that the marker names.

@@ -45,7 +45,6 @@ pub(crate) struct FailedWrites {
     pub pack: Option<Arc<Path>>,
 }
 
-/// All disks of a node.
 pub(crate) struct DiskSet {
     data_dir: Arc<Disk>,
     others: RwLock<Vec<Arc<Disk>>>,
@@ -144,7 +143,6 @@ impl DiskSet {
     }
 }
 
-/// One disk.
 pub(crate) struct Disk {
     pub id: DiskId,
     state: Mutex<State>,

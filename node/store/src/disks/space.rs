@@ -35,12 +35,10 @@ use crate::disks::set::{Claim, Disk, DiskSet};
 use crate::error::{DiskError, SpaceShortage, WriteError};
 use crate::threads::blocking;
 
-/// Disk use.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Usage {
     /// Chunks stored.
     pub chunks: u64,
-    /// Their bytes.
     pub bytes: u64,
     /// Live names.
     pub files: u64,
@@ -153,9 +151,6 @@ impl Space {
     }
 
     /// Used and free space.
-    ///
-    /// # Errors
-    /// The disk or the database failed.
     pub async fn usage(&self) -> Result<Usage, WriteError> {
         let this = self.clone();
         let mut volumes = vec![blocking(move || this.measure()).await?];
@@ -178,9 +173,6 @@ impl Space {
     }
 
     /// What members need to compute the cluster's free space.
-    ///
-    /// # Errors
-    /// The disk or the database failed.
     pub async fn load(&self) -> Result<Load, WriteError> {
         let usage = self.usage().await?;
         let room = usage.room();

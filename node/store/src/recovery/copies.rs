@@ -47,9 +47,6 @@ type Step<'a> = &'a dyn Fn() -> Result<Turn>;
 impl Disks {
     /// Renews each copy that is outdated and at least `every` old, or older if it is large and little has changed. A failure
     /// shows in the disk's status, and leaves the earlier copies.
-    ///
-    /// # Errors
-    /// The node's own database failed.
     pub async fn renew_database_copies(&self, every: Duration) -> Result<(), DatabaseError> {
         for disk in self.blobs.disks().others().into_iter().filter(|disk| disk.state().takes_chunks()) {
             let (id, before) = (disk.id, disk.state());

@@ -25,9 +25,7 @@ pub struct Remains {
     _lock: Option<File>,
 }
 
-/// A database file.
 pub struct DatabaseFile {
-    /// Its path.
     pub path: PathBuf,
     /// A node has replaced it, because it was damaged.
     pub is_set_aside: bool,
@@ -143,9 +141,6 @@ impl Remains {
 }
 
 /// Reads a chunk or shard from the file in which it was visited.
-///
-/// # Errors
-/// The disk failed.
 pub fn read_chunk_file(piece: &ChunkId, path: &Path) -> Result<Vec<u8>, DiskError> {
     let read = || -> io::Result<_> {
         if sealed::name_of(path).is_some() {

@@ -280,7 +280,6 @@ pub(crate) fn around_damage<const N: usize>(
     }
 }
 
-/// Copies a table.
 fn copy(old: &Connection, new: &Connection, table: &str) -> Result<(), DatabaseError> {
     let mut statement = old.prepare(&format!("SELECT * FROM {table}"))?;
     let mut rows = statement.query([])?;

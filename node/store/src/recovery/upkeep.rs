@@ -208,9 +208,6 @@ impl Disks {
     }
 
     /// The state of each disk as of the last check, the data directory first.
-    ///
-    /// # Errors
-    /// The database or the data directory failed.
     pub async fn status(&self) -> Result<Vec<DiskStatus>, WriteError> {
         let (space, reserve) = (self.space.clone(), self.space.reserve());
         let volume = blocking(move || space.measure()).await?;

@@ -19,7 +19,6 @@ use super::*;
 pub(super) struct ReplicaOutputs(UnboundedReceiver<(Output, i64)>);
 
 impl ReplicaOutputs {
-    /// Opens a replica.
     pub(super) async fn by(store: &Store, config: Config) -> Self {
         let (sender, receiver) = tokio::sync::mpsc::unbounded_channel();
         let reader = schema::open_reader(&store.root().join("kepler.db")).unwrap();

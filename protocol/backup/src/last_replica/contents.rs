@@ -65,9 +65,6 @@ impl<'a> Contents<'a> {
     }
 
     /// Begins a walk for [`Contents::next_file`].
-    ///
-    /// # Errors
-    /// The target failed.
     pub async fn search_files(&self) -> Result<FileSearch> {
         let snapshots = self.repository.snapshots().await?.list.into_iter().map(|(_, snapshot)| snapshot);
         let trees =

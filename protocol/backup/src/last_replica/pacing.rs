@@ -34,12 +34,10 @@ impl Absences {
     }
 }
 
-/// The result of a search.
 #[derive(Debug, Default)]
 pub struct SearchOutcome {
     /// The chunks that it brought back.
     pub chunks: u64,
-    /// Their bytes.
     pub bytes: u64,
     /// The reported chunks that are readable now.
     pub readable: BTreeSet<ChunkId>,
@@ -47,7 +45,6 @@ pub struct SearchOutcome {
     pub error: Option<String>,
 }
 
-/// The searches of one backup.
 #[derive(Debug, Default)]
 pub struct SearchSchedule {
     /// The reported chunks that were searched for, each with the time at which it came back, if it did.

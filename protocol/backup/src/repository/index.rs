@@ -25,7 +25,6 @@ const BLOCK: u64 = 1 << 20;
 /// The most blocks that are cached.
 const BLOCKS: usize = 16;
 
-/// Where a blob is stored.
 #[derive(Clone, Copy, Debug)]
 pub struct Location {
     pub pack: Id,

@@ -17,7 +17,6 @@ use crate::io::{Error, Folder, Result};
 /// The start of the tag with the real time.
 const TAKEN: &str = "taken=";
 
-/// All snapshot files.
 #[derive(Default)]
 pub struct Snapshots {
     /// The newest comes first. Each has its real time.

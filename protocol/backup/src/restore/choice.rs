@@ -42,9 +42,6 @@ pub struct ChosenSnapshot {
 }
 
 /// The snapshots that clusters have written.
-///
-/// # Errors
-/// The target failed.
 pub async fn list(repository: &Repository<'_>) -> Result<BackupSnapshots> {
     let all = of_clusters(repository).await?;
     Ok(BackupSnapshots {

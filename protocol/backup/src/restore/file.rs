@@ -15,13 +15,11 @@ const SET_APART: &str = "from-backup";
 /// A file, link or folder marker to write.
 #[derive(Clone, Debug)]
 pub struct File {
-    /// Its name.
     pub name: Name,
     /// Whether that is the name that it had.
     pub is_in_place: bool,
     /// Bytes.
     pub size: u64,
-    /// Its MIME type.
     pub content_type: Option<String>,
     /// Its attributes, with the time of its upload if it had no other.
     pub attributes: Attributes,

@@ -77,7 +77,6 @@ impl<'a> ReadAhead<'a> {
         self.slots.push_back(Slot { id, location, sealed });
     }
 
-    /// Takes the oldest blob.
     pub async fn pop(&mut self) -> FetchedBlob {
         let fetched = std::future::poll_fn(|context| {
             self.advance(context);

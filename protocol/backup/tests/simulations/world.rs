@@ -42,7 +42,6 @@ pub struct Inner {
     pub may_take_over: Cell<bool>,
     /// Files in cold storage.
     pub archived: RefCell<BTreeSet<String>>,
-    /// How long an operation takes.
     pub latency: Cell<Duration>,
     pub now: Cell<u64>,
 }

@@ -29,7 +29,6 @@ pub const MAX_COMPARED: usize = 2048;
 /// The fingerprint of one bucket.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Claim {
-    /// The bucket.
     #[n(0)]
     pub bucket: Bucket,
     /// [`Fingerprint::short`](crate::census::Fingerprint::short) of its origins.
@@ -37,7 +36,6 @@ pub struct Claim {
     pub digest: [u8; 8],
 }
 
-/// The answer to [`Compare`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct CompareResponse {
@@ -61,7 +59,6 @@ pub struct CompareResponse {
 /// The sender's fingerprints of a bucket's children.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub struct Division {
-    /// The bucket.
     #[n(0)]
     pub bucket: Bucket,
     /// Eight bytes for each of its [`SPLIT`] parts, in order.
@@ -133,7 +130,6 @@ pub struct Sync {
     pub of: BTreeSet<NodeId>,
 }
 
-/// The answer to [`Sync`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct SyncResponse {
@@ -161,7 +157,6 @@ pub const MAX_CHECKED: usize = 4096;
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct NamePart {
-    /// The name.
     #[n(0)]
     pub name: Name,
     /// All of the sender's published survivors.
@@ -279,7 +274,6 @@ pub struct Recall {
     pub holds: Vec<Dot>,
 }
 
-/// The answer to [`Recall`].
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct RecallResponse {
@@ -318,7 +312,6 @@ pub struct CheckPast {
     pub estimated: Vec<Dot>,
 }
 
-/// The answer to [`CheckPast`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct PastChecked {
@@ -348,7 +341,6 @@ pub struct Review {
     pub digest: [u8; 16],
 }
 
-/// The answer to [`Review`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct ReviewResponse {

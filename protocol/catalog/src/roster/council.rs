@@ -74,7 +74,6 @@ pub enum Bootstrap {
     Join,
 }
 
-/// The settings of a [`Council`].
 #[derive(Clone, Debug)]
 pub struct Config {
     /// This node.
@@ -106,7 +105,6 @@ pub struct Peer {
     pub key: [u8; 32],
 }
 
-/// A notification from the council.
 #[derive(Clone, Debug, PartialEq)]
 pub enum Event {
     /// A decided roster was adopted; reservations under others are void.
@@ -255,7 +253,6 @@ impl Council {
 
     // Inputs.
 
-    /// Handles another council's request.
     pub fn handle_request(
         &mut self,
         storage: &mut dyn Storage,
@@ -324,7 +321,6 @@ impl Council {
         if self.is_caught_up() || self.next_cover > now { Ok(()) } else { self.drive(storage) }
     }
 
-    /// Runs the timers that are due.
     pub fn handle_timeout(&mut self, storage: &mut dyn Storage, now: Instant) -> Result<()> {
         self.advance(now);
         if self.wake <= now { self.drive(storage) } else { Ok(()) }
@@ -340,7 +336,6 @@ impl Council {
         self.outbox.pop_front()
     }
 
-    /// The next event.
     pub fn poll_event(&mut self) -> Option<Event> {
         self.events.pop_front()
     }
@@ -408,7 +403,6 @@ impl Council {
         self.roster().map_or(0, Roster::replicas)
     }
 
-    /// The current roster.
     pub fn roster(&self) -> Option<&Roster> {
         self.held.as_ref().map(CurrentRoster::roster)
     }

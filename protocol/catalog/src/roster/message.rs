@@ -27,18 +27,15 @@ pub struct Request {
     /// The sender's cluster; absent before it is admitted.
     #[n(1)]
     pub cluster: Option<ClusterId>,
-    /// The sender's database.
     #[n(2)]
     pub database: DatabaseId,
     /// The sender's mark, which grows with each commit.
     #[n(3)]
     pub mark: u64,
-    /// The question.
     #[n(4)]
     pub question: Question,
 }
 
-/// The body of a [`Request`].
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub enum Question {
     /// Are you there, and what mark of mine do you remember?
@@ -67,7 +64,6 @@ pub enum Question {
     /// Delivers a decided roster, and requests the receiver's confirmation of it.
     #[n(3)]
     Adopt {
-        /// The roster.
         #[n(0)]
         decided: DecidedRoster,
         /// Its floor, where the sender knows it.
@@ -80,7 +76,6 @@ pub enum Question {
         /// The number of the roster whose members decide.
         #[n(0)]
         base: u64,
-        /// The proposer's ballot.
         #[n(1)]
         ballot: Ballot,
         /// The intended value, so that an acceptor can object early.
@@ -93,7 +88,6 @@ pub enum Question {
         /// The number of the roster whose members decide.
         #[n(0)]
         base: u64,
-        /// The proposer's ballot.
         #[n(1)]
         ballot: Ballot,
         /// The value.
@@ -118,13 +112,11 @@ pub struct Response {
     /// How many members the sender's roster has.
     #[n(2)]
     pub members: u32,
-    /// The sender's database.
     #[n(3)]
     pub database: DatabaseId,
     /// The sender's mark, which grows with each commit.
     #[n(4)]
     pub mark: u64,
-    /// The answer.
     #[n(5)]
     pub answer: Answer,
 }
@@ -133,7 +125,6 @@ pub struct Response {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Mark {
-    /// The database.
     #[n(0)]
     pub database: DatabaseId,
     /// The greatest mark that it has announced.
@@ -141,10 +132,8 @@ pub struct Mark {
     pub count: u64,
 }
 
-/// The body of a [`Response`].
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 pub enum Answer {
-    /// To [`Question::Hello`].
     #[n(0)]
     Hello {
         /// The nonce of the question.
@@ -174,10 +163,8 @@ pub enum Answer {
     /// A decided roster, with its floor where it is known.
     #[n(3)]
     Learned {
-        /// The roster.
         #[n(0)]
         decided: DecidedRoster,
-        /// Its floor.
         #[n(1)]
         floor: Option<Seen>,
     },
@@ -194,7 +181,6 @@ pub enum Answer {
     /// Paxos, phase 1.
     #[n(5)]
     Promise {
-        /// The promised ballot.
         #[n(0)]
         ballot: Ballot,
         /// The acceptor's last accepted value, if any.
@@ -204,7 +190,6 @@ pub enum Answer {
     /// Paxos, phase 2.
     #[n(6)]
     Accepted {
-        /// The accepted ballot.
         #[n(0)]
         ballot: Ballot,
     },

@@ -29,7 +29,6 @@ pub struct Ballot {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Vote {
-    /// The ballot it was accepted in.
     #[n(0)]
     pub ballot: Ballot,
     /// The value.

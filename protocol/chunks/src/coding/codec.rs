@@ -25,7 +25,6 @@ const BLOCK: usize = 16 << 10;
 /// The best SIMD code for this CPU. It is tested before its first use, because the tests have not run on every kind of CPU.
 static KERNELS: LazyLock<Kernels> = LazyLock::new(|| verified_kernels(rusty_erasure::best_kernels()));
 
-/// Why shards could not be decoded.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum DecodeError {
     /// Equal shards count once.
@@ -60,9 +59,6 @@ pub fn encode_sliced(chunk: &SlicedChunk, scheme: Scheme) -> Result<Vec<SlicedCh
 
 /// The chunk of at least k distinct shards in any order, verified against its CID. Data shards are preferred, because they
 /// are only copied.
-///
-/// # Errors
-/// See [`DecodeError`].
 pub fn decode(shards: &[Chunk]) -> Result<Chunk, DecodeError> {
     let shards: Vec<SlicedChunk> = shards.iter().cloned().map(SlicedChunk::from).collect();
     let all = Payloads::of(&shards)?;

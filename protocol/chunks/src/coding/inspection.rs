@@ -27,7 +27,6 @@ pub struct Completeness {
     pub form: Redundancy,
     /// Its copies, or its distinct shards on distinct nodes.
     pub intact: usize,
-    /// How many there should be.
     pub wanted: usize,
     /// The owners without a copy, or without a shard that differs from the other owners'.
     pub lacking: Vec<NodeId>,

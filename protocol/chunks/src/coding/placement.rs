@@ -43,7 +43,6 @@ pub enum Transmit {
     Shard(Shard),
 }
 
-/// How a placement ended.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Outcome {
     /// These nodes hold shards with the reference, durably.
@@ -134,7 +133,6 @@ impl Placement {
         self.layout.owners.iter().copied().filter(|owner| *owner != self.me).collect()
     }
 
-    /// The next message to send.
     pub fn poll_transmit(&mut self) -> Option<(NodeId, Transmit)> {
         self.transmits.pop_front()
     }

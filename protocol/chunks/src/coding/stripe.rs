@@ -63,7 +63,6 @@ impl Layout {
 pub struct Slot {
     /// The owner.
     pub node: NodeId,
-    /// The id of the piece.
     pub piece: ChunkId,
     /// The piece as the owner reported it, if the owner holds it.
     pub held: Option<HeldPiece>,
@@ -139,7 +138,6 @@ impl Stripe {
         waiting.or(verdict.makers.first()).copied()
     }
 
-    /// Whether a node has answered.
     pub fn has_answered(&self, node: &NodeId) -> bool {
         self.answers.contains_key(node)
     }

@@ -50,7 +50,6 @@ pub struct Inventory {
 pub enum FolderState {
     /// There is no such folder.
     Nothing,
-    /// It has no marker.
     Unmarked {
         /// Why no marker could be written there.
         unwritable: Option<String>,

@@ -9,13 +9,11 @@ use minicbor::{Decode, Encode};
 /// A request to the member that has the disks.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum DiskQuestion {
-    /// List the disks.
     #[n(40)]
     List,
     /// Change a disk, and list all.
     #[n(41)]
     Change {
-        /// What to do.
         #[n(0)]
         action: DiskAction,
         /// Its folder or its id.
@@ -30,7 +28,6 @@ pub enum DiskQuestion {
     TryBackupFolder(#[n(0)] String),
 }
 
-/// The answer to a [`DiskQuestion`].
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum DiskAnswer {
     /// The disks, the data directory first.

@@ -13,7 +13,6 @@ pub const AFTER_START: Duration = Duration::from_secs(300);
 /// The longest wait for the scan of a disk that is back. The scan may hang.
 const SCANNED_WITHIN: Duration = Duration::from_secs(3_600);
 
-/// The state of one disk's outage.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub enum Outage {
     /// It has not been examined since the start.
@@ -22,10 +21,7 @@ pub enum Outage {
     /// It can be read, and its files are indexed.
     Over,
     /// It cannot be read.
-    Away {
-        /// When repair begins.
-        repair_at: Instant,
-    },
+    Away { repair_at: Instant },
     /// It is back, but the database does not have its files yet.
     Scanning {
         /// The deadline from before its return. A disk that keeps dropping out during its scans gets no new delay.

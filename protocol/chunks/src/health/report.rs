@@ -50,7 +50,6 @@ impl NodeCondition {
     }
 }
 
-/// The condition of each member.
 pub type NodeConditions = BTreeMap<NodeId, NodeCondition>;
 
 /// All that a member says of its health.

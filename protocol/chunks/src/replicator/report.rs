@@ -10,7 +10,6 @@ use super::interface::health::Health;
 use super::interface::search::FillStage;
 
 impl Replicator {
-    /// The current health report of this node.
     pub fn health(&self, now: Instant) -> Health {
         let (copies_per_second, bytes_per_second) = self.rate.per_second(now);
         let mut waiting = Vec::new();

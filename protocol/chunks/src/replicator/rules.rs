@@ -194,7 +194,6 @@ pub struct Facts {
     pub here: bool,
     /// When its promise expires. A restart begins each stored promise again.
     pub promised_until: Option<Instant>,
-    /// Its references.
     pub references: BTreeMap<Dot, Reference>,
     /// Whether references may have been lost with a database.
     pub recovered: bool,
@@ -217,7 +216,6 @@ impl Facts {
 /// The evidence for a release: the promises that the replicator has collected.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Claim {
-    /// The chunk.
     pub chunk: ChunkId,
     /// When the first request was *sent*, by the clock of this process.
     pub asked_at: Instant,

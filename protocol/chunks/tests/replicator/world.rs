@@ -287,7 +287,6 @@ impl World {
         self.restart(at);
     }
 
-    /// The health report of a running node.
     pub fn health(&self, at: usize) -> Health {
         self.nodes[at].machine.as_ref().expect("it runs").health(self.clock(at))
     }

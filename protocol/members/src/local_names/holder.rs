@@ -21,7 +21,6 @@ const DEFAULT_HTTP_PORT: u16 = 3000;
 /// A member that offers to answer for the name in its home.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Candidate {
-    /// The member.
     pub id: NodeId,
     /// Its state in gossip.
     pub state: State,

@@ -25,13 +25,10 @@ use crate::swim::Announcement;
 /// Identifies an outgoing request, and the state machine that sent it.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum CallId {
-    /// The catalog.
     Catalog(u64),
-    /// The council.
     Council(u64),
 }
 
-/// An operator's command.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Operator {
     /// Requests the removal of a permanently lost member. `Ok` means that it is stored. [`Output::Roster`] reports
@@ -54,7 +51,6 @@ pub enum Operator {
     Recode(Goal),
 }
 
-/// An input to the replica.
 #[derive(Clone, Debug)]
 pub enum Input {
     /// A command of the local services, answered by one [`Output::Completed`].
@@ -63,20 +59,16 @@ pub enum Input {
     Operator(CommandId, Operator),
     /// A peer's request, answered by at most one [`Output::Response`].
     Request {
-        /// The sender.
         from: Peer,
         /// Returned with the response.
         token: u64,
-        /// The request.
         request: Request,
     },
     /// A peer's response, or the failure of the request.
     Response {
-        /// The id of the request.
         id: CallId,
         /// The peer that received the request.
         from: NodeId,
-        /// The answer.
         result: Result<Response, Unreachable>,
     },
     /// The gossip view has changed.
@@ -88,12 +80,7 @@ pub enum Input {
     /// The longest round trip to a distant member has changed: listings wait that much longer for answers.
     RoundTrip(Duration),
     /// A member announced its catalog state through gossip.
-    Announced {
-        /// The member.
-        from: NodeId,
-        /// Its announcement.
-        announcement: Announcement,
-    },
+    Announced { from: NodeId, announcement: Announcement },
 }
 
 impl Input {
@@ -134,7 +121,6 @@ impl Input {
 /// An action for the node to perform after the commit.
 #[derive(Clone, Debug)]
 pub enum Output {
-    /// The outcome of a command.
     Completed(CommandId, Outcome),
     /// The result of an operator's command.
     Operated(CommandId, Result<(), OperatorRefused>),
@@ -143,22 +129,16 @@ pub enum Output {
     MajorityLost(BTreeSet<NodeId>),
     /// The removals that wait on this node. Sent on each change.
     Removals(Option<PendingRemovals>),
-    /// Send a request to a member.
     Request {
-        /// The member.
         to: NodeId,
         /// Returned with the response.
         id: CallId,
-        /// The request.
         request: Request,
         /// The timeout, after which the node reports [`Unreachable`].
         deadline: Duration,
     },
-    /// Answer a peer.
     Response {
-        /// The token of the request.
         token: u64,
-        /// The answer.
         response: Response,
     },
     /// A decided roster was adopted.
@@ -176,11 +156,9 @@ pub enum Output {
     Refused(String),
     /// This replica has a new surviving version.
     Written {
-        /// The name.
         name: Name,
         /// The version.
         dot: Dot,
-        /// When it was written.
         created_at: UnixMillis,
         /// Whether it is a tombstone.
         deleted: bool,
@@ -189,7 +167,6 @@ pub enum Output {
     },
     /// A name has just gained a second live version, concurrent with the first.
     Conflict {
-        /// The name.
         name: Name,
     },
     /// This many versions were repaired from other replicas, because the local disk had lost or resurrected them.
@@ -221,7 +198,6 @@ impl Request {
     }
 }
 
-/// The response to a [`Request`].
 #[derive(Clone, Debug, PartialEq, Encode, Decode)]
 #[allow(clippy::large_enum_variant, reason = "an answer is encoded at once, and few are held at a time")]
 pub enum Response {

@@ -40,7 +40,6 @@ impl Broadcasts {
         self.entries.insert(subject, entry);
     }
 
-    /// Drops the update about `subject`.
     pub fn remove(&mut self, subject: Subject) {
         if let Some(entry) = self.entries.remove(&subject) {
             self.order.remove(&(entry.sent, Reverse(entry.number), subject));

@@ -19,7 +19,6 @@ pub const MAX_MEMBERS: usize = 20_000;
 /// datagram can exhaust the range of incarnations.
 pub const MAX_JUMP: u64 = 1 << 40;
 
-/// The gossip settings of one node.
 #[derive(Clone, Debug)]
 pub struct Config {
     /// This node.

@@ -100,9 +100,6 @@ impl Exchange {
     }
 
     /// Parses a peer's response to [`Swim::exchange_payload`].
-    ///
-    /// # Errors
-    /// As for [`Exchange::request`].
     pub fn answer(payload: &[u8]) -> Result<Self, InvalidMessage> {
         Self::parse(payload, true)
     }

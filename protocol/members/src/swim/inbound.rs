@@ -30,7 +30,6 @@ const REFUSAL_REST: Duration = Duration::from_secs(10);
 /// Datagrams that were dropped, by reason, and other counts, since the start.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Counters {
-    /// Accepted.
     pub accepted: u64,
     /// Passed on to another member.
     pub forwarded: u64,

@@ -17,10 +17,8 @@ use super::session::Purpose;
 use super::{Event, Swim};
 use crate::wire::gossip::Message;
 
-/// The most probes that are open at once.
 const MAX_PROBES: usize = 32;
 
-/// One probe under way.
 #[derive(Debug)]
 struct Probe {
     slot: Slot,

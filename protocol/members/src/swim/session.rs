@@ -24,7 +24,6 @@ const MAX_CHALLENGES: usize = 1_024;
 /// A stashed datagram takes effect only if its counter is at most this far behind that of the challenge's answer.
 const STASH_WINDOW: u64 = 64;
 
-/// How long a challenge may be answered.
 pub(super) const CHALLENGE_LIFE: Duration = Duration::from_secs(5);
 
 /// One stranger is answered at most [`PACE_ANSWERS`] times in this time.

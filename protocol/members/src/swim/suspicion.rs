@@ -43,7 +43,6 @@ impl Suspicion {
     }
 }
 
-/// All suspicions under way.
 #[derive(Debug, Default)]
 pub(super) struct Suspicions {
     open: BTreeMap<Slot, Suspicion>,

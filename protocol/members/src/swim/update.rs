@@ -106,7 +106,6 @@ impl Swim {
         record
     }
 
-    /// Adds a member that was not known.
     fn add_member(&mut self, claim: Claim, statement: Statement, spread: bool) {
         let Some(record) = self.verify(claim, statement) else { return };
         if self.members.len() >= MAX_MEMBERS {

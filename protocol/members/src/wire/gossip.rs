@@ -137,7 +137,6 @@ impl Update {
     }
 }
 
-/// The message of a datagram.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Message {
     /// A direct probe. Answered by [`Message::Ack`] with the nonce.
@@ -195,7 +194,6 @@ pub enum Message {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Packet {
-    /// The message.
     #[n(0)]
     pub message: Message,
     /// The sender's cluster, once it knows.

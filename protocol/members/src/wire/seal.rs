@@ -34,7 +34,6 @@ pub const MAX_DATAGRAM: usize = 1_400;
 /// The version of the datagram format; another is dropped.
 pub const VERSION: u8 = 1;
 
-/// The most keys in a [`KeyRing`].
 pub const MAX_KEYS: usize = 8;
 
 const TAG: usize = 16;

@@ -52,7 +52,6 @@ impl Statement {
     }
 }
 
-/// Why a statement or a packet is invalid.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidMessage {
     /// The bytes do not parse, or exceed a limit.

@@ -35,7 +35,6 @@ pub struct Begin {
     is_retry: bool,
 }
 
-/// How a start ended.
 #[derive(Debug)]
 pub enum BeginOutcome {
     /// This node owns the job.

@@ -34,14 +34,10 @@ pub struct CallId(u64);
 /// The job's own calls, of which one is outstanding at a time. The others belong to changes.
 const CONTROL: CallId = CallId(0);
 
-/// What a job reports.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
-    /// A name stays as it was.
     Failed {
-        /// The name.
         name: Name,
-        /// The error's message.
         problem: String,
         /// See [`CallError::code`].
         code: Option<&'static str>,
@@ -167,7 +163,6 @@ impl Job {
         &self.name
     }
 
-    /// What it does.
     pub const fn work(&self) -> &FolderWork {
         &self.record.work
     }
@@ -187,7 +182,6 @@ impl Job {
         self.calls.pop_front()
     }
 
-    /// The next thing to report.
     pub fn poll_event(&mut self) -> Option<Event> {
         self.events.pop_front()
     }

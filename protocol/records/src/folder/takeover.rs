@@ -45,7 +45,6 @@ pub struct Takeover {
 }
 
 impl Takeover {
-    /// A watch for this node.
     pub const fn new(node: NodeId) -> Self {
         Self { node, announced: BTreeMap::new() }
     }

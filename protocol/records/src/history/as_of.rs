@@ -195,7 +195,6 @@ impl Usage {
         Self { counted, ..Self::default() }
     }
 
-    /// Adds a past version of the name.
     pub fn add(&mut self, past_version: &PastVersion) {
         let Some(content) = &past_version.version.content else { return };
         self.versions += 1;

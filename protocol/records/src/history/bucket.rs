@@ -35,7 +35,6 @@ impl Record for Bucket {
 
 impl Cbor for Bucket {}
 
-/// The settings of object lock.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct LockSettings {
@@ -69,10 +68,8 @@ impl LockSettings {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct DefaultRetention {
-    /// Its mode.
     #[n(0)]
     pub mode: Mode,
-    /// Its length.
     #[n(1)]
     pub period: Period,
 }
@@ -99,7 +96,6 @@ impl DefaultRetention {
     }
 }
 
-/// The bucket that a name is in.
 pub fn bucket_of(name: &str) -> Option<Name> {
     folders_of(name).next()?.parse().ok()
 }

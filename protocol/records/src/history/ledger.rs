@@ -67,7 +67,6 @@ impl Finding {
     }
 }
 
-/// The earlier of two due times.
 pub(super) fn earliest(one: Option<UnixMillis>, other: Option<UnixMillis>) -> Option<UnixMillis> {
     one.into_iter().chain(other).min()
 }

@@ -42,7 +42,6 @@ impl Record for Lifecycle {
 
 impl Cbor for Lifecycle {}
 
-/// One rule.
 #[derive(Clone, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Rule {
@@ -52,7 +51,6 @@ pub struct Rule {
     /// Whether it is applied.
     #[n(1)]
     pub enabled: bool,
-    /// The objects that it applies to.
     #[n(2)]
     pub filter: Filter,
     /// When current versions are deleted.
@@ -160,7 +158,6 @@ impl Filter {
 }
 
 impl Lifecycle {
-    /// A configuration with these rules.
     pub const fn new(rules: Vec<Rule>) -> Self {
         Self { rules, varies_by_storage_class: false }
     }
@@ -262,7 +259,6 @@ fn midnight_after(time: UnixMillis, days: u32) -> UnixMillis {
     later(floor(later(time, DAY * days), DAY), DAY)
 }
 
-/// Replaces the rules of a bucket.
 pub fn set(bucket: Name, lifecycle: Lifecycle) -> Procedure<()> {
     Procedure::new(async move |calls| update(&calls, &bucket, |_| Ok(Some(lifecycle.clone()))).await)
 }

@@ -26,10 +26,8 @@ use super::timeline::{Query, Timeline};
 use crate::procedure::{Calls, Procedure, Stop};
 use crate::records::{get, scan, update};
 
-/// Identifies an S3 version.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct VersionKey {
-    /// Its name.
     pub name: Name,
     /// The dot of its first write.
     pub identity: Dot,
@@ -87,12 +85,10 @@ pub type States = BTreeMap<Dot, VersionState>;
 pub enum Edit {
     /// Sets or lifts the retention.
     Retention {
-        /// The new one.
         to: Option<Retention>,
         /// Whether governance is bypassed.
         bypass: bool,
     },
-    /// Places or lifts the legal hold.
     LegalHold(bool),
     /// Replaces the tags.
     Tags(Vec<u8>),
@@ -183,7 +179,6 @@ async fn has_identity(calls: &Calls, name: &Name, identity: Dot) -> Result<bool,
     Ok(false)
 }
 
-/// Commits an edit.
 pub(super) async fn apply(
     calls: &Calls,
     key: &VersionKey,

@@ -89,7 +89,6 @@ pub struct Retention {
     /// Whether it can be lifted early.
     #[n(0)]
     pub mode: Mode,
-    /// When it ends.
     #[n(1)]
     pub until: UnixMillis,
 }
@@ -129,7 +128,6 @@ pub struct Label {
     /// The version's first write, unless this is it.
     #[n(0)]
     pub first: Option<Birth>,
-    /// Whether its id is `null`.
     #[n(1)]
     pub is_null: bool,
     /// The lock that it was created with.

@@ -31,7 +31,6 @@ pub struct Keep {
     pub minimum: Duration,
 }
 
-/// Why two durations make no policy.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum InvalidPolicy {
     /// It would keep history for more than [`MAX_HISTORY_DAYS`].
@@ -85,7 +84,6 @@ pub struct Eviction {
     /// Versions that had ended by this time were evicted, unless their policy's minimum kept them.
     #[n(0)]
     pub horizon: UnixMillis,
-    /// When it happened.
     #[n(1)]
     pub at: UnixMillis,
 }
@@ -133,7 +131,6 @@ pub struct Effective {
     pub reach: UnixMillis,
 }
 
-/// All policies.
 #[derive(Clone, Debug, Default)]
 pub struct Policies {
     default: Option<DefaultHistory>,

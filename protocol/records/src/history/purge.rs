@@ -34,10 +34,8 @@ use crate::procedure::{Calls, Procedure, Stop};
 /// The most timelines of a name that one round purges, which bounds the dots that it holds.
 const TIMELINES_A_ROUND: usize = 20;
 
-/// What a caller asks for.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Request {
-    /// Where it applies.
     pub target: Target,
     /// Which versions there.
     pub scope: Scope,
@@ -48,11 +46,8 @@ pub struct Request {
 /// The names of a purge.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Target {
-    /// One name.
     Name(Name),
-    /// One version of a name.
     Version(Name, Dot),
-    /// Everything in a folder.
     Folder(Folder),
 }
 

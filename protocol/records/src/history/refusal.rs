@@ -10,7 +10,6 @@ pub enum HistoryRefusal {
     /// Object lock protects the version.
     #[error("a version of {name} is {}", describe(protection))]
     Locked {
-        /// Its name.
         name: Name,
         /// Its lock.
         protection: Protection,
@@ -21,7 +20,6 @@ pub enum HistoryRefusal {
     /// A snapshot holds the version.
     #[error("the snapshot {snapshot} holds a version of {name}: delete the snapshot first")]
     InSnapshot {
-        /// Its name.
         name: Name,
         /// The snapshot's folder and label.
         snapshot: String,

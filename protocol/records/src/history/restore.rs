@@ -75,12 +75,10 @@ impl Change {
         if is_seen { Ok(()) } else { Err(Failure::Changed(self.name.clone())) }
     }
 
-    /// The name that changes.
     pub const fn name(&self) -> &Name {
         &self.name
     }
 
-    /// What happens to it.
     pub const fn action(&self) -> RestoreAction {
         self.action
     }
@@ -104,7 +102,6 @@ impl Change {
         }
     }
 
-    /// Makes the change.
     pub fn apply(mut self) -> Procedure<()> {
         Procedure::new(async move |calls| {
             let mut attempts = 1;

@@ -53,7 +53,6 @@ impl Effort {
     }
 }
 
-/// The space of a node.
 #[derive(Clone, Copy, Debug)]
 pub struct Space {
     /// The bytes that it can still store.

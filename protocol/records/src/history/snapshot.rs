@@ -40,7 +40,6 @@ const MAX_LABEL_BYTES: usize = 100;
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct Label(String);
 
-/// A text that is no [`Label`].
 #[derive(Clone, Copy, Debug, PartialEq, Eq, thiserror::Error)]
 #[error("a snapshot's name has 1 to 100 bytes, no slash or control character, and is not \".\" or \"..\"")]
 pub struct InvalidLabel;
@@ -51,7 +50,6 @@ impl Label {
         Self(format!("snap-{}", time.to_seconds_string().replace(['-', ':', 'Z'], "").replace('T', "-")))
     }
 
-    /// The label as text.
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -74,10 +72,8 @@ impl fmt::Display for Label {
     }
 }
 
-/// Identifies a snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub struct SnapshotId {
-    /// The folder that it is of.
     pub folder: Folder,
     /// Its name there.
     pub label: Label,
@@ -105,11 +101,9 @@ impl FromStr for SnapshotId {
     }
 }
 
-/// A snapshot.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Snapshot {
-    /// When it was taken.
     #[n(0)]
     pub created_at: UnixMillis,
     /// The caller that took it.

@@ -19,7 +19,6 @@ const LONGEST_DOUBT: Duration = DAY;
 const LONG_JUMP: Duration = DAY.saturating_mul(2);
 const SHORTEST_DOUBT_OF_EXPIRY: Duration = HOUR;
 
-/// What a clock is read for.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum ClockPurpose {
     /// Deleting by date, which cannot be undone.
@@ -40,9 +39,7 @@ pub struct SteadyClock {
 /// The time that a node believed at a moment.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct ClockReading {
-    /// The time.
     pub time: UnixMillis,
-    /// The moment.
     pub at: Instant,
 }
 

@@ -78,7 +78,6 @@ pub struct Conditions {
     pub least_evictable: u64,
 }
 
-/// What a pass has done.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct Report {
     /// The time of the majority when it began.
@@ -97,7 +96,6 @@ pub struct Report {
     pub expired_uploads: Vec<UploadId>,
     /// The names whose survivors do not match their S3 versions after a deletion; the caller repairs them.
     pub interrupted: Vec<(Name, Versioning)>,
-    /// Records that could not be decoded.
     pub undecodable: Vec<Undecodable>,
 }
 

@@ -58,7 +58,6 @@ pub struct Span {
 }
 
 impl Span {
-    /// The span of a live version.
     pub fn live(version: &Version) -> Self {
         let is_first = version.file() == version.dot;
         Self { began: version.created_at, end: None, is_first, is_taken_over: false, is_renamed: false }
@@ -78,7 +77,6 @@ impl Span {
 pub enum Cause {
     /// The name was written again.
     Replaced,
-    /// The name was deleted.
     Deleted,
     /// The file got another name.
     Moved,

@@ -13,7 +13,6 @@ pub const MAX_PAST_VERSIONS: usize = 1_000;
 /// The live and the past versions of a name.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Timeline {
-    /// The name.
     pub name: Name,
     /// Its survivors, without tombstones.
     pub live: Vec<Version>,
@@ -26,7 +25,6 @@ pub struct Timeline {
 }
 
 impl Timeline {
-    /// A name without versions.
     pub const fn empty(name: Name) -> Self {
         Self {
             name,
@@ -63,7 +61,6 @@ pub enum Query {
     Older(Name, Position),
     /// A page of names, in order.
     Page {
-        /// What the names begin with.
         prefix: String,
         /// Only names after this one.
         after: Option<String>,

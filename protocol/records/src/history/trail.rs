@@ -18,7 +18,6 @@ use super::{Folder, MINUTE, later};
 /// The most moves that a trail follows.
 pub const MAX_MOVES: usize = 64;
 
-/// The most versions in a trail.
 pub const MAX_VERSIONS: usize = 4_096;
 
 /// An editor takes at most this long between the steps of one save, which may include an upload.

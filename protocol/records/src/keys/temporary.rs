@@ -12,7 +12,6 @@ const LIFETIME: Duration = Duration::from_secs(12 * 3_600);
 /// The most keys of one user or other creator. The oldest gives way, so that signing in always works.
 const MAX_OF_CREATOR: usize = 16;
 
-/// The most keys in all.
 const MAX_KEYS: usize = 1_024;
 
 /// A key and what proves it.

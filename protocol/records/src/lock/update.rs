@@ -38,7 +38,6 @@ pub enum Edit {
     End {
         /// A path that the lock covers.
         path: String,
-        /// Its token.
         token: String,
         /// When it ends; now if `None`.
         ends: Option<UnixMillis>,
@@ -50,7 +49,6 @@ pub enum Edit {
 /// The result of an [`Edit`]: the lock that was set or ended, if there is one.
 pub type EditResult = Result<Option<Lock>, LockRefusal>;
 
-/// Why a lock was not set.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum LockRefusal {
     /// It conflicts with this one.

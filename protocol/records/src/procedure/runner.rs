@@ -26,17 +26,14 @@ pub struct Procedure<T> {
     has_unanswered_write: bool,
 }
 
-/// What a [`Procedure`] does next.
 #[derive(Debug)]
 pub enum Step<T> {
     /// It needs this call performed.
     Call(Call),
-    /// It has finished.
     Done(T),
 }
 
 impl<T> Procedure<T> {
-    /// The procedure that runs `function`.
     pub fn new<F>(function: impl FnOnce(Calls) -> F) -> Self
     where
         F: Future<Output = Result<T, Stop>> + Send + 'static,
@@ -134,10 +131,6 @@ struct Exchange {
 }
 
 impl Calls {
-    /// Has a call performed.
-    ///
-    /// # Errors
-    /// [`Stop::Call`]
     pub async fn perform(&self, call: Call) -> Result<Reply, Stop> {
         {
             let mut exchange = self.exchange();

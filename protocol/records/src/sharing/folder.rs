@@ -45,7 +45,6 @@ impl Cbor for SharedFolder {}
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct NameSpan {
-    /// The name.
     #[n(0)]
     pub name: Name,
     /// When the folder was moved there; 0 for its first name.
@@ -63,10 +62,8 @@ pub struct Participant {
     /// Their permissions, beside those that a home gives.
     #[n(0)]
     pub rights: Vec<Right>,
-    /// Whether they own it.
     #[n(1)]
     pub is_owner: bool,
-    /// Whether it is their home.
     #[n(2)]
     pub is_home: bool,
     /// They see no version that ended before this time.
@@ -104,7 +101,6 @@ impl SharedFolder {
         self.exists() && self.members.values().any(Participant::has_access)
     }
 
-    /// Whether it is a user's home.
     pub fn is_home(&self) -> bool {
         self.members.values().any(|member| member.is_home)
     }

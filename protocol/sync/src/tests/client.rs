@@ -26,7 +26,6 @@ impl Entries for State {
     }
 }
 
-/// How a task ended.
 enum TaskResult {
     Done(Outcome),
     /// It certainly had no effect.

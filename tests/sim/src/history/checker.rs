@@ -40,7 +40,6 @@ pub struct Violation {
     pub invariant: &'static str,
     /// The name concerned.
     pub name: String,
-    /// The operations concerned.
     pub operations: Vec<u64>,
     /// What happened, for a person.
     pub detail: String,

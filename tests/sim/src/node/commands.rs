@@ -33,7 +33,6 @@ pub(super) struct Upload {
     pub(super) is_deferred: bool,
 }
 
-/// What a command was given for.
 pub(super) enum Issued {
     Begin { operation: u64, value: ChunkId, durability: Durability, hit: bool },
     Publish { upload: Upload, progress: Box<Progress> },
@@ -138,7 +137,6 @@ impl Node {
         self.command(room, clocks.now, command, issued)
     }
 
-    /// A command is answered.
     pub(super) fn completed(
         &mut self,
         room: &mut Room,

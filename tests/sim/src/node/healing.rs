@@ -60,7 +60,6 @@ type Unlink = (Instant, ChunkId, Option<(ActionId, u64)>);
 
 /// The replicator of a process, and what it has under way.
 pub struct Healing {
-    /// The machine.
     pub machine: Replicator,
     config: Config,
     database: DatabaseId,
@@ -222,7 +221,6 @@ impl Node {
         self.healing.machine.handle(now, Told::Done { id, done });
     }
 
-    /// Does what is due.
     pub(super) fn heal_timeout(&mut self, room: &mut Room, now: Instant) {
         let (due, later) =
             std::mem::take(&mut self.healing.unlinks).into_iter().partition(|(at, ..)| *at <= now);

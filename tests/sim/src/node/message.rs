@@ -13,7 +13,6 @@ pub enum Question {
     Store(ChunkId, Dot),
     /// To the store: keep this copy.
     Push {
-        /// The chunk.
         chunk: ChunkId,
         /// Its references.
         dots: Vec<Dot>,
@@ -46,7 +45,6 @@ pub struct Addressed {
 /// An answer to a peer.
 #[derive(Clone, Debug)]
 pub enum Reply {
-    /// From the replica.
     Replica(Vec<u8>),
     /// From the store: whether the chunk is durable.
     Stored(bool),

@@ -39,7 +39,6 @@ enum Found {
     Unsure,
 }
 
-/// The reads under way.
 #[derive(Default)]
 pub(super) struct Reads {
     under_way: BTreeMap<u64, Reading>,

@@ -41,7 +41,6 @@ struct Retrieving {
     all_answered: bool,
 }
 
-/// The retrievals under way.
 #[derive(Default)]
 pub(super) struct Retrievals {
     under_way: BTreeMap<u64, Retrieving>,

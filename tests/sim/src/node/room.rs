@@ -165,12 +165,10 @@ impl Room {
         self.db.survivor(dot).ok().flatten().map(|survivor| survivor.version)
     }
 
-    /// Whether a chunk's file is whole.
     pub(super) fn is_whole(&self, chunk: &ChunkId) -> bool {
         self.disk.peek(&path_of(chunk)) == Some(Data::Whole(*chunk))
     }
 
-    /// The chunks whose files are whole.
     fn whole_files(&self) -> Vec<ChunkId> {
         let paths = self.disk.paths();
         let chunks = paths.iter().filter_map(|path| ChunkId::parse_piece(path.strip_prefix("chunks/")?).ok());

@@ -5,7 +5,6 @@ use std::time::Duration;
 use kepler_types::level;
 use kepler_types::level::Level;
 
-/// How a cluster is set up.
 #[derive(Clone, Copy, Debug)]
 pub struct Setup {
     /// `REPLICATION_FACTOR`.

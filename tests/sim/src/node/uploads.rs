@@ -234,7 +234,6 @@ impl Node {
         self.step_placement(room, now, id, placing);
     }
 
-    /// Does what is due.
     pub(super) fn uploads_timeout(&mut self, room: &mut Room, now: Instant) {
         let due =
             self.uploads.placements.extract_if(.., |_, placing| placing.due.is_some_and(|at| at <= now));

@@ -44,7 +44,6 @@ pub struct LongOutage {
     pub percent: u64,
 }
 
-/// What came of a [`LongOutage`].
 #[derive(Debug)]
 pub struct OutageReport {
     /// The broken invariants.

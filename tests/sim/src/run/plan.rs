@@ -13,12 +13,10 @@ use crate::faults::{self, Budget, Fault};
 use crate::network::Link;
 use crate::rng;
 
-/// What a run is made of.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Options {
     /// Decides everything else.
     pub seed: u64,
-    /// How many nodes.
     pub nodes: usize,
     /// How long things go wrong.
     pub chaos: Duration,
@@ -67,7 +65,6 @@ impl Options {
 /// Everything decided before a run.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Plan {
-    /// What it was made from.
     pub options: Options,
     /// What goes wrong, in order of time; instants count from the end of the warm-up.
     pub faults: Vec<(Instant, Fault)>,
@@ -76,7 +73,6 @@ pub struct Plan {
 }
 
 impl Plan {
-    /// The plan of some options.
     pub fn new(options: Options) -> Self {
         let end = Instant::ZERO + options.chaos;
         let mut random = rng::stream(options.seed, "faults", 0);

@@ -5,7 +5,6 @@ use std::time::Duration;
 
 use crate::invariants::Violation;
 
-/// What came of a run.
 #[derive(Clone, Debug, Default)]
 pub struct Report {
     /// What was broken; empty if nothing.
@@ -16,7 +15,6 @@ pub struct Report {
     pub state: u64,
     /// Virtual time.
     pub simulated: Duration,
-    /// Faults injected.
     pub faults: u64,
     /// Messages lost, cut off or doubled.
     pub disturbed: u64,
@@ -26,7 +24,6 @@ pub struct Report {
     pub operations: [u64; 3],
     /// Datagrams and stream messages.
     pub messages: u64,
-    /// Rosters that were decided.
     pub rosters: u64,
     /// Events of the loop.
     pub events: u64,

@@ -25,7 +25,6 @@ pub const ANSWER: &str = "answer";
 
 const DATABASE: &str = "state.db";
 
-/// The folder has lost its state.
 #[derive(Debug, thiserror::Error)]
 #[error("paused: {}", self.why())]
 pub struct MissingStateError(String);

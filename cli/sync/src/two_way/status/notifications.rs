@@ -40,7 +40,6 @@ impl Conflicts {
     }
 }
 
-/// The files that have failed.
 pub struct FailedFiles {
     pub count: usize,
     /// The path and the reason of one that will not succeed by itself.

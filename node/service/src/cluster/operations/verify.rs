@@ -30,7 +30,6 @@ use crate::storage::inspection::{StorageLayout, find};
 use crate::storage::{Dag, Members, Names, Reader};
 use crate::{ReadError, VerifyStream};
 
-/// How often progress is reported.
 const PROGRESS_EVERY: Duration = Duration::from_secs(1);
 
 /// Findings that are rechecked together.

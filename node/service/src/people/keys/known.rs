@@ -28,10 +28,8 @@ const MOST: usize = 10_000;
 #[derive(Clone, minicbor::Encode, minicbor::Decode)]
 #[cbor(map)]
 pub struct ChosenKey {
-    /// The key.
     #[n(0)]
     pub id: KeyId,
-    /// The chosen secret.
     #[n(1)]
     pub secret: String,
 }

@@ -35,7 +35,6 @@ const BLANK: PasswordHash = PasswordHash {
     hash: [0; 32],
 };
 
-/// Why a password was not accepted.
 #[derive(Debug, thiserror::Error)]
 pub enum PasswordError {
     /// The token is not that of a valid link with a password.
@@ -47,7 +46,6 @@ pub enum PasswordError {
          sign in with your password, or ask for a new link"
     )]
     UnknownCode,
-    /// The password does not match.
     #[error("the password is wrong")]
     Wrong,
     /// The password does not match, or there is no such user.
@@ -62,10 +60,8 @@ pub enum PasswordError {
     /// Too many checks are waiting.
     #[error("this node is checking too many passwords: try again in a moment")]
     Busy,
-    /// A record could not be read.
     #[error(transparent)]
     Read(#[from] ReadError),
-    /// A record could not be written.
     #[error(transparent)]
     Write(#[from] WriteError),
 }

@@ -18,13 +18,11 @@ use super::secret::Purpose;
 use super::{Keys, MAX_CREATORS, Maker};
 use crate::{ReadError, WriteError};
 
-/// How long a code is valid.
 const LIFETIME: Duration = Duration::from_secs(600);
 
 /// The most open codes of one issuer.
 const MAX_OPEN: usize = 10;
 
-/// Why a code was not issued or redeemed.
 #[derive(Debug, thiserror::Error)]
 pub enum SignInError {
     /// The code cannot be redeemed.

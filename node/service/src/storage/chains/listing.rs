@@ -13,7 +13,6 @@ use crate::{ListQuery, ReadError};
 /// Names that are read from the database at a time.
 const NAMES_AT_ONCE: usize = 100;
 
-/// Which versions to list.
 #[derive(Clone, Debug)]
 pub struct VersionQuery {
     /// The names, and the most rows.
@@ -22,7 +21,6 @@ pub struct VersionQuery {
     pub after_id: Option<VersionId>,
 }
 
-/// One row of a listing.
 #[derive(Clone, Debug)]
 pub enum VersionRow {
     /// A version or delete marker of a name.
@@ -34,7 +32,6 @@ pub enum VersionRow {
 /// Rows in the order of names, and the versions of each name from the latest.
 #[derive(Debug, Default)]
 pub struct VersionPage {
-    /// The rows.
     pub rows: Vec<VersionRow>,
     /// The `after` and `after_id` of the next page, if there may be one.
     pub next: Option<(String, Option<VersionId>)>,

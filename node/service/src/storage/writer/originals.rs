@@ -71,7 +71,6 @@ impl Originals {
         })
     }
 
-    /// Looks a source up.
     pub async fn find(&self, source: Source) -> Result<Original, WriteError> {
         let version = match source {
             Source::Name(name, None) => self.names.head(&name).await?,

@@ -26,7 +26,6 @@ impl Appender {
         Self { is_direct: fcntl_setfl(&file, OFlags::DIRECT).is_ok(), file }
     }
 
-    /// Appends all of these pieces.
     pub(super) fn append(&mut self, pieces: &[impl AsRef<[u8]>]) -> io::Result<()> {
         let pieces = pieces.iter().map(AsRef::as_ref).filter(|piece| !piece.is_empty());
         let mut slices: Vec<IoSlice<'_>> = pieces.map(IoSlice::new).collect();

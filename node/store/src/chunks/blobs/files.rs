@@ -53,7 +53,6 @@ pub struct Sink {
 
 /// A durable file. It holds its share of `CAPACITY`, so keep it until the chunk's row is committed.
 pub struct DurableFile {
-    /// The disk that it is on.
     pub disk: DiskId,
     /// The checksums of its blocks; empty if the file already existed.
     pub sums: Vec<u8>,
@@ -72,7 +71,6 @@ impl Sink {
         self.id
     }
 
-    /// The disk that the file is on.
     pub fn disk(&self) -> DiskId {
         self.claim.disk.id
     }
@@ -129,7 +127,6 @@ impl Sink {
         self.is_cached = false;
     }
 
-    /// Appends bytes.
     pub fn write(&mut self, pieces: &[impl AsRef<[u8]>]) -> Result<(), WriteError> {
         for bytes in pieces.iter().map(AsRef::as_ref) {
             self.written = self.written.saturating_add(bytes.len() as u64);

@@ -27,7 +27,6 @@ use crate::layout::{Layout, if_there, sync_folder};
 /// The most damaged packs that are remembered. A later read or scrub finds the others again.
 pub const MOST_ROTTEN: usize = 1_024;
 
-/// Where a sealed chunk is.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct SealedPlace {
     pub disk: DiskId,

@@ -21,9 +21,6 @@ const CANDIDATES: &str = "SELECT id, size FROM chunks WHERE recovered = 0 AND id
 
 impl Holdings {
     /// Counts the [transient](is_transient) chunks until there are `enough` bytes.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn transient(
         &self,
         parts: BTreeSet<Dot>,

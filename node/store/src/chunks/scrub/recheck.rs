@@ -38,9 +38,6 @@ enum RetryOutcome {
 
 impl Scrubber {
     /// Tries the next failed pieces after `after`. An intact one loses its mark, or is copied back from the quarantine.
-    ///
-    /// # Errors
-    /// The database failed.
     pub async fn recheck(&self, after: Option<ChunkId>) -> Result<RecheckReport, WriteError> {
         let (this, after) = (self.clone(), after.map_or_else(String::new, |id| id.to_string()));
         let failed = self.blobs.run(move || this.failed_after(&after)).await?;

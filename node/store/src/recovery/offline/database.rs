@@ -150,9 +150,6 @@ impl OfflineDatabase {
     }
 
     /// The whole copy and the shards of a chunk that it has in rows or packs.
-    ///
-    /// # Errors
-    /// The database or a pack cannot be read.
     pub fn small_pieces(&self, id: &ChunkId) -> Result<Vec<(ChunkId, Vec<u8>)>, DatabaseError> {
         if self.schema < WITH_SMALL_CHUNKS {
             return Ok(Vec::new());

@@ -21,7 +21,6 @@ use crate::disks::set::Disk;
 use crate::error::DatabaseError;
 use crate::recovery::copies::mirrors::missed_slots;
 
-/// The result of a survey.
 #[derive(Default)]
 pub(super) struct SurveyOutcome {
     /// Chunks were found or lost.

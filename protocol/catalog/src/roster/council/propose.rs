@@ -293,10 +293,8 @@ impl Council {
     }
 }
 
-/// Why an operator's command was refused.
 #[derive(Clone, Debug, PartialEq, Eq, thiserror::Error)]
 pub enum OperatorRefused {
-    /// There is no such member.
     #[error("{0} is not a member of the roster")]
     NotAMember(NodeId),
     /// The member is up, or it is this node.
@@ -335,9 +333,6 @@ pub enum OperatorRefused {
 
 impl Council {
     /// An operator sets the redundancy. Inner `Ok`: the roster has it, or the vote is under way.
-    ///
-    /// # Errors
-    /// The storage failed.
     pub fn recode(
         &mut self,
         storage: &mut dyn Storage,
@@ -385,9 +380,6 @@ impl Council {
 
     /// Proposes this leaving node's own removal. It still votes on that, so the other of two members is a majority
     /// afterwards. Repeat the call until [`Council::is_member`] is false.
-    ///
-    /// # Errors
-    /// The storage failed.
     pub fn resign(&mut self, storage: &mut dyn Storage, now: Instant) -> Result<()> {
         self.advance(now);
         // No other member knows of the removals that wait here.
@@ -401,9 +393,6 @@ impl Council {
 
     /// Forces out a permanently lost majority, without a vote. Inner `Ok`: this node has adopted a roster of the
     /// others, and sends it to them. Writes that only the lost members had are unavailable until one of them returns.
-    ///
-    /// # Errors
-    /// The storage failed.
     pub fn forget_lost(
         &mut self,
         storage: &mut dyn Storage,

@@ -26,9 +26,6 @@ pub struct PendingRemovals {
 
 impl Council {
     /// Requests the removal of a permanently lost member. Inner `Ok`: the request is stored.
-    ///
-    /// # Errors
-    /// The storage failed.
     pub fn forget(
         &mut self,
         storage: &mut dyn Storage,
@@ -49,9 +46,6 @@ impl Council {
     }
 
     /// Cancels the removals of all `nodes`, or of none.
-    ///
-    /// # Errors
-    /// The storage failed.
     pub fn cancel_forget(
         &mut self,
         storage: &mut dyn Storage,

@@ -29,7 +29,6 @@ const SUCCEEDED_WITHIN: Duration = Duration::from_secs(30);
 /// The most pending requests of one kind.
 const WINDOW: usize = 16;
 
-/// The kind of a request.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Kind {
     Hello,
@@ -40,7 +39,6 @@ pub(super) enum Kind {
     Accept(Ballot),
 }
 
-/// A request that awaits its response.
 #[derive(Clone, Debug)]
 pub(super) struct PendingRequest {
     pub(super) to: NodeId,
@@ -85,7 +83,6 @@ impl PendingRequests {
         self.by_id.values().any(|it| to.is_none_or(|to| it.to == *to) && it.kind == kind)
     }
 
-    /// The number of pending requests of this kind.
     fn count(&self, kind: Kind) -> usize {
         self.by_id.values().filter(|it| it.kind == kind).count()
     }

@@ -212,7 +212,6 @@ impl Fetches {
         self.unneeded.remove(&chunk);
     }
 
-    /// When the next fetch is due.
     pub fn poll_timeout(&self) -> Option<Instant> {
         if self.busy() >= MAX_FETCHING {
             return None;

@@ -60,10 +60,8 @@ impl Config {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub struct ActionId(pub u64);
 
-/// An input to the replicator.
 #[derive(Clone, Debug)]
 pub enum Input {
-    /// The membership view has changed.
     View(Arc<View>),
     /// A decided roster was adopted.
     Roster(Roster),
@@ -75,21 +73,17 @@ pub enum Input {
         from: NodeId,
         /// The correlation token, which the reply repeats.
         token: u64,
-        /// The request.
         question: Question,
     },
     /// A request to a peer was answered, or has failed.
     Answer {
         /// The id of the [`Action::Ask`].
         id: ActionId,
-        /// The answer.
         result: Result<Answer, Unreachable>,
     },
     /// The executor has finished an action.
     Done {
-        /// The id of the action.
         id: ActionId,
-        /// The action's result.
         done: ActionOutcome,
     },
     /// The local copy of this chunk is missing, or was corrupt and is quarantined. It must be fetched again.
@@ -119,7 +113,6 @@ pub enum Input {
 pub enum Action {
     /// Bring the sums of the settled chunks up to date, and read them.
     Sum {
-        /// The id of the action.
         id: ActionId,
         /// The keys at which ranges must end.
         cuts: Cuts,
@@ -128,7 +121,6 @@ pub enum Action {
     },
     /// Read one page of the local inventory.
     Page {
-        /// The id of the action.
         id: ActionId,
         /// The key prefixes in which settled chunks are read too.
         scope: PassScope,
@@ -137,41 +129,32 @@ pub enum Action {
     },
     /// Store these marks durably.
     Note(Note),
-    /// Send a request to a peer.
     Ask {
-        /// The id of the action.
         id: ActionId,
-        /// The peer.
         to: NodeId,
-        /// The request.
         question: Question,
         /// The timeout after which the executor reports [`Unreachable`].
         deadline: Duration,
     },
-    /// Reply to a peer's request.
     Answer {
         /// The token of the [`Input::Question`].
         token: u64,
-        /// The reply.
         answer: Answer,
     },
     /// Look up which of these chunks are stored locally.
     Look {
-        /// The id of the action.
         id: ActionId,
         /// The chunks, each with a digest of the references that the requester knows.
         items: Vec<Item>,
     },
     /// Look up the pieces that are here of these chunks, and whether there is room for another.
     Inspect {
-        /// The id of the action.
         id: ActionId,
         /// Ids of whole chunks.
         chunks: Vec<ChunkId>,
     },
     /// Send pieces of a chunk to their owners, each with the references of all local pieces.
     Mend {
-        /// The id of the action.
         id: ActionId,
         /// The whole chunk.
         chunk: ChunkId,
@@ -185,64 +168,41 @@ pub enum Action {
     },
     /// Promise to keep chunks.
     Promise {
-        /// The id of the action.
         id: ActionId,
         /// The chunks, with references to be adopted.
         vouches: Vec<Vouch>,
     },
     /// Read the references of chunks.
-    References {
-        /// The id of the action.
-        id: ActionId,
-        /// The chunks.
-        chunks: Vec<ChunkId>,
-    },
+    References { id: ActionId, chunks: Vec<ChunkId> },
     /// Send a chunk, or many small ones together.
     Send {
         /// The chunks. Each has its own action id and result.
         chunks: Vec<(ActionId, ChunkId)>,
-        /// The receiver.
         to: NodeId,
         /// The bandwidth class.
         pace: Pace,
     },
-    /// Fetch a chunk.
     Fetch {
-        /// The id of the action.
         id: ActionId,
-        /// The chunk.
         chunk: ChunkId,
         /// The nodes that should hold it, the most likely first.
         from: Vec<NodeId>,
     },
     /// Delete a surplus copy that its owners have promised to keep.
     Release {
-        /// The id of the action.
         id: ActionId,
         /// The promises that justify the deletion.
         claim: Claim,
     },
     /// Garbage-collect unreferenced chunks.
-    Collect {
-        /// The id of the action.
-        id: ActionId,
-        /// The chunks.
-        chunks: Vec<ChunkId>,
-    },
+    Collect { id: ActionId, chunks: Vec<ChunkId> },
     /// Record the references that known versions have to chunks in doubt. The chunks stay in doubt.
-    Refer {
-        /// The id of the action.
-        id: ActionId,
-    },
+    Refer { id: ActionId },
     /// Rebuild the references that were lost with a database: record those that surviving versions have to local chunks.
     /// Afterwards no chunk is in doubt.
-    Recount {
-        /// The id of the action.
-        id: ActionId,
-    },
+    Recount { id: ActionId },
     /// Search all files for chunks that this node owns but has no record of. Then store [`SearchRequest::record`].
     Search {
-        /// The id of the action.
         id: ActionId,
         /// What to search for.
         request: SearchRequest,
@@ -254,19 +214,14 @@ pub enum Action {
     },
     /// Read some pieces again that are marked as unreadable, or are needed and exist only in the quarantine.
     Recheck {
-        /// The id of the action.
         id: ActionId,
         /// [`RecheckReport::next`] of the previous step.
         after: Option<ChunkId>,
     },
     /// Compare a local shard with what its chunk encodes to, and replace it if it differs.
-    Rebuild {
-        /// The shard.
-        shard: ChunkId,
-    },
+    Rebuild { shard: ChunkId },
     /// Hash a batch of chunks to detect corruption.
     Scrub {
-        /// The id of the action.
         id: ActionId,
         /// Whether to start at the first chunk, instead of at the durable cursor.
         restart: bool,
@@ -275,7 +230,6 @@ pub enum Action {
     },
 }
 
-/// The result of an action.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum ActionOutcome {
     /// Of [`Action::Sum`]; `None` if the store failed.
@@ -308,7 +262,6 @@ pub enum ActionOutcome {
     Released(Result<u64, KeepReason>),
     /// Of [`Action::Collect`]: what was freed.
     Collected {
-        /// The number of chunks deleted.
         chunks: u64,
         /// The bytes freed.
         bytes: u64,
@@ -319,9 +272,7 @@ pub enum ActionOutcome {
     Recounted,
     /// Of [`Action::Search`]; `None` if it failed.
     Searched(Option<SearchReport>),
-    /// Of [`Action::Recheck`].
     Rechecked(RecheckReport),
-    /// Of [`Action::Scrub`].
     Scrubbed(ScrubReport),
 }
 
@@ -345,20 +296,15 @@ pub enum SendOutcome {
     NotHere,
     /// The receiver has no room for it.
     NoRoom,
-    /// The transfer failed.
     Failed,
 }
 
-/// When the last complete scrub ran.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct LastScrub {
-    /// The time since it began.
     pub began_ago: Duration,
-    /// The time since it ended.
     pub ended_ago: Duration,
 }
 
-/// What a step of the scrub found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct ScrubReport {
     /// Chunks hashed.
@@ -384,7 +330,6 @@ pub struct RecheckReport {
     pub next: Option<ChunkId>,
 }
 
-/// An event for operators.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum Event {
     /// Repair has begun to copy the chunks of an absent or removed member.
@@ -394,34 +339,21 @@ pub enum Event {
     },
     /// A copy was made.
     Moved {
-        /// The chunk.
         chunk: ChunkId,
         /// The node that received the copy.
         to: NodeId,
-        /// Its bytes.
         bytes: u64,
     },
     /// The repair queue is empty again.
     Repaired {
         /// The chunks sent since the queue was last empty.
         chunks: u64,
-        /// Their bytes.
         bytes: u64,
     },
     /// A surplus copy was deleted.
-    Released {
-        /// The chunk.
-        chunk: ChunkId,
-        /// Its bytes.
-        bytes: u64,
-    },
+    Released { chunk: ChunkId, bytes: u64 },
     /// Garbage collection has deleted unreferenced chunks.
-    Collected {
-        /// The number of chunks.
-        chunks: u64,
-        /// Their bytes.
-        bytes: u64,
-    },
+    Collected { chunks: u64, bytes: u64 },
     /// A pass of the scrub is over, and has tried every chunk.
     Scrubbed {
         /// Chunks hashed.

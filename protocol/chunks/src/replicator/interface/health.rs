@@ -58,7 +58,6 @@ pub struct Health {
     pub replaced: Vec<NodeId>,
     /// Shards and copies here that are to be converted to the cluster's redundancy.
     pub unconverted: u64,
-    /// Their bytes.
     pub unconverted_bytes: u64,
     /// Local copies of chunks that this node does not own.
     pub surplus: u64,
@@ -72,7 +71,6 @@ pub struct Health {
     pub breaker: bool,
     /// Whether an operator paused repair.
     pub paused: bool,
-    /// The progress of the scrub.
     pub scrub: Scrub,
     /// What the replicator waits for, with the remaining time if it is known.
     pub waiting: Vec<Waiting>,
@@ -124,7 +122,6 @@ impl Health {
     }
 }
 
-/// The progress of the scrub.
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq)]
 pub struct Scrub {
     /// Whether it is neither paused nor between two passes.

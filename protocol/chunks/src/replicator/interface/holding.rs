@@ -25,7 +25,6 @@ pub const PAGE: usize = 1024;
 /// A chunk that the store has a row for and that is not marked *gone*.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Holding {
-    /// The chunk.
     pub chunk: ChunkId,
     /// Its size in bytes.
     pub size: u64,
@@ -60,7 +59,6 @@ pub struct Holding {
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Encode, Decode)]
 #[cbor(map)]
 pub struct Item {
-    /// The chunk.
     #[n(0)]
     pub chunk: ChunkId,
     /// [`digest_of`] its references that have not ended.
@@ -120,7 +118,6 @@ pub struct Note {
 }
 
 impl Note {
-    /// Whether there is nothing to note.
     pub fn is_empty(&self) -> bool {
         *self == Self::default()
     }
@@ -166,7 +163,6 @@ impl Prefix {
 #[derive(Clone, Copy, Debug, Default, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Fingerprint {
-    /// The number of chunks.
     #[n(0)]
     pub count: u64,
     /// The sum, mod 2^128, of a hash of each chunk's id and references; its upper half.

@@ -18,13 +18,11 @@ use crate::replicator::rules::PROMISE;
 /// The longest encoded question or answer: [`MAX_DOTS`] dots of the longest node ids fit.
 pub const MAX_MESSAGE_BYTES: usize = 512 << 10;
 
-/// The most chunks in one question.
 pub const MAX_CHUNKS: usize = 1024;
 
 /// The most references in one question; a chunk with more is vouched for in several.
 pub const MAX_DOTS: usize = 4096;
 
-/// The most fingerprints in one question.
 pub const MAX_FINGERPRINTS: usize = 1024;
 
 /// What one replicator asks of another.
@@ -99,7 +97,6 @@ pub(crate) fn without_references(chunks: &[ChunkId]) -> Vec<Item> {
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 #[cbor(map)]
 pub struct Vouch {
-    /// The chunk.
     #[n(0)]
     pub chunk: ChunkId,
     /// The requester's references, which the receiver adopts. At most [`MAX_DOTS`].
@@ -124,7 +121,6 @@ impl Vouch {
     }
 }
 
-/// The answer to a question.
 #[derive(Clone, Debug, PartialEq, Eq, Encode, Decode)]
 pub enum Answer {
     /// To [`Question::Compare`]: the ranges in which something differs.
@@ -142,7 +138,6 @@ pub enum Answer {
     /// To [`Question::VouchAll`]: the same for each chunk, in the order asked.
     #[n(4)]
     VouchedAll(#[n(0)] Vec<bool>),
-    /// To [`Question::Pieces`].
     #[n(5)]
     Pieces(#[n(0)] StripeReport),
     /// To [`Question::Review`] or [`Question::Rebuild`].

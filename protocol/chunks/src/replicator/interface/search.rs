@@ -29,7 +29,6 @@ pub struct SearchRecord {
     pub filled_under: u64,
 }
 
-/// What a search is to find out.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum SearchGoal {
     /// Whether this node lacks any chunk. The search may end at the first.
@@ -41,10 +40,8 @@ pub enum SearchGoal {
     Losses,
 }
 
-/// A search for the executor.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct SearchRequest {
-    /// What to find out.
     pub goal: SearchGoal,
     pub(crate) members: Databases,
     pub(crate) roster: u64,
@@ -58,7 +55,6 @@ impl SearchRequest {
     }
 }
 
-/// What a search has found.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct SearchReport {
     /// Whether this node has no piece of a chunk that it owns, or an unreadable manifest may hide such a chunk.

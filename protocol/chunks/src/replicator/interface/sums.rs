@@ -31,12 +31,10 @@ const LEAF_BITS: u32 = u64::BITS - LEAVES.ilog2();
 /// How many files of settled chunks a pass checks, so that a wiped folder is noticed before the next scrub.
 pub const SAMPLED_FILES: usize = 24;
 
-/// The number of a key's leaf.
 pub const fn leaf_of(key: u64) -> u16 {
     (key >> LEAF_BITS) as u16
 }
 
-/// The first key of a leaf.
 pub const fn first_key_of(leaf: u16) -> u64 {
     (leaf as u64) << LEAF_BITS
 }
@@ -68,7 +66,6 @@ pub struct Sums {
 pub struct PassScope(Arc<BTreeSet<Prefix>>);
 
 impl PassScope {
-    /// All chunks.
     pub fn all() -> Self {
         Self(Arc::new([Prefix::ROOT].into()))
     }

@@ -103,7 +103,6 @@ impl Scrub {
         self.pass_began = now;
     }
 
-    /// When the next step is due.
     pub fn poll_timeout(&self) -> Option<Instant> {
         (!self.under_way && !self.health.paused).then_some(self.next)
     }

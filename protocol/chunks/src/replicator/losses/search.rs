@@ -90,7 +90,6 @@ impl Search {
         }
     }
 
-    /// When the next search is due.
     pub fn poll_timeout(&self) -> Option<Instant> {
         (self.goal().is_some() && self.under_way.is_none()).then_some(self.next)
     }

@@ -78,7 +78,6 @@ pub enum Stays {
     },
 }
 
-/// The driver's next step.
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub enum Step {
     /// The leave is cancelled: record that, and announce it.
@@ -123,7 +122,6 @@ fn leaving(view: &View) -> BTreeSet<NodeId> {
     view.members().filter(|member| member.state.is_departing()).map(|member| member.id).collect()
 }
 
-/// How many members must remain.
 fn members_needed(fewer_copies: bool, roster: &Roster) -> usize {
     let copies = if fewer_copies { 0 } else { usize::from(roster.wanted_copies()) };
     copies.max(roster.redundancy().scheme().map_or(0, Scheme::width))

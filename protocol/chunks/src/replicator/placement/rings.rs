@@ -74,7 +74,6 @@ pub(crate) struct Rings {
 }
 
 impl Rings {
-    /// Creates empty rings.
     pub fn new(me: NodeId, delay: Duration, handoff_grace: Duration, now: Instant) -> Self {
         Self {
             me,
@@ -100,7 +99,6 @@ impl Rings {
         self.view.as_ref()?.member(id)
     }
 
-    /// Applies a new view.
     pub fn handle_view(&mut self, now: Instant, view: Arc<View>) -> Change {
         let needed = self.promises_needed();
         let before = self.view.replace(view);
@@ -122,7 +120,6 @@ impl Rings {
         self.moved(now, moved)
     }
 
-    /// Applies a new roster.
     pub fn handle_roster(&mut self, now: Instant, roster: Roster) -> Change {
         let (replicas, needed) = (self.replicas(), self.promises_needed());
         let is_recoded =
@@ -244,7 +241,6 @@ impl Rings {
         !self.absent.is_empty() || !self.irreplaceable.is_empty()
     }
 
-    /// The number of the roster.
     pub fn roster_number(&self) -> Option<u64> {
         self.roster.as_ref().map(|roster| roster.number)
     }
@@ -481,7 +477,6 @@ impl Rings {
         self.whole_since.is_some_and(|since| now.since(since) >= time)
     }
 
-    /// Whether this node is leaving.
     pub fn is_leaving(&self) -> bool {
         self.member(&self.me).is_some_and(|m| m.state == State::Leaving)
     }

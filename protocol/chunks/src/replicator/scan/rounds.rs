@@ -60,7 +60,6 @@ struct Pass {
     summaries: BTreeMap<NodeId, Summary>,
 }
 
-/// The last complete pass.
 #[derive(Debug)]
 struct CompletedPass {
     epoch: u64,
@@ -83,7 +82,6 @@ struct Descent {
     retry_at: Option<Instant>,
 }
 
-/// The rounds of one node.
 #[derive(Debug, Default)]
 pub(crate) struct Rounds {
     interval: Duration,

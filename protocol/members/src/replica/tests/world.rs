@@ -69,7 +69,6 @@ enum Item {
 
 pub(super) struct World {
     rng: fastrand::Rng,
-    /// How many members there are.
     count: usize,
     pub nodes: Vec<Node>,
     /// The transactions of all nodes that have changed something.

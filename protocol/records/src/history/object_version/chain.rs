@@ -16,11 +16,9 @@ use super::{Birth, Label, Protection, VersionId, Versioning};
 /// A live survivor or a past version.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct Write {
-    /// Its dot.
     pub dot: Dot,
     /// See [`Version::stamp`].
     pub stamp: Stamp,
-    /// When it was written.
     pub created_at: UnixMillis,
     /// The file, or `None` in a delete marker.
     pub content: Option<Content>,
@@ -35,7 +33,6 @@ pub struct Write {
 pub struct Ending {
     /// The version or tombstone that superseded it; `None` while the ending is only an estimate.
     pub by: Option<Dot>,
-    /// When.
     pub at: UnixMillis,
     /// Whether it was deleted or moved away, and not replaced.
     pub is_deletion: bool,
@@ -258,7 +255,6 @@ impl Chain {
         &self.entries
     }
 
-    /// The entry with this id.
     pub fn find(&self, id: VersionId) -> Option<&Entry> {
         self.entries.iter().find(|entry| entry.id == id)
     }

@@ -25,11 +25,8 @@ pub enum Cause {
 /// A chunk that is to be sent.
 #[derive(Clone, Copy, Debug)]
 pub struct Sending {
-    /// Why.
     pub cause: Cause,
-    /// The chunk.
     pub chunk: ChunkId,
-    /// To whom.
     pub to: NodeId,
 }
 

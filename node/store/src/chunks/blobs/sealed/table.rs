@@ -30,7 +30,6 @@ pub struct Provenance {
     pub is_damaged: bool,
 }
 
-/// One row.
 #[derive(Clone, Copy, Debug)]
 pub struct SealedPack {
     pub number: i64,

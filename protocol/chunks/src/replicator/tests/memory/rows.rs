@@ -86,7 +86,6 @@ pub struct Judge<'a> {
     pub now: Instant,
     /// As [`Replicator::breaker`](super::Replicator::breaker).
     pub breaker: bool,
-    /// Whether the catalog is ready.
     pub ready: bool,
     /// `GC_GRACE_SECS`.
     pub gc_grace: GcGrace,
@@ -166,7 +165,6 @@ impl ChunkRows {
         self.rows.iter()
     }
 
-    /// A row.
     pub fn row(&self, chunk: &ChunkId) -> Option<&Row> {
         self.rows.get(chunk)
     }
